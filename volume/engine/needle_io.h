@@ -41,6 +41,7 @@ struct needle_read {
     struct loop *loop;
     struct fid fid;
     bool meta_only;    /* HEAD: no body, CRC not checked */
+    bool cookie_only;  /* with meta_only: `needle` may lack all but its key, cookie, lengths and time */
     bool read_deleted; /* serve a deleted needle until it is vacuumed */
     bool read_trash;   /* and after that, while it is kept for undo */
     bool skip_cookie;  /* caller is trusted (BatchDelete with skip_cookie_check, manifests) */

@@ -17,6 +17,7 @@
 #include "volume/engine/open_files.h"
 #include "volume/engine/read/hot_windows.h"
 #include "volume/engine/replica/digest_state.h"
+#include "volume/engine/replica/version_table.h"
 
 /* How long readers of a closed volume may take to let go of it. */
 #define GENERATIONS_WAIT_MS 10000u
@@ -45,6 +46,11 @@ int volume_gen_new(struct volume *v, int fd, struct needle_map *map, uint16_t re
     g = calloc(1, sizeof *g);
     if (g == NULL)
         return DFS_ENOMEM;
+    g->versions = version_table_new();
+    if (g->versions == NULL) {
+        free(g);
+        return DFS_ENOMEM;
+    }
     header_cache_init(&g->headers, room_for(v, end));
     /* Without it nothing counts as resident: large reads go through the reader pool. */
     (void)disk_residency_new(fd, &g->residency);
@@ -79,6 +85,7 @@ static void gen_free(struct volume_gen *g)
     disk_close(&g->fd);
     file_sums_release(&g->sums);
     header_cache_release(&g->headers);
+    version_table_free(g->versions);
     free(g->punch.unpunched);
     deferred_free(g->deferred);
     free(atomic_load(&g->expanded_starts));

@@ -100,6 +100,7 @@ struct volume_gen {
     _Atomic(uint64_t *) expanded_starts; /* malloc'd at the first use: raw/expanded_dat.c */
     struct file_sums sums;
     struct header_cache headers;
+    struct version_table *versions; /* owned: replica/version_table.h */
     struct punch_state punch;
     struct deferred *deferred; /* owned; NULL unless an in-place vacuum has made this generation */
     LIST_HEAD(, needle_large) checks; /* private to volume_read_large.c */

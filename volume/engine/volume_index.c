@@ -30,6 +30,7 @@
 #include "volume/engine/location/disk_location.h"
 #include "volume/engine/read/gen_read.h"
 #include "volume/engine/replica/digest_state.h"
+#include "volume/engine/replica/version_table.h"
 
 #define CHECKPOINT_BYTES 64u
 #define CHECKPOINT_FILE_MAX (CHECKPOINT_BYTES + DIGEST_FILE_BYTES)
@@ -301,6 +302,7 @@ static int checkpoint(struct volume *v, bool beside_vacuum, const struct digest_
         return DFS_EBUSY;
     if ((atomic_load(&v->no_write) & (VOLUME_FLUSH_FAILED | VOLUME_OFFLINE)) != 0)
         return DFS_EIO; /* what is on the disk is not known */
+    version_table_write_pending(g);
     if (v->repair_put_off)
         return 0; /* torn bytes that a checkpoint covers would pass for damage, and stay for ever */
     /* What opening found missing is still missing, and the checkpoint is all that says so. */

@@ -11,6 +11,7 @@
 #include "net/sys/log.h"
 #include "volume/engine/flush_mark.h"
 #include "volume/engine/location/disk_location.h"
+#include "volume/engine/replica/version_table.h"
 #include "volume/engine/store.h"
 #include "volume/engine/vacuum/vacuum.h"
 
@@ -48,7 +49,7 @@ int volume_remove_files(struct volume *v)
 {
     static const char *const suffixes[] = {".idx", ".vif", VOLUME_CHECKPOINT_SUFFIX, VOLUME_UNFLUSHED_SUFFIX, ".sdx", ".cpd",
                                            ".cpx", ".cpc", DEFERRED_SOURCE_SUFFIX, DEFERRED_MAP_SUFFIX,
-                                           (VOLUME_CHECKPOINT_SUFFIX ".tmp")};
+                                           VERSION_TABLE_SUFFIX, (VOLUME_CHECKPOINT_SUFFIX ".tmp")};
     char path[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX];
     int rc = disk_location_verify(v->location);
 

@@ -89,6 +89,7 @@ void rollback_prepare(struct replicated_write *w, void (*done)(struct replicated
     w->before.tenant = request_tenant_id(w->request);
     w->before.skip_cookie = w->asked.any_cookie;
     w->before.meta_only = is_final_delete(w);
+    w->before.cookie_only = w->before.meta_only;
     w->before.done = on_before;
     w->before_open = true;
     int rc = needle_read_start(&w->before);

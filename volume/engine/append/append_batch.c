@@ -25,6 +25,7 @@
 #include "volume/engine/read/volume_read.h"
 #include "volume/engine/replica/digest_state.h"
 #include "volume/engine/replica/replica_rules.h"
+#include "volume/engine/replica/version_table.h"
 #include "volume/engine/store.h"
 #include "volume/engine/store_expiry.h"
 #include "volume/engine/store_internal.h"
@@ -585,6 +586,8 @@ static int publish_record(struct append_batch *b, struct append_record *r)
         w->replaced = had && !old.deleted;
         expiry_note_put(b->volume, b->gen->version, &r->n);
         volume_note_put(b->volume, b->gen->version == NEEDLE_V3 ? r->n.append_at_ns : 0);
+        if (w->merged == NULL || w->merged->intact)
+            version_table_append(b->gen, r->pos, &r->n);
         if (needle_read_is_large(r->record_bytes))
             publish_large(b, r);
     }

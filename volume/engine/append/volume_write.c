@@ -11,6 +11,7 @@
 #include "volume/engine/append/volume_append.h"
 #include "volume/engine/coded/stub_table.h"
 #include "volume/engine/read/gen_read.h"
+#include "volume/engine/replica/version_table.h"
 #include "volume/engine/store.h"
 
 /* ---- may it be written? ---- */
@@ -107,6 +108,24 @@ static int read_old_stub(struct needle_write *w, const struct volume_gen *g, boo
     return 0;
 }
 
+/* Only the record itself can prove a cookie wrong. */
+static bool find_old_in_table(struct needle_write *w, const struct volume_gen *g)
+{
+    struct needle_old *old = &w->old;
+    struct version_entry entry;
+
+    if (!version_table_find(g, &(struct idx_row){w->fid.key, old->value.offset, old->value.size}, &entry))
+        return false;
+    if (w->merged == NULL && !w->skip_cookie && !cookie_eq(entry.id.cookie, w->fid.cookie))
+        return false;
+    old->cookie = entry.id.cookie;
+    old->checksum = entry.id.checksum;
+    old->append_at_ns = entry.id.time_ns;
+    old->damaged = false;
+    old->live = true;
+    return true;
+}
+
 int needle_write_read_old(struct needle_write *w, const struct volume_gen *g, const struct needle_value *value, bool cached)
 {
     uint8_t head[NEEDLE_HEADER_BYTES];
@@ -121,6 +140,10 @@ int needle_write_read_old(struct needle_write *w, const struct volume_gen *g, co
         return read_old_stub(w, g, cached);
     if (pos + needle_record_bytes(g->version, value->size) > end)
         return DFS_ECORRUPT;
+    if (w->is_delete && cached && version_table_applies(g))
+        return DFS_EAGAIN; /* even a read from the page cache would make the kernel fetch a missing page */
+    if (w->is_delete && find_old_in_table(w, g))
+        return 0;
     rc = volume_gen_read_either(g, head, sizeof head, pos, cached);
     if (rc != 0)
         return rc == DFS_ESHORT ? DFS_ECORRUPT : rc;

@@ -2,6 +2,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
+#include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -10,12 +11,14 @@
 #include "needle/err.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
+#include "net/text/ascii.h"
 #include "volume/engine/coded/stub_table.h"
 #include "volume/engine/location/disk_location.h"
 #include "volume/engine/location/location_import.h"
 #include "volume/engine/location/location_names.h"
 #include "volume/engine/open/dat_scan.h"
 #include "volume/engine/raw/arrival_files.h"
+#include "volume/engine/replica/version_table.h"
 #include "volume/engine/store_internal.h"
 #include "volume/engine/vacuum/vacuum.h"
 #include "volume/engine/volume_remove.h"
@@ -93,9 +96,20 @@ static void quarantine_creation(const char *base)
 
 /* ---- one name ---- */
 
+/* A stat() of each volume would read all inodes of the directory, with hundreds of seeks, before anything is served.  Names come
+ * in sorted order, so the earlier ones usually tell as much: B.ckp, B.dat, B.ver. */
 struct listing {
     struct disk_location *loc;
+    char with_checkpoint[NAME_MAX + 1], with_dat[NAME_MAX + 1]; /* the last such base names */
 };
+
+static void note_base(struct bytes name, const char *suffix, char out[NAME_MAX + 1])
+{
+    struct bytes base;
+
+    if (name_strip_suffix(name, suffix, &base))
+        (void)snprintf(out, NAME_MAX + 1, "%.*s", (int)base.n, base.p);
+}
 
 /* Our path for a base name, or false when the name is none of a volume. */
 static bool base_path(const struct disk_location *loc, struct bytes base, char out[VOLUME_PATH_MAX])
@@ -152,6 +166,26 @@ static int recover_vacuum(struct disk_location *loc, struct bytes base)
     return 0; /* B.cpc still there keeps the volume from being opened */
 }
 
+static bool is_unfinished_versions(const struct disk_location *loc, const char *name)
+{
+    const char *infix = strstr(name, VERSION_BUILDER_INFIX);
+    char path[VOLUME_PATH_MAX];
+    uint64_t revision;
+
+    return infix != NULL && bytes_u64(bytes_str(infix + strlen(VERSION_BUILDER_INFIX)), &revision) &&
+           base_path(loc, bytes_of(name, (size_t)(infix - name)), path);
+}
+
+/* Release 0.5.0 leaves the table of a volume that it removes. */
+static bool is_orphaned_versions(const struct listing *l, const char *name)
+{
+    char path[VOLUME_PATH_MAX];
+    struct bytes base;
+
+    return name_strip_suffix(bytes_str(name), VERSION_TABLE_SUFFIX, &base) && !bytes_eq(base, bytes_str(l->with_dat)) &&
+           base_path(l->loc, base, path) && !has_volume(path);
+}
+
 static int on_side_file(const char *name, void *arg)
 {
     struct listing *l = arg;
@@ -161,9 +195,14 @@ static int on_side_file(const char *name, void *arg)
     if (l->loc->read_only)
         return 0; /* what is unfinished keeps its volume from being opened */
     arrival_files_recover(l->loc->dir, name);
+    note_base(text, VOLUME_CHECKPOINT_SUFFIX, l->with_checkpoint);
+    note_base(text, ".dat", l->with_dat);
+    if ((is_unfinished_versions(l->loc, name) || is_orphaned_versions(l, name)) && disk_location_path(l->loc, name, path) == 0)
+        (void)disk_unlink(path);
     if (name_strip_suffix(text, SIDE_SUFFIX_NOTE, &base) && base_path(l->loc, base, path))
         (void)set_aside(l->loc, path);
-    if (name_strip_suffix(text, ".dat", &base) && base_path(l->loc, base, path) && is_unfinished_creation(path))
+    if (name_strip_suffix(text, ".dat", &base) && !bytes_eq(base, bytes_str(l->with_checkpoint)) &&
+        base_path(l->loc, base, path) && is_unfinished_creation(path))
         quarantine_creation(path);
     if (name_strip_suffix(text, VACUUM_COMMIT_SUFFIX, &base) || name_strip_suffix(text, VACUUM_DAT_SUFFIX, &base) ||
         name_strip_suffix(text, VACUUM_IDX_SUFFIX, &base) || name_strip_suffix(text, VACUUM_LDB_SUFFIX, &base) ||

@@ -12,6 +12,7 @@
 #include "net/sys/possible_times.h"
 #include "volume/engine/append/writer_inbox.h"
 #include "volume/engine/location/location_names.h"
+#include "volume/engine/replica/version_table.h"
 #include "volume/engine/store_internal.h"
 #include "volume/engine/store_quarantine.h"
 #include "volume/engine/volume_remove.h"
@@ -153,6 +154,7 @@ int volume_quarantine_files(const struct volume *v)
     struct stat st;
     int rc = disk_stat(volume_path(v, ".dat", path), &st) != DFS_ENOTFOUND ? move_volume(&m, v) : 0;
 
+    version_table_remove(v);
     if (rc == 0)
         rc = disk_list(m.loc->dir, move_leftover, &m);
     return rc == 0 ? disk_sync_folder(m.loc->dir) : rc;

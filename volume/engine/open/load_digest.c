@@ -5,10 +5,12 @@
 #include "volume/engine/open/volume_load.h"
 #include "volume/engine/replica/digest_state.h"
 #include "volume/engine/replica/version_id.h"
+#include "volume/engine/replica/version_table.h"
 
 struct replay {
     struct digest_state *digest_state; /* a scratch state */
     struct version_reader reader;
+    struct version_table_reader table;
     struct needle_map *before; /* the keys of the new entries, with their records at the checkpoint; NULL = none had one */
     uint64_t live_count, now_ns;
 };
@@ -24,6 +26,17 @@ static uint64_t entry_count_of(const struct load *l, uint64_t idx_bytes)
 }
 
 /* ---- the entries after the checkpoint ---- */
+
+/* After a bulk delete, the records that the new entries replace are all over the .dat. */
+static int find_version(struct replay *r, const struct idx_row *row, struct version_id *out)
+{
+    struct version_entry entry;
+
+    if (!version_table_read(&r->table, row, &entry))
+        return version_read(&r->reader, row, out);
+    *out = entry.id;
+    return 0;
+}
 
 /* Of a key's new entries, only the live one adds to the digest. */
 static int add_new(struct load *l, const struct idx_row *row, void *arg)
@@ -60,7 +73,7 @@ static int take_off_old(uint64_t key, const struct needle_value *old, void *arg)
 {
     struct replay *r = arg;
     struct version_id id;
-    int rc = version_read(&r->reader, &(struct idx_row){key, old->offset, old->size}, &id);
+    int rc = find_version(r, &(struct idx_row){key, old->offset, old->size}, &id);
 
     if (rc != 0 || old->offset.units8 == 0 || needle_is_filler(&(struct needle_header){id.cookie, key, id.size}))
         return rc;
@@ -71,7 +84,7 @@ static int take_off_old(uint64_t key, const struct needle_value *old, void *arg)
 
 static int replay(struct load *l, const struct volume_gen *g, uint64_t live_count, struct digest_file *f)
 {
-    struct replay r = {.digest_state = digest_state_new(), .reader.gen = g, .live_count = f->live_count};
+    struct replay r = {.digest_state = digest_state_new(), .reader.gen = g, .table.gen = g, .live_count = f->live_count};
     uint64_t from = l->ckp.idx_bytes;
     int rc = 0;
 
@@ -93,6 +106,7 @@ static int replay(struct load *l, const struct volume_gen *g, uint64_t live_coun
     f->live_count = r.live_count;
     needle_map_free(r.before);
     version_reader_release(&r.reader);
+    version_table_reader_release(&r.table);
     digest_state_free(r.digest_state);
     return rc;
 }

@@ -19,6 +19,7 @@
 #include "volume/engine/read/cached_read.h"
 #include "volume/engine/read/direct_buffer.h"
 #include "volume/engine/read/gen_read.h"
+#include "volume/engine/replica/version_table.h"
 #include "volume/engine/store.h"
 #include "volume/engine/store_internal.h"
 #include "volume/engine/store_space.h"
@@ -208,11 +209,32 @@ static int fetch_cached(struct needle_read *r, struct volume_gen *g)
     return r->coded ? take_stub(r, g, buf, now_s) : take_whole(r, g, buf, now_s);
 }
 
+/* Only the record itself can prove a cookie wrong. */
+static bool take_from_table(struct needle_read *r)
+{
+    struct version_entry entry;
+
+    if (!version_table_find(r->gen, &(struct idx_row){r->fid.key, r->value.offset, r->value.size}, &entry))
+        return false;
+    if (!r->skip_cookie && !cookie_eq(entry.id.cookie, r->fid.cookie))
+        return false;
+    r->version = r->gen->version;
+    r->needle = (struct needle){.cookie = entry.id.cookie,
+                                .key = entry.id.key,
+                                .body_bytes = entry.id.size,
+                                .data_bytes = entry.data_bytes,
+                                .append_at_ns = entry.id.time_ns};
+    r->in_memory = true;
+    return true;
+}
+
 static int fetch_blocking(struct needle_read *r)
 {
     uint64_t now_s = clock_wall_s();
     int rc;
 
+    if (r->cookie_only && take_from_table(r))
+        return 0;
     if (r->range.bytes != 0)
         return needle_read_range(r, r->gen, false);
     if (!read_whole(r))
@@ -434,6 +456,8 @@ static int start(struct needle_read *r)
     rc = locate(r, g);
     if (rc != 0)
         return rc == DFS_ENOTFOUND && r->read_trash ? fetch_from_trash(r) : rc;
+    if (r->cookie_only && version_table_applies(g))
+        return fetch_by_pool(r, g);
     r->is_checked_by_reader = is_cheaper_from_file(r, g);
     if (r->is_checked_by_reader)
         r->range.bytes = 0;

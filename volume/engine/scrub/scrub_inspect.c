@@ -65,6 +65,7 @@ static int inspect_record(struct scrub_run *r, struct inspection *s, bool *lost)
         return rc;
     if (framed && needle_decode_split(version, bytes_of(head, sizeof head), bytes_of(p, (size_t)(bytes - trail_at)), &n) == 0) {
         s->id = version_id_of(version, &n);
+        s->data_bytes = n.data_bytes;
         s->meta_sum = meta_hash(version, &n);
         s->state = n.body_bytes == 0 || skips_data || crc32c_matches(n.checksum, s->data_crc) ? RECORD_INTACT : RECORD_BAD_DATA;
         return 0;

@@ -11,6 +11,7 @@
 #include "volume/engine/read/gen_read.h"
 #include "volume/engine/read/hot_windows.h"
 #include "volume/engine/replica/digest_state.h"
+#include "volume/engine/replica/version_table.h"
 #include "volume/engine/scrub/scrub_run.h"
 #include "volume/engine/volume_vif.h"
 
@@ -84,6 +85,8 @@ static int read_entry(struct scrub_run *r, const struct idx_row *row, struct sus
     }
     if (d->live)
         drop_damaged_pages(r, row);
+    if (d->seen.state == RECORD_INTACT && !idx_row_deletes(row))
+        version_builder_add(r->versions, &(struct version_entry){needle_offset_bytes(row->offset), d->seen.id, d->seen.data_bytes});
     r->intact_count += d->seen.state == RECORD_INTACT;
     *scrub_meta_sum_for(r, d) += d->seen.meta_sum;
     b->found += d->live ? d->seen.hash : 0;
@@ -268,6 +271,19 @@ static int check_repairs_persist(struct volume *v, void *arg)
     return volume_gen_peek(v) == arg && v->vacuum == NULL ? 0 : DFS_ESTALE;
 }
 
+/* Runs on the writer.  A record that seemed intact and was replaced all the same had a wrong cookie or time when it was read. */
+static int install_versions(struct volume *v, void *arg)
+{
+    struct scrub_run *r = arg;
+
+    for (uint32_t i = 0; i < r->suspect_count; i++)
+        if (r->suspects[i].seen.state == RECORD_INTACT && suspect_is_repairable(&r->suspects[i]))
+            return 0;
+    if (volume_gen_peek(v) == r->gen)
+        version_builder_install(r->versions, r->gen);
+    return 0;
+}
+
 static int repair_all(struct scrub_run *r)
 {
     bool same_file = is_same_file(r);
@@ -317,6 +333,8 @@ static int run(struct scrub_run *r)
         remove_appended(r, &changes);
     else
         report_index_changed(r);
+    if (r->pass->part == NULL && r->index_intact)
+        r->versions = version_builder_new(r->gen, r->gen->revision);
     rc = scrub_each_entry(r, read_entry);
     if (rc == 0)
         rc = scrub_choose(r);
@@ -326,6 +344,8 @@ static int run(struct scrub_run *r)
         check_digest(r);
     if (rc == 0 && r->index_intact && !r->overflows)
         rc = volume_on_writer(r->volume, update_meta_sums, r);
+    if (rc == 0 && r->versions != NULL && !r->overflows)
+        rc = volume_on_writer(r->volume, install_versions, r);
     if (r->overflows)
         report(r, 0, false, "more than %u records are corrupt; the others are left for the next pass", SCRUB_SUSPECTS_MAX);
     r->pass->needs_all |= r->overflows;
@@ -345,6 +365,7 @@ int store_scrub(struct store *s, struct scrub_pass *pass)
         pass->irreparable = pass->needs_all = true;
         rc = 0;
     }
+    version_builder_free(r.versions);
     scrub_index_close(&r);
     free(r.suspects);
     volume_unref(r.volume);

@@ -33,6 +33,7 @@ struct inspection {
     struct version_id id; /* key and size come from the index entry */
     uint64_t hash;        /* of id */
     uint32_t data_crc;    /* of RECORD_BAD_DATA */
+    uint32_t data_bytes;  /* of RECORD_INTACT */
     uint16_t meta_sum;
     bool header_agrees;
 };
@@ -89,6 +90,7 @@ struct scrub_run {
     bool overflows; /* there are more than SCRUB_SUSPECTS_MAX */
     uint64_t intact_count;
     uint32_t failed_fetches; /* consecutive */
+    struct version_builder *versions; /* may be NULL */
 };
 
 static inline uint64_t scrub_record_bytes(const struct scrub_run *r, const struct idx_row *row)

@@ -6,7 +6,7 @@
  *   2. No vacuum is running. A later one does not copy the record.
  *   3. A checkpoint covers the record, so recovery cannot take it for a torn write, and what replaced it is on the disk.
  *   4. Every read that began before step 1 has ended, and no raw copy of the volume has been active recently.
- *   5. Its header agrees with its index entry.
+ *   5. Its header, or its entry in the version table, agrees with its index entry.
  * Nothing is recorded on disk. After a restart the dead records are found again, and those with a hole are skipped. */
 #include <fcntl.h>
 
@@ -19,6 +19,7 @@
 #include "volume/engine/location/disk_location.h"
 #include "volume/engine/raw/index_check.h"
 #include "volume/engine/read/gen_read.h"
+#include "volume/engine/replica/version_table.h"
 #include "volume/engine/store_space.h"
 
 /* When punching has made no progress for this long, the dead records that wait for it count as garbage for vacuum. */
@@ -179,7 +180,11 @@ static int check_header(const struct round *r, const struct idx_row *row)
 {
     uint8_t head[NEEDLE_HEADER_BYTES + 4];
     struct needle_header h;
+    struct version_entry entry;
     uint32_t data_bytes;
+
+    if (version_table_find(r->gen, row, &entry))
+        return row->size - entry.data_bytes <= NEEDLE_HOLE_KEPT_BYTES ? 0 : DFS_ECORRUPT;
     int rc = volume_gen_read(r->gen, head, sizeof head, needle_offset_bytes(row->offset));
 
     if (rc != 0)

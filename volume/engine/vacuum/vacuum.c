@@ -24,6 +24,7 @@
 #include "volume/engine/location/disk_location.h"
 #include "volume/engine/preallocate.h"
 #include "volume/engine/replica/digest_state.h"
+#include "volume/engine/replica/version_table.h"
 #include "volume/engine/store.h"
 #include "volume/engine/store_expiry.h"
 #include "volume/engine/store_internal.h"
@@ -310,6 +311,8 @@ static void run_publish(struct writer_cmd *cmd)
         v->ldb_other = !v->ldb_other;
     }
     c->gen->deferred = r->deferred;
+    version_table_remove(v);
+    version_builder_install(r->versions, c->gen);
     volume_publish(v, c->gen);
     r->map = NULL;
     r->deferred = NULL;

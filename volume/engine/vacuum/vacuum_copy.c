@@ -20,6 +20,7 @@
 #include "volume/engine/coded/stub_table.h"
 #include "volume/engine/read/gen_read.h"
 #include "volume/engine/replica/digest_state.h"
+#include "volume/engine/replica/version_table.h"
 #include "volume/engine/trash/intake.h"
 #include "volume/engine/vacuum/deferred_copy.h"
 #include "volume/engine/vacuum/vacuum.h"
@@ -116,6 +117,8 @@ int vacuum_copy_open(struct vacuum *r)
         rc = disk_open(volume_path(r->volume, VACUUM_IDX_SUFFIX, path), O_RDWR | O_CREAT | O_EXCL, &r->idx_fd);
     if (rc == 0)
         rc = copy_front(r);
+    if (rc == 0 && r->conversion == NULL && !r->late.is_used)
+        r->versions = version_builder_new(r->gen, r->sb.compact_revision);
     return rc == 0 ? make_maps(r) : rc;
 }
 
@@ -359,6 +362,13 @@ bool vacuum_let_expire(struct vacuum *r, const struct needle *n)
     return true;
 }
 
+static void note_version(struct vacuum *r, uint64_t new_pos, const struct needle *n)
+{
+    struct version_entry entry = version_entry_of(new_pos, n);
+
+    version_builder_add(r->versions, &entry);
+}
+
 /* A record that is whole in memory. */
 static int judge_small(struct vacuum *r, const struct idx_row *row, struct bytes rec, bool may_expire, bool *expired)
 {
@@ -370,8 +380,10 @@ static int judge_small(struct vacuum *r, const struct idx_row *row, struct bytes
         report_corrupt(r, row, "it does not match its index entry");
     else if (needle_verify(&n, data) != 0)
         report_corrupt(r, row, "checksum");
+    else if (may_expire && vacuum_let_expire(r, &n))
+        *expired = true;
     else
-        *expired = may_expire && vacuum_let_expire(r, &n);
+        note_version(r, r->dat_bytes, &n);
     return 0;
 }
 
@@ -435,7 +447,7 @@ static int copy_large(struct vacuum *r, const struct idx_row *row, uint64_t n, b
 {
     struct needle needle;
     uint32_t data_bytes, crc = 0;
-    uint64_t data_at = needle_data_offset(r->gen->version);
+    uint64_t data_at = needle_data_offset(r->gen->version), new_pos = r->dat_bytes;
     int rc = read_ends(r, row, n, &needle, &data_bytes);
 
     *expired = false;
@@ -452,6 +464,8 @@ static int copy_large(struct vacuum *r, const struct idx_row *row, uint64_t n, b
         report_corrupt(r, row, "it does not match its index entry");
     else if (!crc32c_matches(needle.checksum, crc))
         report_corrupt(r, row, "checksum");
+    else
+        note_version(r, new_pos, &needle);
     return 0;
 }
 

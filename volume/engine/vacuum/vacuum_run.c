@@ -7,6 +7,7 @@
 #include "needle/err.h"
 #include "net/sys/clock.h"
 #include "volume/engine/location/disk_location.h"
+#include "volume/engine/replica/version_table.h"
 #include "volume/engine/vacuum/vacuum.h"
 #include "volume/engine/volume_remove.h"
 
@@ -40,6 +41,7 @@ void vacuum_run_free(struct vacuum *r)
     char path[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX];
     bool remove_map = r->map != NULL && r->map_in_folder && is_served(v);
 
+    version_builder_free(r->versions);
     version_reader_release(&r->copy_reader);
     if (r->copy_gen != NULL) {
         r->copy_gen->fd = -1;

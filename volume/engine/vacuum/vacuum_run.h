@@ -70,6 +70,7 @@ struct vacuum {
     struct needle_map *map;
     bool map_in_folder; /* leveldb, in the folder that the volume does not use */
     struct needle_map *dropped; /* expired ones that the old map still has, with their old places */
+    struct version_builder *versions; /* may be NULL */
     uint64_t corrupt;
 
     /* for an in-place vacuum */
