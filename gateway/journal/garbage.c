@@ -6,16 +6,17 @@
  * on what they keep.  One of these three jobs runs at a time. */
 #include "gateway/journal/state.h"
 
+#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 
 #include "needle/array.h"
 #include "needle/check.h"
 #include "needle/err.h"
+#include "needle/order.h"
 #include "net/sys/log.h"
 #include "net/sys/possible_times.h"
 
-#define DELETES_IN_FLIGHT 24u /* the writes need connections too */
 #define DELETE_TIMEOUT_MS 10000u
 #define BATCH_RUNS_MAX 65536u /* so that the ids of a batch can be counted in 32 bits */
 #define DELETES_WORTH_A_COMMIT 4096u /* which keeps a successor from repeating them */
@@ -23,6 +24,9 @@
 #define LIST_PATIENCE_MS 30000u
 #define HANDOVER_PATIENCE_MS 500u
 #define CONTRADICTION_LOG_MS 3600000u
+
+/* The journals of a process share their connections, so only this one may exceed the least window. */
+static _Atomic(const struct journal *) widened;
 
 static uint64_t now_s(const struct journal *j)
 {
@@ -65,7 +69,7 @@ static bool choose(struct journal *j, bool (*qualifies)(const struct journal *j,
             continue;
         if (!journal_allocated(j, ARRAY_RESERVE(g->chosen, g->chosen_cap, g->chosen_count + 1ull) ? 0 : DFS_ENOMEM))
             return false;
-        g->chosen[g->chosen_count++] = (struct chosen_run){.index = i, .count = dead->v[i].count};
+        g->chosen[g->chosen_count++] = (struct chosen_run){.first = dead->v[i].first, .index = i, .count = dead->v[i].count};
     }
     return g->chosen_count >= min;
 }
@@ -139,6 +143,23 @@ static bool prepare_delete(struct delete_batch *b, uint32_t index, uint32_t slot
     return !chosen->has_failed;
 }
 
+static void give_up_wide_window(const struct journal *j)
+{
+    (void)atomic_compare_exchange_strong(&widened, &j, NULL);
+}
+
+static void apply_window(struct journal *j)
+{
+    struct garbage *g = &j->garbage;
+    const struct journal *owner = NULL;
+
+    if (g->window.size == DELETE_WINDOW_MIN)
+        give_up_wide_window(j);
+    else if (!atomic_compare_exchange_strong(&widened, &owner, j) && owner != j)
+        g->window.size = DELETE_WINDOW_MIN;
+    g->batch.limit = g->window.size;
+}
+
 static bool on_deleted(struct delete_batch *b, uint32_t index, const struct object_op *op)
 {
     struct journal *j = CONTAINER_OF(b, struct journal, garbage.batch);
@@ -146,8 +167,11 @@ static bool on_deleted(struct delete_batch *b, uint32_t index, const struct obje
     struct chosen_run *chosen = op->req.arg;
 
     (void)index;
-    if (op->rc == 0 || op->is_gone)
+    if (op->rc == 0 || op->is_gone) {
+        delete_window_count(&g->window, journal_now_ms(j));
+        apply_window(j);
         return true;
+    }
     if (!chosen->has_failed && g->failed_count < ARRAY_LEN(g->failed_volumes))
         g->failed_volumes[g->failed_count++] = op->fid.volume_id;
     chosen->has_failed = true;
@@ -161,6 +185,7 @@ static void on_batch_done(struct delete_batch *b, int rc)
     struct garbage *g = &j->garbage;
     bool is_vanishing = journal_is_vanishing(j);
 
+    give_up_wide_window(j);
     if (rc != 0)
         return;
     for (const struct chosen_run *chosen = g->chosen; chosen < g->chosen + g->chosen_count; chosen++) {
@@ -184,6 +209,14 @@ static void on_batch_done(struct delete_batch *b, int rc)
     end_job(j);
 }
 
+/* The deletes of one volume share a flush, and neighboring keys share a page of its version table or its .dat. */
+static int order_by_place(const void *a, const void *b)
+{
+    const struct fid *x = &((const struct chosen_run *)a)->first, *y = &((const struct chosen_run *)b)->first;
+
+    return x->volume_id != y->volume_id ? order_by_u32(&x->volume_id, &y->volume_id) : order_by_u64(&x->key, &y->key);
+}
+
 static void start_deleting(struct journal *j)
 {
     struct garbage *g = &j->garbage;
@@ -192,14 +225,20 @@ static void start_deleting(struct journal *j)
     g->client.timeout_ms = DELETE_TIMEOUT_MS;
     g->client.retries = 1;
     g->next_run = g->next_id = g->failed_count = 0;
+    qsort(g->chosen, g->chosen_count, sizeof *g->chosen, order_by_place);
+    delete_window_resume(&g->window, journal_now_ms(j));
     g->batch =
-        (struct delete_batch){.window = DELETES_IN_FLIGHT, .prepare = prepare_delete, .result = on_deleted, .done = on_batch_done};
+        (struct delete_batch){.window = DELETE_WINDOW_MAX, .prepare = prepare_delete, .result = on_deleted, .done = on_batch_done};
+    apply_window(j);
     for (uint32_t i = 0; i < g->chosen_count; i++)
         g->batch.count += g->chosen[i].count;
     begin_job(g, GARBAGE_DELETING);
 
     int rc = delete_batch_start(&g->client, &g->batch);
-    if (rc != DFS_EAGAIN && journal_allocated(j, rc))
+    if (rc == DFS_EAGAIN)
+        return;
+    give_up_wide_window(j);
+    if (journal_allocated(j, rc))
         on_batch_done(&g->batch, 0);
 }
 

@@ -8,6 +8,7 @@
 
 #include <sys/queue.h>
 
+#include "gateway/journal/delete_window.h"
 #include "gateway/journal/failure_report.h"
 #include "gateway/journal/fetch.h"
 #include "gateway/journal/pin_change.h"
@@ -171,6 +172,7 @@ struct garbage {
 
     /* The runs that are being deleted or written to a list, as indexes into root.dead.  Meanwhile that array only grows. */
     struct chosen_run {
+        struct fid first;
         uint32_t index, count;
         bool has_failed;
     } *chosen;
@@ -178,6 +180,7 @@ struct garbage {
 
     struct object_client client;
     struct delete_batch batch;
+    struct delete_window window;
     uint32_t next_run, next_id; /* of the batch */
     uint32_t failed_volumes[64], failed_count; /* the rest of the batch skips these */
     uint32_t list; /* the index of the one that is being read */

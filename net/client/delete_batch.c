@@ -10,6 +10,7 @@ struct delete_slot {
     struct object_op op;
     struct delete_batch *batch;
     uint32_t index;
+    bool is_busy;
 };
 
 static void on_deleted(struct object_op *op, int rc);
@@ -37,11 +38,20 @@ static void start_next(struct delete_slot *s)
         if (!b->prepare(b, s->index, (uint32_t)(s - b->slots), &s->op.req))
             continue;
         if (object_start(b->client, &s->op) == 0) {
+            s->is_busy = true;
             b->running++;
             return;
         }
         report(s);
     }
+}
+
+/* `ended` of the running deletes have ended, and are still counted. */
+static void fill_slots(struct delete_batch *b, uint32_t ended)
+{
+    for (uint32_t i = 0; i < slot_count(b) && (b->limit == 0 || b->running - ended < b->limit); i++)
+        if (!b->slots[i].is_busy)
+            start_next(&b->slots[i]);
 }
 
 static void free_slots(struct delete_batch *b)
@@ -67,7 +77,8 @@ static void on_deleted(struct object_op *op, int rc)
 
     (void)rc;
     report(s);
-    start_next(s);
+    s->is_busy = false;
+    fill_slots(s->batch, 1);
     drop_running(s->batch);
 }
 
@@ -79,10 +90,9 @@ int delete_batch_start(const struct object_client *c, struct delete_batch *b)
     b->is_cancelled = false;
     if (b->count > 0 && (b->slots = calloc(slot_count(b), sizeof *b->slots)) == NULL)
         return DFS_ENOMEM;
-    for (uint32_t i = 0; i < slot_count(b); i++) {
+    for (uint32_t i = 0; i < slot_count(b); i++)
         b->slots[i].batch = b;
-        start_next(&b->slots[i]);
-    }
+    fill_slots(b, 0);
     if (b->running > 0)
         return DFS_EAGAIN;
     free_slots(b);

@@ -8,6 +8,7 @@
 struct delete_batch {
     uint32_t count;  /* of objects */
     uint32_t window; /* deletes in flight; at least 1 */
+    uint32_t limit;  /* fewer than that, or 0; result() may change it */
     /* Sets req->fid for object `index`, and any other field but `kind` and `done`.  slot is below `window`, and is not shared with
      * another delete in flight.  Returning false skips the object. */
     bool (*prepare)(struct delete_batch *b, uint32_t index, uint32_t slot, struct object_request *req);
