@@ -885,7 +885,7 @@ const struct option option_table[] = {
     {"force", NULL, IN(FS_CHECK), OPTION_BOOL, TOOL(force), 0, 0, 0, NULL, "false", NULL,
      "With -repair, delete orphaned needles even if they may be the files of a file system that was lost.", NULL},
     {"verify", NULL, IN(FS_CHECK), OPTION_BOOL, TOOL(verifies_ids), 0, 0, 0, NULL, "false", NULL,
-     "Read the header of every needle and compare its cookie, instead of trusting the volumes' indexes. This takes a seek each.",
+     "Read each needle's cookie from its header instead of the volume's version table. This takes a seek each.",
      NULL},
     {"readOnly", NULL, IN(FS_KEY), OPTION_BOOL, TOOL(is_read_only), 0, 0, 0, NULL, "false", NULL, "Let the new key only read.",
      NULL},
@@ -964,7 +964,7 @@ const struct option option_table[] = {
     {"force", NULL, IN(S3_CHECK), OPTION_BOOL, TOOL(force), 0, 0, 0, NULL, "false", NULL,
      "With -repair, delete orphaned needles even if they may be the objects of a partition that was lost.", NULL},
     {"verify", NULL, IN(S3_CHECK), OPTION_BOOL, TOOL(verifies_ids), 0, 0, 0, NULL, "false", NULL,
-     "Read the header of every needle and compare its cookie, instead of trusting the volumes' indexes. This takes a seek each.",
+     "Read each needle's cookie from its header instead of the volume's version table. This takes a seek each.",
      NULL},
     {"force", NULL, IN(JOURNAL_CHECK), OPTION_BOOL, TOOL(force), 0, 0, 0, NULL, "false", NULL,
      "Clean up after an interrupted create or clone without waiting a day. No such command may be running, and all volume servers "

@@ -1,5 +1,8 @@
 /* The inodes and the garbage queue come first, and say what the other rows must add up to.  Each other row is subtracted from such
- * a balance, and all balances must be 0 in the end. */
+ * a balance, and all balances must be 0 in the end.
+ *
+ * The balances are in paged arrays.  A pointer to an inode is therefore valid only until the next one is looked up, which
+ * add_finding() does too. */
 #include "cli/fs/fs_audit.h"
 
 #include <inttypes.h>
@@ -23,7 +26,8 @@
 #define FIND(list, number)                                                                                                         \
     ((list).count != 0 ? bsearch(&(uint64_t){number}, (list).v, (list).count, sizeof *(list).v, order_by_u64) : NULL)
 
-#define PATH_BYTES 1024u /* a longer path loses its beginning */
+#define PATH_BYTES       1024u /* a longer path loses its beginning */
+#define NAME_PIECE_BYTES 32u
 
 const struct fs_audit_range fs_audit_ranges[FS_AUDIT_RANGES] = {
     {"s", "t"}, {"v", "w"}, {"n", "o"}, {"g", "h"}, {"", "g"}, {"h", "n"}, {"o", "s"}, {"t", "v"}, {"w", ""},
@@ -37,7 +41,7 @@ struct audit_inode {
     uint64_t parent;               /* by its row, and then by its first entry */
     uint64_t trash_number;         /* until its entry in the garbage queue is found */
     uint64_t entries, xattr_bytes; /* balances */
-    size_t name_at;                /* in `names`; 0: it has no name yet */
+    uint64_t name_at;              /* its first piece in `names`, counted from 1; 0: it has no name yet */
     uint32_t type, links, counted_links, xattrs;
     uint16_t rights;                          /* of the mode */
     bool lacks_access_acl, lacks_default_acl; /* until its row is found */
@@ -58,9 +62,8 @@ struct audit_content {
 };
 
 struct audit_needle {
-    uint64_t content;
-    struct fid fid;
-    uint32_t size;
+    uint64_t content, volume_id, key;
+    uint32_t cookie, size;
     uint64_t live_bytes; /* a balance */
 };
 
@@ -68,6 +71,88 @@ struct row {
     struct bytes key, value;
     struct arena arena;
 };
+
+/* ---- the balances; a lookup returns NULL if there is none ---- */
+
+static const struct audit_inode *find_inode(struct fs_audit *a, uint64_t id)
+{
+    uint64_t index = paged_array_find(&a->inodes, id);
+
+    return index < a->inodes.count ? paged_array_get(&a->inodes, index) : NULL;
+}
+
+static struct audit_inode *edit_inode(struct fs_audit *a, uint64_t id)
+{
+    uint64_t index = paged_array_find(&a->inodes, id);
+
+    return index < a->inodes.count ? paged_array_edit(&a->inodes, index) : NULL;
+}
+
+static struct audit_content *edit_content(struct fs_audit *a, uint64_t number)
+{
+    uint64_t index = paged_array_find(&a->contents, number);
+
+    return index < a->contents.count ? paged_array_edit(&a->contents, index) : NULL;
+}
+
+static struct audit_needle *edit_needle(struct fs_audit *a, uint64_t content, const struct fid *fid)
+{
+    uint64_t index = paged_array_lower_bound(&a->needles, (struct paged_key){{content, fid->volume_id, fid->key}});
+
+    if (index == a->needles.count)
+        return NULL;
+    struct audit_needle *d = paged_array_edit(&a->needles, index);
+
+    return d->content == content && d->volume_id == fid->volume_id && d->key == fid->key ? d : NULL;
+}
+
+static struct fid fid_of(const struct audit_needle *d)
+{
+    return (struct fid){.volume_id = (uint32_t)d->volume_id, .key = d->key, .cookie = d->cookie};
+}
+
+int fs_audit_error(const struct fs_audit *a)
+{
+    const struct paged_array *arrays[] = {&a->inodes, &a->contents, &a->needles, &a->names};
+
+    for (size_t i = 0; i < ARRAY_LEN(arrays); i++)
+        if (arrays[i]->rc != 0)
+            return arrays[i]->rc;
+    return 0;
+}
+
+/* The last piece of a name ends with a zero. */
+static int set_name(struct fs_audit *a, struct audit_inode *n, struct bytes name)
+{
+    int rc = 0;
+
+    n->name_at = a->names.count + 1;
+    for (size_t at = 0; at <= name.n && rc == 0; at += NAME_PIECE_BYTES) {
+        char piece[NAME_PIECE_BYTES] = {0};
+
+        if (at < name.n)
+            memcpy(piece, name.p + at, min_u64(name.n - at, sizeof piece));
+        rc = paged_array_append(&a->names, piece, sizeof piece);
+    }
+    return rc;
+}
+
+/* Returns the length, which is 0 if the inode has no name. */
+static size_t read_name(struct fs_audit *a, const struct audit_inode *n, char out[PATH_BYTES])
+{
+    size_t length = 0, part = NAME_PIECE_BYTES;
+
+    if (n->name_at == 0)
+        return 0;
+    for (uint64_t i = n->name_at - 1; i < a->names.count && part == NAME_PIECE_BYTES && length < PATH_BYTES; i++) {
+        const char *piece = paged_array_get(&a->names, i);
+
+        part = strnlen(piece, NAME_PIECE_BYTES);
+        memcpy(out + length, piece, part);
+        length += part;
+    }
+    return length;
+}
 
 /* ---- findings ---- */
 
@@ -77,21 +162,21 @@ struct path {
 };
 
 /* It begins with `?` if the way to the root is lost or too long. */
-static struct path path_of(const struct fs_audit *a, uint64_t id)
+static struct path path_of(struct fs_audit *a, uint64_t id)
 {
-    char raw[PATH_BYTES], *end = raw + sizeof raw, *start = end;
+    char name[PATH_BYTES], raw[PATH_BYTES], *end = raw + sizeof raw, *start = end;
     struct path path = {0};
 
     while (id != FS_ROOT_ID) {
-        const struct audit_inode *n = FIND(a->inodes, id);
-        size_t length = n != NULL && n->name_at != 0 ? strlen(a->names.v + n->name_at) : 0;
+        const struct audit_inode *n = find_inode(a, id);
+        size_t length = n != NULL ? read_name(a, n, name) : 0;
 
         path.is_in_trash |= n != NULL && (n->links == 0 || subvolume_audit_is_removed(&a->subvolumes, id));
         if (length == 0 || length + 2 > (size_t)(start - raw)) {
             *--start = '?';
             break;
         }
-        start = memcpy(start - length, a->names.v + n->name_at, length);
+        start = memcpy(start - length, name, length);
         *--start = '/';
         id = n->parent;
     }
@@ -100,13 +185,15 @@ static struct path path_of(const struct fs_audit *a, uint64_t id)
 }
 
 /* The text follows the name of the inode, or that of the file system if `inode` is 0. */
-__attribute__((format(printf, 5, 6))) static void add_finding(const struct fs_audit *a, enum check_fault kind, uint64_t inode,
+__attribute__((format(printf, 5, 6))) static void add_finding(struct fs_audit *a, enum check_fault kind, uint64_t inode,
                                                               const struct fid *fid, const char *fmt, ...)
 {
     const char *name = a->system->entry->name;
     char text[512];
     va_list ap;
 
+    if (fs_audit_error(a) != 0)
+        return;
     va_start(ap, fmt);
     vsnprintf(text, sizeof text, fmt, ap);
     va_end(ap);
@@ -129,20 +216,6 @@ static bool is_judged(const struct fs_audit *a)
 }
 
 /* ---- the rows that set balances ---- */
-
-static int set_name(struct fs_audit *a, struct audit_inode *n, struct bytes name)
-{
-    size_t at = a->names.count + 1;
-
-    if (!ARRAY_RESERVE(a->names.v, a->names.cap, at + name.n + 1))
-        return DFS_ENOMEM;
-    if (name.n != 0)
-        memcpy(a->names.v + at, name.p, name.n);
-    a->names.v[at + name.n] = '\0';
-    a->names.count = at + name.n;
-    n->name_at = at;
-    return 0;
-}
 
 /* `truncation` is NULL for the content that the inode has now. */
 static int add_content(struct fs_audit *a, uint64_t inode, const Fs__InodeRow *row, const struct fs_garbage *truncation)
@@ -171,8 +244,9 @@ static int add_content(struct fs_audit *a, uint64_t inode, const Fs__InodeRow *r
         ++*(is_trash ? &a->counted.trash_files : &a->counted.files);
         *(is_trash ? &a->counted.trash_bytes : &a->counted.bytes) += row->inode->live_bytes;
     }
-    return (row->content | content.live_bytes | content.needle_bytes | content.inline_bytes) != 0 ? APPEND(a->contents, content)
-                                                                                                  : 0;
+    if ((row->content | content.live_bytes | content.needle_bytes | content.inline_bytes) == 0)
+        return 0;
+    return paged_array_append(&a->contents, &content, sizeof content);
 }
 
 static int take_inode(struct fs_audit *a, struct row *r)
@@ -201,7 +275,7 @@ static int take_inode(struct fs_audit *a, struct row *r)
     if (n.links == 0 || is_detached)
         rc = set_name(a, &n, fs_bytes(row->name));
     if (rc == 0)
-        rc = APPEND(a->inodes, n);
+        rc = paged_array_append(&a->inodes, &n, sizeof n);
     if (rc != 0)
         return rc;
     return add_content(a, n.id, row, NULL);
@@ -214,22 +288,24 @@ static int take_garbage(struct fs_audit *a, struct row *r)
 
     if (rc != 0)
         return rc;
-    struct audit_inode *n = FIND(a->inodes, g.row->inode);
+    struct audit_inode *n = edit_inode(a, g.row->inode);
     if (g.row->kind == FS__GARBAGE__KIND__CONTENT)
         return add_content(a, g.row->inode, g.row->truncated, &g);
     if (g.row->kind == FS__GARBAGE__KIND__INODE && n != NULL && n->trash_number == g.number)
         n->trash_number = 0;
     if (g.row->kind != FS__GARBAGE__KIND__REMAINS)
         return 0;
-    if (g.row->content != 0)
-        rc = APPEND(a->contents, (struct audit_content){.number = g.row->content, .use = BEING_DELETED});
+    struct audit_content remains = {.number = g.row->content, .use = BEING_DELETED};
+
+    if (remains.number != 0)
+        rc = paged_array_append(&a->contents, &remains, sizeof remains);
     return rc == 0 && g.row->inode != 0 ? APPEND(a->removed, g.row->inode) : rc;
 }
 
 static void sort_balances(struct fs_audit *a)
 {
-    if (!a->is_sorted && a->contents.count != 0)
-        qsort(a->contents.v, a->contents.count, sizeof *a->contents.v, order_by_u64);
+    if (!a->is_sorted)
+        (void)paged_array_sort(&a->contents);
     if (!a->is_sorted && a->removed.count != 0)
         qsort(a->removed.v, a->removed.count, sizeof *a->removed.v, order_by_u64);
     a->is_sorted = true;
@@ -237,35 +313,49 @@ static void sort_balances(struct fs_audit *a)
 
 /* ---- the rows that reduce them ---- */
 
+/* Returns false if the directory does not exist. */
+static bool count_entry(struct fs_audit *a, const struct fs_name *e, uint64_t *subvolume)
+{
+    struct audit_inode *directory = edit_inode(a, e->directory);
+    bool exists = directory != NULL;
+
+    if (exists) {
+        directory->entries--;
+        directory->counted_links += S_ISDIR(e->type);
+        *subvolume = directory->subvolume;
+    }
+    if (!exists || !S_ISDIR(directory->type) || directory->links == 0)
+        add_finding(a, FAULT_ROWS, e->directory, NULL, "has the entry '%.*s', but is no directory in use",
+                    BYTES_SHOWN(e->name, FS_NAME_MAX));
+    return exists;
+}
+
 static int take_name(struct fs_audit *a, struct row *r)
 {
+    uint64_t subvolume = 0;
     struct fs_name e;
     int rc = fs_name_decode(r->key, r->value, &e);
 
     if (rc != 0)
         return rc;
-    struct audit_inode *directory = FIND(a->inodes, e.directory), *n = FIND(a->inodes, e.id);
-    if (directory == NULL || !S_ISDIR(directory->type) || directory->links == 0)
-        add_finding(a, FAULT_ROWS, e.directory, NULL, "has the entry '%.*s', but is no directory in use",
-                    BYTES_SHOWN(e.name, FS_NAME_MAX));
-    if (directory != NULL) {
-        directory->entries--;
-        directory->counted_links += S_ISDIR(e.type);
-    }
+    bool has_directory = count_entry(a, &e, &subvolume);
+    struct audit_inode *n = edit_inode(a, e.id);
+
     if (n == NULL || n->type != e.type) {
         add_finding(a, FAULT_ROWS, e.directory, NULL, "has the entry '%.*s', whose inode %s", BYTES_SHOWN(e.name, FS_NAME_MAX),
                     n == NULL ? "does not exist" : "has another type");
         return 0;
     }
-    if (directory != NULL && n->subvolume != directory->subvolume && (n->subvolume != n->id || e.directory != FS_ROOT_ID))
-        add_finding(a, FAULT_ROWS, e.directory, NULL, "has the entry '%.*s', whose inode is in another subvolume",
-                    BYTES_SHOWN(e.name, FS_NAME_MAX));
     n->counted_links += S_ISDIR(e.type) ? 2 : 1;
     n->has_wrong_parent |= S_ISDIR(e.type) && n->parent != e.directory;
-    if (n->name_at != 0)
-        return 0;
-    n->parent = e.directory;
-    return set_name(a, n, e.name);
+    if (n->name_at == 0) {
+        n->parent = e.directory;
+        rc = set_name(a, n, e.name);
+    }
+    if (has_directory && n->subvolume != subvolume && (n->subvolume != n->id || e.directory != FS_ROOT_ID))
+        add_finding(a, FAULT_ROWS, e.directory, NULL, "has the entry '%.*s', whose inode is in another subvolume",
+                    BYTES_SHOWN(e.name, FS_NAME_MAX));
+    return rc;
 }
 
 static void take_acl(struct fs_audit *a, struct audit_inode *n, enum fs_acl_type type, struct bytes acl)
@@ -288,14 +378,14 @@ static int take_xattr(struct fs_audit *a, struct row *r)
     if (r->key.n <= ROW_HEAD_BYTES)
         return DFS_ECORRUPT;
     uint64_t id = be64_get(r->key.p + 1);
-    struct audit_inode *n = FIND(a->inodes, id);
+    struct audit_inode *n = edit_inode(a, id);
     enum fs_acl_type type = fs_acl_type_of(bytes_of(r->key.p + ROW_HEAD_BYTES, r->key.n - ROW_HEAD_BYTES));
 
-    if (n != NULL && type != FS_ACL_NONE)
-        take_acl(a, n, type, r->value);
     if (n != NULL) {
         n->xattrs--;
         n->xattr_bytes -= r->key.n - ROW_HEAD_BYTES + 1 + r->value.n;
+        if (type != FS_ACL_NONE)
+            take_acl(a, n, type, r->value);
     } else if (FIND(a->removed, id) == NULL) {
         add_finding(a, FAULT_ROWS, id, NULL, "does not exist, but has an xattr");
     }
@@ -310,7 +400,7 @@ static int take_needle(struct fs_audit *a, struct row *r)
     if (rc != 0)
         return rc;
     bool is_listed = needle_inventory_mark(a->inventory, &d.fid, 1);
-    struct audit_content *content = FIND(a->contents, d.content);
+    struct audit_content *content = edit_content(a, d.content);
     if (content == NULL && is_judged(a))
         add_finding(a, FAULT_ROWS, 0, &d.fid, "keeps the needle %s for a file that does not exist", needle_name_of(&d.fid).text);
     if (content == NULL || content->use == BEING_DELETED)
@@ -318,14 +408,9 @@ static int take_needle(struct fs_audit *a, struct row *r)
     content->needle_bytes -= d.row->size;
     if (!is_listed && (rc = fid_list_add(&a->unlisted, d.fid, 1)) != 0)
         return rc;
-    return APPEND(a->needles, (struct audit_needle){d.content, d.fid, d.row->size, d.row->live_bytes});
-}
+    struct audit_needle needle = {d.content, d.fid.volume_id, d.fid.key, d.fid.cookie, d.row->size, d.row->live_bytes};
 
-static int order_needles(const void *a, const void *b)
-{
-    const struct audit_needle *x = a, *y = b;
-
-    return x->content != y->content ? order_by_u64(&x->content, &y->content) : order_by_fid(&x->fid, &y->fid);
+    return paged_array_append(&a->needles, &needle, sizeof needle);
 }
 
 /* A needle that an extent names is never an orphan, even if its own row is lost. */
@@ -336,11 +421,11 @@ static int take_extent(struct fs_audit *a, struct row *r)
 
     if (rc != 0)
         return rc;
-    struct audit_content *content = FIND(a->contents, e.content);
-    struct audit_needle wanted = {.content = e.content}, *needle = NULL;
+    struct audit_content *content = edit_content(a, e.content);
+    struct fid fid = {0};
     if (e.row->needle != NULL) {
-        wanted.fid = fs_needle_fid(e.row->needle);
-        (void)needle_inventory_mark(a->inventory, &wanted.fid, 1);
+        fid = fs_needle_fid(e.row->needle);
+        (void)needle_inventory_mark(a->inventory, &fid, 1);
     }
     if (content == NULL && is_judged(a))
         add_finding(a, FAULT_ROWS, 0, NULL, "has an extent of the content %" PRIu64 ", which no file has", e.content);
@@ -357,9 +442,9 @@ static int take_extent(struct fs_audit *a, struct row *r)
         content->inline_bytes -= e.row->length;
         return 0;
     }
-    if (a->needles.count != 0)
-        needle = bsearch(&wanted, a->needles.v, a->needles.count, sizeof wanted, order_needles);
-    content->has_wrong_extent |= needle == NULL || needle->fid.cookie != wanted.fid.cookie || needle->size != e.row->needle->size;
+    struct audit_needle *needle = edit_needle(a, e.content, &fid);
+
+    content->has_wrong_extent |= needle == NULL || needle->cookie != fid.cookie || needle->size != e.row->needle->size;
     if (needle != NULL)
         needle->live_bytes -= e.row->length;
     return 0;
@@ -372,7 +457,7 @@ static int take_deferred_extent(struct fs_audit *a, const struct row *r)
 
     if (rc != 0)
         return rc;
-    struct audit_content *content = FIND(a->contents, e.content);
+    struct audit_content *content = edit_content(a, e.content);
     if (content != NULL) {
         content->queued_bytes -= e.length;
         content->queued_ends += e.end;
@@ -396,7 +481,7 @@ static int take_queue_row(struct fs_audit *a, struct row *r)
     if (r->key.n != ROW_HEAD_BYTES || owner == NULL)
         return DFS_ECORRUPT;
     uint64_t number = be64_get(r->key.p + 1);
-    struct audit_content *content = FIND(a->contents, number);
+    struct audit_content *content = edit_content(a, number);
 
     if (content != NULL && content->lacks_queue_row)
         content->lacks_queue_row = !is_owner(content, owner);
@@ -476,25 +561,26 @@ int fs_audit_row(struct fs_audit *a, struct bytes key, struct bytes value)
         rc = DFS_ENOMEM;
     arena_release(&r.arena);
     a->corrupt_rows += rc == DFS_ECORRUPT;
-    return rc == DFS_ECORRUPT ? 0 : rc;
+    return rc == 0 || rc == DFS_ECORRUPT ? fs_audit_error(a) : rc;
 }
 
 /* ---- after the last row ---- */
 
 /* Walks up until the root, or a directory that an earlier walk has passed.  A cycle is therefore reported once. */
-static void find_cycle(const struct fs_audit *a, struct audit_inode *start)
+static void find_cycle(struct fs_audit *a, uint64_t start)
 {
-    struct audit_inode *n;
+    struct audit_inode *n = edit_inode(a, start);
 
-    for (n = start; n != NULL && n->walk == WALK_NOT_SEEN && n->id != FS_ROOT_ID && n->links != 0; n = FIND(a->inodes, n->parent))
+    for (; n != NULL && n->walk == WALK_NOT_SEEN && n->id != FS_ROOT_ID && n->links != 0; n = edit_inode(a, n->parent))
         n->walk = WALK_ON_PATH;
     if (n != NULL && n->walk == WALK_ON_PATH)
         add_finding(a, FAULT_ROWS, n->id, NULL, "is a directory below itself");
-    for (n = start; n != NULL && n->walk == WALK_ON_PATH; n = FIND(a->inodes, n->parent))
+    for (n = edit_inode(a, start); n != NULL && n->walk == WALK_ON_PATH; n = edit_inode(a, n->parent))
         n->walk = WALK_DONE;
 }
 
-static void judge_inode(const struct fs_audit *a, struct audit_inode *n)
+/* `n` is a copy. */
+static void judge_inode(struct fs_audit *a, const struct audit_inode *n)
 {
     if (n->links != n->counted_links)
         add_finding(a, FAULT_REFERENCES, n->id, NULL, "has the link count %" PRIu32 ", but the entries make it %" PRIu32, n->links,
@@ -508,15 +594,15 @@ static void judge_inode(const struct fs_audit *a, struct audit_inode *n)
     if (n->has_wrong_parent)
         add_finding(a, FAULT_ROWS, n->id, NULL, "has an entry in another directory than its parent");
     if (S_ISDIR(n->type))
-        find_cycle(a, n);
+        find_cycle(a, n->id);
 }
 
-static void judge_content(const struct fs_audit *a, const struct audit_content *c)
+static void judge_content(struct fs_audit *a, const struct audit_content *c, const struct audit_content *previous)
 {
     const char *which = c->use == OF_TRUNCATION ? "had, before a truncation," : "has";
 
-    if (c != a->contents.v && c->number != 0 && c[-1].number == c->number)
-        add_finding(a, FAULT_ROWS, max_u64(c->inode, c[-1].inode), NULL, "shares its content with another file");
+    if (c->number != 0 && previous->number == c->number)
+        add_finding(a, FAULT_ROWS, max_u64(c->inode, previous->inode), NULL, "shares its content with another file");
     else if (c->use == BEING_DELETED)
         return;
     else if (c->has_wrong_extent || c->end > c->size)
@@ -540,10 +626,10 @@ static struct counters_text describe(const Fs__Counters *c)
     return out;
 }
 
-static void judge_totals(const struct fs_audit *a)
+static void judge_totals(struct fs_audit *a)
 {
     const Fs__Counters none = FS__COUNTERS__INIT, *stored = a->stored != NULL ? a->stored : &none;
-    const struct audit_inode *root = FIND(a->inodes, FS_ROOT_ID);
+    const struct audit_inode *root = find_inode(a, FS_ROOT_ID);
 
     if (root == NULL || !S_ISDIR(root->type))
         add_finding(a, FAULT_ROWS, 0, NULL, "has no root directory");
@@ -564,23 +650,38 @@ static void judge_totals(const struct fs_audit *a)
         add_finding(a, FAULT_ROWS, 0, NULL, "has locks that differ from their index");
 }
 
+static void judge_balances(struct fs_audit *a)
+{
+    struct audit_content previous = {0};
+
+    for (uint64_t i = 0; i < a->inodes.count; i++) {
+        struct audit_inode n = *(const struct audit_inode *)paged_array_get(&a->inodes, i);
+
+        judge_inode(a, &n);
+    }
+    for (uint64_t i = 0; i < a->contents.count; i++) {
+        const struct audit_content *content = paged_array_get(&a->contents, i);
+
+        judge_content(a, content, &previous);
+        previous = *content;
+    }
+    for (uint64_t i = 0; i < a->needles.count; i++) {
+        const struct audit_needle *d = paged_array_get(&a->needles, i);
+        const struct audit_content *content = d->live_bytes != 0 ? edit_content(a, d->content) : NULL;
+        struct fid fid = fid_of(d);
+
+        if (content != NULL)
+            add_finding(a, FAULT_REFERENCES, content->inode, &fid, "has a wrong count of the bytes that it uses of the needle %s",
+                        needle_name_of(&fid).text);
+    }
+}
+
 void fs_audit_finish(struct fs_audit *a)
 {
     if (!is_judged(a))
         return;
     sort_balances(a);
-    for (size_t i = 0; i < a->inodes.count; i++)
-        judge_inode(a, &a->inodes.v[i]);
-    for (size_t i = 0; i < a->contents.count; i++)
-        judge_content(a, &a->contents.v[i]);
-    for (size_t i = 0; i < a->needles.count; i++) {
-        const struct audit_needle *d = &a->needles.v[i];
-        const struct audit_content *content = FIND(a->contents, d->content);
-
-        if (d->live_bytes != 0)
-            add_finding(a, FAULT_REFERENCES, content->inode, &d->fid,
-                        "has a wrong count of the bytes that it uses of the needle %s", needle_name_of(&d->fid).text);
-    }
+    judge_balances(a);
     for (size_t i = 0; i < a->subvolumes.count; i++) {
         const char *fault;
         uint64_t id = subvolume_audit_judge(&a->subvolumes, i, &a->counted, &fault);
@@ -591,14 +692,15 @@ void fs_audit_finish(struct fs_audit *a)
     judge_totals(a);
 }
 
-void fs_audit_report_missing(const struct fs_audit *a, const struct fid_list *missing)
+void fs_audit_report_missing(struct fs_audit *a, const struct fid_list *missing)
 {
-    for (size_t i = 0; i < a->needles.count && missing->count != 0; i++) {
-        const struct audit_needle *d = &a->needles.v[i];
-        const struct audit_content *content = FIND(a->contents, d->content);
+    for (uint64_t i = 0; i < a->needles.count && missing->count != 0; i++) {
+        const struct audit_needle *d = paged_array_get(&a->needles, i);
+        struct fid fid = fid_of(d);
+        const struct audit_content *content = fid_list_has(missing, &fid) ? edit_content(a, d->content) : NULL;
 
-        if (fid_list_has(missing, &d->fid))
-            add_finding(a, FAULT_MISSING, content->inode, &d->fid, "has lost the needle %s%s", needle_name_of(&d->fid).text,
+        if (content != NULL)
+            add_finding(a, FAULT_MISSING, content->inode, &fid, "has lost the needle %s%s", needle_name_of(&fid).text,
                         content->use == OF_TRUNCATION ? ", of its content from before a truncation" : "");
     }
 }
@@ -607,11 +709,11 @@ void fs_audit_release(struct fs_audit *a)
 {
     arena_release(&a->arena);
     free(a->unlisted.v);
-    free(a->inodes.v);
-    free(a->contents.v);
-    free(a->needles.v);
+    paged_array_release(&a->inodes);
+    paged_array_release(&a->contents);
+    paged_array_release(&a->needles);
     free(a->removed.v);
-    free(a->names.v);
+    paged_array_release(&a->names);
     free(a->subvolumes.v);
     *a = (struct fs_audit){0};
 }

@@ -1,5 +1,5 @@
-/* Compares the rows of one checkpoint of a file system with each other, and with a list of needles.  It reads nothing itself.
- * Memory grows by about 150 bytes and a name for each inode, and by 40 for each needle.  One thread. */
+/* Compares the rows of one checkpoint of a file system with each other, and with a list of needles.  Its temporary files take
+ * about 200 bytes and a name for each file, and 40 for each needle.  One thread. */
 #ifndef DFS_CLI_FS_FS_AUDIT_H
 #define DFS_CLI_FS_FS_AUDIT_H
 
@@ -27,37 +27,27 @@ struct fs_audit {
     /* private */
     struct arena arena; /* has `system` and `stored` */
     Fs__Counters *stored;
-    struct {
-        struct audit_inode *v;
-        size_t count, cap;
-    } inodes; /* in the order of their ids */
-    struct {
-        struct audit_content *v;
-        size_t count, cap;
-    } contents; /* in the order of their numbers, once is_sorted */
-    struct {
-        struct audit_needle *v;
-        size_t count, cap;
-    } needles; /* in the order of their rows */
+    struct paged_array inodes;   /* in the order of their ids */
+    struct paged_array contents; /* in the order of their numbers, once is_sorted */
+    struct paged_array needles;  /* in the order of their rows */
+    struct paged_array names;    /* in pieces */
     struct {
         uint64_t *v;
         size_t count, cap;
     } removed; /* inodes whose xattrs the sweep is deleting */
-    struct {
-        char *v;
-        size_t count, cap;
-    } names;
     struct subvolume_audit subvolumes;
     bool is_sorted;
     uint64_t lock_rows, lock_index_rows;
 };
 
-/* Takes the next row.  DFS_ENOMEM. */
+/* Takes the next row.  Returns the errors of a paged array. */
 int fs_audit_row(struct fs_audit *a, struct bytes key, struct bytes value);
 /* Reports the faults that show after the last row. */
 void fs_audit_finish(struct fs_audit *a);
 /* After that, reports the files that have a needle of this sorted list. */
-void fs_audit_report_missing(const struct fs_audit *a, const struct fid_list *missing);
+void fs_audit_report_missing(struct fs_audit *a, const struct fid_list *missing);
+/* The first error of a paged array, or 0.  Nothing is reported after one. */
+int fs_audit_error(const struct fs_audit *a);
 void fs_audit_release(struct fs_audit *a);
 
 #endif

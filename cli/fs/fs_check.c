@@ -127,6 +127,7 @@ static int read_partition(struct check *c, struct pinned_map *map, struct fs_aud
     if (rc == 0) {
         fs_audit_finish(audit);
         fs_audit_report_missing(audit, &absent);
+        rc = content_check_own_error(&c->content, fs_audit_error(audit));
     }
     free(absent.v);
     free(unreadable.v);

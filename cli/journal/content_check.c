@@ -6,9 +6,7 @@
 #include <time.h>
 
 #include "cli/journal/log_scan.h"
-#include "needle/check.h"
 #include "needle/err.h"
-#include "needle/order.h"
 #include "net/health/advice.h"
 #include "net/sys/clock.h"
 #include "net/text/reporter.h"
@@ -26,16 +24,24 @@ static int out_of_memory(struct content_check *c)
     return journal_admin_fail(c->admin, DFS_ENOMEM, "%s", dfs_err_text(DFS_ENOMEM));
 }
 
-/* ---- needles ---- */
-
-static int take_needle(void *list, const struct scanned_needle *needle)
+int content_check_own_error(struct content_check *c, int rc)
 {
-    return fid_list_add(list, needle->fid, 1);
+    if (rc == 0)
+        return 0;
+    return rc == DFS_ENOMEM ? out_of_memory(c)
+                            : journal_admin_fail(c->admin, rc, "cannot read a temporary file: %s", dfs_err_text(rc));
 }
 
-static int take_volume(void *list, uint32_t id, const char *collection)
+/* ---- needles ---- */
+
+static int take_needle(void *inventory, const struct scanned_needle *needle)
 {
-    return needle_inventory_add_volume(CONTAINER_OF(list, struct needle_inventory, needles), id, collection);
+    return needle_inventory_add(inventory, &needle->fid);
+}
+
+static int take_volume(void *inventory, uint32_t id, const char *collection)
+{
+    return needle_inventory_add_volume(inventory, id, collection);
 }
 
 static const char *collection_of(const struct content_check *c)
@@ -45,29 +51,24 @@ static const char *collection_of(const struct content_check *c)
 
 int content_check_list(struct content_check *c)
 {
-    struct fid_list *needles = &c->inventory.needles;
     struct collection_scan scan = {.masters = c->report->options->server,
                                    .collection = collection_of(c),
                                    .prefix_bytes = 1,
                                    .skips_content = true,
-                                   .skips_cookies = !c->report->options->verifies_ids && !c->is_restore,
-                                   .arg = needles,
+                                   .skips_headers = !c->report->options->verifies_ids && !c->is_restore,
+                                   .arg = &c->inventory,
                                    .take = take_needle,
                                    .take_volume = take_volume};
 
     if (scan.collection[0] == '\0') /* "" is the default collection, whose files would all count as orphans */
         return journal_admin_fail(c->admin, DFS_ELOADING, "the masters do not know the %s collection: run `dfs journal rebuild`",
                                   c->kind == JOURNAL_KIND_MAP ? "S3" : "file systems'");
-    c->inventory.lacks_cookies = scan.skips_cookies;
     int rc = collection_scan_run(&scan);
     if (rc != 0)
         return journal_admin_fail(c->admin, rc, "%s", scan.incomplete);
     if (scan.incomplete[0] != '\0')
         check_report_add(c->report, FAULT_UNVERIFIED, NO_SUBJECT, "the list of needles is incomplete: %s", scan.incomplete);
-    fid_list_sort(needles);
-    c->report->needles = needles->count;
-    c->inventory.is_known = calloc(needles->count + 1, sizeof *c->inventory.is_known);
-    return c->inventory.is_known != NULL ? 0 : out_of_memory(c);
+    return content_check_own_error(c, needle_inventory_sort(&c->inventory, &c->report->needles));
 }
 
 static bool are_all_volumes_online(const struct content_check *c)
@@ -246,63 +247,21 @@ static void report_orphans(struct content_check *c, const struct fid_list *orpha
 /* The needles that only a snapshot names are dead in the root, unless a backup has left their runs out, or a dead list is lost. */
 static int spare_snapshots(struct content_check *c, struct fid_list *orphans)
 {
-    const struct fid_list *all = &c->inventory.needles;
     int rc = c->mark_snapshots(c);
     size_t kept = 0;
 
     for (size_t i = 0; i < orphans->count; i++)
-        if (!c->inventory.is_known[lower_bound(&orphans->v[i], all->v, all->count, sizeof *all->v, order_by_fid)])
+        if (!needle_inventory_is_known(&c->inventory, &orphans->v[i]))
             orphans->v[kept++] = orphans->v[i];
     orphans->count = kept;
-    return rc;
-}
-
-struct cookie_scan {
-    const struct fid_list *wanted;
-    struct fid_list found;
-};
-
-static int take_cookie(void *arg, const struct scanned_needle *needle)
-{
-    struct cookie_scan *s = arg;
-
-    return fid_list_has(s->wanted, &needle->fid) ? fid_list_add(&s->found, needle->fid, 1) : 0;
-}
-
-/* Replaces a sorted part of the inventory with the whole ids of those needles that still exist. */
-static int read_cookies(struct content_check *c, struct fid_list *needles)
-{
-    struct cookie_scan s = {.wanted = needles};
-    struct collection_scan scan = {.masters = c->report->options->server,
-                                   .collection = collection_of(c),
-                                   .prefix_bytes = 1,
-                                   .skips_content = true,
-                                   .wanted = needles->v,
-                                   .wanted_count = needles->count,
-                                   .arg = &s,
-                                   .take = take_cookie};
-
-    if (!c->inventory.lacks_cookies || needles->count == 0)
-        return 0;
-    int rc = collection_scan_run(&scan);
-    free(needles->v);
-    *needles = s.found;
-    if (rc != 0)
-        return journal_admin_fail(c->admin, rc, "%s", scan.incomplete);
-    if (scan.incomplete[0] != '\0')
-        check_report_add(c->report, FAULT_UNVERIFIED, NO_SUBJECT, "some orphans may be missed: %s", scan.incomplete);
-    return 0;
+    return rc != 0 ? rc : content_check_own_error(c, c->inventory.needles.rc);
 }
 
 int content_check_orphans(struct content_check *c)
 {
     struct fid_list unknown = {0}, absent = {0}, unreadable = {0}, orphans = {0};
-    int rc = 0;
+    int rc = content_check_own_error(c, needle_inventory_list_unknown(&c->inventory, &unknown));
 
-    for (size_t i = 0; i < c->inventory.needles.count && rc == 0; i++)
-        if (!c->inventory.is_known[i])
-            rc = fid_list_add(&unknown, c->inventory.needles.v[i], 1);
-    rc = rc == 0 ? read_cookies(c, &unknown) : out_of_memory(c);
     if (rc == 0)
         rc = content_check_probe(c, &unknown, &absent, &unreadable, &orphans);
     fid_list_sort(&orphans);
@@ -334,7 +293,7 @@ int content_check_mark_dead(struct content_check *c, struct pinned_map *map)
     for (uint32_t i = 0; rc == 0 && i < read.root.dead.count; i++)
         (void)needle_inventory_mark(&c->inventory, &read.root.dead.v[i].first, read.root.dead.v[i].count);
     root_read_release(&read);
-    return rc;
+    return rc != 0 ? rc : content_check_own_error(c, c->inventory.needles.rc);
 }
 
 void content_check_unpin(struct content_check *c, struct pinned_map *map, uint32_t partition)
@@ -347,7 +306,5 @@ void content_check_unpin(struct content_check *c, struct pinned_map *map, uint32
 
 void content_check_release(struct content_check *c)
 {
-    free(c->inventory.needles.v);
-    free(c->inventory.is_known);
-    free(c->inventory.derived.v);
+    needle_inventory_release(&c->inventory);
 }

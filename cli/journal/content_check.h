@@ -5,8 +5,8 @@
  * deleted.  A needle of the service that is none of these, and still exists at the end, is an orphan.  A needle that a row names
  * must exist while the pin does.
  *
- * The list comes from the volumes' indexes, which have no cookies.  The cookies of the needles that nothing accounts for are read
- * afterwards, so an orphan is still asked for and deleted by its whole id.
+ * The list comes from the volumes' indexes and version tables, so it takes no seek for each needle, and yet has the cookies.
+ * Whatever grows with the number of names is in a paged_array.h.  Lists of faults are in memory.
  *
  * The functions block, add their findings to the report, and return 0 or a code with one line in the admin's `error`.  One thread.
  */
@@ -40,6 +40,8 @@ struct needle_name {
 /* The id as a message shows it. */
 struct needle_name needle_name_of(const struct fid *fid);
 
+/* Describes an error of a paged array or of an allocation, and returns it.  0 is allowed. */
+int content_check_own_error(struct content_check *c, int rc);
 /* Fills the inventory. */
 int content_check_list(struct content_check *c);
 /* Sorts the needles, asks for each, and leaves the sorted lists of those that do not exist and of those that could not be asked

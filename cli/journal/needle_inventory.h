@@ -1,8 +1,9 @@
-/* Notes which needles of a content collection the rows and roots of its partitions account for.  It does no I/O.  One thread. */
+/* Notes which needles of the content collections the rows and roots of their partitions account for.  One thread. */
 #ifndef DFS_CLI_JOURNAL_NEEDLE_INVENTORY_H
 #define DFS_CLI_JOURNAL_NEEDLE_INVENTORY_H
 
 #include "cli/journal/needles.h"
+#include "cli/journal/paged_array.h"
 #include "gateway/service/arena.h"
 
 struct derived_volume {
@@ -10,17 +11,20 @@ struct derived_volume {
     char collection[JOURNAL_NAME_MAX];
 };
 
-/* The needles of the collection and of those that are derived from it, and which of them a partition knows of. */
+/* The needles of the collection and of those that are derived from it, and which of them a partition knows of.  Zeroed, it is
+ * empty.  After an error, which needles.rc keeps, the results mean nothing. */
 struct needle_inventory {
-    struct fid_list needles; /* sorted */
-    bool *is_known;          /* for each needle */
-    bool lacks_cookies;      /* those in `needles` mean nothing */
+    struct paged_array needles;
     struct {
         struct derived_volume *v; /* by id */
         size_t count, cap;
     } derived;
 };
 
+/* Needles may come in any order, and more than once.  Returns needles.rc. */
+int needle_inventory_add(struct needle_inventory *inventory, const struct fid *fid);
+/* Ends the additions, and counts the different needles.  Returns needles.rc. */
+int needle_inventory_sort(struct needle_inventory *inventory, uint64_t *count);
 /* Marks those of `count` consecutive ids that are in the inventory.  Returns whether the first is, and has no other cookie. */
 bool needle_inventory_mark(struct needle_inventory *inventory, const struct fid *first, uint32_t count);
 /* Marks the unused ids of the grant in this row.  DFS_ECORRUPT, also if the arena has failed. */
@@ -29,5 +33,11 @@ int needle_inventory_mark_grant(struct needle_inventory *inventory, struct arena
 int needle_inventory_add_volume(struct needle_inventory *inventory, uint32_t id, const char *collection);
 /* The derived collection of a listed volume, or "" for the base.  Valid as long as the inventory. */
 const char *needle_inventory_collection(const struct needle_inventory *inventory, uint32_t volume_id);
+/* Whether the needle with that volume and key is marked. */
+bool needle_inventory_is_known(struct needle_inventory *inventory, const struct fid *fid);
+/* Appends the needles that are not marked.  DFS_ENOMEM, or needles.rc. */
+int needle_inventory_list_unknown(struct needle_inventory *inventory, struct fid_list *out);
+/* Leaves it empty. */
+void needle_inventory_release(struct needle_inventory *inventory);
 
 #endif

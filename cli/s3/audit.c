@@ -1,4 +1,5 @@
-/* The rows of one body are far apart, so each row leaves a fact about it, and the facts are compared after sorting. */
+/* The rows of one body are far apart, so each row leaves a fact about it, and the facts are compared after sorting.
+ * The needles that the rows name are sorted too, so that the inventory is read in its order. */
 #include "cli/s3/audit.h"
 
 #include <stdio.h>
@@ -27,6 +28,12 @@ struct body_fact {
     uint64_t body, bucket;
     uint64_t value : FACT_VALUE_BITS;
     uint64_t kind : 64 - FACT_VALUE_BITS;
+};
+
+struct named_chunk {
+    uint64_t volume_id, key, body, bucket;
+    uint32_t cookie;
+    uint32_t placed_bytes; /* its size, or 0 if the bucket does not exist */
 };
 
 /* ---- buckets ---- */
@@ -73,7 +80,9 @@ static int add_fact(struct audit *a, uint64_t bucket, uint64_t body, enum fact_k
 {
     if (value >> FACT_VALUE_BITS != 0)
         return DFS_ECORRUPT;
-    return APPEND(a->facts, (struct body_fact){.body = body, .bucket = bucket, .value = value, .kind = kind});
+    struct body_fact fact = {.body = body, .bucket = bucket, .value = value, .kind = kind};
+
+    return paged_array_append(&a->facts, &fact, sizeof fact);
 }
 
 static void note_collection(struct audit_bucket *bucket, const char *collection, uint32_t bytes)
@@ -89,13 +98,10 @@ static void note_collection(struct audit_bucket *bucket, const char *collection,
 
 static int take_chunk(struct audit *a, struct audit_bucket *bucket, const S3__Chunk *chunk, uint64_t body)
 {
-    struct fid fid = {.volume_id = chunk->volume, .cookie = chunk->cookie, .key = chunk->key};
+    struct named_chunk named = {.volume_id = chunk->volume, .key = chunk->key, .body = body, .bucket = bucket->id,
+                                .cookie = chunk->cookie, .placed_bytes = bucket->exists ? chunk->size : 0};
 
-    if (!needle_inventory_mark(a->inventory, &fid, 1))
-        return APPEND(a->unlisted, (struct audit_chunk){fid, body});
-    if (bucket->exists)
-        note_collection(bucket, needle_inventory_collection(a->inventory, fid.volume_id), chunk->size);
-    return 0;
+    return paged_array_append(&a->chunks, &named, sizeof named);
 }
 
 S3__Object *audit_decode_object(struct arena *arena, struct bytes row, struct bytes value)
@@ -301,25 +307,26 @@ int audit_row(struct audit *a, struct bytes row, struct bytes value)
 
 /* ---- bodies ---- */
 
-static int compare_facts(const void *a, const void *b)
+/* Judges the body of the fact at *next, and moves on to the next body. */
+static int judge_body(struct audit *a, uint64_t *next)
 {
-    const struct body_fact *x = a, *y = b;
-
-    return x->body != y->body ? (x->body < y->body ? -1 : 1) : (x->bucket > y->bucket) - (x->bucket < y->bucket);
-}
-
-static int judge_body(struct audit *a, const struct body_fact *facts, size_t count)
-{
+    const struct body_fact first = *(const struct body_fact *)paged_array_get(&a->facts, *next);
     uint64_t seen[FACT_KINDS] = {0}, sum[FACT_KINDS] = {0}, size = 0;
 
-    for (size_t i = 0; i < count; i++) {
-        seen[facts[i].kind]++;
-        sum[facts[i].kind] += facts[i].value;
-        size = facts[i].kind == FACT_REFERENCE ? max_u64(size, facts[i].value) : size;
+    for (; *next < a->facts.count; ++*next) {
+        const struct body_fact *fact = paged_array_get(&a->facts, *next);
+
+        if (fact->body != first.body || fact->bucket != first.bucket)
+            break;
+        if (fact->kind >= FACT_KINDS)
+            return DFS_ECORRUPT;
+        seen[fact->kind]++;
+        sum[fact->kind] += fact->value;
+        size = fact->kind == FACT_REFERENCE ? max_u64(size, fact->value) : size;
     }
     struct audit_body body = {
-        .body = facts->body,
-        .bucket = facts->bucket,
+        .body = first.body,
+        .bucket = first.bucket,
         .stored = seen[FACT_REFERENCES] != 0 ? sum[FACT_REFERENCES] : 1,
         .counted = seen[FACT_REFERENCE],
         .is_incomplete = size != 0 && (sum[FACT_PART_LIST] != size || sum[FACT_CHUNKS] < size),
@@ -330,18 +337,45 @@ static int judge_body(struct audit *a, const struct body_fact *facts, size_t cou
     return body.stored != body.counted || body.is_incomplete ? APPEND(a->faulty, body) : 0;
 }
 
+static int judge_bodies(struct audit *a)
+{
+    int rc = paged_array_sort(&a->facts);
+
+    for (uint64_t next = 0; next < a->facts.count && rc == 0;)
+        rc = judge_body(a, &next);
+    return rc != 0 ? rc : a->facts.rc;
+}
+
+static int mark_chunks(struct audit *a)
+{
+    int rc = paged_array_sort(&a->chunks);
+
+    for (uint64_t i = 0; i < a->chunks.count && rc == 0; i++) {
+        const struct named_chunk *named = paged_array_get(&a->chunks, i);
+        struct fid fid = {.volume_id = (uint32_t)named->volume_id, .cookie = (uint32_t)named->cookie, .key = named->key};
+        bool is_listed = needle_inventory_mark(a->inventory, &fid, 1);
+
+        rc = a->chunks.rc != 0 ? a->chunks.rc : a->inventory->needles.rc;
+        if (rc != 0)
+            break;
+        struct audit_bucket *bucket = audit_find_bucket(a, named->bucket);
+
+        if (!is_listed)
+            rc = APPEND(a->unlisted, (struct audit_chunk){fid, named->body});
+        else if (bucket != NULL && named->placed_bytes != 0)
+            note_collection(bucket, needle_inventory_collection(a->inventory, fid.volume_id), named->placed_bytes);
+    }
+    return rc;
+}
+
 int audit_finish(struct audit *a)
 {
-    const struct body_fact *facts = a->facts.v;
-    int rc = 0;
+    int rc = judge_bodies(a);
 
-    if (a->facts.count > 0)
-        qsort(a->facts.v, a->facts.count, sizeof *facts, compare_facts);
-    for (size_t first = 0, end = 0; first < a->facts.count && rc == 0; first = end) {
-        while (end < a->facts.count && compare_facts(&facts[first], &facts[end]) == 0)
-            end++;
-        rc = judge_body(a, facts + first, end - first);
-    }
+    paged_array_release(&a->facts);
+    if (rc == 0)
+        rc = mark_chunks(a);
+    paged_array_release(&a->chunks);
     return rc;
 }
 
@@ -351,6 +385,7 @@ void audit_release(struct audit *a)
     free(a->entries.v);
     free(a->unlisted.v);
     free(a->faulty.v);
-    free(a->facts.v);
+    paged_array_release(&a->facts);
+    paged_array_release(&a->chunks);
     *a = (struct audit){0};
 }

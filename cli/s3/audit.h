@@ -1,5 +1,5 @@
-/* Compares the rows of one checkpoint of a partition with each other, and with a list of needles.  It does no I/O.  Memory grows by
- * 24 bytes for each version.  One thread. */
+/* Compares the rows of one checkpoint of a partition with each other, and with a list of needles.  Its temporary files take
+ * 64 bytes for each version, and twice that while they are sorted.  One thread. */
 #ifndef DFS_CLI_S3_AUDIT_H
 #define DFS_CLI_S3_AUDIT_H
 
@@ -48,17 +48,18 @@ struct audit {
 
     struct { struct audit_bucket *v; size_t count, cap; } buckets; /* in the order of their ids */
     struct { struct audit_entry *v; size_t count, cap; } entries;
-    struct { struct audit_chunk *v; size_t count, cap; } unlisted; /* not in the inventory: lost, or written after the listing */
+    /* After audit_finish(): not in the inventory, so lost or written after the listing. */
+    struct { struct audit_chunk *v; size_t count, cap; } unlisted;
     struct { struct audit_body *v; size_t count, cap; } faulty;    /* after audit_finish(), in the order of their ids */
     uint64_t corrupt_rows; /* they cannot be decoded, or have a type that this release does not know */
 
     /* private */
-    struct { struct body_fact *v; size_t count, cap; } facts;
+    struct paged_array facts, chunks;
 };
 
 /* Takes a row; their order matters only for misplaced_bytes, which counts those after the bucket's own.  DFS_ENOMEM. */
 int audit_row(struct audit *a, struct bytes row, struct bytes value);
-/* Fills in `faulty`, after the last row.  DFS_ENOMEM. */
+/* Marks the needles and fills in `unlisted` and `faulty`, after the last row.  Returns the errors of a paged array. */
 int audit_finish(struct audit *a);
 void audit_release(struct audit *a);
 

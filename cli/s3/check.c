@@ -365,7 +365,9 @@ static int read_partition(struct check *c)
     int rc = pinned_map_scan(&c->map, take_row, &c->audit);
 
     if (rc == 0)
-        rc = audit_finish(&c->audit) == 0 ? find_lost_chunks(c) : out_of_memory(c);
+        rc = content_check_own_error(&c->content, audit_finish(&c->audit));
+    if (rc == 0)
+        rc = find_lost_chunks(c);
     return rc != 0 ? rc : content_check_mark_dead(&c->content, &c->map);
 }
 

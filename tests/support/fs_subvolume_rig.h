@@ -72,7 +72,8 @@ void check_report_add(struct check_report *r, enum check_fault kind, struct chec
 static inline uint64_t rig_check_without(size_t omitted)
 {
     struct check_report report = {0};
-    struct fs_audit audit = {.report = &report};
+    /* With one page, a pointer that is kept for too long shows. */
+    struct fs_audit audit = {.report = &report, .inodes.cache_pages = 1, .contents.cache_pages = 1, .names.cache_pages = 1};
 
     for (size_t i = 0; i < FS_AUDIT_RANGES; i++) {
         const struct fs_audit_range *range = &fs_audit_ranges[i];

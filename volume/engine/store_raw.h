@@ -31,6 +31,8 @@ int raw_read(struct raw_volume *r, uint64_t pos, uint64_t n, struct bytes *out);
 int raw_read_meta(struct raw_volume *r, uint64_t pos, struct needle *out);
 /* Returns the current index entry of the key's live record. DFS_ENOTFOUND. */
 int raw_find(struct raw_volume *r, uint64_t key, struct idx_row *out);
+/* Takes the cookie of the key's live record from the version table or a stub.  False: the caller must read the record. */
+bool raw_find_cookie(struct raw_volume *r, uint64_t key, uint32_t *out);
 /* Reads bytes of the .dat as they are stored into the caller's memory. DFS_ECORRUPT: the range is not inside the file. */
 int raw_read_stored(struct raw_volume *r, uint64_t pos, size_t n, void *out);
 /* Has the scrub examine the key's record, which the caller has found corrupt or unreadable. Does not block. */

@@ -226,14 +226,12 @@ static int send_prefix(struct walk *w, const struct idx_row *row, uint32_t prefi
     return rpc_send(w->call, &m.base);
 }
 
-/* An entry that points beyond the end of the data proves nothing, so its record is read after all. */
-static int send_key(struct walk *w, const struct idx_row *row)
+static int send_id(struct walk *w, const struct idx_row *row)
 {
     VolumeServerPb__ReadAllNeedlesResponse m = VOLUME_SERVER_PB__READ_ALL_NEEDLES_RESPONSE__INIT;
-    const struct volume_info *info = &w->volume->info;
-    if (needle_offset_bytes(row->offset) + needle_record_bytes(info->version, row->size) > info->dat_bytes)
+    if (!raw_find_cookie(w->volume, row->key, &m.cookie))
         return send_prefix(w, row, 1, true);
-    m.volume_id = info->id;
+    m.volume_id = w->volume->info.id;
     m.needle_id = row->key;
     m.unverified = true;
     return rpc_send(w->call, &m.base);
@@ -251,8 +249,8 @@ static int send_if_live(void *arg, const struct idx_row *row)
     int rc = idx_row_deletes(row) || row->key == 0 ? DFS_ENOTFOUND : raw_find(w->volume, row->key, &live);
     if (rc == 0 && live.offset.units8 != row->offset.units8 && needle_offset_bytes(live.offset) < w->volume->info.dat_bytes)
         return 0;
-    if (rc == 0 && q->skips_content && q->skips_cookies)
-        return send_key(w, &live);
+    if (rc == 0 && q->skips_content && q->skips_headers)
+        return send_id(w, &live);
     if (rc == 0 && q->prefix_bytes != 0)
         return send_prefix(w, &live, q->prefix_bytes, q->skips_content);
     if (rc == 0)
@@ -271,26 +269,9 @@ static int send_if_live(void *arg, const struct idx_row *row)
     return rpc_send(w->call, &m.base);
 }
 
-static int send_wanted(struct walk *w)
-{
-    const VolumeServerPb__ReadAllNeedlesRequest *q = w->call->request;
-    for (size_t i = 0; i < q->n_needle_ids; i++) {
-        struct idx_row row;
-        int rc = raw_find(w->volume, q->needle_ids[i], &row);
-        if (rc == 0)
-            rc = send_prefix(w, &row, q->prefix_bytes, true);
-        if (rc != 0 && rc != DFS_ENOTFOUND)
-            return rc;
-    }
-    return 0;
-}
-
 static int send_all(struct rpc *c, struct raw_volume *r, void *arg)
 {
-    const VolumeServerPb__ReadAllNeedlesRequest *q = c->request;
     (void)arg;
-    if (q->skips_content && q->n_needle_ids > 0)
-        return send_wanted(&(struct walk){c, r});
     return raw_each_entry(r, 0, send_if_live, &(struct walk){c, r});
 }
 

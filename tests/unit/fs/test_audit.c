@@ -155,10 +155,12 @@ static uint64_t audit(void)
 {
     static const struct check_service service = {.container.json_one = "FileSystem", .item.json_one = "Path"};
     static const struct tool_options options = {.json = true};
-    struct needle_inventory inventory = {{(struct fid[]){needle}, s.is_needle_stored, 1}, &s.is_needle_known, false};
+    struct needle_inventory inventory = {0};
     struct fs_audit a = {.inventory = &inventory, .report = &s.report};
 
     s.report = (struct check_report){.options = &options, .service = &service};
+    if (s.is_needle_stored)
+        assert_int_equal(needle_inventory_add(&inventory, &needle), 0);
     put_rows();
     for (const struct fs_audit_range *r = fs_audit_ranges; r < fs_audit_ranges + FS_AUDIT_RANGES; r++)
         for (const struct row *row = s.rows; row < s.rows + s.count; row++)
@@ -167,7 +169,9 @@ static uint64_t audit(void)
     fs_audit_finish(&a);
     fs_audit_report_missing(&a, &a.unlisted);
     uint64_t count = json_array_size(s.report.findings) + a.corrupt_rows;
+    s.is_needle_known = needle_inventory_is_known(&inventory, &needle);
     fs_audit_release(&a);
+    needle_inventory_release(&inventory);
     return count;
 }
 

@@ -780,11 +780,11 @@ static void run_audit(uint32_t lost)
     struct fid first = {.volume_id = RIG_VOLUME, .cookie = RIG_COOKIE, .key = lost}, stray = first;
 
     audit_release(&audit);
-    free(inventory.needles.v);
-    inventory = (struct needle_inventory){.is_known = rig_alloc(rig.next_chunk + 1, sizeof(bool))};
+    needle_inventory_release(&inventory);
     stray.key = GRANT_IDS_MAX;
-    assert_int_equal(fid_list_add(&inventory.needles, first, (uint32_t)rig.next_chunk - lost), 0);
-    assert_int_equal(fid_list_add(&inventory.needles, stray, 1), 0);
+    for (struct fid fid = first; fid.key < rig.next_chunk; fid.key++)
+        assert_int_equal(needle_inventory_add(&inventory, &fid), 0);
+    assert_int_equal(needle_inventory_add(&inventory, &stray), 0);
     audit.inventory = &inventory;
     for (size_t i = 0; i < memory_map.count; i++)
         assert_int_equal(audit_row(&audit, memory_map.rows[i]->key, memory_map.rows[i]->value), 0);
@@ -793,11 +793,11 @@ static void run_audit(uint32_t lost)
 
 static size_t unknown_needles(void)
 {
-    size_t count = 0;
+    struct fid_list unknown = {0};
 
-    for (size_t i = 0; i < inventory.needles.count; i++)
-        count += !inventory.is_known[i];
-    return count;
+    assert_int_equal(needle_inventory_list_unknown(&inventory, &unknown), 0);
+    free(unknown.v);
+    return unknown.count;
 }
 
 static uint32_t repair_body(const struct audit_body *body)
@@ -856,7 +856,7 @@ static void the_audit_finds_planted_faults_and_repair_corrects_them(void **state
     run_audit(0);
     assert_true(audit.faulty.count == 1 && audit.faulty.v[0].is_incomplete && audit.corrupt_rows == 2);
     audit_release(&audit);
-    free(inventory.needles.v);
+    needle_inventory_release(&inventory);
 }
 
 /* ---- the list of buckets ---- */

@@ -13,6 +13,7 @@
 #include "volume/engine/raw/expanded_dat.h"
 #include "volume/engine/read/gen_read.h"
 #include "volume/engine/replica/replica_view.h"
+#include "volume/engine/replica/version_table.h"
 
 #define PATH_BYTES (VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX)
 #define FOUND 1
@@ -21,6 +22,7 @@
 struct reader {
     struct raw_volume shown;
     struct replica_view view;
+    struct version_table_reader versions;
     struct expanded_dat *expanded; /* NULL: the files appear as they are stored */
     char *buf;
     size_t cap;
@@ -52,6 +54,7 @@ int raw_open(struct store *s, uint32_t volume_id, struct raw_volume **out)
         free(d);
         return rc;
     }
+    d->versions.gen = d->view.gen;
     rc = volume_try_on_writer(d->view.volume, measure, d);
     if (rc == 0)
         *out = &d->shown;
@@ -85,6 +88,7 @@ void raw_close(struct raw_volume *r)
     if (!r->tolerates_holes)
         pause_punching(reader_of(r)->view.volume, r);
     expanded_dat_close(reader_of(r)->expanded);
+    version_table_reader_release(&reader_of(r)->versions);
     replica_view_close(&reader_of(r)->view);
     free(reader_of(r)->buf);
     free(reader_of(r));
@@ -173,6 +177,24 @@ int raw_find(struct raw_volume *r, uint64_t key, struct idx_row *out)
     int rc = replica_view_find(&reader_of(r)->view, key, out);
 
     return rc != 0 ? rc : show_entry(reader_of(r), out);
+}
+
+bool raw_find_cookie(struct raw_volume *r, uint64_t key, uint32_t *out)
+{
+    struct reader *d = reader_of(r);
+    struct version_entry entry;
+    struct idx_row row;
+    bool is_found;
+
+    if (prepare_read(d, 0) != 0 || replica_view_find(&d->view, key, &row) != 0)
+        return false;
+    if (volume_gen_has_stub(d->view.gen, row.offset))
+        is_found = version_read(&d->view.reader, &row, &entry.id) == 0;
+    else
+        is_found = version_table_read(&d->versions, &row, &entry);
+    if (is_found)
+        *out = entry.id.cookie;
+    return is_found;
 }
 
 int raw_read_stored(struct raw_volume *r, uint64_t pos, size_t n, void *out)

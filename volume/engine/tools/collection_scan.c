@@ -1,13 +1,10 @@
 /* Reads the start of every live needle of a collection from the volume servers, with the call ReadAllNeedles. */
 #include "needle/err.h"
-#include "needle/order.h"
 #include "net/cluster/collection_role.h"
 #include "net/pb/volume.pb-c.h"
 #include "net/text/reporter.h"
 #include "volume/engine/backup/catalog.h"
 #include "volume/engine/tools/tools.h"
-
-#define WANTED_KEYS_MAX 2048u /* of one request; for more, the whole volume is read */
 
 struct replica_scan {
     const struct collection_scan *scan;
@@ -28,25 +25,6 @@ static int take_needle(void *arg, const ProtobufCMessage *message)
     return rc == DFS_ECORRUPT ? 0 : rc;
 }
 
-static int compare_volume(const void *volume_id, const void *fid)
-{
-    uint64_t a = *(const uint32_t *)volume_id, b = ((const struct fid *)fid)->volume_id;
-
-    return order_by_u64(&a, &b);
-}
-
-/* Returns the number of wanted needles in the volume.  `keys` gets as many of them as fit. */
-static size_t find_wanted(const struct collection_scan *scan, uint32_t volume_id, uint64_t keys[WANTED_KEYS_MAX])
-{
-    size_t first = lower_bound(&volume_id, scan->wanted, scan->wanted_count, sizeof *scan->wanted, compare_volume);
-    size_t count = 0;
-
-    for (; first + count < scan->wanted_count && scan->wanted[first + count].volume_id == volume_id; count++)
-        if (count < WANTED_KEYS_MAX)
-            keys[count] = scan->wanted[first + count].key;
-    return count;
-}
-
 static int scan_volume(struct collection_scan *scan, struct catalog *k, uint32_t volume_id)
 {
     VolumeServerPb__ReadAllNeedlesRequest q = VOLUME_SERVER_PB__READ_ALL_NEEDLES_REQUEST__INIT;
@@ -54,15 +32,10 @@ static int scan_volume(struct collection_scan *scan, struct catalog *k, uint32_t
                                   .request = &q.base,
                                   .response_type = &volume_server_pb__read_all_needles_response__descriptor};
     struct addr replicas[CATALOG_REPLICAS_MAX];
-    uint64_t keys[WANTED_KEYS_MAX];
-    size_t count = 0, key_count = scan->wanted != NULL ? find_wanted(scan, volume_id, keys) : 0;
-
-    if (scan->wanted != NULL && key_count == 0)
-        return 0;
+    size_t count = 0;
     int rc = catalog_locate(k, volume_id, replicas, &count);
-    q.needle_ids = keys;
-    q.n_needle_ids = key_count <= WANTED_KEYS_MAX ? key_count : 0;
-    q.skips_cookies = scan->skips_cookies;
+
+    q.skips_headers = scan->skips_headers;
     q.n_volume_ids = 1;
     q.volume_ids = &volume_id;
     q.prefix_bytes = scan->prefix_bytes;

@@ -256,11 +256,7 @@ struct collection_scan {
     const char *collection; /* with those that are derived from it; NULL: only set `incomplete` */
     uint32_t prefix_bytes;
     bool skips_content; /* only the ids are wanted, so a server need not read and verify the needles */
-    bool skips_cookies; /* with skips_content: a server need only read its index, so a cookie may be 0 */
-    /* With skips_content, and if not NULL: only these needles are wanted, whatever their cookies, but others may come too.
-     * They are in the order of their volumes. */
-    const struct fid *wanted;
-    size_t wanted_count;
+    bool skips_headers; /* with skips_content: a server may take the cookies from its version tables */
     void *arg;
     /* A needle may come more than once.  DFS_ECORRUPT: the volume is also read from another replica.  DFS_ENOMEM ends the scan. */
     int (*take)(void *arg, const struct scanned_needle *needle);
