@@ -12,7 +12,6 @@
 
 struct map_loader {
     struct vdisk_context *context;
-    struct vdisk_reader *reader; /* NULL: the disk serves nothing before the map is complete */
     struct segment_index index;
     struct map_pass whole;
     struct map_pass partial; /* zeroed while none runs */
@@ -40,10 +39,9 @@ int map_loader_new(struct vdisk_context *context, struct bytes manifest, bool sk
     return 0;
 }
 
-int map_loader_serve(struct map_loader *ld, struct vdisk_reader *reader)
+int map_loader_serve(struct map_loader *ld)
 {
     CHECK(ld->whole.requested == 0 && !ld->whole.skips_damage);
-    ld->reader = reader;
     ld->progress = WHOLE_UNWANTED;
     return slice_table_init(&ld->context->slices, &ld->context->manifest);
 }
@@ -88,7 +86,6 @@ static int load_slices(struct map_loader *ld, char error[JOURNAL_ERROR_MAX])
         return rc;
     slice_table_set_loaded(t, p->slice_count);
     map_pass_release(p);
-    vdisk_reader_admit(ld->reader);
     vdisk_wake(ld->context);
     return DFS_EAGAIN;
 }
@@ -132,8 +129,6 @@ static int finish(struct map_loader *ld)
         verify_slices(c);
     slice_table_release(&c->slices);
     layers_end_loading(&c->layers);
-    if (ld->reader != NULL)
-        vdisk_reader_admit(ld->reader);
     return 0;
 }
 

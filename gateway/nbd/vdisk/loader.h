@@ -4,16 +4,15 @@
 #define DFS_GATEWAY_NBD_VDISK_LOADER_H
 
 #include "gateway/nbd/vdisk/context.h"
-#include "gateway/nbd/vdisk/reader.h"
 
 struct map_loader;
 
 /* Decodes the manifest into the context, whose layers are empty.  With skips_damage, the loader passes over blobs that are
  * corrupt or lost, and the map is good only for finding needles to retire.  DFS_ECORRUPT, DFS_EVERSION, DFS_ENOMEM. */
 int map_loader_new(struct vdisk_context *context, struct bytes manifest, bool skips_damage, struct map_loader **out);
-/* From now on the reader may have requests.  The loader loads the slices that they need, and the rest only after
+/* Fills the context's table of slices.  The loader then loads those that are requested, and the rest only after
  * map_loader_want_all().  Call it before the first step, and not with skips_damage.  DFS_ENOMEM. */
-int map_loader_serve(struct map_loader *ld, struct vdisk_reader *reader);
+int map_loader_serve(struct map_loader *ld);
 /* Lets the following steps load the whole map. */
 void map_loader_want_all(struct map_loader *ld);
 /* Returns 0 when the map is complete.  DFS_EAGAIN: a step follows if there is work.  Any other code is final, and has

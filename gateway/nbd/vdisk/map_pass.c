@@ -177,8 +177,9 @@ static void start_read(struct map_pass *p, uint32_t blob)
     r->read = (struct journal_read){.fid = needle->fid, .length = needle->bytes, .verify = true, .done = on_read};
     r->read.arg = c;
     r->read.buffer = buffer_pool_get(&c->pool, POOL_BUFFER_BYTES);
-    r->rc = r->read.buffer != NULL ? journal_read_start(c->client, c->journal, &r->read) : DFS_ENOMEM;
-    r->has_ended = r->rc != 0;
+    int rc = r->read.buffer != NULL ? journal_read_start(c->client, c->journal, &r->read) : DFS_ENOMEM;
+    if (rc != 0)
+        on_read(&r->read, rc);
 }
 
 static void read_ahead(struct map_pass *p)

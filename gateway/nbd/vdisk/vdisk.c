@@ -165,7 +165,7 @@ static bool may_open_early(const struct vdisk *d)
 
 static int open_early(struct vdisk *d)
 {
-    int rc = map_loader_serve(d->loader, &d->reader);
+    int rc = map_loader_serve(d->loader);
 
     if (rc != 0)
         return rc;
@@ -218,7 +218,10 @@ static void continue_loading(struct vdisk *d)
     bool is_awaited = d->checkpoint.is_uncommitted || vdisk_queue_first(&d->context.awaiting_map) != NULL;
     if (is_awaited || d->ticks >= TICKS_BEFORE_WHOLE_MAP)
         map_loader_want_all(d->loader);
+    uint32_t loaded_slices = d->context.slices.loaded_count;
     int rc = map_loader_step(d->loader, error);
+    if (rc == 0 || d->context.slices.loaded_count != loaded_slices)
+        vdisk_reader_admit(&d->reader);
     if (rc != DFS_EAGAIN)
         end_loading(d, rc, error);
 }
