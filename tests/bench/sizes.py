@@ -206,13 +206,11 @@ def disk(o, count):
 
 
 def move_to_array(store, machine):
-    """The store is prepared elsewhere to save time.  Afterwards it is stopped, and nothing of it is in the page cache."""
+    """The store is prepared elsewhere to save time, and is stopped."""
     machine.erase(True)
     for name in 'data', 'mdir':
         command('cp', '-a', getattr(store, name), machine.data / name)
         setattr(store, name, str(machine.data / name))
-    command('sync', '--file-system', machine.data)
-    machine.evict()
 
 
 def freeing(o, machine):
@@ -258,11 +256,14 @@ def start(o, machine):
         for number in range(o.volumes):
             assigned = store.assign(f'?collection=old{number}')
             store.write(assigned['fid'], b'old' * 2000)
+        store.end()
+        move_to_array(store, machine)
         store.serve('s3')
         with store.client() as s3:
             s3.put(s3.create_bucket(BUCKET), 'new', bytes(9000)).must()
         store.kill()
-        move_to_array(store, machine)
+        machine.unmount()  # this also drops the inodes from memory
+        command('mount', '-o', 'noatime', machine.device, machine.data)
         began, seeks = time.monotonic(), (machine.array / 'seeks').stat().st_size
         store.serve('s3', wait=False)
         store.wait('the object', is_served, LONG_S)
