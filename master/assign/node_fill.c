@@ -29,6 +29,14 @@ struct node_fill node_fill_of(const struct data_node *n, uint8_t disk_type, uint
     };
 }
 
+double node_fill_room_bytes(const struct data_node *n, uint8_t disk_type, uint64_t limit_bytes)
+{
+    struct node_fill fill = node_fill_of(n, disk_type, limit_bytes);
+    double bytes = fill.slot_bytes + fill.unfilled * (double)limit_bytes;
+
+    return fill.available_bytes >= 0 && fill.available_bytes < bytes ? fill.available_bytes : bytes;
+}
+
 /* Space counts only if both servers report it. */
 static double room_beside(const struct node_fill *f, const struct node_fill *other)
 {

@@ -19,6 +19,8 @@ struct node_fill {
 
 /* n->load must be current.  limit_bytes is the size of a full volume. */
 struct node_fill node_fill_of(const struct data_node *n, uint8_t disk_type, uint64_t limit_bytes);
+/* The server's room, including what its volumes can still take. */
+double node_fill_room_bytes(const struct data_node *n, uint8_t disk_type, uint64_t limit_bytes);
 /* Negative if a should get the volume, positive if b should, and 0 if they are equally good. */
 int node_fill_compare(const struct node_fill *a, const struct node_fill *b);
 

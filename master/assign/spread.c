@@ -67,16 +67,10 @@ static struct holdings holdings_of(struct volume_layout *l, const struct data_no
     return h;
 }
 
-/* In bytes, and never 0.  It includes what the server's volumes can still take. */
+/* In bytes, and never 0. */
 static double room_of(const struct volume_layout *l, const struct data_node *n)
 {
-    uint64_t limit_bytes = l->topology->size_limit_bytes;
-    struct node_fill fill = node_fill_of(n, l->disk_type, limit_bytes);
-    double room = fill.slot_bytes + fill.unfilled * (double)limit_bytes;
-
-    if (fill.available_bytes >= 0 && fill.available_bytes < room)
-        room = fill.available_bytes;
-    return room + 1;
+    return node_fill_room_bytes(n, l->disk_type, l->topology->size_limit_bytes) + 1;
 }
 
 /* ---- the survey ---- */

@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "master/assign/needed_domains.h"
 #include "master/assign/node_fill.h"
 #include "master/assign/volume_growth.h"
 #include "master/raft/fsm_origin.h"
@@ -27,6 +28,7 @@ struct placing {
     enum dry_run dry_run;
     struct data_node **chosen;
     uint32_t count;
+    struct needed_domains needed; /* for the next replica */
     /* A degraded placement is a complete one in which up to absent_max servers are absent.  Up to unseen_max of those are known
      * only from the log, so their racks are unknown, and they are not in `chosen`. */
     uint32_t absent_max, absent;
@@ -97,12 +99,14 @@ struct score {
     bool absent;
     bool host_taken; /* by another replica */
     bool is_slow;
+    bool is_needed;
     struct node_fill fill;
 };
 
 static struct score score_of(const struct placing *p, const struct data_node *n)
 {
     return (struct score){is_absent(p, n), placement_has_host(p->chosen, p->count, n), n->is_slow,
+                          needed_domains_include(&p->needed, n),
                           node_fill_of(n, p->disk_type, p->grower->topology->size_limit_bytes)};
 }
 
@@ -115,6 +119,8 @@ static int compare(const struct score *a, const struct score *b)
         return a->host_taken ? 1 : -1;
     if (a->is_slow != b->is_slow)
         return a->is_slow ? 1 : -1;
+    if (a->is_needed != b->is_needed)
+        return a->is_needed ? -1 : 1;
     return node_fill_compare(&a->fill, &b->fill);
 }
 
@@ -155,15 +161,25 @@ static bool choose_unseen(struct placing *p)
     return true;
 }
 
+static void find_needed(struct placing *p, struct replica_placement step)
+{
+    bool lacks_replicas = p->count + p->unseen < replica_placement_copies(step);
+
+    if (lacks_replicas && p->dry_run == NO_DRY_RUN && p->disk_type != DISK_TYPE_JOURNAL)
+        needed_domains_find(&p->needed, p->grower->topology, step, p->disk_type, p->chosen[0]);
+}
+
 /* Those in the rack first, which have the fewest hosts to choose from. */
 static bool choose_others(struct placing *p, struct replica_placement rp)
 {
     const struct replica_placement steps[] = {{0, 0, rp.same_rack}, {0, rp.other_racks, rp.same_rack}, rp};
 
-    for (size_t i = 0; i < ARRAY_LEN(steps); i++)
+    for (size_t i = 0; i < ARRAY_LEN(steps); i++) {
+        find_needed(p, steps[i]);
         while (p->count + p->unseen < replica_placement_copies(steps[i]))
             if (!choose(p, steps[i]) && !choose_unseen(p))
                 return false;
+    }
     return true;
 }
 
@@ -188,6 +204,7 @@ static bool choose_all(struct placing *p, struct replica_placement rp)
         n->barred = false;
     for (unsigned racks = 0; racks < (best.count == 0 ? RACKS_TRIED_MAX : PLACEMENT_RACKS_MAX); racks++) {
         p->count = p->absent = p->unseen = 0;
+        p->needed.count = 0; /* any server may be the main one, so that small ones get writes too */
         if (!choose(p, rp))
             break;
         if (choose_others(p, rp) && placement_hosts(p->chosen, p->count) > best.hosts) {

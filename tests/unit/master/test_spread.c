@@ -4,6 +4,7 @@
 #include <stddef.h>
 #include <stdint.h>
 #include <stdio.h>
+#include <string.h>
 
 #include <cmocka.h>
 
@@ -172,6 +173,43 @@ static void unequal_servers_fill_evenly(void **state)
     assert_false(spread_plan_stripe(layout, nodes[11], true, NOW_MS).is_local);
 }
 
+static uint32_t volumes_in_rack(const char *rack)
+{
+    uint32_t count = 0;
+
+    for (uint32_t i = 0; i < node_count; i++)
+        if (strcmp(nodes[i]->rack, rack) == 0)
+            count += nodes[i]->volume_count;
+    return count;
+}
+
+/* A volume without it would leave a part of its room unusable. */
+static void a_rack_with_half_of_the_room_gets_every_volume(void **state)
+{
+    const struct replica_placement two_racks = {.other_racks = 1};
+
+    (void)state;
+    for (uint32_t half = 2; half <= 8; half++) {
+        begin(2 * half, 100);
+        assert_int_equal(volume_layout_get(&topology, BYTES_LIT("c"), two_racks, (struct ttl){0}, DISK_TYPE_HDD, &layout), 0);
+        for (uint32_t i = 0; i < node_count; i++)
+            snprintf(nodes[i]->rack, sizeof nodes[i]->rack, "r%u", i < half ? 0 : 1 + i % 2);
+        grow(true);
+        assert_int_equal(volumes_in_rack("r0"), layout->volume_count);
+        assert_shares(write_blobs(), 70, 135);
+    }
+}
+
+static void small_servers_get_writes_beside_one_that_gets_all(void **state)
+{
+    (void)state;
+    begin(1, 300);
+    add_nodes(6, 100);
+    grow(true);
+    assert_int_equal(nodes[0]->volume_count, layout->volume_count);
+    assert_shares(write_blobs(), 75, 125);
+}
+
 static void three_servers_get_no_further_volume(void **state)
 {
     (void)state;
@@ -290,6 +328,8 @@ int main(void)
         cmocka_unit_test(any_number_of_servers_shares_the_writes),
         cmocka_unit_test(added_servers_get_their_share),
         cmocka_unit_test(unequal_servers_fill_evenly),
+        cmocka_unit_test(a_rack_with_half_of_the_room_gets_every_volume),
+        cmocka_unit_test(small_servers_get_writes_beside_one_that_gets_all),
         cmocka_unit_test(three_servers_get_no_further_volume),
         cmocka_unit_test(a_light_load_gets_one_volume_for_each_disk),
         cmocka_unit_test(the_last_slots_are_kept),
