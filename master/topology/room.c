@@ -17,6 +17,8 @@
 #define MARGIN_COPY_DIVISOR      8u
 #define MARGIN_DISK_DIVISOR      32u
 #define REQUEST_MS               5000u
+/* Gateways write needles of about this size, and a server counts as full from the first one that does not fit. */
+#define GATEWAY_NEEDLE_BYTES     ((uint64_t)1 << 20)
 
 static uint64_t excess(uint64_t bytes, uint64_t limit_bytes)
 {
@@ -178,6 +180,8 @@ static void list_servers(const struct topology *t, const struct room_query *q, s
 
         if (slotted_bytes < (double)room.room_bytes)
             room.usable_bytes -= excess(room.room_bytes, (uint64_t)slotted_bytes);
+        if (q->role != COLLECTION_USER)
+            room.usable_bytes = excess(room.usable_bytes, GATEWAY_NEEDLE_BYTES);
         s->all[s->count++] = (struct server_room){.node = n, .room = room};
     }
     qsort(s->all, s->count, sizeof *s->all, compare_locations);

@@ -125,6 +125,23 @@ static void slots_limit_what_is_usable(void **state)
     assert_int_equal(room_for("000").room_bytes, 900);
 }
 
+static void gateways_cannot_use_the_last_megabyte_of_a_server(void **state)
+{
+    const uint64_t mib = 1u << 20;
+
+    (void)state;
+    set_cluster("Aa0 Aa0");
+    topology.size_limit_bytes = 64 * mib;
+    for (uint32_t i = 0; i < 2; i++) {
+        nodes[i].supports_journals = true;
+        disks[i][0] = (struct disk_report){.total_bytes = 64 * mib, .reserve_bytes = 8 * mib, .free_bytes = 11 * mib};
+    }
+    assert_int_equal(room_for("000").usable_bytes, 6 * mib);
+    query.role = COLLECTION_S3;
+    assert_int_equal(room_for("000").usable_bytes, 4 * mib);
+    assert_int_equal(room_for("000").room_bytes, 6 * mib);
+}
+
 static void degraded_writes_count_only_when_no_others_fit(void **state)
 {
     (void)state;
@@ -173,6 +190,7 @@ int main(void)
         cmocka_unit_test(free_and_reclaimable_space_differ),
         cmocka_unit_test(a_shared_device_counts_once_for_each_type),
         cmocka_unit_test(slots_limit_what_is_usable),
+        cmocka_unit_test(gateways_cannot_use_the_last_megabyte_of_a_server),
         cmocka_unit_test(degraded_writes_count_only_when_no_others_fit),
         cmocka_unit_test(an_outage_is_no_lack_of_space),
         cmocka_unit_test(absurd_reports_are_bounded),
