@@ -11,6 +11,8 @@
 /* Half of a small room, spent on needles that are less than half dead, would return less than that room, and the store
  * would be full every day for ever.  So after a loan the clients get only this part, until the room is at its target. */
 #define RECOVERY_ROOM_DIVISOR 4u
+/* They get at least this.  A copy takes a whole needle, and the last needle's worth of each disk may be unusable. */
+#define CLIENTS_BYTES_MIN     ((uint64_t)4 << 20)
 /* A pin that has outlived a weekly rotation is probably meant to stay. */
 #define LASTING_PIN_S         (8u * 86400)
 /* Roots and probes come and go, and change the free part of the reserve by up to so much. */
@@ -39,9 +41,10 @@ static bool may_borrow(const struct pin_budget *b)
 
 static uint64_t clients_room_bytes(const struct pin_budget *b, const struct budget_pin *pin)
 {
-    if (pin->follows_loan && pin->peak_room_bytes < space_target_bytes(b->sample.space))
-        return pin->peak_room_bytes / RECOVERY_ROOM_DIVISOR;
-    return pin->peak_room_bytes / CLIENTS_ROOM_DIVISOR;
+    bool is_recovering = pin->follows_loan && pin->peak_room_bytes < space_target_bytes(b->sample.space);
+    uint64_t share_bytes = pin->peak_room_bytes / (is_recovering ? RECOVERY_ROOM_DIVISOR : CLIENTS_ROOM_DIVISOR);
+
+    return max_u64(share_bytes, CLIENTS_BYTES_MIN);
 }
 
 static bool permits_copy(const struct pin_budget *b, const struct budget_pin *pin, bool is_loan)

@@ -123,6 +123,17 @@ static void a_pin_that_stays_gets_only_a_part_of_the_room(void **state)
     assert_int_equal(spared_at(0.2), 5);
 }
 
+static void no_copy_takes_the_last_megabytes(void **state)
+{
+    double mib = (double)(1u << 20) / (double)CAPACITY;
+
+    (void)state;
+    report(5 * mib);
+    set_pins(0, 5, 5);
+    assert_int_equal(spared_at(5 * mib), 0);
+    assert_int_equal(spared_at(3 * mib), 5);
+}
+
 static void a_rotation_that_frees_nothing_permits_no_further_copies(void **state)
 {
     (void)state;
@@ -318,6 +329,7 @@ int main(void)
         cmocka_unit_test(a_trash_yields_only_to_a_repair_that_it_can_help),
         cmocka_unit_test_setup(a_large_store_keeps_its_trash_while_the_room_lasts, reset),
         cmocka_unit_test_setup(a_pin_that_stays_gets_only_a_part_of_the_room, reset),
+        cmocka_unit_test_setup(no_copy_takes_the_last_megabytes, reset),
         cmocka_unit_test_setup(a_rotation_that_frees_nothing_permits_no_further_copies, reset),
         cmocka_unit_test_setup(a_new_holder_counts_what_the_pins_keep_as_spent, reset),
         cmocka_unit_test_setup(cleaners_share_the_room_until_the_report_has_their_copies, reset),
