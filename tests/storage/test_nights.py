@@ -8,6 +8,7 @@ import sys
 import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
+from kit import nbd
 from kit.checks import Checks, arguments, run_cases, seed_of
 from kit.client import volumes_of
 from kit.full_store import SmallStore
@@ -28,6 +29,31 @@ def the_deployment_needs_no_operator(c):
             usage.day(0.08, is_skewed=night == 1)
         c.ok('no write has stalled', usage.longest_s < STALL_S, usage.longest_s)
         c.equal('wrong data', usage.wrong_now(), [])
+
+
+def a_full_day_does_not_cost_the_next(c):
+    """Each day the guest writes until the store stays full.  The cleaner then borrows, and the night repays that.
+    It does not borrow under the first snapshot, which may be meant to stay."""
+    with SmallStore(o.dfs, 'tmpfs', '64m').up() as s, Usage(s, [DiskData], 0.69, SEED) as usage:
+        disk, = usage.data
+
+        def submit():
+            disk.guest.submit(nbd.WRITE, usage.rng.randrange(len(disk.state)) * disk.UNIT_BYTES, data=disk.content(0))
+
+        def writes_of_a_day():
+            count = 0
+            while count < len(disk.state) and disk.guest.has_input(STALL_S):
+                count += disk.guest.reply().error == 0
+                submit()
+            return count
+
+        submit()
+        days = []
+        for night in range(6):
+            disk.snapshot(f'@n{night}', f'@n{night - 1}' if night else '')
+            days.append(writes_of_a_day())
+        c.ok('the store becomes full', max(days) < len(disk.state), days)
+        c.ok(f'the guest writes on every day after the second: {days}', all(days[2:]))
 
 
 def old_trash_makes_room_for_uploads(c):
@@ -73,6 +99,6 @@ def garbage_causes_no_warning(c):
 
 
 checks = Checks()
-run_cases(checks, [the_deployment_needs_no_operator, old_trash_makes_room_for_uploads, vacuum_waits_until_space_is_needed,
-                   garbage_causes_no_warning])
+run_cases(checks, [the_deployment_needs_no_operator, a_full_day_does_not_cost_the_next, old_trash_makes_room_for_uploads,
+                   vacuum_waits_until_space_is_needed, garbage_causes_no_warning])
 checks.done()
