@@ -96,9 +96,12 @@ static void release_callers(void *arg)
         return;
     uint64_t stalled_ms = mount_stalled_ms(c->mount);
 
-    LIST_FOREACH (r, &c->requests, link)
-        if (r->req != NULL && must_release(r, stalled_ms))
+    LIST_FOREACH (r, &c->requests, link) {
+        if (r->req == NULL || !must_release(r, stalled_ms))
+            continue;
+        if (must_release(r, mount_request_stalled_ms(c->mount, &r->core))) /* not for another collection's outage */
             release_caller(r);
+    }
     loop_timer_set(&c->kill_timer, KILL_POLL_MS);
 }
 

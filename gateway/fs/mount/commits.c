@@ -224,7 +224,7 @@ void commits_await_size(struct operation *op, operation_step *resume)
 
 void commits_await_unless_stalled(struct operation *op, operation_step *resume)
 {
-    if (mount_stalled_ms(op->mount) >= MOUNT_OUTAGE_MS) {
+    if (operation_file_stalled_ms(op) >= MOUNT_OUTAGE_MS) {
         resume(op);
         return;
     }

@@ -196,8 +196,10 @@ void mount_size_lowered(struct mount *m, uint64_t id, uint64_t size);
 /* Says that nobody waits for a running request any longer.  It still gets its done(), but not inside this function.  Returns
  * whether it may yet change a file or a name, in which case no lock is released before it has ended. */
 bool mount_abandon(struct mount *m, struct mount_request *r);
-/* For how long a call to the holder has had no response, or no running write of a needle has ended. */
+/* For how long a call to the holder has had no response, or no running write to some collection has ended. */
 uint64_t mount_stalled_ms(const struct mount *m);
+/* The same for a running request, without the collections that it is known not to wait for. */
+uint64_t mount_request_stalled_ms(const struct mount *m, const struct mount_request *r);
 /* The bytes that were written and are not committed. */
 uint64_t mount_dirty_bytes(const struct mount *m);
 /* For an exported mount: whether it has dropped writes that an NFS client may still commit. */

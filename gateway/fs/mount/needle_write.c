@@ -9,6 +9,7 @@
 #include "net/sys/log.h"
 
 #define RUNNING_MAX       128u
+#define SHARED_TASKS_MAX  32u /* half of the tasks that a mount can have under way to the holder */
 #define RUNNING_BYTES_MAX (32u << 20)
 #define NO_ROOM_MS        10000u /* within which the holder notices a full store */
 
@@ -36,18 +37,26 @@ static void seal(struct chunk_put *put, const struct fid *fid)
 
 static void start_task(struct needle_write *w);
 
+/* With a key of the whole file system, the writes to an offline collection must leave tasks for the others. */
+static uint32_t running_limit(const struct mount *m)
+{
+    bool shares_tasks = m->options.has_key && m->usage.subvolume == 0 && m->base.next != NULL;
+
+    return shares_tasks ? SHARED_TASKS_MAX : RUNNING_MAX;
+}
+
 static void start_queued(struct mount *m, struct destination *d)
 {
     if (d->are_writes_paused)
         return;
-    while (d->running_writes < RUNNING_MAX && d->running_write_bytes < RUNNING_BYTES_MAX && !m->is_freeing &&
+    while (d->running_writes < running_limit(m) && d->running_write_bytes < RUNNING_BYTES_MAX && !m->is_freeing &&
            !TAILQ_EMPTY(&d->queued_writes)) {
         struct needle_write *w = TAILQ_FIRST(&d->queued_writes);
 
         TAILQ_REMOVE(&d->queued_writes, w, link);
         w->state = WRITE_RUNNING;
-        if (m->running_writes == 0)
-            m->writes_advanced_ms = mount_now_ms(m);
+        if (d->running_writes == 0)
+            d->writes_advanced_ms = mount_now_ms(m);
         m->running_writes++;
         m->running_write_bytes += w->put.needle.n;
         d->running_writes++;
@@ -144,7 +153,7 @@ static void on_put(struct chunk_put *put, int rc, struct granted_id id)
     if (rc == 0)
         w->destination->no_room_since_ms = 0;
     w->id = id;
-    w->mount->writes_advanced_ms = mount_now_ms(w->mount);
+    w->destination->writes_advanced_ms = mount_now_ms(w->mount);
     end_running(w);
     w->done(w, rc != 0 ? errno_of(rc) : 0);
 }

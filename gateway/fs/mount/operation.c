@@ -272,16 +272,50 @@ void operation_await_abandoned(struct operation *op, operation_step *resume)
 
 /* ---- outages ---- */
 
-uint64_t mount_stalled_ms(const struct mount *m)
+/* Counts the writes to one destination, or for NULL those to each. */
+static uint64_t stalled_ms(const struct mount *m, const struct destination *only)
 {
     uint64_t now_ms = mount_now_ms(m);
-    uint64_t since_ms = m->running_writes > 0 ? m->writes_advanced_ms : now_ms;
+    uint64_t since_ms = now_ms;
     const struct operation *op;
 
+    for (const struct destination *d = &m->base; d != NULL; d = d->next)
+        if (d->running_writes > 0 && (only == NULL || d == only))
+            since_ms = min_u64(since_ms, d->writes_advanced_ms);
     LIST_FOREACH (op, &m->operations, link)
         if (op->is_calling)
             since_ms = min_u64(since_ms, op->sent_ms);
     return now_ms - since_ms;
+}
+
+uint64_t mount_stalled_ms(const struct mount *m)
+{
+    return stalled_ms(m, NULL);
+}
+
+uint64_t operation_file_stalled_ms(const struct operation *op)
+{
+    const struct vnode *v = op->vnode;
+
+    return stalled_ms(op->mount, v->has_changed_destination ? NULL : v->destination);
+}
+
+/* Any other wait than that for the commits of its own file may depend on every collection. */
+static uint64_t wait_stalled_ms(const struct operation *op)
+{
+    if (op->vnode != NULL && op->queue == &op->vnode->file->flush_waiters)
+        return operation_file_stalled_ms(op);
+    return mount_stalled_ms(op->mount);
+}
+
+uint64_t mount_request_stalled_ms(const struct mount *m, const struct mount_request *r)
+{
+    const struct operation *op;
+
+    LIST_FOREACH (op, &m->operations, link)
+        if (op->request == r)
+            return wait_stalled_ms(op);
+    return mount_stalled_ms(m);
 }
 
 void operations_resume_stalled(struct mount *m)
@@ -292,7 +326,7 @@ void operations_resume_stalled(struct mount *m)
     if (mount_stalled_ms(m) < MOUNT_OUTAGE_MS)
         return;
     LIST_FOREACH (op, &m->operations, link) {
-        if (!op->resumes_in_outage || op->queue == NULL)
+        if (!op->resumes_in_outage || op->queue == NULL || wait_stalled_ms(op) < MOUNT_OUTAGE_MS)
             continue;
         op->resumes_in_outage = false;
         leave_queue(op);
@@ -345,6 +379,8 @@ static int learn(struct operation *op, const Fs__Result *result, struct vnode **
 
         if (d == NULL)
             return DFS_ENOMEM;
+        if ((*first)->destination != NULL && (*first)->destination != d)
+            (*first)->has_changed_destination = true;
         (*first)->destination = d;
     }
     m->can_store_acls |= result->format >= FS_FORMAT_2;

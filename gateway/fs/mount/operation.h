@@ -95,6 +95,8 @@ void operation_pause(struct operation *op, uint32_t ms, operation_step *resume);
 void operation_wait(struct operation *op, struct operation_queue *queue, uint64_t awaited, operation_step *resume);
 /* Resumes those that wait for at most `reached`. */
 void operations_resume(struct operation_queue *queue, uint64_t reached);
+/* As mount_stalled_ms(), but without the collections that the operation's file does not write to. */
+uint64_t operation_file_stalled_ms(const struct operation *op);
 /* If there is an outage, resumes those with `resumes_in_outage`. */
 void operations_resume_stalled(struct mount *m);
 /* Resumes the operation, possibly at once, when no change is running whose caller has gone. */

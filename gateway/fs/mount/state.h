@@ -42,6 +42,7 @@ struct destination {
     TAILQ_HEAD(, needle_write) queued_writes;
     uint32_t running_writes;
     uint64_t running_write_bytes;
+    uint64_t writes_advanced_ms; /* when one has ended, or the first has begun */
 
     /* Waiting for space.  The next tick tries again. */
     bool are_writes_paused;
@@ -61,6 +62,7 @@ struct vnode {
     uint64_t emptied_version;
     uint64_t subvolume;
     struct destination *destination; /* of a regular file; NULL until a result has had it as its first inode */
+    bool has_changed_destination;    /* its buffered writes may wait for an earlier one */
     uint64_t size, live_bytes;
     struct timespec atime, mtime, ctime;
     uint32_t mode, uid, gid, links, device, generation;
@@ -304,7 +306,6 @@ struct mount {
     struct destination base; /* the first of them */
     uint32_t running_writes;
     uint64_t running_write_bytes;
-    uint64_t writes_advanced_ms; /* when one has ended, or the first has begun */
     int last_commit_error;
     bool refuses_writes; /* it is stopping, and has the last pages of mappings */
     uint32_t cleaning_passes;
