@@ -13,6 +13,7 @@
 
 #include "cli/journal/content_check.h"
 #include "gateway/fs/base/acl.h"
+#include "gateway/fs/base/fs_collection.h"
 #include "gateway/fs/store/rows.h"
 #include "gateway/service/grants.h"
 #include "needle/array.h"
@@ -392,6 +393,24 @@ static int take_xattr(struct fs_audit *a, struct row *r)
     return 0;
 }
 
+static void note_collection(struct fs_audit *a, uint64_t inode, const struct fs_needle *d)
+{
+    const char *actual = needle_inventory_collection(a->inventory, d->fid.volume_id);
+    const char *named = fs_current_collection(a->system, NULL);
+
+    if (a->system->has_collections) {
+        const struct audit_inode *n = find_inode(a, inode);
+
+        if (n == NULL)
+            return;
+        named = subvolume_audit_collection(&a->subvolumes, n->subvolume, named);
+    }
+    if (strcmp(actual, named) == 0)
+        return;
+    a->misplaced_bytes += d->row->size;
+    a->misplaced_in = actual;
+}
+
 static int take_needle(struct fs_audit *a, struct row *r)
 {
     struct fs_needle d;
@@ -406,6 +425,8 @@ static int take_needle(struct fs_audit *a, struct row *r)
     if (content == NULL || content->use == BEING_DELETED)
         return 0;
     content->needle_bytes -= d.row->size;
+    if (is_listed && is_judged(a))
+        note_collection(a, content->inode, &d);
     if (!is_listed && (rc = fid_list_add(&a->unlisted, d.fid, 1)) != 0)
         return rc;
     struct audit_needle needle = {d.content, d.fid.volume_id, d.fid.key, d.fid.cookie, d.row->size, d.row->live_bytes};
@@ -690,6 +711,8 @@ void fs_audit_finish(struct fs_audit *a)
             add_finding(a, FAULT_ROWS, id, NULL, "%s", fault);
     }
     judge_totals(a);
+    if (a->misplaced_bytes != 0 && fs_audit_error(a) == 0)
+        check_report_add_misplaced(a->report, a->system->entry->name, a->misplaced_bytes, a->misplaced_in);
 }
 
 void fs_audit_report_missing(struct fs_audit *a, const struct fid_list *missing)

@@ -38,6 +38,8 @@ struct fs_audit {
     struct subvolume_audit subvolumes;
     bool is_sorted;
     uint64_t lock_rows, lock_index_rows;
+    uint64_t misplaced_bytes; /* of needles outside the collection that their file would be written to now */
+    const char *misplaced_in; /* one of their collections, from the inventory */
 };
 
 /* Takes the next row.  Returns the errors of a paged array. */

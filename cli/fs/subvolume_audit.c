@@ -1,8 +1,10 @@
 /* Adds up what belongs to each subvolume. */
 #include "cli/fs/subvolume_audit.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 
+#include "gateway/fs/base/fs_collection.h"
 #include "needle/array.h"
 #include "needle/err.h"
 #include "needle/order.h"
@@ -10,7 +12,8 @@
 struct audited_subvolume {
     uint64_t id; /* first, for order_by_u64() */
     char name[FS_SUBVOLUME_NAME_MAX + 1];
-    Fs__Subvolume row; /* only its numbers are valid */
+    char collection[JOURNAL_NAME_MAX]; /* as it was set, or "" */
+    Fs__Subvolume row;                 /* only its numbers are valid */
     Fs__Counters stored, counted;
     uint64_t key_balance; /* the ids of its keys, less those in the index */
     bool has_root, has_counters, has_name, has_removal, has_wrong_index;
@@ -45,6 +48,7 @@ static int take_subvolume(struct subvolume_audit *a, struct arena *arena, struct
 
     *s = (struct audited_subvolume){.id = row->id, .row = *row};
     memcpy(s->name, row->name, strlen(row->name) + 1);
+    snprintf(s->collection, sizeof s->collection, "%s", fs_named_collection(row->placement));
     return 0;
 }
 
@@ -142,6 +146,13 @@ void subvolume_audit_count(struct subvolume_audit *a, uint64_t subvolume, uint64
         s->counted.files++;
         s->counted.bytes += bytes;
     }
+}
+
+const char *subvolume_audit_collection(const struct subvolume_audit *a, uint64_t subvolume, const char *inherited)
+{
+    const struct audited_subvolume *s = search(a, subvolume);
+
+    return s != NULL && s->collection[0] != '\0' ? fs_normal_collection(s->collection) : inherited;
 }
 
 bool subvolume_audit_is_removed(const struct subvolume_audit *a, uint64_t subvolume)

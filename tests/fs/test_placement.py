@@ -2,7 +2,8 @@
 """On six nodes with SSDs or HDDs, the contents of a subvolume lie only in the collection that it names, whoever has
 written them.  A collection that is full or offline stops only its own writers.  test_placement_mounts.py has `df` and
 the mounts of earlier releases.
-sim: yes"""
+sim: yes
+tier: slow"""
 import concurrent.futures
 import contextlib
 import errno
@@ -93,6 +94,7 @@ def every_mount_writes_to_the_collection_of_the_subvolume(c):
                 c.equal(f'once the file system has a collection: {path}', s.places(path), want)
         c.equal('old data stays', [s.places('moved'), confined.read_file('moved')], [IN_SLOW, marked('moved', RELAYED_BYTES)])
         c.equal('the check is clean', s.gateway.fs('check')[0], 0)
+        c.equal('and reports the old data', [x['FileSystem'] for x in s.report('check')['Misplaced']], ['team'])
 
 
 def the_gateway_rewrites_into_the_same_collection(c):
@@ -102,6 +104,7 @@ def the_gateway_rewrites_into_the_same_collection(c):
             write_deferred(calls, f'{directory}/deferred', f'{directory}-deferred')
         for directory, want in ('db', ON_SSD), ('web', ON_HDD):
             c.equal(f'deferred writes to {directory}', s.wait('the drain', lambda: s.places(f'{directory}-deferred')), want)
+        c.equal('the check finds them in place', s.report('check')['MisplacedBytes'], 0)
         for directory, collection, want in ('db', FAST, ON_SSD), ('web', 'fs', ON_HDD):
             before = needles(s, collection)
             write(calls, f'{directory}/pieces', directory, 200 * KIB)
