@@ -11,6 +11,7 @@ from kit.checker import clock
 from kit.client import NoResponse
 from kit.dat import volume_of
 from kit.nemesis import Nemesis
+from kit.peaks import check_peaks
 
 THINK_S, RETRY_S, ASSIGN_TIMEOUT_S, BLOB_TIMEOUT_S = 0.7, 0.1, 1, 3
 FIRST_OPERATIONS = 3
@@ -204,4 +205,5 @@ def check_pauses(c, nemesis, with_slow_array=True):
     for name, fault in faults.items():
         with bounded_pause(c.named(name), s, network, clients, NEMESIS_PAUSE_MAX_S), fault():
             time.sleep(NEMESIS_PAUSE_MAX_S + 2)
+    check_peaks(c, nemesis, clients)
     check_links(c, nemesis, clients)

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """The link faults with which every nemesis ends find the known faults of release 0.4.0: a server rejects writes for good after two
-short link failures while the status is healthy, and uploads fail on a slow link.
+short link failures while the status is healthy, and uploads fail on a slow link.  Their peaks of load find that release 0.5.0 does not
+recover from one.
 tier: full
 sim: yes"""
 import os
@@ -9,8 +10,11 @@ import sys
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit import simulation
 from kit.checks import Checks, arguments, seed_of
+from kit.cluster import ReplicaCluster
 from kit.nemesis import Nemesis
+from kit.network import make_network
 from kit.pauses import BlobClient, check_links
+from kit.peaks import check_peaks
 from kit.release import released_program
 from kit.sites import Sites
 
@@ -48,4 +52,8 @@ for number in range(EPISODES_MAX):
     if not failures.unbroken_rules():
         break
 c.equal('rules that the release does not break', failures.unbroken_rules(), [])
+with make_network() as network, ReplicaCluster(released_program('89539989'), servers=0) as s:
+    simulation.disk_at(s.add_server().data)
+    check_peaks(failures, Nemesis(s.up(0), network, seed), {'blobs': BlobClient(s)})
+c.ok('release 0.5.0 does not recover from a peak', any('after the peak' in name for name in failures.names))
 c.done()

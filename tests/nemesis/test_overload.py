@@ -2,10 +2,12 @@
 """Disks with a capacity get peaks of two and ten times that, from clients that time out and retry.  The store gets slower and never
 stops, nothing is read twice, and tenants, repair and scrub get their turns.
 sim: yes"""
+import concurrent.futures
 import contextlib
 import itertools
 import os
 import sys
+import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit import simulation
@@ -14,15 +16,13 @@ from kit.checks import Checks, arguments, run_cases
 from kit.client import ask
 from kit.cluster import ReplicaCluster
 from kit.overload import OpenLoad, request_text
+from kit.peaks import BYTES_PER_S, CONTENT, PEAK_S, READS_PER_S, SEEK_MS, Peak, Target, s3_target
 from kit.s3.servers import S3Cluster
 from kit.system import temp_dir
 from kit.wait import eventually
 
-SEEK_MS, BYTES_PER_S = 10, 4 << 20
-SMALL, LARGE = bytes(200 << 10), bytes(1 << 20)
-READS_PER_S = 1 / (SEEK_MS / 1000 + len(SMALL) / BYTES_PER_S)
-PEAK_S = {2: 20, 10: 6}
-RECOVERY_S, GROWTH_MB = 10, 200
+SMALL, LARGE = CONTENT, bytes(1 << 20)
+REPLICA_DEADLINE_S = 2.5
 ASKS_PROGRESS = 'Connection: keep-alive, dfs-progress'
 
 o = arguments(__doc__)
@@ -66,29 +66,15 @@ def findings_of(node):
     return ask(node.volume, '/health')[2].decode()
 
 
-def peak_memory_mb(node):
-    """Without the buffers of simulated sockets, which are shared memory."""
-    return node.rss_mb() - node.rss_mb('RssShmem')
-
-
-def survives_peak(c, s, address, busy, light, capacity, factor):
-    """`busy` and `light` make the requests of two tenants."""
-    peak_s, servers = PEAK_S[factor], s.volume_servers()
-    memory_mb = [peak_memory_mb(node) for node in servers]
-    load = OpenLoad(address)
-    peak = load.offer(busy, factor * capacity, 0, peak_s)
-    beside = load.offer(light, 1, 0, peak_s)
-    load.offer(busy, capacity / 2, peak_s, peak_s + RECOVERY_S)
-    after = load.offer(busy, capacity / 2, peak_s + RECOVERY_S, peak_s + RECOVERY_S + 5)
-    load.run()
-    goodput = sum(r.due + r.took_s < load.began + peak_s for r in peak) / peak_s / capacity
+def survives_peak(c, s, busy, light, factor):
+    """`busy` is a Target, and `light` makes the requests of another tenant."""
+    peak = Peak(busy, factor, s.volume_servers())
+    beside = peak.load.offer(light, 1, 0, peak.seconds)
+    peak.load.run()
     slowest_s = max(r.took_s for r in beside)
-    c.ok(f'the goodput in the peak is at least 0.7 of the capacity ({goodput:.2f})', goodput >= 0.7)
+    c.ok(f'the goodput in the peak is at least 0.7 of the capacity ({peak.goodput():.2f})', peak.goodput() >= 0.7)
     c.ok(f'no request of the light tenant takes 3 s ({slowest_s:.2f})', slowest_s < 3)
-    c.equal('all requests succeed from 10 s after the peak', sum(r.is_served for r in after), len(after))
-    c.equal('no disk has stalled or failed', [node for node in servers if 'the disk of' in node.log_text()], [])
-    growth_mb = max(peak_memory_mb(node) - before for node, before in zip(servers, memory_mb))
-    c.ok(f'memory stays bounded ({growth_mb:.0f} MB)', growth_mb < GROWTH_MB)
+    peak.check(c)
 
 
 def peak_of_reads(c, factor):
@@ -97,7 +83,7 @@ def peak_of_reads(c, factor):
         busy, light = (s.put(SMALL, '000', f'collection={name}') for name in ('busy', 'light'))
         limit([node])
         claims = (f'X-Dfs-Tenant: bucket:{i}' for i in itertools.count())  # a client cannot choose its tenant
-        survives_peak(c, s, node.volume, lambda: reader(node, busy, next(claims))(), reader(node, light), READS_PER_S, factor)
+        survives_peak(c, s, Target(node.volume, lambda: reader(node, busy, next(claims))(), READS_PER_S), reader(node, light), factor)
 
 
 def peak_of_writes(c, factor, body=LARGE):
@@ -105,7 +91,7 @@ def peak_of_writes(c, factor, body=LARGE):
         node = s.volume_nodes[0]
         busy, light = writer(s, node, 'busy', body), writer(s, node, 'light', bytes(300 << 10))
         limit(s.volume_nodes, 9 * len(LARGE))
-        survives_peak(c, s, node.volume, busy, light, 8.4, factor)
+        survives_peak(c, s, Target(node.volume, busy, 8.4), light, factor)
 
 
 def peak_of_buffered_writes(c):
@@ -113,23 +99,16 @@ def peak_of_buffered_writes(c):
     peak_of_writes(c, 2, LARGE[1024:])
 
 
-def s3_reader(s3, bucket):
-    s3.create_bucket(bucket)
-    s3.put(bucket, 'key', SMALL).must()
-    text = request_text(s3.address, 'GET', s3.link('GET', bucket, 'key'))
-    return lambda: text
-
-
 def peak_of_s3_reads(c):
     with started(Site(o.dfs)) as s, s[0].wait_serving().client() as s3:
-        busy, light = s3_reader(s3, 'busy'), s3_reader(s3, 'light')
+        busy, light = s3_target(s3, 'busy'), s3_target(s3, 'light')
         limit(s.nodes)
-        survives_peak(c, s, s3.address, busy, light, READS_PER_S, 10)
+        survives_peak(c, s, busy, light.make_request, 10)
 
 
 def gateways_wait_for_busy_disks(c):
     with started(S3Cluster(o.dfs, ['-s3.partitions=1'])) as s, s[0].client() as s3:
-        busy = s3_reader(s3, 'busy')
+        busy = s3_target(s3, 'busy').make_request
         limit(s.nodes)
         load = OpenLoad(s3.address, timeout_s=60)
         requests = load.offer(busy, 1500, 0, 0.1)
@@ -161,6 +140,27 @@ def interim_responses(c):
         c.equal('a disk that hangs gives none', write.start, b'')
 
 
+def a_flush_hangs_beside_readers(c, bytes_per_s, later_s):
+    def time_to_notice():
+        began = time.monotonic()
+        status = primary.write(fid, b'new')
+        return status, time.monotonic() - began
+
+    with blob_cluster(2) as s, concurrent.futures.ThreadPoolExecutor(1) as pool:
+        primary, peer = s.volume_nodes
+        busy, fid = s.put(SMALL, '001', 'collection=busy'), s.put(b'old', '001')
+        limit([peer], bytes_per_s)
+        load = OpenLoad(peer.volume, timeout_s=60)
+        load.offer(reader(peer, busy), 1.5 / (SEEK_MS / 1000 + len(SMALL) / bytes_per_s), 0, 8)
+        running = pool.submit(load.run)
+        time.sleep(2)
+        c.equal('a flush that only waits is no fault', time_to_notice()[0], 201)
+        with peer.disk.fault('hanging'):
+            status, took_s = time_to_notice()
+        c.ok(f'one that hangs is noticed in time ({took_s:.1f} s)', status >= 500 and took_s < REPLICA_DEADLINE_S + later_s, status)
+        running.result()
+
+
 def repair_beside_readers(c, load_factor, least_share):
     with blob_cluster(2) as s:
         source, lost = s.volume_nodes
@@ -189,6 +189,7 @@ def late_scrub(c, cap_mbps, is_late):
 
 run_cases(checks, [*((peak, factor) for peak in (peak_of_reads, peak_of_writes) for factor in PEAK_S),
                    peak_of_buffered_writes, peak_of_s3_reads, gateways_wait_for_busy_disks, interim_responses,
+                   (a_flush_hangs_beside_readers, 100 << 20, 0.3), (a_flush_hangs_beside_readers, BYTES_PER_S, 1.5),
                    (repair_beside_readers, 0.1, 0.7), (repair_beside_readers, 1.2, 0.2),
                    (late_scrub, 0, False), (late_scrub, 1, True)])
 checks.done()
