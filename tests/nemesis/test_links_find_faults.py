@@ -4,6 +4,7 @@ short link failures while the status is healthy, and uploads fail on a slow link
 recover from one.
 tier: full
 sim: yes"""
+import contextlib
 import os
 import sys
 
@@ -17,6 +18,7 @@ from kit.pauses import BlobClient, check_links
 from kit.peaks import check_peaks
 from kit.release import released_program
 from kit.sites import Sites
+from kit.wait import WaitTimeout
 
 RULES = 'works again', 'the status is never healthy', 'slow links'
 EPISODES_MAX = 10
@@ -52,8 +54,11 @@ for number in range(EPISODES_MAX):
     if not failures.unbroken_rules():
         break
 c.equal('rules that the release does not break', failures.unbroken_rules(), [])
+failures = Failures()
 with make_network() as network, ReplicaCluster(released_program('89539989'), servers=0) as s:
     simulation.disk_at(s.add_server().data)
-    check_peaks(failures, Nemesis(s.up(0), network, seed), {'blobs': BlobClient(s)})
+    s.up(0)
+    with contextlib.suppress(WaitTimeout):  # the second peak finds no working client
+        check_peaks(failures, Nemesis(s, network, seed), {'blobs': BlobClient(s)})
 c.ok('release 0.5.0 does not recover from a peak', any('after the peak' in name for name in failures.names))
 c.done()
