@@ -8,11 +8,14 @@ B ?= build/release
 # Trying the built-in rules on every source and header would take nine tenths of the time that make itself needs.
 MAKEFLAGS += --no-builtin-rules
 
+# `make raft` installs here.
+RAFT_PREFIX := $(CURDIR)/build/raft
+WITH_RAFT := PKG_CONFIG_PATH="$(RAFT_PREFIX)/lib/pkgconfig$${PKG_CONFIG_PATH:+:$$PKG_CONFIG_PATH}"
 PKG_CFLAGS := $(shell pkg-config --cflags libnghttp2 libprotobuf-c jansson zlib libsodium openssl 2>/dev/null; \
-	pkg-config --cflags raft 2>/dev/null)
+	$(WITH_RAFT) pkg-config --cflags raft 2>/dev/null)
 # C-Raft is linked statically, so that dfs never loads Debian 12's version 0.15, which loses committed entries.
-RAFT_LIBS ?= $(shell pkg-config --libs-only-L raft 2>/dev/null) -l:libraft.a
-HAVE_RAFT := pkg-config --exists 'raft >= 0.22.1 raft < 0.23' 2>/dev/null
+RAFT_LIBS ?= $(shell $(WITH_RAFT) pkg-config --libs-only-L raft 2>/dev/null) -l:libraft.a
+HAVE_RAFT := $(WITH_RAFT) pkg-config --exists 'raft >= 0.22.1 raft < 0.23' 2>/dev/null
 LIBS := $(RAFT_LIBS) -levent_core -lleveldb -lsodium -linih -lnghttp2 -lprotobuf-c -ljansson -lyaml -lz -lisal \
 	-lexpat -lxxhash -lssl -lcrypto -lpthread -lm
 
@@ -117,7 +120,7 @@ $(C_SRC:%.c=$(B)/%.o): | $(PBC) raft-check
 
 raft-check:
 	@$(HAVE_RAFT) || { echo "C-Raft 0.22.1 or a later 0.22 is needed, found $$(pkg-config --modversion raft 2>/dev/null || echo none)" \
-		"(0.15 can lose committed entries): \`make deps\` installs it" >&2; exit 1; }
+		"(0.15 can lose committed entries): \`make deps\` or \`make raft\` gets it" >&2; exit 1; }
 
 # Both run the same generator, but Debian 13 deprecates protoc-c.
 PROTOC ?= $(if $(shell command -v protoc),protoc,protoc-c)
@@ -196,7 +199,11 @@ asan-build: $(FLEET) $(UNIT_BIN) $(FAULT_BIN) $(FUZZ_BIN) $(B)/dfs
 # Pure functions over memory have no races to find.
 tsan-build: $(filter-out $(B)/tests/unit/needle/%,$(UNIT_BIN)) $(FAULT_BIN) $(B)/dfs
 
-deps-build: ## install what building and the demo need (Debian 12 or 13; root or sudo)
+raft: ## build C-Raft 0.22 from its source into build/, for a system that lacks it; RAFT_GIT=URL names another repository
+	@sh conf/package/build-raft.sh "$(RAFT_PREFIX)"
+
+ifneq ($(shell command -v apt-get),)
+deps-build: ## install what building and the demo need (root or sudo); without apt, only name what is missing
 	@$(call FIND_MISSING,$(DEPS_BUILD) python3); $(INSTALL_MISSING)
 	@$(HAVE_RAFT) || $(SUDO) sh conf/package/install-raft.sh
 
@@ -211,6 +218,14 @@ build/prometheus/usr/bin/prometheus:
 	@mkdir -p build/prometheus && cd build/prometheus && \
 		{ apt-get -qq download prometheus || { $(SUDO) apt-get -qq update && apt-get -qq download prometheus; }; } && \
 		dpkg -x prometheus_*.deb . && rm prometheus_*.deb
+else
+# The check for the tests includes the other, so that one message names everything.
+deps-build deps:
+	@$(WITH_RAFT) CC="$(CC)" sh conf/package/check-installed.sh $(if $(filter deps,$@),test,build) $(PKG_CFLAGS) $(CFLAGS)
+
+build/prometheus/usr/bin/prometheus: | deps
+	@mkdir -p $(@D) && ln -sf "$$(command -v prometheus)" $@
+endif
 
 deps-bench: deps ## also install what the benchmarks need: wrk, nginx and fio
 	@missing=""; for p in $(DEPS_BENCH) $(DEPS_MD); do command -v $${p%-light} >/dev/null || test -x /usr/sbin/$${p%-light} || \
@@ -394,7 +409,7 @@ clean: ## remove everything that was built
 help: ## print this list
 	@awk -F':.*## ' '/^[a-z][a-z-]*:.*## /{printf "  %-15s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
-.PHONY: all raft-check soak-damage tests-build asan-build tsan-build deps deps-build deps-bench deps-reference demo bench bench-production bench-fairness bench-placement bench-regions bench-results bench-quick bench-fleet unit test test-slow test-full test-here tests-fetch clang-check tidy tidy-quick asan tsan fuzz lint man format install uninstall clean help
+.PHONY: all raft raft-check soak-damage tests-build asan-build tsan-build deps deps-build deps-bench deps-reference demo bench bench-production bench-fairness bench-placement bench-regions bench-results bench-quick bench-fleet unit test test-slow test-full test-here tests-fetch clang-check tidy tidy-quick asan tsan fuzz lint man format install uninstall clean help
 .PHONY: FORCE gate test-deps test-step simulator install-docs screenshot asan-programs tsan-programs deb deps-soak deps-container soak $(SOAKS) $(BENCH_PARTS)
 .DELETE_ON_ERROR:
 -include $(C_SRC:%.c=$(B)/%.d) $(INJECTED_OBJ:.o=.d)

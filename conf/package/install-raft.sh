@@ -26,6 +26,7 @@ get() {
 add_source() {
     # shellcheck disable=SC2016 # apt's own variable
     mirror=$(private apt-get indextargets --format '$(REPO_URI)' 'Label: Debian' | head -n 1)
+    [ -n "$mirror" ] || return 1 # another distribution
     echo "$1 [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] $mirror $2 main" >"$work/sources/raft.list"
     private apt-get update -qq
 }
@@ -57,5 +58,5 @@ for way; do
         exit 0
     fi
 done
-echo "could not install C-Raft 0.22.1: build it from its source (cowsql/raft), so that pkg-config finds it" >&2
+echo "this system's packages lack C-Raft 0.22.1: run \`make raft\`, which builds it from its source, and then make again" >&2
 exit 1
