@@ -66,7 +66,7 @@ static void check_unreadable(const struct cluster_check *e, const struct coding_
 
     if (stats->all.unreadable == 0)
         return;
-    finding_say(f.what, "%s too few shards, so some files cannot be read.",
+    finding_say(f.what, "%s too few shards, so some blobs cannot be read.",
                 phrase_count(stats->all.unreadable, "coded volume has", "coded volumes have").text);
     say_examples(f.what, &stats->unreadable);
     finding_say(f.advice,

@@ -139,7 +139,7 @@ struct data_phrase data_share_phrase(const struct data_share *share, const struc
     bool has_fs = share->has_fs_content || (share->has_journals && c->has_fs);
     bool has_vdisks = share->has_journals && (c->has_vdisks || (!c->has_s3 && !c->has_fs));
 
-    return list_of((const char *[]){share->files > 0 || share->needles == 0 ? phrase_files(share->files).text : "",
+    return list_of((const char *[]){share->files > 0 || share->needles == 0 ? phrase_blobs(share->files).text : "",
                                     has_s3 ? "S3 data" : "", has_fs ? "file system data" : "",
                                     has_vdisks ? "virtual disk data" : ""},
                    "and", share->files == 1 || (share->files == 0 && share->needles > 0));
@@ -170,7 +170,7 @@ static struct data_phrase phrase_everything(const struct file_count *c, const st
     else if (fs->count > 0)
         snprintf(file_systems, sizeof file_systems, "%.48s", phrase_count(fs->count, "file system", "file systems").text);
     return list_of(
-        (const char *[]){c->all.files > 0 ? phrase_files(c->all.files).text : "", objects, file_systems,
+        (const char *[]){c->all.files > 0 ? phrase_blobs(c->all.files).text : "", objects, file_systems,
                          report->vdisks.count > 0 ? phrase_count(report->vdisks.count, "virtual disk", "virtual disks").text : ""},
         "and", false);
 }
@@ -198,7 +198,7 @@ static void say_weakest(const struct file_count *c, const struct topology *t, ch
         why = data.is_singular ? ": it was written with replication 000" : ": they were written with replication 000";
     finding_say(text, "If %s fails now, %s %s no replica left%s.", url, data.text, data.is_singular ? "has" : "have", why);
     if (servers > 1)
-        finding_say(text, "%s the only replica of some files.",
+        finding_say(text, "%s the only replica of some blobs.",
                     phrase_count(servers - 1, "more server has", "more servers have").text);
 }
 
@@ -221,15 +221,15 @@ void file_count_say(const struct file_count *c, const struct topology *t, const 
         snprintf(replicas, sizeof replicas, "%u%s%s replicas", c->least, c->most > c->least ? " or more" : "",
                  verified && !c->has_legacy ? " verified" : "");
     if (c->all.needles == 0)
-        finding_say(text, "The cluster is empty, or its first files have not been counted yet.");
+        finding_say(text, "The cluster is empty, or its first blobs have not been counted yet.");
     else if (c->all.needles > files)
         say_with_gateways(c, report, replicas, text);
     else if (files == 1)
-        finding_say(text, "The one file has %s.", replicas);
+        finding_say(text, "The one blob has %s.", replicas);
     else if (safe == 0 || safe == files)
-        finding_say(text, "All %s have %s.", phrase_files(files).text, replicas);
+        finding_say(text, "All %s have %s.", phrase_blobs(files).text, replicas);
     else
-        finding_say(text, "Of %s, %s %s %s.", phrase_files(files).text, phrase_number(safe).text, safe == 1 ? "has" : "have",
+        finding_say(text, "Of %s, %s %s %s.", phrase_blobs(files).text, phrase_number(safe).text, safe == 1 ? "has" : "have",
                     replicas);
     say_weakest(c, t, text);
 }

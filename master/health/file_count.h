@@ -36,7 +36,7 @@ struct data_phrase {
 
 /* Adds needles of a collection with that role. */
 void data_share_add(struct data_share *share, enum collection_role role, uint64_t needles);
-/* "150 files", or "150 files, S3 data and virtual disk data". */
+/* "150 blobs", or "150 blobs, S3 data and virtual disk data". */
 struct data_phrase data_share_phrase(const struct data_share *share, const struct file_count *c);
 
 /* What the gateways store in this cluster: "S3 buckets", or "S3 buckets, file systems or virtual disks" with the word "or". */

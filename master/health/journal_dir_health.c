@@ -179,7 +179,7 @@ static int check_foreign_volumes(struct volume_layout *l, void *findings)
         return 0;
     struct finding f = finding_of(FINDING_JOURNAL_DIR, SEVERITY_FINE, "");
 
-    finding_say(f.what, "A -journalDir holds volumes of collection '%s', which accept no new files there.", l->collection);
+    finding_say(f.what, "A -journalDir holds volumes of collection '%s', which accept no new blobs there.", l->collection);
     finding_say(f.advice, "Put that directory back into -dir, and give -journalDir an empty one.");
     findings_add(findings, &f);
     return 1;

@@ -74,7 +74,7 @@ static bool describe_absence(const struct cluster_check *e, const struct absence
         finding_say(f->what, "It has the only current replica of %s, which cannot be read.",
                     data_share_phrase(&a->unreadable, e->files).text);
     else if (a->severity == SEVERITY_FINE)
-        finding_say(f->what, "No file depends on it.");
+        finding_say(f->what, "No blob depends on it.");
     return a->severity != SEVERITY_FINE || e->now_s < a->since_s + MENTIONED_S;
 }
 

@@ -48,13 +48,13 @@ static const struct table_spec disks_spec = {
 static const struct table_spec volumes_spec = {
     "volumes", "Volumes", "Id, collection, server", VIEW_VOLUMES,
     {{"Volume", COLUMN_ID}, {"State", COLUMN_STATE}, {"Collection", COLUMN_TEXT}, {"Replication", COLUMN_TEXT},
-     {"Servers", COLUMN_TEXT}, {"Files", COLUMN_COUNT}, {"Size", COLUMN_BYTES}, {"Deleted", COLUMN_BYTES}},
+     {"Servers", COLUMN_TEXT}, {"Blobs", COLUMN_COUNT}, {"Size", COLUMN_BYTES}, {"Deleted", COLUMN_BYTES}},
 };
 
 static const struct table_spec collections_spec = {
     "collections", "Collections", "Name, state or replication", VIEW_COLLECTIONS,
     {{"Collection", COLUMN_TEXT}, {"State", COLUMN_STATE}, {"Used by", COLUMN_TEXT}, {"Replication", COLUMN_TEXT},
-     {"Volumes", COLUMN_COUNT}, {"Files", COLUMN_COUNT}, {"Size", COLUMN_BYTES}, {"Stored", COLUMN_BYTES}, {"Policy", COLUMN_TEXT}},
+     {"Volumes", COLUMN_COUNT}, {"Blobs", COLUMN_COUNT}, {"Size", COLUMN_BYTES}, {"Stored", COLUMN_BYTES}, {"Policy", COLUMN_TEXT}},
 };
 
 /* ---- servers ---- */
@@ -112,6 +112,14 @@ void page_table_of_servers(struct master_server *m, const struct view *view, str
 
 /* ---- disks ---- */
 
+/* A journal directory adds nothing to the cluster's capacity, but it has room for journals. */
+static uint64_t available_as_shown(const struct data_node *n, const struct disk_report *d)
+{
+    if (d->disk_type != DISK_TYPE_JOURNAL)
+        return data_node_available_on(n, d);
+    return d->free_bytes - min_u64(d->free_bytes, d->reserve_bytes);
+}
+
 static void offer_disk(const struct master_server *m, const struct data_node *n, const struct disk_report *d, struct table *table)
 {
     bool is_online = n->up && !node_health_is_unresponsive(n);
@@ -125,7 +133,7 @@ static void offer_disk(const struct master_server *m, const struct data_node *n,
                   {.text = disk_types_shown(&m->topology.disk_types, d->disk_type)},
                   {.number = d->volumes},
                   {.number = d->total_bytes},
-                  {.number = data_node_available_on(n, d)},
+                  {.number = available_as_shown(n, d)},
                   {.number = percent_used(d->free_bytes, d->total_bytes)}},
     };
     char state[STATE_MAX];

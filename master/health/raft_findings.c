@@ -153,7 +153,7 @@ static void say_tolerance(const struct raft_view *v, const struct reporter *s)
     if (t.up < t.quorum)
         reportf(s, "There is no quorum: it needs %d of the %d voters, and has %d.", t.quorum, t.voters, t.up);
     else if (left < 0)
-        reportf(s, "Too few masters can write: new files are rejected once the reserved ids are used up.");
+        reportf(s, "Too few masters can write: new blobs are rejected once the reserved ids are used up.");
     else if (v->member_count == 1)
         reportf(s, "It is the only master: while it is down, %s. With three (-master.peers), any one may fail.",
                 majority_loss_effects());

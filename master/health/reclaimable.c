@@ -37,18 +37,18 @@ static void report_freeable(const struct cluster_check *e)
         finding_say(f.advice, "To delete a file system's trash permanently, run `dfs purge fs://NAME`.");
     }
     if (c->garbage_bytes >= CAPACITY_GARBAGE_MIN_BYTES) {
-        finding_say(f.what, "A vacuum can free the %s that deleted files take.", phrase_bytes(c->garbage_bytes).text);
+        finding_say(f.what, "A vacuum can free the %s that deleted blobs take.", phrase_bytes(c->garbage_bytes).text);
         finding_say(f.advice, "To vacuum now: %s", advice_command("dfs vacuum -garbageThreshold 0.01 -master %s", master).text);
     }
     if (coding != NULL && coding->all.garbage_bytes > 0) {
-        finding_say(f.what, "Deleted files take about %s in the shards of coded volumes.",
+        finding_say(f.what, "Deleted blobs take about %s in the shards of coded volumes.",
                     phrase_bytes(coding->all.garbage_bytes).text);
         finding_say(f.advice, "To encode a volume again without them, run `dfs ec encode ID`.");
     }
     if (c->trash_bytes > 0) {
         finding_say(f.what, "The trash of the volume servers takes %s.", phrase_bytes(c->trash_bytes).text);
         finding_say(f.doing, "That trash is emptied when its space is needed.");
-        finding_say(f.advice, "To erase all deleted files now, after which `dfs undo` cannot restore them: %s",
+        finding_say(f.advice, "To erase all deleted blobs now, after which `dfs undo` cannot restore them: %s",
                     advice_command("dfs purge -all -master %s", master).text);
     }
     if (dead_bytes > 0) {
@@ -97,12 +97,12 @@ static void say_stopped_vacuums(const struct cluster_check *e, struct finding *f
     uint32_t count = 0;
 
     if (vacuum_is_off(e->master)) {
-        finding_say(f->what, "Automatic vacuum is switched off, so deleted files keep their space.");
+        finding_say(f->what, "Automatic vacuum is switched off, so deleted blobs keep their space.");
         finding_say(f->advice, e->master->vacuum_disabled ? "Switch it on with `volume.vacuum.enable` in `weed shell`."
                                                           : "Set -vacuumIntervalSeconds on the masters, and send them SIGHUP.");
     }
     if (e->master->options.garbage_threshold > VACUUM_LOWERED_THRESHOLD_MAX)
-        finding_say(f->what, "With -garbageThreshold=%g, deleted files keep their space until they are that part of a volume.",
+        finding_say(f->what, "With -garbageThreshold=%g, deleted blobs keep their space until they are that part of a volume.",
                     e->master->options.garbage_threshold);
     TOPOLOGY_FOREACH_NODE (n, &e->master->topology)
         if (n->up && n->maintenance && count++ == 0)

@@ -108,7 +108,7 @@ static void check_degraded(const struct cluster_check *e)
         return;
     finding_say(f.what, "%s degraded but writable: with -minReplicas %s, writes continue on the remaining replicas.",
                 phrase_count(degraded, "volume is", "volumes are").text, min_replicas_name(e->stats->min_replicas));
-    say_count(f.what, others, "other under-replicated volume accepts", "other under-replicated volumes accept", "no new files");
+    say_count(f.what, others, "other under-replicated volume accepts", "other under-replicated volumes accept", "no new blobs");
     finding_say(f.doing, "The missing replicas catch up when their servers return, or are rebuilt elsewhere.");
     finding_say(f.advice, "Stop no other volume server until then.");
     findings_add(e->out, &f);
@@ -195,7 +195,7 @@ static void check_expected_back(const struct cluster_check *e)
     bool lacks_dir = n != NULL && node_health_may_lack_dir(e->master, n);
 
     finding_follows_server(&f, FAULT_DOWN | FAULT_REPLICAS, s->url);
-    finding_say(f.what, "%s tombstones and expired files until %s%s is back and its replicas are verified.",
+    finding_say(f.what, "%s tombstones and expired blobs until %s%s is back and its replicas are verified.",
                 phrase_count(s->volumes, "volume keeps", "volumes keep").text, lacks_dir ? "a data directory of " : "", s->url);
     if (!lacks_dir)
         finding_say(f.advice, "Start that server. If it is permanently lost: %s",

@@ -144,7 +144,7 @@ void check_writes(const struct cluster_check *e, const struct write_dry_run *che
         snprintf(collection, sizeof collection, " in collection '%s'", l->collection);
     if (types->last != DISK_TYPE_HDD)
         snprintf(disk, sizeof disk, " on disk type '%s'", disk_types_shown(types, l->disk_type));
-    finding_say(f.what, "New files%s with replication %s%s are rejected: no volume is writable, and none can be created.",
+    finding_say(f.what, "New blobs%s with replication %s%s are rejected: no volume is writable, and none can be created.",
                 collection, replication, disk);
     if (check->blocked > 1)
         finding_say(f.what, "The same applies to %s of collection, replication, TTL and disk type.",

@@ -239,7 +239,7 @@ const char *capacity_describe(const struct capacity *c, uint64_t now_s, char out
         finding_say(out, "%s of %s are available for new data.", phrase_bytes(c->available_bytes).text,
                     phrase_bytes(c->total_bytes).text);
     if (c->replicas > 1 && c->available_bytes > 0)
-        finding_say(out, "With the default of %u replicas, there is room for up to %s of files.", c->replicas,
+        finding_say(out, "With the default of %u replicas, there is room for up to %s of data.", c->replicas,
                     phrase_bytes(c->room_bytes).text);
     for (const struct type_capacity *type = c->types; type < c->types + c->type_count; type++)
         finding_say(out, "Disk type '%s' has %s of %s available.", type->name, phrase_bytes(type->available_bytes).text,

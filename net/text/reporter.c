@@ -136,6 +136,11 @@ struct phrase phrase_number(uint64_t n)
     return out;
 }
 
+struct phrase phrase_blobs(uint64_t n)
+{
+    return phrase_count(n, "blob", "blobs");
+}
+
 struct phrase phrase_files(uint64_t n)
 {
     struct phrase out;

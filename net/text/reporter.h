@@ -32,8 +32,9 @@ struct phrase phrase_since(const struct reporter *s, uint64_t then_s);
 struct phrase phrase_bytes(uint64_t bytes);
 /* The number with its singular or plural: "1 replica is", "2 replicas are". */
 struct phrase phrase_count(uint64_t n, const char *one, const char *many);
-/* "48,210"; "48,210 files". */
+/* "48,210"; "48,210 files"; "48,210 blobs". */
 struct phrase phrase_number(uint64_t n);
 struct phrase phrase_files(uint64_t n);
+struct phrase phrase_blobs(uint64_t n);
 
 #endif

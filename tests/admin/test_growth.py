@@ -54,13 +54,13 @@ def the_manual_grows_one_node_to_three(c):
         files = [first.assign(query)['fid'] for query in ('', '', 'collection=named')]
         c.equal('the uploads', {first.write(fid, block) for fid in files}, {201})
         Disks(o.dfs, first.full).create('vm', 4 << 20, '000')
-        first.wait('a count in the terms of the user', lambda: 'stores 3 files, 1 S3 object and 1 virtual disk.' in first.command('status')[1])
+        first.wait('a count in the terms of the user', lambda: 'stores 3 blobs, 1 S3 object and 1 virtual disk.' in first.command('status')[1])
         first.end()
         s.write_lists()
         for node in s.nodes:
             node.options = [*node.options, '-master.defaultReplication=002']
         s.up()
-        found = s.wait('the warning', lambda: (f := warning(s)) and '3 files, S3 data and virtual disk data' in f['What'] and f,
+        found = s.wait('the warning', lambda: (f := warning(s)) and '3 blobs, S3 data and virtual disk data' in f['What'] and f,
                        explain=lambda: str(report(s)))
         c.equal('it is not only a note', found['Severity'], 'at risk')
         dry_run, convert, _ = (line.split()[1:] for line in commands('docs/deployment.md', 'Grow from one node to three').splitlines())
@@ -97,7 +97,7 @@ def choices_are_respected_and_nothing_is_lowered(c):
             return {name: s.sets()[volume_of(fid)]['Replication'] for name, fid in fids.items()}
         s[0].restart('-defaultReplication=001')
         found = s.wait('the warning', lambda: warning(s))
-        c.ok('it counts only the file that nobody chose', '1 file has a lower one' in found['What'], found)
+        c.ok('it counts only the file that nobody chose', '1 blob has a lower one' in found['What'], found)
         c.equal('whose one replica predates the default', found['Severity'], 'at risk')
         s.wait('all servers', lambda: dfs(s, 'collection', 'set', '-all', '-dryRun')[0] == 0)
         status, said = run([o.dfs, *command_of(found)])
@@ -105,7 +105,7 @@ def choices_are_respected_and_nothing_is_lowered(c):
         c.equal('it keeps the policy, and the higher replications', replications(),
                 {'scratch': '000', 'mixed low': '002', 'mixed high': '002', 'strong': '002'})
         s.put(b'x', '000', 'collection=requested')
-        s.wait('the file to be counted', lambda: 'Of 5 files' in report(s)['Summary'])
+        s.wait('the file to be counted', lambda: 'Of 5 blobs' in report(s)['Summary'])
         wait_green(s)
         status, said = dfs(s, 'collection', 'set', '-all', '-replication=003')
         c.ok('a replication that the cluster cannot store is rejected', status == 1 and 'cannot store replication 003' in said, said)
@@ -121,7 +121,7 @@ def a_request_survives_a_new_leader(c):
         s.put(b'x', '002')
         s.put(b'x', '000', 'collection=scratch')
         s[0].restart()
-        found = s.wait('both files', lambda: (f := warning(s)) and '2 files have a lower one' in f['What'] and f)
+        found = s.wait('both files', lambda: (f := warning(s)) and '2 blobs have a lower one' in f['What'] and f)
         c.equal('what clients have requested is only a note', found['Severity'], 'fine')
         wait_green(s)
 

@@ -83,11 +83,11 @@ def a_server_is_down(c, which):
         health, volume = HealthCheck(c, s), fill_two_of_three(s)
         first, second = s.converge().full(volume)
         s.put_many(2, random.Random(80), '000', f'dataNode={first.volume}')
-        health.fine(f'Of 7 files, 5 have 2 verified replicas. If {first.volume} fails now, 2 files have no replica left: '
+        health.fine(f'Of 7 blobs, 5 have 2 verified replicas. If {first.volume} fails now, 2 blobs have no replica left: '
                     'they were written with replication 000.')
         victim = [first, second, *(set(s.servers()) - {first, second})][which].kill()
-        said = health.expect(*[(UNREADABLE, 'server_down unreadable few_copies', 'only current replica of 2 files', 'dfs volume accept'),
-                              (AT_RISK, 'server_down few_copies', '7 files have no replica left', 'starts in 5', 'dfs cluster repair -now'),
+        said = health.expect(*[(UNREADABLE, 'server_down unreadable few_copies', 'only current replica of 2 blobs', 'dfs volume accept'),
+                              (AT_RISK, 'server_down few_copies', '7 blobs have no replica left', 'starts in 5', 'dfs cluster repair -now'),
                               (AT_RISK, 'server_down')][which], f'{victim.volume} is down')
         if which == 1:  # a second look may fall into the change of the replica set, during which no repair is scheduled
             c.ok('the delay is the hour that was set', re.search(r'starts in 5\d min', said), said)
@@ -102,7 +102,7 @@ def a_server_stands_still_and_is_given_up(c):
         said = health.expect(AT_RISK, 'server_down few_copies', victim.volume)
         victim.kill()
         c.equal('what it says to type', run([o.dfs, *re.search(r'dfs (volume drain .*)', said)[1].split()])[0], 0)
-        health.fine('All 5 files have 2 verified replicas.')
+        health.fine('All 5 blobs have 2 verified replicas.')
 
 
 def a_replica_is_missing(c):
@@ -110,8 +110,8 @@ def a_replica_is_missing(c):
         health, _ = HealthCheck(c, s), fill(s)
         emptied = s.converge().servers()[0].wipe().start('-rack=r2')
         health.expect(AT_RISK, 'folder_gone few_copies no_writes', f'{emptied.volume} has restarted without',
-                      '1 volume with 5 files is under-replicated')
-        health.fine('All 5 files have 2 verified replicas.', server=emptied.restart().volume)
+                      '1 volume with 5 blobs is under-replicated')
+        health.fine('All 5 blobs have 2 verified replicas.', server=emptied.restart().volume)
 
 
 def an_old_replica_returns(c):
@@ -126,7 +126,7 @@ def an_old_replica_returns(c):
                       'stale, and not in use',
                       server=(old.volume, AT_RISK, 'behind', 200))
         new.start()
-        health.fine('All 4 files have 2 verified replicas.', server=old.volume)
+        health.fine('All 4 blobs have 2 verified replicas.', server=old.volume)
 
 
 def the_last_replica_goes_under_its_server(c, kind):
@@ -176,7 +176,7 @@ def a_record_is_corrupt(c):
         c.ok('its row', 'corrupt records' in marked(node.volume))
         c.equal('what it says to do', (write(node, fid), run([o.dfs, *re.search('dfs (cluster scrub .*)', said)[1].split()])[0]),
                 (201, 0))
-        health.fine(f'The one file has one replica. If {node.volume} fails now', server=node.volume)
+        health.fine(f'The one blob has one replica. If {node.volume} fails now', server=node.volume)
 
 
 def a_directory_is_gone(c):

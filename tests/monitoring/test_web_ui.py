@@ -43,7 +43,7 @@ def healthy_then_a_server_down(c):
         victim = s.servers()[0]
         s.put_many(5, random.Random(81))
         sole = dat.volume_of(s.put(b'x', '000', f'dataNode={victim.volume}'))
-        s.converge().wait('its verdict', lambda: 'All is well' in (page := source(s[0].master)) and '6 files, 5 have 2 verified' in page)
+        s.converge().wait('its verdict', lambda: 'All is well' in (page := source(s[0].master)) and '6 blobs, 5 have 2 verified' in page)
         visit(s[0].master)
         expect(c, 'main > :first-child', 'All is well', '5 have 2 verified replicas')
         expect(c, '#capacity', 'are free')
@@ -60,7 +60,7 @@ def healthy_then_a_server_down(c):
         victim.start()
         s.wait('its return', lambda: 'All is well' in source(victim.volume))
         b.enter()
-        expect(c, '#health', 'All is well', 'This server has 6 files')
+        expect(c, '#health', 'All is well', 'This server has 6 blobs')
         b.look(c, 'healthy-volume')
         victim.kill()
         expect(c, '#lost', 'does not respond')

@@ -102,12 +102,12 @@ static void report_disk(const struct visit *v)
     if (h->sole_volumes > 0)
         finding_say(f.what, "%s no other current replica.", phrase_count(h->sole_volumes, "volume has", "volumes have").text);
     if (d->state == DISK_STALLED)
-        finding_say(f.doing, "It gets no new files. If it does not respond within seconds, it is taken out of service.");
+        finding_say(f.doing, "It gets no new blobs. If it does not respond within seconds, it is taken out of service.");
     else if (d->recover_ms > 0)
         finding_say(f.doing, "It passes its probes now, and returns to service in %s.", phrase_span(d->recover_ms / 1000 + 1).text);
     else
         finding_say(f.doing,
-                    "It gets no new files or replicas until it passes its probes. Its replicas are rebuilt elsewhere%s, "
+                    "It gets no new blobs or replicas until it passes its probes. Its replicas are rebuilt elsewhere%s, "
                     "if another replica and a suitable server exist.",
                     d->error == 0 ? " after -repairDelay" : "");
     finding_say(f.advice, "Check the disk (dmesg, smartctl).");
@@ -124,7 +124,7 @@ static void report_read_only(const struct visit *v)
 {
     struct finding f = finding_of(FINDING_READ_ONLY, SEVERITY_AT_RISK, v->server);
 
-    finding_say(f.what, "The data directory '%s' of %s is not writable, and accepts no new files.", v->location.dir_as_given,
+    finding_say(f.what, "The data directory '%s' of %s is not writable, and accepts no new blobs.", v->location.dir_as_given,
                 v->server);
     finding_say(f.advice,
                 "Mount its disk writable, or give the directory to the server's user (chown -R). Then restart the server.");
@@ -188,7 +188,7 @@ static void advise_more_space(const struct visit *v, const struct capacity *c, u
         finding_say(f->what, "Volumes and shards take only %s of it, and other files most of the rest.",
                     phrase_bytes(stored_bytes).text);
     if (c->garbage_bytes >= CAPACITY_GARBAGE_MIN_BYTES)
-        finding_say(f->what, "Deleted files take %s there until a vacuum.", phrase_bytes(c->garbage_bytes).text);
+        finding_say(f->what, "Deleted blobs take %s there until a vacuum.", phrase_bytes(c->garbage_bytes).text);
     finding_say(f->advice, "Free some space there, add a directory to -dir and reload, or add a server and run: %s",
                 advice_command("dfs balance -apply -master %s", v->masters).text);
 }
@@ -201,7 +201,7 @@ static void report_full(const struct visit *v)
     struct capacity c = capacity_of(v, &stored_bytes);
     char words[FINDING_TEXT_MAX];
 
-    finding_say(f.what, "The disk of '%s' on %s is full, and accepts no new files.", l->dir_as_given, v->server);
+    finding_say(f.what, "The disk of '%s' on %s is full, and accepts no new blobs.", l->dir_as_given, v->server);
     finding_say(f.what, "%s", capacity_describe(&c, v->out->made_s, words));
     finding_say(f.doing, "Reads and deletes still work.");
     if (resume_bytes > l->free_bytes)
@@ -362,9 +362,10 @@ static void check_space(const struct visit *v)
     bool is_drained = l->draining && disk_is_drained(v->store, store_disk_of(v->store, v->index));
     char words[FINDING_TEXT_MAX];
 
-    c.bytes_per_day = is_drained ? 0 : bytes_per_day;
+    if (!is_drained && usage_trend_is_sure(&v->health->fill))
+        c.bytes_per_day = bytes_per_day;
     capacity_add(&v->out->capacity, &c);
-    bool lasts = !usage_trend_is_sure(&v->health->fill) || capacity_days_left(&c) >= SPACE_WARNING_DAYS;
+    bool lasts = capacity_days_left(&c) >= SPACE_WARNING_DAYS;
     bool is_short = space_is_short(c.total_bytes, stored_bytes - deferred_bytes, usable_bytes, bytes_per_s);
 
     if (is_drained || l->low_space || (lasts && !is_short))

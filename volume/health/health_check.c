@@ -48,7 +48,7 @@ static void check_masters(const struct health_sources *s, struct findings *out)
 
     if (connected && heartbeat_has_leader(s->heartbeat))
         return;
-    finding_say(f.what, "%s %s, so it gets no new files.", s->node->self_url,
+    finding_say(f.what, "%s %s, so it gets no new blobs.", s->node->self_url,
                 connected ? "knows no leader" : "cannot reach any master");
     finding_say(f.advice, "Check this server's log, and check the masters: %s",
                 advice_command("dfs status -master %s", s->node->o.masters).text);
@@ -86,10 +86,10 @@ static void summarize(const struct volume_totals *t, struct findings *out)
     char text[FINDING_TEXT_MAX] = "";
 
     if (t->unreadable == 0)
-        finding_say(text, "This server has %s%s in %s.", phrase_files(t->files).text,
+        finding_say(text, "This server has %s%s in %s.", phrase_blobs(t->files).text,
                     t->has_gateway_data ? ", and data of the gateways," : "", phrase_count(t->volumes, "volume", "volumes").text);
     if (t->unreadable == 0 && t->sole_files > 0)
-        finding_say(text, "It has the only replica of %s, written with replication 000.", phrase_files(t->sole_files).text);
+        finding_say(text, "It has the only replica of %s, written with replication 000.", phrase_blobs(t->sole_files).text);
     findings_summarize(out, text);
 }
 

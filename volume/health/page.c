@@ -59,7 +59,7 @@ static const struct table_spec dirs_spec = {
 static const struct table_spec volumes_spec = {
     "volumes", "Volumes", "Id, collection, state", VIEW_VOLUMES,
     {{"Volume", COLUMN_ID}, {"State", COLUMN_STATE}, {"Collection", COLUMN_TEXT}, {"Replication", COLUMN_TEXT},
-     {"Directory", COLUMN_TEXT}, {"Files", COLUMN_COUNT}, {"Size", COLUMN_BYTES}, {"Deleted", COLUMN_BYTES}},
+     {"Directory", COLUMN_TEXT}, {"Blobs", COLUMN_COUNT}, {"Size", COLUMN_BYTES}, {"Deleted", COLUMN_BYTES}},
 };
 
 /* NULL: none. */

@@ -164,7 +164,7 @@ static const char *remedy_for_corruption(const struct health_sources *s, uint32_
 
     if (store_volume_info(s->store, volume_id, &v) && v.role != COLLECTION_USER)
         return "restore the affected objects, files or virtual disk from a backup; do not delete files of this volume by id";
-    return "rewrite or delete each affected file; \"Scrub\" in the server's /status lists the keys";
+    return "rewrite or delete each affected blob; \"Scrub\" in the server's /status lists the keys";
 }
 
 static void check_records(const struct health_sources *s, struct findings *out)
@@ -177,7 +177,7 @@ static void check_records(const struct health_sources *s, struct findings *out)
     finding_say(f.what, "%s corrupt on %s, and no intact replica has been found.",
                 phrase_count(faults.count, "record is", "records are").text, s->node->self_url);
     if (faults.key != 0)
-        finding_say(f.what, "The file whose id begins with %u,%02" PRIx64 " cannot be read there.", faults.volume_id, faults.key);
+        finding_say(f.what, "The blob whose id begins with %u,%02" PRIx64 " cannot be read there.", faults.volume_id, faults.key);
     finding_say(f.doing, "Other replicas, if there are any, are asked again every few minutes.");
     finding_say(f.advice, "If a server with another replica is down, start it. If there is none, %s. Then run: %s",
                 remedy_for_corruption(s, faults.volume_id),
