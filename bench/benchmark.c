@@ -114,7 +114,7 @@ static int prepare_list(struct bench *b)
 {
     char error[LIST_FILE_ERROR_MAX];
 
-    list_file_path(b->o.list, b->run.list, sizeof b->run.list);
+    list_file_path(b->o.list, b->o.write, b->run.list, sizeof b->run.list);
     if (b->o.write) {
         if (list_file_create(&b->list_out, b->run.list, b->o.size_bytes, error) != 0)
             return mode_complain("", "%s", error);

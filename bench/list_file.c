@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
+#include <limits.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -18,7 +19,7 @@
 #define LINE_MAX_BYTES 4096u
 #define HEAD_LINE "# dfs benchmark: size="
 #define SUBMIT_LINE "# dfs benchmark: submit"
-#define USUAL_NAME "benchmark_list.txt"
+#define USUAL_STEM "benchmark_list"
 #define ABOUT_SUFFIX ".about"
 
 int list_fail(char error[LIST_FILE_ERROR_MAX], int rc, const char *fmt, ...)
@@ -262,12 +263,33 @@ int list_read(struct list *l, const char *path, char error[LIST_FILE_ERROR_MAX])
     return rc;
 }
 
-void list_file_path(const char *given, char *out, size_t cap)
+/* The test has O_CREAT, because with it Linux may protect the files in /tmp even from root. */
+static bool belongs_to_another_user(const char *path)
+{
+    struct stat st;
+
+    if (lstat(path, &st) != 0 || st.st_uid == geteuid())
+        return false;
+    int fd = open(path, O_WRONLY | O_CREAT | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC, 0644);
+
+    if (fd != -1)
+        close(fd);
+    return fd == -1;
+}
+
+void list_file_path(const char *given, bool will_write, char *out, size_t cap)
 {
     const char *tmp = getenv("TMPDIR");
+    char own[PATH_MAX];
 
-    if (given != NULL && given[0] != '\0')
+    if (given != NULL && given[0] != '\0') {
         snprintf(out, cap, "%s", given);
-    else
-        snprintf(out, cap, "%s/" USUAL_NAME, tmp != NULL && tmp[0] != '\0' ? tmp : "/tmp");
+        return;
+    }
+    if (tmp == NULL || tmp[0] == '\0')
+        tmp = "/tmp";
+    snprintf(out, cap, "%s/" USUAL_STEM ".txt", tmp);
+    snprintf(own, sizeof own, "%s/" USUAL_STEM ".%u.txt", tmp, (unsigned)geteuid());
+    if (belongs_to_another_user(out) && (will_write || access(own, F_OK) == 0))
+        snprintf(out, cap, "%s", own);
 }

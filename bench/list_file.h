@@ -30,8 +30,8 @@ struct list_file {
     atomic_bool about_written;
 };
 
-/* The path that was given, or for "" and NULL the usual one. */
-void list_file_path(const char *given, char *out, size_t cap);
+/* The path that was given, or for "" and NULL the usual one, or a user's own if another has that. */
+void list_file_path(const char *given, bool will_write, char *out, size_t cap);
 
 /* Creates or truncates.  0, or a negative code with one line in error (no folder, no permission, DFS_EBUSY: another run
  * writes it). */

@@ -604,7 +604,9 @@ int volume_server_start(struct volume_server *s)
     maintenance_load(&s->node, s->store);
     int rc = open_grpc_port(s);
     if (rc != 0) {
-        log_error("cannot listen on %s:%u (-port.grpc): %s", o->ip_bind_cluster, o->port_grpc, listener_error_text(rc));
+        log_error("cannot listen on %s:%u (the volume server's -port.grpc): %s; by default it follows -port, which is -volume.port "
+                  "in `dfs server`",
+                  o->ip_bind_cluster, o->port_grpc, listener_error_text(rc));
         return rc;
     }
     grpc_caller_set_issued_key(s->caller, &s->cluster_key);
@@ -617,7 +619,7 @@ int volume_server_start(struct volume_server *s)
         log_error("cannot start the server's threads: %s", dfs_err_text(rc));
         return rc;
     }
-    rc = open_http_port(s, &s->ports[PORT_MAIN].listener, o->ip_bind, o->port, "-port");
+    rc = open_http_port(s, &s->ports[PORT_MAIN].listener, o->ip_bind, o->port, "the volume server's -port");
     if (rc == 0 && o->port_public != 0)
         rc = open_http_port(s, &s->ports[PORT_PUBLIC].listener, o->ip_bind, o->port_public, "-port.public");
     if (rc == 0 && o->metrics_port != 0)

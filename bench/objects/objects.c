@@ -345,7 +345,7 @@ static int each_run(const struct mode_options *o, const char *folder)
         free(lists[i]);
     }
     free(lists);
-    list_file_path(o->plain_list, path, sizeof path);
+    list_file_path(o->plain_list, false, path, sizeof path);
     if (access(path, F_OK) == 0)
         status |= clean_or_name(o, path, true);
     else if (n == 0 && o->all_runs)

@@ -29,6 +29,7 @@
 #include "net/sys/log.h"
 #include "net/sys/mounts.h"
 
+#define CLUSTER_MARKER     "/dfs.cluster"
 #define TOOL               "mount"
 #define REQUEST_TIMEOUT_MS 10000u /* then another server is tried */
 #define UNUSED_MASTER      "127.0.0.1:9333"
@@ -352,14 +353,26 @@ static int check_not_mounted(struct mount_command *c)
     return fs_admin_fail(&c->source.fs, DFS_EBUSY, "'%.200s' is already mounted on '%.200s'", existing.source, c->mount_point);
 }
 
+static void warn_of_hidden_data(const struct mount_command *c)
+{
+    char marker[PATH_MAX + sizeof CLUSTER_MARKER];
+
+    snprintf(marker, sizeof marker, "%s" CLUSTER_MARKER, c->mount_point);
+    if (access(marker, F_OK) == 0)
+        tool_complain(TOOL, "warning: this mount hides '%.200s', which is the data directory of a server; mount elsewhere",
+                      c->mount_point);
+}
+
 /* Another command may have mounted while this one has waited for the cluster. */
 static int mount_once(struct mount_command *c)
 {
     int lock = mount_point_lock(c->mount_point);
     int rc = check_not_mounted(c);
 
-    if (rc == 0)
+    if (rc == 0) {
+        warn_of_hidden_data(c);
         rc = fuse_server_mount(c->server, c->mount, c->starting.request.entry.id, c->source.fs.client.admin.error);
+    }
     mount_point_unlock(lock);
     return rc;
 }

@@ -43,6 +43,8 @@ static void preallocate(struct volume *v, int fd, uint64_t bytes)
     }
     if (rc != DFS_EUNSUPPORTED)
         log_warning("cannot preallocate '%s.dat': %s", v->base, dfs_err_text(rc));
+    else if (!atomic_exchange(&loc->no_room_told, true))
+        log_warning("the file system of '%s' cannot preallocate, so -volumePreallocate has no effect there", loc->dir_as_given);
     /* Some of it may have been given before it ran out. */
     if (disk_truncate(fd, SUPERBLOCK_BYTES) != 0)
         log_warning("cannot release the preallocated space of '%s.dat': %s", v->base, strerror(errno));

@@ -250,13 +250,21 @@ static void ask_for_right(struct read_op *op)
     read_eligibility_ask(x, op->l->loop, op->nr.fid.volume_id);
 }
 
+static const char *hint_for_path(struct bytes path)
+{
+    if (path.n <= 1)
+        return "; the status page is at /ui/index.html";
+    if (bytes_eq(path, BYTES_LIT("/dir/assign")) || bytes_eq(path, BYTES_LIT("/dir/lookup")))
+        return "; this is a volume server, and a master's port is usually 9333";
+    return "";
+}
+
 /* Returns NULL after responding with an error. */
 static struct read_op *op_of_request(struct http_req *r, struct bytes path)
 {
     struct fid_path fp;
     if (fid_parse_path(path, &fp) != 0) {
-        vs_reply_error(r, 400, WIRE_NOT_A_FILE_ID ": '%.*s'%s", BYTES_SHOWN(path, 200),
-                       path.n <= 1 ? "; the status page is at /ui/index.html" : "");
+        vs_reply_error(r, 400, WIRE_NOT_A_FILE_ID ": '%.*s'%s", BYTES_SHOWN(path, 200), hint_for_path(path));
         return NULL;
     }
     needle_prefetch(vs_of(r)->store, &fp.fid);
