@@ -211,7 +211,8 @@ static void show_option(const struct config *c, const struct option *o)
     char name[OPTION_NAME_MAX + 1], both[1024];
 
     if (g->value == NULL) {
-        const char *used = o->type == OPTION_TEXT ? *(const char *const *)((const char *)c + o->offset) : value;
+        bool is_text = o->type == OPTION_TEXT || o->type == OPTION_ADDRESSES;
+        const char *used = is_text ? *(const char *const *)((const char *)c + o->offset) : value;
 
         from = strcmp(used, value) == 0 ? "default" : "derived from other options";
         value = used;

@@ -28,9 +28,20 @@
 #include "net/health/advice.h"
 #include "net/site.h"
 #include "net/tls/renewal.h"
+#include "net/tls/tls.h"
 #include "volume/read/image_worker.h"
 
 #define EXIT_USAGE 2
+
+/* The security settings decide on TLS, and whoever writes https:// must not get plain text. */
+static int check_https(const struct config *c, enum command_id cmd)
+{
+    if (!c->names_https || tls_use_towards(ADDR_OF_MASTER) != TLS_NEVER)
+        return 0;
+    return config_error(command_table[cmd].name, NULL,
+                        "an address begins with https://, but no security.toml turns on TLS for the masters: name one with "
+                        "-security, or write http://");
+}
 
 static int read_settings(struct config *c, enum command_id cmd, int argc, char **argv, int *rest)
 {
@@ -48,7 +59,9 @@ static int read_settings(struct config *c, enum command_id cmd, int argc, char *
         site_set(c->common.data_center);
     if (rc == 0 && c->common.security_file[0] != '\0')
         advice_set_security_file(c->common.security_file);
-    return rc != 0 ? rc : security_start(c, cmd);
+    if (rc == 0)
+        rc = security_start(c, cmd);
+    return rc != 0 ? rc : check_https(c, cmd);
 }
 
 static int command_main(enum command_id cmd, int argc, char **argv)

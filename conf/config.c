@@ -338,6 +338,20 @@ static int finish_volume(struct config *c, int cmd)
     return rc | finish_folders(c, prefix);
 }
 
+/* "3" is short for 003, but most people mean three replicas. */
+static void note_short_replication(const struct config *c, const char *prefix)
+{
+    const char *value = c->master.default_replication;
+
+    if (c->again || value[0] < '1' || value[0] > '9' || value[1] != '\0')
+        return;
+    int digit = value[0] - '0';
+
+    config_error(NULL, config_origin(c, "defaultReplication", IN(MASTER))->where,
+                 "note: -%sdefaultReplication %d means 00%d, which is %d replicas; for %d, write 00%d", prefix, digit, digit,
+                 digit + 1, digit, digit - 1);
+}
+
 static int finish_master(struct config *c, int cmd)
 {
     struct master_options *m = &c->master;
@@ -357,6 +371,7 @@ static int finish_master(struct config *c, int cmd)
     m->leader_data_center = keep_label(c, m->leader_data_center);
     if (m->data_center == NULL || m->leader_data_center == NULL)
         return config_error(NULL, NULL, "out of memory");
+    note_short_replication(c, prefix_of(cmd, "master."));
     if (check_grpc_port(c, CMD_MASTER, prefix_of(cmd, "master."), m->port, m->port_grpc) != 0)
         return -1;
     if (m->dir[0] != '\0')
@@ -392,7 +407,9 @@ static int list_masters(struct config *c)
     if (list == NULL)
         return config_error(NULL, NULL, "out of memory");
     addr_join(bytes_str(c->common.ip), m->port, own);
-    if (c->common.run_master)
+    bool is_own_unknown = c->again && own_address_follows_peers(c, CMD_SERVER);
+
+    if (c->common.run_master && !is_own_unknown)
         fprintf(list, ",%s.%u", own, m->port_grpc != 0 ? m->port_grpc : m->port + ADDR_GRPC_PORT_STEP);
     addr_list_each(bytes_str(m->peers), list_peer, list);
     if (fclose(list) != 0)

@@ -84,6 +84,7 @@ struct config {
     char *secret;
     struct option_origin *given; /* one for each row of the table */
     const char *s3_mistake;      /* in the last -s3.* option of `dfs server` that had one, or NULL */
+    bool names_https;            /* an address begins with https:// */
     /* what it was read from */
     enum command_id cmd;
     int argc;

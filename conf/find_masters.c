@@ -83,6 +83,9 @@ int find_masters(struct config *c, enum command_id cmd)
     if (o == NULL || c->given[o - option_table].value != NULL)
         return 0;
     if (masters != NULL && masters[0] != '\0') {
+        masters = option_keep_addresses(c, o, masters);
+        if (masters == NULL)
+            return config_error(NULL, NULL, "out of memory");
         if ((why = o->check(masters)) != NULL)
             return config_error(command_table[cmd].name, VARIABLE, "'%.200s' %s", masters, why);
         master_list_set_origin(masters, VARIABLE);

@@ -9,6 +9,7 @@
 #include <strings.h>
 #include <unistd.h>
 
+#include "conf/address_forms.h"
 #include "conf/config.h"
 #include "conf/config_error.h"
 #include "conf/duration.h"
@@ -159,7 +160,7 @@ void option_type_text(const struct option *o, char *out, size_t cap)
         [OPTION_BOOL] = "",          [OPTION_U16] = "int",  [OPTION_U32] = "int",  [OPTION_U64] = "int",
         [OPTION_DOUBLE] = "number",  [OPTION_BYTES] = "size", [OPTION_DURATION] = "duration",
         [OPTION_TEXT] = "text",      [OPTION_CHOICE] = "",
-        [OPTION_IGNORED] = "text",   [OPTION_REFUSED] = "",
+        [OPTION_IGNORED] = "text",   [OPTION_REFUSED] = "", [OPTION_ADDRESSES] = "text",
     };
 
     if (o->type == OPTION_CHOICE)
@@ -252,6 +253,16 @@ static const char *store_count(const struct option *o, void *at, uint64_t u)
     return NULL;
 }
 
+const char *option_keep_addresses(struct config *c, const struct option *o, const char *text)
+{
+    char *complete = address_list_complete(text, (uint16_t)o->scale);
+    const char *kept = complete != NULL ? config_keep(c, complete, strlen(complete)) : NULL;
+
+    free(complete);
+    c->names_https |= address_list_has_https(text);
+    return kept;
+}
+
 /* Stores a value; NULL or why not (static, or in buf). */
 static const char *store_value(struct config *c, const struct option *o, const char *text, char *buf, size_t cap)
 {
@@ -261,6 +272,10 @@ static const char *store_value(struct config *c, const struct option *o, const c
     double d = 0;
     int choice;
 
+    if (o->type == OPTION_ADDRESSES)
+        text = option_keep_addresses(c, o, text);
+    if (text == NULL)
+        return "out of memory";
     if (o->check != NULL)
         why = o->check(text);
     if (why != NULL)
@@ -297,6 +312,9 @@ static const char *store_value(struct config *c, const struct option *o, const c
     case OPTION_TEXT:
         *(const char **)at = option_is_secret(o) ? config_keep_secret(c, text) : config_keep(c, text, strlen(text));
         return *(const char **)at != NULL ? NULL : "out of memory";
+    case OPTION_ADDRESSES:
+        *(const char **)at = text;
+        return NULL;
     case OPTION_CHOICE:
         choice = choice_index(o->choices, text);
         if (choice < 0) {

@@ -27,6 +27,7 @@ enum option_type {
     OPTION_BYTES,    /* uint64_t; written "4096", "4k", "4m", "10g" (powers of 1024) */
     OPTION_DURATION, /* uint32_t milliseconds; written "500ms", "1m30s", "1h", or a bare number of seconds */
     OPTION_TEXT,   /* const char * */
+    OPTION_ADDRESSES, /* const char *: a list of host:port, written in any form of address_forms.h */
     OPTION_CHOICE, /* int: index into the choices */
     OPTION_IGNORED, /* accepted with one line: dfs does not need it */
     OPTION_REFUSED, /* exit 2 with the help text as the reason */
@@ -164,6 +165,8 @@ typedef __uint128_t option_scope;
     (IN_CHANGES | IN_EC | IN_LISTS | IN(STATUS) | IN(TOP) | IN(CLUSTER) | IN(OK_TO_STOP) | IN(SCRUB) | IN(DISK_CLEAR))
 #define IN_DISK_COPIES (IN(NBD_IMPORT) | IN(NBD_EXPORT) | IN(NBD_RESTORE))
 #define IN_DISKS IN_RANGE(NBD_CREATE, NBD_RESTORE)
+#define IN_DISK_REPORTS                                                                                                            \
+    (IN(NBD_LS) | IN(NBD_INFO) | IN(NBD_CREATE) | IN(NBD_SNAPSHOT) | IN(NBD_CLONE) | IN(NBD_IMPORT) | IN(NBD_RESTORE))
 #define IN_S3_TOOLS IN_RANGE(S3_KEY, S3_CHECK)
 #define IN_LIMITS (IN(S3_BUCKET) | IN(S3_KEY) | IN(NBD_CREATE) | IN(NBD_SET) | IN(FS_CREATE) | IN(FS_SET))
 #define IN_FS_REPORTS (IN(FS_CREATE) | IN(FS_LS) | IN(FS_INFO) | IN(FS_SET) | IN(FS_CLIENTS) | IN(FS_KEY) | IN(FS_CHECK))
@@ -186,7 +189,7 @@ struct option {
     option_scope scope;
     enum option_type type;
     size_t offset;       /* in struct config */
-    uint64_t scale;      /* OPTION_U64: value = number * scale; 0 = 1 */
+    uint64_t scale;      /* OPTION_U64: value = number * scale; 0 = 1.  OPTION_ADDRESSES: the default port */
     double min, max;     /* of the number as written; both 0 = any */
     const char *choices; /* OPTION_CHOICE: "a|b|c" */
     const char *dflt;    /* as text; NULL = "" */
@@ -278,6 +281,9 @@ int option_set(struct config *c, enum command_id cmd, const char *name, const ch
 /* The same for a section of dfs.ini: the name is looked up as `section` spells it, checked, and set only when `cmd` has it. */
 int option_set_in_section(struct config *c, enum command_id cmd, enum command_id section, const char *name, const char *value,
                           const char *where);
+
+/* The value that a row of OPTION_ADDRESSES stores for this text, before its check.  NULL if there is no memory. */
+const char *option_keep_addresses(struct config *c, const struct option *o, const char *text);
 
 /* Parses the value of a switch, such as "true", "no" or "1".  False for any other text. */
 bool option_parse_bool(const char *text, bool *out);

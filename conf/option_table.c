@@ -2,6 +2,7 @@
 #include <stddef.h>
 #include <stdlib.h>
 
+#include "conf/address_forms.h"
 #include "conf/config.h"
 #include "conf/duration.h"
 #include "conf/option.h"
@@ -142,7 +143,7 @@ static const char *check_addresses(const char *value)
     bool any = false;
     int rc = addr_list_each(bytes_str(value), check_address, &any);
 
-    return rc == 0 && any ? NULL : "is not a list of host:port or host:port.grpcPort";
+    return rc == 0 && any ? NULL : "is not a list of hosts, host:port, host:port.grpcPort or URLs";
 }
 
 static const char *check_addresses_or_none(const char *value)
@@ -189,7 +190,9 @@ const struct option option_table[] = {
      "are drained or have failed.",
      NULL},
     {"ip", NULL, IN_DAEMONS | IN_PEERS, OPTION_TEXT, COMMON(ip), 0, 0, 0, NULL, "127.0.0.1", "address",
-     "Address that this node advertises. It is detected if set to 0.0.0.0, or if only -ip.bind is given.", NULL},
+     "Address that this node advertises. It is detected if set to 0.0.0.0, if only -ip.bind is given, or from the "
+     "master's peers.",
+     NULL},
     {"ip.bind", NULL, IN_DAEMONS | IN(FS), OPTION_TEXT, COMMON(ip_bind), 0, 0, 0, NULL, "", "address",
      "Address to listen on; 0.0.0.0 and :: mean all IPv4 and IPv6 addresses. If empty, -ip is used.", NULL},
     {"ip.bind.cluster", NULL, IN_DAEMONS | IN_PEERS, OPTION_TEXT, COMMON(ip_bind_cluster), 0, 0, 0, NULL, "", "address",
@@ -264,7 +267,8 @@ const struct option option_table[] = {
      "Listen address of port.admin. If empty, -ip.bind is used.", NULL},
     {"dir", "mdir", IN(MASTER), OPTION_TEXT, MASTER(dir), 0, 0, 0, NULL, "", "dir",
      "Directory for the master's state. If empty, ./data is used, or in `dfs server` the first directory of -dir.", NULL},
-    {"peers", NULL, IN(MASTER), OPTION_TEXT, MASTER(peers), 0, 0, 0, NULL, "", "host:port[,host:port]",
+    {"peers", NULL, IN(MASTER), OPTION_ADDRESSES, MASTER(peers), DEFAULT_MASTER_PORT, 0, 0, NULL,
+     "", "host:port[,host:port]",
      "All masters, each written exactly as in its own -ip. Use the same list on every master.", NULL},
     {"raftPort", "port.raft", IN(MASTER), OPTION_U32, MASTER(port_raft), 0, 0, 65535, NULL, "0", "port",
      "Raft port. Its offset from the HTTP port must be the same on all masters; 0 means the HTTP port plus 20000.", NULL},
@@ -332,7 +336,8 @@ const struct option option_table[] = {
     {"publicUrl", NULL, IN(VOLUME), OPTION_TEXT, VOLUME(public_url), 0, 0, 0, NULL, "", "address",
      "Address given to external clients: host:port, a URL such as https://files.example/store, or only a path.", NULL},
     {"id", NULL, IN(VOLUME), OPTION_TEXT, VOLUME(id), 0, 0, 0, NULL, "", "name", "Optional name of this volume server.", NULL},
-    {"master", "mserver", IN(VOLUME), OPTION_TEXT, VOLUME(masters), 0, 0, 0, NULL, "127.0.0.1:9333", "host:port[,host:port]",
+    {"master", "mserver", IN(VOLUME), OPTION_ADDRESSES, VOLUME(masters), DEFAULT_MASTER_PORT, 0, 0, NULL,
+     "127.0.0.1:9333", "host:port[,host:port]",
      "Addresses of the masters.", check_addresses},
     {"max", NULL, IN(VOLUME), OPTION_TEXT, COMMON(max), 0, 0, 0, NULL, "0", "int[,int]",
      "Maximum number of volumes, as one value or one per directory. With 0, it follows from the free space, less a reserve.", NULL},
@@ -413,9 +418,11 @@ const struct option option_table[] = {
      "Number of HTTP threads; 0 means one for each CPU that the process may use, up to 8.", NULL},
 
     /* NBD gateway */
-    {"master", NULL, IN(NBD), OPTION_TEXT, NBD(core.masters), 0, 0, 0, NULL, "127.0.0.1:9333", "host:port[,host:port]",
+    {"master", NULL, IN(NBD), OPTION_ADDRESSES, NBD(core.masters), DEFAULT_MASTER_PORT, 0, 0, NULL,
+     "127.0.0.1:9333", "host:port[,host:port]",
      "Addresses of the masters. In `dfs server` the default is the volume server's list.", check_addresses},
-    {"listen", NULL, IN(NBD), OPTION_TEXT, NBD(listen), 0, 0, 0, NULL, "", "address:port",
+    {"listen", NULL, IN(NBD), OPTION_ADDRESSES, NBD(listen), DEFAULT_NBD_PORT, 0, 0, NULL,
+     "", "address:port",
      "TCP address for NBD clients. If it and the Unix socket are both empty, " NBD_DEFAULT_LISTEN " is used. An address other than "
      "loopback requires the gateway's allowlist or TLS.",
      check_listen_address},
@@ -455,7 +462,8 @@ const struct option option_table[] = {
      "Listen address of the gateway's metrics port.", NULL},
 
     /* S3 gateway */
-    {"master", NULL, IN(S3), OPTION_TEXT, S3(core.masters), 0, 0, 0, NULL, "127.0.0.1:9333", "host:port[,host:port]",
+    {"master", NULL, IN(S3), OPTION_ADDRESSES, S3(core.masters), DEFAULT_MASTER_PORT, 0, 0, NULL,
+     "127.0.0.1:9333", "host:port[,host:port]",
      "Addresses of the masters. In `dfs server` the default is the volume server's list.", check_addresses},
     {"port", NULL, IN(S3), OPTION_U16, S3(port), 0, 1, 65535, NULL, "8333", "port",
      "Port for S3 clients. If MINIO_ROOT_USER is set, the default is 9000.", NULL},
@@ -520,7 +528,8 @@ const struct option option_table[] = {
      "Listen address of the gateway's metrics port.", NULL},
 
     /* file system gateway */
-    {"master", NULL, IN(FS), OPTION_TEXT, FS(core.masters), 0, 0, 0, NULL, "127.0.0.1:9333", "host:port[,host:port]",
+    {"master", NULL, IN(FS), OPTION_ADDRESSES, FS(core.masters), DEFAULT_MASTER_PORT, 0, 0, NULL,
+     "127.0.0.1:9333", "host:port[,host:port]",
      "Addresses of the masters. In `dfs server` the default is the volume server's list.", check_addresses},
     {"port.peer", "port", IN(FS), OPTION_U16, FS(peer_port), 0, 1, 65535, NULL, "18332", "port",
      "Port for mounts, other gateways and the `dfs fs` commands.", NULL},
@@ -549,7 +558,8 @@ const struct option option_table[] = {
      "Listen address of the gateway's metrics port.", NULL},
 
     /* benchmark */
-    {"server", "master", IN(BENCHMARK), OPTION_TEXT, BENCH(server), 0, 0, 0, NULL, "127.0.0.1:9333", "host:port[,host:port]",
+    {"server", "master", IN(BENCHMARK), OPTION_ADDRESSES, BENCH(server), DEFAULT_MASTER_PORT, 0, 0, NULL,
+     "127.0.0.1:9333", "host:port[,host:port]",
      "Addresses of the masters; -master is an alias.", check_addresses},
     {"c", NULL, IN(BENCHMARK), OPTION_U32, BENCH(concurrency), 0, 1, 10000, NULL, "16", NULL, "Number of concurrent requests.",
      NULL},
@@ -557,7 +567,8 @@ const struct option option_table[] = {
     {"size", NULL, IN(BENCHMARK), OPTION_U64, BENCH(size_bytes), 0, 0, 2146435072, NULL, "1024", "bytes",
      "Size of an object. Up to 63 random bytes are added.", NULL},
     {"list", NULL, IN(BENCHMARK), OPTION_TEXT, BENCH(list), 0, 0, 0, NULL, "", "file",
-     "File that lists the written file ids. If empty, benchmark_list.txt in the temporary directory is used.", NULL},
+     "File that lists the written file ids. If empty, benchmark_list.txt in the temporary directory is used, or "
+     "benchmark_list.UID.txt if another user has that.", NULL},
     {"write", NULL, IN(BENCHMARK), OPTION_BOOL, BENCH(write), 0, 0, 0, NULL, "true", NULL, "Run the write phase.", NULL},
     {"read", NULL, IN(BENCHMARK), OPTION_BOOL, BENCH(read), 0, 0, 0, NULL, "true", NULL, "Run the read phase.", NULL},
     {"writeOnly", NULL, IN(BENCHMARK), OPTION_BOOL, BENCH(write_only), 0, 0, 0, NULL, "false", NULL, "Run only the write phase.",
@@ -604,9 +615,11 @@ const struct option option_table[] = {
      "File to which the client's CPU time is written.", NULL},
 
     /* modes of the benchmark */
-    {"master", "server", IN_MODES & ~(IN(OBJECTS) | IN(CLEANUP)), OPTION_TEXT, MODE(masters), 0, 0, 0, NULL, "127.0.0.1:9333",
-     "host:port[,host:port]", "Addresses of the masters.", check_addresses},
-    {"master", "server", IN(OBJECTS) | IN(CLEANUP), OPTION_TEXT, MODE(masters_of_run), 0, 0, 0, NULL, "", "host:port[,host:port]",
+    {"master", "server", IN_MODES & ~(IN(OBJECTS) | IN(CLEANUP)), OPTION_ADDRESSES, MODE(masters), DEFAULT_MASTER_PORT, 0, 0,
+     NULL, "127.0.0.1:9333", "host:port[,host:port]",
+     "Addresses of the masters.", check_addresses},
+    {"master", "server", IN(OBJECTS) | IN(CLEANUP), OPTION_ADDRESSES, MODE(masters_of_run), DEFAULT_MASTER_PORT, 0, 0, NULL,
+     "", "host:port[,host:port]",
      "Addresses of the masters. If empty, those of the run whose objects are read or deleted are used, or else 127.0.0.1:9333.",
      check_addresses_or_none},
     {"t", NULL, IN_LISTED | IN(BENCHMARK_S3), OPTION_U32, MODE(slots), 0, 1, 10000, NULL, "16", NULL,
@@ -639,11 +652,13 @@ const struct option option_table[] = {
      "Record size for -ops; 0 means the same as -bs.", NULL},
     {"procs", NULL, IN(RECORDS), OPTION_TEXT, MODE(processes), 0, 0, 0, NULL, "", "int[,int]",
      "Repeat the run for each of these numbers of jobs.", NULL},
-    {"clients", NULL, IN(RECORDS), OPTION_TEXT, MODE(clients), 0, 0, 0, NULL, "", "host:port[,host:port]",
+    {"clients", NULL, IN(RECORDS), OPTION_ADDRESSES, MODE(clients), DEFAULT_AGENT_PORT, 0, 0, NULL,
+     "", "host:port[,host:port]",
      "Repeat the run on 1, 2, 4, ... of these agents, and then on all of them.", NULL},
     {"no-cleanup", NULL, IN(RECORDS), OPTION_BOOL, MODE(no_cleanup), 0, 0, 0, NULL, "false", NULL,
      "Keep the written records until `dfs benchmark cleanup`.", NULL},
-    {"listen", NULL, IN(AGENT), OPTION_TEXT, MODE(listen), 0, 0, 0, NULL, "127.0.0.1:9340", "address:port",
+    {"listen", NULL, IN(AGENT), OPTION_ADDRESSES, MODE(listen), DEFAULT_AGENT_PORT, 0, 0, NULL,
+     "127.0.0.1:9340", "address:port",
      "Address to listen on for `dfs benchmark records -clients`. There is no authentication: anyone who can connect can start a "
      "load.",
      NULL},
@@ -739,8 +754,9 @@ const struct option option_table[] = {
      "File to which the per-second results of one run are written as CSV.", NULL},
 
     /* tools */
-    {"master", "server", IN_TOOLS | IN_ADMIN | IN_JOURNALS, OPTION_TEXT, TOOL(server), 0, 0, 0, NULL, "127.0.0.1:9333",
-     "host:port[,host:port]", "Addresses of the masters. If omitted, DFS_MASTER or this node's dfs.ini names them.",
+    {"master", "server", IN_TOOLS | IN_ADMIN | IN_JOURNALS, OPTION_ADDRESSES, TOOL(server), DEFAULT_MASTER_PORT, 0, 0, NULL,
+     "127.0.0.1:9333", "host:port[,host:port]",
+     "Addresses of the masters. If omitted, DFS_MASTER or this node's dfs.ini names them.",
      check_addresses},
     {"dir", NULL, IN(UPLOAD), OPTION_TEXT, TOOL(dir), 0, 0, 0, NULL, "", "dir",
      "Upload all files in this directory and its subdirectories.", NULL},
@@ -766,7 +782,8 @@ const struct option option_table[] = {
     {"until", NULL, IN(S3_BUCKET), OPTION_TEXT, TOOL(until), 0, 0, 0, NULL, "", "time",
      "With abort, keep the uploads that have received a part after this time, such as 14:00 or 2h. The default is 1d.", NULL},
     {"ids", NULL, IN(LS), OPTION_BOOL, TOOL(only_ids), 0, 0, 0, NULL, "false", NULL, "Print only the file ids, one a line.", NULL},
-    {"json", NULL, IN(LS), OPTION_BOOL, TOOL(json), 0, 0, 0, NULL, "false", NULL, "Print one JSON object a line.", NULL},
+    {"json", NULL, IN(LS) | IN(UNDO), OPTION_BOOL, TOOL(json), 0, 0, 0, NULL, "false", NULL,
+     "Print one JSON object a line.", NULL},
     {"overwrite", NULL, IN(DOWNLOAD), OPTION_BOOL, TOOL(overwrite), 0, 0, 0, NULL, "false", NULL,
      "Overwrite an existing file of the same name, instead of keeping it as NAME.~1~.", NULL},
     {"allowStale", NULL, IN(DOWNLOAD), OPTION_BOOL, TOOL(allow_stale), 0, 0, 0, NULL, "false", NULL,
@@ -788,8 +805,9 @@ const struct option option_table[] = {
      NULL},
     {"timeout", NULL, IN_ADMIN, OPTION_DURATION, TOOL(status_timeout_ms), 0, 0, 0, NULL, "5s", NULL,
      "Time to wait for the masters to report their status.", NULL},
-    {"json", NULL, IN_ADMIN | IN(NBD_LS) | IN(NBD_INFO) | IN_S3_TOOLS | IN_FS_REPORTS, OPTION_BOOL, TOOL(json), 0, 0, 0, NULL,
-     "false", NULL, "Print JSON instead of text.", NULL},
+    {"json", NULL, IN_ADMIN | IN_DISK_REPORTS | IN_S3_TOOLS | IN_FS_REPORTS | IN(FS_SNAPSHOT) | IN(FS_CLONE), OPTION_BOOL,
+     TOOL(json), 0, 0, 0, NULL, "false", NULL, "Print JSON instead of text.", NULL},
+    {"size", NULL, IN(NBD_RESIZE), OPTION_BYTES, TOOL(size_bytes), 0, 0, 0, NULL, "0", "size", "The same as SIZE.", NULL},
     {"size", NULL, IN(NBD_CREATE), OPTION_BYTES, TOOL(size_bytes), 0, 0, 0, NULL, "0", "size",
      "Size of the disk, such as 10g; required. Only written blocks take space.", NULL},
     {"replication", NULL, IN(NBD_CLONE), OPTION_TEXT, TOOL(replication), 0, 0, 0, NULL, "", "xyz",
@@ -985,7 +1003,8 @@ const struct option option_table[] = {
      "Take the disk or partition from the gateway that holds it. This waits until the gateway's lease has ended.", NULL},
     {"collection", NULL, IN(VOLUME_LS), OPTION_TEXT, TOOL(collection), 0, 0, 0, NULL, "", "name",
      "List only the volumes of this collection; \"\" is the default collection.", NULL},
-    {"node", NULL, IN(VOLUME_LS), OPTION_TEXT, TOOL(node), 0, 0, 0, NULL, "", "host:port",
+    {"node", NULL, IN(VOLUME_LS), OPTION_ADDRESSES, TOOL(node), DEFAULT_VOLUME_PORT, 0, 0, NULL,
+     "", "host:port",
      "List only the volumes that have a replica on this volume server.", NULL},
     {"dataCenter", NULL, IN(NODE_LS) | IN(DISK_LS) | IN(VOLUME_LS), OPTION_TEXT, TOOL(data_center), 0, 0, 0, NULL, "", "name",
      "List only what is in this data center.", NULL},
@@ -1032,7 +1051,9 @@ const struct option option_table[] = {
      "Act on the volumes of this collection instead of on single blobs.", NULL},
     {"collection", NULL, IN(SCRUB) | IN(VACUUM), OPTION_TEXT, TOOL(collection), 0, 0, 0, NULL, "", "name",
      "Act only on the volumes of this collection.", NULL},
-    {"node", NULL, IN(SCRUB), OPTION_TEXT, TOOL(node), 0, 0, 0, NULL, "", "host:port", "Scrub only the replicas on this server.",
+    {"node", NULL, IN(SCRUB), OPTION_ADDRESSES, TOOL(node), DEFAULT_VOLUME_PORT, 0, 0, NULL,
+     "", "host:port",
+     "Scrub only the replicas on this server.",
      NULL},
     {"garbageThreshold", NULL, IN(VACUUM), OPTION_TEXT, TOOL(garbage_threshold), 0, 0, 0, NULL, "", "ratio",
      "Vacuum the replicas with at least this share of garbage, from 0 to 1. The default is 0 for named volumes, and otherwise the "
@@ -1055,7 +1076,8 @@ const struct option option_table[] = {
      NULL},
 
     /* tools for the files of volumes */
-    {"master", "server", IN(BACKUP), OPTION_TEXT, FILES(masters), 0, 0, 0, NULL, "127.0.0.1:9333", "host:port[,host:port]",
+    {"master", "server", IN(BACKUP), OPTION_ADDRESSES, FILES(masters), DEFAULT_MASTER_PORT, 0, 0, NULL,
+     "127.0.0.1:9333", "host:port[,host:port]",
      "Addresses of the masters.", check_addresses},
     {"verify", NULL, IN(BACKUP), OPTION_BOOL, FILES(verify), 0, 0, 0, NULL, "false", NULL,
      "Also verify the data of earlier backups, and fetch again what differs or is corrupt.", NULL},
@@ -1067,6 +1089,8 @@ const struct option option_table[] = {
      "Begin a run at this interval, at least 5s, until the command is stopped. It needs -keep.", NULL},
     {"list", NULL, IN(BACKUP), OPTION_BOOL, FILES(list), 0, 0, 0, NULL, "false", NULL,
      "List the recovery points, and do nothing else.", NULL},
+    {"json", NULL, IN(BACKUP), OPTION_BOOL, FILES(json), 0, 0, 0, NULL, "false", NULL, "With -list, print one JSON object a line.",
+     NULL},
     {"accept", NULL, IN(RESTORE), OPTION_BOOL, FILES(accept), 0, 0, 0, NULL, "false", NULL,
      "With -inPlace, promote the newest point even if it may be damaged, or most of the data was deleted before it.", NULL},
     {"acceptLoss", NULL, IN(RESTORE), OPTION_TEXT, FILES(accept_loss), 0, 0, 0, NULL, "", "name[,name]",

@@ -4,7 +4,9 @@
  *   1. for a master, its own entry in -peers, because the other masters know it by that name;
  *   2. the source address of the route to a master on another machine;
  *   3. an address of a network interface, IPv4 before IPv6;
- *   4. the loopback address, if no master is remote, and the machine has no other or the options depend on loopback. */
+ *   4. the loopback address, if no master is remote, and the machine has no other or the options depend on loopback.
+ *
+ * A master that is given no address at all takes its entry in -peers if exactly one is this machine, and else stays on loopback. */
 #include "conf/own_address.h"
 
 #include <ifaddrs.h>
@@ -63,6 +65,7 @@ struct detection {
     bool has_remote;      /* a listed master is, or may be, on another machine */
     bool has_loopback;    /* one is listed by a loopback address */
     bool maybe_listed;    /* an entry with our port does not resolve yet */
+    uint32_t own_entries; /* those that name this machine with our port */
     char listed[ADDR_HOST_MAX + 1], routed[ADDR_HOST_MAX + 1]; /* by rules 1 and 2; "": none */
 };
 
@@ -100,6 +103,7 @@ static int examine_master(struct bytes entry, void *arg)
     struct addr_sockets sockets;
     struct sockaddr_storage source;
     struct addr a;
+    bool is_own = false;
 
     if (addr_parse(entry, &a) != 0)
         return 0;
@@ -114,10 +118,13 @@ static int examine_master(struct bytes entry, void *arg)
             d->has_remote = true;
             if (d->routed[0] == '\0' && sock_route_source(&s->any, addr_socket_len(s), &source) == 0)
                 format_reachable((const struct sockaddr *)&source, d->routed);
-        } else if (a.port == d->master_port && d->listed[0] == '\0' && !addr_is_any(&s->any)) {
-            snprintf(d->listed, sizeof d->listed, "%s", addr_name(&a));
+        } else if (a.port == d->master_port && !addr_is_any(&s->any)) {
+            is_own = true;
         }
     }
+    if (is_own && d->own_entries == 0)
+        snprintf(d->listed, sizeof d->listed, "%s", addr_name(&a));
+    d->own_entries += is_own;
     return 0;
 }
 
@@ -178,7 +185,42 @@ static enum detected detect(const struct config *c, enum command_id cmd, char ou
     return d.listed[0] == '\0' && d.maybe_listed ? DETECTED_FOR_NOW : DETECTED;
 }
 
+/* Copies this machine's entry in -peers to `out`, which stays as it is unless there is exactly one. */
+static void find_among_peers(const struct config *c, char out[ADDR_HOST_MAX + 1])
+{
+    struct detection d = {.master_port = c->master.port};
+
+    if (getifaddrs(&d.interfaces) != 0)
+        return;
+    addr_list_each(bytes_str(c->master.peers), examine_master, &d);
+    freeifaddrs(d.interfaces);
+    if (d.own_entries == 1)
+        memcpy(out, d.listed, sizeof d.listed);
+}
+
 /* ---- choosing ---- */
+
+static int is_loopback_peer(struct bytes entry, void *has_peers)
+{
+    struct addr a;
+
+    if (addr_parse(entry, &a) != 0)
+        return 0;
+    *(bool *)has_peers = true;
+    return addr_text_is_loopback(a.host);
+}
+
+bool own_address_follows_peers(const struct config *c, enum command_id cmd)
+{
+    const struct common_options *o = &c->common;
+    bool has_peers = false;
+
+    if (!runs_master(c, cmd) || has_ip(c) || o->ip_bind[0] != '\0' || o->ip_bind_cluster[0] != '\0')
+        return false;
+    bool has_loopback = addr_list_each(bytes_str(c->master.peers), is_loopback_peer, &has_peers) != 0;
+
+    return has_peers && !has_loopback;
+}
 
 /* Removes the brackets that an IPv6 address has in a list of masters.  False if out of memory. */
 static bool drop_brackets(struct config *c, const char **host)
@@ -205,6 +247,10 @@ int own_address_choose(struct config *c, enum command_id cmd)
     if (address == NULL && !c->again && detect(c, cmd, host) == NOT_DETECTED)
         return config_error(NULL, NULL,
                             "this machine has no address that the masters could reach: connect it to the network, or set -ip");
+    if (!c->again && own_address_follows_peers(c, cmd)) {
+        find_among_peers(c, host);
+        address = NULL;
+    }
     if (address == NULL)
         address = config_keep(c, host, strlen(host));
     if (address == NULL)

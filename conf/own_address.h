@@ -13,6 +13,9 @@
  * error. */
 int own_address_choose(struct config *c, enum command_id cmd);
 
+/* Whether the options leave it to -peers to name the address of this master.  Never blocks. */
+bool own_address_follows_peers(const struct config *c, enum command_id cmd);
+
 /* Blocks for up to OWN_ADDRESS_WAIT_S while a name to listen at does not resolve to this machine, or the address to announce cannot
  * be detected.  Call it before config_finish(); what is still missing afterwards fails the start in the usual way.  Returns false
  * if SIGTERM or SIGINT arrived. */

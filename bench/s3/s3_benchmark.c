@@ -17,6 +17,7 @@
 #include "net/sys/clock.h"
 #include "net/text/ascii.h"
 
+#define DEFAULT_S3_PORT 8333
 #define MODE "s3"
 #define PHASES_MAX 16
 #define LIST_START_TRIES 16u
@@ -87,14 +88,20 @@ static int add_endpoint(struct bytes url, void *arg)
 
     if (b->endpoint.addr_count == LOAD_S3_ENDPOINTS_MAX)
         return mode_complain(MODE, "-endpoint takes at most %u URLs", LOAD_S3_ENDPOINTS_MAX);
-    if (!bytes_has_iprefix(url, scheme))
+    bool has_scheme = bytes_has_iprefix(url, scheme);
+    struct bytes host = url;
+    int default_port = DEFAULT_S3_PORT;
+
+    if (has_scheme) {
+        host = bytes_of(url.p + scheme.n, url.n - scheme.n);
+        default_port = is_https ? 443 : 80;
+    } else if (is_https || memmem(url.p, url.n, "://", strlen("://")) != NULL) {
         return mode_complain(MODE, "-endpoint '%.*s' must begin with http:// or https://, the same for all URLs",
                              BYTES_SHOWN(url, 100));
-    struct bytes host = bytes_of(url.p + scheme.n, url.n - scheme.n);
-
+    }
     if (host.n > 0 && host.p[host.n - 1] == '/')
         host.n--;
-    snprintf(address, sizeof address, "%.*s:%d", BYTES_SHOWN(host, ADDR_HOST_MAX), is_https ? 443 : 80);
+    snprintf(address, sizeof address, "%.*s:%d", BYTES_SHOWN(host, ADDR_HOST_MAX), default_port);
     bool has_path = memchr(host.p, '/', host.n) != NULL;
 
     if (has_path || (addr_parse(host, &addr) != 0 && addr_parse(bytes_str(address), &addr) != 0))

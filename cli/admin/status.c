@@ -267,16 +267,13 @@ static void print_text(const struct report *l)
 
 static void print_json(const struct findings *all, bool pretty)
 {
-    struct bytes json;
     struct jsonw w;
 
     jsonw_init(&w, pretty);
     jsonw_object(&w);
     findings_json(all, clock_wall_s(), &w);
     jsonw_object_end(&w);
-    if (jsonw_done(&w, &json) == 0)
-        printf("%.*s\n", (int)json.n, json.p);
-    jsonw_release(&w);
+    (void)tool_print_json("status", &w);
 }
 
 /* A terminal is redrawn; a pipe gets only changes. */

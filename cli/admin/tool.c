@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "cli/admin/tool_run.h"
+#include "conf/address_forms.h"
 #include "needle/err.h"
 #include "net/client/master_start.h"
 #include "net/health/advice.h"
@@ -49,11 +50,31 @@ int tool_usagef(const char *tool, const char *fmt, ...)
     return tool_usage(tool, why);
 }
 
+void tool_say(const struct tool_options *o, const char *fmt, ...)
+{
+    va_list ap;
+
+    va_start(ap, fmt);
+    vfprintf(o->json ? stderr : stdout, fmt, ap);
+    va_end(ap);
+}
+
+int tool_print_json(const char *tool, struct jsonw *w)
+{
+    struct bytes text;
+    int rc = jsonw_done(w, &text);
+
+    if (rc == 0)
+        printf("%.*s\n", (int)text.n, text.p);
+    jsonw_release(w);
+    return rc == 0 ? 0 : tool_complain(tool, "cannot print the result: %s", dfs_err_text(rc));
+}
+
 int tool_parse_server(const char *tool, const char *text, char out[ADDR_TEXT_MAX])
 {
     struct addr a;
 
-    if (addr_parse(bytes_str(text), &a) != 0)
+    if (!address_complete(bytes_str(text), DEFAULT_VOLUME_PORT, out) || addr_parse(bytes_str(out), &a) != 0)
         return tool_usagef(tool, "'%.100s' is not a server: write host:port, as `dfs node ls` shows it", text);
     addr_format(&a, out);
     return 0;

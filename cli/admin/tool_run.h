@@ -4,6 +4,7 @@
 
 #include "cli/admin/tool.h"
 #include "net/client/sync_client.h"
+#include "net/text/jsonw.h"
 
 /* One line on standard error: "dfs upload: cannot ...", with unprintable bytes escaped.  Returns 1, the exit status. */
 int tool_complain(const char *tool, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
@@ -12,7 +13,13 @@ int tool_complain(const char *tool, const char *fmt, ...) __attribute__((format(
 int tool_usage(const char *tool, const char *why);
 int tool_usagef(const char *tool, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
 
-/* Parse a word of the command line: "host:port", which is normalized, or a volume id.  They return 0, or 2 after a message. */
+/* Prints a remark to standard output, or with -json to standard error.  The format has its own newline. */
+void tool_say(const struct tool_options *o, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
+/* Prints the complete document and a newline, and releases the writer.  Returns 0, or 1 after an error message. */
+int tool_print_json(const char *tool, struct jsonw *w);
+
+/* Parse a word of the command line: a volume server in a form of address_forms.h, which is normalized, or a volume id.
+ * They return 0, or 2 after a message. */
 int tool_parse_server(const char *tool, const char *text, char out[ADDR_TEXT_MAX]);
 int tool_parse_volume_id(const char *tool, const char *text, uint32_t *out);
 /* The part of the text after a scheme such as "fs://", or all of it if it does not begin with that. */

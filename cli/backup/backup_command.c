@@ -22,6 +22,9 @@ int backup_command_run(const struct file_tool_options *o, int argc, char **argv)
 {
     struct master_follower *follower = NULL;
     bool is_run = argc == 1 && !o->list && (!o->accept || o->keep[0] != '\0');
+
+    if (o->json && !o->list)
+        return tool_usage("backup", "-json needs -list");
     int rc = is_run ? follow_masters(o->masters, argv[0], &follower) : 0;
 
     if (rc != 0)

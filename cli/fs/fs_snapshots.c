@@ -124,6 +124,20 @@ int fs_snapshots_drop_stale(struct fs_admin *a, const Fs__Entry *entry)
 
 /* ---- the commands ---- */
 
+static int print_snapshot_json(const struct snapshot_run *run)
+{
+    struct jsonw w;
+
+    jsonw_init(&w, true);
+    jsonw_object(&w);
+    jsonw_put_str(&w, "FileSystem", run->entry->name);
+    jsonw_put_str(&w, "Subvolume", run->address.path);
+    jsonw_put_str(&w, "Name", run->pin.name);
+    jsonw_object_end(&w);
+    (void)tool_print_json("fs snapshot", &w);
+    return 0;
+}
+
 static int take_snapshot(struct snapshot_run *run)
 {
     struct fs_admin *a = &run->admin;
@@ -133,6 +147,8 @@ static int take_snapshot(struct snapshot_run *run)
         return fs_admin_fail(a, rc, "the snapshot '%s' already exists", run->subject);
     if (rc != 0)
         return fs_admin_fail(a, rc, "cannot take the snapshot '%s': %s", run->subject, a->client.admin.error);
+    if (run->options->json)
+        return print_snapshot_json(run);
     printf("took the snapshot '%s'; `dfs mount %s@%s%s%s DIR` mounts it\n", run->subject, run->entry->name, run->pin.name,
            run->pin.subvolume != 0 ? "/" : "", run->address.path);
     return 0;

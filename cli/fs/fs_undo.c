@@ -7,6 +7,7 @@
 #include "cli/admin/tool_run.h"
 #include "cli/fs/fs_admin.h"
 #include "cli/undo/since.h"
+#include "cli/undo/undo_json.h"
 #include "gateway/fs/base/format.h"
 #include "needle/label.h"
 #include "net/sys/clock.h"
@@ -191,11 +192,19 @@ static int restore_file_system(struct command *c, Fs__Entry **entry)
                                             : rc;
 }
 
+static bool print_as_json(const struct command *c, const char *kind, struct bytes name, uint64_t lost_ms)
+{
+    return undo_json_print(c->o,
+                           &(struct undone){.kind = kind, .container = c->target.name, .name = name, .lost_s = lost_ms / 1000});
+}
+
 static void take_restored(struct command *c, const Fs__Change *change)
 {
+    struct bytes path = bytes_of(change->path.data, change->path.len);
+
     if (change->error == EALREADY || change->error == ECANCELED)
         ++*(change->error == EALREADY ? &c->versions : &c->journals);
-    else if (count_change(c, "restore", change))
+    else if (count_change(c, "restore", change) && !print_as_json(c, "file", path, change->deleted_ms))
         printf("%s%s %s; it was %s at %s.%s\n", shown(c, change->path).text, S_ISDIR(change->type) ? "/" : "",
                c->o->dry_run ? "would be restored" : "is restored", loss_of(change), phrase_time(change->deleted_ms / 1000).text,
                change->replaces ? " What it replaces goes to the trash." : "");
@@ -239,19 +248,19 @@ static int undo_files(struct command *c, const Fs__Entry *entry)
     if (rc == 0)
         rc = for_each_change(c, entry, FS_CALL(UNDO, undo, undo), &undo->position, take_restored);
     if (c->versions != 0)
-        printf("Left in the trash: %s. To put files back as they were at that time, name each one, or add -overwrite.\n",
-               phrase_count(c->versions, "earlier version", "earlier versions").text);
+        tool_say(c->o, "Left in the trash: %s. To put files back as they were at that time, name each one, or add -overwrite.\n",
+                 phrase_count(c->versions, "earlier version", "earlier versions").text);
     if (c->journals != 0)
-        printf("Left in the trash: %s of SQLite, which would undo committed changes. To restore one, name it.\n",
-               phrase_count(c->journals, "old journal", "old journals").text);
+        tool_say(c->o, "Left in the trash: %s of SQLite, which would undo committed changes. To restore one, name it.\n",
+                 phrase_count(c->journals, "old journal", "old journals").text);
     if (rc == EDQUOT)
         return fs_admin_fail(&c->admin, rc, "a quota is reached after %s: raise it with `dfs fs set`, and run this again",
                              phrase_files(c->done).text);
     if (rc == 0 && c->since_s != 0)
-        printf("%s with %s %s.\n", phrase_files(c->done).text, phrase_bytes(c->bytes).text,
-               c->o->dry_run  ? "would be restored"
-               : c->done == 1 ? "was restored"
-                              : "were restored");
+        tool_say(c->o, "%s with %s %s.\n", phrase_files(c->done).text, phrase_bytes(c->bytes).text,
+                 c->o->dry_run  ? "would be restored"
+                 : c->done == 1 ? "was restored"
+                                : "were restored");
     else if (rc == 0 && c->done + c->failed == 0)
         rc = fs_admin_fail(&c->admin, ENOENT,
                            "the trash has nothing under this exact path: the path is wrong, or the file has expired "
@@ -279,7 +288,7 @@ static void restore_chosen(struct subvolume_visit *v)
         why = "its deletion has begun just now";
     if (rc != 0)
         FAIL(c, "cannot restore the subvolume '%s/%s' that was removed at %s: %s", c->target.name, v->name, when.text, why);
-    else
+    else if (!print_as_json(c, "subvolume", bytes_str(v->name), v->removed_ms))
         printf("The subvolume '%s/%s' %s with its files, but without keys; it was removed at %s.\n", c->target.name, v->name,
                c->o->dry_run ? "would be restored" : "is restored", when.text);
 }
@@ -342,8 +351,11 @@ static int undo_target(struct command *c)
     if (active == NULL) {
         if (!c->o->dry_run && (rc = restore_file_system(c, &removed)) != 0)
             return rc;
-        printf("The file system '%s' %s with its files; it was removed at %s.\n", c->target.name,
-               c->o->dry_run ? "would be restored" : "is restored", phrase_time(removed_ms / 1000).text);
+        struct undone item = {.kind = "fileSystem", .name = bytes_str(c->target.name), .lost_s = removed_ms / 1000};
+
+        if (!undo_json_print(c->o, &item))
+            printf("The file system '%s' %s with its files; it was removed at %s.\n", c->target.name,
+                   c->o->dry_run ? "would be restored" : "is restored", phrase_time(removed_ms / 1000).text);
         active = c->o->dry_run ? NULL : removed;
     }
     if (active == NULL || (is_whole && c->since_s == 0))
@@ -461,7 +473,7 @@ static int run(struct command *c, int argc, char **argv, int (*work)(struct comm
     if (fs_admin_open(&c->admin, c->tool, c->o) != 0)
         return 1;
     if (c->since_s != 0)
-        printf("Looking for what was removed or replaced since %s.\n", phrase_time(c->since_s).text);
+        tool_say(c->o, "Looking for what was removed or replaced since %s.\n", phrase_time(c->since_s).text);
     for (int i = 0; i < argc; i++) {
         (void)fs_address_parse(argv[i], &c->target);
         c->done = c->failed = c->bytes = c->versions = c->journals = 0;

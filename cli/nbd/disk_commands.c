@@ -141,7 +141,7 @@ static int limit_disk(struct invocation *v)
         journal_admin_fail(&v->admin, rc, "the leader runs a version without limits of disks: upgrade all masters first");
     if (rc != 0)
         return cannot(v, rc, "limit");
-    printf("the limit of '%s' is now: %s\n", v->subject, limit_describe(call.reg.limit).text);
+    tool_say(v->options, "the limit of '%s' is now: %s\n", v->subject, limit_describe(call.reg.limit).text);
     if (rate_limit_is_set(call.reg.limit) && found.report.clients != 0 && !found.report.knows_limits)
         tool_complain(v->tool, "warning: the gateway %s runs an earlier release, and ignores the limit", found.reg.address);
     return 0;
@@ -193,7 +193,7 @@ static int create_disk(struct invocation *v)
     if (rc == 0)
         rc = create_journal(v, &create, vdisk_manifest_empty(v->size_bytes, &create.manifest));
     if (rc == 0)
-        printf("created the disk '%s' of %s\n", create.name, phrase_bytes(v->size_bytes).text);
+        tool_say(v->options, "created the disk '%s' of %s\n", create.name, phrase_bytes(v->size_bytes).text);
     if (rc == 0 && limit_is_given(v->options))
         rc = limit_disk(v);
     return rc;
@@ -213,6 +213,14 @@ static int show_disk(struct invocation *v)
         rc = disk_report_info(&v->admin, &r, v->options->json);
     root_read_release(&r);
     return rc;
+}
+
+/* With -json, a command that creates something prints what `dfs nbd info` would. */
+static int show_result(struct invocation *v)
+{
+    if (v->new_name.disk[0] != '\0')
+        v->name = v->new_name;
+    return show_disk(v);
 }
 
 static int resize_disk(struct invocation *v)
@@ -293,7 +301,7 @@ static int take_snapshot(struct invocation *v)
     /* Another command's snapshot may lack writes that were acknowledged before this command began. */
     if (pin.tag != request.value)
         return journal_admin_fail(&v->admin, DFS_EEXIST, "the snapshot '%s' already exists", v->subject);
-    printf("took the snapshot '%s'\n", v->subject);
+    tool_say(v->options, "took the snapshot '%s'\n", v->subject);
     return 0;
 }
 
@@ -354,9 +362,9 @@ static int clone_snapshot(struct invocation *v)
         (void)journal_admin_remove(a, create.id, true);
         return journal_admin_fail(a, DFS_ESTALE, "cannot clone '%s': the clone's pin was dropped meanwhile", v->subject);
     }
-    printf("created the disk '%s' from '%s'\n", create.name, v->subject);
+    tool_say(v->options, "created the disk '%s' from '%s'\n", create.name, v->subject);
     if (v->options->collection[0] != '\0')
-        puts(COLLECTION_AFFECTS_NEW_DATA);
+        tool_say(v->options, "%s\n", COLLECTION_AFFECTS_NEW_DATA);
     return 0;
 }
 
@@ -403,7 +411,7 @@ static int end_copy(struct invocation *v, struct disk_copy *c, int rc, const cha
     progress_clear(&c->bar);
     if (rc != 0)
         return journal_admin_fail(&v->admin, rc, "cannot %s '%s': %s", verb, v->subject, v->admin.error);
-    printf("created '%s' of %s; copied %s\n", result, phrase_bytes(c->size_bytes).text, phrase_bytes(c->copied_bytes).text);
+    tool_say(v->options, "created '%s' of %s; copied %s\n", result, phrase_bytes(c->size_bytes).text, phrase_bytes(c->copied_bytes).text);
     return 0;
 }
 
@@ -556,7 +564,7 @@ static const struct verb {
     [CMD_NBD_CREATE] = {create_disk, 1, A_DISK},
     [CMD_NBD_LS] = {list_disks, 0, NO_SUBJECT},
     [CMD_NBD_INFO] = {show_disk, 1, A_DISK},
-    [CMD_NBD_RESIZE] = {resize_disk, 2, A_DISK},
+    [CMD_NBD_RESIZE] = {resize_disk, 1, A_DISK},
     [CMD_NBD_SET] = {set_disk, 1, A_DISK},
     [CMD_NBD_RELEASE] = {release_disk, 1, A_DISK},
     [CMD_NBD_MIGRATE] = {migrate_disk, 1, A_DISK},
@@ -602,8 +610,10 @@ static bool parse_words(struct invocation *v, enum command_id cmd, int argc, cha
     const struct verb *verb = &verbs[cmd];
     bool path_is_first = cmd == CMD_NBD_IMPORT || cmd == CMD_NBD_RESTORE;
     bool has_new_name = cmd == CMD_NBD_CLONE || cmd == CMD_NBD_RENAME || (cmd == CMD_NBD_RESTORE && argc == 3);
+    bool takes_size = cmd == CMD_NBD_CREATE || cmd == CMD_NBD_RESIZE;
+    bool has_size_word = takes_size && argc == 2 && v->options->size_bytes == 0;
 
-    if (argc != verb->words + (cmd == CMD_NBD_RESTORE && has_new_name)) {
+    if (argc != verb->words + has_size_word + (cmd == CMD_NBD_RESTORE && has_new_name)) {
         tool_complain(v->tool, "wrong number of arguments; for example: %s", command_table[cmd].example);
         return false;
     }
@@ -627,10 +637,10 @@ static bool parse_words(struct invocation *v, enum command_id cmd, int argc, cha
     }
     if (has_new_name)
         return parse_name(v, tool_skip_scheme(argv[argc - 1], DISK_SCHEME), A_DISK, &v->new_name);
-    if (cmd == CMD_NBD_RESIZE)
+    if (has_size_word)
         return check_size(v, size_parse_bytes(argv[1], &v->size_bytes), "20g");
     v->size_bytes = v->options->size_bytes;
-    return cmd != CMD_NBD_CREATE || check_size(v, true, "-size 10g");
+    return !takes_size || check_size(v, true, "-size 10g");
 }
 
 int disk_command(enum command_id cmd, const struct tool_options *o, int argc, char **argv)
@@ -645,6 +655,8 @@ int disk_command(enum command_id cmd, const struct tool_options *o, int argc, ch
     if (rc == 0) {
         v.admin.overrides_attachment = o->force;
         rc = verbs[cmd].run(&v);
+        if (rc == 0 && o->json && cmd != CMD_NBD_LS && cmd != CMD_NBD_INFO)
+            rc = show_result(&v);
         journal_admin_close(&v.admin);
     }
     return rc == 0 ? 0 : v.admin.error[0] == '\0' ? 1 : tool_complain(v.tool, "%s", v.admin.error);

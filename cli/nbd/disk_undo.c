@@ -7,6 +7,7 @@
 #include "cli/admin/tool_run.h"
 #include "cli/nbd/open_disk.h"
 #include "cli/undo/since.h"
+#include "cli/undo/undo_json.h"
 #include "gateway/nbd/disk_names.h"
 #include "needle/array.h"
 #include "needle/err.h"
@@ -204,7 +205,7 @@ static void undo_disk(struct command *c, const char *name)
     else if (rc != 0)
         FAIL(c, "cannot restore '%s': %s", name,
              rc == DFS_ENOTFOUND ? "another command has restored or purged it" : c->admin.error);
-    else
+    else if (!undo_json_print(c->o, &(struct undone){.kind = "disk", .name = bytes_str(name), .lost_s = e->pin.created_s}))
         printf("The disk '%s' %s as it was before its %s at %s.\n", name, c->o->dry_run ? "would be restored" : "is restored",
                e->is_removal ? "removal" : "rollback", phrase_time(e->pin.created_s).text);
 }
@@ -219,8 +220,8 @@ static void mention_disks(struct command *c, const char *name)
         if (!e->can_undo || e->pin.created_s < c->since_s || (last != NULL && last->id == e->id))
             continue;
         last = e;
-        printf("The disk '%s' was %s since then. To restore it too, run this command with " DISK_SCHEME "%s.\n", e->name,
-               e->is_of_removed ? "removed" : "rolled back", e->name);
+        tool_say(c->o, "The disk '%s' was %s since then. To restore it too, run this command with " DISK_SCHEME "%s.\n", e->name,
+                 e->is_of_removed ? "removed" : "rolled back", e->name);
     }
 }
 

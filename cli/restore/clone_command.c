@@ -19,8 +19,8 @@ static int copy_files(struct fs_admin *a, const struct tool_options *o, const Fs
     int rc = clone_copy_run(a, entry, &copy);
 
     if (rc == 0)
-        printf("copied %s (%s); the clone '%s/%s' is complete\n", phrase_files(copy.files).text, phrase_bytes(copy.bytes).text,
-               entry->name, target);
+        tool_say(o, "copied %s (%s); the clone '%s/%s' is complete\n", phrase_files(copy.files).text, phrase_bytes(copy.bytes).text,
+                 entry->name, target);
     if (rc == 0 || rc == ENOENT || rc == ENOSPC)
         return rc;
     return fs_admin_fail(a, rc, "%s; the same command resumes the clone, and `dfs fs rm %s/%s` removes it", a->client.admin.error,
@@ -52,12 +52,13 @@ static bool has_other_quotas(const struct clone_request *r, const Fs__Subvolume 
     return (r->sets_quota && r->quota_bytes != target->quota_bytes) || (r->sets_files && r->quota_files != target->quota_files);
 }
 
-static int report_existing(struct fs_admin *a, const struct clone_request *r, const Fs__Subvolume *target)
+static int report_existing(struct fs_admin *a, const struct tool_options *o, const struct clone_request *r,
+                           const Fs__Subvolume *target)
 {
     if (target->origin == FS__ORIGIN__ORIGIN_UNKNOWN)
         return fs_admin_fail(a, EEXIST, "the subvolume '%s/%s' already exists", r->source.file_system, r->target);
-    printf("copied nothing: '%s/%s' was already cloned from '%s' at %s\n", r->source.file_system, r->target, r->source.text,
-           phrase_time(target->created_ms / 1000).text);
+    tool_say(o, "copied nothing: '%s/%s' was already cloned from '%s' at %s\n", r->source.file_system, r->target, r->source.text,
+             phrase_time(target->created_ms / 1000).text);
     return 0;
 }
 
@@ -76,7 +77,7 @@ static int create(struct fs_admin *a, const struct tool_options *o, const Fs__En
         return fs_admin_fail(a, EEXIST, "'%s/%s' already exists with another quota; `dfs fs set` changes it", entry->name,
                              r->target);
     if (rc == EALREADY)
-        return report_existing(a, r, target);
+        return report_existing(a, o, r, target);
     if (rc == 0)
         rc = copy_files(a, o, entry, r->target);
     return rc == ENOSPC ? end_without_room(a, entry, r) : rc;
@@ -105,6 +106,18 @@ static int resume(struct fs_admin *a, const struct tool_options *o, const Fs__En
     if (rc != 0)
         return rc;
     return fs_admin_fail(a, EEXIST, "'%s/%s' is no clone, so the unfinished clone of that name was removed", entry->name, target);
+}
+
+static int print_json(const struct fs_address *clone)
+{
+    struct jsonw w;
+
+    jsonw_init(&w, true);
+    jsonw_object(&w);
+    jsonw_put_str(&w, "FileSystem", clone->name);
+    jsonw_put_str(&w, "Subvolume", clone->path);
+    jsonw_object_end(&w);
+    return tool_print_json(TOOL, &w);
 }
 
 /* Returns NULL, or why the words are invalid. */
@@ -151,6 +164,8 @@ int tool_fs_clone(const struct tool_options *o, int argc, char **argv)
         rc = argc == 2 ? create(&admin, o, entry, &request) : resume(&admin, o, entry, target.path);
     int status = rc == 0 ? 0 : tool_complain(TOOL, "%s", admin.client.admin.error);
 
+    if (status == 0 && o->json)
+        status = print_json(&target);
     fs_admin_close(&admin);
     return status;
 }

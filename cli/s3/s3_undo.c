@@ -9,6 +9,7 @@
 #include "cli/s3/address.h"
 #include "cli/s3/holder_call.h"
 #include "cli/undo/since.h"
+#include "cli/undo/undo_json.h"
 #include "needle/err.h"
 #include "needle/label.h"
 #include "net/health/advice.h"
@@ -185,7 +186,9 @@ static int restore_bucket(struct command *c, S3__DeletedBucket *deleted, S3__Buc
     if (!c->o->dry_run &&
         (rc = holder_call_for_entry(&c->client, &c->arena, S3_CALL(RESTORE_ENTRY, restore_entry, deleted), out)) == 0)
         rc = create_from_entry(c, *out);
-    if (rc == 0)
+    struct undone item = {.kind = "bucket", .name = bytes_str(c->target.bucket), .lost_s = deleted->time_ms / 1000};
+
+    if (rc == 0 && !undo_json_print(c->o, &item))
         printf("Bucket '%s' %s with its settings and rights; it was deleted at %s.\n", c->target.bucket,
                c->o->dry_run ? "would be restored" : "is restored", phrase_time(deleted->time_ms / 1000).text);
     return rc;
@@ -207,6 +210,19 @@ static void report_forbidden(struct command *c, const S3__Change *change)
     c->failed++;
 }
 
+static bool print_as_json(const struct command *c, const S3__Change *change)
+{
+    char version[20];
+    struct undone item = {.kind = "object",
+                          .container = c->target.bucket,
+                          .name = bytes_str(change->key),
+                          .version = change->version != 0 ? version : NULL,
+                          .lost_s = change->deleted_s};
+
+    snprintf(version, sizeof version, "%016" PRIx64, change->version);
+    return undo_json_print(c->o, &item);
+}
+
 static bool take_restored(struct command *c, const S3__Change *change)
 {
     char version[40] = "";
@@ -218,10 +234,12 @@ static bool take_restored(struct command *c, const S3__Change *change)
     if (!count_change(c, "restore", change, "the version that it would replace is locked"))
         return true;
     if (change->locked_until_s != 0 && !c->has_reported_lock) {
-        printf("The bucket's default retention %s the restored versions until %s.\n", c->o->dry_run ? "would lock" : "locks",
+        tool_say(c->o, "The bucket's default retention %s the restored versions until %s.\n", c->o->dry_run ? "would lock" : "locks",
                phrase_time(change->locked_until_s).text);
         c->has_reported_lock = true;
     }
+    if (print_as_json(c, change))
+        return true;
     if (change->version != 0)
         snprintf(version, sizeof version, ", version %016" PRIx64 ",", change->version);
     printf("s3://%s/%s%s %s as written at %s", c->target.bucket, shown(change->key).text, version,
@@ -288,7 +306,7 @@ static int undo_target(struct command *c)
              "run this again with a -since before that time", t->bucket, phrase_time(deleted->time_ms / 1000).text);
     if (t->is_prefix && c->since_s == 0) {
         if (is_restored)
-            puts("It is empty. To restore its objects, add -since.");
+            tool_say(c->o, "It is empty. To restore its objects, add -since.\n");
         else if (c->status == 0)
             FAIL(c, "the bucket '%s' exists; for its deleted and replaced objects, add -since", t->bucket);
         return 0;
@@ -298,7 +316,7 @@ static int undo_target(struct command *c)
     if (c->done + c->failed == 0 && !t->is_prefix && (c->since_s == 0 || !c->existed))
         return explain_nothing(c, bucket);
     if (c->since_s != 0)
-        printf("%s with %s %s.\n", phrase_count(c->done, "object", "objects").text, phrase_bytes(c->bytes).text,
+        tool_say(c->o, "%s with %s %s.\n", phrase_count(c->done, "object", "objects").text, phrase_bytes(c->bytes).text,
                c->o->dry_run ? "would be restored" : c->done == 1 ? "was restored" : "were restored");
     return 0;
 }
@@ -377,7 +395,7 @@ static int run(struct command *c, int argc, char **argv, int (*work)(struct comm
     if (partition_client_open(&c->client, "s3", c->tool, o->server, o->timeout_ms) != 0)
         return tool_complain(c->tool, "%s", c->client.admin.error);
     if (c->since_s != 0)
-        printf("Looking for what was deleted or overwritten since %s.\n", phrase_time(c->since_s).text);
+        tool_say(c->o, "Looking for what was deleted or overwritten since %s.\n", phrase_time(c->since_s).text);
     for (int i = 0; i < argc; i++) {
         (void)s3_address_parse(argv[i], o->is_prefix, &c->target);
         c->done = c->failed = c->bytes = 0;

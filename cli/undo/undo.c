@@ -5,9 +5,11 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "cli/admin/tool_run.h"
 #include "cli/undo/dropped.h"
 #include "cli/undo/since.h"
 #include "cli/undo/trash_client.h"
+#include "cli/undo/undo_json.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"
@@ -168,6 +170,10 @@ static void undo_file(struct trash_client *a, struct holdings volume, struct cho
     if (c.dead == NULL || same_content(c.dead, c.live) || !restore_chunks(a, volume, c.dead) || !restore(a, volume, c))
         return;
     undoing_of(a)->files++;
+    if (undo_json_print(a->o, &(struct undone){.kind = "blob",
+                                               .name = bytes_str(trash_fid(volume, c.dead).text),
+                                               .lost_s = c.dead->died_ns / NS_PER_S}))
+        return;
     printf("%s %s as written at %s", trash_fid(volume, c.dead).text, a->o->dry_run ? "would be restored" : "is restored",
            phrase_time(c.dead->written_ns / NS_PER_S).text);
     if (c.live != NULL)
@@ -217,6 +223,19 @@ static void undo_recent(struct trash_client *a, struct holdings volume)
 
 /* ---- dropped volumes ---- */
 
+static void report_volume(const struct tool_options *o, const struct holding *dropped, uint32_t replicas)
+{
+    uint64_t dropped_s = dropped->dropped_ns / NS_PER_S;
+    char id[16];
+
+    snprintf(id, sizeof id, "%" PRIu32, dropped->volume_id);
+    if (undo_json_print(o, &(struct undone){.kind = "volume", .name = bytes_str(id), .lost_s = dropped_s}))
+        return;
+    printf("Volume %s %s with %s in %s; it was dropped at %s.\n", id, o->dry_run ? "would be restored" : "is restored",
+           phrase_count(dropped->files, "file", "files").text, phrase_count(replicas, "replica", "replicas").text,
+           phrase_time(dropped_s).text);
+}
+
 /* Returns whether the volume is served now. */
 static bool undo_drop(struct trash_client *a, struct holdings volume, const struct holding *best)
 {
@@ -226,9 +245,7 @@ static bool undo_drop(struct trash_client *a, struct holdings volume, const stru
     if (replicas == 0)
         return false;
     undoing_of(a)->volumes++;
-    printf("Volume %u %s with %s in %s; it was dropped at %s.\n", id, a->o->dry_run ? "would be restored" : "is restored",
-           phrase_count(best->files, "file", "files").text, phrase_count(replicas, "replica", "replicas").text,
-           phrase_time(best->dropped_ns / NS_PER_S).text);
+    report_volume(a->o, best, replicas);
     if (!a->o->dry_run)
         dropped_await_set(a, id, undoing_of(a)->met_drop ? POLLS_IN_A_DROP : DROPPED_SET_POLLS);
     return !a->o->dry_run;
@@ -273,7 +290,7 @@ static void run(struct undoing *u)
 
     u->began_ns = clock_wall_ns();
     if (u->since_ns != 0)
-        printf("Looking for what was deleted or overwritten since %s.\n", phrase_time(u->since_ns / NS_PER_S).text);
+        tool_say(a->o, "Looking for what was deleted or overwritten since %s.\n", phrase_time(u->since_ns / NS_PER_S).text);
     if (a->named.count > 0)
         trash_each_volume_of(a, a->named, undo_named);
     else if (!trash_each_chosen(a, undo_volume) && a->o->collection[0] != '\0')
@@ -281,7 +298,7 @@ static void run(struct undoing *u)
     else if (u->since_ns == 0 && u->volumes == 0 && a->status == 0)
         TRASH_FAIL(a, "no dropped volume of '%.100s' is kept; for its deleted files, add -since", a->o->collection);
     else
-        printf("%s and %s %s.\n", phrase_count(u->volumes, "volume", "volumes").text,
+        tool_say(a->o, "%s and %s %s.\n", phrase_count(u->volumes, "volume", "volumes").text,
                phrase_count(u->files, "single file", "single files").text,
                a->o->dry_run ? "would be restored" : "were restored");
     report_doubtful(u);

@@ -35,6 +35,15 @@ def addresses(s):
     says(s, 'fs rm team@monday/web', "removed the snapshot 'team/web@monday'")
 
 
+def servers(s):
+    node = s[0]
+    says(s, f'status -master=http://{node.full}/', 'The cluster stores')
+    says(s, f'status -master=https://{node.full}', 'no security.toml turns on TLS', 2)
+    says(s, f'disk ls {node.volume}', node.data)
+    says(s, f'benchmark -n=1 -server={node.volume} -list={temp_dir()}/list', 'this is a volume server', 1)
+    says(s, f'config check -dir={temp_dir()} -master.defaultReplication=3', 'which is 4 replicas; for 3, write 002')
+
+
 def listings(s):
     s.extras.append(mount := DrivenMount(s, 'team', {}))
     mount.up()
@@ -79,7 +88,7 @@ with Site(o.dfs) as site:
     node.up()
     c.ok('a master has its data center', re.search('master .* north', site.must('node', 'ls')))
     says(site, f'benchmark -n=1 -list={temp_dir()}', 'choose another file with -list', 1)
-    for check in addresses, listings, owners, policies:
+    for check in servers, addresses, listings, owners, policies:
         check(site)
     says(site, f'disk drain {node.volume} {journal_dir}', '-journalDir may be removed')
 c.done()

@@ -93,6 +93,22 @@ def the_raft_port_has_both_addresses(c):
     node.end()
 
 
+def a_master_finds_its_address_among_its_peers(c):
+    def own_ip(peers, *options):
+        text = run([o.dfs, 'config', 'check', f'-dir={temp_dir()}', f'-master.peers={peers}', *options])[1]
+        return [line.split()[1] for line in text.splitlines() if line.startswith('ip ')]
+
+    isolate()
+    remote = '192.0.2.8,192.0.2.9'
+    c.equal('a number', own_ip(f'{remote},{V4}'), [V4])
+    c.equal('a name', own_ip(f'both,{remote}'), ['both'])
+    c.equal('of two on this machine, the one with its port', own_ip(f'{V4}:9334,{OTHER},192.0.2.9'), [OTHER])
+    c.equal('-ip wins', own_ip(f'{V4},{remote}', f'-ip={OTHER}'), [OTHER])
+    c.equal('loopback peers keep it on loopback', own_ip('127.0.0.1,127.0.0.1:9334,127.0.0.1:9335'), ['127.0.0.1'])
+    for name, peers in ('two entries', f'{V4},{OTHER},192.0.2.9'), ('no entry', remote):
+        c.ok(f'{name} of this machine', 'set -ip' in run([o.dfs, 'config', 'check', f'-master.peers={peers}'])[1])
+
+
 def started(host, kind='master', *options):
     isolate()
     node = Node(o.dfs, host, kind, options, host=host).start()
@@ -147,7 +163,7 @@ def clients_pass_a_silent_address(c):
 
 
 checks = Checks()
-run_cases(checks, [every_port_has_both_addresses, the_raft_port_has_both_addresses, a_late_address_is_served,
-                   a_loopback_name_is_reported, a_master_without_its_peers_reports_it, a_second_line_for_the_name_is_enough,
-                   clients_pass_a_silent_address])
+run_cases(checks, [every_port_has_both_addresses, the_raft_port_has_both_addresses, a_master_finds_its_address_among_its_peers,
+                   a_late_address_is_served, a_loopback_name_is_reported, a_master_without_its_peers_reports_it,
+                   a_second_line_for_the_name_is_enough, clients_pass_a_silent_address])
 checks.done()

@@ -18,7 +18,7 @@ BASICS = 'make sh cc gcc as grep pkg-config protoc protoc-gen-c python3'.split()
 def make_without_apt(target, lacking=(), *variables):
     directory = pathlib.Path(temp_dir())
     for program in set(BASICS) - set(lacking):
-        (directory / program).symlink_to(shutil.which(program))
+        (directory / program).symlink_to(shutil.which(program, path=os.defpath) or shutil.which(program))
     return run([shutil.which('make'), '-s', '-C', ROOT, target, *variables], env={'PATH': str(directory), 'MAKEFLAGS': ''})
 
 

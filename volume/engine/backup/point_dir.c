@@ -132,20 +132,31 @@ uint64_t point_dir_say_held(const struct point_dir *d)
     return say_held(&d->points, &d->newest, d->keep_s, d->console);
 }
 
-int point_dir_print(const char *dir, struct console *c)
+static void print_point(const struct point *p, bool as_json, struct console *c)
+{
+    bool is_complete = p->complete_s == p->time_s;
+
+    if (as_json)
+        console_say(c, "{\"time\":%" PRIu64 ",\"volumes\":%" PRIu32 ",\"liveBytes\":%" PRIu64 ",\"complete\":%s}", p->time_s,
+                    p->count, p->live_bytes, is_complete ? "true" : "false");
+    else
+        console_say(c, "%-23s  %7" PRIu32 "  %10s  %s", phrase_time(p->time_s).text, p->count, phrase_bytes(p->live_bytes).text,
+                    is_complete ? "complete" : "incomplete");
+}
+
+int point_dir_print(const char *dir, bool as_json, struct console *c)
 {
     struct backup_info info;
     struct point_list list;
     struct point p, newest = {0};
 
-    if (list_unlocked(dir, &info, &list, c) == 0)
+    if (list_unlocked(dir, &info, &list, c) == 0 && !as_json)
         console_say(c, "%-23s  %7s  %10s  %s", "TIME", "VOLUMES", "LIVE", "STATE");
     for (size_t i = 0; i < list.count; i++) {
         int rc = point_read(dir, &list.v[i], &p, c);
 
         if (rc == 0)
-            console_say(c, "%-23s  %7" PRIu32 "  %10s  %s", phrase_time(p.time_s).text, p.count, phrase_bytes(p.live_bytes).text,
-                        p.complete_s == p.time_s ? "complete" : "incomplete");
+            print_point(&p, as_json, c);
         c->status |= rc != 0 && rc != DFS_ENOTFOUND;
         list.v[i].is_corrupt = rc != 0;
         if (rc == 0) {
@@ -153,10 +164,11 @@ int point_dir_print(const char *dir, struct console *c)
             newest = p;
         }
     }
-    say_held(&list, &newest, info.keep_s, c);
+    if (!as_json)
+        say_held(&list, &newest, info.keep_s, c);
     point_release(&newest);
     size_t halved = points_find_halved(&list, read_accepted(dir));
-    if (halved < list.count && info.keep_s != 0)
+    if (halved < list.count && info.keep_s != 0 && !as_json)
         say_halved(dir, &list.v[halved], c);
     free(list.v);
     return c->status;

@@ -46,7 +46,7 @@ int point_dir_add(struct point_dir *d, struct point *p, bool is_complete);
 void point_dir_tidy(struct point_dir *d, uint64_t source_s, uint64_t until_ms);
 
 /* `dfs backup -list` and `dfs backup -accept`.  Neither needs the lock, so a mirror may be running. */
-int point_dir_print(const char *dir, struct console *c);
+int point_dir_print(const char *dir, bool as_json, struct console *c);
 int point_dir_accept(const char *dir, struct console *c);
 /* Sets *time_s to the time of the point that has stopped expiry until `dfs backup -accept`, or to 0.  The caller holds the lock. */
 int point_dir_find_halved(const char *dir, uint64_t *time_s, struct console *c);

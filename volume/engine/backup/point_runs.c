@@ -374,7 +374,7 @@ int points_main(const struct file_tool_options *o, const struct point_hooks *hoo
     if (console_start(&m.console, "backup") != 0)
         return 1;
     if (o->list)
-        return point_dir_print(dir, &m.console);
+        return point_dir_print(dir, o->json, &m.console);
     if (o->accept && o->keep_s == 0)
         return point_dir_accept(dir, &m.console);
     if (o->verify && o->every_s == 0 && !o->accept && backup_has_points(dir) && point_verify_is_beside(dir))

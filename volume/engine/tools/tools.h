@@ -22,7 +22,7 @@ struct file_tool_options {
     const char *accept_loss;               /* for restore: names, separated by commas */
     uint32_t metrics_port;
     const char *metrics_ip;
-    bool verify, prune, rows, list, accept, in_place;
+    bool verify, prune, rows, list, accept, in_place, json;
 };
 
 /* Returns NULL if the text is a valid list of volumes, or else the reason why not. */

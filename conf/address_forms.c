@@ -1,0 +1,90 @@
+#include "conf/address_forms.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "needle/check.h"
+#include "net/text/ascii.h"
+
+struct completion {
+    FILE *out;
+    uint16_t default_port;
+    bool has_changed;
+};
+
+/* Returns the part of a URL between its scheme and its final slash, or else the text itself. */
+static struct bytes authority_of(struct bytes text)
+{
+    static const char *const schemes[] = {"http://", "https://", "nbd://"};
+
+    for (size_t i = 0; i < ARRAY_LEN(schemes); i++) {
+        struct bytes scheme = bytes_str(schemes[i]);
+
+        if (!bytes_has_iprefix(text, scheme))
+            continue;
+        struct bytes authority = bytes_of(text.p + scheme.n, text.n - scheme.n);
+
+        if (authority.n > 0 && authority.p[authority.n - 1] == '/')
+            authority.n--;
+        return authority;
+    }
+    return text;
+}
+
+bool address_complete(struct bytes text, uint16_t default_port, char out[ADDR_TEXT_MAX])
+{
+    struct bytes authority = authority_of(text);
+    struct addr parsed;
+    uint64_t number;
+
+    if (authority.n == 0 || authority.n >= ADDR_TEXT_MAX || bytes_u64(authority, &number))
+        return false;
+    snprintf(out, ADDR_TEXT_MAX, "%.*s", (int)authority.n, authority.p);
+    if (addr_parse(authority, &parsed) == 0)
+        return true;
+    int length = snprintf(out, ADDR_TEXT_MAX, "%.*s:%u", (int)authority.n, authority.p, default_port);
+
+    return length < ADDR_TEXT_MAX && addr_parse(bytes_str(out), &parsed) == 0;
+}
+
+static int complete_entry(struct bytes entry, void *completion)
+{
+    struct completion *c = completion;
+    char address[ADDR_TEXT_MAX];
+    struct bytes result = entry;
+
+    if (!bytes_eq(entry, BYTES_LIT("none")) && address_complete(entry, c->default_port, address))
+        result = bytes_str(address);
+    c->has_changed |= !bytes_eq(result, entry);
+    fprintf(c->out, "%s%.*s", ftell(c->out) > 0 ? "," : "", (int)result.n, result.p);
+    return 0;
+}
+
+char *address_list_complete(const char *list, uint16_t default_port)
+{
+    char *text = NULL;
+    size_t length = 0;
+    struct completion c = {.out = open_memstream(&text, &length), .default_port = default_port};
+
+    if (c.out == NULL)
+        return NULL;
+    addr_list_each(bytes_str(list), complete_entry, &c);
+    bool is_written = fclose(c.out) == 0;
+
+    if (is_written && c.has_changed)
+        return text;
+    free(text);
+    return is_written ? strdup(list) : NULL;
+}
+
+static int is_https(struct bytes entry, void *unused)
+{
+    (void)unused;
+    return bytes_has_iprefix(entry, BYTES_LIT("https://"));
+}
+
+bool address_list_has_https(const char *list)
+{
+    return addr_list_each(bytes_str(list), is_https, NULL) != 0;
+}

@@ -1,0 +1,62 @@
+/* The forms of an address that options take. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+#include "conf/address_forms.h"
+#include "needle/check.h"
+
+static void assert_completed(const char *list, const char *wanted)
+{
+    char *got = address_list_complete(list, 9333);
+
+    assert_string_equal(got, wanted);
+    free(got);
+}
+
+static void test_each_form_is_completed(void **state)
+{
+    (void)state;
+    assert_completed("n1", "n1:9333");
+    assert_completed("10.0.0.1, [fd00::1]", "10.0.0.1:9333,[fd00::1]:9333");
+    assert_completed("http://n1:9334/,HTTPS://n2,nbd://[::1]:1", "n1:9334,n2:9333,[::1]:1");
+    assert_completed("n1:1.2,n2", "n1:1.2,n2:9333");
+}
+
+static void test_other_text_is_unchanged(void **state)
+{
+    static const char *const lists[] = {
+        "", "none", "n1:1 , n2:2", "9333", "n1:", "n1:0", "http://", "http://n1:1/path", "ftp://n1", "fd00::1:9333"};
+    char overlong[2 * ADDR_TEXT_MAX] = "";
+
+    (void)state;
+    for (size_t i = 0; i < ARRAY_LEN(lists); i++)
+        assert_completed(lists[i], lists[i]);
+    for (size_t length = ADDR_HOST_MAX + 1; length < sizeof overlong; length++) {
+        memset(overlong, 'a', length);
+        assert_completed(overlong, overlong);
+    }
+}
+
+static void test_https_is_noticed(void **state)
+{
+    (void)state;
+    assert_true(address_list_has_https("n1, HTTPS://n2"));
+    assert_false(address_list_has_https("https,https:1,http://n1"));
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_each_form_is_completed),
+        cmocka_unit_test(test_other_text_is_unchanged),
+        cmocka_unit_test(test_https_is_noticed),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
