@@ -15,6 +15,7 @@ from kit.checks import Checks, arguments, run_cases
 from kit.client import metric
 from kit.network import make_network
 from kit.node import Node
+from kit.overload import OpenLoad, request_text
 from kit.s3.client import MIB, UNSIGNED, read_response
 from kit.s3.servers import SERVER_OPTIONS, S3Gateway
 from kit.system import free_port
@@ -22,6 +23,7 @@ from kit.system import free_port
 o = arguments(__doc__)
 UNHASHED = {'x-amz-content-sha256': UNSIGNED}
 CONTENT = bytes(MIB // 2)
+SCRIPT_HOST = '192.0.2.1'
 
 
 @contextlib.contextmanager
@@ -108,11 +110,48 @@ def buckets_share_the_link(c, method):
         c.ok('the light bucket passes the backlog', answered(busy) < 120, answered(busy))
 
 
+def download_of(g):
+    text = request_text(g.admin.address, 'GET', g.admin.link('GET', 'busy', 'k'))
+    return lambda: text
+
+
+def a_saturated_link_to_the_clients_recovers(c):
+    per_s, peak_s, size = 2, 30, 8 * MIB  # a socket takes 1 MiB at once
+    with new_gateway() as g:
+        g.admin.put('busy', 'k', bytes(size)).must()
+        simulation.limit_link(g.host, SCRIPT_HOST, per_s * size * 8 / 1e6)
+        load, download = OpenLoad(g.admin.address), download_of(g)
+        peak = load.offer(download, 2 * per_s, 0, peak_s)
+        load.offer(download, per_s / 2, peak_s, peak_s + 10)
+        after = load.offer(download, per_s / 2, peak_s + 10, peak_s + 15)
+        load.run()
+        goodput = sum(r.due + r.took_s < load.began + peak_s for r in peak) / peak_s / per_s
+        c.ok(f'the goodput in the peak is at least half of the capacity ({goodput:.2f})', goodput >= 0.5)
+        c.equal('all downloads succeed from 10 s after it', sum(r.is_served for r in after), len(after))
+
+
+def slow_clients_that_leave_hold_up_nobody(c):
+    """They read nothing, which looks like a saturated link, but turns would not help them."""
+    with new_gateway() as g:
+        g.admin.put('busy', 'k', bytes(8 * MIB)).must()
+        leaving = begin(g, 12, 'GET')
+        time.sleep(2)
+        for connection in leaving:
+            connection.close()
+        time.sleep(1)
+        stalled = begin(g, 30, 'GET')
+        time.sleep(1)
+        c.ok('new downloads take turns at first', answered(stalled) < len(stalled))
+        time.sleep(8)
+        c.equal('but all have begun within 10 s', answered(stalled), len(stalled))
+
+
 checks = Checks()
 with make_network() as network:
     server = Node(o.dfs, 'server', 'server', SERVER_OPTIONS, {}, network.new_host())
     network.connect(server)
     network.callback(server.start().abort)
     run_cases(checks, [buckets_share_the_cpu, abandoned_requests_cost_no_cpu, a_long_wait_ends_with_slow_down, a_half_close_is_served,
-                       (buckets_share_the_link, 'PUT'), (buckets_share_the_link, 'GET')])
+                       (buckets_share_the_link, 'PUT'), (buckets_share_the_link, 'GET'), a_saturated_link_to_the_clients_recovers,
+                       slow_clients_that_leave_hold_up_nobody])
 checks.done()

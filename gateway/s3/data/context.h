@@ -6,6 +6,7 @@
 #include "gateway/s3/data/chunk_memory.h"
 #include "gateway/s3/data/hash_pool.h"
 #include "gateway/s3/data/master_keys.h"
+#include "gateway/s3/load/congestion.h"
 #include "gateway/s3/load/turns.h"
 #include "gateway/service/grant_pool.h"
 
@@ -34,6 +35,7 @@ struct s3_data {
     struct grant_pool grants;
     struct chunk_memory memory;
     struct s3_turns reads, writes;
+    struct s3_congestion congestion;
     struct document_list evicted; /* documents that have lost their room, and that this loop has yet to reject */
     struct loop_signal has_evicted;
     struct hash_pool hashes;

@@ -67,6 +67,7 @@ int s3_data_new(struct s3_gateway *g, struct s3_data **out)
     chunk_memory_init(&d->memory, &d->budgets->chunks, g->loop);
     s3_turns_init(&d->reads, g->loop, READ_WINDOW_MIN_BYTES);
     s3_turns_init(&d->writes, g->loop, WRITE_WINDOW_MIN_BYTES);
+    s3_congestion_init(&d->congestion, g->loop);
     TAILQ_INIT(&d->evicted);
     loop_signal_init(&d->has_evicted, g->loop, documents_reject_evicted, d);
     hash_pool_init(&d->hashes, &d->budgets->hashing, g->loop);
@@ -91,6 +92,7 @@ void s3_data_free(struct s3_data *d)
     chunk_memory_release(&d->memory);
     s3_turns_release(&d->reads);
     s3_turns_release(&d->writes);
+    s3_congestion_release(&d->congestion);
     grant_pool_release(&d->grants);
     loop_signal_release(&d->has_evicted);
     if (d->budgets == &d->own_budgets) {

@@ -1,5 +1,6 @@
 /* Sends an extent as the body of a response.  The status is sent only when the first piece has been read. */
 #include "gateway/s3/data/body_reader.h"
+#include "gateway/s3/data/context.h"
 #include "gateway/s3/data/data.h"
 #include "gateway/s3/data/local_get.h"
 #include "needle/check.h"
@@ -14,7 +15,8 @@ struct download {
     struct http_source source;
     struct s3_request *request;
     struct body_reader *reader;
-    uint64_t length;
+    struct s3_extent extent;
+    struct s3_sending sending;
     s3_step *begin;
     struct http_piece first; /* until the HTTP server has taken it */
     bool has_begun, is_bounded;
@@ -52,9 +54,9 @@ static void begin_response(struct download *d)
         s3_fail(r, body_reader_error(d->reader));
     else if (!s3_has_ended(r))
         d->begin(r);
-    if (!s3_has_ended(r) && d->first.mem.n != d->length) {
+    if (!s3_has_ended(r) && d->first.mem.n != d->extent.length) {
         d->has_begun = true;
-        http_reply_source(r->http, &d->source, d->length);
+        http_reply_source(r->http, &d->source, d->extent.length);
         return;
     }
     if (!s3_has_ended(r))
@@ -75,15 +77,24 @@ static void on_ready(void *arg)
     s3_leave(r);
 }
 
+static void begin_reading(struct s3_turn *turn)
+{
+    struct download *d = CONTAINER_OF(turn, struct download, sending.turn);
+
+    d->reader = body_reader_start(d->request, &d->extent, on_ready, d);
+    if (d->reader != NULL)
+        begin_response(d);
+}
+
 void s3_send_content(struct s3_request *r, const struct s3_extent *from, s3_step *begin)
 {
     struct download *d = s3_alloc(r, sizeof *d);
 
     if (d == NULL)
         return;
-    *d = (struct download){.request = r, .length = from->length, .begin = begin};
+    *d = (struct download){.request = r, .extent = *from, .begin = begin};
     d->source = (struct http_source){.next = next_piece, .free = end_source};
-    d->reader = body_reader_start(r, from, on_ready, d);
-    if (d->reader != NULL)
-        begin_response(d);
+    d->sending.turn = (struct s3_turn){.request = r, .granted = begin_reading};
+    if (s3_congestion_admit(&r->gateway->data->congestion, &d->sending, from->length))
+        begin_reading(&d->sending.turn);
 }

@@ -53,6 +53,14 @@ static void serve(void *arg)
     q->is_due = false;
 }
 
+void s3_turns_grant_all(struct s3_turns *q)
+{
+    uint64_t now_ms = loop_now_ms(q->timer.loop);
+
+    while (q->queue.waiting > 0)
+        grant(q, CONTAINER_OF(fair_queue_peek(&q->queue, now_ms), struct s3_turn, ticket), now_ms);
+}
+
 static void serve_soon(struct s3_turns *q)
 {
     if (q->queue.waiting == 0 || q->is_due)
@@ -111,6 +119,15 @@ void s3_turn_cancel(struct s3_turns *q, struct s3_turn *t)
         fair_queue_remove(&q->queue, &t->ticket);
     }
     serve_soon(q);
+}
+
+/* The request may have had no turn, so a ticket stands in for it. */
+void s3_turns_note_timeout(struct s3_turns *q, uint64_t tenant)
+{
+    struct fair_ticket ticket = {.tenant = tenant};
+
+    fair_queue_add(&q->queue, &ticket);
+    fair_queue_abandon(&q->queue, &ticket, loop_now_ms(q->timer.loop));
 }
 
 void s3_turns_init(struct s3_turns *q, struct loop *loop, uint64_t window_min_bytes)

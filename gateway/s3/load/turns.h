@@ -40,6 +40,10 @@ static inline bool s3_turn_is_running(const struct s3_turn *t)
 }
 /* The volume server has served the transfer.  A turn must end before it would depend on the client's speed. */
 void s3_turn_done(struct s3_turns *q, struct s3_turn *t);
+/* Begins every turn that waits, whatever the window.  Unlike the other functions it calls granted(), so call it from a timer. */
+void s3_turns_grant_all(struct s3_turns *q);
+/* A client of the tenant has timed out during its response, so the tenant is served newest first for a while. */
+void s3_turns_note_timeout(struct s3_turns *q, uint64_t tenant);
 /* Ends a turn in any state. */
 void s3_turn_cancel(struct s3_turns *q, struct s3_turn *t);
 
