@@ -411,7 +411,8 @@ static int end_copy(struct invocation *v, struct disk_copy *c, int rc, const cha
     progress_clear(&c->bar);
     if (rc != 0)
         return journal_admin_fail(&v->admin, rc, "cannot %s '%s': %s", verb, v->subject, v->admin.error);
-    tool_say(v->options, "created '%s' of %s; copied %s\n", result, phrase_bytes(c->size_bytes).text, phrase_bytes(c->copied_bytes).text);
+    tool_say(v->options, "created '%s' of %s; copied %s\n", result, phrase_bytes(c->size_bytes).text,
+             phrase_bytes(c->copied_bytes).text);
     return 0;
 }
 

@@ -234,8 +234,8 @@ static bool take_restored(struct command *c, const S3__Change *change)
     if (!count_change(c, "restore", change, "the version that it would replace is locked"))
         return true;
     if (change->locked_until_s != 0 && !c->has_reported_lock) {
-        tool_say(c->o, "The bucket's default retention %s the restored versions until %s.\n", c->o->dry_run ? "would lock" : "locks",
-               phrase_time(change->locked_until_s).text);
+        tool_say(c->o, "The bucket's default retention %s the restored versions until %s.\n",
+                 c->o->dry_run ? "would lock" : "locks", phrase_time(change->locked_until_s).text);
         c->has_reported_lock = true;
     }
     if (print_as_json(c, change))
@@ -317,7 +317,7 @@ static int undo_target(struct command *c)
         return explain_nothing(c, bucket);
     if (c->since_s != 0)
         tool_say(c->o, "%s with %s %s.\n", phrase_count(c->done, "object", "objects").text, phrase_bytes(c->bytes).text,
-               c->o->dry_run ? "would be restored" : c->done == 1 ? "was restored" : "were restored");
+                 c->o->dry_run ? "would be restored" : c->done == 1 ? "was restored" : "were restored");
     return 0;
 }
 

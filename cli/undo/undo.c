@@ -299,8 +299,8 @@ static void run(struct undoing *u)
         TRASH_FAIL(a, "no dropped volume of '%.100s' is kept; for its deleted files, add -since", a->o->collection);
     else
         tool_say(a->o, "%s and %s %s.\n", phrase_count(u->volumes, "volume", "volumes").text,
-               phrase_count(u->files, "single file", "single files").text,
-               a->o->dry_run ? "would be restored" : "were restored");
+                 phrase_count(u->files, "single file", "single files").text,
+                 a->o->dry_run ? "would be restored" : "were restored");
     report_doubtful(u);
 }
 
