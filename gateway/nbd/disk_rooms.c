@@ -21,16 +21,28 @@ static struct shortage *find_shortage(const struct disk_rooms *r, const char *co
     return NULL;
 }
 
+static void end_shortage(struct disk_rooms *r, const char *collection)
+{
+    struct shortage *shortage = find_shortage(r, collection);
+
+    if (shortage != NULL)
+        *shortage = r->shortages[--r->shortage_count];
+}
+
 struct disk_room disk_rooms_get(struct disk_rooms *r, const char *collection, uint64_t now_ms)
 {
-    const struct shortage *shortage = find_shortage(r, collection);
     struct disk_room out = {.state = r->base};
     struct collection_room room;
 
     if (collection[0] != '\0') {
-        (void)room_watch_get(&r->watch, collection, now_ms, &room);
+        bool is_new = room_watch_get(&r->watch, collection, now_ms, &room);
+
+        if (is_new) /* a shortage from an earlier watch may have ended since */
+            end_shortage(r, collection);
         out.state = space_state_of_room(room);
     }
+    const struct shortage *shortage = find_shortage(r, collection);
+
     if (shortage != NULL) {
         out.short_since_ms = shortage->short_since_ms;
         out.full_since_ms = shortage->full_since_ms;
@@ -49,8 +61,7 @@ static void note_room(struct disk_rooms *r, const char *collection, uint64_t roo
     struct shortage *shortage = find_shortage(r, collection);
 
     if (!trash_lacks_space(room_bytes, smallest_disk_bytes)) {
-        if (shortage != NULL)
-            *shortage = r->shortages[--r->shortage_count];
+        end_shortage(r, collection);
         return;
     }
     if (shortage == NULL) {
