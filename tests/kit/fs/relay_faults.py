@@ -6,7 +6,7 @@ import time
 
 from kit.fs.checker import REVOKED
 from kit.fs.faults import BURST_S, NAME, SHORT_INTERVALS, FsNemesis, FsRig
-from kit.fs.relays import LARGE_BUFFER, RelayClient, RelayGateway
+from kit.fs.relays import LARGE_BUFFER, SEVERAL_LOOPS, RelayClient, RelayGateway
 from kit.gateways.faults import LEASE_S
 from kit.nbd import Registers
 from kit.nemesis import fault, say
@@ -19,7 +19,7 @@ ROUNDS_PER_ROTATION = 3
 
 
 class RelayRig(FsRig):
-    servers, mount_env = len(LOOPS), {**SHORT_INTERVALS, **LARGE_BUFFER}
+    servers, mount_env = len(LOOPS), {**SHORT_INTERVALS, **LARGE_BUFFER, **SEVERAL_LOOPS}
 
     def new_gateways(self):
         return [RelayGateway(self.s.dfs, self.s.masters, [f'-lease={LEASE_S}s', '-undoDays=0', f'-loops={loops}'],
