@@ -6,6 +6,7 @@
 #include "tests/support/volume_rig.h"
 #include "volume/engine/replica/version_table.h"
 #include "volume/engine/store_health.h"
+#include "volume/engine/store_quarantine.h"
 #include "volume/engine/store_raw.h"
 #include "volume/engine/store_space.h"
 
@@ -232,6 +233,15 @@ static void a_table_that_fails_fails_nothing_else(void **state)
     assert_true(delete_third(f, 1) > KEYS / 3);
 }
 
+static void a_quarantine_removes_the_table(void **state)
+{
+    struct fixture *f = *state;
+
+    assert_true(has_file(f, TABLE));
+    assert_int_equal(store_quarantine(f->e.store, VOLUME), 0);
+    assert_false(has_file(f, TABLE));
+}
+
 /* Only the loader may read a volume's inodes, because the server serves nothing before its directories are listed. */
 static void a_start_examines_no_volume_and_removes_unused_tables(void **state)
 {
@@ -256,6 +266,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(deletes_read_no_record, set_up, fixture_free),
         cmocka_unit_test_setup_teardown(a_wrong_cookie_deletes_nothing, set_up, fixture_free),
+        cmocka_unit_test_setup_teardown(a_quarantine_removes_the_table, set_up, fixture_free),
         cmocka_unit_test_setup_teardown(a_listing_reads_no_record, set_up, fixture_free),
         cmocka_unit_test_setup_teardown(the_table_of_another_history_is_not_trusted, set_up, fixture_free),
         cmocka_unit_test_setup_teardown(scrub_rebuilds_a_damaged_table, set_up, fixture_free),

@@ -138,6 +138,7 @@ static int move_volume(struct move *m, const struct volume *v)
     struct bytes base = bytes_str(v->base + strlen(m->loc->dir) + 1);
     int rc = move_file(m, base, ".dat");
 
+    version_table_remove(v);
     if (rc == 0)
         rc = disk_sync_folder(m->loc->dir);
     for (const char *const *suffix = others; rc == 0 && *suffix != NULL && !store_has_shards(m->loc->store, v->id); suffix++)
@@ -154,7 +155,6 @@ int volume_quarantine_files(const struct volume *v)
     struct stat st;
     int rc = disk_stat(volume_path(v, ".dat", path), &st) != DFS_ENOTFOUND ? move_volume(&m, v) : 0;
 
-    version_table_remove(v);
     if (rc == 0)
         rc = disk_list(m.loc->dir, move_leftover, &m);
     return rc == 0 ? disk_sync_folder(m.loc->dir) : rc;

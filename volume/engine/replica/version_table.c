@@ -11,7 +11,9 @@
  * The CRC binds an entry to the index entry with which it is looked up.  That is not enough if the .dat was replaced or truncated,
  * for example by a restore, and a key was then written again at the same offset.  So a generation trusts the file only after it has
  * compared the last entry with its record.  A .dat is append-only, and a time has nanoseconds, so the earlier records are then the
- * same too. */
+ * same too.
+ *
+ * volume_name_id() does not know the suffix, so that a table which is left behind keeps no volume id taken. */
 #include "volume/engine/replica/version_table.h"
 
 #include <fcntl.h>
@@ -323,7 +325,8 @@ void version_table_write_pending(const struct volume_gen *g)
 
     if (page == NULL)
         return;
-    if (disk_open(volume_path(g->volume, VERSION_TABLE_SUFFIX, path), O_RDWR | O_CREAT, &fd) == 0)
+    if (disk_location_verify(g->volume->location) == 0 && /* do not write into an empty mount point */
+        disk_open(volume_path(g->volume, VERSION_TABLE_SUFFIX, path), O_RDWR | O_CREAT, &fd) == 0)
         (void)append_pending(g, fd);
     disk_close(&fd);
     pthread_mutex_lock(&t->lock);
@@ -359,7 +362,9 @@ static bool may_change_files(const struct volume *v)
 {
     const unsigned untouchable = VOLUME_CLOSING | VOLUME_UNMOUNTED | VOLUME_OFFLINE | VOLUME_PROTECTED;
 
-    return (atomic_load(&v->no_write) & untouchable) == 0 && !v->location->read_only && disk_location_no_write(v->location) == 0;
+    if ((atomic_load(&v->no_write) & untouchable) != 0 || v->location->read_only)
+        return false;
+    return disk_location_no_write(v->location) == 0 && disk_location_verify(v->location) == 0;
 }
 
 struct version_builder *version_builder_new(const struct volume_gen *g, uint16_t revision)

@@ -271,15 +271,22 @@ static int check_repairs_persist(struct volume *v, void *arg)
     return volume_gen_peek(v) == arg && v->vacuum == NULL ? 0 : DFS_ESTALE;
 }
 
-/* Runs on the writer.  A record that seemed intact and was replaced all the same had a wrong cookie or time when it was read. */
+/* A record that seems intact and is replaced all the same has a wrong cookie or time.  This pass has copied those into
+ * its version table, and a vacuum or an earlier pass may have copied them into the present one. */
+static bool replaces_a_version(const struct scrub_run *r)
+{
+    for (uint32_t i = 0; i < r->suspect_count; i++)
+        if (r->suspects[i].seen.state == RECORD_INTACT && suspect_is_repairable(&r->suspects[i]))
+            return true;
+    return false;
+}
+
+/* Runs on the writer. */
 static int install_versions(struct volume *v, void *arg)
 {
     struct scrub_run *r = arg;
 
-    for (uint32_t i = 0; i < r->suspect_count; i++)
-        if (r->suspects[i].seen.state == RECORD_INTACT && suspect_is_repairable(&r->suspects[i]))
-            return 0;
-    if (volume_gen_peek(v) == r->gen)
+    if (volume_gen_peek(v) == r->gen && !replaces_a_version(r))
         version_builder_install(r->versions, r->gen);
     return 0;
 }
@@ -289,6 +296,8 @@ static int repair_all(struct scrub_run *r)
     bool same_file = is_same_file(r);
     int rc = 0;
 
+    if (version_table_applies(r->gen) && replaces_a_version(r))
+        version_table_remove(r->volume);
     for (uint32_t i = 0; rc == 0 && i < r->suspect_count; i++)
         rc = repair_record(r, &r->suspects[i], same_file);
     if (rc == 0 && r->pass->part == NULL)
