@@ -81,6 +81,8 @@ static void begin_reading(struct s3_turn *turn)
 {
     struct download *d = CONTAINER_OF(turn, struct download, sending.turn);
 
+    if (s3_has_ended(d->request))
+        return;
     d->reader = body_reader_start(d->request, &d->extent, on_ready, d);
     if (d->reader != NULL)
         begin_response(d);

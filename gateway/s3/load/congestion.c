@@ -8,6 +8,7 @@
 #define DOWNLOAD_BYTES_MAX (16u << 20) /* a larger one is a stream, whose duration says nothing about the link */
 #define TIMEOUTS_MIN       8u
 #define CONTROL_MS         8000u
+#define CALM_MS            30000u /* without a timeout; the turns themselves may then be what makes downloads wait */
 
 static struct congested_tenant *entry_of(struct s3_congestion *c, uint64_t tenant)
 {
@@ -64,18 +65,23 @@ static void end_sending(struct s3_cleanup *cleanup)
     struct s3_sending *s = CONTAINER_OF(cleanup, struct s3_sending, cleanup);
     struct s3_congestion *c = s->congestion;
     const struct s3_request *r = s->turn.request;
+    uint64_t now_ms = loop_now_ms(r->gateway->loop);
+    bool is_queued = s->turn.ticket.state == FAIR_WAITING; /* its response, if any, was SlowDown */
 
-    if (!r->http->replied) { /* it has waited for a turn or for a disk, and not for the link */
+    if (!r->http->replied || is_queued) { /* it has waited for a turn or for a disk, and not for the link */
+        if (is_queued && s3_has_timed_out(r))
+            c->timed_out_ms = now_ms;
         s3_turn_cancel(&c->turns, &s->turn);
         return;
     }
     if (was_given_up(r)) {
+        c->timed_out_ms = now_ms;
         count_timeout(c, s);
         s3_turn_cancel(&c->turns, &s->turn);
         return;
     }
     count_completion(c, tenant_id(r->tenant));
-    if (s3_turn_is_running(&s->turn) && c->turns.queue.waiting > 0)
+    if (s3_turn_is_running(&s->turn) && c->turns.queue.waiting > 0 && now_ms < c->timed_out_ms + CALM_MS)
         loop_timer_set(&c->expiry, CONTROL_MS);
     s3_turn_done(&c->turns, &s->turn);
 }

@@ -1,7 +1,7 @@
 /* Admission control for a link to the clients that is saturated.  The downloads then share it until all are so slow that their
  * clients time out, and the retries keep it that way.  So once most downloads of a bucket are given up, its new ones take turns.
- * That lasts only while those with a turn end quickly, which they do not if the clients themselves are slow.
- * The gateway's loop. */
+ * That lasts only while those with a turn end quickly, which they do not if the clients themselves are slow, and while
+ * some clients still time out.  The gateway's loop. */
 #ifndef DFS_GATEWAY_S3_LOAD_CONGESTION_H
 #define DFS_GATEWAY_S3_LOAD_CONGESTION_H
 
@@ -12,6 +12,7 @@
 struct s3_congestion {
     struct s3_turns turns;
     struct loop_timer expiry; /* ends the admission control */
+    uint64_t timed_out_ms;    /* when a client last gave a download up */
     /* By the tenant's id.  A tenant takes the entry over when its timeouts outnumber those of the one that has it. */
     struct congested_tenant {
         uint64_t id;
