@@ -12,6 +12,7 @@
 #include <strings.h>
 #include <unistd.h>
 
+#include "conf/address_forms.h"
 #include "conf/config_error.h"
 #include "conf/option.h"
 #include "conf/own_address.h"
@@ -352,6 +353,22 @@ static void note_short_replication(const struct config *c, const char *prefix)
                  digit + 1, digit, digit - 1);
 }
 
+/* A master on an unusual port would not find itself among peers without one, and would add itself to them. */
+static bool has_ambiguous_peer(const struct config *c)
+{
+    const char *given = config_origin(c, "peers", IN(MASTER))->value;
+
+    if (given == NULL)
+        return false;
+    char *usual = address_list_complete(given, DEFAULT_MASTER_PORT);
+    char *own = address_list_complete(given, (uint16_t)c->master.port);
+    bool differs = usual != NULL && own != NULL && strcmp(usual, own) != 0;
+
+    free(usual);
+    free(own);
+    return differs;
+}
+
 static int finish_master(struct config *c, int cmd)
 {
     struct master_options *m = &c->master;
@@ -380,7 +397,12 @@ static int finish_master(struct config *c, int cmd)
         m->dir = c->common.service ? SERVICE_STATE : "./data";
     if (m->dir == NULL)
         return config_error(NULL, NULL, "out of memory");
-    if (c->again || (cmd == CMD_SERVER && !c->common.run_master) || master_peers_check(m, why, sizeof why) == 0)
+    if (c->again || (cmd == CMD_SERVER && !c->common.run_master))
+        return 0;
+    if (has_ambiguous_peer(c))
+        snprintf(why, sizeof why, "this master does not use the port %u, so write each of its peers as host:port",
+                 DEFAULT_MASTER_PORT);
+    else if (master_peers_check(m, why, sizeof why) == 0)
         return 0;
     return config_error(NULL, config_origin(c, "peers", IN(MASTER))->where, "%s", why);
 }

@@ -125,10 +125,11 @@ int tool_disk_drain(const struct tool_options *o, int argc, char **argv)
 }
 
 /* The word is SERVER, SERVER:/PATH, SERVER:NUMBER, or SERVER#NUMBER as in `dfs volume ls`.  The port follows the first colon
- * after any "[IPv6]". */
+ * after any scheme and "[IPv6]". */
 static int add_end(struct admin_target *t, const char *word, const char *server_key, const char *dir_key)
 {
-    const char *host_end = word[0] == '[' ? strchr(word, ']') : word;
+    const char *host = tool_skip_scheme(tool_skip_scheme(word, "http://"), "https://");
+    const char *host_end = host[0] == '[' ? strchr(host, ']') : host;
     const char *port = host_end != NULL ? strchr(host_end, ':') : NULL, *dir = port != NULL ? strpbrk(port + 1, ":#") : NULL;
     char given[ADDR_TEXT_MAX + 1], server[ADDR_TEXT_MAX];
 

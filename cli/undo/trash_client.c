@@ -310,10 +310,10 @@ static void report_offline_servers(struct trash_client *a)
     const char *url;
 
     if (servers == NULL)
-        printf("The master does not report which servers are offline, so only online servers are queried.\n");
+        tool_say(a->o, "The master does not report which servers are offline, so only online servers are queried.\n");
     json_object_foreach(servers, url, drained) {
         if (trash_server_is_retired(a, set, url))
-            printf("%s was drained and is offline: its disks are left unchanged.\n", url);
+            tool_say(a->o, "%s was drained and is offline: its disks are left unchanged.\n", url);
         else if (!is_online(a, url))
             TRASH_FAIL(a, "%s is offline: run this again when it is back, or after `dfs volume drain` if it is permanently lost",
                        url);

@@ -128,6 +128,7 @@ def a_single_node_drains_a_disk(c):
         c.ok('one file system is not balanced', 'Nothing to move' in dfs(s, 'balance', '-dryRun')[1])
         volume = min(volumes_in(old))
         c.ok('the dry run of a move', 'would move' in dfs(s, 'volume move', volume, f'{node.volume}:{new}', '-dryRun')[1])
+        c.ok('with a URL', 'would move' in dfs(s, 'volume move', volume, f'http://{node.volume}:{new}', '-dryRun')[1])
         c.ok('with disks as `volume ls` shows them',
              'would move' in dfs(s, 'volume move', volume, f'{node.volume}#0', f'{node.volume}#1', '-dryRun')[1])
         c.equal('dry runs change nothing', (s.ask_leader('/vol/sets')['Level'], len(volumes_in(old))), (0, 2))
