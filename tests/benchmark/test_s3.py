@@ -65,7 +65,7 @@ def bad_input(server):
     c.ok('a wrong secret is named', status == 1 and 'SignatureDoesNotMatch' in output, output)
     status, output, _ = benchmark(server, endpoint=f'http://127.0.0.1:{free_port()}')
     c.ok('an endpoint where nothing listens is named', status == 1 and 'http://127.0.0.1' in output, output)
-    for words in (['post'], ['get'], ['-prefix=a&b'], ['-endpoint=127.0.0.1:1'], ['-endpoint=http://127.0.0.1:1/path'], ['-mix=1']):
+    for words in (['post'], ['get'], ['-prefix=a&b'], ['-endpoint=ftp://127.0.0.1:1'], ['-endpoint=http://127.0.0.1:1/path'], ['-mix=1']):
         c.equal(f'{words[0]} is a usage error', benchmark(server, *words)[0], 2)
 
 

@@ -101,7 +101,7 @@ def a_thousand_volumes(c):
         fid = s.put(bytes(5000), '000', 'collection=mail')
         ids, used = [str(x) for x in sorted(server.dats())], str(dat.volume_of(fid))
         mail = [str(x) for x, path in sorted(server.dats().items()) if path.name.startswith('mail')]
-        s.wait('the heartbeat', lambda: 'The one file' in source(s[0].master))
+        s.wait('the heartbeat', lambda: 'The one blob' in source(s[0].master))
         for addr, name in ((server.volume, 'thousand-volume'), (s[0].master, 'thousand')):
             c.ok('the page is small', len(source(addr)) < 50_000)
             c.equal('all, when asked for', re.findall(r"'Volume'>(\d+)", source(addr, 'rows=99999&sort=-volume')), ids[::-1])

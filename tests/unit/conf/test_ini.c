@@ -103,7 +103,7 @@ static void what_is_wrong_is_refused(void **state)
         "[common]\nnothing = 1\n",
         "[elsewhere]\nport = 1\n",
         "[master]\nport\n",
-        "[volume]\nmaster = nowhere\n",
+        "[volume]\nmaster = nowhere:x\n",
     };
 
     (void)state;
