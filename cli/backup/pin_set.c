@@ -362,6 +362,14 @@ static bool has_trouble(const struct pin_set *s)
     return false;
 }
 
+static bool has_damage(const struct pin_set *s)
+{
+    for (const struct pinned_journal *p = s->journals; p < s->journals + s->count; p++)
+        if (journal_holds_lost(&p->holds) != 0)
+            return true;
+    return false;
+}
+
 static uint64_t id_of_job(const void *jobs, size_t index)
 {
     return ((const struct pin_job *)jobs)[index].reg.id;
@@ -373,6 +381,8 @@ static int advance_cache(struct pin_set *s, const struct pin_terms *terms)
     if (!s->has_cache && !s->verifies)
         check_file_read(&s->check_file, &s->cache);
     s->has_cache = true;
+    if (has_damage(s)) /* an earlier release has found it, and has left the file */
+        check_cache_clear(&s->cache);
     if (check_cache_align(&s->cache, s->count, id_of_job, s->jobs) != 0)
         return console_error(s->console, "out of memory");
     for (uint32_t i = 0; i < s->count; i++) {
@@ -398,18 +408,16 @@ static bool may_revive_unchecked(const struct pin_set *s, uint32_t index)
     return has_advanced && !p->is_checked && !journal_kind_is_map(p->root.kind) && p->root.pins.count > 1;
 }
 
-/* Nothing is kept while a journal is damaged. */
+/* Nothing is kept while a journal is damaged.  The file goes at once, because the run may still fail or be killed. */
 static void settle_cache(struct pin_set *s, const struct pin_terms *terms)
 {
-    bool has_damage = false;
-
-    for (uint32_t i = 0; i < s->count; i++) {
-        has_damage |= journal_holds_lost(&s->journals[i].holds) != 0;
+    for (uint32_t i = 0; i < s->count; i++)
         if (may_revive_unchecked(s, i))
             checked_journal_clear(&s->cache.journals[i]);
-    }
-    if (has_damage)
+    if (has_damage(s)) {
         check_cache_clear(&s->cache);
+        check_file_write(&s->check_file, &s->cache);
+    }
     check_cache_mark(&s->cache, terms->lookup);
 }
 

@@ -102,10 +102,22 @@ def another_program_copies_the_loss(c, mode, commit):
         s.reports_loss(c, 'and so does the next run')
 
 
+def an_earlier_release_finds_what_the_cache_hides(c):
+    """The first key of an index in the backup changes.  The partition is idle, so it keeps the pin that the cache names."""
+    dfs = released_program(RELEASE_0_5_0)
+    with BackedUpStore(o.dfs, POINTS, Bucket) as s:
+        s.store.write([0])
+        s.must()
+        index, = (x for x in s.mirror.path.glob('s3_*.idx') if x.stat().st_size > 0)
+        index.write_bytes(b'\x40' + index.read_bytes()[1:])
+        c.equal('it notices', s.run(dfs=dfs)[0], 1)
+        s.reports_loss(c, 'and so does the next run')
+
+
 checks = Checks()
 run_cases(checks, [*in_both_modes(routine_changes_cause_no_full_check, (an_old_needle_is_lost, Bucket, True),
                                   (another_program_copies_the_loss, None), (another_program_copies_the_loss, RELEASE_0_5_0)),
                    (an_old_needle_is_lost, PLAIN, FileSystem, False), (an_old_needle_is_lost, POINTS, Disk, False),
                    *((a_new_needle_is_lost, kind) for kind in (Bucket, FileSystem, Disk)),
-                   a_rollback_revives_a_lost_needle])
+                   a_rollback_revives_a_lost_needle, an_earlier_release_finds_what_the_cache_hides])
 checks.done()
