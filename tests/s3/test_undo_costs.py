@@ -40,6 +40,22 @@ def old_markers_cost_no_writes(c):
         c.equal('both objects are back, and reported once', (s3.keys('photos'), output.count('is restored')), (mistakes, 2))
 
 
+def many_keys_return_from_behind_old_trash(c):
+    with ReplicaCluster(o.dfs, servers=1).up(0) as s, S3Gateway(o.dfs, s.masters, ['-partitions=1']).up() as gateway:
+        s3 = gateway.client()
+        s3.create_bucket('photos')
+        old, recent = KEYS[:300], KEYS[300:600]
+        for key in old + recent:
+            s3.put('photos', key, b'first').must()
+        s3.delete_many('photos', old).must()
+        time.sleep(120)
+        s3.put('photos', recent[-1], b'second').must()
+        s3.delete_many('photos', recent[::-1]).must()
+        output = gateway.must('undo', 's3://photos', '-since=60s')
+        c.equal('each is back, and reported once', (s3.keys('photos'), output.count('is restored')), (recent, len(recent)))
+        c.equal('with its earliest content', s3.get('photos', recent[-1]).body, b'first')
+
+
 def the_newest_removal_of_a_file_is_found_at_any_age(c):
     with ReplicaCluster(o.dfs, servers=1).up(0) as s, contextlib.ExitStack() as stack:
         store = FileSystem(o.dfs, s.masters, stack)
@@ -56,5 +72,6 @@ def the_newest_removal_of_a_file_is_found_at_any_age(c):
 
 
 checks = Checks()
-run_cases(checks, [old_markers_cost_no_writes, the_newest_removal_of_a_file_is_found_at_any_age])
+run_cases(checks, [old_markers_cost_no_writes, many_keys_return_from_behind_old_trash,
+                   the_newest_removal_of_a_file_is_found_at_any_age])
 checks.done()

@@ -393,43 +393,50 @@ static bool is_left_to_queue(const struct undo *u, const S3__Garbage *garbage, s
     return order > 0 || (order == 0 && row.n >= unvisited.n);
 }
 
-static int visit_entry(struct undo *u, struct trash_stamp stamp, struct bytes value)
+static int visit_entry(struct undo *u, struct trash_stamp stamp, const S3__Garbage *garbage)
 {
-    S3__Garbage *garbage;
-    int rc = s3_txn_decode(u->t, value, &s3__garbage__descriptor, &garbage);
-
-    if (rc != 0 || !is_left_to_queue(u, garbage, stamp))
-        return rc;
+    if (!is_left_to_queue(u, garbage, stamp))
+        return 0;
     u->visited++;
     return restore_queued(u, bytes_str(garbage->key), stamp);
 }
 
-/* It skips the entries that were added since it began, or it might never end, but not those that a wrong clock has dated in the
- * future.  After an entry has missed a block, it still goes through the others, so that the map fetches their blocks together. */
+/* A corrupt entry may be that of a wanted row, so the next call goes on with the scan. */
+static void return_to_scan(struct undo *u)
+{
+    u->next->queue_ms = 0;
+    u->t->result.position = u->next;
+}
+
+/* It leaves out the entries that were added since it began, or it might never end.  After an entry has missed a block, it still
+ * goes through the others, so that the map fetches their blocks together. */
 static int walk_queue(struct undo *u)
 {
     struct s3_txn *t = u->t;
     S3__Position *p = u->next;
-    struct row_key from, prefix, end;
+    struct row_key from, end;
     struct map_cursor *cursor;
     struct bytes row, value;
     bool has_missed = false;
-    int rc = map_scan(t->map, row_of_pair(&from, ROW_GARBAGE, p->queue_ms, p->queue_number),
-                      row_after(&end, row_begin(&prefix, ROW_GARBAGE)), &cursor);
 
+    if (p->queue_ms > p->until_ms)
+        return 0;
+    int rc = map_scan(t->map, row_of_pair(&from, ROW_GARBAGE, p->queue_ms, p->queue_number),
+                      row_of_pair(&end, ROW_GARBAGE, p->until_ms, UINT64_MAX), &cursor);
     for (uint32_t entries = 0; rc == 0 && (rc = map_next(cursor, &row, &value)) == 0; entries++) {
-        if (row.n != ROW_HEAD_BYTES + 8)
-            return DFS_ECORRUPT;
+        S3__Garbage *garbage;
+
+        if (row.n != ROW_HEAD_BYTES + 8 || s3_txn_decode(t, value, &s3__garbage__descriptor, &garbage) != 0) {
+            return_to_scan(u);
+            break;
+        }
         p->queue_ms = be64_get(row.p + 1);
         p->queue_number = be64_get(row.p + ROW_HEAD_BYTES);
         if (entries == CALL_ENTRIES || !has_room(u)) {
             t->result.position = p;
             break;
         }
-        if (p->queue_ms > p->until_ms && p->queue_ms <= t->rows.date_ms)
-            rc = map_seek(cursor, row_of_number(&from, ROW_GARBAGE, t->rows.date_ms + 1));
-        else
-            rc = visit_entry(u, (struct trash_stamp){p->queue_ms, p->queue_number}, value);
+        rc = visit_entry(u, (struct trash_stamp){p->queue_ms, p->queue_number}, garbage);
         has_missed |= rc == DFS_EAGAIN;
         if (rc == DFS_EAGAIN)
             rc = 0;
@@ -439,20 +446,37 @@ static int walk_queue(struct undo *u)
     return rc == DFS_ENOTFOUND ? 0 : rc;
 }
 
+/* It stays with the scan while a wrong clock has dated an entry in the future, because the walk would take that for a new one. */
+static int turn_to_queue(struct undo *u)
+{
+    struct s3_txn *t = u->t;
+    struct row_key from, prefix, end;
+    struct map_cursor *cursor;
+    struct bytes row, value;
+    int rc = map_scan(t->map, row_of_number(&from, ROW_GARBAGE, t->rows.date_ms + 1),
+                      row_after(&end, row_begin(&prefix, ROW_GARBAGE)), &cursor);
+
+    if (rc == 0)
+        rc = map_next(cursor, &row, &value);
+    if (rc != DFS_ENOTFOUND)
+        return rc;
+    u->next->queue_ms = min_u64(u->since_s, UINT64_MAX / 1000) * 1000;
+    u->next->until_ms = t->rows.date_ms;
+    return 0;
+}
+
+/* It turns to the queue at most once. */
 static int undo_trash(struct undo *u)
 {
     S3__Position *p = u->next;
 
     if (p->has_choice) /* an earlier release may have gone on with the scan */
-        p->queue_ms = p->queue_number = 0;
+        p->queue_ms = 0;
     if (p->queue_ms == 0) {
         int rc = scan(u, ROW_TRASH);
+        bool is_mostly_old = u->too_old > u->visited / 4 * 3;
 
-        if (u->is_between_keys && u->too_old > u->visited / 4 * 3) {
-            p->queue_ms = min_u64(u->since_s, UINT64_MAX / 1000) * 1000;
-            p->until_ms = u->t->rows.date_ms;
-        }
-        return rc;
+        return rc == 0 && u->is_between_keys && is_mostly_old && p->until_ms == 0 ? turn_to_queue(u) : rc;
     }
     if (!u->is_prefix || p->row.len == 0)
         return S3_INVALID_ARGUMENT;

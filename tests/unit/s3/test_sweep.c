@@ -667,9 +667,8 @@ static void undo_does_not_visit_older_trash(void **state)
         if (i % 20 == 0)
             put(numbered_key(i), 5);
     }
-    rig.now_ms += HOUR_MS; /* a wrong clock */
     delete_key(numbered_key(OLD_KEYS - 1));
-    rig.now_ms -= HOUR_MS - 1000;
+    rig.now_ms += 1000;
 
     assert_int_equal(undo("dir/", mistake_s, true).done, OLD_KEYS / 10 + 1);
     struct tally all = undo("dir/", mistake_s, false);
@@ -682,11 +681,60 @@ static void undo_does_not_visit_older_trash(void **state)
 
     rig_set_versioning(bucket, S3__VERSIONING__ENABLED);
     uint64_t version = put(numbered_key(OLD_KEYS - 2), 6)->version;
-    mistake_s = next_second() + HOUR_MS / 1000;
-    rig.now_ms += HOUR_MS;
+    mistake_s = next_second();
     rig_delete(bucket, numbered_key(OLD_KEYS - 2), rig_version_id(false, version), false);
     all = undo("dir/", mistake_s, false);
     assert_true(all.done == 1 && all.calls == 2 && size_of(numbered_key(OLD_KEYS - 2)) == 6);
+}
+
+/* Puts more old rows in the trash than a call visits, and then deletes the key that follows them.  Returns the time of that. */
+static uint64_t delete_behind_old_trash(void)
+{
+    for (unsigned i = 0; i < 600; i++) {
+        put(numbered_key(i), 1);
+        delete_key(numbered_key(i));
+    }
+    put("dir/last", 2);
+    rig.now_ms += HOUR_MS;
+    delete_key("dir/last");
+    return rig.now_ms / 1000;
+}
+
+static void undo_finds_a_date_that_the_clock_passes_meanwhile(void **state)
+{
+    S3__Undo *message = RIG_NEW(undo);
+
+    (void)state;
+    message->key = (char *)"dir/";
+    message->is_prefix = true;
+    message->since_s = delete_behind_old_trash() - 60;
+    rig.now_ms -= 1000; /* the next holder's clock */
+    message->position = RIG_CALL(bucket, UNDO, message)->position;
+    assert_non_null(message->position);
+    rig.now_ms += 2000;
+    assert_int_equal(repeat_call(S3__CALL__OP_UNDO, message, &message->position).done, 1);
+    assert_int_equal(size_of("dir/last"), 2);
+}
+
+static void a_corrupt_entry_of_the_queue_does_not_stop_an_undo(void **state)
+{
+    S3__Undo *message = RIG_NEW(undo);
+    struct row_key k;
+
+    (void)state;
+    message->key = (char *)"dir/";
+    message->is_prefix = true;
+    message->since_s = delete_behind_old_trash();
+    plant(row_of_pair(&k, ROW_GARBAGE, message->since_s * 1000, 1), BYTES_LIT("\xff"));
+    for (unsigned calls = 0; calls < 2; calls++) {
+        const S3__Result *result = RIG_CALL(bucket, UNDO, message);
+
+        assert_true(result->error == S3_OK && result->position != NULL);
+        message->position = result->position;
+    }
+    plant(row_of_pair(&k, ROW_GARBAGE, message->since_s * 1000, 1), (struct bytes){0});
+    assert_int_equal(repeat_call(S3__CALL__OP_UNDO, message, &message->position).done, 1);
+    assert_int_equal(size_of("dir/last"), 2);
 }
 
 static void undo_without_a_time_reverts_the_last_change(void **state)
@@ -917,6 +965,8 @@ int main(void)
         TEST(a_corrupt_object_does_not_block_the_pass),
         TEST(undo_restores_the_state_of_a_time),
         TEST(undo_does_not_visit_older_trash),
+        TEST(undo_finds_a_date_that_the_clock_passes_meanwhile),
+        TEST(a_corrupt_entry_of_the_queue_does_not_stop_an_undo),
         TEST(undo_without_a_time_reverts_the_last_change),
         TEST(undo_in_a_versioned_bucket_loses_no_version),
         TEST(undo_respects_the_quota),
