@@ -121,11 +121,13 @@ class Figures:
         ours, theirs = self.median(row.name, DEPLOYED), self.median(row.name, row.targets[0].peer)
         return ours / theirs if ours and theirs else None
 
-    def headline_cell(self, row: Row) -> str:
-        if not self.lead(row):
-            return ''
-        ours, theirs = (number(self.median(row.name, system)) for system in (DEPLOYED, row.targets[0].peer))
-        return f'{ours} against **{theirs}**' if self.lead(row) < 1 else f'{ours} against {theirs}'
+    def headline_cells(self, row: Row, peers: list[str]) -> list[str]:
+        """The rate of the deployed dfs, and a cell for each of the peers, of which only the row's own is filled."""
+        peer = row.targets[0].peer
+        theirs = number(self.median(row.name, peer))
+        if self.lead(row) < 1:
+            theirs = f'**{theirs}**'
+        return [number(self.median(row.name, DEPLOYED)), *(theirs if column == peer else '' for column in peers)]
 
     def unflushed_text(self):
         rates = [number(self.median('mount-write', system, 'synced')) for system in (DEPLOYED, 'moosefs')]
@@ -172,13 +174,15 @@ class Page:
 
     def with_headlines(self, readme):
         """The README with a new table of the HEADLINE_ROWS and the worst row.  It is unchanged if one is missing."""
-        columns = self.figures[PLAIN], self.figures[CONTROLLER]
-        if not all(columns[0].lead(row) for row in ROWS if row.name in HEADLINE_ROWS):
+        setups = {'plain disks': self.figures[PLAIN], 'behind a controller': self.figures[CONTROLLER]}
+        if not all(self.figures[PLAIN].lead(row) for row in ROWS if row.name in HEADLINE_ROWS):
             return readme
-        worst = min(ROWS, key=lambda row: min(figures.lead(row) or math.inf for figures in columns))
-        lines = [[row.title, name_of(row.targets[0].peer), *(figures.headline_cell(row) for figures in columns)]
-                 for row in ROWS if row.name in HEADLINE_ROWS or row is worst]
-        text = table(['modelled arrays, per second', 'dfs against', 'plain disks', 'behind a controller'], lines)
+        worst = min(ROWS, key=lambda row: min(figures.lead(row) or math.inf for figures in setups.values()))
+        rows = [row for row in ROWS if row.name in HEADLINE_ROWS or row is worst]
+        peers = sorted({row.targets[0].peer for row in rows})
+        lines = [[row.title, disks, *figures.headline_cells(row, peers)]
+                 for row in rows for disks, figures in setups.items() if figures.lead(row)]
+        text = table(['modelled arrays, per second', 'disks', 'dfs', *map(name_of, peers)], lines)
         return re.sub(r'(?m)^\| modelled arrays.*(\n\|.*)*', lambda _: text, readme)
 
     def system_table(self):

@@ -177,8 +177,8 @@ class Result:
         ours, theirs = self.medians.get('dfs'), self.medians.get(kind)
         return None not in (ours, theirs) and (theirs < ours if self.line.less else theirs > ours)
 
-    def figure(self, kind, prefix=''):
-        return ('**{}**' if self.beats_dfs(kind) else '{}').format(prefix + text_of(self.medians.get(kind)))
+    def figure(self, kind):
+        return ('**{}**' if self.beats_dfs(kind) else '{}').format(text_of(self.medians.get(kind)))
 
     def ratio_text(self):
         if not self.peers or (ratio := self.ratio(self.peers[0])) is None:
@@ -269,9 +269,13 @@ def with_headlines(readme, saved):
     names = {kind: name_of(kind) for table in TABLES for kind in table.peers} | {'nbdkit': 'nbdkit on a local file', 'ceph': 'Ceph RBD'}
     measured = [x for table in TABLES for x in results_of(table, saved)]
     worst = min(measured, key=Result.lead)
-    rows = [[x.headline(), x.figure('dfs'), '; '.join(x.figure(kind, names[kind] + ' ') for kind in x.peers)]
-            for x in measured if x.line.headline or x is worst]
-    text = '\n'.join(report.table(['workload', 'dfs', 'others'], rows))
+    shown = [x for x in measured if x.line.headline or x is worst]
+    columns = list(dict.fromkeys(names[kind] for x in shown for kind in x.peers))
+    rows = []
+    for x in shown:
+        figures = {names[kind]: x.figure(kind) for kind in x.peers}
+        rows.append([x.headline(), x.figure('dfs'), *(figures.get(name, '') for name in columns)])
+    text = '\n'.join(report.table(['workload', 'dfs', *columns], rows))
     readme, count = re.subn(r'^\| workload \|.*(\n\|.*)+', lambda _: text, readme, count=1, flags=re.M)
     if count == 0:
         raise SystemExit('README.md has no table whose first column is "workload"')

@@ -53,7 +53,8 @@ c.ok('its complete rounds stay, and the winner is bold', '| GET 4 MiB, 8 clients
 c.ok('a lower rate is a loss', '| S3 | PUT 4 KiB, 64 clients | 400 | MinIO 800 | 0.50 |' in page, page)
 c.ok('so is more CPU time', '|  | PUT 4 KiB, CPU ms | 400 | SeaweedFS 200 | 2.00 |' in page, page)
 c.ok('the README shows the loss',
-     '| S3 GET 4 MiB, 8 clients, from memory (one run) | 400 | **MinIO 800**; SeaweedFS 200; Garage 200 |' in readme, readme)
+     '| workload | dfs | MinIO | SeaweedFS | Garage |' in readme and
+     '| S3 GET 4 MiB, 8 clients, from memory (one run) | 400 | **800** | 200 | 200 |' in readme, readme)
 
 for worst, figure in ('list of 1,000, 4 clients', 20), ('list of 1,000, CPU ms', 2000):
     ours = {'PUT 4 KiB, 64 clients': 100, worst: figure}
