@@ -62,6 +62,17 @@ struct needle_name needle_name_of(const struct fid *fid)
     return (struct needle_name){.text = ""};
 }
 
+const char *needle_inventory_collection(const struct needle_inventory *inventory, uint32_t volume_id)
+{
+    (void)inventory, (void)volume_id;
+    return "";
+}
+
+void check_report_add_misplaced(struct check_report *r, const char *container, uint64_t bytes, const char *example)
+{
+    (void)r, (void)container, (void)bytes, (void)example;
+}
+
 void check_report_add(struct check_report *r, enum check_fault kind, struct check_subject subject, const char *fmt, ...)
 {
     (void)kind, (void)subject, (void)fmt;
