@@ -38,7 +38,7 @@ bool address_complete(struct bytes text, uint16_t default_port, char out[ADDR_TE
     struct addr parsed;
     uint64_t number;
 
-    if (authority.n == 0 || authority.n >= ADDR_TEXT_MAX || bytes_u64(authority, &number))
+    if (authority.n == 0 || authority.n >= ADDR_TEXT_MAX || authority.p[0] == '-' || bytes_u64(authority, &number))
         return false;
     snprintf(out, ADDR_TEXT_MAX, "%.*s", (int)authority.n, authority.p);
     if (addr_parse(authority, &parsed) == 0)

@@ -11,7 +11,7 @@
 #define DEFAULT_NBD_PORT    10809u
 
 /* Writes the address as addr_parse() takes it, with default_port if it names none.  Returns false if the text has none of the
- * forms.  A number is no host, because it is more likely a port. */
+ * forms.  A number is no host, because it is more likely a port, and neither is what looks like an option. */
 bool address_complete(struct bytes text, uint16_t default_port, char out[ADDR_TEXT_MAX]);
 
 /* Completes each entry of a comma-separated list.  An invalid entry and the word "none" stay as they are, and so does a list that

@@ -31,7 +31,7 @@ static void test_each_form_is_completed(void **state)
 static void test_other_text_is_unchanged(void **state)
 {
     static const char *const lists[] = {
-        "", "none", "n1:1 , n2:2", "9333", "n1:", "n1:0", "http://", "http://n1:1/path", "ftp://n1", "fd00::1:9333"};
+        "", "none", "n1:1 , n2:2", "9333", "-json", "n1:", "n1:0", "http://", "http://n1:1/path", "ftp://n1", "fd00::1:9333"};
     char overlong[2 * ADDR_TEXT_MAX] = "";
 
     (void)state;
