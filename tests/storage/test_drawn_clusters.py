@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
-"""The seed draws a cluster, an interface, rotating snapshots and a load.  Each check begins with the number of its property:
+"""The seed draws a cluster, an interface, its collection, rotating snapshots and a load.
+Each check begins with the number of its property:
 
 1. The reported room can be written, within a tenth.
 2. Background work alone never makes a client's write fail, except for the repair of a last replica.
@@ -24,13 +25,14 @@ from kit.simulation import DEFAULT_SEED
 
 o = arguments(__doc__)
 SEED = seed_of('drawn clusters')
-GATE_SEEDS = 46, 60, 89
+GATE_SEEDS = 46, 60, 89, 126
 PERIOD_S, SETTLE_S, REPAIR_S = 12, 4, 180
+DERIVED_SHARE = 0.4  # of the seeds; 46, 60 and 89 are not among them, so they also run on release 0.5.0
 CLIENTS_SHARE = 0.1  # of each disk, which repair leaves
 
 
 class Trial:
-    def __init__(self, c, s, stack, rng):
+    def __init__(self, c, s, stack, rng, is_derived):
         self.c, self.s, self.rng = c, s, rng
         self.servers = list(s.volume_nodes)
         self.capacity = s.placeable_bytes(self.servers, s.capacity_of)
@@ -42,7 +44,8 @@ class Trial:
         self.leaving = rng.choice(self.servers)
         print(f'# {s.shape} MiB of {s.disk_type}, {s.replication}: {kind.__name__} take {fill:.0%} of {self.capacity // MIB} MiB, '
               f'{kept} snapshots, {self.load.__name__}', flush=True)
-        self.client = kind(s, stack)
+        self.client = kind(s, stack, is_derived and kind is not Blobs)
+        print(f'# the collection is {self.client.collection}', flush=True)
         self.check('1: the empty store takes the data', self.client.append(fill * self.capacity - kept * UNIT_BYTES) == 0)
         self.check('3: it can be overwritten', all(self.overwrite() or self.overwrite() for _ in range(self.client.units // 3)))
         time.sleep(SETTLE_S)
@@ -136,7 +139,7 @@ class Trial:
     def use_room(self):
         self.snapshots.keep(0)
         time.sleep(PERIOD_S)
-        reported = self.s.reported_bytes(self.client.COLLECTION)
+        reported = self.s.reported_bytes(self.client.collection)
         least = self.s.placeable_bytes(self.servers, lambda x: max(0, free_bytes(x) - VOLUME_BYTES))
         self.check(f'1: the report has the {least / MIB:.1f} MiB that are certainly free', reported >= least * 0.9)
         lacking = self.client.append(reported * 0.9)
@@ -145,8 +148,9 @@ class Trial:
 
 def the_properties_hold(c, seed):
     rng = random.Random(seed)
+    is_derived = random.Random(f'name {seed}').random() < DERIVED_SHARE
     with ShapedCluster(o.dfs, draw_shape(rng)) as s, contextlib.ExitStack() as stack:
-        trial = Trial(c, s.up(), stack, rng)
+        trial = Trial(c, s.up(), stack, rng, is_derived)
         trial.load()
         if rng.random() < 0.6:
             trial.lose_server()

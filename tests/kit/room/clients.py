@@ -22,15 +22,23 @@ WAIT_S = 15  # for which a client repeats a write, or waits for it
 
 
 class Client(abc.ABC):
-    """It stores items, each of which has PARTS units that can be overwritten singly."""
+    """It stores items, each of which has PARTS units that can be overwritten singly.  With is_derived, they go
+    to a collection BASE@NAME, and the base keeps the default policy."""
     COLLECTION, PARTS = '', 1
     SNAPSHOT_TOOL = ''
 
-    def __init__(self, s: ShapedCluster, stack: contextlib.ExitStack) -> None:
+    def __init__(self, s: ShapedCluster, stack: contextlib.ExitStack, is_derived: bool = False) -> None:
         self.s, self.units = s, 0
+        self.collection = self.COLLECTION + '@drawn' * is_derived
         self.connect(stack)
-        if s.disk_type == 'ssd':
-            s.must('collection', 'set', self.COLLECTION, '-disk=ssd')
+        if is_derived:
+            s.wait('the policy', lambda: s.tool('collection', 'set', self.collection, f'-disk={s.disk_type}')[0] == 0)
+            self.name_collection()
+        elif s.disk_type == 'ssd':
+            s.must('collection', 'set', self.collection, '-disk=ssd')
+
+    def name_collection(self) -> None:
+        self.s.must(self.SNAPSHOT_TOOL, 'set', 'data', f'-collection={self.collection}')
 
     @abc.abstractmethod
     def connect(self, stack: contextlib.ExitStack) -> None:
@@ -82,6 +90,9 @@ class Objects(Client):
     def connect(self, stack: contextlib.ExitStack) -> None:
         self.s3 = stack.enter_context(S3Gateway(self.s.dfs, self.s.masters, ['-partitions=1'], SHORT_DAYS)).up().client()
         self.s3.create_bucket('data')
+
+    def name_collection(self) -> None:
+        self.s.must('s3', 'bucket', 'data', f'-collection={self.collection}')
 
     def attempt(self, unit: int, content: bytes) -> bool:
         response = self.s3.put('data', str(unit), content, {'x-amz-content-sha256': UNSIGNED})
