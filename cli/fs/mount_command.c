@@ -29,7 +29,6 @@
 #include "net/sys/log.h"
 #include "net/sys/mounts.h"
 
-#define CLUSTER_MARKER     "/dfs.cluster"
 #define TOOL               "mount"
 #define REQUEST_TIMEOUT_MS 10000u /* then another server is tried */
 #define UNUSED_MASTER      "127.0.0.1:9333"
@@ -355,10 +354,7 @@ static int check_not_mounted(struct mount_command *c)
 
 static void warn_of_hidden_data(const struct mount_command *c)
 {
-    char marker[PATH_MAX + sizeof CLUSTER_MARKER];
-
-    snprintf(marker, sizeof marker, "%s" CLUSTER_MARKER, c->mount_point);
-    if (access(marker, F_OK) == 0)
+    if (mount_point_is_data_dir(c->mount_point))
         tool_complain(TOOL, "warning: this mount hides '%.200s', which is the data directory of a server; mount elsewhere",
                       c->mount_point);
 }

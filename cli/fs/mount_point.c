@@ -15,8 +15,9 @@
 #include "net/sys/clock.h"
 #include "net/sys/mounts.h"
 
-#define LOCK_WAIT_MS 5000u
-#define LOCK_POLL_MS 10u
+#define CLUSTER_MARKER "/dfs.cluster"
+#define LOCK_WAIT_MS   5000u
+#define LOCK_POLL_MS   10u
 
 /* The table also lists the mounts that a later one on a parent directory hides.  Linux tells them apart since 5.8. */
 static bool is_plain_directory(const char *path)
@@ -55,6 +56,15 @@ bool mount_point_find(const char *path, struct existing_mount *out)
     }
     endmntent(table);
     return is_dfs && !is_plain_directory(path);
+}
+
+bool mount_point_is_data_dir(const char *path)
+{
+    char marker[PATH_MAX + sizeof CLUSTER_MARKER];
+    struct statx s;
+
+    snprintf(marker, sizeof marker, "%s" CLUSTER_MARKER, path);
+    return statx(AT_FDCWD, marker, 0, 0, &s) == 0;
 }
 
 bool mount_point_rejects_changes(const char *path)

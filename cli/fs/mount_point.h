@@ -13,6 +13,8 @@ struct existing_mount {
 
 /* Returns whether the uppermost mount on the directory is one of dfs. */
 bool mount_point_find(const char *path, struct existing_mount *out);
+/* Whether the directory is a volume server's, which a mount would hide. */
+bool mount_point_is_data_dir(const char *path);
 /* Gives that mount these flags, as far as the kernel can change them.  Returns 0 or an errno. */
 int mount_point_remount(const char *path, unsigned flags);
 /* Asks the mount's process whether its key is read-only.  That does not wait for the cluster. */

@@ -187,7 +187,7 @@ DIRECTORY_MAY_INCLUDE = {
     'cli/files': {'cli/admin', 'cli/undo/since.h'},
     'cli/fs': {'cli/admin', 'cli/journal', 'cli/notify.h', 'cli/undo'},
     'cli/journal': {'cli/admin', 'cli/backup/backup_pins.h', 'cli/backup/saved.h', 'cli/undo/since.h'},
-    'cli/nbd': {'cli/admin', 'cli/journal/journal_admin.h', 'cli/backup/saved.h', 'cli/undo/since.h'},
+    'cli/nbd': {'cli/admin', 'cli/journal/journal_admin.h', 'cli/backup/saved.h', 'cli/undo/since.h', 'cli/undo/undo_json.h'},
     'cli/restore': {'cli/admin', 'cli/fs', 'cli/journal', 'cli/backup/pin_check.h', 'cli/backup/saved.h', 'cli/nbd', 'cli/s3',
                     'cli/undo/since.h'},
     'cli/s3': {'cli/admin', 'cli/files/stream.h', 'cli/journal', 'cli/undo'},

@@ -31,6 +31,7 @@ struct s3_sending {
     bool takes_turn;
 };
 
+/* Begins without any control. */
 void s3_congestion_init(struct s3_congestion *c, struct loop *loop);
 /* After all requests have ended. */
 void s3_congestion_release(struct s3_congestion *c);
