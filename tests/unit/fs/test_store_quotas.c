@@ -320,7 +320,7 @@ static void a_flood_of_reports_keeps_only_its_own_trash(void **state)
 
 static void uncommitted_needles_are_limited(void **state)
 {
-    Fs__Key *permit = FS_MESSAGE(Key, key, .subvolume = tenant, .quota_bytes = QUOTA_BYTES);
+    Fs__Key *permit = FS_MESSAGE(Key, key, .subvolume = tenant, .quota_bytes = QUOTA_BYTES, .collection = (char *)"");
     Fs__Needle *needle = rig_needle(QUOTA_BYTES);
     Fs__Extent *extent = FS_MESSAGE(Extent, extent, .length = QUOTA_BYTES, .needle = 1);
     uint32_t count = 0;
@@ -332,7 +332,8 @@ static void uncommitted_needles_are_limited(void **state)
     while (count < 100 && fs_store_admit_needle(&rig.store, 1, permit, QUOTA_BYTES))
         count++;
     assert_int_equal(count, 50);
-    assert_true(fs_store_admit_needle(&rig.store, 1, FS_MESSAGE(Key, key, .subvolume = other, .quota_bytes = 1), QUOTA_BYTES));
+    assert_true(fs_store_admit_needle(
+        &rig.store, 1, FS_MESSAGE(Key, key, .subvolume = other, .quota_bytes = 1, .collection = (char *)""), QUOTA_BYTES));
     rig_confine(tenant);
     struct bytes row = memory_map_row(row_of_number(&k, FS_ROW_KEY, rig.key))->value;
 
