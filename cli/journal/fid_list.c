@@ -14,7 +14,7 @@ int fid_list_add(struct fid_list *list, struct fid first, uint32_t count)
     return 0;
 }
 
-int order_by_fid(const void *a, const void *b)
+static int order_by_fid(const void *a, const void *b)
 {
     const struct fid *x = a, *y = b;
 

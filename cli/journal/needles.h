@@ -45,8 +45,6 @@ struct fid_list {
 
 /* Appends `count` ids with consecutive keys.  DFS_ENOMEM. */
 int fid_list_add(struct fid_list *list, struct fid first, uint32_t count);
-/* The order of a sorted list: by volume, and then by key. */
-int order_by_fid(const void *a, const void *b);
 /* Sorts the list and drops duplicates. */
 void fid_list_sort(struct fid_list *list);
 /* Whether a sorted list has the id. */

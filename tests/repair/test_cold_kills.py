@@ -33,7 +33,7 @@ def killed_at_every_step(c, code):
             s.set_cold(f'-code={code}', '-quiet=1s')
             s.wait_coded(volume_id)
             s.wait_shards(code)
-        for nth in itertools.count(1, int(os.environ.get('STRIDE', 1))):
+        for nth in itertools.count(1, int(os.environ.get('STRIDE', '1'))):
             assert nth < STEPS_MAX
             s.set_cold('-coldDisk=none')
             s.wait('the return', lambda: is_on(s, volume_id, 'ssd'), explain=s.describe_coding)

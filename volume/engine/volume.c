@@ -17,7 +17,7 @@
 #include "volume/engine/open_files.h"
 #include "volume/engine/read/hot_windows.h"
 #include "volume/engine/replica/digest_state.h"
-#include "volume/engine/replica/version_table.h"
+#include "volume/engine/replica/version_state.h"
 
 /* How long readers of a closed volume may take to let go of it. */
 #define GENERATIONS_WAIT_MS 10000u

@@ -25,6 +25,7 @@
 #include "needle/err.h"
 #include "volume/engine/location/disk_location.h"
 #include "volume/engine/read/gen_read.h"
+#include "volume/engine/replica/version_state.h"
 
 #define PATH_BYTES         (VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX)
 #define ENTRY_BYTES        VERSION_TABLE_ENTRY_BYTES
@@ -37,15 +38,6 @@
 /* A search estimates the place from the offset so many times, and then bisects. */
 #define ESTIMATES_MAX      4u
 
-enum trust { TRUST_UNKNOWN, TRUST_GIVEN, TRUST_DENIED };
-
-struct version_table {
-    _Atomic(enum trust) trust; /* only the writer changes the file, and only after it has settled this */
-    pthread_mutex_t lock;      /* for the next two, which only the writer changes; never held over a file call */
-    uint8_t *pending;          /* a page, or NULL */
-    uint32_t pending_count;
-};
-
 struct version_builder {
     char path[PATH_BYTES]; /* "" once it is installed */
     int fd;
@@ -55,22 +47,6 @@ struct version_builder {
     uint32_t count; /* of the entries in `page` */
     uint8_t page[PAGE_BYTES];
 };
-
-struct version_table *version_table_new(void)
-{
-    struct version_table *t = calloc(1, sizeof *t);
-
-    if (t != NULL)
-        pthread_mutex_init(&t->lock, NULL);
-    return t;
-}
-
-void version_table_free(struct version_table *t)
-{
-    pthread_mutex_destroy(&t->lock);
-    free(t->pending);
-    free(t);
-}
 
 /* The stubs of a coded volume are as dense as a table. */
 bool version_table_applies(const struct volume_gen *g)

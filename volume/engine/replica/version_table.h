@@ -32,9 +32,6 @@ struct version_entry {
     uint32_t data_bytes;
 };
 
-/* The state that a generation keeps for its table.  NULL: out of memory. */
-struct version_table *version_table_new(void);
-void version_table_free(struct version_table *t);
 /* Whether the generation may have a table.  Any thread. */
 bool version_table_applies(const struct volume_gen *g);
 
