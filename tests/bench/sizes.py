@@ -55,7 +55,8 @@ ON_ARRAY = (('freed', 'objects freed a second', 3000),
             ('start s', 'first GET after a kill, with {volumes:,} volumes, s', 3),
             ('start seeks', 'seeks until then', None))
 METHOD = """{machine} One `dfs server` has default settings, and one S3 partition. Objects have keys of 100 bytes and a needle of one byte.
-Files are empty, and have names of 20 bytes. The disk's first read is the worst of {probes}, each after a clean stop of its gateway."""
+Files are empty, and have names of 20 bytes. The needles' volumes lack tables of cookies, like restored ones.
+The disk's first read is the worst of {probes}, each after a clean stop of its gateway."""
 
 
 class Store(S3Endpoint, Node):
@@ -135,6 +136,18 @@ def head_all(store, numbers):
                 raise RuntimeError(f'a HEAD has failed: {responses[-500:]}')
 
 
+def backup_costs(store, count):
+    """The MB of three backups, each after one PUT."""
+    backup = os.path.join(store.directory, 'backup')
+    store.measured('backup', backup)
+    for number in range(3):
+        with store.client() as s3:
+            s3.put(BUCKET, key_of(count // 3 * number) + '.new', b'y').must()
+        before = traffic_mb()
+        store.measured('backup', backup)
+        yield traffic_mb() - before
+
+
 def objects(o, count):
     with Store(o) as store:
         store.serve('s3')
@@ -144,20 +157,14 @@ def objects(o, count):
         store.serve()
         fill(o, 'fill_names', 'objects', store.masters, count)
         store.serve('s3')
-        yield 's3 check', store.measured('s3', 'check')
-
-        backup, costs = os.path.join(store.directory, 'backup'), []
-        store.measured('backup', backup)
-        for number in range(3):
-            with store.client() as s3:
-                if s3.get(BUCKET, key_of(number)).must().body != b'x':
-                    raise RuntimeError('an object has the wrong content')
-                s3.put(BUCKET, key_of(count // 3 * number) + '.new', b'y').must()
-            before = traffic_mb()
-            store.measured('backup', backup)
-            costs.append(traffic_mb() - before)
-        yield 'backup', max(costs)
+        with store.client() as s3:
+            if s3.get(BUCKET, key_of(count - 1)).must().body != b'x':
+                raise RuntimeError('an object has the wrong content')
         yield 'head', store.reads_for_each(lambda numbers: head_all(store, numbers), count, OBJECT_STRIDE)
+        if 's3-check' not in o.omit:
+            yield 's3 check', store.measured('s3', 'check')
+        if 'backup' not in o.omit:
+            yield 'backup', max(backup_costs(store, count))
 
 
 def files(o, count):
@@ -167,12 +174,13 @@ def files(o, count):
         store.serve()
         fill(o, 'fill_names', 'files', store.masters, count)
         store.serve('fs')
-        yield 'fs check', store.measured('fs', 'check')
         with Mount(store, FILE_SYSTEM) as mount:
             def stat_all(numbers):
                 for number in numbers:
                     os.stat(f'{mount.path}/name-{number // 1000:015}/name-{number:015}')
             yield 'stat', store.reads_for_each(stat_all, count, FILE_STRIDE)
+        if 'fs-check' not in o.omit:
+            yield 'fs check', store.measured('fs', 'check')
 
 
 def disk(o, count):
@@ -275,11 +283,13 @@ def collect(part, o, argument, figures):
     """Adds the figures that the part yields before any failure.  Returns whether there was none."""
     began, cpu = time.monotonic(), sum(os.times()[:4])
     try:
-        figures.update(part(o, argument))
+        for name, value in part(o, argument):
+            figures[name] = value
+            print(f'{name}: {value:.4g}', file=sys.stderr, flush=True)
     except (OSError, RuntimeError, subprocess.SubprocessError):
         traceback.print_exc()
         return False
-    print(f'{part.__name__}: {figures}; {time.monotonic() - began:.0f} s, {sum(os.times()[:4]) - cpu:.0f} s of CPU', file=sys.stderr)
+    print(f'{part.__name__} took {time.monotonic() - began:.0f} s, {sum(os.times()[:4]) - cpu:.0f} s of CPU', file=sys.stderr)
     return True
 
 
@@ -289,6 +299,7 @@ def main():
     a.add_argument('--names', default='5,6,7', help='the powers of ten')
     a.add_argument('--volumes', type=int, default=3000, help='on the array, for the start')
     a.add_argument('--only', default='objects,files,disk,freeing,start', help='these parts')
+    a.add_argument('--omit', default=[], type=lambda text: text.split(','), help='any of the longest rows: s3-check,fs-check,backup')
     o = a.parse_args()
     o.dfs, only = os.path.join(o.build, 'dfs'), o.only.split(',')
     by_power, on_array, outcomes = {int(power): {} for power in o.names.split(',')}, {}, []
