@@ -1050,9 +1050,7 @@ const struct option option_table[] = {
      "Act on the volumes of this collection instead of on single blobs.", NULL},
     {"collection", NULL, IN(SCRUB) | IN(VACUUM), OPTION_TEXT, TOOL(collection), 0, 0, 0, NULL, "", "name",
      "Act only on the volumes of this collection.", NULL},
-    {"node", NULL, IN(SCRUB), OPTION_ADDRESSES, TOOL(node), DEFAULT_VOLUME_PORT, 0, 0, NULL,
-     "", "host:port",
-     "Scrub only the replicas on this server.",
+    {"node", NULL, IN(SCRUB), OPTION_TEXT, TOOL(node), 0, 0, 0, NULL, "", "host:port", "Scrub only the replicas on this server.",
      NULL},
     {"garbageThreshold", NULL, IN(VACUUM), OPTION_TEXT, TOOL(garbage_threshold), 0, 0, 0, NULL, "", "ratio",
      "Vacuum the replicas with at least this share of garbage, from 0 to 1. The default is 0 for named volumes, and otherwise the "
