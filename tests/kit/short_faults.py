@@ -28,9 +28,9 @@ def uploader(node: Node, fid: str) -> Client:
 class SteadyClient(threading.Thread):
     """Makes an attempt in each period, and records when the last one ended that failed or was held up."""
 
-    def __init__(self, name: str, client: Client, offset_s: float, period_s: float = PERIOD_S) -> None:
+    def __init__(self, name: str, client: Client, offset_s: float, period_s: float = PERIOD_S, slow_s: float = SLOW_S) -> None:
         super().__init__(name=name, daemon=True)
-        self.client, self.offset_s, self.period_s = client, offset_s, period_s
+        self.client, self.offset_s, self.period_s, self.slow_s = client, offset_s, period_s, slow_s
         self.troubled_at, self.successes, self.is_stopping, self.has_finished = 0.0, 0, False, False
         self.start()
 
@@ -40,17 +40,19 @@ class SteadyClient(threading.Thread):
             began = time.monotonic()
             succeeded = self.client(self.successes)
             self.successes += succeeded
-            if not succeeded or time.monotonic() - began > SLOW_S:
+            if not succeeded or time.monotonic() - began > self.slow_s:
                 self.troubled_at = time.monotonic()
             time.sleep(self.period_s - (time.monotonic() - began) % self.period_s)
         self.has_finished = True
 
 
 @contextlib.contextmanager
-def recovery(c: Checks, status_rule: StatusRule, network: Network, *groups: dict[str, Client]) -> Iterator[None]:
+def recovery(c: Checks, status_rule: StatusRule, network: Network, *groups: dict[str, Client],
+             slow_s: float = SLOW_S) -> Iterator[None]:
     """Encloses faults, and heals the network.  The clients of each group take turns, and never stop trying."""
     cluster = status_rule.cluster
-    threads = [SteadyClient(name, client, i * PERIOD_S / len(group)) for group in groups for i, (name, client) in enumerate(group.items())]
+    threads = [SteadyClient(name, client, i * PERIOD_S / len(group), slow_s=slow_s)
+               for group in groups for i, (name, client) in enumerate(group.items())]
     try:
         cluster.wait('the first operations', lambda: all(t.successes for t in threads), RECOVERY_S)
         yield
