@@ -76,7 +76,7 @@ def far_beyond_the_capacity_a_purge_makes_room(c):
         large, small = s3.create_bucket('large'), s3.create_bucket('small')
         keys, _, _ = fill(s3, large, server)
         for key in keys[5:]:
-            if s3.delete(large, key).status != 204:
+            if not eventually(lambda key=key: s3.delete(large, key).status == 204, 30):  # a compaction makes the size waver
                 break
             time.sleep(PAUSE_S)
         server.kill()
