@@ -98,15 +98,16 @@ class Measurements:
         idle_after, ticks_after = processor_times()
         figures[f'{name} cpu'] = 1 - (idle_after - idle) / (ticks_after - ticks)
 
-    def few_downloads(self) -> float:
+    def few_downloads(self, meanwhile: Callable[[], object] = object) -> float:
         """Returns their bytes a second."""
         load = Downloads(self.system, self.objects)
-        load.run(lambda: load.connections(FEW), 1 + self.short_s)
+        load.run(lambda: load.connections(FEW), 1 + self.short_s, meanwhile)
         return load.bytes_per_s(1, 1 + self.short_s)
 
     def downloads(self, setup: Setup) -> Figures:
         self.site.set_speed(setup.disk_mbps, setup.link_mbit)
-        figures, end_s = {'few': self.few_downloads()}, WARM_UP_S + self.seconds
+        # The light tenant's flushes take a share of the disks, so it works beside both downloads.
+        figures, end_s = {'few': self.few_downloads(lambda: self.prober.measure(1 + self.short_s))}, WARM_UP_S + self.seconds
         load = Downloads(self.system, self.objects)
         with self.usage(figures, 'many'):
             times, failed = load.run(lambda: load.connections(MANY), end_s, lambda: self.prober.measure(end_s))
