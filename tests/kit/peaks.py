@@ -3,6 +3,7 @@ healthy disk is declared stalled or failed, and memory stays bounded."""
 import concurrent.futures
 import contextlib
 import dataclasses
+import math
 import time
 from collections.abc import Callable, Iterator, Sequence
 
@@ -21,7 +22,6 @@ CONTENT = bytes(200 << 10)
 READS_PER_S = 1 / (SEEK_MS / 1000 + len(CONTENT) / BYTES_PER_S)  # of one disk
 PEAK_S = {2: 20, 10: 6}  # by the multiple of the capacity
 RECOVERY_S, WATCHED_S, GROWTH_MB = short_faults.RECOVERY_S, 5, 200
-TIMEOUT_S = 5  # of every client.  The disks stay slow after a peak, and a healthy write of a few MiB takes seconds on them.
 
 
 @dataclasses.dataclass
@@ -58,7 +58,7 @@ class Peak:
     """Plans `factor` times the capacity, and then half of it.  The caller runs `load`, and then calls check()."""
 
     def __init__(self, target: Target, factor: int, processes: Sequence[Process]) -> None:
-        self.target, self.seconds, self.load = target, PEAK_S[factor], OpenLoad(target.address, TIMEOUT_S)
+        self.target, self.seconds, self.load = target, PEAK_S[factor], OpenLoad(target.address)
         self.before = {x: (peak_memory_mb(x), disk_verdicts(x)) for x in processes}
         recovered_s = self.seconds + RECOVERY_S
         self.during = self.load.offer(target.make_request, factor * target.capacity, 0, self.seconds)
@@ -90,7 +90,8 @@ def limited_disks(servers: Sequence[Node]) -> Iterator[None]:
 
 
 def check_peaks(c: Checks, nemesis: Nemesis, clients: dict[str, short_faults.Client]) -> None:
-    """Another tenant causes each peak by reading a blob, while the `clients` work."""
+    """Another tenant causes each peak by reading a blob, while the `clients` work.  These must neither fail nor hang, but may be slow:
+    the peak's retries saturate the disk for another 18 s, during which each flush takes about a second."""
     if client.cluster_tls:  # its requests have neither TLS nor tokens
         return
     s = nemesis.cluster
@@ -99,7 +100,7 @@ def check_peaks(c: Checks, nemesis: Nemesis, clients: dict[str, short_faults.Cli
     with limited_disks(s.servers()), concurrent.futures.ThreadPoolExecutor(1) as pool:
         for factor in PEAK_S:
             named = c.named(f'a peak of {factor} times the capacity')
-            with short_faults.recovery(named, nemesis.status_rule, nemesis.network, clients, slow_s=TIMEOUT_S):
+            with short_faults.recovery(named, nemesis.status_rule, nemesis.network, clients, slow_s=math.inf):
                 peak = Peak(target, factor, processes)
                 running = pool.submit(peak.load.run)
                 time.sleep(peak.seconds)
