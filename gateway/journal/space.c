@@ -142,6 +142,7 @@ static bool pass_on_pins(struct journal *j, struct pin_budget *budget)
 static void observe_room(const struct journal *j, struct collection_room room, struct pin_budget *budget)
 {
     struct space_sample sample = {.space = space_state_of_room(room),
+                                  .unusable_bytes = room.room_bytes - min_u64(room.room_bytes, room.usable_bytes),
                                   .lendable_bytes = room.cleaning_bytes,
                                   .pinned_bytes = j->root.usage.pinned_bytes,
                                   .now_ms = journal_now_ms(j),

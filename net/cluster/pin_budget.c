@@ -6,17 +6,19 @@
 
 #include "needle/bytes.h"
 
-/* Copies stop when the room has fallen to this part of a pin's peak, which the clients get. */
-#define CLIENTS_ROOM_DIVISOR  2u
+/* Copies stop when the room has fallen to so many quarters of a pin's peak, which the clients get. */
+#define USUAL_QUARTERS      2u
+/* The first pins of a journal may never go, and all dead bytes that the cleaner has tolerated so far are then due at once. */
+#define FIRST_PINS_QUARTERS 3u
 /* Half of a small room, spent on needles that are less than half dead, would return less than that room, and the store
- * would be full every day for ever.  So after a loan the clients get only this part, until the room is at its target. */
-#define RECOVERY_ROOM_DIVISOR 4u
-/* They get at least this.  A copy takes a whole needle, and the last needle's worth of each disk may be unusable. */
-#define CLIENTS_BYTES_MIN     ((uint64_t)4 << 20)
+ * would be full every day for ever.  So after a loan the clients get only this, until the room is at its target. */
+#define RECOVERY_QUARTERS   1u
+/* They get at least this, because a copy takes a whole needle. */
+#define CLIENTS_BYTES_MIN   ((uint64_t)4 << 20)
 /* A pin that has outlived a weekly rotation is probably meant to stay. */
-#define LASTING_PIN_S         (8u * 86400)
+#define LASTING_PIN_S       (8u * 86400)
 /* Roots and probes come and go, and change the free part of the reserve by up to so much. */
-#define NOISE_BYTES           ((uint64_t)1 << 20)
+#define NOISE_BYTES         ((uint64_t)1 << 20)
 
 static uint64_t known_room_bytes(const struct pin_budget *b)
 {
@@ -39,12 +41,20 @@ static bool may_borrow(const struct pin_budget *b)
     return estimated_bytes(b, &b->lendable, b->sample.lendable_bytes) > 0;
 }
 
+static uint32_t clients_quarters(const struct pin_budget *b, const struct budget_pin *pin)
+{
+    if (pin->follows_loan && pin->peak_room_bytes < space_target_bytes(b->sample.space))
+        return RECOVERY_QUARTERS;
+    return b->has_first_pins ? FIRST_PINS_QUARTERS : USUAL_QUARTERS;
+}
+
+/* The clients' share is a part of what they can write. */
 static uint64_t clients_room_bytes(const struct pin_budget *b, const struct budget_pin *pin)
 {
-    bool is_recovering = pin->follows_loan && pin->peak_room_bytes < space_target_bytes(b->sample.space);
-    uint64_t share_bytes = pin->peak_room_bytes / (is_recovering ? RECOVERY_ROOM_DIVISOR : CLIENTS_ROOM_DIVISOR);
+    uint64_t unusable_bytes = min_u64(b->sample.unusable_bytes, pin->peak_room_bytes);
+    uint64_t share_bytes = (pin->peak_room_bytes - unusable_bytes) / 4 * clients_quarters(b, pin);
 
-    return max_u64(share_bytes, CLIENTS_BYTES_MIN);
+    return max_u64(unusable_bytes + share_bytes, CLIENTS_BYTES_MIN);
 }
 
 static bool permits_copy(const struct pin_budget *b, const struct budget_pin *pin, bool is_loan)
@@ -135,7 +145,7 @@ static uint64_t first_peak_bytes(const struct pin_budget *b)
         peak_bytes += min_u64(b->sample.pinned_bytes, room_bytes);
     else if (b->count > 0)
         peak_bytes = max_u64(peak_bytes, b->pins[b->count - 1].peak_room_bytes / 4 * 3);
-    return min_u64(peak_bytes, CLIENTS_ROOM_DIVISOR * room_bytes);
+    return min_u64(peak_bytes, room_bytes / USUAL_QUARTERS * 4);
 }
 
 /* The pins of backups and checks come and go among snapshots that rotate more slowly, and say nothing against that. */
@@ -192,6 +202,10 @@ void pin_budget_set_pins(struct pin_budget *b, struct budget_pin **pins, uint32_
     uint32_t kept = carry_over(b, *pins, count);
 
     b->are_pins_renewed |= b->has_had_pins && kept < count;
+    if (!b->has_had_pins)
+        b->has_first_pins = b->is_started;
+    else if (kept < b->count)
+        b->has_first_pins = false;
     b->has_had_pins |= count > 0;
     b->is_started = true;
     free(b->pins);

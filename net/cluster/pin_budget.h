@@ -33,6 +33,7 @@ struct budget_pin {
 /* What the holder of the journal knows at one moment. */
 struct space_sample {
     struct space_state space;
+    uint64_t unusable_bytes; /* the part of the room that clients cannot write */
     uint64_t lendable_bytes; /* the part of the reserve that is free, and that cleaners may borrow */
     uint64_t pinned_bytes;   /* that only the pins of this journal keep */
     uint64_t now_ms, wall_s;
@@ -52,6 +53,7 @@ struct pin_budget {
     uint32_t count;
     struct space_sample sample;
     bool is_started, has_had_pins;
+    bool has_first_pins;   /* the holder has seen the journal without pins, and none has gone since */
     bool are_pins_renewed; /* a new pin has followed an earlier one */
     struct space_estimate room, lendable;
     uint64_t copied_under;         /* the checkpoint of the pin that was the newest at the last copy */

@@ -123,6 +123,28 @@ static void a_pin_that_stays_gets_only_a_part_of_the_room(void **state)
     assert_int_equal(spared_at(0.2), 5);
 }
 
+static void the_cleaner_gets_half_of_the_room_once_a_pin_has_gone(void **state)
+{
+    (void)state;
+    report(0.2);
+    set_pins(0, 1, 0);
+    set_pins(0, 5, 6);
+    assert_int_equal(spared_at(0.11), 6);
+    set_pins(0, 6, 6);
+    assert_int_equal(spared_at(0.11), 0);
+    assert_int_equal(spared_at(0.09), 6);
+}
+
+static void the_clients_get_their_share_of_what_they_can_write(void **state)
+{
+    (void)state;
+    sample.unusable_bytes = CAPACITY / 10;
+    report(0.2);
+    set_pins(0, 5, 5);
+    assert_int_equal(spared_at(0.16), 0);
+    assert_int_equal(spared_at(0.14), 5);
+}
+
 static void no_copy_takes_the_last_megabytes(void **state)
 {
     double mib = (double)(1u << 20) / (double)CAPACITY;
@@ -267,6 +289,7 @@ static double amplification(struct load load)
     double fill = load.fill;
 
     reset(NULL);
+    set_pins(0, 1, 0);
     m = (struct model){.stored = {fill}, .live = {fill}, .stored_sum = fill, .live_sum = fill, .kept_pins = load.kept_pins};
     for (m.now = 1; m.now <= STEPS; m.now++) {
         bool may_fail = load.has_burst && m.now < STEPS / 2;
@@ -329,6 +352,8 @@ int main(void)
         cmocka_unit_test(a_trash_yields_only_to_a_repair_that_it_can_help),
         cmocka_unit_test_setup(a_large_store_keeps_its_trash_while_the_room_lasts, reset),
         cmocka_unit_test_setup(a_pin_that_stays_gets_only_a_part_of_the_room, reset),
+        cmocka_unit_test_setup(the_cleaner_gets_half_of_the_room_once_a_pin_has_gone, reset),
+        cmocka_unit_test_setup(the_clients_get_their_share_of_what_they_can_write, reset),
         cmocka_unit_test_setup(no_copy_takes_the_last_megabytes, reset),
         cmocka_unit_test_setup(a_rotation_that_frees_nothing_permits_no_further_copies, reset),
         cmocka_unit_test_setup(a_new_holder_counts_what_the_pins_keep_as_spent, reset),
