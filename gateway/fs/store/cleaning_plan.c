@@ -352,22 +352,26 @@ static bool should_join(const Fs__Extent *a, const Fs__Extent *b)
            max_u64(a->length, b->length) < SMALL_EXTENT_BYTES;
 }
 
-/* DFS_ENOTFOUND: there is no further step. */
+/* Pins keep the old needles, so the copies count against their budget.  DFS_ENOTFOUND: there is no further step. */
 static int step_defragmenting(struct fs_txn *t, struct fs_fragmented_file *f)
 {
     bool is_chosen[FS_LAYOUT_EXTENTS_MAX] = {false};
     Fs__Layout *layout;
     struct fs_node *n;
     const Fs__Subvolume *row;
-    int rc = fs_node_load(t, f->inode, &n);
+    int rc = fs_txn_load_counters(t);
 
+    if (rc == 0)
+        rc = fs_node_load(t, f->inode, &n);
     if (rc == 0)
         rc = fs_placement_load(t, n->inode->subvolume, &row);
     if (rc != 0)
         return rc;
-    const struct fs_collection *c = fs_collection_of(t, row);
+    struct fs_collection *c = fs_collection_of(t, row);
 
     if (n->inode->links == 0 || fs_space_is_low(t, c) || fs_placement_is_avoided(t, c->name))
+        return DFS_ENOTFOUND;
+    if (terms_of(t, c).spared_through != 0)
         return DFS_ENOTFOUND;
     rc = fs_content_layout(t, n, f->offset, FS_LAYOUT_EXTENTS_MAX, &layout);
     if (rc != 0)
@@ -381,6 +385,7 @@ static int step_defragmenting(struct fs_txn *t, struct fs_fragmented_file *f)
     rc = respond(t, n, layout, is_chosen);
     if (rc != 0)
         return rc;
+    note_copy(t, c);
     f->offset = layout->end;
     t->result.ends_pass = f->offset >= n->inode->size;
     return t->result.ends_pass ? DFS_ENOTFOUND : 0;

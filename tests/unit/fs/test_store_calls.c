@@ -407,6 +407,19 @@ static void a_fragmented_file_is_rewritten_when_it_is_quiet(void **state)
     assert_int_equal(planned_bytes(), 0);
 }
 
+static void a_fragmented_file_is_left_while_pins_forbid_copies(void **state)
+{
+    (void)state;
+    rig.holder.base.space = (struct fs_space){.room_bytes = 1u << 30, .capacity_bytes = UINT64_C(1) << 40, .pins = costly_pin};
+    rig_write(file, 0, 100, 300, 100);
+    rig.now_ms += FS_QUIET_MS;
+    assert_int_equal(planned_bytes(), 0);
+    rig.holder.base.space.pins.spared_through = 0;
+    rig_write(file, 0, 100, 1, 0);
+    rig.now_ms += FS_QUIET_MS;
+    assert_int_equal(planned_bytes(), 30000);
+}
+
 static void report_scan(void)
 {
     assert_int_equal(RIG_CALL(GET_INODE, GetInode, get_inode, .inode = file, .was_scanned = true)->error, 0);
@@ -535,6 +548,7 @@ int main(void)
         TEST(pinned_needles_are_cleaned_when_a_rotation_has_made_room),
         TEST(a_pass_leaves_what_is_pinned_after_it_has_begun),
         TEST(a_fragmented_file_is_rewritten_when_it_is_quiet),
+        TEST(a_fragmented_file_is_left_while_pins_forbid_copies),
         TEST(a_scanned_range_waits_for_room),
         TEST(a_scanned_range_is_rewritten_while_its_file_is_written),
         TEST(a_full_store_accepts_only_what_frees_space_or_is_needed),
