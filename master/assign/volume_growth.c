@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "master/assign/replica_calls.h"
+#include "master/topology/room.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "needle/superblock.h"
@@ -346,14 +347,28 @@ static uint32_t given_step(const struct grower *g, const struct volume_layout *l
     return g->step != 0 ? g->step : g->step_by_copies[copies_class(l)];
 }
 
-/* Small volumes may fill faster than they are made one by one. */
+static uint64_t volumes_that_fit(const struct grower *g, const struct volume_layout *l)
+{
+    struct room_query q = {.placement = l->placement,
+                           .disk_type = l->disk_type,
+                           .role = volume_layout_role(l),
+                           .is_derived = collection_is_derived(l->collection),
+                           .heard_since_ms = UINT64_MAX};
+    struct collection_room room = room_of_placement(g->topology, &q);
+
+    if (room.capacity_bytes == 0)
+        return UINT64_MAX;
+    return room.room_bytes / max_u64(g->topology->size_limit_bytes, 1);
+}
+
+/* Small volumes may fill faster than they are made one by one.  Writers also wait again if it is the disks that fill. */
 static uint32_t step_by_demand(const struct volume_growth *g, bool writers_wait)
 {
     static const uint32_t most[] = {7, 6, 3, 1};
     uint32_t step = 1;
 
     if (writers_wait && g->last_made > 0 && loop_now_ms(g->grower->loop) < g->ended_ms + GROWTH_AGAIN_MS)
-        step = 2 * g->last_made;
+        step = (uint32_t)min_u64(2 * g->last_made, max_u64(volumes_that_fit(g->grower, g->layout), 1));
     return step < most[copies_class(g->layout)] ? step : most[copies_class(g->layout)];
 }
 

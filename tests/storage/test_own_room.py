@@ -60,6 +60,15 @@ def garbage_counts_as_stored(c):
         c.ok('its bytes are still on the disk', listed()['StoredBytes'] >= 4 * MIB, listed())
 
 
+def servers_that_fill_get_few_empty_volumes(c):
+    shape = Shape([('r1', mib) for mib in (12, 12, 10, 12, 14, 12, 10, 10, 20)], '001')
+    with ShapedCluster(o.dfs, shape) as s, contextlib.ExitStack() as stack:
+        c.ok('the store is full', Files(s.up(), stack).append(80 * MIB) > 0)
+        paths = [path for node in s.volume_nodes for path in node.dats().values() if path.stem.startswith('fs_')]
+        empty = {path.stem for path in paths if path.stat().st_size < 4096}
+        c.ok('no more volumes are empty than there are servers', len(empty) <= len(s.volume_nodes), s.describe_volumes())
+
+
 def rotating_snapshots_leave_room_in_an_idle_store(c, kind):
     with server(128) as (s, stack):
         client = aged(kind(s, stack), 60 * MIB)
@@ -89,6 +98,7 @@ def a_store_that_another_client_has_filled_recovers(c, kind, is_attached):
 
 checks = Checks()
 run_cases(checks, [removed_files_make_room_on_their_ssd, replaced_objects_make_room_on_their_ssd, garbage_counts_as_stored,
+                   servers_that_fill_get_few_empty_volumes,
                    (rotating_snapshots_leave_room_in_an_idle_store, Disk),
                    (rotating_snapshots_leave_room_in_an_idle_store, Files),
                    (a_store_that_another_client_has_filled_recovers, Disk, False),
