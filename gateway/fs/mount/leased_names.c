@@ -27,14 +27,15 @@ void leased_names_trim(struct leased_names *l, uint64_t now_ms)
     for (struct leased_name *name = TAILQ_FIRST(&l->by_age), *next; name != NULL && name->until_ms <= now_ms; name = next) {
         next = TAILQ_NEXT(name, age_link);
         TAILQ_REMOVE(&l->by_age, name, age_link);
-        LIST_REMOVE(name, bucket_link);
+        hash_table_remove(&l->by_inode, &name->inode_link);
         free(name);
     }
 }
 
-static size_t bucket_of(uint64_t inode)
+void leased_names_release(struct leased_names *l)
 {
-    return fs_inode_number(inode) % LEASED_NAME_BUCKETS;
+    leased_names_trim(l, UINT64_MAX);
+    hash_table_release(&l->by_inode);
 }
 
 static bool is_same(const struct leased_name *name, uint64_t inode, uint64_t directory, const char *text)
@@ -45,20 +46,23 @@ static bool is_same(const struct leased_name *name, uint64_t inode, uint64_t dir
 /* NULL: out of memory. */
 static struct leased_name *find_or_add(struct leased_names *l, uint64_t inode, uint64_t directory, const char *text)
 {
-    struct leased_name *name = LIST_FIRST(&l->buckets[bucket_of(inode)]);
     size_t text_bytes = strlen(text) + 1;
+    struct leased_name *name;
+    uint32_t probes = 0;
 
-    for (uint32_t i = 0; i < PROBES_MAX && name != NULL; i++) {
+    HASH_FOREACH_MATCH (name, &l->by_inode, fs_inode_number(inode), inode_link) {
         if (is_same(name, inode, directory, text))
             return name;
-        name = LIST_NEXT(name, bucket_link);
+        probes++;
+        if (probes == PROBES_MAX)
+            break;
     }
     name = malloc(sizeof *name + text_bytes);
     if (name == NULL)
         return NULL;
     *name = (struct leased_name){.inode = inode, .directory = directory};
     memcpy(name->text, text, text_bytes);
-    LIST_INSERT_HEAD(&l->buckets[bucket_of(inode)], name, bucket_link);
+    hash_table_insert(&l->by_inode, &name->inode_link, fs_inode_number(inode));
     TAILQ_INSERT_TAIL(&l->by_age, name, age_link);
     return name;
 }
@@ -95,7 +99,7 @@ void leased_names_rename(struct leased_names *l, uint32_t thread, uint64_t inode
 {
     const struct leased_name *old;
 
-    LIST_FOREACH (old, &l->buckets[bucket_of(inode)], bucket_link) {
+    HASH_FOREACH_MATCH (old, &l->by_inode, fs_inode_number(inode), inode_link) {
         if (!is_same(old, inode, from->directory, from->text))
             continue;
         struct leased_name *name = find_or_add(l, inode, to->directory, to->text);
@@ -117,7 +121,7 @@ const struct leased_name *leased_names_next(const struct leased_names *l, uint64
     const struct leased_name *first = NULL;
     const struct leased_name *name;
 
-    LIST_FOREACH (name, &l->buckets[bucket_of(inode)], bucket_link)
+    HASH_FOREACH_MATCH (name, &l->by_inode, fs_inode_number(inode), inode_link)
         if (name->inode == inode && name->serial > after && (first == NULL || name->serial < first->serial))
             first = name;
     return first;

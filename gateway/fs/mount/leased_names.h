@@ -9,9 +9,9 @@
 #include <sys/queue.h>
 
 #include "gateway/fs/mount/mount.h"
+#include "needle/hash_table.h"
 
-#define LEASED_NAME_BUCKETS 16384u
-#define THREAD_SLOTS        1021u
+#define THREAD_SLOTS 1021u
 
 struct leased_name {
     uint64_t serial; /* rises each time that the kernel gets a name */
@@ -20,7 +20,7 @@ struct leased_name {
     uint64_t pending_until_ms;        /* for `thread`, which has got it last */
     uint64_t others_pending_until_ms; /* for those before */
     uint32_t thread;
-    LIST_ENTRY(leased_name) bucket_link;
+    struct hash_link inode_link;
     TAILQ_ENTRY(leased_name) age_link;
     char text[];
 };
@@ -32,7 +32,7 @@ struct thread_progress {
 };
 
 struct leased_names {
-    LIST_HEAD(, leased_name) buckets[LEASED_NAME_BUCKETS];
+    struct hash_table by_inode;
     TAILQ_HEAD(, leased_name) by_age;
     struct thread_progress threads[THREAD_SLOTS];
     uint64_t last_serial;
@@ -50,6 +50,7 @@ void entry_name_set(struct entry_name *name, uint64_t directory, const char *tex
 
 /* For zeroed memory. */
 void leased_names_init(struct leased_names *l);
+void leased_names_release(struct leased_names *l);
 /* Frees the names that have timed out by then. */
 void leased_names_trim(struct leased_names *l, uint64_t now_ms);
 /* Notes that the thread is about to get the entry under that name.  Does nothing if the name has no timeout. */

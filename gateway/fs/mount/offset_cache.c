@@ -6,13 +6,13 @@
 #include <string.h>
 #include <sys/queue.h>
 
-#define BUCKETS         (1u << 18)
+#include "needle/hash_table.h"
+
 #define ALLOCATOR_BYTES 16u /* that malloc() adds to a name, on average */
 
 struct cached_name {
-    LIST_ENTRY(cached_name) bucket_link;
+    struct hash_link offset_link; /* the hash is the offset */
     TAILQ_ENTRY(cached_name) queue_link;
-    uint64_t offset;
     bool is_preferred;
     char name[];
 };
@@ -24,7 +24,7 @@ struct name_queue {
 
 struct offset_cache {
     struct name_queue ordinary, preferred;
-    LIST_HEAD(, cached_name) buckets[BUCKETS];
+    struct hash_table by_offset;
 };
 
 uint64_t name_offset(uint64_t directory, struct bytes name)
@@ -50,12 +50,7 @@ struct offset_cache *offset_cache_new(void)
 
 static struct cached_name *find(const struct offset_cache *c, uint64_t offset)
 {
-    struct cached_name *n;
-
-    LIST_FOREACH (n, &c->buckets[offset % BUCKETS], bucket_link)
-        if (n->offset == offset)
-            break;
-    return n;
+    return HASH_ENTRY(hash_table_find(&c->by_offset, offset), struct cached_name, offset_link);
 }
 
 static size_t charged_bytes(const struct cached_name *n)
@@ -68,30 +63,29 @@ static struct name_queue *queue_of(struct offset_cache *c, const struct cached_n
     return n->is_preferred ? &c->preferred : &c->ordinary;
 }
 
-static void detach_name(struct name_queue *q, struct cached_name *n)
+static void detach_name(struct offset_cache *c, struct name_queue *q, struct cached_name *n)
 {
     q->bytes -= charged_bytes(n);
     TAILQ_REMOVE(&q->names, n, queue_link);
-    LIST_REMOVE(n, bucket_link);
+    hash_table_remove(&c->by_offset, &n->offset_link);
 }
 
-static void shrink(struct name_queue *q, size_t bytes_max)
+static void shrink(struct offset_cache *c, struct name_queue *q, size_t bytes_max)
 {
     for (struct cached_name *n = TAILQ_FIRST(&q->names), *next; n != NULL && q->bytes > bytes_max; n = next) {
         next = TAILQ_NEXT(n, queue_link);
-        detach_name(q, n);
+        detach_name(c, q, n);
         free(n);
     }
 }
 
-static struct cached_name *name_new(uint64_t offset, const char *name)
+static struct cached_name *name_new(const char *name)
 {
     size_t name_bytes = strlen(name) + 1;
     struct cached_name *n = malloc(sizeof *n + name_bytes);
 
     if (n == NULL)
         return NULL;
-    n->offset = offset;
     memcpy(n->name, name, name_bytes);
     return n;
 }
@@ -100,22 +94,22 @@ void offset_cache_add(struct offset_cache *c, uint64_t offset, const char *name,
 {
     struct cached_name *earlier = find(c, offset);
     bool is_cached = earlier != NULL && strcmp(earlier->name, name) == 0;
-    struct cached_name *n = is_cached ? earlier : name_new(offset, name);
+    struct cached_name *n = is_cached ? earlier : name_new(name);
 
     if (n == NULL)
         return;
     if (earlier != NULL)
-        detach_name(queue_of(c, earlier), earlier);
+        detach_name(c, queue_of(c, earlier), earlier);
     n->is_preferred = is_preferred || (earlier != NULL && earlier->is_preferred);
     if (!is_cached)
         free(earlier);
     struct name_queue *q = queue_of(c, n);
 
-    LIST_INSERT_HEAD(&c->buckets[offset % BUCKETS], n, bucket_link);
+    hash_table_insert(&c->by_offset, &n->offset_link, offset);
     TAILQ_INSERT_TAIL(&q->names, n, queue_link);
     q->bytes += charged_bytes(n);
-    shrink(&c->preferred, OFFSET_CACHE_BYTES / 2);
-    shrink(&c->ordinary, OFFSET_CACHE_BYTES - sizeof *c - c->preferred.bytes);
+    shrink(c, &c->preferred, OFFSET_CACHE_BYTES / 2);
+    shrink(c, &c->ordinary, OFFSET_CACHE_BYTES - hash_table_bytes(&c->by_offset) - c->preferred.bytes);
 }
 
 const char *offset_cache_find(const struct offset_cache *c, uint64_t directory, uint64_t offset)
@@ -131,7 +125,8 @@ void offset_cache_free(struct offset_cache *c)
 {
     if (c == NULL)
         return;
-    shrink(&c->ordinary, 0);
-    shrink(&c->preferred, 0);
+    shrink(c, &c->ordinary, 0);
+    shrink(c, &c->preferred, 0);
+    hash_table_release(&c->by_offset);
     free(c);
 }

@@ -147,5 +147,5 @@ void recalls_release(struct mount *m)
 {
     partition_cancel(&m->watch.call);
     loop_timer_release(&m->watch.timer);
-    leased_names_trim(&m->names, UINT64_MAX);
+    leased_names_release(&m->names);
 }

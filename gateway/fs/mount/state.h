@@ -15,10 +15,10 @@
 #include "gateway/fs/mount/mount.h"
 #include "gateway/fs/mount/subvolume_quotas.h"
 #include "needle/err.h"
+#include "needle/hash_table.h"
 #include "net/load/tenant.h"
 
 #define CACHE_LEASE_MS          1000u /* the cache may be used for this long after a reading call was sent */
-#define VNODE_BUCKETS           (1u << 17)
 #define READ_QUEUES             251u
 #define CHANGE_SLOTS            (1u << 14)
 #define RECALL_SLOTS            256u
@@ -54,7 +54,7 @@ struct destination {
 struct vnode {
     uint64_t id;
     uint32_t references; /* of handles, operations and batches */
-    LIST_ENTRY(vnode) bucket_link;
+    struct hash_link table_link;
     TAILQ_ENTRY(vnode) unused_link;
 
     /* The newest committed state that a result has shown. */
@@ -278,7 +278,7 @@ struct mount {
     uint64_t last_refresh;
     struct operation_queue refresh_waiters;
     uint64_t outdated_until_ms; /* the highest named_until_ms of an inode that has lost a name */
-    LIST_HEAD(, vnode) buckets[VNODE_BUCKETS];
+    struct hash_table vnodes;
     TAILQ_HEAD(, vnode) unused; /* the least recently used first */
     uint32_t unused_count;
     LIST_HEAD(, open_file) files;

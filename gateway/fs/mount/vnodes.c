@@ -23,16 +23,16 @@ static uint32_t hash_of(uint64_t id)
 /* ---- the table ---- */
 
 /* Inodes are numbered consecutively, so files that were created together share cache lines and pages of the table. */
-static size_t bucket_of(uint64_t id)
+static uint64_t table_hash(uint64_t id)
 {
-    return fs_inode_number(id) % VNODE_BUCKETS;
+    return fs_inode_number(id);
 }
 
 struct vnode *vnode_find(struct mount *m, uint64_t id)
 {
     struct vnode *v;
 
-    LIST_FOREACH (v, &m->buckets[bucket_of(id)], bucket_link)
+    HASH_FOREACH_MATCH (v, &m->vnodes, table_hash(id), table_link)
         if (v->id == id)
             break;
     if (v != NULL && v->references == 0) {
@@ -66,7 +66,7 @@ static void forget_losses_if_gone(struct mount *m, const struct vnode *v)
 static void free_unused(struct mount *m, struct vnode *v)
 {
     remove_unused(m, v);
-    LIST_REMOVE(v, bucket_link);
+    hash_table_remove(&m->vnodes, &v->table_link);
     free(v);
 }
 
@@ -91,7 +91,7 @@ static struct vnode *find_or_add(struct mount *m, uint64_t id)
     if (v == NULL)
         return NULL;
     v->id = id;
-    LIST_INSERT_HEAD(&m->buckets[bucket_of(id)], v, bucket_link);
+    hash_table_insert(&m->vnodes, &v->table_link, table_hash(id));
     add_unused(m, v);
     return v;
 }
@@ -150,6 +150,7 @@ void vnodes_release(struct mount *m)
     }
     while (!TAILQ_EMPTY(&m->unused))
         free_unused(m, TAILQ_FIRST(&m->unused));
+    hash_table_release(&m->vnodes);
     acl_cache_clear(&m->acls);
     loop_timer_release(&m->eviction);
 }
@@ -344,15 +345,13 @@ void vnodes_reset(struct mount *m)
 {
     struct vnode *v;
 
-    for (size_t i = 0; i < VNODE_BUCKETS; i++) {
-        LIST_FOREACH (v, &m->buckets[i], bucket_link) {
-            outdate_attributes(m, v);
-            v->is_from_old_feed = true;
-            v->leased_until_ms = 0;
-            m->outdated_until_ms = max_u64(m->outdated_until_ms, v->named_until_ms);
-            if (v->file != NULL)
-                vnode_outdate_content(m, v);
-        }
+    HASH_FOREACH (v, &m->vnodes, table_link) {
+        outdate_attributes(m, v);
+        v->is_from_old_feed = true;
+        v->leased_until_ms = 0;
+        m->outdated_until_ms = max_u64(m->outdated_until_ms, v->named_until_ms);
+        if (v->file != NULL)
+            vnode_outdate_content(m, v);
     }
     acl_cache_clear(&m->acls); /* a restore may use a version again */
     memset(m->changed_at, 0, sizeof m->changed_at);

@@ -17,12 +17,11 @@
 /* It stays for RECENT_USE_MS after its end.  One of length 0 only records a use. */
 struct fs_lease {
     uint64_t inode, client, until_ms;
-    LIST_ENTRY(fs_lease) slot_link;
+    struct hash_link inode_link;
     TAILQ_ENTRY(fs_lease) age_link;
 };
 
 struct fs_lease_slot {
-    LIST_HEAD(, fs_lease) leases;
     uint64_t recalled_until_ms;  /* no lease is granted before then */
     uint64_t contended_until_ms; /* of a directory */
     uint64_t creator, created_ms;
@@ -38,6 +37,7 @@ int fs_leases_init(struct fs_leases *l)
 void fs_leases_release(struct fs_leases *l)
 {
     fs_leases_trim(l, UINT64_MAX);
+    hash_table_release(&l->by_inode);
     free(l->slots);
     free(l->notices);
     *l = (struct fs_leases){0};
@@ -53,12 +53,11 @@ static struct fs_lease_slot *slot_of(const struct fs_leases *l, uint64_t id)
 void fs_leases_trim(struct fs_leases *l, uint64_t now_ms)
 {
     for (struct fs_lease *lease = TAILQ_FIRST(&l->by_age), *next; lease != NULL; lease = next) {
-        if (now_ms < lease->until_ms + (l->count < FS_LEASES_MAX ? RECENT_USE_MS : 0))
+        if (now_ms < lease->until_ms + (l->by_inode.count < FS_LEASES_MAX ? RECENT_USE_MS : 0))
             return;
         next = TAILQ_NEXT(lease, age_link);
         TAILQ_REMOVE(&l->by_age, lease, age_link);
-        LIST_REMOVE(lease, slot_link);
-        l->count--;
+        hash_table_remove(&l->by_inode, &lease->inode_link);
         free(lease);
     }
 }
@@ -67,7 +66,7 @@ static struct fs_lease *find_lease(const struct fs_leases *l, uint64_t inode, ui
 {
     struct fs_lease *lease;
 
-    LIST_FOREACH (lease, &slot_of(l, inode)->leases, slot_link)
+    HASH_FOREACH_MATCH (lease, &l->by_inode, fs_inode_number(inode), inode_link)
         if (lease->inode == inode && lease->client == client)
             break;
     return lease;
@@ -81,13 +80,12 @@ static bool extend_lease(struct fs_leases *l, const struct fs_lease_request *r, 
     if (lease != NULL) {
         TAILQ_REMOVE(&l->by_age, lease, age_link);
     } else {
-        if (l->count < FS_LEASES_MAX)
+        if (l->by_inode.count < FS_LEASES_MAX)
             lease = malloc(sizeof *lease);
         if (lease == NULL)
             return false;
         *lease = (struct fs_lease){.inode = r->inode, .client = r->client};
-        LIST_INSERT_HEAD(&slot_of(l, r->inode)->leases, lease, slot_link);
-        l->count++;
+        hash_table_insert(&l->by_inode, &lease->inode_link, fs_inode_number(r->inode));
     }
     lease->until_ms = max_u64(lease->until_ms, until_ms);
     TAILQ_INSERT_TAIL(&l->by_age, lease, age_link);
@@ -151,7 +149,7 @@ static void announce_recall(struct fs_leases *l, const struct fs_lease_request *
     drop_ended_notices(l, r->now_ms);
     if (is_recalled_for(l, r->inode, r->client, r->now_ms))
         return;
-    LIST_FOREACH (lease, &slot_of(l, r->inode)->leases, slot_link) {
+    HASH_FOREACH_MATCH (lease, &l->by_inode, fs_inode_number(r->inode), inode_link) {
         const struct fs_lease_notice notice = {
             .client = lease->client, .inode = r->inode, .waiter = r->client, .until_ms = lease->until_ms};
 
@@ -216,7 +214,7 @@ uint32_t fs_leases_recall(struct fs_leases *l, const struct fs_lease_request *r)
     const struct fs_lease *lease;
     uint64_t until_ms = 0;
 
-    LIST_FOREACH (lease, &slot->leases, slot_link)
+    HASH_FOREACH_MATCH (lease, &l->by_inode, fs_inode_number(r->inode), inode_link)
         if (lease->inode == r->inode && lease->client != r->client)
             until_ms = max_u64(until_ms, lease->until_ms);
     if (until_ms != 0 && r->now_ms < until_ms + RECENT_USE_MS)

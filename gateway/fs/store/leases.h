@@ -9,6 +9,7 @@
 #include <sys/queue.h>
 
 #include "gateway/fs/base/lease_limits.h"
+#include "needle/hash_table.h"
 
 /* See LeaseNotice in fs.proto. */
 struct fs_lease_notice {
@@ -20,7 +21,7 @@ struct fs_lease_notice {
 struct fs_leases {
     struct fs_lease_slot *slots;   /* inodes may share one, which only shortens their leases */
     TAILQ_HEAD(, fs_lease) by_age; /* in the order of their last grants */
-    uint32_t count;
+    struct hash_table by_inode;
     struct fs_lease_notice *notices; /* in the order of their numbers; some may have ended */
     uint32_t notice_count, notice_cap;
     uint64_t last_notice;
