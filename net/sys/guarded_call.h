@@ -6,9 +6,13 @@
 #include <stdint.h>
 
 struct guarded_call {
-    const char *subject; /* such as a path; it is copied */
+    const char *subject;     /* such as a path; it is copied.  NULL: the caller limits its abandoned calls itself */
+    const char *thread_name; /* a constant; may be NULL */
     uint64_t timeout_ms;
     void (*run)(void *arg);
+    /* May be NULL.  Decides after each timeout whether the call is abandoned, or gets another timeout.  It runs on the caller's
+     * thread, beside run() but never beside discard(). */
+    bool (*gives_up)(void *arg);
     void (*discard)(void *arg); /* frees the argument of an abandoned call, on any thread; may be NULL */
     void *arg;
 };

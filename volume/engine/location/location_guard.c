@@ -1,4 +1,5 @@
-/* Runs file calls on a thread of their own, so that a thread that serves all disks can give up on one that hangs. */
+/* Runs file calls as guarded calls, so that a thread that serves all disks can give up on one that hangs.  The disk's monitor
+ * decides when, and each directory counts its calls, so that it is not released under one. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -6,7 +7,7 @@
 #include "needle/err.h"
 #include "net/sys/clock.h"
 #include "net/sys/disk.h"
-#include "net/sys/thread.h"
+#include "net/sys/guarded_call.h"
 #include "volume/engine/location/disk_location.h"
 #include "volume/engine/store_internal.h"
 
@@ -15,11 +16,11 @@
 
 #define REPLACE_TIMEOUT_MS 30000u
 
-struct guarded_call {
+struct location_call {
     struct disk_location *loc;
     struct disk_job job;
-    bool done, abandoned; /* under loc->lock */
-    max_align_t arg[];
+    uint64_t until_ms; /* monotonic */
+    max_align_t arg[]; /* a copy, which may outlive the caller's */
 };
 
 static void end_call(struct disk_location *loc, const struct disk_job *job, bool abandoned)
@@ -30,30 +31,6 @@ static void end_call(struct disk_location *loc, const struct disk_job *job, bool
     loc->abandoned_ordered_calls -= abandoned && job->is_ordered;
     pthread_cond_broadcast(&loc->call_done);
     pthread_mutex_unlock(&loc->lock);
-}
-
-static void *call_main(void *arg)
-{
-    struct guarded_call *c = arg;
-    struct disk_location *loc = c->loc;
-
-    pthread_setname_np(pthread_self(), "disk-call");
-    c->job.run(c->arg);
-    pthread_mutex_lock(&loc->lock);
-    bool abandoned = c->abandoned;
-
-    c->done = true;
-    pthread_cond_broadcast(&loc->call_done);
-    pthread_mutex_unlock(&loc->lock);
-    if (!abandoned)
-        return NULL;
-    if (c->job.release != NULL)
-        c->job.release(c->arg);
-    struct disk_job job = c->job;
-
-    free(c);
-    end_call(loc, &job, true);
-    return NULL;
 }
 
 static bool has_room_locked(const struct disk_location *loc, const struct disk_job *job)
@@ -73,25 +50,49 @@ static bool begin_call(struct disk_location *loc, const struct disk_job *job)
     return may_begin;
 }
 
-/* Returns false if the call was abandoned; its thread then owns it. */
-static bool wait_for(struct guarded_call *c)
+/* Returns NULL without memory. */
+static struct location_call *call_new(struct disk_location *loc, const struct disk_job *job, const void *arg)
 {
+    struct location_call *c = malloc(sizeof *c + job->arg_bytes);
+
+    if (c == NULL)
+        return NULL;
+    *c = (struct location_call){.loc = loc, .job = *job, .until_ms = UINT64_MAX};
+    if (job->timeout_ms != 0)
+        c->until_ms = clock_mono_ms() + job->timeout_ms;
+    memcpy(c->arg, arg, job->arg_bytes);
+    return c;
+}
+
+static void run_call(void *arg)
+{
+    struct location_call *c = arg;
+
+    c->job.run(c->arg);
+}
+
+static bool abandon_if_overdue(void *arg)
+{
+    const struct location_call *c = arg;
     struct disk_location *loc = c->loc;
-    uint64_t until_ms = c->job.timeout_ms != 0 ? clock_mono_ms() + c->job.timeout_ms : UINT64_MAX;
 
+    if (!disk_monitor_hangs(loc->monitor) && clock_mono_ms() < c->until_ms)
+        return false;
     pthread_mutex_lock(&loc->lock);
-    while (!c->done && !disk_monitor_hangs(loc->monitor) && clock_mono_ms() < until_ms) {
-        struct timespec deadline = thread_deadline(DISK_TICK_MS / 5);
-
-        (void)thread_wait(&loc->call_done, &loc->lock, &deadline);
-    }
-    bool done = c->done;
-
-    c->abandoned = !done;
-    loc->abandoned_calls += !done;
-    loc->abandoned_ordered_calls += !done && c->job.is_ordered;
+    loc->abandoned_calls++;
+    loc->abandoned_ordered_calls += c->job.is_ordered;
     pthread_mutex_unlock(&loc->lock);
-    return done;
+    return true;
+}
+
+static void end_abandoned_call(void *arg)
+{
+    struct location_call *c = arg;
+
+    if (c->job.release != NULL)
+        c->job.release(c->arg);
+    end_call(c->loc, &c->job, true);
+    free(c);
 }
 
 static bool run_here(const struct disk_job *job, void *arg)
@@ -110,25 +111,22 @@ bool disk_location_run(struct disk_location *loc, const struct disk_job *job, vo
             job->release(arg);
         return false;
     }
-    struct guarded_call *c = malloc(sizeof *c + job->arg_bytes);
-    pthread_t thread;
+    struct location_call *c = call_new(loc, job, arg);
+    const struct guarded_call call = {
+        .thread_name = "disk-call",
+        .timeout_ms = DISK_TICK_MS / 5,
+        .run = run_call,
+        .gives_up = abandon_if_overdue,
+        .discard = end_abandoned_call,
+        .arg = c,
+    };
 
-    if (c != NULL) {
-        *c = (struct guarded_call){.loc = loc, .job = *job};
-        memcpy(c->arg, arg, job->arg_bytes);
-    }
-    if (c == NULL || thread_start(&thread, call_main, c) != 0) {
-        free(c);
+    if (c == NULL)
         job->run(arg);
-        end_call(loc, job, false);
-        return true;
-    }
-    if (!wait_for(c)) {
-        pthread_detach(thread);
+    else if (guarded_call_run(&call))
+        memcpy(arg, c->arg, job->arg_bytes);
+    else
         return false;
-    }
-    pthread_join(thread, NULL);
-    memcpy(arg, c->arg, job->arg_bytes);
     free(c);
     end_call(loc, job, false);
     return true;
