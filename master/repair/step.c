@@ -65,12 +65,14 @@ static bool has_vanished(const struct condition *v, const struct replica_view *c
     return (c->role == ROLE_EXPECTED || v->unmanaged) && c->heard && !c->legacy && c->missing && (!c->reported || explained);
 }
 
+static bool may_still_hold_lease(const struct condition *v, const struct replica_view *c)
+{
+    return v->unmanaged && c->role == ROLE_FULL && !c->heard && !c->fenced && !replica_is_lost(c);
+}
+
 static bool is_expected(const struct step *s, const struct replica_view *c)
 {
-    if (unmanaged_member_is_listed(s->volume, c))
-        return true;
-    if (s->volume->unmanaged && c->role == ROLE_FULL && !c->heard && !c->fenced &&
-        !replica_is_lost(c)) /* its lease may still hold */
+    if (unmanaged_member_is_listed(s->volume, c) || may_still_hold_lease(s->volume, c))
         return true;
     bool is_lost = replica_is_lost(c) && !c->report->stalled && !condition_awaits_dir(s->volume, c);
 
@@ -123,6 +125,36 @@ static void check_retirement(const struct step *s, const struct replica_view *c)
     CHECK(choice_keep(&others).count >= v->set_view.wanted || (replica_view_is_unmovable(c) && condition_has_sound_source(v)));
 }
 
+static bool is_being_opened(const struct replica_view *c)
+{
+    return !c->heard || (c->role == ROLE_OUTSIDE && c->replica == NULL && !c->missing);
+}
+
+/* Heartbeat and report come by two streams, and only both tell whether the controller takes in an operator's replica. */
+static bool may_be_taken_in(const struct replica_view *c)
+{
+    return c->role == ROLE_OUTSIDE && !c->legacy && (!c->reported || c->report->state == DFS_PB__REPLICA_STATE__REPLICA_BROUGHT);
+}
+
+/* After any retirement the set would no longer admit that replica. */
+static bool has_joining_replica(const struct condition *v)
+{
+    FOREACH_REPLICA (c, &v->set_view)
+        if (condition_will_join(v, c))
+            return true;
+    return false;
+}
+
+static bool may_yet_report_watermark(const struct condition *v, const struct replica_view *c)
+{
+    return c->role == ROLE_OUTSIDE && !c->legacy && !v->unmanaged && c->report->state == DFS_PB__REPLICA_STATE__REPLICA_UNVERIFIED;
+}
+
+static bool must_postpone_retirement(const struct condition *v, const struct replica_view *c)
+{
+    return is_being_opened(c) || may_be_taken_in(c) || has_joining_replica(v) || may_yet_report_watermark(v, c);
+}
+
 static unsigned retire(const struct step *s, const struct replica_view *c, const char *why)
 {
     const char *keep = c->role != ROLE_BACKFILLING ? condition_why_keep(s->volume, c) : NULL;
@@ -141,17 +173,8 @@ static unsigned retire(const struct step *s, const struct replica_view *c, const
                 c->url);
         return TRAIT(BLOCKED);
     }
-    if (!c->heard || (c->role == ROLE_OUTSIDE && c->replica == NULL && !c->missing)) /* its server is still opening it */
+    if (must_postpone_retirement(s->volume, c))
         return TRAIT(CHANGING);
-    /* Heartbeat and report come by two streams, and only both tell whether the controller takes in an operator's replica. */
-    if (c->role == ROLE_OUTSIDE && !c->legacy && (!c->reported || c->report->state == DFS_PB__REPLICA_STATE__REPLICA_BROUGHT))
-        return TRAIT(CHANGING);
-    FOREACH_REPLICA (other, &s->volume->set_view) /* after any retirement the set would no longer admit it */
-        if (condition_will_join(s->volume, other))
-            return TRAIT(CHANGING);
-    if (c->role == ROLE_OUTSIDE && !c->legacy && !s->volume->unmanaged &&
-        c->report->state == DFS_PB__REPLICA_STATE__REPLICA_UNVERIFIED)
-        return TRAIT(CHANGING); /* it may not have reported its stable watermark yet */
     check_retirement(s, c);
     rc = c->legacy ? unmanaged_unmount(s->repair, s->work_item, c->node)
                    : controller_retire(s->repair->master->controller, s->id, c->location);
@@ -244,6 +267,16 @@ static bool is_target_of_move(const struct step *s, const struct replica_view *b
     return backfilling->node == s->work_item->move.to;
 }
 
+/* `stay` has the servers that keep their replicas. */
+static bool is_surplus(const struct step *s, const struct replica_view *c, const struct placement *stay)
+{
+    if (replica_serves(c))
+        return !placement_has(stay->nodes, stay->count, c->node) && s->volume->backfilling == 0;
+    if (replica_is_backfilling(c))
+        return !is_target_of_move(s, c) && !c->brought && !backfill_may_be_source(s->volume);
+    return replica_is_stray(c);
+}
+
 /* Retires surplus replicas.  `best` also counts the backfilling ones. */
 static unsigned trim(const struct step *s, const struct placement *best)
 {
@@ -256,11 +289,7 @@ static unsigned trim(const struct step *s, const struct placement *best)
         return 0;
     stay = choice_keep_after_move(&choice);
     FOREACH_REPLICA (c, &v->set_view) {
-        bool spare = replica_serves(c)           ? !placement_has(stay.nodes, stay.count, c->node) && v->backfilling == 0
-                     : replica_is_backfilling(c) ? !is_target_of_move(s, c) && !c->brought && !backfill_may_be_source(v)
-                                                 : replica_is_stray(c);
-
-        if (!spare || (outcome & TRAIT(CHANGING)) != 0)
+        if (!is_surplus(s, c, &stay) || (outcome & TRAIT(CHANGING)) != 0)
             continue;
         CHECK(v->full - replica_serves(c) >= v->set_view.wanted);
         if (condition_may_heal(v, c) &&
@@ -349,6 +378,16 @@ static int backfill_new_replica(const struct step *s, const struct transfer *t)
     return controller_replace(k, s->id, leaving, controller_location(k, t->target, t->dir));
 }
 
+/* Whether the replica that the target of a backfill already has must make way for a new one. */
+static bool must_retire_before_backfill(const struct condition *v, const struct replica_view *there)
+{
+    if (rules_forbid_backfill(&v->set_view))
+        return false;
+    if (there->disk_draining)
+        return replica_is_in_the_way(there) && !condition_may_heal(v, there);
+    return replica_is_stray(there) && replica_is_lost(there);
+}
+
 static unsigned begin_backfill_on(const struct step *s, struct data_node *target)
 {
     const struct condition *v = s->volume;
@@ -363,8 +402,7 @@ static unsigned begin_backfill_on(const struct step *s, struct data_node *target
         t.dir = has_files ? there->dir : target_dir(s, target);
     if (!transfer_admit(v, s->work_item->urgency, &t))
         return 0;
-    if (there != NULL && (replica_is_stray(there) || there->disk_draining) && !rules_forbid_backfill(&v->set_view) &&
-        (there->disk_draining ? replica_is_in_the_way(there) && !condition_may_heal(v, there) : replica_is_lost(there))) {
+    if (there != NULL && must_retire_before_backfill(v, there)) {
         s->work_item->held_ms = 0; /* once that replica is quarantined, nothing else shows that there is none to wait for */
         return condition_is_checked(v) ? retire(s, there, replica_is_lost(there) ? there->report->why : DISK_DRAINED) : 0;
     }
