@@ -83,8 +83,7 @@ void pins_request(struct journal *j, const struct journal_request *request)
     if (!journal_allocated(j, ARRAY_RESERVE(queue->v, queue->cap, queue->count + 1ull) ? 0 : DFS_ENOMEM))
         return;
     uint32_t at = place_in_queue(queue, request);
-    memmove(queue->v + at + 1, queue->v + at, (queue->count++ - at) * sizeof *queue->v);
-    queue->v[at] = (struct pin_request){*request, j->appends.acked};
+    ARRAY_INSERT(queue->v, queue->count, at, ((struct pin_request){*request, j->appends.acked}));
     journal_wake(j);
 }
 
@@ -164,8 +163,7 @@ static bool drop_pin(struct journal_pins *pins, const struct journal_request *re
 
     if (pin == NULL || (request->value != 0 && pin->tag != request->value))
         return false;
-    size_t at = (size_t)(pin - pins->v);
-    memmove(pins->v + at, pins->v + at + 1, (--pins->count - at) * sizeof *pins->v);
+    ARRAY_REMOVE(pins->v, pins->count, (size_t)(pin - pins->v));
     return true;
 }
 

@@ -45,7 +45,7 @@ static struct lsm_gap *copy_of(struct lsm_gap gap)
 static void remove_at(struct lsm_gaps *gaps, uint32_t at)
 {
     free(gaps->v[at]);
-    memmove(gaps->v + at, gaps->v + at + 1, (--gaps->count - at) * sizeof(struct lsm_gap *));
+    ARRAY_REMOVE(gaps->v, gaps->count, at);
 }
 
 /* Takes the gap, which may be NULL. */
@@ -55,8 +55,7 @@ static void insert_at(struct lsm_gaps *gaps, uint32_t at, struct lsm_gap *gap)
         free(gap);
         return;
     }
-    memmove(gaps->v + at + 1, gaps->v + at, (gaps->count++ - at) * sizeof(struct lsm_gap *));
-    gaps->v[at] = gap;
+    ARRAY_INSERT(gaps->v, gaps->count, at, gap);
 }
 
 static void drop_unused(struct lsm_gaps *gaps, uint64_t now_ms)

@@ -19,8 +19,7 @@ int lsm_level_insert(struct lsm_level *level, uint32_t at, struct lsm_table *tab
 {
     if (!ARRAY_RESERVE(level->v, level->cap, level->count + 1ull))
         return DFS_ENOMEM;
-    memmove(level->v + at + 1, level->v + at, (level->count++ - at) * sizeof(struct lsm_table *));
-    level->v[at] = table;
+    ARRAY_INSERT(level->v, level->count, at, table);
     level->bytes += table->needle.bytes;
     level->entries += table->entries;
     level->listed_bytes += listed_bytes_of(table);
@@ -31,7 +30,7 @@ struct lsm_table *lsm_level_remove(struct lsm_level *level, uint32_t at)
 {
     struct lsm_table *table = level->v[at];
 
-    memmove(level->v + at, level->v + at + 1, (--level->count - at) * sizeof(struct lsm_table *));
+    ARRAY_REMOVE(level->v, level->count, at);
     level->bytes -= table->needle.bytes;
     level->entries -= table->entries;
     level->listed_bytes -= listed_bytes_of(table);

@@ -3,6 +3,7 @@
 
 #include <stdlib.h>
 
+#include "needle/array.h"
 #include "needle/check.h"
 #include "needle/err.h"
 
@@ -338,7 +339,7 @@ static int pass_last(struct lsm_merge *m)
         if (s->state == SOURCE_AT_ENTRY)
             sink(m, 0);
         else
-            memmove(m->order, m->order + 1, --m->order_count * sizeof(struct source *));
+            ARRAY_REMOVE(m->order, m->order_count, 0);
     } while (m->order_count > 0 && bytes_eq(m->order[0]->entry.key, m->last));
     return 0;
 }

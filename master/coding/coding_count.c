@@ -43,8 +43,7 @@ static void add_to_collection(struct coding_tally *t, uint64_t collection, const
     if (at == t->collection_count || t->collections[at].collection != collection) {
         if (!ARRAY_RESERVE(t->collections, t->collection_cap, t->collection_count + 1))
             return;
-        memmove(&t->collections[at + 1], &t->collections[at], (t->collection_count++ - at) * sizeof *t->collections);
-        t->collections[at] = (struct collection_counts){.collection = collection};
+        ARRAY_INSERT(t->collections, t->collection_count, at, (struct collection_counts){.collection = collection});
     }
     coding_counts_add(&t->collections[at].counts, n);
 }

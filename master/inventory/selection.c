@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "needle/array.h"
 #include "needle/order.h"
 
 struct search {
@@ -45,8 +46,7 @@ void *selection_get(struct selection *s, const void *key, size_t key_bytes)
     }
     memset(row, 0, s->row_bytes);
     memcpy(row, key, key_bytes);
-    memmove(s->rows + at + 1, s->rows + at, (s->count++ - at) * sizeof *s->rows);
-    s->rows[at] = row;
+    ARRAY_INSERT(s->rows, s->count, at, row);
     return row;
 }
 

@@ -108,9 +108,8 @@ struct lease *registry_lease(struct master_server *m, const struct journal_regis
             return NULL;
         uint32_t at = lease_position(r, reg->id);
 
+        ARRAY_INSERT(r->leases, r->lease_count, at, (struct lease){0});
         l = &r->leases[at];
-        memmove(l + 1, l, (r->lease_count++ - at) * sizeof *l);
-        *l = (struct lease){0};
     }
     lease_reset(l, reg, r->inherited_ms);
     return l;

@@ -97,9 +97,8 @@ static struct watched_root *find_or_add_root(struct root_watch *w, const struct 
             return NULL;
         uint32_t at = position_of(w, reg->id);
 
+        ARRAY_INSERT(w->roots, w->count, at, (struct watched_root){0});
         r = &w->roots[at];
-        memmove(r + 1, r, (w->count - at) * sizeof *r);
-        w->count++;
     }
     *r = (struct watched_root){.journal_id = reg->id, .fid = reg->root};
     return r;

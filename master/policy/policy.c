@@ -116,8 +116,7 @@ struct policy_state *policy_state_of(struct master_server *m, const struct colle
         return &all->states[at];
     if (!master_leads(m) || !ARRAY_RESERVE(all->states, all->cap, all->count + 1))
         return NULL;
-    memmove(&all->states[at + 1], &all->states[at], (all->count++ - at) * sizeof *all->states);
-    all->states[at] = (struct policy_state){.hash = p->hash};
+    ARRAY_INSERT(all->states, all->count, at, (struct policy_state){.hash = p->hash});
     return &all->states[at];
 }
 

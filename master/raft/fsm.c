@@ -239,8 +239,7 @@ static void drop_plan(struct fsm *a, uint32_t volume_id)
 
     if (at == a->plan_count || a->plans[at].volume_id != volume_id)
         return;
-    a->plan_count--;
-    memmove(&a->plans[at], &a->plans[at + 1], (a->plan_count - at) * sizeof *a->plans);
+    ARRAY_REMOVE(a->plans, a->plan_count, at);
 }
 
 static int put_plan(struct fsm *a, const struct fsm_plan *plan)
@@ -256,9 +255,7 @@ static int put_plan(struct fsm *a, const struct fsm_plan *plan)
     if (a->plan_count == FSM_PLANS_MAX)
         return 0;
     at = plan_position(a, plan->volume_id);
-    memmove(&a->plans[at + 1], &a->plans[at], (a->plan_count - at) * sizeof *plan);
-    a->plans[at] = *plan;
-    a->plan_count++;
+    ARRAY_INSERT(a->plans, a->plan_count, at, *plan);
     if (a->ids.max_volume_id < plan->volume_id)
         a->ids.max_volume_id = plan->volume_id;
     return 0;

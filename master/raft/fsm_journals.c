@@ -309,7 +309,8 @@ int fsm_journals_restore(struct fsm_journals *j, const struct fsm_journal *journ
             return 0;
         if (!ARRAY_RESERVE(j->all, j->cap, j->count + 1))
             return DFS_ENOMEM;
-        memmove(&j->all[at + 1], &j->all[at], (j->count++ - at) * sizeof *j->all);
+        ARRAY_INSERT(j->all, j->count, at, *journal);
+        return 0;
     }
     j->all[at] = *journal;
     return 0;
@@ -370,7 +371,7 @@ static void remove_register(struct fsm_journals *j, uint64_t id)
     uint32_t at = fsm_journals_position(j, id);
 
     if (find(j, id) != NULL)
-        memmove(&j->all[at], &j->all[at + 1], (--j->count - at) * sizeof *j->all);
+        ARRAY_REMOVE(j->all, j->count, at);
     memmove(&j->removed[1], &j->removed[0], sizeof j->removed - sizeof j->removed[0]);
     j->removed[0] = id;
 }

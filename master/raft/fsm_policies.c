@@ -147,12 +147,12 @@ int fsm_policies_apply(struct fsm_policies *p, const struct policy_change *chang
             return 0;
         if (!ARRAY_RESERVE(p->all, p->cap, p->count + 1))
             return DFS_ENOMEM;
-        memmove(&p->all[at + 1], &p->all[at], (p->count++ - at) * sizeof *p->all);
+        ARRAY_INSERT(p->all, p->count, at, next);
     }
     if (next.fields != 0)
         p->all[at] = next;
     else
-        memmove(&p->all[at], &p->all[at + 1], (--p->count - at) * sizeof *p->all);
+        ARRAY_REMOVE(p->all, p->count, at);
     return 0;
 }
 

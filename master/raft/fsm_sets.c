@@ -299,10 +299,10 @@ static void count_set(struct fsm_sets *s, const struct set_record *set, int sign
     struct collection_sets *c = &s->collections[at];
 
     if (count == 0)
-        memmove(c + 1, c, (s->collection_count++ - at) * sizeof *c);
+        ARRAY_INSERT(s->collections, s->collection_count, at, (struct collection_sets){0});
     *c = (struct collection_sets){set->collection, count + (uint32_t)sign};
     if (c->count == 0)
-        memmove(c, c + 1, (--s->collection_count - at) * sizeof *c);
+        ARRAY_REMOVE(s->collections, s->collection_count, at);
 }
 
 static void note_change(struct fsm_sets *s, const struct set_record *before, const struct set_record *after)

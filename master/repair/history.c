@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "needle/array.h"
 #include "net/sys/log.h"
 
 #define JOIN_S 900u
@@ -68,8 +69,7 @@ static void make_room(struct history *h)
     for (uint32_t i = h->count / 2; i-- > 0;)
         if (kinds[h->lines[i].kind].routine)
             at = i;
-    h->count--;
-    memmove(&h->lines[at], &h->lines[at + 1], (h->count - at) * sizeof h->lines[0]);
+    ARRAY_REMOVE(h->lines, h->count, at);
 }
 
 void history_note(struct history *h, uint64_t now_s, const struct event *e)

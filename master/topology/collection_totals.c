@@ -37,8 +37,7 @@ struct collection_totals *collection_totals_hold(struct topology *t, const char 
         if (totals == NULL)
             return NULL;
         snprintf(totals->name, sizeof totals->name, "%s", name);
-        memmove(&t->collections[at + 1], &t->collections[at], (t->collection_count++ - at) * sizeof *t->collections);
-        t->collections[at] = totals;
+        ARRAY_INSERT(t->collections, t->collection_count, at, totals);
     }
     totals->layout_count++;
     return totals;
@@ -50,6 +49,6 @@ void collection_totals_drop(struct topology *t, struct collection_totals *totals
         return;
     uint32_t at = position(t, totals->name);
 
-    memmove(&t->collections[at], &t->collections[at + 1], (--t->collection_count - at) * sizeof *t->collections);
+    ARRAY_REMOVE(t->collections, t->collection_count, at);
     free(totals);
 }

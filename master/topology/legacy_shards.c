@@ -4,6 +4,7 @@
 #include <search.h>
 #include <stdlib.h>
 
+#include "needle/array.h"
 #include "needle/order.h"
 
 static uint32_t count_of(const struct legacy_holdings *all)
@@ -106,8 +107,7 @@ static void remove_shards(struct legacy_holdings *all, const MasterPb__VolumeEcS
 
     if (h == NULL || (h->shards &= ~m->ec_index_bits) != 0)
         return;
-    all->count--;
-    memmove(h, h + 1, (size_t)(all->v + all->count - h) * sizeof *h);
+    ARRAY_REMOVE(all->v, all->count, (size_t)(h - all->v));
 }
 
 static bool are_equal(const struct legacy_holdings *a, const struct legacy_holdings *b)

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "needle/array.h"
 #include "needle/check.h"
 #include "needle/order.h"
 
@@ -82,8 +83,7 @@ static void drop_if_empty(struct id_table *t, struct id_page *p)
     if (p->count > 0)
         return;
     free(p->rows);
-    t->page_count--;
-    memmove(p, p + 1, (size_t)(t->pages + t->page_count - p) * sizeof *p);
+    ARRAY_REMOVE(t->pages, t->page_count, (size_t)(p - t->pages));
 }
 
 static struct id_page *get_page(struct id_table *t, uint32_t id)

@@ -3,6 +3,8 @@
 
 #include <string.h>
 
+#include "needle/array.h"
+
 #define HOUR_S 3600u
 /* The space that a server allocates at its start does not count as growth. */
 #define SETTLE_S 10u
@@ -21,7 +23,7 @@ uint64_t usage_trend_note(struct usage_trend *t, uint64_t now_s, uint64_t used_b
         t->count = 0;
     if (t->count == 0 || now_s - t->hours[t->count - 1].at_s >= HOUR_S) {
         if (t->count == USAGE_HOURS)
-            memmove(t->hours, t->hours + 1, --t->count * sizeof *t->hours);
+            ARRAY_REMOVE(t->hours, t->count, 0);
         t->hours[t->count].at_s = now_s;
         t->hours[t->count++].used_bytes = used_bytes;
     }

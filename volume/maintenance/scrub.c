@@ -452,9 +452,7 @@ static int add_id(const char *name, void *arg)
         return DFS_ENOMEM;
     uint32_t at = lower_bound_u64(ids->v, sizeof *ids->v, ids->count, id);
 
-    memmove(ids->v + at + 1, ids->v + at, (ids->count - at) * sizeof *ids->v);
-    ids->v[at] = id;
-    ids->count++;
+    ARRAY_INSERT(ids->v, ids->count, at, id);
     return 0;
 }
 

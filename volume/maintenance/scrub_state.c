@@ -41,8 +41,7 @@ struct scrub_entry *scrub_state_entry(struct scrub_state *l, uint32_t volume_id)
         return &l->entries[at];
     if (!ARRAY_RESERVE(l->entries, l->cap, l->count + 1))
         return NULL;
-    memmove(&l->entries[at + 1], &l->entries[at], (l->count++ - at) * sizeof *l->entries);
-    l->entries[at] = (struct scrub_entry){.volume_id = volume_id};
+    ARRAY_INSERT(l->entries, l->count, at, (struct scrub_entry){.volume_id = volume_id});
     return &l->entries[at];
 }
 

@@ -29,8 +29,7 @@ static struct repair_volume *insert_locked(struct repairer *m, uint32_t at, uint
     if (t == NULL)
         return NULL;
     t->id = volume_id;
-    memmove(m->volumes + at + 1, m->volumes + at, (m->count++ - at) * sizeof(struct repair_volume *));
-    m->volumes[at] = t;
+    ARRAY_INSERT(m->volumes, m->count, at, t);
     return t;
 }
 

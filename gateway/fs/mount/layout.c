@@ -91,9 +91,7 @@ void layout_cache_add(struct layout_cache *c, struct file_layout *l)
         free(l);
         return;
     }
-    memmove(c->layouts + i + 1, c->layouts + i, (c->count - i) * sizeof *c->layouts);
-    c->count++;
-    c->layouts[i] = l;
+    ARRAY_INSERT(c->layouts, c->count, i, l);
     c->memory_bytes += l->memory_bytes;
 }
 

@@ -19,8 +19,7 @@ void subvolume_quotas_learn(struct subvolume_quotas *q, const Fs__Usage *usage, 
     if (i == q->count || q->v[i].subvolume != usage->subvolume) {
         if (!ARRAY_RESERVE(q->v, q->cap, q->count + 1))
             return;
-        memmove(q->v + i + 1, q->v + i, (q->count - i) * sizeof *q->v);
-        q->count++;
+        ARRAY_INSERT(q->v, q->count, i, (struct subvolume_quota){0});
     }
     q->v[i] = (struct subvolume_quota){
         .subvolume = usage->subvolume, .left_bytes = usage_left_bytes(usage), .learned_ms = now_ms, .asked_ms = now_ms};

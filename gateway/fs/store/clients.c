@@ -49,9 +49,7 @@ static void hear(struct fs_hearing *h, uint64_t client)
             h->since_ms = clock_mono_ms();
             return;
         }
-        memmove(h->clients + i + 1, h->clients + i, (h->count - i) * sizeof *h->clients);
-        h->count++;
-        h->clients[i] = (struct fs_heard){.client = client};
+        ARRAY_INSERT(h->clients, h->count, i, (struct fs_heard){.client = client});
     }
     h->clients[i].time_ms = clock_mono_ms();
     h->clients[i].has_no_open_files = false;
@@ -618,10 +616,8 @@ int fs_serve_unregister(struct fs_txn *t)
 
     if (t->client == 0)
         return EINVAL;
-    if (heard != NULL) {
-        h->count--;
-        memmove(heard, heard + 1, (size_t)(h->clients + h->count - heard) * sizeof *heard);
-    }
+    if (heard != NULL)
+        ARRAY_REMOVE(h->clients, h->count, (size_t)(heard - h->clients));
     return fs_client_remove(t, t->client);
 }
 

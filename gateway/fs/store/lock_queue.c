@@ -58,8 +58,7 @@ void fs_lock_queue_leave(struct fs_lock_queue *q, uint64_t client, uint64_t id)
 
     if (w == NULL)
         return;
-    q->count--;
-    memmove(w, w + 1, (size_t)(q->waiters + q->count - w) * sizeof *w);
+    ARRAY_REMOVE(q->waiters, q->count, (size_t)(w - q->waiters));
 }
 
 void fs_lock_queue_release(struct fs_lock_queue *q)

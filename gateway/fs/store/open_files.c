@@ -78,9 +78,9 @@ static int list_client(struct fs_open_files *o, uint64_t client, struct bytes va
     if (filters == NULL)
         return DFS_ENOMEM;
     filters[CURRENT] = (struct filter){.multiplier = rand_u64() | 1, .all_through = last_number, .has_members = true};
-    memmove(o->clients + i + 1, o->clients + i, (o->count - i) * sizeof *o->clients);
-    o->clients[i] = (struct fs_opener){.client = client, .subvolume = rights.subvolume, .filters = filters, .has_row = true};
-    o->count++;
+    const struct fs_opener opener = {.client = client, .subvolume = rights.subvolume, .filters = filters, .has_row = true};
+
+    ARRAY_INSERT(o->clients, o->count, i, opener);
     return 0;
 }
 

@@ -34,11 +34,10 @@ static struct fs_tenant *add(struct fs_tenants *all, uint64_t subvolume)
     if (!ARRAY_RESERVE(all->v, all->cap, all->count + 1))
         return NULL;
     uint32_t at = lower_bound_u64(all->v, sizeof *all->v, all->count, subvolume);
-
-    memmove(all->v + at + 1, all->v + at, (all->count - at) * sizeof *all->v);
-    all->count++;
-    all->v[at] = (struct fs_tenant){
+    const struct fs_tenant tenant = {
         .subvolume = subvolume, .reported.slots_max = FS_TENANT_REPORT_SLOTS, .census.slots_max = FS_TENANT_REPORT_SLOTS};
+
+    ARRAY_INSERT(all->v, all->count, at, tenant);
     return &all->v[at];
 }
 

@@ -3,6 +3,7 @@
 
 #include <stdlib.h>
 
+#include "needle/array.h"
 #include "needle/crc.h"
 #include "needle/err.h"
 
@@ -48,8 +49,7 @@ enum holder_role shard_record_role(const struct shard_record *r, uint32_t shard,
 
 static void remove_holder(struct shard_record *r, uint32_t at)
 {
-    r->count--;
-    memmove(&r->holders[at], &r->holders[at + 1], (r->count - at) * sizeof *r->holders);
+    ARRAY_REMOVE(r->holders, r->count, at);
 }
 
 static bool make_room(struct shard_record *r)

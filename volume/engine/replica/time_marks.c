@@ -5,6 +5,8 @@
 #include <stdbool.h>
 #include <string.h>
 
+#include "needle/array.h"
+
 static bool is_pinned(const struct time_mark *mark, const uint64_t *pinned_ns, size_t count)
 {
     for (size_t i = 0; i < count; i++)
@@ -28,8 +30,7 @@ static void thin_out(struct time_marks *m, uint64_t entry_count, const uint64_t 
             goes = i;
         }
     }
-    m->count--;
-    memmove(&m->at[goes], &m->at[goes + 1], (m->count - goes) * sizeof m->at[0]);
+    ARRAY_REMOVE(m->at, m->count, goes);
 }
 
 void time_marks_add(struct time_marks *m, struct time_mark mark, const uint64_t *pinned_ns, size_t pinned_count)

@@ -155,8 +155,7 @@ static void remove_locked(struct shard_dir *d, struct stored_shard *f, bool ling
 
     CHECK(f->listed && d->table[at] == f);
     shard_dir_repay_locked(d, f->set_id);
-    d->count--;
-    memmove(d->table + at, d->table + at + 1, (d->count - at) * sizeof *d->table);
+    ARRAY_REMOVE(d->table, d->count, at);
     f->listed = false;
     f->lingers = lingers && f->state == SHARD_FILE_WHOLE;
     f->used_ms = clock_mono_ms();
@@ -175,9 +174,7 @@ int shard_dir_add(struct shard_dir *d, struct stored_shard *f)
     if (added) {
         uint32_t at = position(d, f->set_id, f->index);
 
-        memmove(d->table + at + 1, d->table + at, (d->count - at) * sizeof *d->table);
-        d->table[at] = f;
-        d->count++;
+        ARRAY_INSERT(d->table, d->count, at, f);
         f->listed = true;
         if (f->has_manifest)
             d->largest_shard_bytes = max_u64(d->largest_shard_bytes, shard_file_bytes(&f->manifest.geometry));
