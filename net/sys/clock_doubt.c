@@ -32,6 +32,7 @@ struct time_span guard_possible_span(const struct clock_guard *g)
         guard_widen(g, &span, g->system_ns);
     guard_widen(g, &span, g->others.earliest_ns);
     guard_widen(g, &span, g->others.latest_ns);
+    span.earliest_ns = min_u64(span.earliest_ns, guard_time_ns(g)); /* a span at the time 0 has looked empty */
     return span;
 }
 

@@ -10,6 +10,7 @@
 #include "needle/check.h"
 #include "net/sys/clock_checkpoint.h"
 #include "net/sys/credential_time.h"
+#include "net/sys/log.h"
 #include "net/sys/possible_times.h"
 
 #define HOUR_S           3600
@@ -436,6 +437,78 @@ static void readings_survive_as_text(void **state)
     assert_false(clock_reading_parse(BYTES_LIT("1 x 1"), &parsed));
 }
 
+/* The rules are checked at every use of the guard, and no clock, checkpoint or reading may be able to break them. */
+static uint64_t chance = 1, any_system_ns, any_mono_ns;
+
+static uint64_t draw(uint64_t count)
+{
+    chance = chance * UINT64_C(6364136223846793005) + 1;
+    return (chance >> 33) % count;
+}
+
+static uint64_t any_time_ns(void)
+{
+    static const uint64_t bases_ns[] = {0, 0, 1800000000 * NS_PER_S, INT64_MAX, UINT64_MAX};
+    static const uint64_t offsets_ns[] = {0, 0, 1, CLOCK_TOLERANCE_NS, CLOCK_TOLERANCE_NS + 1, HOUR_S * NS_PER_S, WEEK_NS};
+    uint64_t ns = bases_ns[draw(ARRAY_LEN(bases_ns))];
+
+    ns += offsets_ns[draw(ARRAY_LEN(offsets_ns))];
+    return ns - offsets_ns[draw(ARRAY_LEN(offsets_ns))];
+}
+
+static uint64_t read_any_system_ns(void *arg)
+{
+    (void)arg;
+    return any_system_ns;
+}
+
+static uint64_t read_any_mono_ns(void *arg)
+{
+    (void)arg;
+    return any_mono_ns;
+}
+
+static void take_any_event(void)
+{
+    uint64_t ns[6];
+
+    for (size_t i = 0; i < ARRAY_LEN(ns); i++)
+        ns[i] = any_time_ns();
+    const struct clock_checkpoint checkpoint = {ns[0], ns[1], ns[2], ns[3], ns[4]};
+    const struct clock_reading reading = {ns[0], ns[1], draw(2), ns[2], ns[3]};
+    const struct clock_ballot ballot = {ns, ns + 3 * draw(2), 2, 3, cluster_clock_role() == CLOCK_VOTER};
+    uint64_t event = draw(20);
+
+    if (event == 0) {
+        cluster_clock_resume((enum clock_role)(CLOCK_ALONE + draw(3)), &checkpoint);
+    } else if (event < 6) {
+        any_system_ns = ns[0];
+    } else if (event < 10) {
+        any_mono_ns += ns[0] % WEEK_NS;
+    } else if (cluster_clock_role() == CLOCK_FOLLOWER) {
+        cluster_clock_hear(reading);
+    } else {
+        cluster_clock_vote(&ballot);
+    }
+}
+
+static void no_input_breaks_the_rules(void **state)
+{
+    static const struct clock_ops ops = {.wall_ns = read_any_system_ns, .mono_ns = read_any_mono_ns};
+
+    (void)state;
+    log_threshold = LOG_ERROR;
+    clock_set_ops(&ops);
+    cluster_clock_start(CLOCK_ALONE, 0);
+    for (unsigned i = 0; i < 500000; i++) {
+        take_any_event();
+        struct clock_reading r = cluster_clock_reading();
+
+        assert_true(r.behind_ns <= r.time_ns);
+        assert_true(r.expiry_ns <= r.time_ns - r.behind_ns);
+    }
+}
+
 int main(void)
 {
     static const struct clock_ops ops = {.wall_ns = system_ns, .mono_ns = mono_ns};
@@ -461,6 +534,7 @@ int main(void)
         cmocka_unit_test(a_jump_back_revives_no_credential),
         cmocka_unit_test(a_session_has_its_life_by_both_times),
         cmocka_unit_test(readings_survive_as_text),
+        cmocka_unit_test(no_input_breaks_the_rules), /* the last, because it replaces the clocks */
     };
 
     clock_set_ops(&ops);
