@@ -397,7 +397,6 @@ int object_attempt_start(struct object_op *op, const struct http_call_ops *ops)
         .tenant = r->tenant,
         .body = r->body,
         .body_count = r->body_count,
-        .lends_body = r->lends_body,
         .more = r->produce != NULL ? on_more : NULL,
         .room = r->room != NULL ? offer_room : NULL,
         .on_progress = on_progress,

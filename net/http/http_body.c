@@ -9,7 +9,6 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/http/http_conn.h"
-#include "net/http/http_loan.h"
 
 static bool is_unwanted(const struct http_exchange *x)
 {
@@ -148,17 +147,6 @@ static enum feed feed_direct(struct http_conn *c, struct http_exchange *x, const
     return f;
 }
 
-/* Like sock_recv().  A loan that has ended counts as a reset, because its client has given up. */
-static ssize_t receive(struct http_conn *c, const struct exchange_body *b, void *out, size_t n)
-{
-    if (b->loan_token.n == 0)
-        return sock_recv(&c->sock, out, n);
-    if (http_loan_copy(b->loan_token, b->left, out, n))
-        return (ssize_t)n;
-    errno = ECONNRESET;
-    return -1;
-}
-
 bool body_read(struct http_conn *c, struct http_exchange *x)
 {
     if (is_unwanted(x) && !x->req.head.chunked)
@@ -171,7 +159,7 @@ bool body_read(struct http_conn *c, struct http_exchange *x)
         void *direct = direct_room(x, &room);
         if (direct != NULL && want > room)
             want = room;
-        ssize_t n = receive(c, &x->body, direct != NULL ? direct : scratch, want);
+        ssize_t n = sock_recv(&c->sock, direct != NULL ? direct : scratch, want);
         if (n <= 0)
             return conn_received(c, n) || any;
         any = true;

@@ -85,17 +85,6 @@ static void frame_body(struct client_conn *conn, const struct http_head *head)
     }
 }
 
-/* The server asks for a body that was lent, so it is in another process. */
-static int send_lent_body(struct client_conn *conn)
-{
-    uint64_t copied_bytes = http_loan_end(&conn->call->loan);
-
-    if (copied_bytes != 0)
-        return DFS_EPROTO;
-    client_conn_send_on(conn);
-    return 0;
-}
-
 /* 0, DFS_ESHORT (more bytes needed), or what the call fails with.  May have called back. */
 static int take_head(struct client_conn *conn, struct bytes *in)
 {
@@ -111,10 +100,6 @@ static int take_head(struct client_conn *conn, struct bytes *in)
         if (call->on_interim != NULL)
             call->on_interim(call->arg);
         return 0;
-    }
-    if (head.status == 100 && call->loan.is_offered) {
-        conn->answer_begun = in->n > 0;
-        return send_lent_body(conn);
     }
     if (head.status < 200)
         return head.status == 101 || ++conn->interims > CLIENT_INTERIM_MAX ? DFS_EPROTO : 0;
@@ -181,8 +166,6 @@ static void conn_answered(struct client_conn *conn, size_t leftover)
     struct http_client *c = conn->client;
     struct http_call *call = conn->call;
     struct client_peer *peer = conn->peer;
-
-    call->sent_bytes += http_loan_end(&call->loan);
     bool all_sent = call->sent_bytes == call->send_bytes && !conn->send_failed;
 
     if (conn->keep && leftover == 0 && all_sent && !c->closing && (!conn->mux_after || conn_multiplex(conn))) {

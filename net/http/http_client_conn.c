@@ -82,10 +82,8 @@ static void all_remove(struct client_conn *conn)
 
 void client_conn_detach(struct client_conn *conn)
 {
-    if (conn->call != NULL) {
-        conn->call->sent_bytes += http_loan_end(&conn->call->loan);
+    if (conn->call != NULL)
         conn->call->conn = NULL;
-    }
     conn->call = NULL;
 }
 
@@ -144,9 +142,8 @@ static size_t next_piece(struct http_call *call, uint64_t off, struct iovec *iov
 static size_t send_iov(struct http_call *call, struct iovec *iov)
 {
     uint64_t skip = call->sent_bytes;
-    uint32_t piece_count = call->loan.is_offered ? 0 : call->piece_count;
     size_t n = 0;
-    for (uint32_t i = 0; i <= piece_count && n < CLIENT_IOV_MAX; i++) {
+    for (uint32_t i = 0; i <= call->piece_count && n < CLIENT_IOV_MAX; i++) {
         struct bytes b = i == 0 ? bytes_of(call->text, call->text_n) : call->pieces[i - 1];
         if (skip >= b.n) {
             skip -= b.n;
@@ -171,7 +168,7 @@ static void conn_send(struct client_conn *conn)
     while (call->sent_bytes < call->send_bytes && !blocked) {
         struct iovec iov[CLIENT_IOV_MAX];
         size_t asked = 0, count = send_iov(call, iov);
-        if (count == 0) /* http_call_send_on() follows, or the body is lent */
+        if (count == 0) /* http_call_send_on() follows */
             break;
         for (size_t i = 0; i < count; i++)
             asked += iov[i].iov_len;
@@ -197,21 +194,12 @@ void client_conn_send_on(struct client_conn *conn)
 
 /* ---- a call on a connection ---- */
 
-/* Each attempt has its own token, so that the server's request for an earlier one cannot copy from it. */
-static void lend_body(struct http_call *call)
-{
-    http_loan_offer(&call->loan, call->pieces, call->piece_count);
-    memcpy(call->text + call->loan_token_at, call->loan.token, RAND_TEXT_BYTES);
-}
-
 static void conn_begin(struct client_conn *conn)
 {
     conn->state = CONN_BUSY;
     conn->send_failed = false;
     client_answer_begin(conn);
     client_request_renew_token(conn->call);
-    if (conn->call->loan_token_at != 0)
-        lend_body(conn->call);
     conn->call->silence.acknowledged_bytes = conn->call->silence.shared_bytes = 0;
     conn_send(conn);
 }

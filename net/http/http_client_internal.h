@@ -19,7 +19,6 @@
 
 #include "net/http/handshake_grace.h"
 #include "net/http/http_client.h"
-#include "net/http/http_loan.h"
 #include "net/load/fair_queue.h"
 #include "net/mux.h"
 #include "net/sys/sock.h"
@@ -101,9 +100,7 @@ struct http_call {
     int (*more)(void *arg, struct http_call *call, uint64_t off, struct bytes *out);
     size_t (*room)(void *arg, void **p);
     uint64_t send_bytes; /* head and body */
-    uint64_t sent_bytes; /* includes what was copied from a loan once that has ended */
-    size_t loan_token_at; /* in the text; 0: the body is not lent */
-    struct http_loan loan; /* offered only while the call is on a connection */
+    uint64_t sent_bytes;
 };
 
 enum conn_state { CONN_CONNECTING, CONN_ABANDONED, CONN_IDLE, CONN_BUSY };

@@ -94,17 +94,6 @@ static bool begins_with_token(struct bytes headers)
     return headers.n > start.n && memcmp(headers.p, start.p, start.n) == 0;
 }
 
-#define LOAN_LINES_START "Expect: 100-continue\r\n" HTTP_LOAN_HEADER ": "
-
-/* Leaves room for the token, which is new each time that the call is sent. */
-static char *put_loan_lines(struct http_call *call, char *w)
-{
-    w = stpcpy(w, LOAN_LINES_START);
-    call->loan_token_at = (size_t)(w - call->text);
-    memset(w, '0', RAND_TEXT_BYTES);
-    return stpcpy(w + RAND_TEXT_BYTES, "\r\n");
-}
-
 #define PROOF_LINES_MAX (2 * sizeof PROOF_HEADER ": \r\n" + PROOF_TEXT_MAX + PROOF_LEGACY_TEXT_MAX)
 
 /* Writes the proofs at w, if the call has any, and the empty line. */
@@ -170,8 +159,7 @@ static int build_text(struct http_call *call, const struct http_call_request *re
     need += req->multiplex ? sizeof MUX_OFFER_LINE : 0;
     need += req->asks_progress ? sizeof PROGRESS_OFFER_LINE : 0;
     need += with_tenant ? sizeof TENANT_LINE_START "\r\n" + strlen(req->tenant) : 0;
-    need += req->lends_body ? sizeof LOAN_LINES_START "\r\n" + RAND_TEXT_BYTES : 0;
-    call->multiplex = req->multiplex && !req->lends_body && need + body_bytes <= MUX_MESSAGE_MAX;
+    call->multiplex = req->multiplex && need + body_bytes <= MUX_MESSAGE_MAX;
     if (!ARRAY_RESERVE(call->text, call->text_cap, max_u64(need, 512)))
         return DFS_ENOMEM;
     char *w = put(call->text, method, strlen(method));
@@ -196,9 +184,6 @@ static int build_text(struct http_call *call, const struct http_call_request *re
         w = stpcpy(w, "\r\n");
     }
     w = put(w, req->headers.p, req->headers.n);
-    call->loan_token_at = 0;
-    if (req->lends_body)
-        w = put_loan_lines(call, w);
     call->target_n = req->target.n;
     call->token = (struct call_token){.longer_s = token_wait_s(req, body_bytes), .is_submit = req->is_submit};
     if (foreign == NULL && !begins_with_token(req->headers))

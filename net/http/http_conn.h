@@ -198,10 +198,9 @@ struct exchange_body {
     bool paused;    /* the handler said DFS_EAGAIN */
     bool resumed;   /* http_req_resume() while on_body was running */
     bool unwanted;  /* read and dropped */
-    bool continued; /* 100 was sent, or the body is lent */
+    bool continued; /* 100 was sent */
     uint64_t left;  /* identity: bytes to come */
     uint64_t skipped;
-    struct bytes loan_token; /* not empty: the body is copied from that loan (http_loan.h) */
     struct http_chunked chunked;
 };
 

@@ -5,7 +5,6 @@
 
 #include "needle/check.h"
 #include "net/http/http_conn.h"
-#include "net/http/http_loan.h"
 #include "net/sys/clock.h"
 
 static void init_exchange(struct http_conn *c, struct http_exchange *x)
@@ -137,33 +136,13 @@ static enum step step_receive(struct http_conn *c, struct http_exchange *x)
     return body_read(c, x) ? STEP_AGAIN : STEP_WAIT;
 }
 
-/* The client waits to be asked for its body, which is not necessary if it is in this process and has lent it. */
-static void borrow_or_ask(struct http_conn *c, struct http_exchange *x)
-{
-    struct bytes token = http_header_get(&x->req.head, HTTP_LOAN_HEADER);
-
-    if (token.n == 0 || x->req.head.chunked || !http_loan_exists(token, x->body.left)) {
-        send_continue(c, x);
-        return;
-    }
-    x->body.loan_token = token;
-    x->body.continued = true;
-}
-
-/* No event of the socket announces the rest of a lent body, so the connection asks for another turn. */
-static enum step step_copy(struct http_conn *c, struct http_exchange *x)
-{
-    body_read(c, x);
-    return x->body.phase == BODY_COMING && !x->body.paused ? STEP_YIELD : STEP_AGAIN;
-}
-
 /* What of the body is in the buffer already. */
 static enum step step_body(struct http_conn *c, struct http_exchange *x)
 {
     if (x->body.paused || (x->req.replied && x->close_after))
         return STEP_WAIT;
     if (x->req.head.expect_continue && !x->body.continued && !x->req.replied && x->req.body_bytes == 0 && conn_buffered(c) == 0) {
-        borrow_or_ask(c, x);
+        send_continue(c, x);
         return STEP_AGAIN;
     }
     if (!x->req.head.chunked && x->body.left == 0) { /* the handler took the last bytes, but wanted to be asked again */
@@ -187,8 +166,6 @@ static enum step step_body(struct http_conn *c, struct http_exchange *x)
         conn_refuse(c, 400, HTTP_BODY_TRUNCATED);
         return STEP_AGAIN;
     }
-    if (x->body.loan_token.n != 0)
-        return step_copy(c, x);
     return c->more ? step_receive(c, x) : STEP_WAIT;
 }
 

@@ -176,7 +176,7 @@ static void settle_body(struct http_exchange *x)
     bool none_yet = x->req.body_bytes == 0 && c->buf_pos == c->buf_len;
     bool unasked = x->req.head.expect_continue && !b->continued && none_yet;
     /* A client that waits for "100 Continue" may now send the body or not: the next bytes could be either. */
-    if (unasked || b->loan_token.n != 0 || (!x->req.head.chunked && b->left > c->lane->server->opts.skip_body_max))
+    if (unasked || (!x->req.head.chunked && b->left > c->lane->server->opts.skip_body_max))
         x->close_after = true;
     b->unwanted = true;
     b->paused = false;

@@ -318,7 +318,7 @@ int client_offload_start(struct http_call *call, const struct http_call_request 
 {
     struct http_client *c = call->client;
 
-    CHECK(c->workers != NULL && req->more == NULL && req->on_interim == NULL && !req->lends_body && req->deadline_ms == 0);
+    CHECK(c->workers != NULL && req->more == NULL && req->on_interim == NULL && req->deadline_ms == 0);
     struct http_transfer *t = transfer_new(req);
 
     if (t == NULL)
