@@ -128,8 +128,8 @@ timed('replicated writes', replicated)
 
 # More than the 64 connections that each loop has to a server for what others wait for, and fewer than the memory allows.
 for what, path in (('proxied files', far), ('files in chunks', file)):
-    # The other server verifies what it sends.  If all came at once, a slow machine could exceed the proxy's timeout of 10 s.
-    slow = SlowReaders(a, path, 200, at_once=5)
+    # The other server verifies what it sends.  Under TSan, all at once could exceed the proxy's timeout of 10 s.
+    slow = SlowReaders(a, path, 200, at_once=5 if o.scale == 'tsan' else None)
     c.equal(f'200 slow readers of {what}', slow.answers, {200})
     timed('  replicated writes beside them', replicated)
     timed('  another file in chunks', lambda: whole(file, block * 3))
