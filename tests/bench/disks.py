@@ -183,7 +183,7 @@ def details(r):
         theirs = [r.figure(test, 'nbdkit', name + '_us') for name in ('nbd', 'fio')]
         if None not in ours + theirs:
             cpu.append([test, ours, theirs, r.figure(test, 'dfs', 'iops') * sum(ours) / 1e6,
-                        os.cpu_count() * 1e6 / sum(ours) / r.figure(test, 'nbdkit', 'iops')])
+                        report.quotient(os.cpu_count() * 1e6, sum(ours) * r.figure(test, 'nbdkit', 'iops'))])
     needle = iops('write-4k-1', 'needle')
     round_trips = r.ratio(needle, iops('write-4k-1', 'null'))
     rows = [Row('time of a 4 KiB write and flush : a durable needle write', 1.3, r.ratio(needle, iops('write-4k-1', 'dfs')),

@@ -102,6 +102,11 @@ def run(o, names):
         run_section(o, name, max(1, min(1.5 * own_s + 30 * stretch, end - time.monotonic() - 0.7 * sum(later_s))), head)
 
 
+def is_complete(r: report.Records) -> bool:
+    has_figures = any(x['kind'] == 'dfs' and 'figures' in x for x in r.rows)
+    return has_figures and not any('error' in x for x in r.rows)
+
+
 def main():
     a = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     a.add_argument('--build', default=str(ROOT / 'build/release'), type=os.path.abspath)
@@ -138,7 +143,7 @@ def main():
     (readme / 'README.md').write_text(results_page.with_headlines((ROOT / 'README.md').read_text(), saved))
     print(scorecard if is_apart else '', *(f"{name}: {r.head['seconds']:.0f} s" for name, r in saved.items()), sep='\n')
     print(f"{pages / 'RESULTS.md'}: {(pages / 'RESULTS.md').stat().st_size:,} bytes")
-    incomplete = [name for name in paths if name not in saved or any('error' in x for x in saved[name].rows)]
+    incomplete = [name for name in paths if name not in saved or not is_complete(saved[name])]
     return f"incomplete; repeat with --only {','.join(incomplete)}" if incomplete else 0
 
 

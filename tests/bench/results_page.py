@@ -5,6 +5,8 @@ import math
 import pathlib
 import re
 import statistics
+from collections.abc import Mapping
+from typing import NamedTuple
 
 import disks
 import plot
@@ -24,8 +26,22 @@ is not touched beforehand: every server gets the same pause before its large wri
 peer, with the range of the rounds. A floor does only part of the work. **Bold marks each peer that beats dfs.** KB means 1,024 bytes, and MB
 1,000,000. [DESIGN.md](DESIGN.md#the-projects-own-measurements) has the rest of the method, and the commands."""
 
-# `targets` has ratios by peer, and None stands for the best one.  `headline` is the line's name in the README.
-Line = collections.namedtuple('Line', 'what test targets field less headline published', defaults=(None, {}, None, False, None, None))
+
+class Line(NamedTuple):
+    what: str
+    test: str | None = None
+    targets: Mapping[str | None, float] = {}  # ratios by peer; None stands for the best one
+    field: str | None = None
+    less: bool = False
+    headline: str | None = None  # its name in the README
+    published: object = None
+    publisher: str | None = None  # the system for which that figure was published
+
+    @property
+    def label(self) -> str:
+        return f'{self.publisher}: {self.what}' if self.publisher else self.what
+
+
 Table = collections.namedtuple('Table', 'heading section text unit peers lines floors field', defaults=({}, 'rate'))
 
 
@@ -103,27 +119,28 @@ TABLES = [
           `dfs benchmark` imitates Ceph's `rados bench`, which itself runs on one OSD that flushes. dfs reads from memory, whereas
           Ceph does not cache what it writes.""",
           'load', ('ceph',),
-          [*(Line(f"SeaweedFS: {op} {'1 KB' if size == 1024 else '1 MB'}, {c} clients, files/s", f'{op}-{size}-{c}', published=figure)
+          [*(Line(f"{op} {'1 KB' if size == 1024 else '1 MB'}, {c} clients, files/s", f'{op}-{size}-{c}',
+                  published=figure, publisher='SeaweedFS')
              for (size, c, op), figure in published.BLOBS.items()),
-           *(Line(f'Ceph: {mode} 4 MiB, {c} clients, MiB/s', f'{mode}-{c}', published=figure)
+           *(Line(f'{mode} 4 MiB, {c} clients, MiB/s', f'{mode}-{c}', published=figure, publisher='Ceph')
              for (mode, c), figure in published.RADOS.items())]),
     Table('Reference workloads on a virtual disk', 'disk_reference',
           """Sheepdog 0.7.4 ran on six nodes with one SATA disk each. Here fio and iozone use ext4 on `nbdfuse`. Neither flushes, so nbdkit
           does not. Small reads may come from the memory of dfs.""",
           'load', ('nbdkit',),
-          [*(Line(f"Sheepdog: {'random read' if rw == 'randread' else 'four reads per write'}, 4 KiB, depth 10, IOPS", rw,
-                  published=published.SHEEPDOG_RANDOM[rw, 10]) for rw in ('randread', 'randrw')),
-           *(Line(f'Sheepdog: {op} 512 KiB, MiB/s', op, published=figure)
+          [*(Line(f"{'random read' if rw == 'randread' else 'four reads per write'}, 4 KiB, depth 10, IOPS", rw,
+                  published=published.SHEEPDOG_RANDOM[rw, 10], publisher='Sheepdog') for rw in ('randread', 'randrw')),
+           *(Line(f'{op} 512 KiB, MiB/s', op, published=figure, publisher='Sheepdog')
              for op, figure in zip(('write', 'read'), published.SHEEPDOG_SEQUENTIAL['512k'].split(' / ')))]),
     Table('Reference workloads on a mount', 'mount_reference',
           """CubeFS's fio lines run with 16 processes. The iozone lines (32 KiB) run with one thread as published for Quobyte / BeeGFS, and
           with 15 threads on each of 3 mounts as for BeeGFS. Writes end with `fsync`. fio reads from the disk, and iozone what it has just
           written.""",
           'operations/s', ('`weed mount`', 'MooseFS'),
-          [*(Line(f'CubeFS: {rw} {block}', rw, published=figures[2]) for (rw, block), figures in published.CUBEFS.items()),
-           *(Line(f'Quobyte / BeeGFS: {op}', f'{op} 1', published=published.IOZONE[1, 1][op])
+          [*(Line(f'{rw} {block}', rw, published=figures[2], publisher='CubeFS') for (rw, block), figures in published.CUBEFS.items()),
+           *(Line(op, f'{op} 1', published=published.IOZONE[1, 1][op], publisher='Quobyte / BeeGFS')
              for op in ('write', 'read', 'random read', 'random write')),
-           *(Line(f'BeeGFS, 3 mounts: {op}', f'{op} 3', published=published.IOZONE[3, 15][op])
+           *(Line(f'{op}, 3 mounts', f'{op} 3', published=published.IOZONE[3, 15][op], publisher='BeeGFS')
              for op in ('write', 'rewrite', 'read', 'reread'))]),
 ]
 
@@ -169,8 +186,8 @@ class Result:
         return math.inf if ratio is None else ratio
 
     def headline(self) -> str:
-        load = self.line.what.removeprefix('Sheepdog: ')  # the row would seem to measure that system
-        name = self.line.headline or f'{self.table.heading}: {load}'
+        """It omits the publisher, because the row would seem to measure that system."""
+        name = self.line.headline or f'{self.table.heading}: {self.line.what}'
         return name if len(self.rounds.get('dfs', ())) != 1 else f'{name} (one run)'
 
     def beats_dfs(self, kind):
@@ -210,7 +227,7 @@ def section(table, saved):
         return ['', '## ' + table.heading, '', 'This was not measured.']
     has_published, count = table.lines[0].published is not None, max(len(x.rounds.get('dfs', ())) for x in rows)
     head = [table.unit, *['published'] * has_published, 'dfs', *map(name_of, table.peers), 'ratio', *['floor'] * bool(table.floors)]
-    cells = [[x.line.what, *[x.line.published] * has_published, *map(x.figure, ('dfs', *table.peers)), x.ratio_text(),
+    cells = [[x.line.label, *[x.line.published] * has_published, *map(x.figure, ('dfs', *table.peers)), x.ratio_text(),
               *[x.floors()] * bool(table.floors)] for x in rows]
     picture = ['', '![Files written per second over time](cliff.svg)'] * (table.section == 'slow_disk')
     return ['', '## ' + table.heading, '', report.paragraph(f"{table.text} {f'{count} rounds' if count > 1 else 'One run'}."), '',
@@ -221,7 +238,7 @@ def losses(saved):
     lines = []
     for table in TABLES:
         lost = [x for x in results_of(table, saved) if x.peers and x.beats_dfs(x.peers[0])]
-        lines += [['' if i else table.heading, x.line.what, x.figure('dfs'), f'{name_of(x.peers[0])} {text_of(x.medians[x.peers[0]])}',
+        lines += [['' if i else table.heading, x.line.label, x.figure('dfs'), f'{name_of(x.peers[0])} {text_of(x.medians[x.peers[0]])}',
                    report.cell(x.ratio(x.peers[0]))] for i, x in enumerate(lost)]
     return report.table(['section', 'load', 'dfs', 'best peer', 'ratio'], lines)
 
@@ -249,7 +266,7 @@ def target_rows(x):
         kind = kind or (x.peers or x.table.peers)[0]
         floors = [f'; floor {report.cell(x.ratio(kind, floor))}: {name}' for floor, name in x.table.floors.items()
                   if floor != kind and x.beats_dfs(floor)]
-        yield Row(f'{x.line.what}, dfs : {x.table.floors.get(kind) or name_of(kind)}', target, x.ratio(kind), x.line.less,
+        yield Row(f'{x.line.label}, dfs : {x.table.floors.get(kind) or name_of(kind)}', target, x.ratio(kind), x.line.less,
                   detail=f"{text_of(x.medians.get('dfs'))} : {text_of(x.medians.get(kind))}{''.join(floors)}")
 
 

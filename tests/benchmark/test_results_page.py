@@ -62,6 +62,16 @@ for worst, figure in ('list of 1,000, 4 clients', 20), ('list of 1,000, CPU ms',
     status, page, readme = render()
     c.ok(f'the README adds only the worst line: {worst}', f'| S3: {worst} | {figure:,} |' in readme and readme.count('| S3: ') == 1, readme)
 
+save(s3, lambda kind, _: [] if kind == 'dfs' else [200])
+c.equal('a section without figures of dfs fails', render()[0], 1)
+save(s3, lambda *_: [200])
+
+disks = next(table for table in TABLES if table.section == 'disks')
+idle = dict.fromkeys(('iops', 'nbd_us', 'server_us', 'fio_us'), 0)
+save(disks, lambda *_: [200], *({'test': 'read-1m-overwritten', 'kind': kind, 'round': 0, 'figures': idle} for kind in ('dfs', 'nbdkit')))
+status, page, readme = render()
+c.equal('rates of 0 are rendered', status, 0)
+
 save(s3, lambda *_: [1], program='another')
 c.equal('figures of two programs are refused', render(), (1, page, readme))
 c.done()
