@@ -21,7 +21,7 @@ from kit.dat import key_of, volume_of
 from kit.files import directory_digest
 from kit.node import Server
 from kit.system import run, temp_dir, weed_binary
-from kit.tls import Site
+from kit.tls import TlsDirectory
 from kit.wait import wait_for
 
 o = arguments(__doc__)
@@ -254,7 +254,7 @@ def a_lone_server_hides_volumes(c, mode):
 
 
 def with_keys_and_tls(c):
-    site, directory = Site(o.dfs), temp_dir()
+    site, directory = TlsDirectory(o.dfs), temp_dir()
     server = site.server('-master.growth.copy1=1')
     path = site.put(server.master, b'secret')
     server.end()

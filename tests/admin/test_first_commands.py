@@ -7,7 +7,7 @@ import re
 import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.backup.site import Site, advice_in
+from kit.backup.site import GatewayCluster, advice_in
 from kit.checks import Checks, arguments
 from kit.fs.faults import DrivenMount
 from kit.system import run, temp_dir
@@ -81,7 +81,7 @@ def policies(s):
         c.ok(f'a policy with {change}', re.search('Statement 2: .*' + wanted, body.decode()), body)
 
 
-with Site(o.dfs) as site:
+with GatewayCluster(o.dfs) as site:
     node, journal_dir = site[0], temp_dir()
     node.peers = [f'localhost:{node.port}.{node.grpc}']  # the only peer, by another name than -ip
     node.options += ['-dataCenter=north', f'-volume.journalDir={journal_dir}']

@@ -8,7 +8,7 @@ import subprocess
 import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.backup.site import BUCKET, Site
+from kit.backup.site import BUCKET, GatewayCluster
 from kit.checks import Checks, arguments, run_cases
 from kit.fs.faults import DrivenMount
 from kit.system import temp_dir
@@ -84,7 +84,7 @@ def recovery_points(c):
 
 
 checks = Checks()
-with Site(o.dfs) as s:
+with GatewayCluster(o.dfs) as s:
     s.begin()
     run_cases(checks, [disks, file_systems, objects_and_blobs, recovery_points])
 checks.done()

@@ -9,7 +9,7 @@ import shutil
 import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.backup.site import KINDS, Site
+from kit.backup.site import KINDS, GatewayCluster
 from kit.checks import Checks, arguments, run_cases
 from kit.client import NoResponse
 from kit.manual import commands
@@ -52,7 +52,7 @@ def a_cluster_without_keys_returns(c, mode):
         return len(json.loads(shell('a listing', f'restic snapshots --quiet --json --path {path}')))
 
     nightly = NIGHTLY.replace('dfs backup', 'dfs backup -keep 7d') if mode == 'points' else NIGHTLY
-    with Site(o.dfs).begin() as s:
+    with GatewayCluster(o.dfs).begin() as s:
         names = s.create_all()
         shell('the first night', f'mkdir /backup /srv; restic init; {nightly}')
         names += s.create_all(len(KINDS))
@@ -65,7 +65,7 @@ def a_cluster_without_keys_returns(c, mode):
         c.equal('it is uploaded, and nothing expires', snapshots('/backup/dfs'), before + 1)
         shell('the latest snapshot has other data', 'restic backup /srv/other')
     shutil.rmtree(top + '/backup')
-    with Site(o.dfs) as s:
+    with GatewayCluster(o.dfs) as s:
         shell('the restore', RESTORE)
         s[0].data, s[0].mdir = top + '/srv/new', None
         s.up(0)[0].wait_serving()

@@ -16,7 +16,7 @@ sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.client import ask
 from kit.s3.servers import S3Server
 from kit.system import ROOT, run, temp_dir
-from kit.tls import Site
+from kit.tls import TlsDirectory
 from servers import HERE, Running
 
 KIB, MIB = 1 << 10, 1 << 20
@@ -56,7 +56,7 @@ class Subject(NamedTuple):
 @contextlib.contextmanager
 def filled(dfs: str, scheme: str) -> Iterator[Subject]:
     options = ['-volume.writeCache=on', '-master.volumeSizeLimitMB=1024']
-    site = Site(dfs) if scheme == 'https' else None
+    site = TlsDirectory(dfs) if scheme == 'https' else None
     if site:
         options += [f'-s3.cert.file={site.path("tls/node.crt")}', f'-s3.key.file={site.path("tls/node.key")}']
     server = S3Server(dfs, options, directory=site.directory if site else None)

@@ -20,7 +20,7 @@ from kit.security.bad_clients import FULL, BadClients, bound_mb
 from kit.client import get
 from kit.node import Server
 from kit.system import temp_dir
-from kit.tls import BYTES, Site, exchange
+from kit.tls import BYTES, TlsDirectory, exchange
 
 CIPHER = 'TLS_AES_128_GCM_SHA256'
 ROUND_S = 0.17  # wrk looks every 0.1 s whether it is to end
@@ -128,7 +128,7 @@ def token_row(setup):
 
 
 def tls_row(setup, size, name, target):
-    site = Site(setup.dfs)
+    site = TlsDirectory(setup.dfs)
     s = site.server()
     names = write_list(site.directory, [site.put(s.master, os.urandom(size + i)) for i in range(FILES)])
     kernel = json.loads(site.ask(s.volume, '/status')[1])['Tls']['Kernel']
@@ -155,7 +155,7 @@ def timed_row(what, request):
 
 
 def bad_client_rows(dfs):
-    site = Site(dfs)
+    site = TlsDirectory(dfs)
     with on_cores(OURS):
         s = site.server('-idleTimeout=600', f'-volume.loops={len(OURS)}')  # the first must not be closed before the last has come
     paths, writer = [site.put(s.master, os.urandom(1024)) for _ in range(FILES)], site.client(s.volume)

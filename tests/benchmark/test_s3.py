@@ -11,7 +11,7 @@ from kit import simulation
 from kit.checks import Checks, arguments
 from kit.s3.servers import ADMIN_ENVIRONMENT, S3Cluster, S3Server
 from kit.system import free_port, run
-from kit.tls import Site
+from kit.tls import TlsDirectory
 
 o = arguments(__doc__)
 simulation.set_latency(2000)  # so that a load for some time has few requests
@@ -89,7 +89,7 @@ def several_servers():
 
 
 def https():
-    site = Site(o.dfs)
+    site = TlsDirectory(o.dfs)
     server = S3Server(o.dfs, [f'-s3.cert.file={site.path("tls/node.crt")}', f'-s3.key.file={site.path("tls/node.key")}'])
     server.tls = site.trust
     with server.up():

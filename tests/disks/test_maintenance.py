@@ -16,7 +16,7 @@ from kit.cluster import ReplicaCluster
 from kit.nbd import BLOCK, Disks, Gateway
 from kit.node import Master, VolumeServer
 from kit.system import run
-from kit.tls import Site
+from kit.tls import TlsDirectory
 from kit.vdisk.checker import DiskChecker, stamped
 from kit.vdisk.writer import Load
 from kit.wait import wait_for
@@ -176,7 +176,7 @@ def keys_and_tls(c):
     def sets():
         return json.loads(site.ask(master.master, '/vol/sets')[1] or '{}')
 
-    site = Site(o.dfs)
+    site = TlsDirectory(o.dfs)
     site.trust = site.context('tls')
     key('new')
     env = {f'WEED_HTTPS_{role}_CA': site.path('tls/ca.crt') for role in ('MASTER', 'VOLUME')}

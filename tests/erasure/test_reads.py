@@ -25,7 +25,7 @@ from kit.keys import Keys
 from kit.network import make_network
 from kit.node import Master, VolumeServer
 from kit.system import run, temp_dir
-from kit.tls import Site
+from kit.tls import TlsDirectory
 from kit.wait import PATIENCE_S, wait_for
 
 o = arguments(__doc__)
@@ -220,7 +220,7 @@ def a_download_outlasts_its_shard_set(c):
 
 
 def with_keys_and_tls(c):
-    site, keys, rng = Site(o.dfs), Keys(o.dfs), random.Random(seed)
+    site, keys, rng = TlsDirectory(o.dfs), Keys(o.dfs), random.Random(seed)
     with open(site.path('security.toml'), 'a') as f:
         f.write(pathlib.Path(keys.toml).read_text())
     shutil.copy(keys.file, site.directory)

@@ -15,7 +15,7 @@ import sys
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases, seed_of
 from kit.fs import trees
-from kit.fs.clones import Site
+from kit.fs.clones import CsiDeployment
 from kit.fs.csi import FILE_SYSTEM, MB, READ_ONLY, Controller, from_snapshot, from_volume, outcome
 from kit.fs.mounts import Mount, isolate, mount_point
 from kit.fs.servers import FsServer
@@ -67,7 +67,7 @@ def a_killed_command_is_resumed_or_removed(c):
             c.equal(f'resumed after read {nth}', trees.differences(s.path(target), tree), [])
         return status != 0
 
-    with Site(o.dfs) as s, concurrent.futures.ThreadPoolExecutor(8) as pool:
+    with CsiDeployment(o.dfs) as s, concurrent.futures.ThreadPoolExecutor(8) as pool:
         volume, tree = s.filled('source', rng)
         reads, kills = itertools.count(rng.randrange(1, 5), 4), []
         while all(kills):
@@ -102,7 +102,7 @@ def a_removal_follows_earlier_requests(c):
 
 
 def a_lone_pin_makes_no_clone(c):
-    with Site(o.dfs) as s:
+    with CsiDeployment(o.dfs) as s:
         volume, target = s.controller.new_volume('source'), 'kubernetes/clone'
         for nth in itertools.count(5, 4):
             run(['strace', '-o/dev/null', f'--inject=/^recv:signal=KILL:when={nth}', *s.command('fs', 'clone', volume, target)], PATIENCE_S)
@@ -121,7 +121,7 @@ def a_killed_controller_leaks_nothing(c):
         kills = next(i for i in itertools.count() if not controller.is_killed('/^recv', 5 + 7 * i, lambda: outcome(call)))
         c.ok(f'{begin.__name__} {values[0]} was killed', kills > 0)
 
-    with Site(o.dfs) as s:
+    with CsiDeployment(o.dfs) as s:
         controller = s.controller
         volume, tree = s.filled('source', rng)
         before = s.state()
@@ -138,7 +138,7 @@ def a_killed_controller_leaks_nothing(c):
 
 
 def copies_run_in_the_background(c):
-    with Site(o.dfs) as s:
+    with CsiDeployment(o.dfs) as s:
         controller = s.controller
         volume, tree = s.filled('source', rng)
         create = functools.partial(controller.create, source=from_volume(volume))
@@ -189,7 +189,7 @@ def free_bytes(s):
 
 
 def a_clone_leaves_room_for_other_tenants(c):
-    s = Site(o.dfs)
+    s = CsiDeployment(o.dfs)
     with small_disk('384m') as s.server.data, s:
         volume, web = s.controller.new_volume('db', size=200 * MB), s.path(s.server.create('kubernetes/web'))
         (web / 'page').write_bytes(bytes(MB))
@@ -231,7 +231,7 @@ def a_clone_has_garbage_released_but_no_trash(c, undo_days):
 
 
 def a_copy_that_loses_its_room_is_removed(c):
-    s = Site(o.dfs)
+    s = CsiDeployment(o.dfs)
     with small_disk('2g') as s.server.data, s:
         volume, _ = s.filled('source', rng, large_bytes=2 * MB)
         source = s.path(volume)
@@ -260,7 +260,7 @@ def an_unfinished_clone_keeps_its_claim_and_its_source(c):
         status, output = s.server.fs('clone', *line)
         c.ok(words, status == 1 and words in output, output)
 
-    with Site(o.dfs) as s:
+    with CsiDeployment(o.dfs) as s:
         volume, tree = s.filled('source', rng)
         used, snapshot = s.server.report('info', volume)['Bytes'], s.controller.new_snapshot('night', volume)
         leave_unfinished(s, 'clone', source=from_snapshot(snapshot))
@@ -280,7 +280,7 @@ def an_unfinished_clone_keeps_its_claim_and_its_source(c):
 
 
 def a_corrupt_source_is_never_published(c):
-    with Site(o.dfs) as s:
+    with CsiDeployment(o.dfs) as s:
         volume, content = s.controller.new_volume('source'), rng.randbytes(2 * MB)
         (s.path(volume) / 'ledger').write_bytes(content)
         before = s.state()
@@ -307,7 +307,7 @@ def a_corrupt_source_is_never_published(c):
 
 def a_restored_cluster_resumes_its_clones(c):
     backup = temp_dir()
-    with Site(o.dfs) as s:
+    with CsiDeployment(o.dfs) as s:
         volume, tree = s.filled('source', rng)
         early = s.controller.new_snapshot('early', volume)
         (s.path(volume) / 'more').write_bytes(rng.randbytes(MB))
@@ -317,7 +317,7 @@ def a_restored_cluster_resumes_its_clones(c):
         s.must('purge', 'fs://kubernetes')
         s.must('backup', backup)
         late = s.controller.new_snapshot('late', volume)
-    s = Site(o.dfs)
+    s = CsiDeployment(o.dfs)
     status, output = run([o.dfs, 'restore', f'-dir={s.server.data}', f'-mdir={s.server.mdir}', backup], PATIENCE_S)
     c.ok('the restore', status == 0, output)
     with s:
@@ -334,7 +334,7 @@ def a_restored_cluster_resumes_its_clones(c):
 
 
 def a_claim_has_at_most_256_snapshots(c):
-    with Site(o.dfs) as s:
+    with CsiDeployment(o.dfs) as s:
         volume, codes = s.controller.new_volume('source'), []
         for first in range(0, 260, 65):
             codes += [call.code() for call in [s.controller.snapshot(f's{i}', volume) for i in range(first, first + 65)]]
@@ -343,7 +343,7 @@ def a_claim_has_at_most_256_snapshots(c):
 
 
 def a_holder_of_0_4_0_serves_a_clone(c):
-    s = Site(o.dfs)
+    s = CsiDeployment(o.dfs)
     s.server.dfs = released_program('c2cc18f6')
     with s:
         volume, tree = s.filled('source', rng)

@@ -13,7 +13,7 @@ import sys
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases, seed_of
 from kit.fs import trees
-from kit.fs.clones import Site
+from kit.fs.clones import CsiDeployment
 from kit.fs.csi import FILE_SYSTEM, MB, READ_ONLY, WRITABLE, capability, from_snapshot, from_volume, outcome
 from kit.fs.mounts import error_of, isolate
 from kit.grpc_client import fields_of
@@ -220,7 +220,7 @@ def a_class_names_a_collection(c):
             Code.ALREADY_EXISTS)
 
 
-with Site(o.dfs) as s:
+with CsiDeployment(o.dfs) as s:
     server, controller = s.server, s.controller
     run_cases(checks, [the_command_copies_everything, a_replaced_source_is_another_source, a_snapshot_outlives_its_claim,
                        snapshots_are_listed_in_pages, simultaneous_snapshots_share_no_name, bad_input_changes_nothing,

@@ -16,14 +16,14 @@ from kit.checks import Checks, arguments, run_cases, seed_of
 from kit.fs.mounts import Mount, error_of, isolate, opened
 from kit.fs.servers import FsServer
 from kit.system import temp_dir
-from kit.tls import Site
+from kit.tls import TlsDirectory
 from kit.wait import PATIENCE_S, wait_for
 
 o = arguments(__doc__)
 checks = Checks()
 isolate(checks)
 rng = random.Random(seed_of('mount loops'))
-SECURITY = '-security=' + Site(o.dfs).path('security.toml')
+SECURITY = '-security=' + TlsDirectory(o.dfs).path('security.toml')
 MIB = 1 << 20
 LOOPS = 3
 

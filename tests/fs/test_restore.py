@@ -20,7 +20,7 @@ from kit.fs.servers import FsServer
 from kit.release import released_program
 from kit.s3.servers import S3Cluster, S3Server
 from kit.system import free_port, run, small_disk, temp_dir
-from kit.tls import Site
+from kit.tls import TlsDirectory
 from kit.wait import eventually
 
 o = arguments(__doc__)
@@ -242,7 +242,7 @@ def serve_files(node):
 
 
 def three_nodes_with_keys_and_tls(c):
-    tls = Site(o.dfs)
+    tls = TlsDirectory(o.dfs)
     status, text = run([o.dfs, 'key', 'new'], cwd=tls.directory)
     assert status == 0, text
     with open(tls.path('security.toml'), 'a') as f:

@@ -14,7 +14,7 @@ from kit.fs import trees
 from kit.fs.mounts import Mount, error_of, isolate, mount_point, mounted
 from kit.fs.servers import FsGateway, FsServer
 from kit.system import run, small_disk, temp_dir
-from kit.tls import Site
+from kit.tls import TlsDirectory
 
 o = arguments(__doc__)
 checks = Checks()
@@ -87,7 +87,7 @@ def a_full_store_gives_enospc_and_can_be_emptied(c, has_key):
 
 
 def a_mount_uses_tls(c):
-    site = Site(o.dfs)
+    site = TlsDirectory(o.dfs)
     security = '-security=' + site.path('security.toml')
     with FsServer(o.dfs, [security]).start() as server:
         server.wait('a file system', lambda: server.fs('create', 'home', security)[0] == 0)

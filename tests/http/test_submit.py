@@ -20,7 +20,7 @@ from kit.cluster import MASTER_OPTIONS, SERVER_OPTIONS, Cluster
 from kit.grpc_client import VOLUME, Peer, message
 from kit.node import Server
 from kit.system import run, temp_dir
-from kit.tls import Site
+from kit.tls import TlsDirectory
 from kit.tokens import KEYS, READ_KEY, STRANGE_KEY, WRITE_KEY, ask_signed, bearer, cluster_key, token, token_in, write_toml
 from kit.wait import PATIENCE_S, eventually, wait_for
 
@@ -214,7 +214,7 @@ def master_without_http(c):
 
 
 def client_certificates(c):
-    site = Site(o.dfs)
+    site = TlsDirectory(o.dfs)
     settings = pathlib.Path(site.path('security.toml'))
     settings.write_text(settings.read_text().replace('[https.master]', '[https.master]\nca = "tls/ca.crt"'))
     s = site.server(*SMALL_SERVER)

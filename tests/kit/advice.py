@@ -3,7 +3,7 @@ import abc
 import time
 from typing import NoReturn
 
-from kit.backup.site import Site, advice_in
+from kit.backup.site import GatewayCluster, advice_in
 
 ADVICE_ROUNDS, ADVICE_PAUSE_S = 30, 5
 
@@ -13,7 +13,7 @@ class Violation(Exception):
 
 
 class AdvisedOperator(abc.ABC):
-    site: Site
+    site: GatewayCluster
     situation = 'a new cluster'
     has_restarted_gateways = True  # all of them, since the masters have lost their state
 

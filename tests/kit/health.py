@@ -6,7 +6,7 @@ import time
 
 from kit.client import ask, json_of
 from kit.system import run
-from kit.tls import Site
+from kit.tls import TlsDirectory
 
 VERDICTS = ['fine', 'at risk', 'unreadable']
 FINE, AT_RISK, UNREADABLE = range(3)
@@ -18,8 +18,8 @@ def plain(text):
 
 
 def with_tls(s, days):
-    """Starts the cluster with a certificate that ends in so many days.  Returns its tls.Site."""
-    site = Site(s.dfs)
+    """Starts the cluster with a certificate that ends in so many days.  Returns its tls.TlsDirectory."""
+    site = TlsDirectory(s.dfs)
     site.cert('-days=90', '127.0.0.1', days_ago=90 - days)
     for n in s.everybody():
         n.directory = site.directory
@@ -28,7 +28,7 @@ def with_tls(s, days):
 
 
 class HealthCheck:
-    """Checks one Cluster.  `site` is its tls.Site if it has TLS.  `seconds` lists how long each state took to show everywhere."""
+    """Checks one Cluster.  `site` is its tls.TlsDirectory if it has TLS.  `seconds` lists how long each state took to show everywhere."""
     seconds = []  # noqa: RUF012
 
     def __init__(self, c, cluster, site=None):

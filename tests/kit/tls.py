@@ -1,4 +1,4 @@
-"""A site with certificates from `dfs cert`, and clients that trust them."""
+"""A directory with certificates from `dfs cert`, and clients that trust them."""
 import contextlib
 import http.client
 import json
@@ -21,7 +21,7 @@ def dial(addr, source=None):
     return socket.create_connection((host, int(port)), PATIENCE_S, source and (source, 0))
 
 
-class Site:
+class TlsDirectory:
     """A directory with a security.toml.  Programs started in it use TLS, with the certificate of the first node."""
 
     def __init__(self, dfs, *nodes):

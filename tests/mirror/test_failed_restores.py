@@ -10,7 +10,7 @@ import time
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit import dat
 from kit.backup.modes import journals_file
-from kit.backup.site import BUCKET, Site, loss_option, new_backup_path, remove_volumes
+from kit.backup.site import BUCKET, GatewayCluster, loss_option, new_backup_path, remove_volumes
 from kit.checks import Checks, arguments, run_cases
 from kit.files import directory_digest
 from kit.node import empty_directory
@@ -43,7 +43,7 @@ def an_early_failure_marks_the_directories(c, mode):
     backup = copy_of(backups[mode])
     before = directory_digest(backup)
     for words in [backup, '-at=3d'], [backup, '-at=soon'], [f'{backup}-mistyped'], [temp_dir()]:
-        with Site(o.dfs) as s:
+        with GatewayCluster(o.dfs) as s:
             status, text = s.restore(*words)
             c.ok('it fails with one line', status != 0 and text.count('\n') == 1, text)
             refuses(c, s, 'has not finished')
@@ -62,7 +62,7 @@ def missing_volumes_are_accepted_by_name(c, mode, command, pattern):
     backup = copy_of(backups[mode])
     remove_volumes(backup, pattern)
     before = directory_digest(backup)
-    with Site(o.dfs) as s:
+    with GatewayCluster(o.dfs) as s:
         restore = getattr(s, command)
         status, text = restore(backup)
         c.ok('it fails', status == 1 and 'start it now' not in text and 'is now the data' not in text, text)
@@ -74,7 +74,7 @@ def missing_volumes_are_accepted_by_name(c, mode, command, pattern):
 
 def needles_that_the_cluster_had_lost_are_accepted_by_name(c, mode, kind):
     backup = new_backup_path()
-    with Site(o.dfs).begin() as a:
+    with GatewayCluster(o.dfs).begin() as a:
         wanted = a.create_all()
         before = {x.fid for x in journal_needles([a[0]])}
         damaged = a.create(kind, 9)
@@ -86,7 +86,7 @@ def needles_that_the_cluster_had_lost_are_accepted_by_name(c, mode, kind):
         time.sleep(1)
         c.equal('the backup notices the loss', a.run('backup', backup, *MODES[mode])[0], 1)
     option = '-acceptLoss=' + ('s3/0' if kind == 'object' else damaged.text)
-    with Site(o.dfs) as s:
+    with GatewayCluster(o.dfs) as s:
         status, text = s.restore(backup)
         c.ok('the restore names only what is damaged', (status, loss_option(text)) == (1, option) and 'is damaged' in text, text)
         refuses(c, s, 'has not finished')
@@ -96,7 +96,7 @@ def needles_that_the_cluster_had_lost_are_accepted_by_name(c, mode, kind):
 def the_masters_know_the_missing_volumes(c, mode):
     backup = copy_of(backups[mode])
     remove_volumes(backup, 's3_*')
-    with Site(o.dfs) as s:
+    with GatewayCluster(o.dfs) as s:
         volume_id = int(loss_option(s.restore(backup)[1]).partition('=')[2])
         for directory in s[0].data, s[0].mdir:
             pathlib.Path(directory, 'dfs.restoring').unlink()
@@ -111,7 +111,7 @@ def another_state_replaces_a_failed_attempt(c, mode):
     backup = copy_of(later[mode])
     path, = backup.glob('s3_*.dat')
     dat.flip_bit(path, next(dat.records(path)))
-    with Site(o.dfs) as s:
+    with GatewayCluster(o.dfs) as s:
         for attempt in 'first', 'second':
             status, text = s.restore(backup)
             c.ok(f'the {attempt} attempt reports the damage', status == 1 and 'is damaged' in text, text)
@@ -121,7 +121,7 @@ def another_state_replaces_a_failed_attempt(c, mode):
 
 
 def volumes_in_a_marked_directory_are_not_removed(c):
-    with Site(o.dfs) as s:
+    with GatewayCluster(o.dfs) as s:
         s.restore(temp_dir())
         shutil.copytree(original[0].data, s[0].data, dirs_exist_ok=True)
         before = directory_digest(s[0].data)
@@ -131,7 +131,7 @@ def volumes_in_a_marked_directory_are_not_removed(c):
 
 def the_masters_state_must_match(c, mode):
     backup = copy_of(backups[mode])
-    with Site(o.dfs) as s:
+    with GatewayCluster(o.dfs) as s:
         s.must('restore', backup, f'-dir={s[0].data}')
         refuses(c, s, "does not have the master's state")
         s.must('restore', copy_of(later[mode]), f'-dir={temp_dir()}', f'-mdir={s[0].mdir}')
@@ -147,7 +147,7 @@ def the_masters_state_must_match(c, mode):
 
 def an_incomplete_failback_is_not_promoted(c, mode, was_complete):
     backup = new_backup_path()
-    with Site(o.dfs).begin() as b, Site(o.dfs) as a:
+    with GatewayCluster(o.dfs).begin() as b, GatewayCluster(o.dfs) as a:
         if was_complete:
             b.must('backup', backup, *MODES[mode])
         wanted = b.create_all()
@@ -164,7 +164,7 @@ def a_backup_with_a_corrupt_newest_point_is_not_promoted(c):
     backup = copy_of(later['points'])
     os.truncate(journals_file(backup), 20)
     before = {x: x.read_bytes() for x in backup.glob('*.dat')}
-    with Site(o.dfs) as s:
+    with GatewayCluster(o.dfs) as s:
         status, text = s.promote(backup)
         c.ok('the promotion fails', status == 1 and '-acceptLoss incomplete' in text, text)
         c.ok('the volumes are untouched', before == {x: x.read_bytes() for x in backup.glob('*.dat')})
@@ -174,8 +174,8 @@ def a_backup_with_a_corrupt_newest_point_is_not_promoted(c):
 def a_backup_without_its_journals_is_a_loss(c):
     backup = copy_of(backups['plain'])
     journals_file(backup).unlink()
-    for command in Site.restore, Site.promote:
-        with Site(o.dfs) as s:
+    for command in GatewayCluster.restore, GatewayCluster.promote:
+        with GatewayCluster(o.dfs) as s:
             status, text = command(s, backup)
             c.ok('it fails', status == 1 and '-acceptLoss journals' in text, text)
             c.equal('the loss can be accepted', command(s, backup, loss_option(text))[0], 0)
@@ -186,7 +186,7 @@ def a_backup_in_the_wrong_command_gets_advice(c):
     (backup / 'empty').mkdir()
     link.symlink_to(backup / 'empty')
     before = sorted(backup.rglob('*'))
-    with Site(o.dfs) as s:
+    with GatewayCluster(o.dfs) as s:
         for words in [f'-dir={backup}/new/'], [f'-dir={link}'], [f'-dir={temp_dir()}', f'-mdir={link}/new']:
             status, text = s.run('restore', backup, *words)
             c.ok('a target in the backup is rejected', status == 1 and 'inside the backup' in text and text.count('\n') == 1, text)
@@ -198,7 +198,7 @@ def a_backup_in_the_wrong_command_gets_advice(c):
 
 
 def lost_roots_need_force(c, with_master):
-    with Site(o.dfs).begin() as s:
+    with GatewayCluster(o.dfs).begin() as s:
         s.create_all()
         s.move_roots_to_ssd()
         volume_ids = [x.stem.split('_')[1] for x in pathlib.Path(s.ssd).glob('*.dat')]
@@ -219,7 +219,7 @@ def lost_roots_need_force(c, with_master):
 
 
 def data_without_a_root_needs_force(c):
-    with Site(o.dfs).begin() as s:
+    with GatewayCluster(o.dfs).begin() as s:
         disk = s.create('disk', 0)
         journal, = {x.journal for x in journal_needles([s[0]]) if len(x.data) > len(disk.content)}
         for root in journal_needles([s[0]], 'root'):
@@ -236,7 +236,7 @@ def data_without_a_root_needs_force(c):
 
 def a_promoted_mirror_accepts_writes(c, policy):
     backup = new_backup_path()
-    with Site(o.dfs, 3 if policy == 'replication' else 1).begin() as a:
+    with GatewayCluster(o.dfs, 3 if policy == 'replication' else 1).begin() as a:
         blob, item, disk, _ = wanted = a.create_all()
         if policy == 'replication':
             for collection in 'c0', 's3', 'dfs-log', 'dfs-data':
@@ -244,7 +244,7 @@ def a_promoted_mirror_accepts_writes(c, policy):
         else:
             a.move_roots_to_ssd()
         a.wait('a backup', lambda: a.run('backup', backup, '-keep=1d')[0] == 0)
-    with Site(o.dfs) as b:
+    with GatewayCluster(o.dfs) as b:
         c.ok('the advice names -ip', '-ip' in b.promote(backup)[1])
         wanted += b.up(0).create_all(10)
         c.equal('old and new data are readable', b.unreadable(wanted), [])
@@ -259,7 +259,7 @@ def a_promoted_mirror_accepts_writes(c, policy):
 o = arguments(__doc__)
 checks = Checks()
 backups, later = {}, {x: new_backup_path() for x in MODES}
-with Site(o.dfs).begin() as original:
+with GatewayCluster(o.dfs).begin() as original:
     names = original.create_all()
     for name, options in MODES.items():
         original.must('backup', later[name], *options)

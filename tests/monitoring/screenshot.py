@@ -7,7 +7,7 @@ import pathlib
 import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.backup.site import Site
+from kit.backup.site import GatewayCluster
 from kit.browser import Browser
 from kit.checks import Checks, arguments
 from kit.client import ask
@@ -48,7 +48,7 @@ def capture(address):
 
 
 def main(program):
-    with Site(program, 3).up() as site:
+    with GatewayCluster(program, 3).up() as site:
         site[0].wait_serving()
         site.must('fs', 'create', 'team', '-quota=10g')
         site.must('fs', 'create', 'team/web', '-quota=2g')

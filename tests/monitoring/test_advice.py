@@ -11,7 +11,7 @@ from kit.checks import Checks, arguments, run_cases
 from kit.client import ask, json_of, metric
 from kit.cluster import ReplicaCluster
 from kit.system import free_port, run, temp_dir
-from kit.tls import Site
+from kit.tls import TlsDirectory
 
 o = arguments(__doc__)
 HOST = '127.0.0.7'
@@ -34,7 +34,7 @@ def commands_work(c, setup):
             n.master, n.full, n.volume = f'[::1]:{n.port}', f'[::1]:{n.port}.{n.grpc}', f'[::1]:{n.port}'
         s.write_lists()
         if setup in ('-security', '-config_dir'):
-            site = Site(o.dfs, HOST)
+            site = TlsDirectory(o.dfs, HOST)
             for n in s.everybody():
                 n.directory = site.directory
             own = os.path.join(cwd, "the operator's $files")

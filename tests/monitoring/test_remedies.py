@@ -10,7 +10,7 @@ import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit import dat
-from kit.backup.site import Site, advice_in
+from kit.backup.site import GatewayCluster, advice_in
 from kit.checks import Checks, arguments, run_cases
 from kit.client import ask
 from kit.cluster import ReplicaCluster
@@ -141,7 +141,7 @@ def roll_back_master(s, change):
 
 
 def an_outdated_master_is_rebuilt(c):
-    with Site(o.dfs).begin() as s:
+    with GatewayCluster(o.dfs).begin() as s:
         names = s.create_all()
         time.sleep(5)
         roll_back_master(s, lambda: s.write_disk(names[2].text, names[2].content))
@@ -192,7 +192,7 @@ def a_lost_register_is_found_again(c):
 
 
 def a_corrupt_record_is_reported(c):
-    with Site(o.dfs).begin() as s, Gateway(o.dfs, s.masters).start() as gateway:
+    with GatewayCluster(o.dfs).begin() as s, Gateway(o.dfs, s.masters).start() as gateway:
         s.must('nbd', 'create', '-size=1m', 'vm')
         with until_killed(gateway, 'vm') as (disk,):
             for n in range(5):
@@ -207,7 +207,7 @@ def a_corrupt_record_is_reported(c):
 
 
 def a_gateway_that_waits_is_not_asked_for(c):
-    with Site(o.dfs).begin() as s:
+    with GatewayCluster(o.dfs).begin() as s:
         names = [s.create('object', 0)]
         s[0].end()
         aside = pathlib.Path(temp_dir())

@@ -11,7 +11,7 @@ import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit import simulation
-from kit.backup.site import Site
+from kit.backup.site import GatewayCluster
 from kit.checks import Checks, arguments, run_cases
 from kit.client import ask
 from kit.cluster import ReplicaCluster
@@ -100,7 +100,7 @@ def peak_of_buffered_writes(c):
 
 
 def peak_of_s3_reads(c):
-    with started(Site(o.dfs)) as s, s[0].wait_serving().client() as s3:
+    with started(GatewayCluster(o.dfs)) as s, s[0].wait_serving().client() as s3:
         busy, light = s3_target(s3, 'busy'), s3_target(s3, 'light')
         limit(s.nodes)
         survives_peak(c, s, busy, light.make_request, 10)

@@ -14,7 +14,7 @@ sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 from kit.checks import Checks, arguments, run_cases, seed_of
 from kit.s3.client import ALGORITHM, MIB, UNSIGNED, read_response
 from kit.s3.servers import S3Server
-from kit.tls import Site
+from kit.tls import TlsDirectory
 
 o = arguments(__doc__)
 B = 'bodies'
@@ -171,7 +171,7 @@ def the_body_is_drained_after_an_error(c):
 
 def with_options(c, transport):
     global server
-    site = Site(o.dfs) if transport == 'tls' else None
+    site = TlsDirectory(o.dfs) if transport == 'tls' else None
     node = site and site.path('certs', '127.0.0.1', 'node')
     options = [f'-s3.cert.file={node}.crt', f'-s3.key.file={node}.key'] if site else []
     with S3Server(o.dfs, options) as server:

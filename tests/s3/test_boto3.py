@@ -11,14 +11,14 @@ from kit.s3 import programs
 from kit.s3.events import Webhook
 from kit.s3.servers import S3Server
 from kit.system import FIXTURES, run, temp_dir
-from kit.tls import Site
+from kit.tls import TlsDirectory
 from kit.wait import PATIENCE_S
 
 o = arguments(__doc__)
 
 
 def a_session(c, scheme):
-    site, home = Site(o.dfs), pathlib.Path(temp_dir())
+    site, home = TlsDirectory(o.dfs), pathlib.Path(temp_dir())
     tls = [f'-s3.cert.file={site.path("tls/node.crt")}', f'-s3.key.file={site.path("tls/node.key")}'] if scheme == 'https' else []
     (home / 'photos').mkdir()
     (home / 'photos/a.jpg').write_bytes(b'a photo')

@@ -25,7 +25,7 @@ from kit.s3.client import MIB, UNSIGNED, document, etag_of, tagging
 from kit.s3.events import LOST, Webhook, arn, key_of, put_rules, queues, rule
 from kit.s3.servers import S3Gateway, S3Server
 from kit.system import FIXTURES, preload, run, temp_dir
-from kit.tls import Site
+from kit.tls import TlsDirectory
 from kit.vdisk.history import wait_readable
 from kit.wait import eventually, wait_for
 
@@ -437,7 +437,7 @@ def https_and_the_secrets_of_the_cluster(c):
         context.load_verify_locations(own.path('certs/ca.crt'))
         context.verify_mode = ssl.CERT_OPTIONAL
         return context
-    own, foreign, certificates = Site(o.dfs), Site(o.dfs), []
+    own, foreign, certificates = TlsDirectory(o.dfs), TlsDirectory(o.dfs), []
     security, ca = '-security=' + own.path('security.toml'), '-ca=' + foreign.path('certs/ca.crt')
     c.equal('the keys are created', run([o.dfs, 'key', 'new'], cwd=own.directory)[0], 0)
     with S3Server(o.dfs, [security]) as secure:

@@ -17,7 +17,7 @@ from kit.client import NoResponse, ask, metric
 from kit.s3.client import ADMIN, MIB, Key, read_response
 from kit.s3.servers import S3Gateway, S3Server
 from kit.system import free_port, run, temp_dir
-from kit.tls import Site
+from kit.tls import TlsDirectory
 from kit.tokens import KEYS, certificates, cluster_key, write_toml
 from kit.wait import PATIENCE_S, eventually
 
@@ -150,7 +150,7 @@ def tls_and_renewal(c):
     def served():
         return ssl.get_server_certificate(('127.0.0.1', server.s3_port))
 
-    site, renewed = Site(o.dfs), Site(o.dfs)
+    site, renewed = TlsDirectory(o.dfs), TlsDirectory(o.dfs)
     with S3Server(o.dfs, [FEW, f'-s3.cert.file={site.path("tls/node.crt")}', f'-s3.key.file={site.path("tls/node.key")}']) as server:
         server.tls = site.trust
         s3, data = server.up().client(), os.urandom(5 * MIB)

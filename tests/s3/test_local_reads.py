@@ -20,7 +20,7 @@ from kit.client import NoResponse, ask, metric
 from kit.s3.client import MIB
 from kit.s3.servers import S3Cluster, S3Server
 from kit.system import run, temp_dir
-from kit.tls import Site
+from kit.tls import TlsDirectory
 from kit.wait import eventually
 
 o = arguments(__doc__)
@@ -32,7 +32,7 @@ LAST = DATA[-CHUNK:]
 
 @contextlib.contextmanager
 def serving(*options, scheme='http'):
-    site = Site(o.dfs) if scheme == 'https' else None
+    site = TlsDirectory(o.dfs) if scheme == 'https' else None
     if site:
         options += f'-s3.cert.file={site.path("tls/node.crt")}', f'-s3.key.file={site.path("tls/node.key")}'
     server = S3Server(o.dfs, [*OPTIONS, *options])

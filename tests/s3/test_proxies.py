@@ -19,7 +19,7 @@ from kit.s3.client import FORM_TYPE, MIB, UNSIGNED, Client, Request, encode_quer
 from kit.s3.proxies import HAProxy, Nginx
 from kit.s3.servers import S3Server
 from kit.system import run, temp_dir
-from kit.tls import Site
+from kit.tls import TlsDirectory
 from kit.wait import eventually
 
 o = arguments(__doc__)
@@ -216,7 +216,7 @@ def check_proxy(c, proxy):
 
 
 def real_proxies(c):
-    site, large = Site(o.dfs), os.urandom(20 * MIB)
+    site, large = TlsDirectory(o.dfs), os.urandom(20 * MIB)
     for kind, recipe in (Nginx, commands('docs/s3.md', 'Behind a proxy')), (HAProxy, commands('docs/s3.md', 'Behind a proxy', 1)):
         with kind(server, recipe, site) as proxy, proxy.client() as client:
             check_proxy(c.named(f'the recipe for {proxy}'), proxy)

@@ -15,7 +15,7 @@ from kit.checks import Checks, arguments, run_cases
 from kit.s3.servers import S3Server
 from kit.s3.sts import (AUDIENCE, DISCOVERY, SUBJECT, EllipticKey, Issuer, LargeEllipticKey, RsaKey, allow, arn, encoded, file_with, policy,
                         session_of, sts, web_identity)
-from kit.tls import Site
+from kit.tls import TlsDirectory
 
 o = arguments(__doc__)
 GRANTED, INVALID, UNREACHABLE = (200, None), (400, 'InvalidIdentityToken'), (400, 'IDPCommunicationError')
@@ -194,7 +194,7 @@ def an_issuer_fails(c, fault, path):
 
 
 def an_issuer_with_https(c):
-    site, context = Site(o.dfs), ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    site, context = TlsDirectory(o.dfs), ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.load_cert_chain(site.path('tls/node.crt'), site.path('tls/node.key'))
     ca = '-ca=' + site.path('certs/ca.crt')
     with Issuer(context) as issuer, Issuer(context) as downgrading, Issuer() as plain:

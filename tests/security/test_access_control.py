@@ -23,7 +23,7 @@ from kit.keys import Keys, keys_in, proof, write_private
 from kit.node import Master, Server
 from kit.process import Process
 from kit.system import ROOT, free_port, require_namespaces, run, temp_dir
-from kit.tls import Site
+from kit.tls import TlsDirectory
 from kit.wait import PATIENCE_S, wait_for
 
 o = arguments(__doc__)
@@ -192,7 +192,7 @@ def other_keys_in_core_dumps(c):
     def found(pid, sought):
         return {name for part in dumped_memory(pid) for name, x in sought.items() if x[-16:] in part}
 
-    site = Site(o.dfs)
+    site = TlsDirectory(o.dfs)
     text = run(['openssl', 'pkey', '-text', '-in', site.path('tls/node.key')])[1]
     number = bytes.fromhex(re.search('priv:(.*)pub:', text, re.S)[1].replace(':', ''))
     one = site.server()

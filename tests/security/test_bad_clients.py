@@ -9,12 +9,12 @@ import sys
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.security.bad_clients import SMALL, BadClients, bound_mb
 from kit.checks import Checks, arguments
-from kit.tls import BYTES, Site, dial, exchange, speaks_grpc
+from kit.tls import BYTES, TlsDirectory, dial, exchange, speaks_grpc
 from kit.wait import eventually
 
 o = arguments(__doc__)
 c = Checks()
-site = Site(o.dfs)
+site = TlsDirectory(o.dfs)
 s = site.server(f'-volume.poolMB={SMALL.pool_mb}', '-idleTimeout=600')
 path, honest = site.put(s.master, b'honest'), site.client(s.volume)
 bad = BadClients(site, s, SMALL)

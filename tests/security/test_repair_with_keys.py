@@ -13,12 +13,12 @@ from kit import dat
 from kit.checks import Checks, arguments
 from kit.node import Master, VolumeServer
 from kit.system import run
-from kit.tls import BYTES, Site
+from kit.tls import BYTES, TlsDirectory
 from kit.wait import eventually, wait_for
 
 o = arguments(__doc__)
 c = Checks()
-site, data = Site(o.dfs), random.Random(66).randbytes(700_000)
+site, data = TlsDirectory(o.dfs), random.Random(66).randbytes(700_000)
 site.trust = site.context('tls')
 c.equal('dfs key new', run([o.dfs, 'key', 'new'], cwd=site.directory)[0], 0)
 env = {f'WEED_HTTPS_{role}_CA': site.path('tls/ca.crt') for role in ('MASTER', 'VOLUME')}

@@ -19,7 +19,7 @@ from kit.keys import Keys, write_private
 from kit.node import Server
 from kit.release import released_program
 from kit.system import run
-from kit.tls import Site, dial, speaks_grpc
+from kit.tls import TlsDirectory, dial, speaks_grpc
 from kit.wait import eventually
 
 o = arguments(__doc__)
@@ -50,7 +50,7 @@ def negotiated(site, port):
 
 
 def policies(c):
-    site = Site(o.dfs)
+    site = TlsDirectory(o.dfs)
     for system, settings, want in (
             ('MinProtocol = TLSv1', {'MIN_VERSION': 'TLS 1.0'}, ALL),
             ('', {'MIN_VERSION': 'TLS 1.3'}, ALL - {AES128, AES256}),
@@ -74,7 +74,7 @@ def policies(c):
 
 
 def renewal(c):
-    site, other = Site(o.dfs), Site(o.dfs)
+    site, other = TlsDirectory(o.dfs), TlsDirectory(o.dfs)
     os.rename(site.path('tls'), site.path('version0'))
     os.symlink('version0', site.path('tls'))
     s, stop = site.server(), threading.Event()
@@ -137,7 +137,7 @@ def without_https(site):
 
 def grpc_only_site():
     """As the Helm chart has it: one certificate that names no server, a key of mode 0644, no HTTPS and no cluster key."""
-    site = Site(o.dfs)
+    site = TlsDirectory(o.dfs)
     status, said = run(['openssl', 'req', '-x509', '-newkey', 'rsa:2048', '-nodes', '-subj', '/CN=store', '-CA', 'certs/ca.crt', '-CAkey',
                         'certs/ca.key', '-addext', 'subjectAltName=DNS:*.store.example', '-days', '365', '-keyout', 'tls/node.key',
                         '-addext', 'basicConstraints=CA:false', '-out', 'tls/node.crt'], cwd=site.directory)
@@ -160,7 +160,7 @@ def host_names(c):
     status, said = run([*purge, '-strictSecurity'], cwd=site.directory)
     c.ok('a strict one does not', status != 0 and 'names another host' in said, said)
     c.equal('it ends', s.end(), 0)
-    site = Site(o.dfs)  # one certificate of `dfs cert` for all, which names none of them
+    site = TlsDirectory(o.dfs)  # one certificate of `dfs cert` for all, which names none of them
     write_private(site.path('security.toml'), without_https(site))
     with Cluster(o.dfs, 0, 'server', ['-security=' + site.path('security.toml')]) as g:
         n = g.add('127.0.0.2').start()
@@ -169,7 +169,7 @@ def host_names(c):
 
 
 def https_without_its_client_section(c):
-    site, other = Site(o.dfs), Site(o.dfs)
+    site, other = TlsDirectory(o.dfs), TlsDirectory(o.dfs)
     files = f'cert = "{site.path("tls/node.crt")}"\nkey = "{site.path("tls/node.key")}"\n'
     write_private(site.path('file'), 'content')
     for roles, ca in ((['master'], ''), (['volume'], site.path('tls/ca.crt')), (['master', 'volume'], site.path('tls/ca.crt'))):
@@ -191,7 +191,7 @@ def https_without_its_client_section(c):
 
 def rolling_upgrades(c):
     """Release 184e384 starts several masters with certificates only if they have a secret, too."""
-    site, keys = Site(o.dfs), Keys(o.dfs)
+    site, keys = TlsDirectory(o.dfs), Keys(o.dfs)
     write_private(site.path('security.toml'), without_https(site))
     for options, env in ((['-master.key=' + keys.key], {}), ([], {'WEED_CLUSTER_KEY_FILE': keys.file})):
         common = ['-security=' + site.path('security.toml'), '-volume.max=100']
@@ -209,7 +209,7 @@ def rolling_upgrades(c):
 
 
 def raft_without_a_key(c):
-    site, other = grpc_only_site(), Site(o.dfs)
+    site, other = grpc_only_site(), TlsDirectory(o.dfs)
     with Cluster(o.dfs, 3, 'master', ['-security=' + site.path('security.toml')]) as g:
         g.start().settled()
         node = g.nodes[0]

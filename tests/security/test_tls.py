@@ -21,7 +21,7 @@ from kit.checks import Checks, arguments, run_cases
 from kit.client import form, get, raw
 from kit.node import Master, Server, VolumeServer
 from kit.system import free_port, preload, run, temp_dir
-from kit.tls import BYTES, Site, exchange, speaks_grpc
+from kit.tls import BYTES, TlsDirectory, exchange, speaks_grpc
 from kit.wait import PATIENCE_S, eventually
 
 o = arguments(__doc__)
@@ -53,7 +53,7 @@ def read_response(f):
 
 
 def bytes_arrive(c):
-    site = Site(o.dfs)
+    site = TlsDirectory(o.dfs)
     s = site.server()
     sizes = (1, RECORD - 1, RECORD, RECORD + 1, 4 * RECORD, 300_001, 9_000_001)
     files = {site.put(s.master, data): data for data in map(rng.randbytes, sizes)}
@@ -101,7 +101,7 @@ def bytes_arrive(c):
 
 
 def strangers(c):
-    site, other = Site(o.dfs, 'node', 'friend', 'friends', 'a.site.example'), Site(o.dfs, 'node')
+    site, other = TlsDirectory(o.dfs, 'node', 'friend', 'friends', 'a.site.example'), TlsDirectory(o.dfs, 'node')
     edit(site, r'\[grpc\.(master|volume)\]', r'\g<0>\nallowed_commonNames = "node, friend"')
     edit(site, r'\[grpc\]', r'\g<0>\nallowed_wildcard_domain = ".site.example"')
     edit(site, r'\[https\.volume\]', r'\g<0>\nca = "tls/ca.crt"')
@@ -132,7 +132,7 @@ def strangers(c):
 
 
 def host_names(c):
-    site = Site(o.dfs)
+    site = TlsDirectory(o.dfs)
     m = Master(o.dfs, site.directory, ['-ip.bind=127.0.0.2'], wait=False)
     m.wait('its ports', lambda: m.listens(m.port) and m.listens(m.grpc))
     status = [o.dfs, 'cluster', 'status', f'-master=127.0.0.2:{m.port}', '-timeout=60s']
@@ -149,7 +149,7 @@ def host_names(c):
 
 def third_party_certificates(c):
     """RSA, and a common name alone: servers must call one another by the name, not by what it was looked up to."""
-    site = Site(o.dfs)
+    site = TlsDirectory(o.dfs)
     status, text = run(['openssl', 'req', '-x509', '-newkey', 'rsa:2048', '-nodes', '-subj', '/CN=localhost', '-CA', 'certs/ca.crt',
                         '-CAkey', 'certs/ca.key', '-addext', 'basicConstraints=CA:false', '-keyout', 'tls/node.key',
                         '-out', 'tls/node.crt'], cwd=site.directory)
@@ -170,7 +170,7 @@ def third_party_certificates(c):
 
 
 def plain_master(c):
-    site = Site(o.dfs)
+    site = TlsDirectory(o.dfs)
     edit(site, r'\[https\.master\][^[]*', '')
     s = site.server()
     s.wait_ready()
@@ -180,7 +180,7 @@ def plain_master(c):
 
 
 def reload(c):
-    site, metrics = Site(o.dfs), free_port()
+    site, metrics = TlsDirectory(o.dfs), free_port()
     s = site.server(f'-metricsPort={metrics}', '-idleTimeout=600')
     path, kept, stop = site.put(s.master, b'x'), site.client(s.volume), threading.Event()
 
@@ -242,7 +242,7 @@ def rejected(what, site, words, options=(), env=None):
 
 
 def bad_input(c):
-    other = Site(o.dfs)
+    other = TlsDirectory(o.dfs)
     for what, spoil, words in (
             ('a key that others can read', lambda x: os.chmod(x.path('tls/node.key'), 0o644), 'chmod 600'),
             ('another key', lambda x: shutil.copy(other.path('tls/node.key'), x.path('tls')), 'is not the key of'),
@@ -254,7 +254,7 @@ def bad_input(c):
             ('no authority', lambda x: edit(x, r'\[grpc\][^[]*', ''), 'add ca = "FILE" to [grpc]'),
             ('one port left out', lambda x: edit(x, r'\[grpc\.volume\][^[]*', ''), 'add cert = "FILE" to [grpc.volume]'),
             ('clients left out', lambda x: edit(x, 'enabled = true', ''), 'add enabled = true to [https.client]')):
-        site = Site(o.dfs)
+        site = TlsDirectory(o.dfs)
         spoil(site)
         rejected(what, site, words)
     rejected('another host', other, "does not name '127.0.0.2'", ['-ip=127.0.0.2'])

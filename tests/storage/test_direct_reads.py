@@ -21,7 +21,7 @@ from kit.client import ask
 from kit.s3.client import MIB
 from kit.s3.servers import S3Server
 from kit.system import temp_dir
-from kit.tls import Site
+from kit.tls import TlsDirectory
 from kit.wait import eventually, wait_for
 
 o = arguments(__doc__)
@@ -31,7 +31,7 @@ IDLE_S = 0.3  # more than DIRECT_READ_IDLE_MS
 
 
 def serving(*options, scheme='http'):
-    site = Site(o.dfs) if scheme == 'https' else None
+    site = TlsDirectory(o.dfs) if scheme == 'https' else None
     if site:
         options += f'-s3.cert.file={site.path("tls/node.crt")}', f'-s3.key.file={site.path("tls/node.key")}'
     server = S3Server(o.dfs, ['-master.volumeSizeLimitMB=1024', *options], directory=site.directory if site else None)

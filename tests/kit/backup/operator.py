@@ -13,7 +13,7 @@ import time
 
 from kit import dat
 from kit.advice import AdvisedOperator
-from kit.backup.site import BUCKET, KINDS, Site, loss_option, new_backup_path, remove_volumes
+from kit.backup.site import BUCKET, KINDS, GatewayCluster, loss_option, new_backup_path, remove_volumes
 from kit.client import ask
 from kit.node import empty_directory
 from kit.system import temp_dir
@@ -41,7 +41,7 @@ class Operator(AdvisedOperator):
         self.backup, self.backup_options, self.states = None, [], []
 
     def new_site(self, count=None):
-        self.sites.append(Site(self.dfs, count or self.rng.choice([1, 1, 3])))
+        self.sites.append(GatewayCluster(self.dfs, count or self.rng.choice([1, 1, 3])))
         for node in self.sites[-1].nodes:
             node.options.append(f'-volume.max={SLOTS}')
         return self.sites[-1]

@@ -34,7 +34,7 @@ def loss_option(output):
     return found and f'-acceptLoss={found[1]}'
 
 
-class Site(Cluster):
+class GatewayCluster(Cluster):
     """One or three `dfs server -s3 -fs`, each with a replica of everything.  It is created stopped."""
 
     def __init__(self, dfs, count=1):

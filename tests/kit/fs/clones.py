@@ -10,7 +10,7 @@ from kit.system import run
 from kit.wait import PATIENCE_S
 
 
-class Site(contextlib.ExitStack):
+class CsiDeployment(contextlib.ExitStack):
     """A `with` block starts `server`, `controller`, `node`, and `root`, which is a mount of the whole file system."""
 
     def __init__(self, dfs):

@@ -6,7 +6,7 @@ import random
 import re
 
 from kit import simulation
-from kit.backup.site import BUCKET, Site
+from kit.backup.site import BUCKET, GatewayCluster
 from kit.client import ask
 from kit.fs.faults import DrivenMount
 from kit.nbd import BLOCK, Gateway
@@ -27,7 +27,7 @@ def mistaken_program(dfs):
     return os.path.join(build, 'tests', 'nemesis', 'mistaken')
 
 
-class SsdSite(Site):
+class SsdSite(GatewayCluster):
     """Each node has `ssd`, the path of that disk, and `journal_dir` on it.  new_ssd() and new_array() return the path of a new disk."""
 
     def __init__(self, dfs, count=3, with_option=True, new_ssd=temp_dir, new_array=temp_dir):

@@ -19,7 +19,7 @@ from collections.abc import Iterator
 from unittest.mock import patch
 
 from kit import client
-from kit.backup.site import BUCKET, Site
+from kit.backup.site import BUCKET, GatewayCluster
 from kit.checks import Checks
 from kit.clocks import DAY_S, WallClock
 from kit.hosts.clients import LOCK, Blobs
@@ -40,7 +40,7 @@ class ClockOperator:
     """`clocks` are those of the nodes.  The clients have the true time."""
 
     def __init__(self, c: Checks, dfs: str, nodes: int, seed: str):
-        self.c, self.rng, self.site, self.keys = c, random.Random(seed), Site(dfs, nodes), Keys(dfs)
+        self.c, self.rng, self.site, self.keys = c, random.Random(seed), GatewayCluster(dfs, nodes), Keys(dfs)
         self.clocks, self.client_clock = [WallClock(node) for node in self.site.nodes], WallClock()
         self.node = self.site[0]
         self.brief, self.plain = Blobs('brief', 'ttl=30m'), Blobs('plain', '')

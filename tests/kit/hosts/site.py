@@ -7,7 +7,7 @@ import shutil
 from collections.abc import Iterable, Iterator
 
 from kit import simulation
-from kit.backup.site import Site
+from kit.backup.site import GatewayCluster
 from kit.fs.mounts import c_call
 from kit.network import Network
 from kit.node import empty_directory
@@ -80,7 +80,7 @@ class Host(S3Server):
         return sorted(os.path.join(parent, name) for path in empty for parent, _, names in os.walk(path) for name in names)
 
 
-class HostSite(Site):
+class HostSite(GatewayCluster):
     """It is created with the power off, and needs root.  The masters' state is on the SSDs, or in its default place."""
 
     def __init__(self, dfs: str, network: Network, has_state_on_ssd: bool):

@@ -1,9 +1,9 @@
 """nginx and HAProxy in front of an S3 gateway, on loopback.  Like the gateways, each has `s3`, `tls` and client().
 
-    with Nginx(server, commands('docs/s3.md', 'Behind a proxy'), Site(o.dfs)) as proxy:
+    with Nginx(server, commands('docs/s3.md', 'Behind a proxy'), TlsDirectory(o.dfs)) as proxy:
         s3 = proxy.client()
 
-The settings name the gateway as 127.0.0.1:8333.  With a kit.tls.Site, the proxy terminates TLS."""
+The settings name the gateway as 127.0.0.1:8333.  With a kit.tls.TlsDirectory, the proxy terminates TLS."""
 import glob
 import os
 import pathlib

@@ -18,7 +18,7 @@ from kit.s3.needles import check
 from kit.s3.proxies import Nginx
 from kit.s3.servers import S3Server
 from kit.system import free_port, run, temp_dir
-from kit.tls import Site
+from kit.tls import TlsDirectory
 from kit.wait import PATIENCE_S
 
 MIB = 1 << 20
@@ -51,7 +51,7 @@ class Session:
 
     def __init__(self, c, dfs, client, directory, route, options):
         self.c, self.home, self.metrics = c, pathlib.Path(temp_dir()), f'127.0.0.1:{free_port()}'
-        self.route, self.stack, self.site = route, contextlib.ExitStack(), Site(dfs) if route != 'http' else None
+        self.route, self.stack, self.site = route, contextlib.ExitStack(), TlsDirectory(dfs) if route != 'http' else None
         self.words, options = programs.isolated(directory, self.home), ['-s3.metricsPort=' + self.metrics.partition(':')[2], *options]
         if route == 'https':
             options += [f'-s3.cert.file={self.site.path("tls/node.crt")}', f'-s3.key.file={self.site.path("tls/node.key")}']

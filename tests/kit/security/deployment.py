@@ -7,7 +7,7 @@ from kit import client
 from kit.keys import keys_in
 from kit.s3.servers import S3Endpoint
 from kit.system import run, temp_dir
-from kit.tls import Site
+from kit.tls import TlsDirectory
 
 HOSTS_MAX = 14
 
@@ -15,7 +15,7 @@ HOSTS_MAX = 14
 @contextlib.contextmanager
 def secured(dfs, network):
     """Applies to the processes that start inside, and to the script's requests.  One certificate names the next hosts of the network."""
-    site = Site(dfs, ','.join(f'{network.NET}{network.hosts + 1 + i}' for i in range(HOSTS_MAX)))
+    site = TlsDirectory(dfs, ','.join(f'{network.NET}{network.hosts + 1 + i}' for i in range(HOSTS_MAX)))
     os.rename(site.path('security.toml'), site.path('tls.toml'))
     status, output = run([dfs, 'key', 'new'], cwd=site.directory)
     assert status == 0, output

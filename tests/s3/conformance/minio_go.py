@@ -17,7 +17,7 @@ from kit.network import CLONE_NEWNET, sh  # noqa: E402
 from kit.s3.client import ADMIN  # noqa: E402
 from kit.s3.servers import S3Server  # noqa: E402
 from kit.system import ROOT, temp_dir  # noqa: E402
-from kit.tls import Site  # noqa: E402
+from kit.tls import TlsDirectory  # noqa: E402
 
 MODULE, VERSION = 'github.com/minio/minio-go/v7', 'v7.4.1'
 
@@ -58,7 +58,7 @@ tests = built_program()
 if ctypes.CDLL(None).unshare(CLONE_NEWNET) != 0:
     sys.exit('cannot create a network namespace: run this as root')
 sh('ip', 'link', 'set', 'lo', 'up')
-site, directory = Site(o.dfs), pathlib.Path(temp_dir())
+site, directory = TlsDirectory(o.dfs), pathlib.Path(temp_dir())
 (directory / 'keys').touch(0o600)
 (directory / 'keys').write_text(os.urandom(32).hex())
 with S3Server(o.dfs, [f'-s3.keyFile={directory}/keys', f'-s3.cert.file={site.path("tls/node.crt")}',
