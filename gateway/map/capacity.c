@@ -6,6 +6,7 @@
 
 /* Percentages of the capacity.  A manifest of twice the capacity can still be stored. */
 #define LARGE_TENANTS_PERCENT 100u
+#define LARGE_TRASH_PERCENT   115u
 #define ALL_TENANTS_PERCENT   125u
 #define LONG_KEYS_PERCENT     150u
 
@@ -59,7 +60,7 @@ bool lsm_needs_room(const struct map *m)
 
 bool lsm_rejects_key(const struct map *m, struct bytes key)
 {
-    return key.n > SHORT_KEY_BYTES && lsm_capacity_percent(m) >= LONG_KEYS_PERCENT;
+    return key.n > SHORT_KEY_BYTES && !m->attempt.removes_name && lsm_capacity_percent(m) >= LONG_KEYS_PERCENT;
 }
 
 bool map_has_rejected_key(const struct map_txn *t)
@@ -67,14 +68,30 @@ bool map_has_rejected_key(const struct map_txn *t)
     return t->map->attempt.rc == DFS_ENOSPC;
 }
 
+void map_note_removal(struct map_txn *t)
+{
+    t->map->attempt.removes_name = true;
+}
+
+static bool is_large_tenant(const struct map *m, uint64_t owned_rows)
+{
+    uint64_t entries = 0;
+
+    for (uint32_t level = 0; level < LSM_LEVELS; level++)
+        entries += m->tree.levels[level].entries;
+    return owned_rows >= entries / LARGE_TENANT_DIVISOR;
+}
+
 bool map_rejects_growth(const struct map_txn *t, uint64_t owned_rows)
 {
     uint32_t percent = lsm_capacity_percent(t->map);
-    uint64_t entries = 0;
 
-    if (percent < LARGE_TENANTS_PERCENT)
-        return false;
-    for (uint32_t level = 0; level < LSM_LEVELS; level++)
-        entries += t->map->tree.levels[level].entries;
-    return percent >= ALL_TENANTS_PERCENT || owned_rows >= entries / LARGE_TENANT_DIVISOR;
+    return percent >= ALL_TENANTS_PERCENT || (percent >= LARGE_TENANTS_PERCENT && is_large_tenant(t->map, owned_rows));
+}
+
+bool map_rejects_trash(const struct map_txn *t, uint64_t owned_rows)
+{
+    uint32_t percent = lsm_capacity_percent(t->map);
+
+    return percent >= LONG_KEYS_PERCENT || (percent >= LARGE_TRASH_PERCENT && is_large_tenant(t->map, owned_rows));
 }

@@ -41,8 +41,9 @@ struct lsm_attempt {
     uint32_t writes;
     uint32_t wait_ms; /* of map_await(), or 0 */
     bool has_unique;
-    bool lacks_page; /* a read has returned DFS_EAGAIN */
-    int rc;          /* the first error of a function that returns none */
+    bool removes_name; /* map_note_removal() */
+    bool lacks_page;   /* a read has returned DFS_EAGAIN */
+    int rc;            /* the first error of a function that returns none */
     struct map_cursor *cursors;
 };
 

@@ -70,30 +70,46 @@ def only_growth_is_rejected(c):
         c.equal('and the rest is intact', (s3.get(large, keys[-1]).status, server.command('s3', 'check')[0]), (200, 0))
 
 
-def far_beyond_the_capacity_a_purge_makes_room(c):
-    """The trash takes more room than the objects did.  The restart lowers the capacity, so that no compaction ends this state."""
+def a_mass_deletion_needs_no_purge(c):
+    """The trash would take more room than the objects did."""
     with S3Server(o.dfs, ['-s3.partitions=1'], {'DFS_TEST_MANIFEST_KB': '64'}).up() as server, server.client() as s3:
         large, small = s3.create_bucket('large'), s3.create_bucket('small')
         keys, _, _ = fill(s3, large, server)
-        for key in keys[5:]:
-            if not eventually(lambda key=key: s3.delete(large, key).status == 204, 30):  # a compaction makes the size waver
-                break
+        statuses = set()
+        for key in keys[1:]:
+            statuses.add(s3.delete(large, key).status)
             time.sleep(PAUSE_S)
+        c.equal('every delete succeeds', statuses, {204})
+        c.ok('the other bucket accepts uploads', eventually(lambda: s3.put(small, 'new').status == 200), findings(server))
+        server.must('purge', f's3://{large}')
+        c.ok('a purge ends the warning', eventually(lambda: s3.put(large, 'new').status == 200 and not findings(server)), findings(server))
+        c.equal('the rest is intact', [s3.get(large, keys[0]).status, server.command('s3', 'check')[0]], [200, 0])
+
+
+def far_beyond_the_capacity_deletes_go_on(c):
+    """The restart lowers the capacity, so that no compaction ends this state."""
+    with S3Server(o.dfs, ['-s3.partitions=1'], {'DFS_TEST_MANIFEST_KB': '64'}).up() as server, server.client() as s3:
+        large, versioned, empty = s3.create_bucket('large'), s3.create_bucket('versioned'), s3.create_bucket('e' * 63)
+        s3.set_versioning(versioned)
+        _, second = (s3.put(versioned, key_of(0), content).must().version for content in (b'first', b'second'))
+        s3.put(large, key_of(KEYS_MAX), bytes(5 << 20)).must()
+        keys, _, _ = fill(s3, large, server)
         server.kill()
         s3.close()
-        server.env['DFS_TEST_MANIFEST_KB'] = '40'
+        server.env['DFS_TEST_MANIFEST_KB'] = '24'
         server.up()
-        c.equal('every bucket is rejected', [s3.put(bucket, 'new').outcome for bucket in (large, small)], [FULL, FULL])
-        rejection = s3.delete(large, keys[0])
-        c.ok('and so is a move to the trash, with the remedy', rejection.outcome == FULL and b'dfs purge' in rejection.body, rejection)
-        c.equal('reads go on', s3.get(large, keys[0]).status, 200)
+        c.equal('every bucket is rejected', [s3.put(bucket, 'new').outcome for bucket in (large, versioned)], [FULL, FULL])
+        c.ok('the status mentions the trash', eventually(lambda: any('bypass the trash' in f['Doing'] for f in findings(server))))
+        rejection = s3.delete(versioned, key_of(0))
+        c.ok('a delete marker is rejected, with the remedy', rejection.outcome == FULL and b'by their ids' in rejection.body, rejection)
+        c.ok('also in a batch', b'by their ids' in s3.delete_many(versioned, [key_of(0)]).body)
+        c.equal('that remedy uncovers the older version',
+                [s3.delete(versioned, key_of(0), versionId=second).status, s3.get(versioned, key_of(0)).body], [204, b'first'])
+        c.equal('a bucket is deleted', [s3.delete(empty).status, s3.head(empty).status], [204, 404])
+        c.equal('and so are all objects', {s3.delete(large, key).status for key in [key_of(KEYS_MAX), *keys[1:]]}, {204})
         server.must('purge', f's3://{large}')
-        c.ok('then deletes work again', eventually(lambda: s3.delete(large, keys[0]).status == 204), findings(server))
-        for key in keys[5:]:
-            server.wait('a delete', lambda key=key: s3.delete(large, key).status == 204 or not server.must('purge', f's3://{large}'))
-        server.must('purge', f's3://{large}')
-        c.ok('and make room', eventually(lambda: s3.put(large, 'new').status == 200 and not findings(server)), findings(server))
-        c.equal('for all', [s3.put(small, 'new').status, s3.get(large, keys[1]).status, server.command('s3', 'check')[0]], [200, 200, 0])
+        c.ok('that makes room', eventually(lambda: s3.put(large, 'new').status == 200 and not findings(server)), findings(server))
+        c.equal('for all', [s3.put(versioned, 'new').status, s3.get(large, keys[0]).status, server.command('s3', 'check')[0]], [200, 200, 0])
 
 
 def a_partition_that_0_5_0_has_filled_opens(c):
@@ -128,6 +144,6 @@ def a_low_file_size_limit_does_not_stop_checkpoints(c):
 
 
 checks = Checks()
-run_cases(checks, [only_growth_is_rejected, far_beyond_the_capacity_a_purge_makes_room, a_partition_that_0_5_0_has_filled_opens,
-                   a_low_file_size_limit_does_not_stop_checkpoints])
+run_cases(checks, [only_growth_is_rejected, a_mass_deletion_needs_no_purge, far_beyond_the_capacity_deletes_go_on,
+                   a_partition_that_0_5_0_has_filled_opens, a_low_file_size_limit_does_not_stop_checkpoints])
 checks.done()

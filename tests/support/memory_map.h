@@ -311,6 +311,17 @@ bool map_rejects_growth(const struct map_txn *t, uint64_t owned_rows)
     return memory_map.rejects_growth;
 }
 
+bool map_rejects_trash(const struct map_txn *t, uint64_t owned_rows)
+{
+    (void)t, (void)owned_rows;
+    return false;
+}
+
+void map_note_removal(struct map_txn *t)
+{
+    (void)t;
+}
+
 /* No transaction waits, as in a map that has too many waiters. */
 void map_await(struct map_txn *t, uint64_t event, uint32_t timeout_ms)
 {

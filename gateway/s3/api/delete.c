@@ -37,12 +37,22 @@ static void call_holder(struct s3_request *r, S3__Deletion **deletions, size_t c
     s3_call(r, r->bucket, S3_CALL(DELETE_OBJECTS, delete_objects, &call), next);
 }
 
+/* The outcome of a deletion has no message.  Only a delete marker can lack room. */
+static const char *message_of(uint32_t error)
+{
+    if (error != S3_INSUFFICIENT_STORAGE)
+        return s3_error_info(error)->text;
+    return "The cluster, or the index of this bucket's partition, has no room for a delete marker. "
+           "Delete versions by their ids.";
+}
+
 static void on_deleted(struct s3_request *r, S3__Result *result)
 {
     const char *version = s3_param(r, "versionId");
+    uint32_t error = result->n_items == 1 ? result->items[0]->error : S3_INTERNAL_ERROR;
 
-    if (result->n_items != 1 || result->items[0]->error != S3_OK) {
-        s3_fail(r, result->n_items != 1 ? S3_INTERNAL_ERROR : result->items[0]->error);
+    if (error != S3_OK) {
+        s3_failf(r, error, "%s", message_of(error));
         return;
     }
     const S3__Object *object = result->items[0]->object;
@@ -147,7 +157,7 @@ static void write_outcome(struct xml_writer *w, const struct entry *e, uint32_t 
         xml_echo(w, "VersionId", e->version_text);
     if (error != S3_OK) {
         xml_text(w, "Code", s3_error_info(error)->code);
-        xml_text(w, "Message", s3_error_info(error)->text);
+        xml_text(w, "Message", message_of(error));
     } else if (object != NULL && object->is_marker) {
         xml_bool(w, "DeleteMarker", true);
         xml_text(w, "DeleteMarkerVersionId", s3_version_format(object, text));

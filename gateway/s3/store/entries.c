@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "gateway/map/capacity.h"
 #include "gateway/s3/base/bucket_name.h"
 #include "gateway/s3/store/keys.h"
 
@@ -132,6 +133,7 @@ int s3_serve_remove_entry(struct s3_txn *t, const S3__Call *call)
         rc = take_rights(t, &removed);
     if (rc != 0)
         return rc;
+    map_note_removal(t->map);
     map_delete(t->map, row_of_text(&k, ROW_ENTRY, name));
     map_delete(t->map, row_of_number(&k, ROW_ENTRY_ID, expected->id));
     catalog->buckets--;

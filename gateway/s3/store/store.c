@@ -163,7 +163,7 @@ static int serve(void *state, struct map_txn *map, struct bytes request)
     int rc = run_call(&t, call);
     if (rc == 0 && map_has_rejected_key(map))
         rc = s3_txn_reject(&t, S3_INSUFFICIENT_STORAGE,
-                           "The index of this bucket's partition is full. Empty the trash with `dfs purge`.");
+                           "The index of this bucket's partition is full. Delete objects, and run `dfs purge`.");
     if (rc > 0)
         reject(&t, rc);
     if (call->op_case == S3__CALL__OP_CREATE_BUCKET || call->op_case == S3__CALL__OP_SET_BUCKET ||

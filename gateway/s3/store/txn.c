@@ -126,6 +126,13 @@ int s3_txn_load_usage(struct s3_txn *t)
     return t->usage != NULL ? 0 : DFS_ENOMEM;
 }
 
+uint64_t s3_txn_owned_rows(const struct s3_txn *t)
+{
+    const S3__Usage *u = t->usage;
+
+    return u->objects + u->old_objects + u->uploads + u->trash_objects;
+}
+
 int s3_txn_admit_name(struct s3_txn *t)
 {
     if (!map_rejects_growth(t->map, MAP_ALL_ROWS))
@@ -133,8 +140,7 @@ int s3_txn_admit_name(struct s3_txn *t)
     int rc = s3_txn_load_usage(t);
     if (rc != 0)
         return rc;
-    const S3__Usage *u = t->usage;
-    if (!map_rejects_growth(t->map, u->objects + u->old_objects + u->uploads + u->trash_objects))
+    if (!map_rejects_growth(t->map, s3_txn_owned_rows(t)))
         return 0;
     return s3_txn_reject(t, S3_INSUFFICIENT_STORAGE,
                          "The index of this bucket's partition is full. Delete objects, or use another bucket.");

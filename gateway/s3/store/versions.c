@@ -374,13 +374,20 @@ static void count_rows(struct s3_txn *t, struct bytes key, const S3__Object *obj
     t->reserve_bytes += 3 * key.n + s3__object__get_packed_size(object) + ROWS_OVERHEAD_BYTES;
 }
 
+static bool bypasses_trash(const struct s3_txn *t, const S3__Object *object)
+{
+    if (map_rejects_trash(t->map, s3_txn_owned_rows(t)))
+        return true;
+    return object->size < SMALL_VERSION_BYTES && exceeds_reserve(t, RESERVE_TRASH_BYTES);
+}
+
 static int remove_version(struct s3_txn *t, struct bytes key, struct version v)
 {
     CHECK(v.object->is_marker || !version_is_locked(t, v.object, true));
     int rc = events_add(t, t->is_expiry ? S3__EVENT_TYPE__EXPIRED : S3__EVENT_TYPE__REMOVED, key, v.object);
     if (rc != 0)
         return rc;
-    if (v.object->size < SMALL_VERSION_BYTES && exceeds_reserve(t, RESERVE_TRASH_BYTES)) {
+    if (bypasses_trash(t, v.object)) {
         unlink_version(t, key, v);
         return v.object->body != 0 ? garbage_queue_drop_reference(t, v.object) : 0;
     }
@@ -388,14 +395,19 @@ static int remove_version(struct s3_txn *t, struct bytes key, struct version v)
     return trash_version(t, key, v, false);
 }
 
-/* A marker that hides no object is only a further name. */
+/* A marker frees no row, and one that hides no object is only a further name. */
 static int admit_marker(struct s3_txn *t, struct bytes key)
 {
     struct version newest;
 
     if (!map_rejects_growth(t->map, MAP_ALL_ROWS))
         return 0;
-    int rc = version_find(t, key, NULL, &newest);
+    int rc = s3_txn_load_usage(t);
+    if (rc != 0)
+        return rc;
+    if (map_rejects_trash(t->map, s3_txn_owned_rows(t)))
+        return S3_INSUFFICIENT_STORAGE;
+    rc = version_find(t, key, NULL, &newest);
     if (rc != 0)
         return rc;
     return newest.object == NULL || newest.object->is_marker ? s3_txn_admit_name(t) : 0;
@@ -408,8 +420,7 @@ static int add_marker(struct s3_txn *t, struct bytes key, const char *owner, S3_
     if (marker == NULL)
         return DFS_ENOMEM;
     if (exceeds_reserve(t, RESERVE_MARKER_BYTES))
-        return s3_txn_reject(t, S3_INSUFFICIENT_STORAGE,
-                             "The cluster has no room for a delete marker. Delete versions by their ids.");
+        return S3_INSUFFICIENT_STORAGE;
     int rc = admit_marker(t, key);
     if (rc != 0)
         return rc;
@@ -440,6 +451,7 @@ int version_delete(struct s3_txn *t, const S3__Deletion *deletion, const char *o
     if (version_is_locked(t, v.object, deletion->bypasses_governance))
         return reject_locked(t);
     out->object = v.object;
+    map_note_removal(t->map);
     rc = s3_txn_load_usage(t);
     if (rc == 0)
         rc = remove_version(t, key, v);

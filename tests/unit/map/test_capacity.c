@@ -154,6 +154,22 @@ static bool admits(uint64_t owned_rows)
     return transact(holder.map, admit, &owned_rows) == 0;
 }
 
+static int admit_trash(struct map_txn *t, void *owned_rows)
+{
+    return map_rejects_trash(t, *(uint64_t *)owned_rows) ? DFS_ENOSPC : 0;
+}
+
+static bool admits_trash(uint64_t owned_rows)
+{
+    return transact(holder.map, admit_trash, &owned_rows) == 0;
+}
+
+static int visit_rows_in_removal(struct map_txn *t, void *rows)
+{
+    map_note_removal(t);
+    return visit_rows(t, rows);
+}
+
 static int put_short_key(struct map_txn *t, void *arg)
 {
     (void)arg;
@@ -176,10 +192,14 @@ static void growth_is_rejected_in_steps(void **state)
     cache->manifest_bytes = used_bytes * 100 / 98;
     assert_true(admits(MAP_ALL_ROWS));
     cache->manifest_bytes = used_bytes * 100 / 102;
-    assert_true(admits(5) && !admits(20));
+    assert_true(admits(5) && !admits(20) && admits_trash(MAP_ALL_ROWS));
+    cache->manifest_bytes = used_bytes * 100 / 117;
+    assert_true(admits(5) && admits_trash(5) && !admits_trash(20));
     cache->manifest_bytes = used_bytes * 100 / 127;
-    assert_false(admits(0));
+    assert_true(!admits(0) && admits_trash(5));
     cache->manifest_bytes = used_bytes * 100 / 152;
+    assert_false(admits_trash(0));
+    assert_int_equal(transact(holder.map, visit_rows_in_removal, &(struct rows){0, 1, 1, PUT}), 0);
     assert_int_equal(transact(holder.map, visit_rows, &more), DFS_ENOSPC);
     assert_int_equal(transact(holder.map, put_short_key, NULL), 0);
 
