@@ -22,7 +22,7 @@ static const struct share {
     {CMD_VOLUME, "dirtyMB", 16, 0, 0}, /* the cgroup is charged for dirty pages; more of them would risk more data */
     {CMD_S3, "poolMB", 8, 128, BUFFERS_GROW_FROM_MB},
     {CMD_S3, "requestMB", 6, 0, 0},
-    {CMD_S3, "cacheMB", 32, 16, CACHES_GROW_FROM_MB},
+    {CMD_S3, "cacheMB", 32, 8, CACHES_GROW_FROM_MB}, /* its rows are larger than those of a file system */
     {CMD_FS, "cacheMB", 16, 16, CACHES_GROW_FROM_MB},
     {CMD_NBD, "bufferMB", 4, 128, BUFFERS_GROW_FROM_MB},
 };
