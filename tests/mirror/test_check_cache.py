@@ -45,6 +45,18 @@ def a_kill_hides_no_loss(c, mode):
             return
 
 
+def a_cache_that_cannot_be_stored_hides_no_loss(c):
+    with BackedUpStore(o.dfs, PLAIN, Bucket) as s:
+        s.store.write([0])
+        s.must()
+        s.cache.unlink()
+        s.cache.mkdir()
+        s.store.write([1])
+        c.equal('the backup succeeds', s.run()[0], 0)
+        s.lose(0)
+        s.reports_loss(c, 'and the next finds a loss')
+
+
 def a_running_mirror_reads_what_is_new(c):
     with BackedUpStore(o.dfs, POINTS, Bucket) as s:
         s.store.write(range(OBJECTS))
@@ -62,5 +74,6 @@ def a_running_mirror_reads_what_is_new(c):
 
 checks = Checks()
 run_cases(checks, [(one_change_costs_little, FileSystem, 3000), (one_change_costs_little, Disk, 50000),
-                   a_running_mirror_reads_what_is_new, *in_both_modes(a_kill_hides_no_loss)])
+                   a_cache_that_cannot_be_stored_hides_no_loss, a_running_mirror_reads_what_is_new,
+                   *in_both_modes(a_kill_hides_no_loss)])
 checks.done()

@@ -9,6 +9,7 @@
 #include "volume/engine/store_quarantine.h"
 #include "volume/engine/store_raw.h"
 #include "volume/engine/store_space.h"
+#include "volume/engine/volume_remove.h"
 
 #define KEYS        600u
 #define LARGE_BYTES ((1u << 20) + 1000u)
@@ -242,6 +243,20 @@ static void a_quarantine_removes_the_table(void **state)
     assert_false(has_file(f, TABLE));
 }
 
+static void the_quarantine_of_leftovers_removes_the_table(void **state)
+{
+    struct fixture *f = *state;
+    struct volume *v = store_get(f->e.store, VOLUME);
+    char *dat = tmpdir_path(f->dir, "s3_3.dat");
+
+    assert_true(has_file(f, TABLE));
+    assert_int_equal(disk_unlink(dat), 0);
+    assert_int_equal(volume_quarantine_files(v), 0);
+    assert_false(has_file(f, TABLE));
+    volume_unref(v);
+    free(dat);
+}
+
 /* Only the loader may read a volume's inodes, because the server serves nothing before its directories are listed. */
 static void a_start_examines_no_volume_and_removes_unused_tables(void **state)
 {
@@ -267,6 +282,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(deletes_read_no_record, set_up, fixture_free),
         cmocka_unit_test_setup_teardown(a_wrong_cookie_deletes_nothing, set_up, fixture_free),
         cmocka_unit_test_setup_teardown(a_quarantine_removes_the_table, set_up, fixture_free),
+        cmocka_unit_test_setup_teardown(the_quarantine_of_leftovers_removes_the_table, set_up, fixture_free),
         cmocka_unit_test_setup_teardown(a_listing_reads_no_record, set_up, fixture_free),
         cmocka_unit_test_setup_teardown(the_table_of_another_history_is_not_trusted, set_up, fixture_free),
         cmocka_unit_test_setup_teardown(scrub_rebuilds_a_damaged_table, set_up, fixture_free),

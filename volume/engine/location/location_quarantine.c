@@ -153,8 +153,12 @@ int volume_quarantine_files(const struct volume *v)
     struct move m = {v->location, v->id, clock_latest_s()};
     char path[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX];
     struct stat st;
-    int rc = disk_stat(volume_path(v, ".dat", path), &st) != DFS_ENOTFOUND ? move_volume(&m, v) : 0;
+    int rc = 0;
 
+    if (disk_stat(volume_path(v, ".dat", path), &st) == DFS_ENOTFOUND)
+        version_table_remove(v);
+    else
+        rc = move_volume(&m, v);
     if (rc == 0)
         rc = disk_list(m.loc->dir, move_leftover, &m);
     return rc == 0 ? disk_sync_folder(m.loc->dir) : rc;
