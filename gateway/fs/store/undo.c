@@ -201,18 +201,22 @@ static int walk_until(struct walk *w, uint64_t until_ms)
         p->number = g.number;
         if (visited == VISITED_MAX || t->node_count >= NODES_MAX || !has_room(w))
             return FS_UNFINISHED;
-        rc = fs_txn_defer(t, visit_if_wanted(w, &g));
+        if (p->until_number == 0 || g.number < p->until_number)
+            rc = fs_txn_defer(t, visit_if_wanted(w, &g));
     }
     return rc == DFS_ENOTFOUND ? 0 : rc;
 }
 
-/* Skips the entries that were added since the walk began, but not those that a wrong clock has dated in the future. */
+/* Skips the entries that were added since the walk began, but not those that a wrong clock has dated in the future.  A
+ * position of an earlier release has no until_number, and only the present time then tells them apart. */
 static int walk_trash(struct walk *w)
 {
     Fs__Position *p = w->position;
     uint64_t future_ms = max_u64(w->txn->rows.date_ms, p->until_ms) + 1;
-    int rc = walk_until(w, p->until_ms);
 
+    if (p->until_number != 0)
+        return walk_until(w, INT64_MAX);
+    int rc = walk_until(w, p->until_ms);
     if (rc != 0)
         return rc;
     if (p->time_ms < future_ms) {
@@ -220,6 +224,23 @@ static int walk_trash(struct walk *w)
         p->number = 0;
     }
     return walk_until(w, INT64_MAX);
+}
+
+/* The clock may pass the date of a postdated entry during the walk, so new entries must be known by their numbers. */
+static int note_postdated_entries(struct walk *w)
+{
+    struct map_txn *map = w->txn->rows.map;
+    struct row_key from, to;
+    struct map_cursor *cursor;
+    struct bytes key, value;
+    int rc = map_scan(map, row_of_pair(&from, FS_ROW_GARBAGE, w->position->until_ms, UINT64_MAX),
+                      row_of_pair(&to, FS_ROW_GARBAGE, UINT64_MAX, 0), &cursor);
+
+    if (rc == 0)
+        rc = map_next(cursor, &key, &value);
+    if (rc == 0)
+        w->position->until_number = map_unique(map);
+    return rc == DFS_ENOTFOUND ? 0 : rc;
 }
 
 static int begin(struct walk *w, const Fs__Position *given)
@@ -238,8 +259,11 @@ static int begin(struct walk *w, const Fs__Position *given)
         p->has_journals = given->has_journals;
         p->is_at_journals = given->is_at_journals;
         p->census_feed = given->census_feed;
+        p->until_number = given->until_number;
     }
-    return is_valid_path(w->path) ? 0 : EINVAL;
+    if (!is_valid_path(w->path))
+        return EINVAL;
+    return given == NULL ? note_postdated_entries(w) : 0;
 }
 
 static int end(struct walk *w, int rc)

@@ -261,6 +261,51 @@ static void undo_finds_what_a_wrong_clock_has_dated_ahead(void **state)
     assert_int_equal(size_of(FS_ROOT_ID, "f"), 7);
 }
 
+/* Returns after the first call of a walk that takes several.  The clock has then passed the date of "ahead", and "new" has
+ * been removed. */
+static void pass_a_date_during_the_walk(Fs__Call *call, Fs__Position **position)
+{
+    for (uint32_t i = 0; i < 300; i++) {
+        make_file(FS_ROOT_ID, numbered(i), 1);
+        remove_name(FS_ROOT_ID, numbered(i), false);
+    }
+    make_file(FS_ROOT_ID, "ahead", 7);
+    make_file(FS_ROOT_ID, "new", 8);
+    rig.now_ms += 1000;
+    remove_name(FS_ROOT_ID, "ahead", false);
+    rig.now_ms -= 1000;
+    *position = rig_call(call)->position;
+    assert_non_null(*position);
+    rig.now_ms += 500;
+    remove_name(FS_ROOT_ID, "new", false);
+    rig.now_ms += 1500;
+}
+
+static void undo_finds_a_date_that_the_clock_passes_meanwhile(void **state)
+{
+    Fs__Undo *undo = FS_MESSAGE(Undo, undo, .since_ms = rig.now_ms);
+    Fs__Call *call = FS_CALL(UNDO, undo, undo);
+
+    (void)state;
+    pass_a_date_during_the_walk(call, &undo->position);
+    rig_repeat(call, &undo->position);
+    assert_int_equal(size_of(FS_ROOT_ID, "ahead"), 7);
+    assert_int_equal(size_of(FS_ROOT_ID, "new"), 0);
+}
+
+static void so_does_a_purge(void **state)
+{
+    Fs__Purge *purge = FS_MESSAGE(Purge, purge, .is_dry = false);
+    Fs__Call *call = FS_CALL(PURGE, purge, purge);
+
+    (void)state;
+    pass_a_date_during_the_walk(call, &purge->position);
+    rig_repeat(call, &purge->position);
+    const Fs__Result *left = rig_purge("", true);
+    assert_int_equal(left->n_changes, 1);
+    expect_change(left, 0, "new", 0);
+}
+
 static void undo_by_default_gives_free_names_their_last_files(void **state)
 {
     uint64_t since_ms = rig.now_ms;
@@ -592,6 +637,8 @@ int main(void)
         TEST(undo_keeps_to_its_path_and_time_and_uses_a_new_directory),
         TEST(undo_by_default_gives_free_names_their_last_files),
         TEST(undo_finds_what_a_wrong_clock_has_dated_ahead),
+        TEST(undo_finds_a_date_that_the_clock_passes_meanwhile),
+        TEST(so_does_a_purge),
         TEST(undo_restores_only_a_journal_that_is_newer_than_its_database),
         TEST(undo_restores_every_name_of_a_file),
         TEST(the_end_of_a_lost_name_leaves_its_file_alone),
