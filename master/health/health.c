@@ -20,6 +20,7 @@
 #include "master/health/raft_findings.h"
 #include "master/health/s3_health.h"
 #include "master/health/site_loss.h"
+#include "master/health/state_limits.h"
 #include "master/health/unused_servers.h"
 #include "master/health/vdisk_health.h"
 #include "master/journals/root_watch.h"
@@ -265,6 +266,7 @@ static void check_all(struct health *h, uint64_t now_s, struct write_dry_run *wr
         check_policies(&e);
         check_coding(&e);
         check_vdisks(&e);
+        check_state_limits(raft_cluster_fsm(m->raft), e.out);
         check_s3(&e, &h->shown.s3);
         check_file_systems(&e, &h->shown.fs);
         check_open_ports(&e);

@@ -5,7 +5,6 @@
 
 #include "master/health/absent_dirs.h"
 #include "master/health/health.h"
-#include "master/health/journal_counts.h"
 #include "master/health/journal_dir_health.h"
 #include "master/health/open_findings.h"
 #include "master/lookup.h"
@@ -181,7 +180,6 @@ void check_vdisks(const struct cluster_check *e)
     check_roots(e);
     (void)check_open_failures(e, JOURNAL_KIND_DISK, FINDING_VDISK_WAITING);
     check_fences(e);
-    check_journal_counts(registers_of(e->master), e->out);
     if (s->waiting > 0)
         report_waiting(e);
     if (s->lease_ended > 0)

@@ -4,6 +4,7 @@
 
 #include <stdlib.h>
 
+#include "master/raft/fsm_room.h"
 #include "master/sets/updates.h"
 #include "needle/check.h"
 #include "needle/err.h"
@@ -255,7 +256,7 @@ int changes_add(struct controller *k, const struct set_view *s, const struct dec
     struct batch *b;
 
     CHECK(v->changes);
-    if (!fsm_sets_have_room(&k->fsm->sets, &s->set, &set))
+    if (!fsm_admits_set(&k->fsm->sets, &s->set, &set))
         return reject_for_room(set.volume_id, "replica", FSM_SETS_BYTES_MAX);
     int rc = begin_change(k, ENTRY_SETS, set.volume_id, &b);
 
@@ -280,7 +281,7 @@ int changes_add_shard_set(struct controller *k, const struct shard_record *after
     if (record.flags & SHARD_SET_IS_DELETED)
         CHECK((set.flags & SET_IS_DELETED) || set_coding_state(&set.coding, record.id) == SHARD_SET_UNLISTED);
     fsm_shards_find(&k->fsm->shards, record.volume_id, record.id, &before);
-    if (!fsm_shards_have_room(&k->fsm->shards, &before, &record))
+    if (!fsm_admits_shard_set(&k->fsm->shards, &before, &record))
         return reject_for_room(record.volume_id, "shard", FSM_SHARDS_BYTES_MAX);
     int rc = begin_change(k, ENTRY_SHARD_SETS, record.volume_id, &b);
 

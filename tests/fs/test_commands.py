@@ -233,7 +233,9 @@ def the_limit_is_255(c):
         for n in range(255):
             full.create(f'n{n}')
         fails(c, full.fs('create', 'more'), 1, 'which is the limit')
-        c.equal('all are listed', len(json_of(full, 'ls')['FileSystems']), 255)
+        full.kill()
+        full.up()
+        c.equal('all are listed after a restart', len(json_of(full, 'ls')['FileSystems']), 255)
         full.must('rm', 'n7')
         fails(c, full.fs('create', 'more'), 1, 'Removed ones count')
         c.equal('a purge', dfs(full, 'purge', 'fs://n7')[0], 0)

@@ -233,6 +233,11 @@ def the_holder_enforces_the_limits(c):
             lambda: all(metric(s.leader().master, 'dfs_cluster_fs_snapshots', {'kind': kind}) == n for kind, n in counts.items())))
         c.ok('so does the status', eventually(
             lambda: '257 snapshots, 1 read-only claim, 1 unfinished clone' in run([o.dfs, 'status', f'-master={s.masters}'])[1]))
+        gateway.kill()
+        gateway.up()
+        c.ok('the next holder has the same limit', '256 snapshots' in gateway.fs('snapshot', 'team/web@more')[1])
+        gateway.must('rm', 'team/web@first')
+        c.equal('a removal makes room', gateway.fs('snapshot', 'team/web@more')[0], 0)
 
 
 def many_snapshots_share_their_commits(c):

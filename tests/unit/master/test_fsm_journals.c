@@ -7,7 +7,7 @@
 
 #include <cmocka.h>
 
-#include "master/health/journal_counts.h"
+#include "master/health/state_limits.h"
 #include "master/raft/fsm.h"
 #include "needle/check.h"
 #include "needle/err.h"
@@ -230,7 +230,7 @@ static const char *count_note(void)
     static struct findings found;
 
     memset(&found, 0, sizeof found);
-    check_journal_counts(&a.journals, &found);
+    check_state_limits(&a, &found);
     assert_true(found.count <= 1 && found.verdict == SEVERITY_FINE);
     return found.count == 1 ? found.list[0].what : "";
 }
