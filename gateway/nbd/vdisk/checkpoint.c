@@ -15,8 +15,6 @@
 #define SLICE_PER_CHANGES 2u
 /* Each blob enlarges all later manifests, so the slices of a large map grow with the manifest. */
 #define SLICE_PER_MANIFEST 4u
-/* Loading a slice on demand reads all later changes.  Slices grow so that those stay below about this size. */
-#define CHANGES_BYTES_MAX (512u << 20)
 
 void vdisk_checkpoint_init(struct vdisk_checkpoint *k, struct vdisk_context *context)
 {
@@ -99,7 +97,7 @@ static void plan_slice(struct vdisk_checkpoint *k)
     const struct vdisk_context *c = k->context;
     uint64_t map_bytes = disk_manifest_blob_bytes(&c->manifest);
     uint64_t changes = k->map_writer.added_bytes - k->bytes_at_start;
-    uint64_t per_changes = max_u64(SLICE_PER_CHANGES, map_bytes / CHANGES_BYTES_MAX);
+    uint64_t per_changes = max_u64(SLICE_PER_CHANGES, map_bytes / MAP_CHANGES_BYTES_MAX);
     uint64_t for_manifest = SLICE_PER_MANIFEST * disk_manifest_bytes(&c->manifest);
     uint64_t least = max_u64(c->large_map_bytes / SLICES_PER_LARGE_MAP, for_manifest);
 

@@ -9,6 +9,9 @@
 #include "gateway/nbd/vdisk/map_writer.h"
 #include "gateway/nbd/vdisk/merge.h"
 
+/* Loading a slice on demand reads all later changes.  Slices grow so that those stay below about this size. */
+#define MAP_CHANGES_BYTES_MAX (512u << 20)
+
 /* The phases follow one another in this order, except that cleaning alternates between its two. */
 enum checkpoint_phase {
     CHECKPOINT_IDLE,

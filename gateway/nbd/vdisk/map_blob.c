@@ -109,3 +109,20 @@ int map_blob_next(struct map_blob_reader *r, struct map_extent *out)
     *out = e;
     return 0;
 }
+
+uint32_t map_blob_skip(struct map_blob_reader *r, uint64_t first_block, uint64_t end_block, uint32_t most)
+{
+    uint32_t limit = (uint32_t)min_u64(most, r->rest.n / MAPPED_BYTES);
+    const char *p = r->rest.p;
+    uint32_t count = 0;
+
+    for (; count < limit; count++, p += MAPPED_BYTES) {
+        uint32_t segment = be16_get(p);
+        uint64_t block = be32_get(p + AT_BLOCK);
+
+        if (segment == 0 || segment > r->segment_count || block < first_block || block + SEGMENT_BLOCKS_MAX > end_block)
+            break;
+    }
+    r->rest = bytes_of(p, r->rest.n - (size_t)count * MAPPED_BYTES);
+    return count;
+}

@@ -42,5 +42,8 @@ struct map_blob_reader {
 int map_blob_open(struct map_blob_reader *r, struct bytes in);
 /* Decodes the next extent.  The caller checks it against the size of its disk and of its segment.  DFS_ECORRUPT. */
 int map_blob_next(struct map_blob_reader *r, struct map_extent *out);
+/* Passes over up to `most` extents that lie within the blocks [first_block, end_block), much faster than decoding
+ * them, and returns their number.  It may stop at any extent, and always does at a trim or a first use. */
+uint32_t map_blob_skip(struct map_blob_reader *r, uint64_t first_block, uint64_t end_block, uint32_t most);
 
 #endif

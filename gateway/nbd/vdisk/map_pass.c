@@ -11,7 +11,8 @@
 
 #define BLOB_BYTES_PER_BUCKET 64u
 #define BUCKETS_MAX           (1u << 24)
-#define SKIPS_PER_RUN         8 /* passing over this many extents takes as long as applying one */
+#define DECODES_PER_RUN       8 /* decoding this many extents takes as long as applying one */
+#define SKIPS_PER_DECODE      8
 
 struct blob_segment {
     struct disk_needle needle;
@@ -111,10 +112,29 @@ static int apply_to_slices(struct map_pass *p, uint32_t blob, const struct map_e
         rc = block_map_assign(&p->context->layers.partial, run);
         if (rc != 0)
             return rc;
-        *budget -= SKIPS_PER_RUN;
+        *budget -= DECODES_PER_RUN;
     }
     (*budget)--;
     return 0;
+}
+
+/* A checkpoint's changes are sorted, so the extents after one at `block` mostly lie between the same two slices. */
+static void skip_between_slices(struct map_pass *p, uint64_t block, int32_t *budget)
+{
+    uint64_t first = 0, end = DISK_BLOCKS_MAX;
+
+    for (uint32_t i = 0; i < p->slice_count; i++) {
+        const struct slice *s = p->slices[i];
+
+        if (s->end_block <= block)
+            first = max_u64(first, s->end_block);
+        else
+            end = min_u64(end, s->first_block);
+    }
+    if (*budget <= 0)
+        return;
+    uint32_t skipped = map_blob_skip(&p->blob, first, end, (uint32_t)*budget * SKIPS_PER_DECODE);
+    *budget -= (int32_t)(skipped / SKIPS_PER_DECODE);
 }
 
 static int apply_next_extent(struct map_pass *p, uint32_t blob, int32_t *budget)
@@ -124,7 +144,12 @@ static int apply_next_extent(struct map_pass *p, uint32_t blob, int32_t *budget)
 
     if (rc != 0)
         return rc;
-    return p->slice_count > 0 ? apply_to_slices(p, blob, &e, budget) : run_of(p, &e, &p->rest);
+    if (p->slice_count == 0)
+        return run_of(p, &e, &p->rest);
+    rc = apply_to_slices(p, blob, &e, budget);
+    if (rc == 0)
+        skip_between_slices(p, e.block, budget);
+    return rc;
 }
 
 /* ---- blobs ---- */
@@ -200,7 +225,7 @@ static void end_blob(struct map_pass *p, struct blob_read *r)
 /* Applies a part of the next blob, which has arrived. */
 static int apply_blob(struct map_pass *p, struct blob_read *r)
 {
-    int32_t budget = 2 * RUNS_PER_STEP * (p->slice_count > 0 ? SKIPS_PER_RUN : 1);
+    int32_t budget = 2 * RUNS_PER_STEP * (p->slice_count > 0 ? DECODES_PER_RUN : 1);
     int rc = r->rc == DFS_ENOTFOUND ? DFS_ECORRUPT : r->rc;
 
     if (rc == 0 && !p->is_applying)

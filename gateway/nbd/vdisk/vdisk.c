@@ -216,9 +216,10 @@ static void continue_loading(struct vdisk *d)
     if (d->is_on_demand && !journal_has_lease(d->context.journal))
         return;
     bool is_awaited = d->checkpoint.is_uncommitted || vdisk_queue_first(&d->context.awaiting_map) != NULL;
-    if (is_awaited || d->ticks >= TICKS_BEFORE_WHOLE_MAP)
-        map_loader_want_all(d->loader);
     uint32_t loaded_slices = d->context.slices.loaded_count;
+    bool first_read_waits = loaded_slices == 0 && d->context.slices.requested_count > 0;
+    if (is_awaited || (d->ticks >= TICKS_BEFORE_WHOLE_MAP && !first_read_waits))
+        map_loader_want_all(d->loader);
     int rc = map_loader_step(d->loader, error);
     if (rc == 0 || d->context.slices.loaded_count != loaded_slices)
         vdisk_reader_admit(&d->reader);

@@ -625,6 +625,26 @@ static void a_read_loads_only_its_slice(void **state)
     finish();
 }
 
+static void a_slow_first_read_delays_the_whole_map(void **state)
+{
+    struct disk *d = begin_fragmented(33);
+    int rc;
+
+    (void)state;
+    open_disk(d);
+    store.stalls_reads = true;
+    submit(d, VDISK_READ, 0, BLOCK, false, &rc);
+    store_settle();
+    store.reads = 0;
+    let_time_pass(5);
+    assert_true(rc == DFS_EAGAIN && store.reads == 0);
+    store.stalls_reads = false;
+    let_time_pass(2);
+    assert_true(rc == 0 && store.reads >= blob_count(d));
+    check_disk(d);
+    finish();
+}
+
 static void nothing_is_stored_or_freed_before_the_map_is_loaded(void **state)
 {
     struct disk *d = begin_fragmented(31);
@@ -771,6 +791,7 @@ int main(void)
         cmocka_unit_test(small_segments_are_merged),
         cmocka_unit_test(slices_replace_old_blobs),
         cmocka_unit_test(a_read_loads_only_its_slice),
+        cmocka_unit_test(a_slow_first_read_delays_the_whole_map),
         cmocka_unit_test(nothing_is_stored_or_freed_before_the_map_is_loaded),
         cmocka_unit_test(a_lost_blob_closes_a_disk_that_has_opened_early),
         cmocka_unit_test(a_large_thin_disk_is_cheap),
