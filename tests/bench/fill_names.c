@@ -55,8 +55,33 @@ static FILE *create_file(const char *directory, uint32_t volume, const char *ext
     return f;
 }
 
+/* volume/engine/replica/version_table.c has the format. */
+static void write_version(FILE *ver, uint64_t offset, const struct needle *n)
+{
+    uint8_t entry[32];
+    uint8_t binding[14] = {0};
+
+    be64_put(entry, offset);
+    be64_put(entry + 8, n->append_at_ns);
+    be32_put(entry + 16, n->cookie);
+    be32_put(entry + 20, n->checksum);
+    be32_put(entry + 24, n->data_bytes);
+    be64_put(binding, n->key);
+    be32_put(binding + 8, n->body_bytes);
+    be32_put(entry + 28, crc32c(crc32c(0, entry, 28), binding, sizeof binding));
+    fwrite(entry, 1, sizeof entry, ver);
+}
+
+static void close_file(FILE *f)
+{
+    bool has_failed = ferror(f) != 0;
+
+    has_failed |= fclose(f) != 0;
+    must(has_failed ? DFS_EIO : 0, "write a volume");
+}
+
 /* Returns the size of the record. */
-static uint64_t write_needle(FILE *dat, FILE *idx, uint64_t offset, uint64_t number)
+static uint64_t write_needle(FILE *dat, FILE *idx, FILE *ver, uint64_t offset, uint64_t number)
 {
     static uint8_t trail[NEEDLE_TRAILER_MAX];
     uint8_t head[NEEDLE_HEADER_BYTES + 4];
@@ -76,6 +101,7 @@ static uint64_t write_needle(FILE *dat, FILE *idx, uint64_t offset, uint64_t num
     bytes += fwrite(trail, 1, needle_encode_trail(NEEDLE_V3, &n, trail), dat);
     struct idx_row entry = {.key = n.key, .offset = needle_offset_of(offset), .size = n.body_bytes};
     fwrite(row, 1, idx_row_encode(5, &entry, row), idx);
+    write_version(ver, offset, &n);
     return bytes;
 }
 
@@ -84,16 +110,16 @@ static void write_volumes(const char *directory)
     for (uint64_t first = 0; first < count; first += NEEDLES_PER_VOLUME) {
         FILE *dat = create_file(directory, needle_id(first).volume_id, "dat");
         FILE *idx = create_file(directory, needle_id(first).volume_id, "idx");
+        FILE *ver = create_file(directory, needle_id(first).volume_id, "ver");
         uint8_t superblock[SUPERBLOCK_BYTES];
 
         superblock_encode(&(struct superblock){.version = NEEDLE_V3}, superblock);
         uint64_t offset = fwrite(superblock, 1, sizeof superblock, dat);
         for (uint64_t number = first; number < min_u64(count, first + NEEDLES_PER_VOLUME); number++)
-            offset += write_needle(dat, idx, offset, number);
-        bool has_failed = ferror(dat) != 0 || ferror(idx) != 0;
-        has_failed |= fclose(dat) != 0;
-        has_failed |= fclose(idx) != 0;
-        must(has_failed ? DFS_EIO : 0, "write a volume");
+            offset += write_needle(dat, idx, ver, offset, number);
+        close_file(dat);
+        close_file(idx);
+        close_file(ver);
     }
 }
 

@@ -34,7 +34,9 @@ BUCKET, FILE_SYSTEM, DISK = 'many', 'many', 'many'
 SAMPLES, PIPELINE = 4000, 200
 OBJECT_STRIDE, FILE_STRIDE = 64, 128  # fewer rows than a block of the index has
 DISK_BYTES, DISK_PROBES = 4 << 40, 5
-FREED_OBJECTS, FREED_BYTES = 5000, 128 << 10
+PROBES = [DISK_BYTES // DISK_PROBES * number // (2 * BLOCK) * 2 * BLOCK for number in range(DISK_PROBES)]
+PROBE_CONTENT = random.Random(2).randbytes(BLOCK)
+FREED_OBJECTS, FREED_BYTES = 50000, 16 << 10
 LONG_S = 7200
 
 BY_NAMES = (('backup', 'backup after one change, MB transferred', 5),
@@ -50,12 +52,19 @@ BY_NAMES = (('backup', 'backup after one change, MB transferred', 5),
             ('map CPU', 'the CPU time of that, s', None),
             ('map MiB', 'the memory then, MiB', None),
             ('map MB', 'what that transfers, MB', None))
-ON_ARRAY = (('freed', 'objects freed a second', 3000),
+FULL_DISK = (('full s', 'first read, s', 3),
+             ('full CPU', 'its CPU time in gateway and server, s', None),
+             ('full MiB', 'the memory of its gateway, MiB', 256),
+             ('full MB', 'what that read transfers, MB', None))
+ON_ARRAY = (('freed', 'objects freed a second, from the start of a purge', 3000),
             ('freed reads', 'reads of the array for each', None),
+            ('freed seeks', 'seeks for each', None),
+            ('freed flushes', 'flushes for each', None),
+            ('freed CPU', 'CPU time of the server for each, ms', None),
             ('start s', 'first GET after a kill, with {volumes:,} volumes, s', 3),
             ('start seeks', 'seeks until then', None))
 METHOD = """{machine} One `dfs server` has default settings, and one S3 partition. Objects have keys of 100 bytes and a needle of one byte.
-Files are empty, and have names of 20 bytes. The needles' volumes lack tables of cookies, like restored ones.
+Files are empty, and have names of 20 bytes.
 The disk's first read is the worst of {probes}, each after a clean stop of its gateway."""
 
 
@@ -183,34 +192,44 @@ def files(o, count):
             yield 'fs check', store.measured('fs', 'check')
 
 
-def disk(o, count):
-    """The blocks that are read are the oldest of the disk, and the only ones that are stored."""
-    content = random.Random(2).randbytes(BLOCK)
-    probes = [DISK_BYTES // DISK_PROBES * number // (2 * BLOCK) * 2 * BLOCK for number in range(DISK_PROBES)]
+@contextlib.contextmanager
+def fragmented_disk(o, count):
+    """Yields a function that starts a gateway, makes a request, and returns its seconds, CPU seconds, MiB and MB.
+    The blocks at PROBES are the oldest of the disk, and the only ones that are stored."""
+    def costs_of(request, *arguments):
+        began, cpu, before = time.monotonic(), cpu_s([store]), traffic_mb()
+        with gateway.start().attach(DISK, structured=True, timeout=LONG_S) as client:
+            request(client, *arguments)
+            costs = time.monotonic() - began, cpu_s([store, gateway]) - cpu, gateway.rss_mb(), traffic_mb() - before
+        gateway.end()
+        return costs
+
     with Store(o) as store, Gateway(o.dfs, store.masters) as gateway:
         store.serve()
         Disks(o.dfs, store.masters).create(DISK, str(DISK_BYTES))
-        with gateway.start().attach(DISK) as client:
-            for offset in probes:
-                client.write(offset, content)
+        with gateway.start().attach(DISK) as writer:
+            for offset in PROBES:
+                writer.write(offset, PROBE_CONTENT)
         gateway.end()
         fill(o, 'fill_disk', store.masters, count)
+        yield costs_of
 
-        def costs_of(request):
-            began, cpu, before = time.monotonic(), cpu_s([store]), traffic_mb()
-            with gateway.start().attach(DISK, structured=True, timeout=LONG_S) as client:
-                request(client)
-                costs = time.monotonic() - began, cpu_s([store, gateway]) - cpu, gateway.rss_mb(), traffic_mb() - before
-            gateway.end()
-            return costs
 
-        def read(client, offset):
-            if client.read(offset, BLOCK) != content:
-                raise RuntimeError('a block has the wrong content')
+def read_probe(client, offset):
+    if client.read(offset, BLOCK) != PROBE_CONTENT:
+        raise RuntimeError('a block has the wrong content')
 
-        firsts = [costs_of(lambda client, offset=offset: read(client, offset)) for offset in probes]
+
+def disk(o, count):
+    with fragmented_disk(o, count) as costs_of:
+        firsts = [costs_of(read_probe, offset) for offset in PROBES]
         yield from zip(('disk s', 'disk CPU', 'disk MiB', 'disk MB'), map(max, zip(*firsts)))
         yield from zip(('map s', 'map CPU', 'map MiB', 'map MB'), costs_of(lambda client: client.must(BLOCK_STATUS, 0, BLOCK)))
+
+
+def full_disk(o, _):
+    with fragmented_disk(o, 'all') as costs_of:
+        yield from zip(('full s', 'full CPU', 'full MiB', 'full MB'), costs_of(read_probe, 0))
 
 
 def move_to_array(store, machine):
@@ -225,8 +244,9 @@ def freeing(o, machine):
     def deleted():
         return store.sum_of('total_disk_size.*"s3".*deleted_bytes') // FREED_BYTES
 
-    def disk_reads():
-        return int(pathlib.Path('/sys/block', os.path.basename(machine.device), 'stat').read_text().split()[0])
+    def costs():
+        reads = int(pathlib.Path('/sys/block', os.path.basename(machine.device), 'stat').read_text().split()[0])
+        return reads, (machine.array / 'seeks').stat().st_size, (machine.array / 'flushes').stat().st_size, cpu_s([store]) * 1000
 
     with Store(o, '-master.vacuumIntervalSeconds=0') as store:
         store.serve('s3')
@@ -241,17 +261,15 @@ def freeing(o, machine):
         time.sleep(8)  # for the work that follows a start
         command('sync', '--file-system', machine.data)
         machine.evict()
-        before, reads = deleted(), disk_reads()
-        store.must('purge', f's3://{BUCKET}')
+        before, earlier = deleted(), costs()
 
-        # The deletions begin with the partition's next checkpoint.
+        # The last deletions wait up to 5 s for a checkpoint, so fewer objects would only measure that wait.
         began = time.monotonic()
-        deadline = began + LONG_S
-        while (done := deleted() - before) < FREED_OBJECTS and time.monotonic() < deadline:
-            began = time.monotonic() if done == 0 else began
-            time.sleep(0.05)
-        yield 'freed', done / (time.monotonic() - began)
-        yield 'freed reads', (disk_reads() - reads) / FREED_OBJECTS
+        store.must('purge', f's3://{BUCKET}')
+        store.wait('the deletions', lambda: deleted() - before >= FREED_OBJECTS, LONG_S)
+        yield 'freed', FREED_OBJECTS / (time.monotonic() - began)
+        for name, first, last in zip(('freed reads', 'freed seeks', 'freed flushes', 'freed CPU'), earlier, costs()):
+            yield name, (last - first) / FREED_OBJECTS
 
 
 def start(o, machine):
@@ -298,27 +316,31 @@ def main():
     a.add_argument('--build', default=os.path.join(servers.ROOT, 'build/release'), type=os.path.abspath)
     a.add_argument('--names', default='5,6,7', help='the powers of ten')
     a.add_argument('--volumes', type=int, default=3000, help='on the array, for the start')
-    a.add_argument('--only', default='objects,files,disk,freeing,start', help='these parts')
+    a.add_argument('--only', default='objects,files,disk,full_disk,freeing,start', help='these parts')
     a.add_argument('--omit', default=[], type=lambda text: text.split(','), help='any of the longest rows: s3-check,fs-check,backup')
     o = a.parse_args()
     o.dfs, only = os.path.join(o.build, 'dfs'), o.only.split(',')
-    by_power, on_array, outcomes = {int(power): {} for power in o.names.split(',')}, {}, []
+    by_power, once, outcomes = {int(power): {} for power in o.names.split(',')}, {}, []
 
     with contextlib.ExitStack() as stack:
         network = stack.enter_context(Namespaces())
         for power, figures in by_power.items():
             outcomes += [collect(part, o, 10 ** power, figures) for part in (objects, files, disk) if part.__name__ in only]
+        if full_disk.__name__ in only:
+            outcomes.append(collect(full_disk, o, None, once))
         if parts := [part for part in (freeing, start) if part.__name__ in only]:
             machine = Machine(network, os.path.join(o.build, 'tests/bench/raid10'), 0)
             machine.attach_array(stack)
-            outcomes += [collect(part, o, machine, on_array) for part in parts]
+            outcomes += [collect(part, o, machine, once) for part in parts]
 
     first = report.table(['names', *(f'10^{power}' for power in by_power), 'target'],
                          [[what, *(figures.get(name) for figures in by_power.values()), target] for name, what, target in BY_NAMES])
-    second = report.table(['on a modelled RAID10 array', 'result', 'target'],
-                          [[what.format(volumes=o.volumes), on_array.get(name), target] for name, what, target in ON_ARRAY])
+    second, third = (report.table([title, 'result', 'target'],
+                                  [[what.format(volumes=o.volumes), once.get(name), target] for name, what, target in rows])
+                     for title, rows in (('a modelled 4 TiB disk, all written at random', FULL_DISK),
+                                         ('on a modelled RAID10 array', ON_ARRAY)))
     method = METHOD.format(machine=report.machine_text(report.machine(temp_dir())), probes=DISK_PROBES)
-    report.publish('', 'Large stores', method, [*first, '', *second])
+    report.publish('', 'Large stores', method, [*first, '', *second, '', *third])
     return 0 if all(outcomes) else 1
 
 
