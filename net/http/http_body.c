@@ -3,7 +3,6 @@
  *
  * What a handler does not take at once is kept in the connection's buffer; how much a lane keeps in all is bounded by
  * reading less at a time. */
-#include <errno.h>
 #include <string.h>
 
 #include "needle/check.h"
