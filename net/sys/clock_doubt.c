@@ -32,7 +32,8 @@ struct time_span guard_possible_span(const struct clock_guard *g)
         guard_widen(g, &span, g->system_ns);
     guard_widen(g, &span, g->others.earliest_ns);
     guard_widen(g, &span, g->others.latest_ns);
-    span.earliest_ns = min_u64(span.earliest_ns, guard_time_ns(g)); /* a span at the time 0 has looked empty */
+    /* If the cluster time is 0, guard_widen() takes the span for empty, and replaces its beginning. */
+    span.earliest_ns = min_u64(span.earliest_ns, guard_time_ns(g));
     return span;
 }
 

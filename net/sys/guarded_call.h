@@ -7,11 +7,12 @@
 
 struct guarded_call {
     const char *subject;     /* such as a path; it is copied.  NULL: the caller limits its abandoned calls itself */
-    const char *thread_name; /* a constant; may be NULL */
+    const char *thread_name; /* a constant of at most 15 bytes; may be NULL */
     uint64_t timeout_ms;
     void (*run)(void *arg);
-    /* May be NULL.  Decides after each timeout whether the call is abandoned, or gets another timeout.  It runs on the caller's
-     * thread, beside run() but never beside discard(). */
+    /* May be NULL.  Decides after each timeout whether the call is abandoned, or gets another timeout.  It runs on the
+     * caller's thread, beside run() but never beside discard().  If it returns true, discard() is certain to follow the
+     * end of run(), even if that has just returned. */
     bool (*gives_up)(void *arg);
     void (*discard)(void *arg); /* frees the argument of an abandoned call, on any thread; may be NULL */
     void *arg;
