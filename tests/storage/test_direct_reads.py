@@ -13,6 +13,7 @@ import random
 import socket
 import sys
 import time
+import zlib
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit import dat
@@ -96,7 +97,8 @@ def only_a_second_read_fills_the_cache(c, scheme):
         c.ok('an object', s3.get('cold', 'key').body == DATA)
         c.ok('nor are its chunks', sum(map(cached_bytes, large_dats(server))) < 4 * MIB)
         evict(server)
-        c.ok('the second read', get(server, blob) == SHORT and is_cached(server))
+        c.equal('the checksum of the second read', zlib.crc32(get(server, blob)), zlib.crc32(SHORT))
+        c.ok('the second read fills the cache', is_cached(server))
 
 
 def damage_decides_the_status(c):
