@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """docs/growing.md, from the three nodes of docs/deployment.md to three others in three racks, while an S3 client writes.
-No shell can be simulated, so Site interprets the few forms of command that the page uses.  The nodes have no keys.
+No shell can be simulated, so GrowingCluster interprets the few forms of command that the page uses.  The nodes have no keys.
 sim: yes
 tier: slow"""
 import os
@@ -56,7 +56,7 @@ class Host(Process):
         return run([o.dfs, *words], cwd=self.directory)
 
 
-class Site:
+class GrowingCluster:
     def __init__(self, c):
         self.c, self.hosts, self.objects, self.said = c, {x: Host(x) for x in OLD + NEW}, {}, ''
 
@@ -133,7 +133,7 @@ class Site:
 
 
 def a_cluster_outlives_its_hardware(c):
-    with Site(c) as site:
+    with GrowingCluster(c) as site:
         for address in OLD:
             site.hosts[address].start()
         site.wait_status(OLD[0], '')

@@ -22,7 +22,7 @@ from fairness_clients import OBJECT_BYTES, Downloads
 from fairness_page import FEW, LIGHT_PER_S, MANY, RECOVERY_S, SATURATING, SETUPS, TIMEOUT_S, WARM_UP_S, Setup
 from production import FAILURES
 from production_loads import curl
-from production_site import MIB, Site
+from production_site import MIB, Testbed
 from production_systems import BaselineJournal, DfsJournal, Minio, System
 from kit.client import NoResponse
 from kit.s3.client import UnexpectedResponse
@@ -182,7 +182,7 @@ class Run:
             self.results['failures'].append(what)
             self.save(f'FAILED: {what}: {error}')
 
-    def measure_system(self, site: Site, name: str) -> None:
+    def measure_system(self, site: Testbed, name: str) -> None:
         """The loads that may leave a system broken come last."""
         setups = self.options.setups[:1] if name == 'baseline' else self.options.setups
         loads = [load for load in ('downloads', 'repair', 'peak') if load in self.options.loads and (name, load) != ('MinIO', 'repair')]
@@ -210,7 +210,7 @@ def main() -> int:
     resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
     options.dir.mkdir(parents=True, exist_ok=True)
     with contextlib.ExitStack() as stack:
-        site = Site(stack, os.path.join(options.build, 'tests/bench/raid10'), options.objects + 200)
+        site = Testbed(stack, os.path.join(options.build, 'tests/bench/raid10'), options.objects + 200)
         run = Run(options)
         for name in options.systems:
             run.measure_system(site, name)

@@ -12,7 +12,7 @@ import threading
 import time
 from collections.abc import Callable, Coroutine
 
-from production_site import KIB, MIB, Site
+from production_site import KIB, MIB, Testbed
 from production_systems import BUCKET, S3_PORT, System
 from kit import nbd
 from kit.client import NoResponse
@@ -30,7 +30,7 @@ PROBE_FAILURES = OSError, EOFError, NoResponse, UnexpectedResponse, nbd.Rejected
 Probe = Callable[[int], object]
 
 
-def evict_data(site: Site) -> None:
+def evict_data(site: Testbed) -> None:
     """Stands for a data set that is much larger than the memory.  Logs, the ends of volumes and MinIO's metadata stay cached, unless
     that holds a small object."""
     for machine in site.machines:

@@ -14,7 +14,7 @@ import fairness_clients as clients
 from fairness import processor_times
 from fairness_clients import OBJECT_BYTES, Downloads
 from production_loads import curl
-from production_site import DISK_MBPS, MIB, Machine, Site, fio
+from production_site import DISK_MBPS, MIB, Machine, Testbed, fio
 from production_systems import DfsJournal
 from kit.system import has_namespaces
 
@@ -54,7 +54,7 @@ def fill(system: DfsWithSsds, objects: int) -> dict[str, pathlib.Path]:
     return {name: mount / name / 'file' for name in SUBVOLUMES}
 
 
-def evict_ssds(site: Site) -> None:
+def evict_ssds(site: Testbed) -> None:
     for machine in site.machines:
         for path in machine.ssd.glob('volumes/*.dat'):
             with open(path, 'rb') as file:
@@ -82,7 +82,7 @@ def main() -> int:
     if not has_namespaces():
         sys.exit('this benchmark needs root')
     with contextlib.ExitStack() as stack:
-        site = Site(stack, os.path.join(options.build, 'tests/bench/raid10'), options.objects + FILE_MIB + 200)
+        site = Testbed(stack, os.path.join(options.build, 'tests/bench/raid10'), options.objects + FILE_MIB + 200)
         with DfsWithSsds(site, options) as system:
             site.erase()
             system.start()

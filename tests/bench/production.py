@@ -20,7 +20,7 @@ import production_floors
 import report
 from production_page import Page, number
 from production_rows import CONTROLLER, ROWS, SETUPS, SYSTEM_OPENSSL, Setup
-from production_site import MIB, Site, command, cpu_s
+from production_site import MIB, Testbed, command, cpu_s
 from production_systems import SYSTEMS
 from kit.process import Process
 from kit.system import has_namespaces, weed_binary
@@ -163,7 +163,7 @@ class Run:
             self.results['floors'].append({'setup': self.setup.name, 'figures': floors})
             self.save('floors: ' + ', '.join(f'{name} {value:.3g}' for name, value in floors.items()))
 
-    def select(self, site: Site, setup: Setup) -> None:
+    def select(self, site: Testbed, setup: Setup) -> None:
         self.setup = setup
         site.set_model(setup is CONTROLLER, self.options.slowdown)
         os.environ.pop('LD_LIBRARY_PATH', None)
@@ -197,7 +197,7 @@ def main():
         weed_binary()  # it cannot be installed from within the private network
     options.dir.mkdir(parents=True, exist_ok=True)
     with contextlib.ExitStack() as stack:
-        site = Site(stack, os.path.join(options.build, 'tests/bench/raid10'), resident_mib(plan, options.seconds))
+        site = Testbed(stack, os.path.join(options.build, 'tests/bench/raid10'), resident_mib(plan, options.seconds))
         run = Run(options)
         for round_number, setup in itertools.product(range(1, options.rounds + 1), options.setups):
             run.select(site, setup)

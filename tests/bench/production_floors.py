@@ -6,7 +6,7 @@ import pathlib
 import re
 
 from production_loads import FILE_MIB
-from production_site import MIB, NODES, Site, at_once, command, fio
+from production_site import MIB, NODES, Testbed, at_once, command, fio
 from production_systems import System
 from s3_servers import program
 
@@ -30,7 +30,7 @@ def busy_s() -> float:
     return (user + nice + system + irq + softirq) / os.sysconf('SC_CLK_TCK')
 
 
-def hop_cpu_s(site: Site, options: argparse.Namespace) -> float:
+def hop_cpu_s(site: Testbed, options: argparse.Namespace) -> float:
     """The CPU time of both ends for one cached byte that crosses the network over TLS."""
     machine = site.machines[0]
     address = f'{machine.host}:{TLS_PORT}'

@@ -112,7 +112,7 @@ class Machine:
         return int(counters[5])
 
 
-class Site:
+class Testbed:
     def __init__(self, stack, raid10, resident_mib):
         network = stack.enter_context(Namespaces())
         self.client_host, self.subnet = network.NET + '1', network.NET + '0/24'

@@ -1,4 +1,4 @@
-"""The systems that production.py compares, each on the three machines of a Site.  None of them calls home."""
+"""The systems that production.py compares, each on the three machines of a Testbed.  None of them calls home."""
 import contextlib
 import functools
 import os

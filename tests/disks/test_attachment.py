@@ -18,7 +18,7 @@ from kit.wait import eventually
 LEASE_S = 2
 
 
-class Site(contextlib.ExitStack):
+class SharedDisk(contextlib.ExitStack):
     """A server, the gateways a and b, and the disk 'vm', to which `guest` has written through a."""
 
     def __init__(self):
@@ -45,7 +45,7 @@ class Site(contextlib.ExitStack):
 
 
 def a_failover_fences_the_old_gateway(c):
-    with Site() as s:
+    with SharedDisk() as s:
         c.equal('a guest attaches the disk', s.state(), ('a', '', []))
         new = s.fail_over()
         s.a.start()
@@ -67,7 +67,7 @@ def a_failover_fences_the_old_gateway(c):
 
 
 def a_gateway_that_lost_its_directory(c):
-    with Site() as s:
+    with SharedDisk() as s:
         shutil.rmtree(s.a.kill().data)
         with s.a.start().connect('vm') as disk:
             c.equal('gets its own disk back', disk.read(0, 3), b'old')
@@ -77,7 +77,7 @@ def a_gateway_that_lost_its_directory(c):
 
 
 def a_guest_that_has_ended_leaves_no_fence(c):
-    with Site() as s:
+    with SharedDisk() as s:
         s.guest.close()
         s.a.wait('the detachment', lambda: s.state() == ('', '', []))
         s.fail_over().close()
@@ -86,7 +86,7 @@ def a_guest_that_has_ended_leaves_no_fence(c):
 
 
 def tools_never_cost_a_guest_its_disk(c):
-    with Site() as s:
+    with SharedDisk() as s:
         for n, words in enumerate([['nbd', 'snapshot', 'vm@one'], ['nbd', 'resize', 'vm', '128m'], ['backup', temp_dir()],
                                    ['nbd', 'clone', 'vm@one', 'copy'], ['nbd', 'rm', 'vm@one'], ['journal', 'rebuild']]):
             epoch = s.disks.info('vm')['Epoch']
@@ -100,7 +100,7 @@ def tools_never_cost_a_guest_its_disk(c):
 
 
 def a_restarted_gateway_comes_first(c):
-    with Site() as s:
+    with SharedDisk() as s:
         s.a.end()
         with s.b.connect().greet() as other:
             other.ask_for('vm')
@@ -116,7 +116,7 @@ def a_restarted_gateway_comes_first(c):
 
 
 def a_probe_returns_the_disk(c):
-    with Site() as s:
+    with SharedDisk() as s:
         s.a.restart()
         for which in 'a probe', 'another one':
             c.equal(f'{which} at another gateway reads', s.b.probe('vm'), b'old')
@@ -135,7 +135,7 @@ def a_probe_returns_the_disk(c):
 
 
 def a_probe_keeps_the_fence(c, event):
-    with Site() as s:
+    with SharedDisk() as s:
         s.a.kill()
         new = s.enter_context(s.b.connect('vm'))
         if event == 'restart':
@@ -154,7 +154,7 @@ def a_probe_keeps_the_fence(c, event):
 
 
 def a_probe_keeps_the_attachment(c):
-    with Site() as s:
+    with SharedDisk() as s:
         for what, act in ('a restart', s.a.restart), ('a restart with another address', lambda: s.a.kill().move().start()):
             act()
             s.a.probe('vm')
@@ -168,7 +168,7 @@ def a_probe_keeps_the_attachment(c):
 
 
 def destructive_commands_refuse(c, words):
-    with Site() as s:
+    with SharedDisk() as s:
         s.disks.snapshot('vm@one')
         status, text = s.disks.run(*words, '-force')
         c.ok('a connected guest, even with -force', status == 1 and s.a.label in text, text)
@@ -187,7 +187,7 @@ def destructive_commands_refuse(c, words):
 
 
 def a_removal_that_fails_changes_nothing(c):
-    with Site() as s:
+    with SharedDisk() as s:
         s.disks.snapshot('vm@one')
         s.a.kill()
         c.equal('it has snapshots', (s.disks.run('rm', 'vm', '-force')[0], s.state()), (1, ('a', '', [])))
@@ -196,7 +196,7 @@ def a_removal_that_fails_changes_nothing(c):
 
 
 def a_suspended_gateway_adds_nothing_after_force(c, words, name, content):
-    with Site() as s:
+    with SharedDisk() as s:
         s.disks.snapshot('vm@one')
         s.guest.write(0, b'two')
         s.a.freeze()
@@ -209,7 +209,7 @@ def a_suspended_gateway_adds_nothing_after_force(c, words, name, content):
 
 
 def a_release_ends_the_attachment(c):
-    with Site() as s:
+    with SharedDisk() as s:
         s.a.kill()
         s.disks.must('release', 'vm')
         c.equal('of a dead gateway', s.state(), ('', '', []))

@@ -17,7 +17,7 @@ from kit.system import run, temp_dir
 from kit.wait import eventually
 
 
-class Site(contextlib.ExitStack):
+class RemoteGateways(contextlib.ExitStack):
     """The gateways a and b on hosts of their own, and a new disk."""
 
     def __init__(self, name):
@@ -56,7 +56,7 @@ def a_guest_that_is_cut_off_keeps_its_disk(c, has_tls):
 
 
 def a_target_that_cannot_open_the_disk(c):
-    with Site('opening') as s:
+    with RemoteGateways('opening') as s:
         network.cut(s.b, volumes)
         disks.admit(s.name, s.b)
         with s.b.connect().greet() as target:
@@ -68,7 +68,7 @@ def a_target_that_cannot_open_the_disk(c):
 
 
 def a_target_that_cannot_read(c):
-    with Site('reading') as s:
+    with RemoteGateways('reading') as s:
         disks.admit(s.name, s.b)
         with s.b.connect(s.name) as target:
             network.cut(s.b, volumes)
@@ -80,7 +80,7 @@ def a_target_that_cannot_read(c):
 
 
 def a_lifted_fence_stays_lifted(c):
-    with Site('returning') as s:
+    with RemoteGateways('returning') as s:
         s.a.freeze()
         with s.b.attach(s.name) as new:
             new.write(0, b'new')

@@ -39,7 +39,7 @@ class Gateway(FsGateway):
         return super().fs(*words, SECURITY)
 
 
-class Site(ReplicaCluster):
+class FsCluster(ReplicaCluster):
     """Its first gateway is `admin`."""
 
     def __init__(self, gateways=1, servers=1):
@@ -246,7 +246,7 @@ def a_quota_applies_to_a_key(c):
 
 
 def a_mount_follows_the_holder_and_the_volumes(c):
-    with Site(servers=2).up() as s:
+    with FsCluster(servers=2).up() as s:
         key = s.new_key(s.admin.create('home'))
         with s.mount('home', key) as m, opened(m / 'log') as fd:
             blocks = []
@@ -276,7 +276,7 @@ def a_mount_follows_the_holder_and_the_volumes(c):
 
 
 def a_mount_leaves_a_holder_that_is_cut_off_from_the_masters(c):
-    with Site().up() as s:
+    with FsCluster().up() as s:
         key = s.new_key(s.admin.create('home'))
         s.admin.end()
         proxy = TcpProxy(('127.0.0.1', port := free_port()), ('127.0.0.1', s[0].port))
@@ -292,7 +292,7 @@ def a_mount_leaves_a_holder_that_is_cut_off_from_the_masters(c):
 
 
 def mounts_follow_a_new_secret(c):
-    with Site(gateways=2).up() as s:
+    with FsCluster(gateways=2).up() as s:
         key = s.new_key(s.admin.create('home'))
         with s.mount('home', key) as a, s.mount('home') as b, opened(a / 'log') as fd:
             fcntl.flock(fd, fcntl.LOCK_EX)
@@ -340,7 +340,7 @@ def use_restored_subvolumes(c, s, confined, revoked):
 
 def keys_survive_a_restore(c):
     directory = temp_dir()
-    with Site().up() as s:
+    with FsCluster().up() as s:
         key = s.new_key(s.admin.create('home'))
         with s.mount('home', key) as m:
             trees.build(m / 'top', rng, large_bytes=300000)
@@ -348,7 +348,7 @@ def keys_survive_a_restore(c):
         confined, revoked = add_subvolumes(s)
         subvolumes = s.admin.must('ls', 'teams', '-json')
         c.ok('the backup', (result := s.dfs_run('backup', directory))[0] == 0, result)
-    with Site() as s:
+    with FsCluster() as s:
         result = run([o.dfs, 'restore', f'-dir={s.volume_nodes[0].data}', f'-mdir={s[0].mdir}', directory], PATIENCE_S)
         c.ok('the restore', result[0] == 0, result)
         with s.up().mount('home', redirected(key, s)) as m:
@@ -359,7 +359,7 @@ def keys_survive_a_restore(c):
         c.equal('the gateway stops', s.admin.end(), 0)
 
 
-with Site().up() as site:
+with FsCluster().up() as site:
     run_cases(checks, [a_key_is_enough_to_mount, a_read_only_key_and_a_snapshot, a_wrong_key_fails_with_one_line,
                        removing_a_key_evicts_its_mounts, a_key_reaches_nothing_else, few_calls_of_keys_wait_at_a_holder,
                        a_quota_applies_to_a_key, a_mount_follows_the_holder_and_the_volumes,

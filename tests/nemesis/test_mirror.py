@@ -172,7 +172,7 @@ class Files(Writer):
         return found
 
 
-class Site(contextlib.ExitStack):
+class ClusterGateways(contextlib.ExitStack):
     """The gateways of a cluster, and a mount."""
 
     def __init__(self, s):
@@ -198,7 +198,7 @@ class Rig(contextlib.ExitStack):
             network.connect(self.s.add(network.new_host()))
             for _ in range(3):
                 network.connect(self.s.add_server(host=network.new_host()))
-        self.site = self.enter_context(Site(self.s.up())).up(True)
+        self.site = self.enter_context(ClusterGateways(self.s.up())).up(True)
         self.writers = [Blobs(self, 'hot'), ColdBlobs(self, 'cold'), Objects(self, 'pail'), Objects(self, 'tub'), Blocks(self, 'busy', 0.1),
                         Blocks(self, 'slow', 4), Files(self, 'home')]
         for writer in self.writers * KEYS:
@@ -291,7 +291,7 @@ class Rig(contextlib.ExitStack):
         self.mirror.kill()
 
     def violation_in(self, at, written):
-        with self.mirror.restored(at, o.dfs) as r, Site(r) as site:
+        with self.mirror.restored(at, o.dfs) as r, ClusterGateways(r) as site:
             status, text = journal_command(o.dfs, r.masters, 'check')
             if status != 0:
                 return text

@@ -20,7 +20,7 @@ from kit.tokens import KEYS, READ_KEY, WRITE_KEY, ask_signed, bearer, cluster_ke
 o = arguments(__doc__)
 
 
-class Site:
+class JournalCluster:
     """Two masters, two volume servers and a gateway.  `root` is the id of the first partition's root, which one server has."""
 
     def __init__(self, settings):
@@ -87,7 +87,7 @@ def try_every_route(c, site):
 
 
 def with_all_keys(c):
-    with Site(KEYS) as site:
+    with JournalCluster(KEYS) as site:
         try_every_route(c, site)
         own = site.manifest()[1]
         for n in site.cluster.nodes:
@@ -103,7 +103,7 @@ def with_all_keys(c):
 
 
 def with_only_the_cluster_key(c):
-    with Site({'guard': KEYS['guard']}) as site:
+    with JournalCluster({'guard': KEYS['guard']}) as site:
         try_every_route(c, site)
         site.gateway.up()
         c.equal('a command works with the key, and not without',

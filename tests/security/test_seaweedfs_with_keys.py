@@ -27,7 +27,7 @@ WEED = [weed_binary(), '-logtostderr']
 FILER_KEYS = {'jwt.filer_signing': {'key': STRANGE_KEY}, 'jwt.filer_signing.read': {'key': STRANGE_KEY}}
 
 
-class Site:
+class MixedCluster:
     """SeaweedFS does not know the key between the servers.  It writes replicas by its certificate, or without https by a token."""
 
     def __init__(self, https):
@@ -139,7 +139,7 @@ def gateways(c, s):
 
 
 def all_programs(c, scheme):
-    s = Site(scheme == 'https')
+    s = MixedCluster(scheme == 'https')
     with s.g:
         s.g.wait('three volume servers', lambda: all(n.volume in str(s.at_master('/dir/status')) for n in s.g.nodes))
         benchmark(c, s)

@@ -32,7 +32,7 @@ BUCKETS = ['one', 'two', 'three']
 LABEL = re.compile(rb'dfsM\0\0\0\x01.{1,3}?[\x24\x50]\0[\x01\x02]..(.{32})', re.DOTALL)
 
 
-class Site(ReplicaCluster):
+class RotatingCluster(ReplicaCluster):
     def dfs_run(self, *words):
         return run([o.dfs, *words, '-master=' + self.masters], PATIENCE_S)
 
@@ -113,7 +113,7 @@ def create_buckets(gateway):
 
 
 def s3_under_load(c):
-    with Site(o.dfs, 3, 3, master_options=['-defaultReplication=002']).up() as s:
+    with RotatingCluster(o.dfs, 3, 3, master_options=['-defaultReplication=002']).up() as s:
         gateways = first, second, down, frozen = [s.s3_gateway() for _ in range(4)]
         create_buckets(first)
         _, old_secrets = s.back_up()
@@ -137,7 +137,7 @@ def s3_under_load(c):
                 c.equal('a gateway that was away serves a new session', gateway.client(new_session.key).put('two', 'k').status, 200)
                 c.ok('and rejects the old secret', not accepts(gateway, old_secrets))
         directory, _ = s.back_up()
-    with Site(o.dfs, servers=3) as s:
+    with RotatingCluster(o.dfs, servers=3) as s:
         status, text = run([o.dfs, 'restore', f'-dir={s.volume_nodes[0].data}', f'-mdir={s[0].mdir}', directory], PATIENCE_S)
         c.ok('a later backup is restored', status == 0, text)
         restored = s.up().s3_gateway()
@@ -145,7 +145,7 @@ def s3_under_load(c):
 
 
 def kills_at_every_step(c):
-    with Site(o.dfs, servers=1).up(0) as s:
+    with RotatingCluster(o.dfs, servers=1).up(0) as s:
         gateways = [s.s3_gateway() for _ in range(2)]
         create_buckets(gateways[0])
         states = set()
@@ -171,7 +171,7 @@ def kills_at_every_step(c):
 
 
 def drop_needs_no_force_after_the_longest_session(c):
-    with Site(o.dfs, servers=1).up(0) as s:
+    with RotatingCluster(o.dfs, servers=1).up(0) as s:
         s.s3_gateway()
         s.must('secret', 'add', 's3')
         clock = pathlib.Path(temp_dir(), 'clock')
@@ -183,7 +183,7 @@ def drop_needs_no_force_after_the_longest_session(c):
 
 
 def a_lost_label_brings_back_no_secret(c):
-    with Site(o.dfs, servers=1).up(0) as s:
+    with RotatingCluster(o.dfs, servers=1).up(0) as s:
         gateway, registers = s.s3_gateway(), Registers(s)
         create_buckets(gateway)
         _, old_secrets = s.back_up()
@@ -197,7 +197,7 @@ def a_lost_label_brings_back_no_secret(c):
 
 
 def beside_the_last_release(c):
-    with Site(o.dfs, servers=1).up(0) as s:
+    with RotatingCluster(o.dfs, servers=1).up(0) as s:
         old, new = s.s3_gateway(released_program('db243ccb')), s.s3_gateway()
         create_buckets(new)
         for role in ('holds the label', 'only serves'):
@@ -215,7 +215,7 @@ def beside_the_last_release(c):
 
 
 def mounts_under_load(c):
-    with Site(o.dfs, 3, 3, master_options=['-defaultReplication=002']).up() as s:
+    with RotatingCluster(o.dfs, 3, 3, master_options=['-defaultReplication=002']).up() as s:
         gateways = [s.launch(FsGateway(o.dfs, s.masters, name=f'g{i}')) for i in range(2)]
         s.must('fs', 'create', 'home')
         files = [os.path.join(temp_dir(), 'key') for _ in range(2)]

@@ -7,7 +7,7 @@ import sys
 TESTS = os.path.dirname(sys.path[0])
 sys.path[1:1] = TESTS, os.path.join(TESTS, 'bench')
 import production_loads as loads  # noqa: E402
-from production_site import MIB, Site, command  # noqa: E402
+from production_site import MIB, Testbed, command  # noqa: E402
 from production_systems import BUCKET, Dfs  # noqa: E402
 from kit import dat  # noqa: E402
 from kit.checks import Checks, arguments, run_cases  # noqa: E402
@@ -62,7 +62,7 @@ if not (has_namespaces() and os.path.exists('/dev/fuse') and os.path.exists('/de
 raid10 = os.path.join(temp_dir(), 'raid10')
 command('gcc', '-O2', '-D_GNU_SOURCE', '-o', raid10, os.path.join(TESTS, 'bench/raid10.c'), '-lfuse3', '-lm')
 with contextlib.ExitStack() as stack:
-    site = Site(stack, raid10, 0)
+    site = Testbed(stack, raid10, 0)
     site.erase()
     system = stack.enter_context(Dfs(site, o))
     system.start()
