@@ -13,6 +13,7 @@
 #include "bench/report/live.h"
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/address_forms.h"
 
 
 const char *benchmark_version_text = "unknown";
@@ -34,7 +35,7 @@ struct bench {
 void benchmark_options_init(struct benchmark_options *o)
 {
     *o = (struct benchmark_options){
-        .server = "127.0.0.1:9333",
+        .server = DEFAULT_MASTER_ADDRESS,
         .concurrency = 16,
         .count = 1048576,
         .size_bytes = 1024,

@@ -1,10 +1,12 @@
 /* What the modes have in common. */
 #include "bench/mode.h"
 
+#include "net/address_forms.h"
+
 void mode_options_init(struct mode_options *o)
 {
     *o = (struct mode_options){
-        .masters = "127.0.0.1:9333",
+        .masters = DEFAULT_MASTER_ADDRESS,
         .masters_of_run = "",
         .collection = "benchmark",
         .replication = "",
@@ -34,13 +36,13 @@ void mode_options_init(struct mode_options *o)
         .read_percent = 50,
         .processes = "",
         .clients = "",
-        .s3_endpoint = "http://127.0.0.1:8333",
+        .s3_endpoint = DEFAULT_S3_ENDPOINT,
         .s3_region = "us-east-1",
         .s3_bucket = "benchmark",
         .s3_prefix = "dfs-benchmark-",
         .s3_object_bytes = 4096,
         .s3_first = 1,
         .s3_runtime_ms = 10000,
-        .listen = "127.0.0.1:9340",
+        .listen = DEFAULT_AGENT_ADDRESS,
     };
 }

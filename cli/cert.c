@@ -15,6 +15,7 @@
 #include "net/addr.h"
 #include "net/sys/disk.h"
 #include "net/sys/rand.h"
+#include "net/text/json_print.h"
 #include "net/tls/ca.h"
 
 #define CERT_DIR       "certs"
@@ -72,7 +73,7 @@ static bool save(const struct identity *id, const char *dir, const char *name)
     return rc == 0 || cannot("write", path, dfs_err_text(rc));
 }
 
-static bool load_or_create_ca(struct identity *ca)
+static bool load_or_create_ca(FILE *remarks, struct identity *ca)
 {
     struct stat st;
 
@@ -86,7 +87,7 @@ static bool load_or_create_ca(struct identity *ca)
         return cannot("make", CERT_DIR "/ca.crt", openssl_reason());
     if (!save(ca, CERT_DIR, "ca.key") || !save(ca, CERT_DIR, "ca.crt"))
         return false;
-    printf(CERT_DIR "/ca.key: created a new certificate authority; keep this file private, no server needs it\n");
+    fprintf(remarks, CERT_DIR "/ca.key: created a new certificate authority; keep this file private, no server needs it\n");
     return true;
 }
 
@@ -96,7 +97,7 @@ static const char *node_dir_of(const char *hosts, char out[NODE_DIR_BYTES])
     return out;
 }
 
-static bool make_node(const struct identity *ca, const char *hosts, uint32_t days)
+static bool make_node(FILE *remarks, const struct identity *ca, const char *hosts, uint32_t days)
 {
     char dir[NODE_DIR_BYTES];
     struct identity node = {0};
@@ -105,18 +106,18 @@ static bool make_node(const struct identity *ca, const char *hosts, uint32_t day
     node_dir_of(hosts, dir);
     ok = ok && save(ca, dir, "ca.crt") && save(&node, dir, "node.key") && save(&node, dir, "node.crt");
     if (ok)
-        printf("%s: valid for %s and loopback for %u days\n", dir, hosts, days);
+        fprintf(remarks, "%s: valid for %s and loopback for %u days\n", dir, hosts, days);
     identity_release(&node);
     return ok;
 }
 
-static bool link_own(const char *hosts)
+static bool link_own(FILE *remarks, const char *hosts)
 {
     char dir[NODE_DIR_BYTES];
 
     if (symlink(node_dir_of(hosts, dir), OWN) == -1)
         return errno == EEXIST || cannot("make", OWN, strerror(errno));
-    printf(OWN ": this machine's certificate, a link to %s\n", dir);
+    fprintf(remarks, OWN ": this machine's certificate, a link to %s\n", dir);
     return true;
 }
 
@@ -133,7 +134,7 @@ static void print_sections(FILE *f, const char *own)
     fprintf(f, "ca = \"%s/ca.crt\"\nenabled = true\n", own);
 }
 
-static bool append_sections(const char *own)
+static bool append_sections(FILE *remarks, const char *own)
 {
     umask(077);
     FILE *f = fopen(TOML, "ae");
@@ -141,11 +142,11 @@ static bool append_sections(const char *own)
         print_sections(f, own);
     if (f == NULL || fclose(f) != 0)
         return cannot("write", TOML, strerror(errno));
-    printf(TOML ": TLS is enabled; every other node needs this file, and its own certificate directory as %s\n", own);
+    fprintf(remarks, TOML ": TLS is enabled; every other node needs this file, and its own certificate directory as %s\n", own);
     return true;
 }
 
-static bool update_toml(void)
+static bool update_toml(FILE *remarks)
 {
     char here[PATH_MAX], own[PATH_MAX + sizeof OWN], other[PATH_MAX], *text = NULL;
     size_t n;
@@ -154,26 +155,48 @@ static bool update_toml(void)
         snprintf(here, sizeof here, ".");
     snprintf(own, sizeof own, "%s/" OWN, here);
     if (settings_file_has_other_format(".", "security", other)) {
-        printf("%s: not changed, since it is not TOML; add these settings to it:\n", other);
-        print_sections(stdout, own);
+        fprintf(remarks, "%s: not changed, since it is not TOML; add these settings to it:\n", other);
+        print_sections(remarks, own);
         return true;
     }
     int rc = disk_read_file(TOML, TOML_BYTES_MAX, &text, &n);
     if (rc != 0)
-        return rc == DFS_ENOTFOUND ? append_sections(own) : cannot("read", TOML, dfs_err_text(rc));
+        return rc == DFS_ENOTFOUND ? append_sections(remarks, own) : cannot("read", TOML, dfs_err_text(rc));
     bool has_sections = strstr(text, "[grpc") != NULL || strstr(text, "[https") != NULL, has_ours = strstr(text, own) != NULL;
     free(text);
     if (!has_sections)
-        return append_sections(own);
+        return append_sections(remarks, own);
     if (!has_ours) {
-        printf(TOML ": not changed, since it already has TLS sections; replace them with these:\n");
-        print_sections(stdout, own);
+        fprintf(remarks, TOML ": not changed, since it already has TLS sections; replace them with these:\n");
+        print_sections(remarks, own);
     }
     return true;
 }
 
-int cert_main(uint32_t days, int argc, char **argv)
+static void print_as_json(uint32_t days, int argc, char **argv)
 {
+    char dir[NODE_DIR_BYTES];
+    struct jsonw w;
+
+    jsonw_init(&w, true);
+    jsonw_object(&w);
+    jsonw_put_str(&w, "CA", CERT_DIR "/ca.crt");
+    jsonw_put_u64(&w, "Days", days);
+    jsonw_put_array(&w, "Nodes");
+    for (int i = 0; i < argc; i++) {
+        jsonw_object(&w);
+        jsonw_put_str(&w, "Hosts", argv[i]);
+        jsonw_put_str(&w, "Directory", node_dir_of(argv[i], dir));
+        jsonw_object_end(&w);
+    }
+    jsonw_array_end(&w);
+    jsonw_object_end(&w);
+    json_print(&w);
+}
+
+int cert_main(uint32_t days, bool as_json, int argc, char **argv)
+{
+    FILE *remarks = as_json ? stderr : stdout;
     struct identity ca = {0};
 
     if (argc == 0) {
@@ -188,9 +211,13 @@ int cert_main(uint32_t days, int argc, char **argv)
         fprintf(stderr, "dfs cert: %s\n", why);
         return EXIT_FAILURE;
     }
-    bool ok = load_or_create_ca(&ca);
+    bool ok = load_or_create_ca(remarks, &ca);
     for (int i = 0; i < argc && ok; i++)
-        ok = make_node(&ca, argv[i], days);
+        ok = make_node(remarks, &ca, argv[i], days);
     identity_release(&ca);
-    return ok && link_own(argv[0]) && update_toml() ? EXIT_SUCCESS : EXIT_FAILURE;
+    if (!ok || !link_own(remarks, argv[0]) || !update_toml(remarks))
+        return EXIT_FAILURE;
+    if (as_json)
+        print_as_json(days, argc, argv);
+    return EXIT_SUCCESS;
 }

@@ -2,9 +2,10 @@
 #ifndef DFS_CLI_CERT_H
 #define DFS_CLI_CERT_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
 /* argv: the nodes, each a comma list of its names and addresses.  Returns the exit status. */
-int cert_main(uint32_t days, int argc, char **argv);
+int cert_main(uint32_t days, bool as_json, int argc, char **argv);
 
 #endif

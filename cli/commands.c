@@ -158,7 +158,7 @@ int command_run(struct config *c, enum command_id cmd, int argc, char **argv)
             return tool_fs_purge(&c->tool, argc, argv);
         return names_scheme(S3_SCHEME, argc, argv) ? tool_s3_purge(&c->tool, argc, argv) : purge_volumes(&c->tool, argc, argv);
     case CMD_KEY:
-        return key_command(c->common.key_file, argc, argv);
+        return key_command(c->common.key_file, c->tool.json, argc, argv);
     case CMD_STATUS:
         return tool_status(&c->tool);
     case CMD_TOP:
@@ -183,7 +183,7 @@ int command_run(struct config *c, enum command_id cmd, int argc, char **argv)
     case CMD_SHOW:
         return show_main(&c->files, argc, argv);
     case CMD_CERT:
-        return cert_main(c->common.cert_days, argc, argv);
+        return cert_main(c->common.cert_days, c->tool.json, argc, argv);
     case CMD_S3_CHECK:
         return tool_s3_check(&c->tool);
     default:

@@ -27,21 +27,11 @@
 #include "needle/check.h"
 #include "net/health/advice.h"
 #include "net/site.h"
+#include "net/text/json_print.h"
 #include "net/tls/renewal.h"
-#include "net/tls/tls.h"
 #include "volume/read/image_worker.h"
 
 #define EXIT_USAGE 2
-
-/* The security settings decide on TLS, and whoever writes https:// must not get plain text. */
-static int check_https(const struct config *c, enum command_id cmd)
-{
-    if (!c->names_https || tls_use_towards(ADDR_OF_MASTER) != TLS_NEVER)
-        return 0;
-    return config_error(command_table[cmd].name, NULL,
-                        "an address begins with https://, but no security.toml turns on TLS for the masters: name one with "
-                        "-security, or write http://");
-}
 
 static int read_settings(struct config *c, enum command_id cmd, int argc, char **argv, int *rest)
 {
@@ -61,7 +51,7 @@ static int read_settings(struct config *c, enum command_id cmd, int argc, char *
         advice_set_security_file(c->common.security_file);
     if (rc == 0)
         rc = security_start(c, cmd);
-    return rc != 0 ? rc : check_https(c, cmd);
+    return rc != 0 ? rc : security_check_https(c, cmd);
 }
 
 static int command_main(enum command_id cmd, int argc, char **argv)
@@ -171,7 +161,7 @@ static void reserve_standard_files(void)
 /* Output that could not be written is an error, also for a caller that looks at the exit status alone. */
 static int after_output(int status)
 {
-    bool lost = ferror(stdout) != 0;
+    bool lost = ferror(stdout) != 0 || json_print_has_failed();
 
     errno = 0;
     lost |= fflush(stdout) != 0;

@@ -172,6 +172,22 @@ static void show(const struct secret_run *run)
                strcmp(name, "s3") == 0 ? "When the earlier sessions have expired" : "After `dfs fs key renew` for each key", name);
 }
 
+/* Returns the exit status. */
+static int show_as_json(const struct secret_run *run)
+{
+    static const char *const phases[] = {[SECRET_SINGLE] = "single", [SECRET_STAGED] = "staged", [SECRET_SWITCHED] = "switched"};
+    struct jsonw w;
+
+    jsonw_init(&w, true);
+    jsonw_object(&w);
+    jsonw_put_str(&w, "Service", run->service);
+    jsonw_put_str(&w, "Phase", phases[secrets_phase(&run->secrets)]);
+    if (run->secrets.step != 0)
+        jsonw_put_u64(&w, "Changed", run->secrets.changed_s);
+    jsonw_object_end(&w);
+    return tool_print_json(TOOL, &w);
+}
+
 int tool_secret(const struct tool_options *o, int argc, char **argv)
 {
     const char *verb = argc == 2 ? argv[0] : "";
@@ -189,10 +205,14 @@ int tool_secret(const struct tool_options *o, int argc, char **argv)
         rc = add(&run);
     if (rc == 0 && drops)
         rc = drop(&run);
-    if (rc == 0)
-        show(&run);
+    int status = 0;
+
+    if (rc != 0)
+        status = tool_complain(TOOL, "%s", run.cluster.client.admin.error);
+    else if (o->json)
+        status = show_as_json(&run);
     else
-        tool_complain(TOOL, "%s", run.cluster.client.admin.error);
+        show(&run);
     partition_client_close(&run.cluster.client);
-    return rc == 0 ? 0 : 1;
+    return status;
 }

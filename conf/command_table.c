@@ -1,6 +1,7 @@
 /* The table of commands. */
 #include "conf/config.h"
 #include "conf/option.h"
+#include "net/address_forms.h"
 
 const struct command command_table[CMD_COUNT] = {
     [CMD_SERVER] = {.name = "server",
@@ -17,7 +18,7 @@ const struct command command_table[CMD_COUNT] = {
                     .group = GROUP_DAEMONS},
     [CMD_NBD] = {.name = "nbd",
                  .summary = "run an NBD gateway, which serves virtual disks",
-                 .example = "dfs nbd -master 127.0.0.1:9333 -listen " NBD_DEFAULT_LISTEN,
+                 .example = "dfs nbd -master 127.0.0.1:9333 -listen " DEFAULT_NBD_ADDRESS,
                  .group = GROUP_DAEMONS},
     [CMD_S3] = {.name = "s3",
                 .summary = "run an S3 gateway",

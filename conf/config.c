@@ -12,7 +12,6 @@
 #include <strings.h>
 #include <unistd.h>
 
-#include "conf/address_forms.h"
 #include "conf/config_error.h"
 #include "conf/option.h"
 #include "conf/own_address.h"
@@ -20,6 +19,7 @@
 #include "conf/s3_environment.h"
 #include "needle/check.h"
 #include "net/addr.h"
+#include "net/address_forms.h"
 #include "net/auth/whitelist.h"
 #include "net/text/ascii.h"
 
@@ -48,6 +48,16 @@ int config_init(struct config *c)
     tool_options_init(&c->tool);
     c->given = calloc(option_count, sizeof *c->given);
     return c->given != NULL ? option_defaults(c) : -1;
+}
+
+const char *config_keep_addresses(struct config *c, const char *list, uint16_t default_port)
+{
+    char *complete = address_list_complete(list, default_port);
+    const char *kept = complete != NULL ? config_keep(c, complete, strlen(complete)) : NULL;
+
+    free(complete);
+    c->names_https |= address_list_has_https(list);
+    return kept;
 }
 
 struct option_origin *config_origin(const struct config *c, const char *name, option_scope scope)
@@ -400,7 +410,7 @@ static int finish_master(struct config *c, int cmd)
     if (c->again || (cmd == CMD_SERVER && !c->common.run_master))
         return 0;
     if (has_ambiguous_peer(c))
-        snprintf(why, sizeof why, "this master does not use the port %u, so write each of its peers as host:port",
+        snprintf(why, sizeof why, "this master does not use the port %d, so write each of its peers as host:port",
                  DEFAULT_MASTER_PORT);
     else if (master_peers_check(m, why, sizeof why) == 0)
         return 0;
@@ -535,7 +545,7 @@ static int finish_nbd(struct config *c, int cmd)
     struct nbd_options *o = &c->nbd;
 
     if (o->listen[0] == '\0' && o->unix_path[0] == '\0')
-        o->listen = NBD_DEFAULT_LISTEN;
+        o->listen = DEFAULT_NBD_ADDRESS;
     if (cmd == CMD_SERVER && !config_given(c, "undoDays", IN(NBD)))
         o->undo_days = c->volume.undo_days;
     return finish_gateway(c, cmd, CMD_NBD, SERVICE_NBD, &o->core) != 0 ? -1 : check_nbd_access(c, prefix_of(cmd, "nbd."));

@@ -23,7 +23,6 @@
 #define SERVICE_NBD "/var/lib/dfs-nbd"
 #define SERVICE_S3 "/var/lib/dfs-s3"
 #define SERVICE_FS           "/var/lib/dfs-fs"
-#define NBD_DEFAULT_LISTEN "127.0.0.1:10809"
 
 /* Options that both daemons share. */
 struct common_options {
@@ -107,6 +106,8 @@ struct option_origin *config_origin(const struct config *c, const char *name, op
 const char *config_keep(struct config *c, const char *text, size_t n);
 /* The same for the one secret among the options, in place of the one before, in memory that no core dump has. */
 const char *config_keep_secret(struct config *c, const char *text);
+/* Completes a list of addresses (address_forms.h), keeps it as config_keep() does, and updates names_https. */
+const char *config_keep_addresses(struct config *c, const char *list, uint16_t default_port);
 void config_release(struct config *c);
 
 /* The options that the gateway, CMD_NBD, CMD_S3 or CMD_FS, has in common with the others. */

@@ -14,6 +14,7 @@
 #include "needle/err.h"
 #include "net/sys/rand.h"
 #include "net/text/ascii.h"
+#include "net/text/json_print.h"
 
 #define FILE_BYTES_MAX 4096u
 #define KEY_DIGITS (2 * KEYRING_KEY_BYTES)
@@ -161,7 +162,7 @@ static const char *random_digits(char out[KEY_DIGITS + 1])
 }
 
 /* Writes a security.toml next to the key file.  An existing one belongs to the operator, and is not changed. */
-static int write_settings(const char *key_path, char why[KEY_FILE_WHY_MAX])
+static int write_settings(FILE *remarks, const char *key_path, char why[KEY_FILE_WHY_MAX])
 {
     char whole[PATH_MAX], directory[PATH_MAX], other[PATH_MAX], path[PATH_MAX + 16];
     char text[PATH_MAX + 512], keys[2][KEY_DIGITS + 1];
@@ -172,9 +173,10 @@ static int write_settings(const char *key_path, char why[KEY_FILE_WHY_MAX])
     snprintf(path, sizeof path, "%s/security.toml", directory);
     bool has_other = settings_file_has_other_format(directory, "security", other);
     if (has_other || access(path, F_OK) == 0) {
-        printf("%s was not changed; add these lines to it, and a key under [jwt.signing] to enable tokens:\n\n[cluster]\nkey_file "
-               "= \"%s\"\n\n",
-               has_other ? other : path, whole);
+        fprintf(remarks,
+                "%s was not changed; add these lines to it, and a key under [jwt.signing] to enable tokens:\n\n"
+                "[cluster]\nkey_file = \"%s\"\n\n",
+                has_other ? other : path, whole);
         return 0;
     }
     snprintf(text, sizeof text,
@@ -183,11 +185,11 @@ static int write_settings(const char *key_path, char why[KEY_FILE_WHY_MAX])
              whole, random_digits(keys[0]), random_digits(keys[1]));
     int rc = key_file_write(path, text, false, why);
     if (rc == 0)
-        printf("wrote %s, with signing keys for write and read tokens\n", path);
+        fprintf(remarks, "wrote %s, with signing keys for write and read tokens\n", path);
     return rc;
 }
 
-static int create_key_file(const char *path, char why[KEY_FILE_WHY_MAX])
+static int create_key_file(FILE *remarks, const char *path, char why[KEY_FILE_WHY_MAX])
 {
     struct keyring k = {.count = 1};
 
@@ -197,15 +199,16 @@ static int create_key_file(const char *path, char why[KEY_FILE_WHY_MAX])
     int rc = write_keys(path, &k, false, why);
     if (rc != 0)
         return rc;
-    printf("wrote %s, the cluster key\n", path);
-    rc = write_settings(path, why);
+    fprintf(remarks, "wrote %s, the cluster key\n", path);
+    rc = write_settings(remarks, path, why);
     if (rc == 0)
-        printf("Copy both files to the same path on every server, then restart the servers.\n"
-               "For a cluster that is in use, follow \"Turn on keys without downtime\" in security.md instead.\n");
+        fprintf(remarks,
+                "Copy both files to the same path on every server, then restart the servers.\n"
+                "For a cluster that is in use, follow \"Turn on keys without downtime\" in security.md instead.\n");
     return rc;
 }
 
-static int rotate(const char *path, bool add, char why[KEY_FILE_WHY_MAX])
+static int rotate(FILE *remarks, const char *path, bool add, char why[KEY_FILE_WHY_MAX])
 {
     struct keyring k = {0};
     int rc = key_file_read(path, &k, why);
@@ -225,14 +228,27 @@ static int rotate(const char *path, bool add, char why[KEY_FILE_WHY_MAX])
     k.count = add ? 2 : 1;
     rc = write_keys(path, &k, true, why);
     if (rc == 0)
-        printf("%s now has %s. Copy it to every server and send each server SIGHUP.%s\n", path,
-               add ? "a new key and the old one" : "only the new key",
-               add ? " When the status of every server shows \"ClusterKeys\":2, run `dfs key drop`." : "");
+        fprintf(remarks, "%s now has %s. Copy it to every server and send each server SIGHUP.%s\n", path,
+                add ? "a new key and the old one" : "only the new key",
+                add ? " When the status of every server shows \"ClusterKeys\":2, run `dfs key drop`." : "");
     return rc;
 }
 
-int key_command(const char *path, int argc, char **argv)
+static void print_as_json(const char *path, uint32_t key_count)
 {
+    struct jsonw w;
+
+    jsonw_init(&w, true);
+    jsonw_object(&w);
+    jsonw_put_str(&w, "KeyFile", path);
+    jsonw_put_u64(&w, "Keys", key_count);
+    jsonw_object_end(&w);
+    json_print(&w);
+}
+
+int key_command(const char *path, bool as_json, int argc, char **argv)
+{
+    FILE *remarks = as_json ? stderr : stdout;
     const char *verb = argc == 1 ? argv[0] : "";
     bool fresh = command_is_verb(verb, "new"), add = strcmp(verb, "add") == 0;
     char why[KEY_FILE_WHY_MAX] = "no source of randomness";
@@ -241,7 +257,13 @@ int key_command(const char *path, int argc, char **argv)
         fprintf(stderr, "dfs key: expected new, add or drop\n");
         return 2;
     }
-    if (rand_init() == 0 && (fresh ? create_key_file(path, why) : rotate(path, add, why)) == 0)
+    int rc = rand_init();
+
+    if (rc == 0)
+        rc = fresh ? create_key_file(remarks, path, why) : rotate(remarks, path, add, why);
+    if (rc == 0 && as_json)
+        print_as_json(path, add ? 2 : 1);
+    if (rc == 0)
         return 0;
     fprintf(stderr, "dfs key: %s\n", why);
     return 1;

@@ -22,6 +22,6 @@ int key_file_load(const char *path, char *text, size_t cap, size_t *bytes, char 
 int key_file_write(const char *path, const char *text, bool replace, char why[KEY_FILE_WHY_MAX]);
 
 /* `dfs key new|add|drop`; returns the exit status. */
-int key_command(const char *path, int argc, char **argv);
+int key_command(const char *path, bool as_json, int argc, char **argv);
 
 #endif

@@ -9,7 +9,6 @@
 #include <strings.h>
 #include <unistd.h>
 
-#include "conf/address_forms.h"
 #include "conf/config.h"
 #include "conf/config_error.h"
 #include "conf/duration.h"
@@ -255,12 +254,7 @@ static const char *store_count(const struct option *o, void *at, uint64_t u)
 
 const char *option_keep_addresses(struct config *c, const struct option *o, const char *text)
 {
-    char *complete = address_list_complete(text, (uint16_t)o->scale);
-    const char *kept = complete != NULL ? config_keep(c, complete, strlen(complete)) : NULL;
-
-    free(complete);
-    c->names_https |= address_list_has_https(text);
-    return kept;
+    return config_keep_addresses(c, text, (uint16_t)o->scale);
 }
 
 /* Stores a value; NULL or why not (static, or in buf). */

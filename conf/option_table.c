@@ -2,7 +2,6 @@
 #include <stddef.h>
 #include <stdlib.h>
 
-#include "conf/address_forms.h"
 #include "conf/config.h"
 #include "conf/duration.h"
 #include "conf/option.h"
@@ -11,6 +10,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/addr.h"
+#include "net/address_forms.h"
 #include "net/auth/whitelist.h"
 #include "net/cluster/code_policy.h"
 #include "net/cluster/journal_register.h"
@@ -155,7 +155,7 @@ static const char *check_listen_address(const char *value)
 {
     struct addr a;
 
-    return value[0] == '\0' || addr_parse(bytes_str(value), &a) == 0 ? NULL : "is not host:port, such as " NBD_DEFAULT_LISTEN;
+    return value[0] == '\0' || addr_parse(bytes_str(value), &a) == 0 ? NULL : "is not host:port, such as " DEFAULT_NBD_ADDRESS;
 }
 
 static const char *check_lease(const char *value)
@@ -256,7 +256,8 @@ const struct option option_table[] = {
      "Also run a file system gateway, which `dfs mount` needs.", NULL},
 
     /* master */
-    {"port", NULL, IN(MASTER), OPTION_U32, MASTER(port), 0, 1, 65535, NULL, "9333", "port", "HTTP port.", NULL},
+    {"port", NULL, IN(MASTER), OPTION_U32, MASTER(port), 0, 1, 65535, NULL, PORT_TEXT(DEFAULT_MASTER_PORT), "port",
+     "HTTP port.", NULL},
     {"port.grpc", NULL, IN(MASTER), OPTION_U32, MASTER(port_grpc), 0, 0, 65535, NULL, "0", "port",
      "gRPC port; 0 means the HTTP port plus 10000.", NULL},
     {"port.admin", NULL, IN(MASTER), OPTION_U16, MASTER(port_admin), 0, 0, 65535, NULL, "0", "port",
@@ -328,7 +329,8 @@ const struct option option_table[] = {
      "Maximum size of a blob uploaded through /submit.", NULL},
 
     /* volume server */
-    {"port", NULL, IN(VOLUME), OPTION_U16, VOLUME(port), 0, 1, 65535, NULL, "8080", "port", "HTTP port.", NULL},
+    {"port", NULL, IN(VOLUME), OPTION_U16, VOLUME(port), 0, 1, 65535, NULL, PORT_TEXT(DEFAULT_VOLUME_PORT), "port",
+     "HTTP port.", NULL},
     {"port.public", NULL, IN(VOLUME), OPTION_U16, VOLUME(port_public), 0, 0, 65535, NULL, "0", "port",
      "Additional read-only HTTP port; 0 disables it.", NULL},
     {"port.grpc", NULL, IN(VOLUME), OPTION_U16, VOLUME(port_grpc), 0, 0, 65535, NULL, "0", "port",
@@ -337,7 +339,7 @@ const struct option option_table[] = {
      "Address given to external clients: host:port, a URL such as https://files.example/store, or only a path.", NULL},
     {"id", NULL, IN(VOLUME), OPTION_TEXT, VOLUME(id), 0, 0, 0, NULL, "", "name", "Optional name of this volume server.", NULL},
     {"master", "mserver", IN(VOLUME), OPTION_ADDRESSES, VOLUME(masters), DEFAULT_MASTER_PORT, 0, 0, NULL,
-     "127.0.0.1:9333", "host:port[,host:port]",
+     DEFAULT_MASTER_ADDRESS, "host:port[,host:port]",
      "Addresses of the masters.", check_addresses},
     {"max", NULL, IN(VOLUME), OPTION_TEXT, COMMON(max), 0, 0, 0, NULL, "0", "int[,int]",
      "Maximum number of volumes, as one value or one per directory. With 0, it follows from the free space, less a reserve.", NULL},
@@ -419,12 +421,12 @@ const struct option option_table[] = {
 
     /* NBD gateway */
     {"master", NULL, IN(NBD), OPTION_ADDRESSES, NBD(core.masters), DEFAULT_MASTER_PORT, 0, 0, NULL,
-     "127.0.0.1:9333", "host:port[,host:port]",
+     DEFAULT_MASTER_ADDRESS, "host:port[,host:port]",
      "Addresses of the masters. In `dfs server` the default is the volume server's list.", check_addresses},
     {"listen", NULL, IN(NBD), OPTION_ADDRESSES, NBD(listen), DEFAULT_NBD_PORT, 0, 0, NULL,
      "", "address:port",
-     "TCP address for NBD clients. If it and the Unix socket are both empty, " NBD_DEFAULT_LISTEN " is used. An address other than "
-     "loopback requires the gateway's allowlist or TLS.",
+     "TCP address for NBD clients. If it and the Unix socket are both empty, " DEFAULT_NBD_ADDRESS " is used. "
+     "An address other than loopback requires the gateway's allowlist or TLS.",
      check_listen_address},
     {"unix", NULL, IN(NBD), OPTION_TEXT, NBD(unix_path), 0, 0, 0, NULL, "", "path",
      "Unix socket for NBD clients. The gateway's user and group may connect to it.", NULL},
@@ -463,9 +465,9 @@ const struct option option_table[] = {
 
     /* S3 gateway */
     {"master", NULL, IN(S3), OPTION_ADDRESSES, S3(core.masters), DEFAULT_MASTER_PORT, 0, 0, NULL,
-     "127.0.0.1:9333", "host:port[,host:port]",
+     DEFAULT_MASTER_ADDRESS, "host:port[,host:port]",
      "Addresses of the masters. In `dfs server` the default is the volume server's list.", check_addresses},
-    {"port", NULL, IN(S3), OPTION_U16, S3(port), 0, 1, 65535, NULL, "8333", "port",
+    {"port", NULL, IN(S3), OPTION_U16, S3(port), 0, 1, 65535, NULL, PORT_TEXT(DEFAULT_S3_PORT), "port",
      "Port for S3 clients. If MINIO_ROOT_USER is set, the default is 9000.", NULL},
     {"ip.bind", NULL, IN(S3), OPTION_TEXT, S3(ip_bind), 0, 0, 0, NULL, "", "address",
      "Listen address of the S3 port. If empty, that of the node's other ports is used.", NULL},
@@ -529,7 +531,7 @@ const struct option option_table[] = {
 
     /* file system gateway */
     {"master", NULL, IN(FS), OPTION_ADDRESSES, FS(core.masters), DEFAULT_MASTER_PORT, 0, 0, NULL,
-     "127.0.0.1:9333", "host:port[,host:port]",
+     DEFAULT_MASTER_ADDRESS, "host:port[,host:port]",
      "Addresses of the masters. In `dfs server` the default is the volume server's list.", check_addresses},
     {"port.peer", "port", IN(FS), OPTION_U16, FS(peer_port), 0, 1, 65535, NULL, "18332", "port",
      "Port for mounts, other gateways and the `dfs fs` commands.", NULL},
@@ -559,7 +561,7 @@ const struct option option_table[] = {
 
     /* benchmark */
     {"server", "master", IN(BENCHMARK), OPTION_ADDRESSES, BENCH(server), DEFAULT_MASTER_PORT, 0, 0, NULL,
-     "127.0.0.1:9333", "host:port[,host:port]",
+     DEFAULT_MASTER_ADDRESS, "host:port[,host:port]",
      "Addresses of the masters; -master is an alias.", check_addresses},
     {"c", NULL, IN(BENCHMARK), OPTION_U32, BENCH(concurrency), 0, 1, 10000, NULL, "16", NULL, "Number of concurrent requests.",
      NULL},
@@ -616,11 +618,12 @@ const struct option option_table[] = {
 
     /* modes of the benchmark */
     {"master", "server", IN_MODES & ~(IN(OBJECTS) | IN(CLEANUP)), OPTION_ADDRESSES, MODE(masters), DEFAULT_MASTER_PORT, 0, 0,
-     NULL, "127.0.0.1:9333", "host:port[,host:port]",
+     NULL, DEFAULT_MASTER_ADDRESS, "host:port[,host:port]",
      "Addresses of the masters.", check_addresses},
     {"master", "server", IN(OBJECTS) | IN(CLEANUP), OPTION_ADDRESSES, MODE(masters_of_run), DEFAULT_MASTER_PORT, 0, 0, NULL,
      "", "host:port[,host:port]",
-     "Addresses of the masters. If empty, those of the run whose objects are read or deleted are used, or else 127.0.0.1:9333.",
+     "Addresses of the masters. If empty, those of the run whose objects are read or deleted are used, or else "
+     DEFAULT_MASTER_ADDRESS ".",
      check_addresses_or_none},
     {"t", NULL, IN_LISTED | IN(BENCHMARK_S3), OPTION_U32, MODE(slots), 0, 1, 10000, NULL, "16", NULL,
      "Number of concurrent requests.", NULL},
@@ -658,7 +661,7 @@ const struct option option_table[] = {
     {"no-cleanup", NULL, IN(RECORDS), OPTION_BOOL, MODE(no_cleanup), 0, 0, 0, NULL, "false", NULL,
      "Keep the written records until `dfs benchmark cleanup`.", NULL},
     {"listen", NULL, IN(AGENT), OPTION_ADDRESSES, MODE(listen), DEFAULT_AGENT_PORT, 0, 0, NULL,
-     "127.0.0.1:9340", "address:port",
+     DEFAULT_AGENT_ADDRESS, "address:port",
      "Address to listen on for `dfs benchmark records -clients`. There is no authentication: anyone who can connect can start a "
      "load.",
      NULL},
@@ -682,7 +685,7 @@ const struct option option_table[] = {
     {"runtime", NULL, IN(MIX), OPTION_DURATION, MODE(runtime_ms), 0, 0, 0, NULL, "30s", NULL, "Duration of the run.", NULL},
     {"n", NULL, IN(MIX), OPTION_U64, MODE(preload), 0, 0, 1e9, NULL, "1000", NULL,
      "Number of objects to write before the measurement starts.", NULL},
-    {"endpoint", NULL, IN(BENCHMARK_S3), OPTION_TEXT, MODE(s3_endpoint), 0, 0, 0, NULL, "http://127.0.0.1:8333", "url",
+    {"endpoint", NULL, IN(BENCHMARK_S3), OPTION_TEXT, MODE(s3_endpoint), 0, 0, 0, NULL, DEFAULT_S3_ENDPOINT, "url",
      "URL of the S3 service, or a comma-separated list of its gateways. The access key is taken from AWS_ACCESS_KEY_ID and "
      "AWS_SECRET_ACCESS_KEY.", NULL},
     {"region", NULL, IN(BENCHMARK_S3), OPTION_TEXT, MODE(s3_region), 0, 0, 0, NULL, "us-east-1", "name",
@@ -755,7 +758,7 @@ const struct option option_table[] = {
 
     /* tools */
     {"master", "server", IN_TOOLS | IN_ADMIN | IN_JOURNALS, OPTION_ADDRESSES, TOOL(server), DEFAULT_MASTER_PORT, 0, 0, NULL,
-     "127.0.0.1:9333", "host:port[,host:port]",
+     DEFAULT_MASTER_ADDRESS, "host:port[,host:port]",
      "Addresses of the masters. If omitted, DFS_MASTER or this node's dfs.ini names them.",
      check_addresses},
     {"dir", NULL, IN(UPLOAD), OPTION_TEXT, TOOL(dir), 0, 0, 0, NULL, "", "dir",
@@ -782,7 +785,9 @@ const struct option option_table[] = {
     {"until", NULL, IN(S3_BUCKET), OPTION_TEXT, TOOL(until), 0, 0, 0, NULL, "", "time",
      "With abort, keep the uploads that have received a part after this time, such as 14:00 or 2h. The default is 1d.", NULL},
     {"ids", NULL, IN(LS), OPTION_BOOL, TOOL(only_ids), 0, 0, 0, NULL, "false", NULL, "Print only the file ids, one a line.", NULL},
-    {"json", NULL, IN(LS) | IN(UNDO), OPTION_BOOL, TOOL(json), 0, 0, 0, NULL, "false", NULL,
+    {"json", NULL, IN(LS) | IN(UNDO) | IN(JOURNAL_UNPIN), OPTION_BOOL, TOOL(json), 0, 0, 0, NULL, "false", NULL,
+     "Print one JSON object a line.", NULL},
+    {"json", NULL, IN(SHOW) | IN(EC_JOIN), OPTION_BOOL, FILES(json), 0, 0, 0, NULL, "false", NULL,
      "Print one JSON object a line.", NULL},
     {"overwrite", NULL, IN(DOWNLOAD), OPTION_BOOL, TOOL(overwrite), 0, 0, 0, NULL, "false", NULL,
      "Overwrite an existing file of the same name, instead of keeping it as NAME.~1~.", NULL},
@@ -807,6 +812,8 @@ const struct option option_table[] = {
      "Time to wait for the masters to report their status.", NULL},
     {"json", NULL, IN_ADMIN | IN_DISK_REPORTS | IN_S3_TOOLS | IN_FS_REPORTS | IN(FS_SNAPSHOT) | IN(FS_CLONE), OPTION_BOOL,
      TOOL(json), 0, 0, 0, NULL, "false", NULL, "Print JSON instead of text.", NULL},
+    {"json", NULL, IN(UPLOAD) | IN(CERT) | IN(KEY) | IN(SECRET), OPTION_BOOL, TOOL(json), 0, 0, 0, NULL, "false", NULL,
+     "Print the result as JSON.", NULL},
     {"size", NULL, IN(NBD_RESIZE), OPTION_BYTES, TOOL(size_bytes), 0, 0, 0, NULL, "0", "size", "The same as SIZE.", NULL},
     {"size", NULL, IN(NBD_CREATE), OPTION_BYTES, TOOL(size_bytes), 0, 0, 0, NULL, "0", "size",
      "Size of the disk, such as 10g; required. Only written blocks take space.", NULL},
@@ -1074,7 +1081,7 @@ const struct option option_table[] = {
 
     /* tools for the files of volumes */
     {"master", "server", IN(BACKUP), OPTION_ADDRESSES, FILES(masters), DEFAULT_MASTER_PORT, 0, 0, NULL,
-     "127.0.0.1:9333", "host:port[,host:port]",
+     DEFAULT_MASTER_ADDRESS, "host:port[,host:port]",
      "Addresses of the masters.", check_addresses},
     {"verify", NULL, IN(BACKUP), OPTION_BOOL, FILES(verify), 0, 0, 0, NULL, "false", NULL,
      "Also verify the data of earlier backups, and fetch again what differs or is corrupt.", NULL},
@@ -1088,6 +1095,8 @@ const struct option option_table[] = {
      "List the recovery points, and do nothing else.", NULL},
     {"json", NULL, IN(BACKUP), OPTION_BOOL, FILES(json), 0, 0, 0, NULL, "false", NULL, "With -list, print one JSON object a line.",
      NULL},
+    {"json", NULL, IN(RESTORE), OPTION_BOOL, TOOL(json), 0, 0, 0, NULL, "false", NULL,
+     "With -list, print one JSON object a line.", NULL},
     {"accept", NULL, IN(RESTORE), OPTION_BOOL, FILES(accept), 0, 0, 0, NULL, "false", NULL,
      "With -inPlace, promote the newest point even if it may be damaged, or most of the data was deleted before it.", NULL},
     {"acceptLoss", NULL, IN(RESTORE), OPTION_TEXT, FILES(accept_loss), 0, 0, 0, NULL, "", "name[,name]",

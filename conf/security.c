@@ -20,6 +20,7 @@
 #include "net/sys/log.h"
 #include "net/tls/reload_check.h"
 #include "net/tls/setup.h"
+#include "net/tls/tls.h"
 
 #define NO_CLIENT "0.0.0.0" /* no connection comes from this address */
 
@@ -250,6 +251,15 @@ static void print_warning(const char *line)
 static void print_nothing(const char *line)
 {
     (void)line;
+}
+
+int security_check_https(const struct config *c, enum command_id cmd)
+{
+    if (!c->names_https || tls_use_towards(ADDR_OF_MASTER) != TLS_NEVER)
+        return 0;
+    return config_error(command_table[cmd].name, NULL,
+                        "an address begins with https://, but no security.toml turns on TLS for the masters: name one with "
+                        "-security, or write http://");
 }
 
 void security_log(void)

@@ -11,6 +11,10 @@
  * error.  0, or -1 after one line there. */
 int security_start(struct config *c, enum command_id cmd);
 
+/* After security_start(): the settings decide on TLS, and whoever writes https:// must not get plain text.  0, or -1 after one
+ * line on standard error. */
+int security_check_https(const struct config *c, enum command_id cmd);
+
 /* For a daemon, once its log is open: which security file is used, which are ignored, and the warnings. */
 void security_log(void);
 

@@ -1,10 +1,12 @@
 /* The default values of the options of the administration commands. */
 #include "conf/tool_options.h"
 
+#include "net/address_forms.h"
+
 void tool_options_init(struct tool_options *o)
 {
     *o = (struct tool_options){
-        .server = "127.0.0.1:9333",
+        .server = DEFAULT_MASTER_ADDRESS,
         .dir = "",
         .into = ".",
         .list = "",

@@ -24,6 +24,7 @@
 #include "master/vacuum/vacuum_policy.h"
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/address_forms.h"
 #include "net/cluster/id_blocks.h"
 #include "net/http/cluster_key.h"
 #include "net/listener.h"
@@ -42,7 +43,7 @@ void master_options_init(struct master_options *o)
     *o = (struct master_options){
         .ip = "127.0.0.1",
         .ip_bind = "",
-        .port = 9333,
+        .port = DEFAULT_MASTER_PORT,
         .metrics_ip = "",
         .dir = "",
         .peers = "",

@@ -13,11 +13,11 @@
 #include "bench/report/live.h"
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/address_forms.h"
 #include "net/http/http_parse.h"
 #include "net/sys/clock.h"
 #include "net/text/ascii.h"
 
-#define DEFAULT_S3_PORT 8333
 #define MODE "s3"
 #define PHASES_MAX 16
 #define LIST_START_TRIES 16u
@@ -82,29 +82,18 @@ static int add_endpoint(struct bytes url, void *arg)
 {
     struct s3_benchmark *b = arg;
     bool is_https = mode_s3_uses_https(b->o);
-    struct bytes scheme = bytes_str(is_https ? "https://" : "http://");
+    bool has_scheme = bytes_has_iprefix(url, bytes_str(is_https ? "https://" : "http://"));
+    uint16_t port_of_scheme = is_https ? 443 : 80;
     char address[ADDR_TEXT_MAX];
     struct addr addr;
 
     if (b->endpoint.addr_count == LOAD_S3_ENDPOINTS_MAX)
         return mode_complain(MODE, "-endpoint takes at most %u URLs", LOAD_S3_ENDPOINTS_MAX);
-    bool has_scheme = bytes_has_iprefix(url, scheme);
-    struct bytes host = url;
-    int default_port = DEFAULT_S3_PORT;
-
-    if (has_scheme) {
-        host = bytes_of(url.p + scheme.n, url.n - scheme.n);
-        default_port = is_https ? 443 : 80;
-    } else if (is_https || memmem(url.p, url.n, "://", strlen("://")) != NULL) {
+    if (!has_scheme && (is_https || memmem(url.p, url.n, "://", strlen("://")) != NULL))
         return mode_complain(MODE, "-endpoint '%.*s' must begin with http:// or https://, the same for all URLs",
                              BYTES_SHOWN(url, 100));
-    }
-    if (host.n > 0 && host.p[host.n - 1] == '/')
-        host.n--;
-    snprintf(address, sizeof address, "%.*s:%d", BYTES_SHOWN(host, ADDR_HOST_MAX), default_port);
-    bool has_path = memchr(host.p, '/', host.n) != NULL;
-
-    if (has_path || (addr_parse(host, &addr) != 0 && addr_parse(bytes_str(address), &addr) != 0))
+    if (!address_complete(url, has_scheme ? port_of_scheme : DEFAULT_S3_PORT, address) ||
+        addr_parse(bytes_str(address), &addr) != 0)
         return mode_complain(MODE, "-endpoint '%.*s' is not of the form http://host:port", BYTES_SHOWN(url, 100));
     if (addr_look_up(&addr) != 0)
         return mode_complain(MODE, "cannot resolve the host of -endpoint '%.*s'", BYTES_SHOWN(url, 100));

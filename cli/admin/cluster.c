@@ -7,6 +7,7 @@
 #include "conf/option.h"
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/address_forms.h"
 #include "net/grpc/grpc.h"
 #include "net/health/advice.h"
 #include "net/pb/master.pb-c.h"
@@ -231,12 +232,12 @@ int tool_cluster(const struct tool_options *o, int argc, char **argv)
     if (argc > 0 && strcmp(argv[0], "clear-disk") == 0)
         return tool_disk_clear(o, argc - 1, argv + 1);
     for (size_t i = 0; i < ARRAY_LEN(verbs); i++) {
-        struct cluster_run command = {.options = o, .verb = verbs[i].name, .master = argc > 1 ? argv[1] : ""};
-        struct addr a;
+        char master[ADDR_TEXT_MAX] = "";
+        struct cluster_run command = {.options = o, .verb = verbs[i].name, .master = master};
 
         if (argc < verbs[i].words_min || argc > verbs[i].words_max || !command_is_verb(argv[0], verbs[i].name))
             continue;
-        if (argc > 1 && addr_parse(bytes_str(command.master), &a) != 0)
+        if (argc > 1 && !address_complete(bytes_str(argv[1]), DEFAULT_MASTER_PORT, master))
             return tool_usage("cluster", "name the master as host:port, as `dfs cluster status` does");
         return survey_and_run(&command, verbs[i].run);
     }

@@ -124,13 +124,22 @@ int tool_disk_drain(const struct tool_options *o, int argc, char **argv)
     return run(o, &op);
 }
 
-/* The word is SERVER, SERVER:/PATH, SERVER:NUMBER, or SERVER#NUMBER as in `dfs volume ls`.  The port follows the first colon
- * after any scheme and "[IPv6]". */
-static int add_end(struct admin_target *t, const char *word, const char *server_key, const char *dir_key)
+/* Returns the ':' or '#' that ends the server, or NULL.  A number after the host's own colon is its port. */
+static const char *find_dir(const char *word)
 {
     const char *host = tool_skip_scheme(tool_skip_scheme(word, "http://"), "https://");
     const char *host_end = host[0] == '[' ? strchr(host, ']') : host;
-    const char *port = host_end != NULL ? strchr(host_end, ':') : NULL, *dir = port != NULL ? strpbrk(port + 1, ":#") : NULL;
+    const char *first = host_end != NULL ? strpbrk(host_end, ":#") : NULL;
+
+    if (first == NULL || first[0] == '#' || first[1] == '/')
+        return first;
+    return strpbrk(first + 1, ":#");
+}
+
+/* The word is SERVER, SERVER:/PATH, SERVER:NUMBER, or SERVER#NUMBER as in `dfs volume ls`. */
+static int add_end(struct admin_target *t, const char *word, const char *server_key, const char *dir_key)
+{
+    const char *dir = find_dir(word);
     char given[ADDR_TEXT_MAX + 1], server[ADDR_TEXT_MAX];
 
     snprintf(given, sizeof given, "%.*s", (int)min_u64(dir != NULL ? (size_t)(dir - word) : strlen(word), ADDR_TEXT_MAX), word);

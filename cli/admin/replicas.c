@@ -5,6 +5,7 @@
 
 #include "cli/admin/admin_call.h"
 #include "cli/admin/tool_run.h"
+#include "net/address_forms.h"
 
 static int post_and_print(const char *tool, const struct tool_options *o, const struct admin_target *target)
 {
@@ -35,18 +36,18 @@ static bool is_number(const char *word)
 int tool_cluster_scrub(const struct tool_options *o, int argc, char **argv)
 {
     struct admin_target target = admin_target("/scrub");
-    struct addr server;
+    char server[ADDR_TEXT_MAX];
     struct admin a;
 
-    if (argc != 2 || addr_parse(bytes_str(argv[0]), &server) != 0 || !is_number(argv[1]))
+    if (argc != 2 || !address_of_volume_server(bytes_str(argv[0]), server) || !is_number(argv[1]))
         return tool_usage("cluster", "name a volume server as host:port, and a volume by its number");
     if (admin_open_for_servers(&a, "cluster", o) != 0)
         return 1;
     admin_target_text(&target, "volumeId", argv[1]);
-    json_t *response = admin_call(&a, &(struct admin_request){.server = argv[0], .method = HTTP_POST, .target = &target});
+    json_t *response = admin_call(&a, &(struct admin_request){.server = server, .method = HTTP_POST, .target = &target});
 
     if (response != NULL && !o->json)
-        printf("%s is scrubbing volume %s.\n", argv[0], argv[1]);
+        printf("%s is scrubbing volume %s.\n", server, argv[1]);
     admin_close(&a);
     return admin_print(&a, response);
 }

@@ -6,12 +6,13 @@
 #include <string.h>
 
 #include "cli/admin/tool_run.h"
-#include "conf/address_forms.h"
 #include "needle/err.h"
+#include "net/address_forms.h"
 #include "net/client/master_start.h"
 #include "net/health/advice.h"
 #include "net/sys/rand.h"
 #include "net/text/ascii.h"
+#include "net/text/json_print.h"
 
 /* The tools run on one thread. */
 static char complaint[1024];
@@ -61,22 +62,15 @@ void tool_say(const struct tool_options *o, const char *fmt, ...)
 
 int tool_print_json(const char *tool, struct jsonw *w)
 {
-    struct bytes text;
-    int rc = jsonw_done(w, &text);
+    int rc = json_print(w);
 
-    if (rc == 0)
-        printf("%.*s\n", (int)text.n, text.p);
-    jsonw_release(w);
     return rc == 0 ? 0 : tool_complain(tool, "cannot print the result: %s", dfs_err_text(rc));
 }
 
 int tool_parse_server(const char *tool, const char *text, char out[ADDR_TEXT_MAX])
 {
-    struct addr a;
-
-    if (!address_complete(bytes_str(text), DEFAULT_VOLUME_PORT, out) || addr_parse(bytes_str(out), &a) != 0)
+    if (!address_of_volume_server(bytes_str(text), out))
         return tool_usagef(tool, "'%.100s' is not a server: write host:port, as `dfs node ls` shows it", text);
-    addr_format(&a, out);
     return 0;
 }
 

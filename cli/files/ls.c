@@ -15,6 +15,7 @@
 #include "net/cluster/collection_role.h"
 #include "net/pb/files.pb-c.h"
 #include "net/sys/clock.h"
+#include "net/text/json_print.h"
 #include "net/text/jsonw.h"
 #include "net/text/reporter.h"
 #include "volume/engine/tools/choice.h"
@@ -85,7 +86,6 @@ static int print_json(const struct volume_listing *v, const char *id, const DfsP
     struct ttl ttl = ttl_from_u32(f->ttl);
     uint64_t written_s = f->written_ns / SECOND_NS;
     char ttl_text[TTL_TEXT_MAX];
-    struct bytes line;
     struct jsonw w;
 
     jsonw_init(&w, false);
@@ -107,11 +107,7 @@ static int print_json(const struct volume_listing *v, const char *id, const DfsP
     if (f->is_compressed)
         jsonw_put_bool(&w, "compressed", true);
     jsonw_object_end(&w);
-    int rc = jsonw_done(&w, &line);
-    if (rc == 0)
-        printf("%.*s\n", (int)line.n, line.p);
-    jsonw_release(&w);
-    return rc;
+    return json_print(&w);
 }
 
 /* A manifest is written after its chunks, so -since alone never selects a chunk without its manifest. */

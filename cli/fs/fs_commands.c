@@ -509,21 +509,18 @@ static const struct subcommand {
 
 static int run_step(const char *tool, struct command_run *run, int (*step)(struct command_run *run))
 {
-    struct bytes text;
-
     if (fs_admin_open(&run->admin, tool, run->options) != 0)
         return 1;
     jsonw_init(&run->json, true);
     jsonw_object(&run->json);
     int rc = step(run);
+    int status = rc == 0 ? run->status : tool_complain(tool, "%s", run->admin.client.admin.error);
+
     if (rc == 0 && run->options->json) {
         jsonw_object_end(&run->json);
-        if (jsonw_done(&run->json, &text) == 0)
-            printf("%.*s\n", (int)text.n, text.p);
-        else
-            rc = out_of_memory(run);
+        if (tool_print_json(tool, &run->json) != 0)
+            status = 1;
     }
-    int status = rc == 0 ? run->status : tool_complain(tool, "%s", run->admin.client.admin.error);
     jsonw_release(&run->json);
     fs_admin_close(&run->admin);
     return status;

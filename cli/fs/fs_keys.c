@@ -317,19 +317,16 @@ static const char *parse_owner(struct key_run *run)
     return NULL;
 }
 
+/* Returns the exit status. */
 static int run_step(struct key_run *run, int (*step)(struct key_run *run))
 {
-    struct bytes text;
-    int rc = find_target(run);
-
     jsonw_object(&run->json);
-    if (rc != 0 || (rc = step(run)) != 0 || !run->options->json)
-        return rc;
+    if (find_target(run) != 0 || step(run) != 0)
+        return tool_complain(TOOL, "%s", run->admin.client.admin.error);
+    if (!run->options->json)
+        return 0;
     jsonw_object_end(&run->json);
-    if (jsonw_done(&run->json, &text) != 0)
-        return out_of_memory(run);
-    printf("%.*s\n", (int)text.n, text.p);
-    return 0;
+    return tool_print_json(TOOL, &run->json);
 }
 
 int tool_fs_key(const struct tool_options *o, int argc, char **argv)
@@ -366,7 +363,7 @@ int tool_fs_key(const struct tool_options *o, int argc, char **argv)
     if (fs_admin_open(&run.admin, TOOL, o) != 0)
         return 1;
     jsonw_init(&run.json, true);
-    int status = run_step(&run, step) == 0 ? 0 : tool_complain(TOOL, "%s", run.admin.client.admin.error);
+    int status = run_step(&run, step);
     jsonw_release(&run.json);
     fs_admin_close(&run.admin);
     return status;

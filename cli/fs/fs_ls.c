@@ -11,6 +11,7 @@
 #include "gateway/fs/store/rows.h"
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/text/json_print.h"
 
 #define TOOL "ls"
 
@@ -18,6 +19,7 @@ struct listing {
     struct fs_address address;
     struct fs_admin admin;
     Fs__Entry *entry;
+    bool as_json;
     struct table table;
     char last[FS_NAME_MAX + 1]; /* the name that was printed last */
 };
@@ -29,6 +31,22 @@ static int fail_to_decode(struct listing *l)
     return fs_admin_fail(&l->admin, DFS_EPROTO, "cannot decode the gateway's response");
 }
 
+static int print_as_json(struct listing *l, struct bytes name, const Fs__Inode *inode)
+{
+    struct jsonw w;
+
+    jsonw_init(&w, false);
+    jsonw_object(&w);
+    jsonw_put_string(&w, "name", name);
+    jsonw_put_bool(&w, "directory", S_ISDIR(inode->mode));
+    jsonw_put_u64(&w, "size", S_ISDIR(inode->mode) ? 0 : inode->size);
+    jsonw_put_i64(&w, "written", inode->mtime_s);
+    jsonw_object_end(&w);
+    int rc = json_print(&w);
+
+    return rc == 0 ? 0 : fs_admin_fail(&l->admin, rc, "%s", dfs_err_text(rc));
+}
+
 static int print_entry(struct listing *l, struct bytes name, const Fs__Inode *inode)
 {
     char shown[FS_NAME_MAX + sizeof "/"];
@@ -36,6 +54,8 @@ static int print_entry(struct listing *l, struct bytes name, const Fs__Inode *in
     if (inode == NULL || name.n == 0 || name.n > FS_NAME_MAX)
         return fail_to_decode(l);
     snprintf(l->last, sizeof l->last, "%.*s", (int)name.n, name.p);
+    if (l->as_json)
+        return print_as_json(l, name, inode);
     snprintf(shown, sizeof shown, "%s%s", l->last, S_ISDIR(inode->mode) ? "/" : "");
     table_bytes(&l->table, S_ISDIR(inode->mode) ? 0 : inode->size);
     table_time(&l->table, inode->mtime_s > 0 ? (uint64_t)inode->mtime_s : 0);
@@ -93,16 +113,16 @@ static int print_path(struct listing *l)
 
 static bool has_options(const struct tool_options *o)
 {
-    return o->names_collection || o->volumes[0] != '\0' || o->only_ids || o->json || o->since[0] != '\0' || o->until[0] != '\0';
+    return o->names_collection || o->volumes[0] != '\0' || o->only_ids || o->since[0] != '\0' || o->until[0] != '\0';
 }
 
 int tool_ls_directory(const struct tool_options *o, int argc, char **argv)
 {
-    struct listing l = {0};
+    struct listing l = {.as_json = o->json};
 
     if (argc != 1 || has_options(o))
-        return tool_usage(
-            TOOL, "an fs:// address takes no other address, and none of -collection, -volumes, -ids, -json, -since and -until");
+        return tool_usage(TOOL,
+                          "an fs:// address takes no other address, and none of -collection, -volumes, -ids, -since and -until");
     if (strcmp(argv[0], FS_SCHEME) == 0)
         return tool_usage(TOOL, "name a file system after fs://; `dfs fs ls` lists them");
     const char *why = fs_address_parse(argv[0], &l.address);

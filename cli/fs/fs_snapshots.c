@@ -8,6 +8,7 @@
 #include "cli/fs/fs_address.h"
 #include "cli/fs/fs_pins.h"
 #include "needle/err.h"
+#include "net/text/json_print.h"
 #include "net/text/reporter.h"
 
 struct snapshot_run {
@@ -124,7 +125,7 @@ int fs_snapshots_drop_stale(struct fs_admin *a, const Fs__Entry *entry)
 
 /* ---- the commands ---- */
 
-static int print_snapshot_json(const struct snapshot_run *run)
+static int print_snapshot_json(struct snapshot_run *run)
 {
     struct jsonw w;
 
@@ -134,8 +135,9 @@ static int print_snapshot_json(const struct snapshot_run *run)
     jsonw_put_str(&w, "Subvolume", run->address.path);
     jsonw_put_str(&w, "Name", run->pin.name);
     jsonw_object_end(&w);
-    (void)tool_print_json("fs snapshot", &w);
-    return 0;
+    int rc = json_print(&w);
+
+    return rc == 0 ? 0 : fs_admin_fail(&run->admin, rc, "cannot print the result: %s", dfs_err_text(rc));
 }
 
 static int take_snapshot(struct snapshot_run *run)

@@ -23,6 +23,7 @@
 #include "gateway/fs/fuse/fuse_server.h"
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/address_forms.h"
 #include "net/http/http_workers.h"
 #include "net/sys/cgroup.h"
 #include "net/sys/clock.h"
@@ -31,7 +32,6 @@
 
 #define TOOL               "mount"
 #define REQUEST_TIMEOUT_MS 10000u /* then another server is tried */
-#define UNUSED_MASTER      "127.0.0.1:9333"
 #define STOP_STEP_MS       5000u
 #define SAME_SIGNAL_MS     1000u /* timeout(1) signals the process and then its group */
 #define WORKER_CONNECTIONS 64u   /* of all workers together, to one server */
@@ -112,6 +112,18 @@ static int resolve_mount_point(const char *path, char out[PATH_MAX])
                          error == ENOTCONN ? "; unmount the earlier mount with `umount`" : "");
 }
 
+/* The masters of the source replace -master.  Returns 0 or the exit status. */
+static int take_masters(struct mount_command *c)
+{
+    const char *given = config_keep(c->config, c->source.masters.p, c->source.masters.n);
+    const char *masters = given != NULL ? config_keep_addresses(c->config, given, DEFAULT_MASTER_PORT) : NULL;
+
+    if (masters == NULL)
+        return tool_complain(TOOL, "%s", dfs_err_text(DFS_ENOMEM));
+    c->config->tool.server = masters;
+    return security_check_https(c->config, CMD_MOUNT) == 0 ? 0 : 2;
+}
+
 /* Returns 0 or the exit status. */
 static int parse(struct mount_command *c, int argc, char **argv)
 {
@@ -133,11 +145,8 @@ static int parse(struct mount_command *c, int argc, char **argv)
     c->text = fs_address_skip_scheme(argv[0]);
     if (!mount_source_parse(&c->source, c->text))
         return tool_usagef(TOOL, "'%.200s' does not name a file system: write [HOSTS:/]NAME[@SNAP][/DIR]", c->text);
-    if (c->source.masters.n != 0 && (o->server = config_keep(c->config, c->source.masters.p, c->source.masters.n)) == NULL)
-        return tool_complain(TOOL, "%s", dfs_err_text(DFS_ENOMEM));
-    if (c->source.masters.n != 0 && strchr(o->server, ':') == NULL && o->key_file[0] == '\0')
-        return tool_complain(TOOL, "'%.200s' has no port: write a master as HOST:PORT, as in n1:9333:/%s", o->server,
-                             c->source.name);
+    if (c->source.masters.n != 0 && (status = take_masters(c)) != 0)
+        return status;
     if (c->source.snapshot[0] != '\0')
         c->flags |= MOUNT_READ_ONLY;
     if (o->key_file[0] != '\0' && fs_key_file_read(o->key_file, &c->source.key, why) != 0)
@@ -479,7 +488,7 @@ int mount_command_run(struct config *config, int argc, char **argv)
     if (rc != 0)
         return tool_complain(TOOL, "cannot start: %s", dfs_err_text(rc));
     /* A mount with a key calls no master, so their names need not resolve. */
-    const char *masters = c.source.key.id != 0 ? UNUSED_MASTER : o->server;
+    const char *masters = c.source.key.id != 0 ? DEFAULT_MASTER_ADDRESS : o->server;
     if (fs_admin_open(&c.source.fs, TOOL, &(struct tool_options){.server = masters, .timeout_ms = REQUEST_TIMEOUT_MS}) != 0) {
         mount_source_close(&c.source, NULL);
         return 1;

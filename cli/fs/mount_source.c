@@ -24,9 +24,19 @@ static bool take_name(const char **text, const char *ends, char *out, size_t cap
     return n > 0 && n < cap;
 }
 
-bool mount_source_parse(struct mount_source *s, const char *text)
+/* The masters may be URLs, so the slashes of "://" do not count. */
+static const char *first_slash(const char *text)
 {
     const char *slash = strchr(text, '/');
+
+    while (slash != NULL && slash > text && slash[-1] == ':' && slash[1] == '/')
+        slash = strchr(slash + 2, '/');
+    return slash;
+}
+
+bool mount_source_parse(struct mount_source *s, const char *text)
+{
+    const char *slash = first_slash(text);
 
     if (slash != NULL && slash > text && slash[-1] == ':') {
         s->masters = bytes_of(text, (size_t)(slash - 1 - text));

@@ -9,6 +9,7 @@
 #include "cli/journal/needles.h"
 #include "needle/err.h"
 #include "net/health/advice.h"
+#include "net/text/json_print.h"
 #include "net/text/reporter.h"
 
 static int unpin_journal(struct journal_admin *a, uint64_t journal_id, const char *id, uint64_t *dropped)
@@ -44,7 +45,41 @@ static int unpin_all(struct journal_admin *a, const char *tool, const char *id, 
     return status;
 }
 
-static int list_pins(struct journal_admin *a)
+static void print_as_json(const struct journal_register *reg, const struct journal_pin *pin)
+{
+    const char *backup = backup_pin_owner(pin);
+    struct jsonw w;
+
+    jsonw_init(&w, false);
+    jsonw_object(&w);
+    jsonw_put_str(&w, "kind", backup != NULL ? "backup" : "check");
+    if (backup != NULL)
+        jsonw_put_printf(&w, "backup", "%.*s", (int)BACKUP_ID_CHARS, backup);
+    jsonw_put_str(&w, "journal", reg->name);
+    jsonw_put_u64(&w, "journalId", reg->id);
+    jsonw_put_u64(&w, "created", pin->created_s);
+    jsonw_object_end(&w);
+    json_print(&w);
+}
+
+/* Prints the pin if it is a backup's or a check's. */
+static void print_pin(const struct journal_register *reg, const struct journal_pin *pin, bool as_json)
+{
+    bool is_of_check = strncmp(pin->name, MAP_CHECK_PIN_PREFIX, strlen(MAP_CHECK_PIN_PREFIX)) == 0;
+
+    if (!is_of_check && backup_pin_owner(pin) == NULL)
+        return;
+    if (as_json)
+        print_as_json(reg, pin);
+    else if (is_of_check)
+        printf("`dfs %s check` has pinned %s since %s. The next check drops that pin, or a gateway does after a day.\n",
+               journal_service(reg->kind), journal_label(reg->name, reg->id).text, phrase_time(pin->created_s).text);
+    else
+        printf("Backup %.*s has pinned %s since %s.\n", (int)BACKUP_ID_CHARS, backup_pin_owner(pin),
+               journal_label(reg->name, reg->id).text, phrase_time(pin->created_s).text);
+}
+
+static int list_pins(struct journal_admin *a, bool as_json)
 {
     struct journal_register *regs;
     uint32_t count, listed = 0;
@@ -61,19 +96,12 @@ static int list_pins(struct journal_admin *a)
         for (uint32_t p = 0; p < read.root.pins.count; p++) {
             const struct journal_pin *pin = &read.root.pins.v[p];
 
-            if (strncmp(pin->name, MAP_CHECK_PIN_PREFIX, strlen(MAP_CHECK_PIN_PREFIX)) == 0)
-                printf("`dfs %s check` has pinned %s since %s. The next check drops that pin, or a gateway does after a day.\n",
-                       journal_service(regs[i].kind), journal_label(regs[i].name, regs[i].id).text,
-                       phrase_time(pin->created_s).text);
-            if (backup_pin_owner(pin) == NULL)
-                continue;
-            printf("Backup %.*s has pinned %s since %s.\n", (int)BACKUP_ID_CHARS, backup_pin_owner(pin),
-                   journal_label(regs[i].name, regs[i].id).text, phrase_time(pin->created_s).text);
-            listed++;
+            print_pin(&regs[i], pin, as_json);
+            listed += backup_pin_owner(pin) != NULL;
         }
         root_read_release(&read);
     }
-    if (listed == 0 && status == 0)
+    if (listed == 0 && status == 0 && !as_json)
         puts("No backup has pinned a disk or a partition.");
     free(regs);
     return status;
@@ -89,11 +117,11 @@ int tool_journal_unpin(const struct tool_options *o, int argc, char **argv)
     if (journal_admin_open(&a, "journal unpin", o->server, o->timeout_ms) != 0)
         return tool_complain("journal unpin", "%s", a.error);
     bool had_report = argc == 1 && backup_report_send(o->server, &(struct backup_report){.id = argv[0], .forgets = true}) == 0;
-    int status = argc == 0 ? list_pins(&a) : unpin_all(&a, "journal unpin", argv[0], &dropped);
+    int status = argc == 0 ? list_pins(&a, o->json) : unpin_all(&a, "journal unpin", argv[0], &dropped);
     if (dropped > 0)
-        printf("Dropped %s of backup %s.\n", phrase_count(dropped, "pin", "pins").text, argv[0]);
+        tool_say(o, "Dropped %s of backup %s.\n", phrase_count(dropped, "pin", "pins").text, argv[0]);
     else if (had_report && status == 0)
-        printf("Backup %s has no pins. `dfs status` no longer shows it.\n", argv[0]);
+        tool_say(o, "Backup %s has no pins. `dfs status` no longer shows it.\n", argv[0]);
     else if (argc == 1 && status == 0)
         status = tool_complain("journal unpin", "backup %s has no pins; this command lists them: %s", argv[0],
                                advice_command("dfs journal unpin -master %s", o->server).text);

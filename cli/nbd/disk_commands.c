@@ -18,6 +18,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "needle/label.h"
+#include "net/address_forms.h"
 #include "net/cluster/attachment.h"
 #include "net/sys/clock.h"
 #include "net/sys/rand.h"
@@ -262,12 +263,15 @@ static int migrate_disk(struct invocation *v)
     const uint64_t give_up_ms = clock_mono_ms() + GATEWAY_ANNOUNCE_MS + 1000;
     struct register_call found;
     const struct attachment *now = &found.reg.attachment;
+    struct bytes named = address_authority(bytes_str(o->gateway));
+    char gateway[GATEWAY_NAME_MAX];
     int rc = find_disk(v, &found);
 
     if (rc != 0)
         return rc;
+    snprintf(gateway, sizeof gateway, "%.*s", (int)named.n, named.p);
     for (const uint64_t id = found.reg.id;; sync_wait_for(v->admin.sync, &(struct sync_wait){0}, ADMIT_POLL_MS)) {
-        rc = journal_admin_change_attachment(&v->admin, id, o->cancel ? ATTACHMENT_CANCEL : ATTACHMENT_ADMIT, o->gateway,
+        rc = journal_admin_change_attachment(&v->admin, id, o->cancel ? ATTACHMENT_CANCEL : ATTACHMENT_ADMIT, gateway,
                                              &found.reg);
         if ((rc != DFS_EINVAL && rc != DFS_EBUSY) || clock_mono_ms() >= give_up_ms)
             break;

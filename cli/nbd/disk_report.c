@@ -10,7 +10,7 @@
 #include "gateway/nbd/disk_names.h"
 #include "needle/err.h"
 #include "net/cluster/attachment.h"
-#include "net/text/jsonw.h"
+#include "net/text/json_print.h"
 #include "net/text/reporter.h"
 
 #define LIST_ROW "%-*s  %10s  %10s  %10s  %10s  %s%s\n"
@@ -108,12 +108,8 @@ static void print_attachment(const struct attachment *a, const char *subject)
 /* Releases the writer. */
 static int print_json(struct journal_admin *a, struct jsonw *w)
 {
-    struct bytes text;
-    int rc = jsonw_done(w, &text);
+    int rc = json_print(w);
 
-    if (rc == 0)
-        printf("%.*s\n", (int)text.n, text.p);
-    jsonw_release(w);
     return rc == 0 ? 0 : journal_admin_fail(a, rc, "cannot print the result: %s", dfs_err_text(rc));
 }
 

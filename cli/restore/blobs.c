@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "cli/restore/kinds.h"
+#include "cli/restore/listing.h"
 #include "gateway/fs/base/format.h"
 #include "gateway/s3/base/gateway.h"
 #include "needle/err.h"
@@ -296,13 +297,13 @@ static int restore(struct worker *w)
 
 /* ---- listing ---- */
 
-static void print_needle(uint32_t volume_id, const struct needle *n)
+static void print_needle(void *worker, uint32_t volume_id, const struct needle *n)
 {
+    struct listed_entry e = {LISTED_BLOB, (int64_t)n->last_modified_s, n->data_bytes, n->name};
     char text[FID_TEXT_MAX];
 
     fid_format(&(struct fid){.volume_id = volume_id, .cookie = n->cookie, .key = n->key}, text);
-    restore_print_entry((int64_t)n->last_modified_s, n->data_bytes, "%s%s%.*s", text, n->name.n != 0 ? "  " : "",
-                        BYTES_SHOWN(n->name, NEEDLE_NAME_MAX));
+    listing_print(worker, &e, "%s", text);
 }
 
 static int list(struct worker *w)
@@ -311,7 +312,7 @@ static int list(struct worker *w)
     struct fid fid = {0};
 
     if (volume_id_parse(bytes_str(w->run->address), &fid.volume_id) == 0) {
-        int rc = backup_reader_each_needle(w->run->reader, fid.volume_id, print_needle);
+        int rc = backup_reader_each_needle(w->run->reader, fid.volume_id, print_needle, w);
 
         if (rc == DFS_ENOVOLUME)
             return worker_unreadable(w, &fid, rc);
@@ -321,19 +322,21 @@ static int list(struct worker *w)
     if (rc == 0)
         rc = read_blob(w, &fid, &r);
     if (rc == 0)
-        print_needle(fid.volume_id, &r.needle);
+        print_needle(w, fid.volume_id, &r.needle);
     free(r.memory);
     return rc;
 }
 
-static void print_volume(uint32_t id, const char *collection, uint64_t bytes)
+static void print_volume(void *worker, uint32_t id, const char *collection, uint64_t bytes)
 {
-    restore_print_entry(0, bytes, "volume %" PRIu32 "%s%s", id, collection[0] != '\0' ? " of the collection " : "", collection);
+    struct listed_entry e = {.kind = LISTED_VOLUME, .bytes = bytes, .detail = bytes_str(collection)};
+
+    listing_print(worker, &e, "%" PRIu32, id);
 }
 
 static int list_all(struct worker *w)
 {
-    backup_reader_each_volume(w->run->reader, print_volume);
+    backup_reader_each_volume(w->run->reader, print_volume, w);
     return 0;
 }
 

@@ -4,6 +4,7 @@
 #include "cli/nbd/disk_copy.h"
 #include "cli/nbd/disk_undo.h"
 #include "cli/restore/kinds.h"
+#include "cli/restore/listing.h"
 #include "needle/check.h"
 #include "needle/err.h"
 
@@ -133,15 +134,18 @@ static int restore(struct worker *w)
 }
 
 /* Prints the disk with its snapshots, or only that snapshot. */
-static void print_disk(const struct journal_root *root, const struct journal_pin *only)
+static void print_disk(const struct worker *w, const struct journal_root *root, const struct journal_pin *only)
 {
+    struct listed_entry disk = {.kind = LISTED_DISK, .bytes = root->usage.size_bytes};
+
     if (only == NULL)
-        restore_print_entry(0, root->usage.size_bytes, DISK_SCHEME "%s", root->name);
+        listing_print(w, &disk, DISK_SCHEME "%s", root->name);
     for (uint32_t i = 0; i < root->pins.count; i++) {
         const struct journal_pin *pin = &root->pins.v[i];
+        struct listed_entry e = {.kind = LISTED_SNAPSHOT, .time_s = (int64_t)pin->created_s, .bytes = pin->size_bytes};
 
         if (pin_is_snapshot(pin->name) && (only == NULL || only == pin))
-            restore_print_entry((int64_t)pin->created_s, pin->size_bytes, DISK_SCHEME "%s@%s", root->name, pin->name);
+            listing_print(w, &e, DISK_SCHEME "%s@%s", root->name, pin->name);
     }
 }
 
@@ -153,7 +157,7 @@ static int list(struct worker *w)
     int rc = find_source(w, &name, &root, &pin);
 
     if (rc == 0)
-        print_disk(root, pin);
+        print_disk(w, root, pin);
     return rc;
 }
 
@@ -163,7 +167,7 @@ static int list_all(struct worker *w)
         const struct journal_root *root = &w->run->journals->roots[i];
 
         if (root->kind == JOURNAL_KIND_DISK && !root->is_removed && !disk_is_import(root->name))
-            print_disk(root, NULL);
+            print_disk(w, root, NULL);
     }
     return 0;
 }

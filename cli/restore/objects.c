@@ -5,6 +5,7 @@
 
 #include "cli/restore/bucket_copy.h"
 #include "cli/restore/kinds.h"
+#include "cli/restore/listing.h"
 #include "gateway/s3/store/rows.h"
 #include "needle/check.h"
 #include "needle/err.h"
@@ -354,10 +355,15 @@ static int restore(struct worker *w)
     return rc;
 }
 
-static int print_object(void *bucket, struct arena *a, struct saved_row row)
+struct listed_bucket {
+    const struct worker *worker;
+    const char *name;
+};
+
+static int print_object(void *arg, struct arena *a, struct saved_row row)
 {
+    const struct listed_bucket *bucket = arg;
     struct row_fields fields;
-    const char *note = "";
     S3__Object *object;
     int rc = row_parse(row.key, &fields);
 
@@ -365,10 +371,11 @@ static int print_object(void *bucket, struct arena *a, struct saved_row row)
         rc = saved_value_decode(row.value, a, &s3__object__descriptor, &object);
     if (rc != 0)
         return rc;
+    struct listed_entry e = {.kind = LISTED_OBJECT, .time_s = (int64_t)object->time_s, .bytes = object->size};
+
     if (row.key.p[0] == ROW_VERSION)
-        note = object->is_marker ? "  (delete marker)" : "  (older version)";
-    restore_print_entry((int64_t)object->time_s, object->size, S3_SCHEME "%s/%.*s%s", (const char *)bucket, (int)fields.key.n,
-                        fields.key.p, note);
+        e.kind = object->is_marker ? LISTED_DELETE_MARKER : LISTED_VERSION;
+    listing_print(bucket->worker, &e, S3_SCHEME "%s/%.*s", bucket->name, (int)fields.key.n, fields.key.p);
     return 0;
 }
 
@@ -382,7 +389,7 @@ static int list(struct worker *w)
 
     for (size_t i = 0; i < ARRAY_LEN(types) && rc == 0; i++)
         rc = saved_map_each(b->rows, row_of_key(&k, types[i], b->source->entry->id, bytes_str(b->from.key)), print_object,
-                            b->from.bucket);
+                            &(struct listed_bucket){w, b->from.bucket});
     close_source(&s);
     return rc;
 }
@@ -404,8 +411,11 @@ static int print_bucket(void *arg, struct arena *a, struct saved_row row)
     if (rc == 0)
         rc = saved_map_get_message(rows, row_of_number(&k, ROW_USAGE, entry->id), a, &s3__usage__descriptor, &usage);
     saved_map_close(rows);
+    struct listed_entry e = {.kind = LISTED_BUCKET, .time_s = (int64_t)entry->created_s};
+
+    e.bytes = usage != NULL ? usage->bytes : 0;
     if (rc == 0 || rc == DFS_ENOTFOUND)
-        restore_print_entry((int64_t)entry->created_s, usage != NULL ? usage->bytes : 0, "%s", w->name);
+        listing_print(w, &e, "%s", w->name);
     else
         worker_report(w, rc);
     return 0;

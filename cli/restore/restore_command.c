@@ -31,7 +31,7 @@ static bool has_write_options(const struct tool_options *o)
 bool restore_is_partial(const struct config *c, int argc)
 {
     return argc > 1 || c->tool.lists_backup || c->tool.list_depth != 0 || c->tool.is_prefix || has_write_options(&c->tool) ||
-           config_origin(c, "master", IN(RESTORE))->value != NULL;
+           c->tool.json || config_origin(c, "master", IN(RESTORE))->value != NULL;
 }
 
 bool restore_calls_cluster(const struct config *c, int argc)
@@ -69,6 +69,8 @@ static int check_command_line(const struct config *c, int argc, char **argv)
     const struct file_tool_options *f = &c->files;
     const struct tool_options *o = &c->tool;
 
+    if (o->json && !o->lists_backup)
+        return tool_usage(RESTORE_TOOL, "-json needs -list");
     if (f->dirs[0] != '\0' || f->master_dir[0] != '\0' || f->volumes[0] != '\0' || f->in_place || f->accept ||
         f->accept_loss[0] != '\0')
         return tool_usage(RESTORE_TOOL,

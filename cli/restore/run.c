@@ -265,21 +265,6 @@ int restore_each_entry(struct worker *w, const char *service, char type,
     return rc;
 }
 
-void restore_print_entry(int64_t time_s, uint64_t bytes, const char *fmt, ...)
-{
-    char raw[RESTORE_NAME_MAX], shown[3 * RESTORE_NAME_MAX];
-    struct phrase time = {.text = "-"};
-    va_list ap;
-
-    va_start(ap, fmt);
-    vsnprintf(raw, sizeof raw, fmt, ap);
-    va_end(ap);
-    label_text(bytes_str(raw), shown, sizeof shown);
-    if (time_s > 0)
-        time = phrase_time((uint64_t)time_s);
-    printf("%-23s %14" PRIu64 "  %s\n", time.text, bytes, shown);
-}
-
 /* ---- several workers ---- */
 
 struct job_state {

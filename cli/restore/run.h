@@ -105,7 +105,5 @@ void restore_run_job(struct restore_run *run, const struct restore_job *job);
 /* As saved_map_each() for the rows of that type in the first partition of a service, which the backup need not have. */
 int restore_each_entry(struct worker *w, const char *service, char type,
                        int (*visit)(void *arg, struct arena *a, struct saved_row row), void *arg);
-/* Prints one line of a listing.  time_s is Unix time, or 0. */
-void restore_print_entry(int64_t time_s, uint64_t bytes, const char *fmt, ...) __attribute__((format(printf, 3, 4)));
 
 #endif

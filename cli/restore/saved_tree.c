@@ -4,6 +4,7 @@
 #include <sys/stat.h>
 
 #include "cli/fs/fs_address.h"
+#include "cli/restore/listing.h"
 #include "needle/array.h"
 #include "needle/err.h"
 #include "net/text/ascii.h"
@@ -104,6 +105,7 @@ struct listed_directory {
 };
 
 struct listing {
+    const struct worker *worker;
     struct saved_tree tree;
     struct listed_directory *directories; /* in the order in which they are listed */
     size_t count, cap, next;
@@ -112,13 +114,16 @@ struct listing {
 
 static int print_inode(struct listing *l, const Fs__Inode *inode, uint32_t depth, const char *address)
 {
+    struct listed_entry file = {.kind = LISTED_FILE, .time_s = inode->mtime_s, .bytes = inode->size};
+    struct listed_entry directory = {.kind = LISTED_DIRECTORY, .time_s = inode->mtime_s};
+
     if (address == NULL)
         return DFS_ENOMEM;
     if (!S_ISDIR(inode->mode)) {
-        restore_print_entry(inode->mtime_s, inode->size, "%s", address);
+        listing_print(l->worker, &file, "%s", address);
         return 0;
     }
-    restore_print_entry(inode->mtime_s, 0, "%s/", address);
+    listing_print(l->worker, &directory, "%s", address);
     if (l->depth_max != 0 && depth == l->depth_max)
         return 0;
     if (!ARRAY_RESERVE(l->directories, l->cap, l->count + 1))
@@ -149,7 +154,7 @@ static int print_name(void *arg, struct arena *a, struct saved_row row)
 
 int saved_tree_list(struct worker *w)
 {
-    struct listing l = {.depth_max = w->run->options->list_depth};
+    struct listing l = {.worker = w, .depth_max = w->run->options->list_depth};
     struct fs_address at;
     Fs__InodeRow *top;
     struct row_key k;
@@ -186,7 +191,10 @@ static int print_file_system(void *arg, struct arena *a, struct saved_row row)
     rc = open_entry(w->run, entry, a, &tree);
     if (rc == 0) {
         rc = saved_map_get_message(tree.rows, row_begin(&k, FS_ROW_COUNTERS), a, &fs__counters__descriptor, &counters);
-        restore_print_entry((int64_t)(tree.system->created_ms / 1000), counters != NULL ? counters->bytes : 0, "%s", w->name);
+        struct listed_entry e = {.kind = LISTED_FILE_SYSTEM, .time_s = (int64_t)(tree.system->created_ms / 1000)};
+
+        e.bytes = counters != NULL ? counters->bytes : 0;
+        listing_print(w, &e, "%s", w->name);
     }
     if (rc != DFS_ENOTFOUND)
         worker_report(w, rc);

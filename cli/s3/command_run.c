@@ -92,7 +92,6 @@ int command_read_file(struct command_run *run, const char *path, size_t max, str
 int command_run_step(const char *tool, struct command_run *run, int (*step)(struct command_run *run))
 {
     const struct tool_options *o = run->options;
-    struct bytes text;
 
     if (partition_client_open(&run->client, "s3", tool, o->server, o->timeout_ms) != 0)
         return tool_complain(tool, "%s", run->client.admin.error);
@@ -101,14 +100,12 @@ int command_run_step(const char *tool, struct command_run *run, int (*step)(stru
     int rc = step(run);
     if (run->has_changed)
         clock_sleep_ms(S3_CATALOG_SETTLE_MS);
+    int status = rc == 0 ? 0 : tool_complain(tool, "%s", run->client.admin.error);
+
     if (rc == 0 && o->json) {
         jsonw_object_end(&run->json);
-        if (jsonw_done(&run->json, &text) == 0)
-            printf("%.*s\n", (int)text.n, text.p);
-        else
-            rc = command_fail(run, DFS_ENOMEM, "out of memory");
+        status = tool_print_json(tool, &run->json);
     }
-    int status = rc == 0 ? 0 : tool_complain(tool, "%s", run->client.admin.error);
     jsonw_release(&run->json);
     arena_release(&run->arena);
     partition_client_close(&run->client);

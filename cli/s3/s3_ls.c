@@ -13,6 +13,7 @@
 #include "gateway/s3/base/etag.h"
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/text/json_print.h"
 #include "net/text/jsonw.h"
 
 #define TOOL "ls"
@@ -38,13 +39,9 @@ static bool is_selected(const struct listing *l, uint64_t time_s)
 /* Ends the object, prints it, and releases the writer. */
 static int print_line(struct listing *l, struct jsonw *w)
 {
-    struct bytes line;
-
     jsonw_object_end(w);
-    int rc = jsonw_done(w, &line);
-    if (rc == 0)
-        printf("%.*s\n", (int)line.n, line.p);
-    jsonw_release(w);
+    int rc = json_print(w);
+
     return rc == 0 ? 0 : journal_admin_fail(&l->client.admin, rc, "%s", dfs_err_text(rc));
 }
 

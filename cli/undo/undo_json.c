@@ -20,6 +20,6 @@ bool undo_json_print(const struct tool_options *o, const struct undone *item)
         jsonw_put_u64(&w, "lost", item->lost_s);
     jsonw_put_bool(&w, "dryRun", o->dry_run);
     jsonw_object_end(&w);
-    (void)tool_print_json("undo", &w);
+    (void)tool_print_json("undo", &w); /* after a failure the undo goes on, and main() sets the exit status */
     return true;
 }

@@ -9,6 +9,7 @@
 #include "master/planned_stops.h"
 #include "master/repair/planner.h"
 #include "needle/err.h"
+#include "net/address_forms.h"
 
 /* One location of each volume server whose planned stop changes. */
 struct stop_plan {
@@ -38,9 +39,10 @@ struct naming {
 static int add_name(struct bytes entry, void *arg)
 {
     const struct naming *naming = arg;
+    struct bytes node = address_authority(entry);
     char name[ADDR_TEXT_MAX];
 
-    (void)snprintf(name, sizeof name, "%.*s", (int)min_u64(entry.n, sizeof name), entry.p);
+    (void)snprintf(name, sizeof name, "%.*s", (int)min_u64(node.n, sizeof name), node.p);
     return stop_targets_add_name(naming->targets, name, naming->why);
 }
 

@@ -16,6 +16,7 @@ struct list_page {
     const struct list_kind *kind;
     const struct http_params *params;
     struct placement_filter where; /* the parameters dataCenter, rack and node */
+    char node[ADDR_TEXT_MAX];      /* holds where.data_node if the parameter had to be completed */
     uint8_t disk_type;             /* the parameter disk; DISK_TYPE_ANY without it */
     uint32_t states;               /* the parameter state, as bits that index kind->states; all bits without it */
     uint32_t limit, count;         /* of entries */

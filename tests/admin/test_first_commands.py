@@ -10,7 +10,7 @@ sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.backup.site import GatewayCluster, advice_in
 from kit.checks import Checks, arguments
 from kit.fs.faults import DrivenMount
-from kit.system import run, temp_dir
+from kit.system import free_port, run, temp_dir
 
 o = arguments(__doc__)
 c = Checks()
@@ -42,6 +42,13 @@ def servers(s):
     says(s, f'disk ls {node.volume}', node.data)
     says(s, f'benchmark -n=1 -server={node.volume} -list={temp_dir()}/list', 'this is a volume server', 1)
     says(s, f'config check -dir={temp_dir()} -master.defaultReplication=3', 'which is 4 replicas; for 3, write 002')
+
+
+def missing_parents(s):
+    parent = temp_dir() + '/disk'
+    ports = f'-port={free_port()} -port.grpc={free_port()}'
+    says(s, f'volume -dir={parent}/data -master={s.masters} {ports}', 'its parent does not exist', 1)
+    c.ok('what may be a mount point is not created', not os.path.exists(parent))
 
 
 def listings(s):
@@ -88,7 +95,7 @@ with GatewayCluster(o.dfs) as site:
     node.up()
     c.ok('a master has its data center', re.search('master .* north', site.must('node', 'ls')))
     says(site, f'benchmark -n=1 -list={temp_dir()}', 'choose another file with -list', 1)
-    for check in servers, addresses, listings, owners, policies:
+    for check in servers, missing_parents, addresses, listings, owners, policies:
         check(site)
     says(site, f'disk drain {node.volume} {journal_dir}', '-journalDir may be removed')
 c.done()

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""With -json, the commands that create or restore something print only JSON on standard output.
+"""With -json, the commands that list, create or restore something print only JSON on standard output.
 sim: yes"""
 import json
 import os
@@ -15,6 +15,10 @@ from kit.system import temp_dir
 
 o = arguments(__doc__)
 KEY = 'a "quoted" key'
+
+
+def offline(line, cwd=None):
+    return subprocess.run([o.dfs, *line.split()], stdout=subprocess.PIPE, text=True, check=True, cwd=cwd).stdout
 
 
 def output_of(line):
@@ -61,6 +65,8 @@ def file_systems(c):
         c.equal(attempt, document('fs clone team/web@monday team/copy'), {'FileSystem': 'team', 'Subvolume': 'copy'})
     s.must('fs', 'rm', 'team/copy')
     c.equal('undo of a subvolume', undone('fs://team/copy'), [('subvolume', 'team', 'copy', False)])
+    for path, wanted in ('team', [('copy', True), ('web', True)]), ('team/web', [('file', False)]):
+        c.equal(f'ls of {path}', [(x['name'], x['directory']) for x in lines(f'ls fs://{path}')], wanted)
     calls.unlink('web/file')
     c.equal('undo of a file', undone('fs://team -since=1h'), [('file', 'team', 'web/file', False)])
 
@@ -81,10 +87,59 @@ def recovery_points(c):
     s.must('backup', backup, '-keep=7d')
     c.equal('the list', [(x['complete'], x['volumes'] > 0) for x in lines(f'backup {backup} -list')], [(True, True)])
     c.equal('a run takes no -json', s.run('backup', backup, '-json')[0], 2)
+    pins = lines('journal unpin')
+    c.ok('the pins', 'vm' in [x['journal'] for x in pins] and len({(x['kind'], x['backup']) for x in pins}) == 1, pins)
+    c.equal('dropping them prints only remarks', lines(f'journal unpin {pins[0]["backup"]}'), [])
+    c.equal('then there are none', lines('journal unpin'), [])
+
+
+def content_of_a_backup(c):
+    def listed(address=''):
+        return {x['address']: x for x in lines(f'restore {backup} -list {address}')}
+
+    backup, path = temp_dir(), pathlib.Path(temp_dir(), 'photo.jpg')
+    path.write_bytes(b'content')
+    fid = document(f'put -collection=album {path}')[0]['fid']
+    volume = fid.split(',')[0]
+    s.must('backup', backup)
+    kinds = {address: x['kind'] for address, x in listed().items()}
+    wanted = {f's3://{BUCKET}': 'bucket', 'fs://team': 'fileSystem', 'nbd://vm': 'disk', 'nbd://vm@monday': 'snapshot'}
+    c.equal('all kinds', {address: kinds.get(address) for address in wanted}, wanted)
+    c.equal('a volume', listed()[volume]['collection'], 'album')
+    c.equal('a blob', [(address, x['name'], x['size']) for address, x in listed(volume).items()], [(fid, 'photo.jpg', 7)])
+    c.equal('an object', listed(f's3://{BUCKET}')[f's3://{BUCKET}/{KEY}']['size'], 7)
+    c.equal('files', [(address, x['kind']) for address, x in listed('fs://team/web').items()],
+            [('fs://team/web', 'directory'), ('fs://team/web/file', 'file')])
+    c.equal('a restore takes no -json', s.run('restore', backup, f'-dir={temp_dir()}', '-json')[0], 2)
+
+
+def secrets(c):
+    directory = temp_dir()
+    for verb, count in ('new', 1), ('add', 2), ('drop', 1):
+        c.equal(f'key {verb}', json.loads(offline(f'key -json {verb}', directory)), {'KeyFile': 'cluster.key', 'Keys': count})
+    c.equal('cert', json.loads(offline('cert -json n1,127.0.0.1', directory))['Nodes'],
+            [{'Hosts': 'n1,127.0.0.1', 'Directory': 'certs/n1'}])
+    c.equal('secret status', document('secret status s3'), {'Service': 's3', 'Phase': 'single'})
+    c.equal('secret add', document('secret add s3')['Phase'], 'switched')
+
+
+def offline_volumes(c):
+    def shown(words):
+        return [json.loads(text) for text in offline(f'show -json -rows {words}').splitlines()]
+
+    fid = s.put(b'content', '', 'collection=shown')
+    s.must('rm', fid)
+    s.end()
+    volume, written, deleted = shown(f'-volumes={fid.split(",")[0]} {s[0].data}')
+    c.equal('a volume', (volume['kind'], volume['collection'], volume['live']), ('volume', 'shown', 0))
+    c.equal('its entries', [(x['fid'], x['deletes']) for x in (written, deleted)], [(fid, False), (fid, True)])
+    blob = shown(f'{s[0].data} {fid}')[0]
+    c.equal('a blob', (blob['state'], blob['size'], blob['intact']), ('deleted', 7, True))
 
 
 checks = Checks()
 with GatewayCluster(o.dfs) as s:
     s.begin()
-    run_cases(checks, [disks, file_systems, objects_and_blobs, recovery_points])
+    run_cases(checks, [disks, file_systems, objects_and_blobs, recovery_points, content_of_a_backup, secrets,
+                       offline_volumes])
 checks.done()

@@ -178,6 +178,7 @@ def bad_input_changes_nothing(c):
         fails('no target', 2, '-to', m.name)
         fails('an unknown disk', 1, "no disk 'none'", 'none', f'-to={m.b.label}')
         fails('an unknown gateway', 1, "no running gateway matches 'none'", m.name, '-to=none')
+        fails('a URL stands for its host', 1, "no running gateway matches 'none'", m.name, '-to=nbd://none/')
         fails('a host with several gateways', 1, 'more than one', m.name, f'-to={os.uname().nodename}')
         fails('its own gateway', 1, 'attached', m.name, f'-to={m.a.label}')
         m.begin(m.b)

@@ -3,6 +3,7 @@
 
 sim: yes"""
 import itertools
+import json
 import os
 import pathlib
 import random
@@ -57,6 +58,13 @@ def any_k_shards_are_enough(c):
         shutil.rmtree(directory)
 
 
+def the_result_is_printed_as_json(c):
+    directory = pathlib.Path(temp_dir(), 'data')
+    status, said = run([o.dfs, 'ec', 'join', '-json', f'-dir={directory}', *(str(x.path) for x in copies())])
+    c.equal('the result', (status, json.loads(said)),
+            (0, {'volume': volume_id, 'path': str(directory / DAT), 'blobs': len(WANTED), 'lost': 0}))
+
+
 def a_server_serves_the_new_volume(c):
     status, said, _, directory = join(copies())
     c.ok('the join', status == 0, said)
@@ -105,6 +113,6 @@ def bad_input_is_refused(c):
 
 
 checks = Checks()
-run_cases(checks, [any_k_shards_are_enough, a_server_serves_the_new_volume, damage_in_every_shard_is_corrected,
-                   too_much_damage_costs_only_its_own_files, bad_input_is_refused])
+run_cases(checks, [any_k_shards_are_enough, the_result_is_printed_as_json, a_server_serves_the_new_volume,
+                   damage_in_every_shard_is_corrected, too_much_damage_costs_only_its_own_files, bad_input_is_refused])
 checks.done()

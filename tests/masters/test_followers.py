@@ -190,7 +190,7 @@ def commands(c):
     c.equal('metrics', [metric(n.master, 'SeaweedFS_master_is_leader') for n in steady.nodes], [n is leader for n in steady.nodes])
     c.ok('they say that one may fail', steady.wait('all to be heard', lambda: all(alarms(n) == [1, 3, 1] for n in steady.nodes)))
     c.ok('and count the changes of leader', metric(leader.master, 'SeaweedFS_master_leader_changes') > 1)
-    for words, want in ((['state'], 2), (['remove'], 2), (['remove', 'x'], 2), (['remove', volume.volume], 1),
+    for words, want in ((['state'], 2), (['remove'], 2), (['remove', 'x:'], 2), (['remove', volume.volume], 1),
                         (['transfer', volume.volume], 1)):
         status, text = steady.command(*words)
         c.equal(f'cluster {words[0]}: {text.strip()}', (status, text.count('\n')), (want, 1))

@@ -1,6 +1,7 @@
 /* The JSON writer: exact texts, any bytes, growth. */
 #include <math.h>
 #include <stdlib.h>
+#include "net/text/json_print.h"
 #include "tests/unit/net/unit.h"
 
 #include "needle/err.h"
@@ -145,11 +146,25 @@ static void test_growth_and_reuse(void **state)
     free(big);
 }
 
+static void test_a_failure_to_print_is_remembered(void **state)
+{
+    struct jsonw w;
+
+    (void)state;
+    assert_false(json_print_has_failed());
+    jsonw_init(&w, false);
+    jsonw_null(&w);
+    w.rc = DFS_ENOMEM;
+    assert_int_equal(json_print(&w), DFS_ENOMEM);
+    assert_true(json_print_has_failed());
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_compact), cmocka_unit_test(test_pretty),           cmocka_unit_test(test_strings),
         cmocka_unit_test(test_values),  cmocka_unit_test(test_growth_and_reuse),
+        cmocka_unit_test(test_a_failure_to_print_is_remembered),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

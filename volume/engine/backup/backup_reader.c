@@ -143,10 +143,11 @@ static int close_volume(struct open_volume *v, int rc)
     return rc == DFS_ESHORT ? DFS_ECORRUPT : rc;
 }
 
-void backup_reader_each_volume(const struct backup_reader *r, void (*visit)(uint32_t id, const char *collection, uint64_t bytes))
+void backup_reader_each_volume(const struct backup_reader *r,
+                               void (*visit)(void *arg, uint32_t id, const char *collection, uint64_t bytes), void *arg)
 {
     for (const struct backup_volume *v = r->dir.volumes; v < r->dir.volumes + r->dir.count; v++)
-        visit(v->id, v->collection, v->bytes[ARRIVAL_DAT]);
+        visit(arg, v->id, v->collection, v->bytes[ARRIVAL_DAT]);
 }
 
 /* ---- records ---- */
@@ -271,7 +272,8 @@ int backup_reader_read_range(struct backup_reader *r, const struct backup_range 
     return close_volume(&v, rc);
 }
 
-static int visit_needle(const struct open_volume *v, const struct idx_row *row, void (*visit)(uint32_t, const struct needle *))
+static int visit_needle(const struct open_volume *v, const struct idx_row *row,
+                        void (*visit)(void *arg, uint32_t volume_id, const struct needle *n), void *arg)
 {
     char trail[NEEDLE_TRAILER_MAX];
     struct record_head head;
@@ -286,12 +288,12 @@ static int visit_needle(const struct open_volume *v, const struct idx_row *row, 
     if (rc == 0)
         rc = needle_decode_split(v->superblock.version, bytes_of(head.bytes, HEAD_BYTES), bytes_of(trail, trail_bytes), &needle);
     if (rc == 0)
-        visit(v->info->id, &needle);
+        visit(arg, v->info->id, &needle);
     return rc;
 }
 
 int backup_reader_each_needle(struct backup_reader *r, uint32_t volume_id,
-                              void (*visit)(uint32_t volume_id, const struct needle *n))
+                              void (*visit)(void *arg, uint32_t volume_id, const struct needle *n), void *arg)
 {
     struct open_volume v;
     struct idx_row *rows = NULL;
@@ -301,7 +303,7 @@ int backup_reader_each_needle(struct backup_reader *r, uint32_t volume_id,
     if (rc == 0)
         rc = lazy_index_list(v.index, v.idx_fd, &rows, &count);
     for (size_t i = 0; i < count; i++) {
-        int visit_rc = visit_needle(&v, &rows[i], visit);
+        int visit_rc = visit_needle(&v, &rows[i], visit, arg);
 
         if (rc == 0)
             rc = visit_rc;

@@ -55,10 +55,11 @@ struct backup_range {
 int backup_reader_read_range(struct backup_reader *r, const struct backup_range *range);
 
 /* Visits the volumes in the order of their ids. */
-void backup_reader_each_volume(const struct backup_reader *r, void (*visit)(uint32_t id, const char *collection, uint64_t bytes));
+void backup_reader_each_volume(const struct backup_reader *r,
+                               void (*visit)(void *arg, uint32_t id, const char *collection, uint64_t bytes), void *arg);
 /* Visits the live needles of a volume in the order of their records, without reading their data.  No other thread may use the
  * reader meanwhile.  It goes on after a record that is unreadable, and then fails as backup_reader_read() does. */
 int backup_reader_each_needle(struct backup_reader *r, uint32_t volume_id,
-                              void (*visit)(uint32_t volume_id, const struct needle *n));
+                              void (*visit)(void *arg, uint32_t volume_id, const struct needle *n), void *arg);
 
 #endif

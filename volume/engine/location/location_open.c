@@ -42,6 +42,9 @@ static int create_dir(const char *dir, char why[DIR_WHY_MAX])
 
     if (rc == 0 && missing) /* log it, because a disk that failed to mount looks the same */
         log_info("data directory '%s' did not exist and was created", dir);
+    if (rc == DFS_ENOTFOUND) /* no parent is created, because that could be the mount point of an absent disk */
+        return dir_fail(why, rc, "cannot create data directory '%s': its parent does not exist; mount its disk, or "
+                                 "create the parent", dir);
     if (rc != 0)
         return dir_fail(why, rc, "cannot create data directory '%s': %s", dir, strerror(errno));
     return 0;

@@ -11,6 +11,7 @@
 #include "needle/fid.h"
 #include "needle/idx.h"
 #include "net/sys/disk.h"
+#include "net/text/json_print.h"
 #include "volume/engine/tools/console.h"
 #include "volume/engine/tools/tools.h"
 #include "volume/engine/volume.h"
@@ -252,7 +253,31 @@ static bool file_exists(const struct join *j, const char *suffix)
     return disk_stat(path_of(j, suffix, path), &st) == 0;
 }
 
-static int join_shards(struct join *j, const char *dir)
+static void print_as_json(struct join *j)
+{
+    char path[PATH_BYTES];
+    struct jsonw w;
+
+    jsonw_init(&w, false);
+    jsonw_object(&w);
+    jsonw_put_u64(&w, "volume", j->manifest.volume_id);
+    jsonw_put_str(&w, "path", path_of(j, ".dat", path));
+    jsonw_put_u64(&w, "blobs", j->joined);
+    jsonw_put_u64(&w, "lost", j->lost);
+    jsonw_object_end(&w);
+    (void)console_clear(&j->console);
+    json_print(&w);
+}
+
+static void print_as_text(struct join *j)
+{
+    console_say(&j->console, "wrote %" PRIu64 " of %" PRIu64 " files to '%s.dat'", j->joined,
+                j->manifest.geometry.stub_count, j->base);
+    console_say(&j->console, "The shards have the files as they were encoded, without later deletes and writes. They never have "
+                             "chunk lists or very small files.");
+}
+
+static int join_shards(struct join *j, const char *dir, bool as_json)
 {
     const struct shard_manifest *m = &j->manifest;
     int rc, n = snprintf(j->base, sizeof j->base, "%s/%s%s%" PRIu32, dir, m->collection, m->collection[0] != '\0' ? "_" : "",
@@ -267,9 +292,10 @@ static int join_shards(struct join *j, const char *dir)
     rc = write_volume(j, dir);
     if (rc != 0)
         return console_error(&j->console, "cannot write the volume '%s': %s", j->base, dfs_err_text(rc));
-    console_say(&j->console, "wrote %" PRIu64 " of %" PRIu64 " files to '%s.dat'", j->joined, m->geometry.stub_count, j->base);
-    console_say(&j->console, "The shards have the files as they were encoded, without later deletes and writes. They never have "
-                             "chunk lists or very small files.");
+    if (as_json)
+        print_as_json(j);
+    else
+        print_as_text(j);
     if (j->lost != 0)
         return console_error(&j->console, "%" PRIu64 " files are lost, because fewer than %u shards are intact at their position",
                              j->lost, m->geometry.code.data);
@@ -292,8 +318,10 @@ int join_main(const struct file_tool_options *o, int argc, char **argv)
     status = console_start(&j->console, TOOL);
     for (int i = 0; i < argc && status == 0; i++)
         status = add_shard(j, argv[i]);
+    if (status == 0 && j->manifest.table == NULL)
+        status = console_error(&j->console, "no file has an intact manifest");
     if (status == 0)
-        status = j->manifest.table != NULL ? join_shards(j, o->dirs) : console_error(&j->console, "no file has an intact manifest");
+        status = join_shards(j, o->dirs, o->json);
     (void)console_clear(&j->console);
     for (unsigned i = 0; i < ERASURE_SHARDS_MAX; i++)
         if (j->paths[i] != NULL)

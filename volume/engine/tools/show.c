@@ -8,6 +8,7 @@
 #include "needle/fid.h"
 #include "net/sys/clock.h"
 #include "net/text/ascii.h"
+#include "net/text/json_print.h"
 #include "net/text/reporter.h"
 #include "volume/engine/coded/stub_table.h"
 #include "volume/engine/raw/index_check.h"
@@ -16,7 +17,7 @@
 
 struct showing {
     struct visit visit;
-    bool rows;
+    bool rows, as_json;
     struct fid fid; /* volume 0 = no file was requested */
     uint64_t entry_number;
 };
@@ -81,6 +82,71 @@ static void show_needle(const struct needle *n, uint8_t version, const char *ver
         show_text("note", BYTES_LIT("expired"));
 }
 
+static void begin_line(struct jsonw *w, const char *kind)
+{
+    jsonw_init(w, false);
+    jsonw_object(w);
+    jsonw_put_str(w, "kind", kind);
+}
+
+static void end_line(struct jsonw *w)
+{
+    jsonw_object_end(w);
+    json_print(w);
+}
+
+static void put_ttl(struct jsonw *w, struct ttl ttl)
+{
+    char text[TTL_TEXT_MAX];
+
+    jsonw_put_string(w, "ttl", bytes_of(text, ttl_format(ttl, text)));
+}
+
+static void show_superblock_as_json(const struct visit *v)
+{
+    const struct volume_info *i = &v->info;
+    char placement[4], shard_set[SHARD_SET_ID_TEXT_MAX], path[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX];
+    struct jsonw w;
+
+    replica_placement_format(i->placement, placement);
+    begin_line(&w, "volume");
+    jsonw_put_u64(&w, "volume", i->id);
+    jsonw_put_str(&w, "path", volume_path(v->volume, ".dat", path));
+    jsonw_put_str(&w, "collection", i->collection);
+    jsonw_put_u64(&w, "version", i->version);
+    jsonw_put_u64(&w, "offsetBytes", v->volume->offset_width);
+    jsonw_put_str(&w, "replication", placement);
+    if (i->shard_set != 0) {
+        jsonw_put_str(&w, "shardSet", shard_set_id_format(i->shard_set, shard_set));
+        jsonw_put_u64(&w, "stubs", i->stub_count);
+    }
+    put_ttl(&w, i->ttl);
+    jsonw_put_u64(&w, "vacuums", i->compact_revision);
+    jsonw_put_u64(&w, "size", i->dat_bytes);
+    jsonw_put_u64(&w, "live", i->live_count);
+    jsonw_put_u64(&w, "deleted", i->delete_count);
+    jsonw_put_u64(&w, "deletedBytes", i->deleted_bytes);
+    jsonw_put_u64(&w, "written", i->last_append_ns / 1000000000);
+    jsonw_put_str(&w, "note", i->reason);
+    end_line(&w);
+}
+
+/* Adds the fields that the record itself has. */
+static void put_needle(struct jsonw *w, const struct needle *n, uint8_t version)
+{
+    jsonw_put_string(w, "name", n->name);
+    jsonw_put_string(w, "type", n->mime);
+    jsonw_put_string(w, "headers", n->pairs);
+    jsonw_put_u64(w, "size", n->data_bytes);
+    jsonw_put_bool(w, "compressed", (n->flags & NEEDLE_COMPRESSED) != 0);
+    jsonw_put_bool(w, "chunked", (n->flags & NEEDLE_CHUNK_MANIFEST) != 0);
+    jsonw_put_printf(w, "checksum", "%08x", n->checksum);
+    jsonw_put_u64(w, "modified", n->last_modified_s);
+    jsonw_put_u64(w, "written", n->append_at_ns / 1000000000);
+    put_ttl(w, n->ttl);
+    jsonw_put_bool(w, "expired", needle_expired(version, n, clock_wall_s()));
+}
+
 static int read_stub(const struct visit *v, const struct idx_row *row, struct record *out)
 {
     struct stub stub;
@@ -92,7 +158,7 @@ static int read_stub(const struct visit *v, const struct idx_row *row, struct re
     return rc;
 }
 
-static void show_record(struct visit *v, const struct fid *asked)
+static void show_record(struct visit *v, const struct fid *asked, bool as_json)
 {
     struct needle_value value;
     struct record r;
@@ -106,7 +172,19 @@ static void show_record(struct visit *v, const struct fid *asked)
     struct idx_row row = {asked->key, value.offset, value.size};
     bool is_stub = volume_gen_has_stub(v->gen, row.offset);
     int rc = is_stub ? read_stub(v, &row, &r) : visit_read(v, &row, &r);
-    if (rc == 0) {
+    if (rc == 0 && as_json) {
+        struct jsonw w;
+
+        begin_line(&w, "blob");
+        jsonw_put_str(&w, "fid", fid);
+        jsonw_put_str(&w, "state", value.deleted ? "deleted" : "live");
+        jsonw_put_u64(&w, "offset", needle_offset_bytes(row.offset));
+        jsonw_put_bool(&w, "cookieMatches", r.needle.cookie == asked->cookie);
+        if (!is_stub)
+            jsonw_put_bool(&w, "intact", needle_verify(&r.needle, r.data) == 0);
+        put_needle(&w, &r.needle, v->info.version);
+        end_line(&w);
+    } else if (rc == 0) {
         printf("File %s, %s, at byte %" PRIu64 "\n", fid, value.deleted ? "deleted" : "live", needle_offset_bytes(row.offset));
         if (r.needle.cookie != asked->cookie)
             printf("  cookie       %08x, does NOT match this file id\n", r.needle.cookie);
@@ -129,6 +207,22 @@ static const char *fate_of(const struct visit *v, const struct idx_row *row)
     return now.offset.units8 != row->offset.units8 ? "overwritten" : now.deleted ? "deleted" : "live";
 }
 
+static void show_entry_as_json(const struct showing *s, const struct idx_row *row, const char *fid)
+{
+    struct jsonw w;
+
+    begin_line(&w, "entry");
+    jsonw_put_u64(&w, "number", s->entry_number);
+    jsonw_put_str(&w, "fid", fid);
+    jsonw_put_bool(&w, "deletes", idx_row_deletes(row));
+    if (!idx_row_deletes(row)) {
+        jsonw_put_u64(&w, "size", row->size);
+        jsonw_put_u64(&w, "offset", needle_offset_bytes(row->offset));
+        jsonw_put_str(&w, "state", fate_of(&s->visit, row));
+    }
+    end_line(&w);
+}
+
 static int show_entry(void *arg, const struct idx_row *row)
 {
     struct showing *s = arg;
@@ -138,7 +232,9 @@ static int show_entry(void *arg, const struct idx_row *row)
     if (s->fid.volume_id != 0 && row->key != s->fid.key)
         return 0;
     visit_fid_of(&s->visit, row, fid);
-    if (idx_row_deletes(row))
+    if (s->as_json)
+        show_entry_as_json(s, row, fid);
+    else if (idx_row_deletes(row))
         printf("  entry %" PRIu64 ": deletes %s\n", s->entry_number, fid);
     else
         printf("  entry %" PRIu64 ": %s, %u bytes at %" PRIu64 ", %s\n", s->entry_number, fid, row->size,
@@ -166,7 +262,9 @@ static int show_volume(struct visit *v)
     struct showing *s = CONTAINER_OF(v, struct showing, visit);
 
     if (s->fid.volume_id != 0)
-        show_record(v, &s->fid);
+        show_record(v, &s->fid, s->as_json);
+    else if (s->as_json)
+        show_superblock_as_json(v);
     else
         show_superblock(v);
     return s->rows ? show_entries(s) : 0;
@@ -174,7 +272,7 @@ static int show_volume(struct visit *v)
 
 int show_main(const struct file_tool_options *o, int argc, char **argv)
 {
-    struct showing s = {.visit = {.volumes = o->volumes, .use = show_volume}, .rows = o->rows};
+    struct showing s = {.visit = {.volumes = o->volumes, .use = show_volume}, .rows = o->rows, .as_json = o->json};
     char volume[FID_TEXT_MAX];
 
     if (argc == 0)

@@ -8,8 +8,8 @@
 
 #include <cmocka.h>
 
-#include "conf/address_forms.h"
 #include "needle/check.h"
+#include "net/address_forms.h"
 
 static void assert_completed(const char *list, const char *wanted)
 {
@@ -43,6 +43,18 @@ static void test_other_text_is_unchanged(void **state)
     }
 }
 
+static void test_a_volume_server_is_named_as_the_masters_name_it(void **state)
+{
+    char name[ADDR_TEXT_MAX];
+
+    (void)state;
+    assert_true(address_of_volume_server(BYTES_LIT("[fd00::1]"), name));
+    assert_string_equal(name, "[fd00::1]:8080");
+    assert_true(address_of_volume_server(BYTES_LIT("http://n1:1.2/"), name));
+    assert_string_equal(name, "n1:1");
+    assert_false(address_of_volume_server(BYTES_LIT("8080"), name));
+}
+
 static void test_https_is_noticed(void **state)
 {
     (void)state;
@@ -55,6 +67,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_each_form_is_completed),
         cmocka_unit_test(test_other_text_is_unchanged),
+        cmocka_unit_test(test_a_volume_server_is_named_as_the_masters_name_it),
         cmocka_unit_test(test_https_is_noticed),
     };
 

@@ -1,4 +1,4 @@
-#include "conf/address_forms.h"
+#include "net/address_forms.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -13,8 +13,7 @@ struct completion {
     bool has_changed;
 };
 
-/* Returns the part of a URL between its scheme and its final slash, or else the text itself. */
-static struct bytes authority_of(struct bytes text)
+struct bytes address_authority(struct bytes text)
 {
     static const char *const schemes[] = {"http://", "https://", "nbd://"};
 
@@ -34,7 +33,7 @@ static struct bytes authority_of(struct bytes text)
 
 bool address_complete(struct bytes text, uint16_t default_port, char out[ADDR_TEXT_MAX])
 {
-    struct bytes authority = authority_of(text);
+    struct bytes authority = address_authority(text);
     struct addr parsed;
     uint64_t number;
 
@@ -46,6 +45,16 @@ bool address_complete(struct bytes text, uint16_t default_port, char out[ADDR_TE
     int length = snprintf(out, ADDR_TEXT_MAX, "%.*s:%u", (int)authority.n, authority.p, default_port);
 
     return length < ADDR_TEXT_MAX && addr_parse(bytes_str(out), &parsed) == 0;
+}
+
+bool address_of_volume_server(struct bytes text, char out[ADDR_TEXT_MAX])
+{
+    struct addr parsed;
+
+    if (!address_complete(text, DEFAULT_VOLUME_PORT, out) || addr_parse(bytes_str(out), &parsed) != 0)
+        return false;
+    addr_format(&parsed, out);
+    return true;
 }
 
 static int complete_entry(struct bytes entry, void *completion)
