@@ -102,7 +102,7 @@ $(LIBDFS): $(LIBOBJ)
 $(LIBSUPPORT): $(SUPPORT_SRC:%.c=$(B)/%.o)
 $(LIBDFS) $(LIBSUPPORT):
 	@echo "  AR    $@"
-	$(Q)rm -f $@ && ar rcs $@ $^
+	$(Q)rm -f $@ && $(AR) rcs $@ $^
 
 $(B)/%.o: %.c
 	@echo "  CC    $<"
@@ -349,8 +349,8 @@ fuzz: ## run libFuzzer on each target for FUZZ_SECONDS
 		build/fuzz/fuzz_$$t -max_total_time=$(FUZZ_SECONDS) -print_final_stats=1 build/fuzz/corpus/$$t \
 			tests/fuzz/corpus/$$t || exit 1; done
 
-# The container's build installs its packages with this file alone, so these two may be absent.
--include tests/soak.mk tests/bench/bench.mk
+# The container's build installs its packages with this file alone, so these may be absent.
+-include tests/soak.mk tests/bench/bench.mk tests/arm64/arm64.mk
 
 lint: $(B)/dfs tidy ## run clang-tidy, ruff and shellcheck, and check the dependency rules and the manual
 	@python3 tests/lint/lint.py --build $(B)

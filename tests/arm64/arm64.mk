@@ -1,0 +1,28 @@
+# The cross-build for arm64 and its tests.  The Makefile at the top of the tree includes this file.
+ARM64 := build/arm64
+ARM64_SYSROOT := $(ARM64)/sysroot
+DEPS_ARM64 := gcc-aarch64-linux-gnu libc6-dev-arm64-cross qemu-user
+# The variables name what the Makefile would otherwise find on this machine.
+ARM64_MAKE = $(SUBMAKE) B=$(ARM64) CC="aarch64-linux-gnu-gcc --sysroot=$(CURDIR)/$(ARM64_SYSROOT)" AR=aarch64-linux-gnu-ar \
+	PKG_CFLAGS= HAVE_RAFT=true RAFT_LIBS=-l:libraft.a LDFLAGS_TEST='$$(LDFLAGS_ALL)' \
+	LDFLAGS=-Wl,-rpath-link,$(ARM64_SYSROOT)/usr/lib/aarch64-linux-gnu
+# The tests of stored formats, checksums, ciphers and parsers.
+ARM64_TESTS := $(basename $(wildcard tests/unit/needle/test_*.c)) $(addprefix tests/unit/, \
+	encoding/test_encoder engine/test_block_sums fs/test_key_file journal/test_root map/test_formats map/test_peer_message \
+	net/test_grpc_wire net/test_gzip net/test_http_parse net/test_http_util net/test_md5 net/test_multipart \
+	net/test_tokens s3/test_checksum s3/test_cipher s3/test_signature)
+ARM64_BIN := $(ARM64_TESTS:%=$(ARM64)/%)
+
+deps-arm64: deps-build
+	@$(call FIND_MISSING,$(DEPS_ARM64)); $(INSTALL_MISSING)
+
+$(ARM64_SYSROOT):
+	@sh tests/arm64/sysroot.sh $@ $(filter %-dev,$(DEPS_BUILD)) libcmocka-dev
+
+test-arm64: deps-arm64 | $(ARM64_SYSROOT) ## cross-build for arm64, and test formats, checksums and data from x86-64 under qemu-user
+	+@$(SUBMAKE) $(B)/dfs
+	+@$(ARM64_MAKE) $(ARM64)/dfs $(ARM64_BIN)
+	@QEMU_LD_PREFIX=$(CURDIR)/$(ARM64_SYSROOT) ARM64_DFS=$(ARM64)/dfs ARM64_TESTS="$(ARM64_BIN)" \
+		python3 tests/arm64/emulated.py --dfs $(B)/dfs
+
+.PHONY: deps-arm64 test-arm64
