@@ -47,14 +47,23 @@ static void forget_idle_flows(struct fair_queue *q)
     }
 }
 
-/* Returns the tenant's flow, which is not in the idle list. */
-static struct fair_flow *take_flow(struct fair_queue *q, uint64_t tenant)
+static struct fair_flow *find_flow(const struct fair_queue *q, uint64_t tenant)
 {
     struct fair_flow *f;
 
     LIST_FOREACH (f, &q->buckets[tenant % FAIR_BUCKETS], bucket_link) {
-        if (f->tenant != tenant)
-            continue;
+        if (f->tenant == tenant)
+            return f;
+    }
+    return NULL;
+}
+
+/* Returns the tenant's flow, which is not in the idle list. */
+static struct fair_flow *take_flow(struct fair_queue *q, uint64_t tenant)
+{
+    struct fair_flow *f = find_flow(q, tenant);
+
+    if (f != NULL) {
         if (is_idle(q, f))
             TAILQ_REMOVE(&q->idle, f, link);
         return f;
@@ -228,4 +237,12 @@ void fair_queue_abandon(struct fair_queue *q, struct fair_ticket *t, uint64_t no
     if (t->state != FAIR_IDLE)
         t->flow->newest_first_until_ms = now_ms + FAIR_NEWEST_FIRST_MS;
     fair_queue_remove(q, t);
+}
+
+void fair_queue_note_timeout(struct fair_queue *q, uint64_t tenant, uint64_t now_ms)
+{
+    struct fair_flow *f = find_flow(q, tenant);
+
+    if (f != NULL)
+        f->newest_first_until_ms = now_ms + FAIR_NEWEST_FIRST_MS;
 }

@@ -95,5 +95,8 @@ void fair_queue_remove(struct fair_queue *q, struct fair_ticket *t);
 /* The same because its client has given up.  The tenant's other old requests will probably be given up too, so it is
  * served newest first for FAIR_NEWEST_FIRST_MS. */
 void fair_queue_abandon(struct fair_queue *q, struct fair_ticket *t, uint64_t now_ms);
+/* Orders the tenant's tickets in that way because a client without a ticket has given up.  It does nothing to a tenant
+ * that the queue has forgotten. */
+void fair_queue_note_timeout(struct fair_queue *q, uint64_t tenant, uint64_t now_ms);
 
 #endif

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """A gateway that is short of CPU or of bandwidth gives buckets turns, drops what clients have given up, and says SlowDown.
 sim: yes"""
+import concurrent.futures
 import contextlib
 import os
 import select
@@ -130,6 +131,22 @@ def a_saturated_link_to_the_clients_recovers(c):
         c.equal('all downloads succeed from 10 s after it', sum(r.is_served for r in after), len(after))
 
 
+def a_download_that_gets_no_turn_ends_with_slow_down(c):
+    """The newest downloads go first while clients time out, so those of patient clients stay in the queue."""
+    per_s, size = 2, 8 * MIB
+    with new_gateway() as g, concurrent.futures.ThreadPoolExecutor(1) as pool:
+        g.admin.put('busy', 'k', bytes(size)).must()
+        simulation.limit_link(g.host, SCRIPT_HOST, per_s * size * 8 / 1e6)
+        load = OpenLoad(g.admin.address)
+        load.offer(download_of(g), 2 * per_s, 0, 38)
+        running = pool.submit(load.run)
+        time.sleep(15)
+        patient = begin(g, 8, 'GET')
+        running.result()
+        outcomes = {read_response(x).outcome for x in patient}
+        c.equal('the outcomes beside success', outcomes - {(200, None)}, {(503, 'SlowDown')})
+
+
 def slow_clients_that_leave_hold_up_nobody(c):
     """They read nothing, which looks like a saturated link, but turns would not help them."""
     with new_gateway() as g:
@@ -153,5 +170,5 @@ with make_network() as network:
     network.callback(server.start().abort)
     run_cases(checks, [buckets_share_the_cpu, abandoned_requests_cost_no_cpu, a_long_wait_ends_with_slow_down, a_half_close_is_served,
                        (buckets_share_the_link, 'PUT'), (buckets_share_the_link, 'GET'), a_saturated_link_to_the_clients_recovers,
-                       slow_clients_that_leave_hold_up_nobody])
+                       a_download_that_gets_no_turn_ends_with_slow_down, slow_clients_that_leave_hold_up_nobody])
 checks.done()

@@ -29,6 +29,8 @@ static void count_timeout(struct s3_congestion *c, const struct s3_sending *s)
     uint64_t tenant = tenant_id(s->turn.request->tenant);
     struct congested_tenant *entry = entry_of(c, tenant);
 
+    if (entry->takes_turns && entry->id != tenant)
+        return;
     if (entry->takes_turns) {
         s3_turns_note_timeout(&c->turns, tenant);
         if (!s->takes_turn) /* turns cannot help while earlier downloads fill the link */
@@ -66,7 +68,7 @@ static void end_sending(struct s3_cleanup *cleanup)
     struct s3_congestion *c = s->congestion;
     const struct s3_request *r = s->turn.request;
     uint64_t now_ms = loop_now_ms(r->gateway->loop);
-    bool is_queued = s->turn.ticket.state == FAIR_WAITING; /* its response, if any, was SlowDown */
+    bool is_queued = s3_turn_is_waiting(&s->turn); /* its response, if any, was SlowDown */
 
     if (!r->http->replied || is_queued) { /* it has waited for a turn or for a disk, and not for the link */
         if (is_queued && s3_has_timed_out(r))

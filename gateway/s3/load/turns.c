@@ -121,13 +121,9 @@ void s3_turn_cancel(struct s3_turns *q, struct s3_turn *t)
     serve_soon(q);
 }
 
-/* The request may have had no turn, so a ticket stands in for it. */
 void s3_turns_note_timeout(struct s3_turns *q, uint64_t tenant)
 {
-    struct fair_ticket ticket = {.tenant = tenant};
-
-    fair_queue_add(&q->queue, &ticket);
-    fair_queue_abandon(&q->queue, &ticket, loop_now_ms(q->timer.loop));
+    fair_queue_note_timeout(&q->queue, tenant, loop_now_ms(q->timer.loop));
 }
 
 void s3_turns_init(struct s3_turns *q, struct loop *loop, uint64_t window_min_bytes)

@@ -33,6 +33,11 @@ void s3_turns_release(struct s3_turns *q);
 
 /* Returns true if the transfer may begin now, as a small one always may.  Otherwise granted() follows. */
 bool s3_turn_take(struct s3_turns *q, struct s3_turn *t, uint32_t bytes);
+/* Whether the turn is in the queue. */
+static inline bool s3_turn_is_waiting(const struct s3_turn *t)
+{
+    return t->ticket.state == FAIR_WAITING;
+}
 /* Whether the turn has begun and not ended. */
 static inline bool s3_turn_is_running(const struct s3_turn *t)
 {

@@ -142,6 +142,17 @@ static void test_newest_first_while_clients_give_up(void **state)
     assert_ptr_equal(serve_one(), &tickets[1]);
 }
 
+static void test_a_timeout_without_a_ticket_reorders_only_its_tenant(void **state)
+{
+    struct fair_ticket *newest = add(0, MIB, 10);
+
+    (void)state;
+    fair_queue_note_timeout(&queue, FAIR_BUCKETS, now_ms);
+    assert_ptr_equal(serve_one(), &tickets[0]);
+    fair_queue_note_timeout(&queue, 0, now_ms);
+    assert_ptr_equal(serve_one(), newest);
+}
+
 static void test_tenants_beyond_the_limit_share_their_turns(void **state)
 {
     (void)state;
@@ -201,6 +212,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_window_follows_the_device, setup, teardown),
         cmocka_unit_test_setup_teardown(test_latency_is_not_taken_for_load, setup, teardown),
         cmocka_unit_test_setup_teardown(test_newest_first_while_clients_give_up, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_a_timeout_without_a_ticket_reorders_only_its_tenant, setup, teardown),
         cmocka_unit_test_setup_teardown(test_tenants_beyond_the_limit_share_their_turns, setup, teardown),
         cmocka_unit_test(test_names),
         cmocka_unit_test(test_busiest_names_stay_for_two_periods),
