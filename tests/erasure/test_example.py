@@ -19,6 +19,9 @@ script = commands('docs/erasure-coding.md', 'Try it on one machine')
 text = shell(f'set -e\n{script}echo "the script has ended"', directory)
 c.ok('every command succeeds, including the comparison without two servers', 'the script has ended' in text, text)
 claimed = [int(size) for size in re.findall(r'STORED is (\d+) MiB', script)]
-shown = [float(size) for size in re.findall(r'^photos .*?MiB +([\d.]+)MiB', text, re.M)]
-c.ok('the sizes', len(shown) == len(claimed) == 2 and all(abs(a - b) <= 1 for a, b in zip(shown, claimed)), text)
+shown = re.findall(r'^photos +\w+ +user +(\d+) .*?MiB +([\d.]+)MiB', text, re.M)
+c.ok('two sizes are claimed and shown', len(shown) == len(claimed) == 2, text)
+# A faster upload gets more volumes, and each pads its last stripe.
+for claimed_mib, (volumes, shown_mib) in zip(claimed, shown):
+    c.ok(f'{claimed_mib} MiB are stored', 0 <= float(shown_mib) - claimed_mib <= int(volumes), text)
 c.done()
