@@ -6,6 +6,7 @@ import os
 import random
 import socket
 import sys
+import time
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 from kit.checks import Checks, arguments, run_cases
@@ -15,6 +16,7 @@ from kit.s3.servers import S3Gateway
 
 o = arguments(__doc__)
 B, POOL_MB = 'memory', 32
+QUEUED_MAX_S, ATTEMPTS = 20, 10
 OVERHEAD_MB = 28 + 4 * int(os.environ.get('DFS_S3_LOOPS', '1'))  # each loop may keep LANE_KEPT_BYTES_MAX of the bodies that wait
 NOISE = random.Random(2).randbytes(PART_MIN + 128)
 UNHASHED = {'x-amz-content-sha256': UNSIGNED}
@@ -34,7 +36,7 @@ def begin(stack, request, body_bytes=0):
 def many_parts_wait_for_memory(c):
     upload, before = s3.create_upload(B, 'parts'), gateway.rss_mb('VmRSS')
 
-    def put_part(number):
+    def try_part(number):
         data = memoryview(NOISE)[number:number + (MIB if number % 4 else PART_MIN)]
         with gateway.client() as client, contextlib.ExitStack() as stack:
             connection = begin(stack, client.prepare('PUT', B, 'parts', b'', {**UNHASHED, 'content-length': len(data)},
@@ -42,6 +44,15 @@ def many_parts_wait_for_memory(c):
             connection.sendall(data)
             r = read_response(connection)
             return r.status, r.headers.get('etag') == etag_of(data)
+
+    def put_part(number):
+        """On a slow machine a part reaches the longest wait in the queue, and then gets SlowDown, which a client retries."""
+        for _ in range(ATTEMPTS):
+            began = time.monotonic()
+            status, is_intact = try_part(number)
+            if status != 503 or time.monotonic() - began < QUEUED_MAX_S:
+                break
+        return status, is_intact
 
     with concurrent.futures.ThreadPoolExecutor(128) as pool:
         c.equal('128 parts at once get 200 and the right ETag', set(pool.map(put_part, range(1, 129))), {(200, True)})

@@ -18,6 +18,7 @@ SMALL = Size(drips=200, handshakes=900, readers=10, floods=40, uploads=100, file
 DRIP_EVERY_S = 5
 BOMBS = 4
 AT_ONCE = 100
+ATTEMPTS = 10
 SOURCE = '127.0.0.2'
 H2_LONG_HEAD = bytes([0, 0x40, 0, 1, 4, 0, 0, 0, 1]) + b'\x00\x01a\x7f\x80\x10'  # the beginning of a frame, and of a long value in it
 
@@ -26,6 +27,18 @@ def bound_mb(size):
     """As docs/limits.md has it."""
     connections = size.drips + size.readers + size.floods + size.uploads + 2 * BOMBS
     return 200 + 2 * size.pool_mb + connections * 80 / 1024
+
+
+def shake_hands(s, seconds):
+    """Returns False if the server has closed the connection, and then closes it too."""
+    s.settimeout(seconds)
+    try:
+        with contextlib.suppress(ssl.SSLWantReadError):
+            s.do_handshake()
+    except (ConnectionError, ssl.SSLEOFError):
+        s.close()
+        return False
+    return True
 
 
 class BadClients:
@@ -50,15 +63,16 @@ class BadClients:
         self.dripper = threading.Thread(target=self.drip, daemon=True)
 
     def connect(self, n, ports):
-        made = []
+        """The server shakes hands with this address at a low priority, so on a busy machine it closes some connections first."""
+        made, closed = [], 0
         while len(made) < n:
+            assert closed <= ATTEMPTS * n, f'the server has closed {closed} connections during their handshakes'
             some = [self.careless.wrap_socket(dial(ports[i % len(ports)], SOURCE), do_handshake_on_connect=False)
                     for i in range(min(AT_ONCE, n - len(made)))]
             for seconds in (0, PATIENCE_S):  # all say hello, then all finish
-                for s in some:
-                    s.settimeout(seconds)
-                    with contextlib.suppress(ssl.SSLWantReadError):
-                        s.do_handshake()
+                surviving = [s for s in some if shake_hands(s, seconds)]
+                closed += len(some) - len(surviving)
+                some = surviving
             made += some
         self.held += made
         return made
