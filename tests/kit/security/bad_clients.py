@@ -35,7 +35,7 @@ def shake_hands(s, seconds):
     try:
         with contextlib.suppress(ssl.SSLWantReadError):
             s.do_handshake()
-    except (ConnectionError, ssl.SSLEOFError):
+    except (ConnectionError, ssl.SSLEOFError, ssl.SSLZeroReturnError):
         s.close()
         return False
     return True
