@@ -141,7 +141,6 @@ struct object_request {
     const struct bytes *body; /* pieces; at most one may be streamed, which has p == NULL and its length in n */
     uint32_t body_count;
     bool form;                /* the body is multipart/form-data: see object_form.h */
-    bool lends_body;          /* no piece is streamed, and the server is probably in this process: see net/http/http_loan.h */
     const uint32_t *crc;      /* the CRC-32C of the content, or NULL.  DFS_ECORRUPT if the server has stored anything else */
     struct bytes *response;   /* receives the body of the last response: p is a buffer of response_cap bytes, the rest is dropped */
     size_t response_cap;

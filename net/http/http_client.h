@@ -84,7 +84,6 @@ struct http_call_request {
     uint32_t silence_ms;
     uint32_t deadline_ms;           /* whole call, waiting in line included; 0 = none */
     bool asks_progress;             /* a dfs server is to send interim responses while the request makes progress */
-    bool lends_body;                /* a server in this process may copy the body, which is all in memory (http_loan.h) */
     bool is_urgent;                 /* it goes before the others in line, and they leave one connection to such calls */
     bool has_large_response;        /* HTTP_LARGE_CALL_BYTES or more are expected */
     bool body_is_form;              /* one piece in memory, with parameters: the proof of the cluster key covers it */

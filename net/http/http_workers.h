@@ -19,7 +19,7 @@
 struct http_workers;
 
 /* What a worker does for a call.  The caller keeps this until on_done.  Until then it must not change what the functions read, nor
- * touch what they write.  The call has no streamed body, no loan and no on_interim, and cannot be paused. */
+ * touch what they write.  The call has no streamed body and no on_interim, and cannot be paused. */
 struct http_offload {
     /* Receives the body of a 2xx response; a longer one fails the call with DFS_ECORRUPT.  Of any other response, or if this is
      * NULL, on_body gets only the first KiB. */
