@@ -25,7 +25,7 @@ static bool is_final(struct writer_put *put, int rc)
 
     if (log_every(&gate, GRANT_TROUBLE_LOG_MS, &more))
         log_warning("a write of %s has failed: %s", p->pool->service->chunk, chunk_put_trouble(p));
-    p->target->is_failing = true;
+    grant_target_note_failure(p->target);
     granted_id_failed(&p->claim.id, rc == DFS_ETIMEOUT || rc == DFS_EUNAVAILABLE || rc == DFS_ECLOSED);
     granted_id_release(&p->claim.id);
     return rc == DFS_EDENIED || (rc == DFS_ENOSPC && ++p->rejections == REJECTIONS_MAX);
@@ -36,7 +36,7 @@ static void on_put(struct writer_put *put, int rc)
     struct chunk_put *p = CONTAINER_OF(put, struct chunk_put, put);
 
     if (rc == 0)
-        p->target->is_failing = false;
+        p->target->failing_since_ms = 0;
     finish(p, rc == 0 || rc == DFS_EDENIED ? rc : p->rejections == REJECTIONS_MAX ? DFS_ENOSPC : DFS_EUNAVAILABLE);
 }
 

@@ -276,7 +276,7 @@ static void open_failed(struct grant_supply *s, int rc, const char *why)
         loop_timer_set(&s->widening, 0);
     if (!TAILQ_EMPTY(&s->usable)) /* the claims have only waited for a wider stripe */
         return;
-    s->target->is_failing = true;
+    grant_target_note_failure(s->target);
     if (rc == DFS_ENOSPC || rc == DFS_EDENIED || rc == DFS_EINVAL)
         end_claims(s, rc);
 }
@@ -643,6 +643,12 @@ void grant_target_release(struct grant_target *t)
     t->released_ms = loop_now_ms(t->pool->loop);
 }
 
+void grant_target_note_failure(struct grant_target *t)
+{
+    if (t->failing_since_ms == 0)
+        t->failing_since_ms = loop_now_ms(t->pool->loop);
+}
+
 /* ---- the pool ---- */
 
 static struct grant_supply *supply_in_need(struct grant_target *t, uint32_t partition)
@@ -678,9 +684,16 @@ bool grant_pool_has_id(struct grant_pool *p, const char *collection, uint32_t pa
 
 bool grant_pool_fails_apart(struct grant_pool *p, const char *collection)
 {
-    const struct grant_target *t = p->named_count > 0 ? find_target(p, collection) : NULL;
+    const struct grant_target *t = grant_pool_has_named(p) ? find_target(p, collection) : NULL;
 
-    return t != NULL && t->is_failing;
+    return t != NULL && t->failing_since_ms != 0;
+}
+
+bool grant_pool_is_stalled(struct grant_pool *p, const char *collection)
+{
+    const struct grant_target *t = find_target(p, collection);
+
+    return t != NULL && t->failing_since_ms != 0 && loop_now_ms(p->loop) >= t->failing_since_ms + GRANT_STALL_MS;
 }
 
 static void note_large_claim(struct grant_supply *s, uint32_t bytes)

@@ -14,6 +14,7 @@
 
 #define GRANT_TROUBLE_LOG_MS 10000u /* between two messages about the same kind of failure */
 #define GRANT_TARGETS_MAX    512u   /* twice the named collections that a cluster can have at one time */
+#define GRANT_STALL_MS       2000u  /* of failures without a success, after which a collection counts as stalled */
 
 /* What the holder has responded to an OpenGrant or an UpdateGrants. */
 struct grant_result {
@@ -39,7 +40,7 @@ struct grant_service {
 /* What a pool keeps for one collection. */
 struct grant_target {
     struct writer *writer;
-    bool is_failing; /* from a failed write or assign until a write succeeds */
+    uint64_t failing_since_ms; /* from a failed write or assign until a write succeeds; otherwise 0 */
 
     /* private */
     struct grant_pool *pool;
@@ -107,6 +108,8 @@ void grant_pool_release(struct grant_pool *p);
 struct grant_target *grant_pool_hold_target(struct grant_pool *p, const char *collection);
 /* After the holder's claim has ended.  Its ids stay valid.  Does nothing with NULL. */
 void grant_target_release(struct grant_target *t);
+/* A write or an assign in its collection has failed. */
+void grant_target_note_failure(struct grant_target *t);
 
 /* Claims for that collection and partition will follow, for about so many bytes, or 0 if that is unknown. */
 void grant_pool_prepare(struct grant_pool *p, const char *collection, uint32_t partition, uint64_t bytes);
@@ -114,6 +117,13 @@ void grant_pool_prepare(struct grant_pool *p, const char *collection, uint32_t p
 bool grant_pool_has_id(struct grant_pool *p, const char *collection, uint32_t partition);
 /* Whether writes to the collection are failing, and the pool also serves others, which they should not delay. */
 bool grant_pool_fails_apart(struct grant_pool *p, const char *collection);
+/* Whether the last write or assign in the collection has failed, and none has succeeded for GRANT_STALL_MS. */
+bool grant_pool_is_stalled(struct grant_pool *p, const char *collection);
+/* Whether it has lately been asked for another collection than the base. */
+static inline bool grant_pool_has_named(const struct grant_pool *p)
+{
+    return p->named_count > 0;
+}
 /* Sets c->id.  DFS_EAGAIN: done() will be called.  DFS_EINVAL, DFS_ENOMEM. */
 int id_claim_start(struct grant_target *t, struct id_claim *c);
 /* Ends the wait without done().  Does nothing if the claim is not waiting. */

@@ -363,6 +363,42 @@ def an_offline_collection_delays_no_other(c):
         c.ok('until it is back', eventually(lambda: s3.put('fast', 'k', data, UNHASHED).status == 200))
 
 
+def a_hanging_collection_gives_its_buffers_up(c):
+    """Its uploads take all buffers before any write has failed, and those that follow take the share of slow clients."""
+    def keep_trying():
+        while not is_over:
+            with contextlib.suppress(OSError), gateway.client() as own:
+                own.put('fast', 'k', data, UNHASHED)
+
+    def seconds_for(key, content):
+        began = time.monotonic()
+        s3.put('plain', key, content, UNHASHED).must()
+        return time.monotonic() - began
+
+    data, is_over = marked('large', MIB), False
+    with cluster_of({'hdd': None}, {'ssd': None}, replication='000') as s, serving(s, '-poolMB=16') as gateway:
+        s3 = gateway.client()
+        for collection in 'dfs-log', 'dfs-data', 's3':
+            set_policy(s, collection, '-disk=hdd')
+        create_buckets(gateway)
+        s3.put('fast', 'k', data, UNHASHED).must()
+        s.wait('the journals to leave the SSD', lambda: all(p.name.startswith('s3@fast') for p in s.volume_nodes[1].dats().values()),
+               10 * PATIENCE_S)
+        s.volume_nodes[1].freeze()
+        with concurrent.futures.ThreadPoolExecutor(24) as pool:
+            for _ in range(24):
+                pool.submit(keep_trying)
+            try:
+                time.sleep(0.5)
+                first = seconds_for('first', data)
+                later = max(seconds_for(str(i), data) for i in range(10))
+            finally:
+                is_over = True
+                s.volume_nodes[1].thaw()
+        c.ok('another upload waits only until the outage is certain', 1 < first < 6, first)
+        c.ok('later ones hardly wait', later < 1, later)
+
+
 def an_older_gateway_prevents_the_first_use(c):
     program = released_program('89539989')
     with one_node() as s, serving(s) as gateway, S3Gateway(program, s.masters).up() as old:
@@ -386,5 +422,5 @@ checks = Checks()
 run_cases(checks, [(bytes_lie_on_the_named_disks, PLAIN), (bytes_lie_on_the_named_disks, POINTS),
                    copies_share_only_within_a_collection, only_the_operator_names_a_valid_collection, collections_are_provisioned,
                    a_full_collection_stops_only_its_own_writers, an_offline_collection_delays_no_other,
-                   an_older_gateway_prevents_the_first_use])
+                   a_hanging_collection_gives_its_buffers_up, an_older_gateway_prevents_the_first_use])
 checks.done()

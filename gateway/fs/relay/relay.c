@@ -12,6 +12,7 @@
 #include "gateway/fs/base/id_source.h"
 #include "gateway/fs/base/task.h"
 #include "gateway/fs/relay/route.h"
+#include "gateway/fs/relay/stall_watch.h"
 #include "gateway/fs/relay/task_limit.h"
 #include "gateway/fs/store/store.h"
 #include "gateway/journal/fetch.h"
@@ -72,6 +73,8 @@ struct fs_relay {
     struct loop_timer tick;
     struct client_load *load;
     struct task_limits limits;
+    struct stall_watch stalls;
+    bool has_collections; /* a write has named another one than the base */
     LIST_HEAD(, task) tasks;
     struct relay_writer *writers[PARTITIONS_MAX];
     LIST_HEAD(, snapshot) snapshots;
@@ -97,6 +100,7 @@ struct task {
     struct fetch fetch;
     const char *collection; /* of a write */
     struct chunk_put put;
+    struct watched_write watched;
     int put_rc; /* during its refund */
     struct admission_request admission;
     struct partition_call admission_call;
@@ -176,6 +180,7 @@ static void respond(struct task *t, int rc, struct bytes response)
     journal_fetch_release(&t->fetch);
     if (t->put.done != NULL)
         chunk_put_cancel(&t->put);
+    stall_watch_remove(&t->watched);
     partition_cancel(&t->lookup);
     partition_cancel(&t->admission_call);
     if (t->awaits_replicas)
@@ -410,6 +415,39 @@ void fs_relay_expect_data(void *relay, uint32_t partition, uint32_t bytes, struc
     arena_release(&arena);
 }
 
+static void park_write(struct watched_write *w)
+{
+    struct task *t = CONTAINER_OF(w, struct task, watched);
+
+    chunk_put_cancel(&t->put);
+    t->data = BYTES_NONE;
+    partition_task_drop_request(t->peer);
+}
+
+static void repeat_write(struct watched_write *w)
+{
+    fail_write(CONTAINER_OF(w, struct task, watched), DFS_EUNAVAILABLE);
+}
+
+/* A relay loop gives a write up within seconds.  With one collection, no other needs the memory. */
+static void watch_write(struct task *t, struct grant_pool *pool)
+{
+    struct fs_relay *r = t->relay;
+
+    r->has_collections |= grant_pool_has_named(pool);
+    if (!is_at_holder(t) || !r->has_collections)
+        return;
+    t->watched = (struct watched_write){
+        .pool = pool,
+        .collection = t->collection,
+        .bytes = (uint32_t)t->data.n,
+        .deadline_ms = t->began_ms + PATIENCE_MS,
+        .park = park_write,
+        .repeat = repeat_write,
+    };
+    stall_watch_add(&r->stalls, &t->watched);
+}
+
 static void put_needle(struct task *t)
 {
     struct fs_relay *r = t->relay;
@@ -435,6 +473,7 @@ static void put_needle(struct task *t)
         t->put.patience_ms = GRANT_PATIENCE_MS;
     begin_counting(t, REQUEST_WRITE);
     chunk_put_start(&w->ids.pool, &t->put);
+    watch_write(t, &w->ids.pool);
 }
 
 static void on_collection(struct partition_call *call, int rc, struct bytes response)
@@ -899,6 +938,7 @@ int fs_relay_new(const struct journal_client *client, struct request_results *re
     if (store != NULL)
         r->limits = (struct task_limits){.loop = r->loop, .throttles = store->throttles};
     loop_timer_init(&r->tick, r->loop, on_tick, r);
+    stall_watch_init(&r->stalls, r->loop);
     *out = r;
     return 0;
 }
@@ -915,6 +955,7 @@ void fs_relay_free(struct fs_relay *r)
         if (r->writers[i] != NULL)
             free_writer(r, i);
     map_cache_free(r->cache);
+    stall_watch_release(&r->stalls);
     loop_timer_release(&r->tick);
     free(r);
 }

@@ -43,6 +43,8 @@ struct partition_task {
 const char *partition_task_sender(struct partition_task *task);
 /* Counts memory that the task needs until it ends.  Returns false if the peer port has no room. */
 bool partition_task_reserve(struct partition_task *task, size_t bytes);
+/* Frees `request` and `site` before the task ends, unless its message has other entries that still need them. */
+void partition_task_drop_request(struct partition_task *task);
 /* Call it once, before a task has an effect.  False: its message may be a replay, and the task must end with DFS_ESTALE. */
 bool partition_task_is_new(struct partition_task *task);
 /* Copies the response.  With DFS_ESTALE the sender repeats the task after a pause.  Every task ends before partitions_free(). */

@@ -255,6 +255,19 @@ bool partition_task_reserve(struct partition_task *task, size_t bytes)
     return has_room;
 }
 
+void partition_task_drop_request(struct partition_task *task)
+{
+    struct served_call *c = CONTAINER_OF(task, struct served_call, task);
+    struct served_request *q = c->request;
+
+    if (q->unfinished != 1)
+        return;
+    task->request = BYTES_NONE;
+    task->site = BYTES_NONE;
+    peer_reader_release(&q->reader);
+    refund(q, q->charged_bytes - c->reserved_bytes);
+}
+
 const char *partition_task_sender(struct partition_task *task)
 {
     return http_req_peer(CONTAINER_OF(task, struct served_call, task)->request->http);

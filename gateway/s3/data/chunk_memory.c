@@ -268,6 +268,28 @@ bool chunk_memory_is_ample(const struct chunk_memory *m, enum memory_share share
     return share == SHARE_NONE || (q->waiting_count == 0 && q->used_bytes < q->limit_bytes / 2);
 }
 
+void chunk_memory_claim(struct chunk_memory *m, enum memory_share share, uint32_t collection_hash)
+{
+    struct memory_queue *q = &m->budget->queues[share];
+
+    pthread_mutex_lock(&m->budget->lock);
+    q->claimant = collection_hash;
+    q->claimed_until_ms = loop_now_ms(m->timer.loop) + MEMORY_CLAIM_MS;
+    pthread_mutex_unlock(&m->budget->lock);
+}
+
+bool chunk_memory_is_claimed(struct chunk_memory *m, enum memory_share share, uint32_t collection_hash)
+{
+    if (share == SHARE_NONE)
+        return false;
+    const struct memory_queue *q = &m->budget->queues[share];
+
+    pthread_mutex_lock(&m->budget->lock);
+    bool is_claimed = loop_now_ms(m->timer.loop) < q->claimed_until_ms && q->claimant != collection_hash;
+    pthread_mutex_unlock(&m->budget->lock);
+    return is_claimed;
+}
+
 int memory_lease_start(struct chunk_memory *m, struct memory_lease *l)
 {
     CHECK(l->state == LEASE_IDLE && l->bytes > 0);

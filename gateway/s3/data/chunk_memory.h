@@ -10,6 +10,8 @@
 #include "net/load/fair_queue.h"
 #include "net/sys/loop_signal.h"
 
+#define MEMORY_CLAIM_MS 500u
+
 enum memory_share {
     SHARE_SMALL, /* uploads of small bodies */
     SHARE_LARGE,
@@ -52,6 +54,8 @@ struct memory_budget {
         struct fair_queue turns;          /* the same leases; only its order is used */
         uint64_t stalls_until_ms; /* until then, the queue is assumed to have clients that have stalled */
         bool served_newest;
+        uint32_t claimant; /* see chunk_memory_claim() */
+        uint64_t claimed_until_ms;
     } queues[SHARE_NONE];
     struct chunk_memory *users; /* fixed while the loops run */
 
@@ -82,6 +86,12 @@ void chunk_memory_release(struct chunk_memory *m);
 bool chunk_memory_has_room(const struct chunk_memory *m, enum memory_share share, uint32_t bytes);
 /* Whether less than half of that share is used, and nobody waits for it. */
 bool chunk_memory_is_ample(const struct chunk_memory *m, enum memory_share share);
+
+/* Says for MEMORY_CLAIM_MS that an upload to a working collection waits for the share.  The collection is given by its
+ * hash, and the share is not SHARE_NONE. */
+void chunk_memory_claim(struct chunk_memory *m, enum memory_share share, uint32_t collection_hash);
+/* Whether that is being said for another collection than this one, on any loop. */
+bool chunk_memory_is_claimed(struct chunk_memory *m, enum memory_share share, uint32_t collection_hash);
 
 /* Sets l->buffer.  DFS_EAGAIN: granted() will be called.  DFS_ENOMEM. */
 int memory_lease_start(struct chunk_memory *m, struct memory_lease *l);

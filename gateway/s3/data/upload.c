@@ -42,6 +42,8 @@
 #define FILL_MS           2000u
 #define LAST_FILL_MS      60000u /* when no further chunk may be short */
 
+#define REVIEW_MS (MEMORY_CLAIM_MS / 2) /* of an upload that waits for a buffer or for a write */
+
 /* A chunk of the part.  It is in the request's arena. */
 struct listed_chunk {
     S3__Chunk chunk;
@@ -95,6 +97,7 @@ struct upload {
     uint64_t next_nonce;
     struct digests digests;
     struct hash_job hash;
+    struct loop_timer review;
     uint32_t window, slot_count;
     struct slot *slots[WINDOW_MAX]; /* they are large, so each is allocated when it is first needed */
 };
@@ -138,6 +141,10 @@ static void set_state(struct slot *s, enum slot_state next)
         s3_queue_leave(s->upload->request);
     if (next == SLOT_WAITING)
         s3_queue_enter(s->upload->request);
+    bool needs_review = (next == SLOT_WAITING || next == SLOT_WRITING) && s->capacity > FIRST_BYTES_MAX;
+
+    if (needs_review && !loop_timer_pending(&s->upload->review))
+        loop_timer_set(&s->upload->review, REVIEW_MS);
     s->state = next;
 }
 
@@ -173,6 +180,7 @@ static void stop(struct upload *u)
     if (!u->has_stopped && u->bytes_max > INLINE_BYTES_MAX)
         u->data->hashes.upload_count--;
     u->has_stopped = true;
+    loop_timer_cancel(&u->review);
     hash_pool_hurry(&u->data->hashes, &u->hash);
     for (uint32_t i = 0; i < u->slot_count; i++) {
         struct slot *s = u->slots[i];
@@ -197,6 +205,7 @@ static void free_if_unused(struct upload *u)
 {
     if (u->request != NULL || u->jobs != 0)
         return;
+    loop_timer_release(&u->review);
     digests_release(&u->digests);
     sodium_memzero(&u->key, sizeof u->key);
     for (uint32_t i = 0; i < u->slot_count; i++)
@@ -701,6 +710,36 @@ static void advance(struct upload *u)
         finish(u);
 }
 
+/* ---- stalled collections ---- */
+
+/* The buffers that an upload took before its collection stalled would be kept for S3_OUTAGE_MS.  So it fails early if
+ * an upload to a working collection waits for them. */
+static void review_waits(void *arg)
+{
+    struct upload *u = arg;
+    struct s3_request *r = u->request;
+    struct chunk_memory *memory = &u->data->memory;
+    uint32_t hash = s3_collection_hash(u->collection);
+    bool is_stalled = grant_pool_is_stalled(&u->data->grants, u->collection);
+    bool must_yield = false;
+
+    for (uint32_t i = 0; i < u->slot_count; i++) {
+        const struct slot *s = u->slots[i];
+
+        if (s->state == SLOT_WAITING && !is_stalled && !is_collection_failing(u))
+            chunk_memory_claim(memory, s->larger->lease.share, hash);
+        if (s->state == SLOT_WRITING && is_stalled)
+            must_yield |= chunk_memory_is_claimed(memory, s->buffer->lease.share, hash);
+        if (s->state == SLOT_WAITING || s->state == SLOT_WRITING)
+            loop_timer_set(&u->review, REVIEW_MS);
+    }
+    if (!must_yield)
+        return;
+    s3_enter(r);
+    fail_write(u, s3_error_of_cause(DFS_EUNAVAILABLE, NULL));
+    s3_leave(r);
+}
+
 /* ---- the two sources of content ---- */
 
 static void read_source(struct upload *u)
@@ -800,6 +839,7 @@ static struct upload *new_upload(struct s3_request *r, S3__StorageClass storage_
     u->window = WINDOW_MIN;
     u->last_chunk = &u->chunks;
     u->hash = (struct hash_job){.digests = &u->digests, .done = on_hashed};
+    loop_timer_init(&u->review, r->gateway->loop, review_waits, u);
     if (key != NULL) {
         u->is_encrypted = true;
         u->key = *key;
