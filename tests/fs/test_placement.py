@@ -189,6 +189,60 @@ def an_offline_collection_stops_only_its_own_writers(c):
         c.equal('nothing has spilled over', [s.places('db'), s.wait('the drain', lambda: s.places('waiting'))], [ON_SSD] * 2)
 
 
+def stalled_mounts_leave_the_gateway_its_memory(c):
+    """Together they send more than the 192 MiB that a gateway has for large requests with keys."""
+    def stream(calls, number):
+        with calls.opened(f'stream{number}', os.O_CREAT | os.O_WRONLY | os.O_DIRECT):
+            for offset in range(0, 28 << 20, len(piece)):
+                calls.write(piece, offset)
+
+    piece = marked('db', 512 * KIB)
+    with team(ssds=2, hdds=2) as s, concurrent.futures.ThreadPoolExecutor(8) as pool:
+        key = s.new_key('team/db')
+        writers = [mount(s, 'team/db', key, **LARGE_BUFFER).connect() for _ in range(8)]
+        other = mount(s, 'team/web', s.new_key('team/web'), **LARGE_BUFFER).connect()
+        write(writers[0], 'first', 'db')
+        for node in s.ssd_nodes:
+            node.freeze()
+        streams = [pool.submit(stream, calls, number) for number, calls in enumerate(writers)]
+        time.sleep(7)
+        began = time.monotonic()
+        with other.opened('large', os.O_CREAT | os.O_WRONLY | os.O_DIRECT):
+            for offset in range(0, 4 << 20, len(piece)):
+                other.write(marked('web', len(piece)), offset)
+        c.ok('another tenant writes at once', time.monotonic() - began < 1, time.monotonic() - began)
+        c.ok('they wait', not any(future.done() for future in streams))
+        for node in s.ssd_nodes:
+            node.thaw()
+        c.equal('and lose nothing', [future.exception() for future in streams], [None] * 8)
+        with writers[0].opened('stream7', os.O_RDONLY | os.O_DIRECT):
+            c.ok('the content', writers[0].read_direct(27 << 20) == piece[:128 * KIB])
+
+
+def a_quota_does_not_wait_for_another_collection(c):
+    """A write that may exceed the quota first waits for the buffered writes that count for it."""
+    with team(ssds=2, hdds=2) as s, concurrent.futures.ThreadPoolExecutor() as pool:
+        s.gateway.must('set', 'team/web', '-quota=300k')
+        process = mount(s, 'team', **LARGE_BUFFER)
+        calls = process.connect()
+        write(calls, 'db/first', 'db')
+        for node in s.ssd_nodes:
+            node.freeze()
+        stalled = pool.submit(write, process.connect(), 'db/stalled', 'db', 400 * KIB)
+        time.sleep(1)
+        error = None
+        try:
+            with calls.opened('web/f', os.O_CREAT | os.O_WRONLY):
+                calls.write(marked('web', 200 * KIB))
+                calls.write(marked('web', 200 * KIB), 200 * KIB)
+        except OSError as e:
+            error = e.errno
+        c.equal('it is judged while the other still waits', (error, stalled.done()), (errno.EDQUOT, False))
+        for node in s.ssd_nodes:
+            node.thaw()
+        stalled.result()
+
+
 def a_full_collection_stops_only_its_own_writers(c):
     if not simulation.may_mount():
         return c.skip('a full collection', 'it needs small disks')
@@ -262,6 +316,7 @@ if not simulation.ACTIVE:
     checks.skip_all('its mounts and its waits need the simulation')
 run_cases(checks, [every_mount_writes_to_the_collection_of_the_subvolume, the_gateway_rewrites_into_the_same_collection,
                    copies_go_to_the_collection_of_their_target, a_subvolume_stays_on_its_disks_after_a_repair,
-                   an_offline_collection_stops_only_its_own_writers, a_full_collection_stops_only_its_own_writers,
+                   an_offline_collection_stops_only_its_own_writers, stalled_mounts_leave_the_gateway_its_memory,
+                   a_quota_does_not_wait_for_another_collection, a_full_collection_stops_only_its_own_writers,
                    commands_check_and_show_the_collection, an_older_gateway_prevents_the_first_use])
 checks.done()

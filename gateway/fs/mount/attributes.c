@@ -9,6 +9,7 @@
 #include "gateway/fs/mount/permissions.h"
 #include "gateway/fs/mount/privileges.h"
 #include "gateway/fs/mount/vnodes.h"
+#include "gateway/fs/mount/writers.h"
 #include "needle/check.h"
 
 #define SPACE_BLOCK_BYTES  4096u
@@ -225,7 +226,10 @@ static void join_commit(struct attribute_change *c, struct vnode *v)
     operation_use_vnode(op, v);
     if (stays_buffered)
         c->wanted.mask &= ~SETS_ACCESS;
-    if (commits_add_attributes(op->mount, v, &c->wanted, op->time) != 0)
+    int rc = commits_add_attributes(op->mount, v, &c->wanted, op->time);
+
+    writers_note(op->mount, v->file, op->request->thread);
+    if (rc != 0)
         operation_end(op, ENOMEM);
     else if (stays_buffered)
         end_with_cached(op, v);

@@ -6,6 +6,7 @@
 
 #include "gateway/fs/mount/commits.h"
 #include "gateway/fs/mount/vnodes.h"
+#include "gateway/fs/mount/writers.h"
 #include "needle/check.h"
 #include "net/sys/work.h"
 
@@ -129,10 +130,26 @@ static bool start_search(struct barrier *b, uint32_t thread)
     return true;
 }
 
-void barrier_await(struct barrier *b, uint32_t thread, operation_step *resume)
+/* A lock always covers its own subvolume.  The thread that releases it may have inherited it in another session. */
+static bool may_be_protected(const struct operation *op, const struct open_file *f)
+{
+    const struct barrier *b = (const struct barrier *)op;
+    const struct mount *m = op->mount;
+
+    if (f->vnode->subvolume == op->handle->vnode->subvolume || writers_may_include(m, f, b->owner_session))
+        return true;
+    uint32_t session = m->options.callers->session_of(b->thread);
+
+    return session != 0 && session != b->owner_session && writers_may_include(m, f, session);
+}
+
+void barrier_await(struct barrier *b, uint32_t thread, uint32_t owner_session, operation_step *resume)
 {
     CHECK(b->search == NULL && b->op.handle != NULL);
     b->resume = resume;
+    b->thread = thread;
+    b->owner_session = owner_session;
+    b->op.needs = may_be_protected;
     if (b->op.mount->options.callers == NULL || next_mapped(b, 0) == NULL)
         operation_await_abandoned(&b->op, await_commits);
     else if (!start_search(b, thread))

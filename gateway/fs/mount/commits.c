@@ -105,6 +105,15 @@ static void end_opening(struct mount *m, struct batch *b)
     b->state = BATCH_READY;
 }
 
+static void note_oldest(struct open_file *f)
+{
+    const struct batch *oldest = TAILQ_FIRST(&f->batches);
+
+    f->oldest_destination = oldest != NULL ? oldest->charged : NULL;
+    if (oldest == NULL)
+        f->writers = (struct file_writers){0};
+}
+
 static void free_batch(struct mount *m, struct batch *b)
 {
     end_opening(m, b);
@@ -112,6 +121,7 @@ static void free_batch(struct mount *m, struct batch *b)
     dirty_release(&b->write.data);
     account(m, b, 0);
     TAILQ_REMOVE(&b->vnode->file->batches, b, link);
+    note_oldest(b->vnode->file);
     if (b->state != BATCH_HELD)
         TAILQ_REMOVE(&m->all_batches, b, all_link);
     vnode_unref(m, b->vnode);
@@ -214,6 +224,24 @@ bool commits_misjudge_size(const struct vnode *v)
     return size != max_u64(v->size, f->dirty_size);
 }
 
+static bool is_own_file_stalled(const struct operation *op)
+{
+    return file_is_stalled(op->mount, op->vnode->file);
+}
+
+void commits_await_size_unless_stalled(struct operation *op, operation_step *resume)
+{
+    struct open_file *f = op->vnode->file;
+    bool is_misjudged = commits_misjudge_size(op->vnode);
+
+    if (is_misjudged)
+        commits_flush(op->mount, op->vnode);
+    if (is_misjudged && f->done_batch != f->last_batch)
+        operation_wait_unless(op, &f->flush_waiters, f->last_batch, is_own_file_stalled, resume);
+    else
+        resume(op);
+}
+
 void commits_await_size(struct operation *op, operation_step *resume)
 {
     if (commits_misjudge_size(op->vnode))
@@ -244,6 +272,24 @@ void commits_await_inode(struct operation *op, uint64_t id, operation_step *resu
     commits_await(op, resume);
 }
 
+/* needs() may be costly, so it is asked only when nothing else is left. */
+static bool may_pass_batches(const struct operation *op)
+{
+    const struct mount *m = op->mount;
+    const struct batch *b;
+
+    TAILQ_FOREACH (b, &m->all_batches, all_link)
+        if (b->serial <= op->awaited && !file_is_stalled(m, b->vnode->file))
+            return false;
+    TAILQ_FOREACH (b, &m->all_batches, all_link) {
+        const struct open_file *f = b->vnode->file;
+
+        if (b->serial <= op->awaited && b == TAILQ_FIRST(&f->batches) && op->needs(op, f))
+            return false;
+    }
+    return true;
+}
+
 void commits_await_all(struct operation *op, operation_step *resume)
 {
     struct mount *m = op->mount;
@@ -253,7 +299,7 @@ void commits_await_all(struct operation *op, operation_step *resume)
     if (TAILQ_EMPTY(&m->all_batches))
         resume(op);
     else
-        operation_wait(op, &m->flush_waiters, m->last_serial, resume);
+        operation_wait_unless(op, &m->flush_waiters, m->last_serial, may_pass_batches, resume);
 }
 
 /* ---- buffering ---- */
@@ -279,6 +325,7 @@ static struct batch *open_batch(struct mount *m, struct vnode *v)
     if (b == NULL)
         return NULL;
     TAILQ_INSERT_TAIL(&v->file->batches, b, link);
+    note_oldest(v->file);
     give_numbers(m, b);
     return b;
 }
@@ -455,6 +502,7 @@ static void finish_batches(struct mount *m, struct vnode *v, uint32_t count)
     }
     operations_resume(&f->flush_waiters, f->done_batch);
     operations_resume(&m->flush_waiters, done_serial(m));
+    operations_resume_exempt(m);
     for (struct destination *d = &m->base; d != NULL; d = d->next)
         if (!TAILQ_EMPTY(&d->throttled) && !destination_is_throttled(m, d))
             operations_resume(&d->throttled, 0);

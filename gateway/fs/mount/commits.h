@@ -35,12 +35,14 @@ void commits_await(struct operation *op, operation_step *resume);
 void commits_await_unless_stalled(struct operation *op, operation_step *resume);
 /* Like commits_await() for any inode, to which the operation then refers if it has batches.  The operation has no vnode yet. */
 void commits_await_inode(struct operation *op, uint64_t id, operation_step *resume);
-/* Like commits_await() for the batches of all files. */
+/* Like commits_await() for the batches of all files, except the stalled ones that op->needs() does not. */
 void commits_await_all(struct operation *op, operation_step *resume);
 /* Whether another host may have moved the end of a file that has buffered appends.  Its size is then wrong until their commit. */
 bool commits_misjudge_size(const struct vnode *v);
 /* Resumes the operation, after that commit if there is need. */
 void commits_await_size(struct operation *op, operation_step *resume);
+/* The same, but the wait also ends if file_is_stalled(). */
+void commits_await_size_unless_stalled(struct operation *op, operation_step *resume);
 /* Seals the batches that are old. */
 void commits_tick(struct mount *m);
 /* Sends the file's next commit, if it can. */

@@ -77,3 +77,28 @@ bool destination_is_throttled(const struct mount *m, const struct destination *d
         in_use += other->buffered_bytes != 0;
     return d->buffered_bytes * in_use > m->options.buffer_bytes;
 }
+
+bool destination_has_writes(const struct destination *d)
+{
+    return d->running_writes > 0 || !TAILQ_EMPTY(&d->queued_writes);
+}
+
+bool destination_is_stalled(const struct mount *m, const struct destination *d)
+{
+    bool has_others = m->base.next != NULL;
+
+    return has_others && destination_has_writes(d) && mount_now_ms(m) >= d->waiting_since_ms + MOUNT_OUTAGE_MS;
+}
+
+bool destinations_have_stalled(const struct mount *m)
+{
+    for (const struct destination *d = &m->base; d != NULL; d = d->next)
+        if (destination_is_stalled(m, d))
+            return true;
+    return false;
+}
+
+bool file_is_stalled(const struct mount *m, const struct open_file *f)
+{
+    return f->oldest_destination != NULL && destination_is_stalled(m, f->oldest_destination);
+}

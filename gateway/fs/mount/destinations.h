@@ -17,5 +17,13 @@ struct destination *destination_of(struct mount *m, const struct vnode *v);
 
 /* Whether a write must wait for the buffer.  A collection within its share of the buffer never waits for the others. */
 bool destination_is_throttled(const struct mount *m, const struct destination *d);
+/* Whether a needle is being written to it, or waits for that. */
+bool destination_has_writes(const struct destination *d);
+/* Whether the mount has other collections, and none of the writes to this one has ended for MOUNT_OUTAGE_MS. */
+bool destination_is_stalled(const struct mount *m, const struct destination *d);
+/* Whether that is so for any. */
+bool destinations_have_stalled(const struct mount *m);
+/* Whether it is so for the one that the file's oldest batch goes to. */
+bool file_is_stalled(const struct mount *m, const struct open_file *f);
 
 #endif

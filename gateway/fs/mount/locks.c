@@ -142,7 +142,7 @@ static void begin_sending(struct operation *op)
 
     a->has_passed_barrier = a->lock.type == F_UNLCK && o != NULL && may_weaken(&a->lock, o);
     if (a->has_passed_barrier)
-        barrier_await(&a->barrier, a->thread, send_after_commits);
+        barrier_await(&a->barrier, a->thread, o->session, send_after_commits);
     else
         send_after_commits(op);
 }
@@ -343,7 +343,7 @@ static void send_lock(struct operation *op)
         operation_wait(op, &f->lock_waiters, 0, send_lock);
     } else if (o != NULL && may_weaken(&a->lock, o) && !a->has_passed_barrier) {
         a->has_passed_barrier = true;
-        barrier_await(&a->barrier, a->thread, send_lock);
+        barrier_await(&a->barrier, a->thread, o->session, send_lock);
     } else if (a->lock.type == F_UNLCK) {
         send_unlock(a, o);
     } else if (op->handle->is_fenced || (o != NULL && o->is_lost)) {

@@ -230,6 +230,7 @@ static void on_tick(void *arg)
     if (m->streams > 0)
         visit_files(m, drop_idle_read_ahead);
     operations_resume_stalled(m);
+    operations_resume_exempt(m);
     refresh_tick(m);
     if (m->routes != NULL)
         routes_tick(m->routes);

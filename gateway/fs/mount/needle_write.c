@@ -154,6 +154,7 @@ static void on_put(struct chunk_put *put, int rc, struct granted_id id)
         w->destination->no_room_since_ms = 0;
     w->id = id;
     w->destination->writes_advanced_ms = mount_now_ms(w->mount);
+    w->destination->waiting_since_ms = mount_now_ms(w->mount);
     end_running(w);
     w->done(w, rc != 0 ? errno_of(rc) : 0);
 }
@@ -199,6 +200,8 @@ void needle_write_begin(struct mount *m, const struct vnode *v, struct needle_wr
         .prepare = seal,
         .done = on_put,
     };
+    if (!destination_has_writes(w->destination))
+        w->destination->waiting_since_ms = mount_now_ms(m);
     w->state = WRITE_QUEUED;
     TAILQ_INSERT_TAIL(&w->destination->queued_writes, w, link);
     start_queued(m, w->destination);

@@ -92,6 +92,7 @@ static void leave_queue(struct operation *op)
     if (op->queue != NULL)
         TAILQ_REMOVE(op->queue, op, queue_link);
     op->queue = NULL;
+    op->is_exempt = NULL;
 }
 
 static void end_abandoned_change(struct mount *m)
@@ -205,6 +206,33 @@ void operations_resume(struct operation_queue *queue, uint64_t reached)
     }
 }
 
+void operation_wait_unless(struct operation *op, struct operation_queue *queue, uint64_t awaited, operation_test *is_exempt,
+                           operation_step *resume)
+{
+    operation_wait(op, queue, awaited, resume);
+    op->is_exempt = is_exempt;
+    if (!destinations_have_stalled(op->mount) || !is_exempt(op))
+        return;
+    leave_queue(op);
+    resume(op);
+}
+
+void operations_resume_exempt(struct mount *m)
+{
+    struct operation_queue due = TAILQ_HEAD_INITIALIZER(due);
+    struct operation *op;
+
+    if (m->is_freeing || !destinations_have_stalled(m))
+        return;
+    LIST_FOREACH (op, &m->operations, link) {
+        if (op->is_exempt == NULL || !op->is_exempt(op))
+            continue;
+        leave_queue(op);
+        operation_wait(op, &due, 0, op->resume);
+    }
+    operations_resume(&due, 0);
+}
+
 void operation_await_invalidation(struct operation *op, operation_step *resume)
 {
     struct open_file *f = op->vnode->file;
@@ -262,12 +290,27 @@ bool mount_abandon(struct mount *m, struct mount_request *r)
     return false;
 }
 
+static bool may_pass_abandoned(const struct operation *op)
+{
+    const struct operation *change;
+
+    LIST_FOREACH (change, &op->mount->operations, link) {
+        if (!change->is_abandoned_change)
+            continue;
+        const struct open_file *f = change->vnode != NULL ? change->vnode->file : NULL;
+
+        if (f == NULL || change->queue != &f->flush_waiters || !file_is_stalled(op->mount, f) || op->needs(op, f))
+            return false;
+    }
+    return true;
+}
+
 void operation_await_abandoned(struct operation *op, operation_step *resume)
 {
     if (op->mount->abandoned_changes == 0)
         resume(op);
     else
-        operation_wait(op, &op->mount->abandoned_waiters, 0, resume);
+        operation_wait_unless(op, &op->mount->abandoned_waiters, 0, may_pass_abandoned, resume);
 }
 
 /* ---- outages ---- */

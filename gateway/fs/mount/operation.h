@@ -19,6 +19,9 @@ struct outcome {
 int outcome_decode_layout(const struct outcome *outcome, uint64_t offset, struct file_layout **out);
 
 typedef void operation_step(struct operation *op);
+typedef bool operation_test(const struct operation *op);
+/* Whether the operation must wait for a file's batches even while their collection is stalled. */
+typedef bool operation_need(const struct operation *op, const struct open_file *f);
 typedef void operation_result(struct operation *op, const struct outcome *outcome);
 
 /* It is the first member of a struct with the operation's own state. */
@@ -30,6 +33,7 @@ struct operation {
     struct timespec time;          /* for the inodes that its calls change */
     uint64_t client;               /* that its last call has named */
     bool resumes_in_outage;        /* from its wait in a queue */
+    operation_need *needs;         /* for the waits that cover the whole mount */
     operation_step *settled;       /* what follows held_writes_settle() */
     operation_step *release;       /* frees its own state; may be NULL */
 
@@ -40,6 +44,7 @@ struct operation {
     TAILQ_ENTRY(operation) queue_link;
     uint64_t awaited;
     operation_step *resume;
+    operation_test *is_exempt; /* from its present wait; may be NULL */
     operation_result *on_result;
     char *packed;
     size_t packed_bytes;
@@ -93,13 +98,19 @@ void operation_end_with_attributes(struct operation *op, const struct outcome *o
 void operation_pause(struct operation *op, uint32_t ms, operation_step *resume);
 /* Waits until operations_resume() names that number or a higher one.  The numbers in a queue must not fall. */
 void operation_wait(struct operation *op, struct operation_queue *queue, uint64_t awaited, operation_step *resume);
+/* The same, but while a collection is stalled, the wait also ends as soon as is_exempt() is true, possibly at once. */
+void operation_wait_unless(struct operation *op, struct operation_queue *queue, uint64_t awaited, operation_test *is_exempt,
+                           operation_step *resume);
+/* Ends such waits. */
+void operations_resume_exempt(struct mount *m);
 /* Resumes those that wait for at most `reached`. */
 void operations_resume(struct operation_queue *queue, uint64_t reached);
 /* As mount_stalled_ms(), but without the collections that the operation's file does not write to. */
 uint64_t operation_file_stalled_ms(const struct operation *op);
 /* If there is an outage, resumes those with `resumes_in_outage`. */
 void operations_resume_stalled(struct mount *m);
-/* Resumes the operation, possibly at once, when no change is running whose caller has gone. */
+/* Resumes the operation, possibly at once, when no change is running whose caller has gone.  It passes a change that
+ * waits for a stalled file, unless op->needs() that file. */
 void operation_await_abandoned(struct operation *op, operation_step *resume);
 /* Resumes the operation, possibly at once, when the holder knows which files without a name are open now. */
 void operation_await_unnamed(struct operation *op, operation_step *resume);

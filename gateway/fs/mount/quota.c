@@ -89,6 +89,14 @@ static bool surely_fits(const struct mount *m, const struct vnode *v, uint64_t o
     return m->buffered_bytes + length <= left || most_growth(m, v, length, least_growth(v, offset, length, flags)) <= left;
 }
 
+/* As in most_growth(). */
+static bool counts_for_quota(const struct operation *op, const struct open_file *f)
+{
+    const struct mount *m = op->mount;
+
+    return f->vnode->subvolume == op->vnode->subvolume || m->buffered_bytes > usage_left_bytes(&m->usage);
+}
+
 static void ask_for_usage(struct operation *op);
 
 static void on_usage(struct operation *op, const struct outcome *outcome)
@@ -156,6 +164,7 @@ void quota_admit(struct mount *m, struct mount_request *r, struct mount_handle *
 
     if (w == NULL)
         return;
+    w->op.needs = counts_for_quota;
     w->admitted = admitted;
     w->offset = offset;
     w->flags = flags;

@@ -56,9 +56,10 @@ static void fetch_inode(struct operation *op)
         operation_call(op, FS_CALL(GET_INODE, get_inode, get), on_fetched);
 }
 
+/* Every lock waits for this, so it must not wait for a stalled collection.  A read of the file still does. */
 static void run_refresh(struct operation *op)
 {
-    commits_await_size(op, fetch_inode);
+    commits_await_size_unless_stalled(op, fetch_inode);
 }
 
 /* It begins in a later step of the loop, because its end may change the list of open files. */

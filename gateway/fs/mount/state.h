@@ -20,6 +20,7 @@
 
 #define CACHE_LEASE_MS          1000u /* the cache may be used for this long after a reading call was sent */
 #define READ_QUEUES             251u
+#define FILE_WRITERS_MAX        8u
 #define CHANGE_SLOTS            (1u << 14)
 #define RECALL_SLOTS            256u
 #define WATCH_BYTES_MAX         64u
@@ -43,6 +44,7 @@ struct destination {
     uint32_t running_writes;
     uint64_t running_write_bytes;
     uint64_t writes_advanced_ms; /* when one has ended, or the first has begun */
+    uint64_t waiting_since_ms;   /* the same, but the queued writes count too, and a wait for space is no end */
 
     /* Waiting for space.  The next tick tries again. */
     bool are_writes_paused;
@@ -111,6 +113,15 @@ struct write_hold {
     uint64_t tried_left_bytes; /* of the quota, at the last try */
 };
 
+/* The sessions whose writes a file has in its batches; see writers.h. */
+struct file_writers {
+    struct file_writer {
+        uint32_t thread, session;
+    } list[FILE_WRITERS_MAX];
+    uint32_t count;
+    bool has_unknown;
+};
+
 /* The part of a vnode that only open files need.  It exists while the vnode has references. */
 struct open_file {
     struct vnode *vnode;
@@ -147,6 +158,8 @@ struct open_file {
     uint64_t failures;                       /* of commits */
     int last_failure;                        /* its errno */
     struct write_hold hold;
+    struct file_writers writers;
+    const struct destination *oldest_destination; /* of the first batch; NULL if there is none */
 
     struct cleaning *cleaning;
     bool is_cleaning_overdue, may_commit_while_overdue;

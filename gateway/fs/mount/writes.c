@@ -9,6 +9,7 @@
 #include "gateway/fs/mount/privileges.h"
 #include "gateway/fs/mount/quota.h"
 #include "gateway/fs/mount/vnodes.h"
+#include "gateway/fs/mount/writers.h"
 #include "needle/check.h"
 #include "net/sys/log.h"
 
@@ -164,6 +165,7 @@ static void write_admitted(struct mount *m, struct mount_request *r, struct moun
         commits_make_room(m, h->vnode);
     int error = buffer_write(m, h, offset, data, appends);
 
+    writers_note(m, h->vnode->file, r->thread);
     if (error == 0)
         m->written_bytes += data.n;
     if (error == 0 && !awaits_commit)

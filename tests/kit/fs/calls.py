@@ -38,10 +38,11 @@ class Calls:
         self.connection, self.reader, self.process = connection, connection.makefile('rb'), process
 
     @classmethod
-    def in_process(cls, mount_point):
+    def in_process(cls, mount_point, in_new_session=False):
         ours, theirs = socket.socketpair()
         with theirs:
-            return cls(ours, subprocess.Popen([sys.executable, '-IS', __file__, mount_point], stdin=theirs))
+            command = [sys.executable, '-IS', __file__, mount_point]
+            return cls(ours, subprocess.Popen(command, stdin=theirs, start_new_session=in_new_session))
 
     def close(self):
         self.reader.close()
