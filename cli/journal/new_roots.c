@@ -135,7 +135,7 @@ int new_root_store(struct journal_root *root, bool is_saved, const struct needle
         rc = access->store(access->arg, root, &needle, &root->pin_table);
     *out = (struct journal_register){
         .id = root->id, .kind = root->kind, .epoch = root->epoch, .version = root->version, .usage = root->usage};
-    memcpy(out->collection, root->collection, sizeof out->collection);
+    register_set_collections(out, root->collection, root->earlier_collections);
     if (!root->is_removed)
         memcpy(out->name, root->name, sizeof out->name);
     if (rc == 0 && (rc = journal_root_encode(root, &needle)) == 0)

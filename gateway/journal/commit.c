@@ -16,7 +16,7 @@ static void committed(struct journal *j)
     j->reg.version++;
     j->reg.root = c->call.request.reg.root;
     j->reg.usage = c->call.request.reg.usage;
-    memcpy(j->reg.collection, c->call.request.reg.collection, sizeof j->reg.collection);
+    register_set_collections(&j->reg, c->call.request.reg.collection, c->call.request.reg.earlier_collections);
     if (c->has_pins) {
         garbage_review_lists(j, &c->pins);
         free(j->root.pins.v);
@@ -97,7 +97,7 @@ static void on_root_stored(struct writer_put *p, int rc)
         memcpy(call->request.reg.name, j->root.name, sizeof call->request.reg.name);
     }
     call->request.reg.root = p->fid;
-    memcpy(call->request.reg.collection, j->root.collection, sizeof call->request.reg.collection);
+    register_set_collections(&call->request.reg, j->root.collection, j->root.earlier_collections);
     call->request.reg.usage = report_usage(j);
     call->is_persistent = true;
     call->done = on_response;

@@ -6,6 +6,7 @@
 #include "gateway/journal/injected_bugs.h"
 #include "needle/err.h"
 #include "net/cluster/attachment.h"
+#include "net/cluster/earlier_collections.h"
 #include "net/sys/clock.h"
 
 #define RENEW_MS 1000u
@@ -21,6 +22,14 @@ bool journal_has_lease(const struct journal *j)
     return !j->is_ending && (clock_mono_ms() < j->lease.ends_ms || INJECTED(JOURNAL_BUG_NO_LEASE_CHECK));
 }
 
+/* The usage is that of the last checkpoint, and a tool that holds the journal does not read the tail. */
+static bool may_have_data(const struct journal *j)
+{
+    bool may_have_tail = j->appends.last_bytes != 0 || j->commit.has_inherited;
+
+    return may_have_tail || j->root.usage.stored_bytes != 0 || j->root.usage.pinned_bytes != 0;
+}
+
 /* No write that begins after the commit of the new root goes to the old collection. */
 static void change_collection(struct journal *j, const char *name)
 {
@@ -30,6 +39,8 @@ static void change_collection(struct journal *j, const char *name)
 
     if (j->root.kind != JOURNAL_KIND_DISK || !is_valid || strcmp(j->root.collection, name) == 0)
         return;
+    earlier_collections_change(j->root.earlier_collections, may_have_data(j) ? j->root.collection : NULL, name);
+    j->root.earlier_through = j->checkpoint.committed;
     snprintf(j->root.collection, sizeof j->root.collection, "%s", name);
     writer_use_collection(&j->writer, name);
     ranges_leave_collection(j);

@@ -2,12 +2,14 @@
 #include "gateway/journal/root.h"
 
 #include <stdlib.h>
+#include <string.h>
 
 #include "needle/array.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "needle/order.h"
 #include "needle/replica_placement.h"
+#include "net/text/ascii.h"
 
 /* Encoded sizes.  A name takes from 1 to JOURNAL_NAME_MAX bytes. */
 #define RANGE_BYTES 37u
@@ -129,13 +131,18 @@ static char *begin_needle(size_t payload_max, struct bytes *out)
     return needle != NULL ? needle + JOURNAL_HEADER_BYTES : NULL;
 }
 
+static bool has_collections(const struct journal_root *root)
+{
+    return root->collection[0] != '\0' || root->earlier_collections[0] != '\0';
+}
+
 static void end_needle(const struct journal_root *owner, enum journal_needle_kind kind, char *end, struct bytes *out)
 {
     struct journal_header h = {
         .kind = kind, .journal_id = owner->id, .epoch = owner->epoch, .number = kind == JOURNAL_ROOT ? owner->version : 0};
 
     h.is_fs_root = kind == JOURNAL_ROOT && owner->kind == JOURNAL_KIND_FS;
-    h.has_collection = kind == JOURNAL_ROOT && owner->collection[0] != '\0';
+    h.has_collection = kind == JOURNAL_ROOT && has_collections(owner);
     out->n = (size_t)(end - out->p);
     struct bytes payload = bytes_of(out->p + JOURNAL_HEADER_BYTES, out->n - JOURNAL_HEADER_BYTES);
     journal_header_encode(&h, &payload, 1, end - out->n);
@@ -399,6 +406,23 @@ static int take_lists(struct reader *r, struct dead_lists *out)
     return 0;
 }
 
+static void put_collections(char **w, const struct journal_root *root)
+{
+    put_name(w, root->collection);
+    put_name(w, root->earlier_collections);
+    put(w, root->earlier_through, 8);
+}
+
+static void take_collections(struct reader *r, struct journal_root *root)
+{
+    take_name(r, root->collection, sizeof root->collection);
+    expect(r, root->collection[0] == '\0' || collection_is_derived(root->collection));
+    take_name(r, root->earlier_collections, sizeof root->earlier_collections);
+    for (const char *c = root->earlier_collections; *c != '\0'; c++)
+        expect(r, ascii_is_alnum(*c) || strchr("@_-.", *c) != NULL);
+    root->earlier_through = take_up_to(r, 8, NUMBER_MAX);
+}
+
 static void put_fields(char **w, const struct journal_root *root)
 {
     put(w, root->kind, 1);
@@ -409,8 +433,8 @@ static void put_fields(char **w, const struct journal_root *root)
     put_name(w, root->parent_pin);
     if (journal_kind_is_map(root->kind))
         put_name(w, root->content_collection);
-    else if (root->collection[0] != '\0')
-        put_name(w, root->collection);
+    else if (has_collections(root))
+        put_collections(w, root);
     put(w, root->usage.size_bytes, 8);
     put(w, root->usage.live_bytes, 8);
     put(w, root->usage.stored_bytes, 8);
@@ -435,8 +459,8 @@ static void take_fields(struct reader *r, bool has_collection, struct journal_ro
     if (journal_kind_is_map(root->kind))
         take_name(r, root->content_collection, sizeof root->content_collection);
     else if (has_collection)
-        take_name(r, root->collection, sizeof root->collection);
-    expect(r, has_collection == collection_is_derived(root->collection));
+        take_collections(r, root);
+    expect(r, has_collection == has_collections(root));
     root->usage.size_bytes = take(r, 8);
     root->usage.live_bytes = take(r, 8);
     root->usage.stored_bytes = take(r, 8);
@@ -452,8 +476,8 @@ static void take_fields(struct reader *r, bool has_collection, struct journal_ro
 
 int journal_root_encode(const struct journal_root *root, struct bytes *out)
 {
-    size_t fields_max =
-        ROOT_BYTES + sizeof root->name + sizeof root->replication + sizeof root->parent_pin + sizeof root->content_collection;
+    size_t collections_max = sizeof root->collection + sizeof root->earlier_collections + sizeof root->earlier_through;
+    size_t fields_max = ROOT_BYTES + sizeof root->name + sizeof root->replication + sizeof root->parent_pin + collections_max;
     size_t arrays = (size_t)root->range_count * RANGE_BYTES + (size_t)root->dead.count * RUN_BYTES +
                     (size_t)root->lists.count * LIST_BYTES;
     char *w = begin_needle(fields_max + arrays, out);

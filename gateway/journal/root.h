@@ -93,6 +93,8 @@ struct journal_root {
     /* Only in a partition: the masters' name for the content collection of its service, which a rebuild gives back to them. */
     char content_collection[JOURNAL_NAME_MAX];
     char collection[JOURNAL_NAME_MAX]; /* only of a disk: the derived collection of its new data, or "" for the base */
+    char earlier_collections[JOURNAL_NAME_MAX]; /* see net/cluster/earlier_collections.h */
+    uint64_t earlier_through;                   /* the last checkpoint before the last change */
     struct journal_usage usage;
 
     uint64_t checkpoint;  /* its number, from 1 on */

@@ -92,6 +92,18 @@ struct space_state journal_space_state(const struct journal *j)
     return space_state_of_room(journal_collection_room(j));
 }
 
+struct space_state journal_earlier_space(const struct journal *j)
+{
+    if (j->space.reported.earlier.smallest_disk_bytes == 0)
+        return (struct space_state){.room_bytes = UINT64_MAX};
+    return space_state_of_room(j->space.reported.earlier);
+}
+
+uint64_t journal_earlier_through(const struct journal *j)
+{
+    return j->root.earlier_through;
+}
+
 uint64_t journal_room_bytes(const struct journal *j)
 {
     return journal_space_state(j).room_bytes;

@@ -31,6 +31,10 @@ struct collection_room journal_collection_room(const struct journal *j);
 /* The same for a named collection; NULL and "" mean the base.  The journal then keeps asking the masters for it with
  * its renewals, until ROOM_WATCH_MS after the last call.  The room is unknown until their first response. */
 struct collection_room journal_room_in(struct journal *j, const char *collection);
+/* The last report for the scarcest of a disk's earlier collections, with the room UINT64_MAX if there is none. */
+struct space_state journal_earlier_space(const struct journal *j);
+/* The needles in those collections were born up to this checkpoint, except for one tail. */
+uint64_t journal_earlier_through(const struct journal *j);
 /* What the pins of the committed root permit the cleaner. */
 struct pin_terms journal_pin_terms(const struct journal *j);
 /* Notes that the cleaner copies so many pinned bytes.  own_bytes: what its disk or file system stores. */

@@ -11,6 +11,7 @@
 #include "needle/array.h"
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/cluster/earlier_collections.h"
 #include "net/cluster/pin_budget.h"
 #include "net/sys/log.h"
 
@@ -30,7 +31,7 @@
 /* A disk whose last visit found nothing to clean, as when snapshots keep its segments. */
 struct skipped_disk {
     uint64_t id, stored_bytes, until_ms;
-    uint64_t room_bytes; /* of its collection */
+    uint64_t room_bytes; /* the least among its collections */
     uint32_t pins;
 };
 
@@ -69,6 +70,21 @@ static struct disk_room room_of(struct idle_cleaner *ic, const struct journal_re
     return disk_rooms_get(&ic->rooms, reg->collection, now_ms(ic));
 }
 
+static bool next_earlier(const struct idle_cleaner *ic, const char **cursor, char out[JOURNAL_NAME_MAX])
+{
+    return earlier_collections_next(cursor, ic->call.collections.data, out);
+}
+
+static uint64_t least_room_of(struct idle_cleaner *ic, const struct journal_register *reg)
+{
+    uint64_t room_bytes = room_of(ic, reg).state.room_bytes;
+    char name[JOURNAL_NAME_MAX];
+
+    for (const char *at = reg->earlier_collections; next_earlier(ic, &at, name);)
+        room_bytes = min_u64(room_bytes, disk_rooms_get(&ic->rooms, name, now_ms(ic)).state.room_bytes);
+    return room_bytes;
+}
+
 /* ---- choosing a disk ---- */
 
 /* Another gateway that is silent may only be cut off, and would lose its guests.  This one knows whether it serves the disk.
@@ -91,9 +107,19 @@ static bool wastes_needed_space(const struct journal_usage *usage, struct space_
     return waste_bytes > max_u64(allowed_bytes, usage->stored_bytes / SPACE_DEAD_DIVISOR_MAX) + WASTE_MIN_BYTES;
 }
 
+static bool needs_cleaning(struct idle_cleaner *ic, const struct journal_register *reg)
+{
+    char name[JOURNAL_NAME_MAX];
+
+    for (const char *at = reg->earlier_collections; next_earlier(ic, &at, name);)
+        if (wastes_needed_space(&reg->usage, disk_rooms_get(&ic->rooms, name, now_ms(ic)).state))
+            return true;
+    return wastes_needed_space(&reg->usage, room_of(ic, reg).state);
+}
+
 static bool is_skipped(struct idle_cleaner *ic, const struct journal_register *reg)
 {
-    uint64_t room_bytes = room_of(ic, reg).state.room_bytes;
+    uint64_t room_bytes = least_room_of(ic, reg);
 
     for (uint32_t i = ic->skipped_count; i-- > 0;) {
         struct skipped_disk *s = &ic->skipped[i];
@@ -114,7 +140,7 @@ static void skip(struct idle_cleaner *ic, const struct journal_register *reg, ui
         ic->skipped[ic->skipped_count++] = (struct skipped_disk){.id = reg->id,
                                                                  .stored_bytes = reg->usage.stored_bytes,
                                                                  .until_ms = now_ms(ic) + ms,
-                                                                 .room_bytes = room_of(ic, reg).state.room_bytes,
+                                                                 .room_bytes = least_room_of(ic, reg),
                                                                  .pins = reg->usage.pins};
 }
 
@@ -217,15 +243,24 @@ static void continue_visit(struct idle_cleaner *ic)
 
 /* ---- a round ---- */
 
-static void make_room_for(struct idle_cleaner *ic, const struct journal_register *reg)
+static void make_room_in(struct idle_cleaner *ic, const char *collection, bool has_full_disk)
 {
-    struct disk_room room = room_of(ic, reg);
+    struct disk_room room = disk_rooms_get(&ic->rooms, collection, now_ms(ic));
     bool is_short = room.short_since_ms != 0 && now_ms(ic) >= room.short_since_ms + SHORTAGE_MS;
     bool is_known = room.state.room_bytes != UINT64_MAX; /* otherwise the next round asks for it, and must come soon */
 
     ic->least_room_bytes = min_u64(ic->least_room_bytes, is_known ? room.state.room_bytes : 0);
-    if (is_short || disk_loops_is_full(ic->exports->loops, reg->id))
-        trash_sweeper_make_room(ic->sweeper, reg->collection);
+    if (is_short || has_full_disk)
+        trash_sweeper_make_room(ic->sweeper, collection);
+}
+
+static void make_room_for(struct idle_cleaner *ic, const struct journal_register *reg)
+{
+    char name[JOURNAL_NAME_MAX];
+
+    make_room_in(ic, reg->collection, disk_loops_is_full(ic->exports->loops, reg->id));
+    for (const char *at = reg->earlier_collections; next_earlier(ic, &at, name);)
+        make_room_in(ic, name, false);
 }
 
 static void on_page(struct register_call *call, int rc)
@@ -269,8 +304,8 @@ static void step(void *arg)
         const struct journal_register *reg = &ic->page[ic->next++];
 
         ic->last_id = reg->id;
-        if (reg->kind == JOURNAL_KIND_DISK && reg->name[0] != '\0' && wastes_needed_space(&reg->usage, room_of(ic, reg).state) &&
-            is_unused(ic, reg) && !is_skipped(ic, reg))
+        if (reg->kind == JOURNAL_KIND_DISK && reg->name[0] != '\0' && needs_cleaning(ic, reg) && is_unused(ic, reg) &&
+            !is_skipped(ic, reg))
             start_visit(ic, reg);
     }
     if (ic->disk != NULL) {

@@ -13,6 +13,7 @@
 #include "needle/array.h"
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/cluster/earlier_collections.h"
 #include "net/sys/clock.h"
 #include "net/sys/cluster_clock.h"
 #include "net/sys/log.h"
@@ -31,7 +32,7 @@ struct entry {
     uint64_t id, created_s;
     uint64_t import_epoch; /* one more than that of an unfinished import; otherwise 0 */
     char disk[JOURNAL_NAME_MAX], pin[JOURNAL_NAME_MAX];
-    bool frees_short; /* the collection of its disk is short of space */
+    bool frees_short; /* a collection that its disk has used is short of space */
 };
 
 struct trash_sweeper {
@@ -157,13 +158,23 @@ static bool is_short(const struct trash_sweeper *s, const char *collection)
     return false;
 }
 
+static bool has_used_short(const struct trash_sweeper *s, const struct journal_register *reg)
+{
+    char name[JOURNAL_NAME_MAX];
+
+    for (const char *at = reg->earlier_collections; earlier_collections_next(&at, s->call.collections.data, name);)
+        if (is_short(s, name))
+            return true;
+    return is_short(s, reg->collection);
+}
+
 static void add_entry(struct trash_sweeper *s, const char *pin, uint64_t created_s, uint64_t import_epoch)
 {
     if (!ARRAY_RESERVE(s->entries, s->cap, s->count + 1ull))
         return;
     struct entry *e = &s->entries[s->count++];
     *e = (struct entry){.id = s->read.reg.id, .created_s = created_s, .import_epoch = import_epoch};
-    e->frees_short = is_short(s, s->read.reg.collection);
+    e->frees_short = has_used_short(s, &s->read.reg);
     memcpy(e->disk, s->read.root.name, sizeof e->disk);
     snprintf(e->pin, sizeof e->pin, "%s", pin);
 }

@@ -214,8 +214,12 @@ static struct journal_change change_of(const struct journal_call *call, enum jou
                                     .keeps_iops = request->keeps_iops};
 
     change.reg.attachment.serial = 0; /* only the leader computes an attachment */
-    if (!collection_is_derived(change.reg.collection) || raft_cluster_fsm(call->master->raft)->feature_version < FEATURE_PLACEMENT)
+    bool stores_collections = raft_cluster_fsm(call->master->raft)->feature_version >= FEATURE_PLACEMENT;
+
+    if (!stores_collections || !collection_is_derived(change.reg.collection))
         change.reg.collection[0] = '\0';
+    if (!stores_collections)
+        change.reg.earlier_collections[0] = '\0';
     return change;
 }
 

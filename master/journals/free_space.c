@@ -6,6 +6,7 @@
 #include "master/topology/disk_report.h"
 #include "master/topology/packing.h"
 #include "master/topology/volume_layout.h"
+#include "net/cluster/earlier_collections.h"
 
 _Static_assert(PACKING_BYTES_MAX < JOURNAL_NUMBER_END, "a response can carry any room");
 
@@ -42,6 +43,28 @@ static struct replica_placement replication_of(struct master_server *m, const st
     return v != NULL && v->layout->replication_requested ? v->layout->placement : m->default_placement;
 }
 
+static double free_share(struct collection_room room)
+{
+    return (double)room.room_bytes / ((double)room.capacity_bytes + 1);
+}
+
+static struct collection_room scarcest_earlier_room(struct master_server *m, const struct journal_register *reg)
+{
+    const char *base = raft_cluster_fsm(m->raft)->journals.data_collection;
+    struct collection_room scarcest = {0};
+    char name[JOURNAL_NAME_MAX];
+
+    for (const char *at = reg->earlier_collections; earlier_collections_next(&at, base, name);) {
+        struct collection_room room = policy_room_with(m, name[0] != '\0' ? name : base, replication_of(m, reg));
+
+        if (room.smallest_disk_bytes == 0)
+            continue;
+        if (scarcest.smallest_disk_bytes == 0 || free_share(room) < free_share(scarcest))
+            scarcest = room;
+    }
+    return scarcest;
+}
+
 struct journal_space journal_free_space(struct master_server *m, const struct journal_register *reg)
 {
     struct replica_placement rp = replication_of(m, reg);
@@ -52,6 +75,7 @@ struct journal_space journal_free_space(struct master_server *m, const struct jo
         .data = policy_room_with(m, data, rp),
         .s3 = policy_room_of(m, names->s3_collection),
         .fs = policy_room_of(m, names->fs_collection),
+        .earlier = scarcest_earlier_room(m, reg),
     };
 
     if (space.data.smallest_disk_bytes == 0)

@@ -95,6 +95,7 @@ static void code_limit_change(struct codec *c, struct journal_change *change)
 
 void journal_change_code(struct codec *c, struct journal_change *change)
 {
+    struct journal_register *reg = &change->reg;
     uint8_t action = (uint8_t)change->action;
 
     codec_u8(c, &action);
@@ -110,7 +111,7 @@ void journal_change_code(struct codec *c, struct journal_change *change)
     else if (action == JOURNAL_LIMIT)
         code_limit_change(c, change);
     else
-        code_last_names(c, (char *[]){change->s3_collection, change->fs_collection, change->reg.collection}, 3);
+        code_last_names(c, (char *[]){change->s3_collection, change->fs_collection, reg->collection, reg->earlier_collections}, 4);
 }
 
 void fsm_journals_code_header(struct codec *c, struct fsm_journals *j)
@@ -126,14 +127,14 @@ void fsm_journals_code_header(struct codec *c, struct fsm_journals *j)
     code_last_names(c, (char *[]){j->s3_collection, j->fs_collection}, 2);
 }
 
-/* The attachment, the limit and the collection end the entry, and the last one that is stored is not empty. */
+/* The attachment, the limit and the collections end the entry, and the last one that is stored is not empty. */
 void fsm_journal_code(struct codec *c, struct fsm_journal *journal)
 {
     struct journal_register *r = &journal->reg;
 
     code_register(c, r);
     codec_bool(c, &journal->rebuilt);
-    bool needs_limit = rate_limit_is_set(r->limit) || r->collection[0] != '\0';
+    bool needs_limit = rate_limit_is_set(r->limit) || register_has_collections(r);
 
     if (c->reads ? c->in.n == 0 : r->attachment.serial == 0 && !needs_limit)
         return;
@@ -142,8 +143,8 @@ void fsm_journal_code(struct codec *c, struct fsm_journal *journal)
 
     if (has_limit)
         code_limit(c, &r->limit);
-    code_last_names(c, (char *[]){r->collection}, 1);
-    codec_require(c, has_limit ? rate_limit_is_set(r->limit) || r->collection[0] != '\0' : r->attachment.serial != 0);
+    code_last_names(c, (char *[]){r->collection, r->earlier_collections}, 2);
+    codec_require(c, has_limit ? rate_limit_is_set(r->limit) || register_has_collections(r) : r->attachment.serial != 0);
 }
 
 /* ---- lookups ---- */
@@ -335,7 +336,7 @@ static int create(struct fsm_journals *j, const struct journal_register *want)
     struct fsm_journal journal = {.reg = {.id = want->id, .kind = want->kind, .root = want->root, .usage = want->usage}};
 
     memcpy(journal.reg.name, want->name, sizeof journal.reg.name);
-    memcpy(journal.reg.collection, want->collection, sizeof journal.reg.collection);
+    register_set_collections(&journal.reg, want->collection, want->earlier_collections);
     return fsm_journals_restore(j, &journal);
 }
 
@@ -352,7 +353,7 @@ static void take(struct journal_register *r, const struct journal_register *want
 static void commit(struct journal_register *r, const struct journal_change *change)
 {
     if (!same_root(r, &change->reg)) /* a gateway of release 0.5.0 commits the same root when it cannot read that */
-        memcpy(r->collection, change->reg.collection, sizeof r->collection);
+        register_set_collections(r, change->reg.collection, change->reg.earlier_collections);
     r->version++;
     r->root = change->reg.root;
     r->usage = change->reg.usage;

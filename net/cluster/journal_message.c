@@ -46,6 +46,7 @@ static const struct field register_fields[] = {
     FIELD(journal_register, limit.bytes_per_s, "rateBytes", U64),
     FIELD(journal_register, limit.iops, "iops", U64),
     FIELD(journal_register, collection, "dataCollection", NAME),
+    FIELD(journal_register, earlier_collections, "earlierCollections", NAME),
     {0},
 };
 
@@ -568,6 +569,8 @@ void journal_response_encode(const struct journal_message *m, struct jsonw *w)
     put_object(w, "dataRoom", room_fields, &m->space.data);
     put_object(w, "s3Room", room_fields, &m->space.s3);
     put_object(w, "fsRoom", room_fields, &m->space.fs);
+    if (m->reg.earlier_collections[0] != '\0')
+        put_object(w, "earlierRoom", room_fields, &m->space.earlier);
     if (m->rooms.count > 0)
         put_rooms(w, &m->rooms);
     put_object(w, "collections", collection_fields, &m->collections);
@@ -650,6 +653,7 @@ static bool get_response(const json_t *root, struct journal_message *out)
            get_members(json_object_get(root, "dataRoom"), room_fields, &out->space.data) &&
            get_members(json_object_get(root, "s3Room"), room_fields, &out->space.s3) &&
            get_members(json_object_get(root, "fsRoom"), room_fields, &out->space.fs) &&
+           get_members(json_object_get(root, "earlierRoom"), room_fields, &out->space.earlier) &&
            get_rooms(json_object_get(root, "rooms"), &out->rooms) &&
            get_members(json_object_get(root, "collections"), collection_fields, &out->collections) &&
            get_register(json_object_get(root, "register"), &out->reg) &&

@@ -19,8 +19,8 @@
 /* Numbers other than ids are below this, so that JSON can carry them and an increment cannot overflow. */
 #define JOURNAL_NUMBER_END        (1ull << 62)
 /* No response is longer than these, without and with a page of registers. */
-#define JOURNAL_RESPONSE_MAX      30720u
-#define JOURNAL_PAGE_RESPONSE_MAX (JOURNAL_RESPONSE_MAX + REGISTER_PAGE_MAX * 5120u)
+#define JOURNAL_RESPONSE_MAX      32768u
+#define JOURNAL_PAGE_RESPONSE_MAX (JOURNAL_RESPONSE_MAX + REGISTER_PAGE_MAX * 5888u)
 
 struct http_params;
 
@@ -79,6 +79,7 @@ struct journal_space {
     bool is_stop_over;            /* holders need not pause any longer after has_journal_dirs was false */
 
     struct collection_room log, data, s3, fs; /* release 0.5.0 does not report them */
+    struct collection_room earlier;           /* of the scarcest earlier collection of the register's disk */
 };
 
 /* Any request may name further collections.  The response repeats them with their room, unless the masters are of

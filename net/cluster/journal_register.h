@@ -5,6 +5,7 @@
 
 #include <stdbool.h>
 #include <stdint.h>
+#include <string.h>
 
 #include "needle/fid.h"
 #include "net/addr.h"
@@ -100,7 +101,22 @@ struct journal_register {
     struct rate_limit limit;      /* likewise */
     /* The derived collection that the root of a disk names, or "".  Masters below feature version 9 do not store it. */
     char collection[JOURNAL_NAME_MAX];
+    char earlier_collections[JOURNAL_NAME_MAX]; /* likewise; see earlier_collections.h */
 };
+
+/* Whether its disk names a derived collection, or has data from before a change. */
+static inline bool register_has_collections(const struct journal_register *r)
+{
+    return r->collection[0] != '\0' || r->earlier_collections[0] != '\0';
+}
+
+/* Copies both texts from a root or from another register. */
+static inline void register_set_collections(struct journal_register *r, const char collection[JOURNAL_NAME_MAX],
+                                            const char earlier[JOURNAL_NAME_MAX])
+{
+    memcpy(r->collection, collection, sizeof r->collection);
+    memcpy(r->earlier_collections, earlier, sizeof r->earlier_collections);
+}
 
 /* What a tool asks of a holder.  Requests are not logged and may be lost or repeated, so each is idempotent: the tool repeats it
  * until the committed root shows the effect. */

@@ -102,10 +102,13 @@ void segment_cleaner_adapt(struct segment_cleaner *cl)
         cl->pinned_through = 0;
     cl->has_stale_deferrals = false;
     review_room(cl);
+    earlier_segments_review(&cl->earlier, cl->context);
 }
 
 bool segment_cleaner_is_behind(const struct segment_cleaner *cl)
 {
+    if (cl->earlier.is_limiting && exceeds(cl, 50, cl->earlier.allowed_blocks))
+        return true;
     return exceeds(cl, 50, cl->allowed_blocks);
 }
 

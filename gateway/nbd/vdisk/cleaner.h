@@ -4,6 +4,7 @@
 #define DFS_GATEWAY_NBD_VDISK_CLEANER_H
 
 #include "gateway/nbd/vdisk/context.h"
+#include "gateway/nbd/vdisk/earlier_segments.h"
 
 #define CLEANER_READS_MAX 4u
 /* A checkpoint waits this long for the cleaner's reads.  Then it goes on without them, and the cleaner pauses. */
@@ -34,6 +35,7 @@ struct segment_cleaner {
     uint64_t allowed_blocks;      /* the waste that this free space permits */
     uint64_t pinned_through;      /* segments that were born up to this checkpoint are deferred */
     bool has_stale_deferrals;     /* the deferred segments must be considered again */
+    struct earlier_segments earlier;
     struct cleaner_read reads[CLEANER_READS_MAX];
 };
 

@@ -164,6 +164,15 @@ static void the_collection_of_a_disk_needs_its_flag(void **state)
     assert_int_equal(journal_root_decode(out, &decoded), DFS_ECORRUPT);
     free((void *)(uintptr_t)out.p);
 
+    disk.collection[0] = '\0';
+    strcpy(disk.earlier_collections, "@fast");
+    disk.earlier_through = 5;
+    assert_int_equal(journal_root_encode(&disk, &out), 0);
+    assert_int_equal(journal_root_decode(out, &decoded), 0);
+    assert_true(strcmp(decoded.earlier_collections, "@fast") == 0 && decoded.earlier_through == 5);
+    journal_root_release(&decoded);
+    free((void *)(uintptr_t)out.p);
+
     strcpy(disk.collection, "dfs-data@a&b");
     assert_int_equal(journal_root_encode(&disk, &out), 0);
     assert_int_equal(journal_root_decode(out, &decoded), DFS_ECORRUPT);
