@@ -4,6 +4,7 @@
 
 #include "master/api/master_req.h"
 #include "master/lookup.h"
+#include "master/policy/derived.h"
 #include "master/sets/controller.h"
 #include "master/topology/collection_totals.h"
 #include "master/volume_mark.h"
@@ -262,6 +263,25 @@ static void on_removed(struct job_waiter *w, int rc, const char *why)
     http_req_drop(q->http);
 }
 
+/* Whoever removes a derived collection usually wants to be rid of its policy. */
+static void reject_derived(struct master_req *q, struct bytes name)
+{
+    static const char why[] = "cannot be removed, because buckets, file systems or disks may name it or have data "
+                              "in it. Its space is freed when they are deleted.";
+    char text[COLLECTION_NAME_MAX + 1];
+    int rc = collection_find(q->master, name, text);
+    struct advice_command advice = advice_command("dfs collection set -master %s -replication none -disk none "
+                                                  "-coldDisk none -code none %s",
+                                                  q->master->self, text);
+
+    if (policy_find(q->master, text) != NULL)
+        http_reply_error(q->http, 409, "collection '%s' %s To remove only its policy: %s", text, why, advice.text);
+    else if (rc == DFS_ENOTFOUND)
+        reject_collection(q, name, rc);
+    else
+        http_reply_error(q->http, 409, "collection '%s' %s", text, why);
+}
+
 void master_collection_remove(struct master_req *q)
 {
     struct bytes name = http_params_get(&q->params, "collection");
@@ -279,6 +299,9 @@ void master_collection_remove(struct master_req *q)
         reply_removed(q, text);
     else if (name.n == 0)
         http_reply_error(q->http, 400, "the default collection cannot be removed; `dfs ls` and `dfs rm` delete its files");
+    else if ((rc == DFS_EDENIED || rc == DFS_ENOTFOUND) && collection_is_derived(text) &&
+             derived_expected_role(q->master, text) != COLLECTION_USER)
+        reject_derived(q, name);
     else if (rc == DFS_EDENIED && topology_collection_role(&q->master->topology, text) != COLLECTION_USER)
         http_reply_error(q->http, 409, COLLECTION_NOT_DELETABLE, text);
     else if (rc == DFS_EINVAL || rc == DFS_ENOTFOUND || rc == DFS_EAGAIN || rc == DFS_EUNAVAILABLE)
