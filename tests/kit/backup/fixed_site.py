@@ -88,6 +88,12 @@ class FixedSite(FixedCluster):
         self[-1].mdir = None
         return self
 
+    def use_both_types(self) -> 'FixedSite':
+        """Each node also has the SSD `ssd`."""
+        for node in self.nodes:
+            node.options += [f'-dir={node.data},{self.root}/{node.name}/ssd', '-volume.disk=hdd,ssd']
+        return self
+
     def named_nbd_gateway(self, name):
         gateway = self.nbd_gateway('-lease=2s')
         gateway.address = (HOST, NBD_PORTS[name])
