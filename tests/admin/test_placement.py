@@ -1,25 +1,31 @@
 #!/usr/bin/env python3
-"""Derived collections: their names, and virtual disks whose bytes stay on the disk type that they name.
+"""Derived collections: their names, earlier releases, and tenants whose bytes stay on the disk type that they name.
 sim: yes
 tier: slow"""
+import contextlib
 import json
 import os
 import pathlib
 import shutil
 import sys
+import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
+from kit.backup.site import advice_in
 from kit.checks import Checks, arguments, run_cases
 from kit.client import ask
+from kit.fs.faults import DrivenMount
 from kit.fs.servers import FsGateway
 from kit.manual import commands
 from kit.nbd import Disks, Gateway, Registers
-from kit.placement import MixedDisks, files_with, marked, types_with
+from kit.node import empty_directory
+from kit.placement import MixedDisks, files_with, mark_of, marked, types_with
 from kit.release import released_program
 from kit.room.layout import Shape, ShapedCluster
 from kit.s3.servers import S3Gateway
 from kit.system import run, temp_dir
-from kit.wait import eventually
+from kit.vdisk.history import wait_readable
+from kit.wait import PATIENCE_S, eventually
 
 KIB, MIB = 1 << 10, 1 << 20
 FAST, WITHOUT_DERIVED = 'dfs-data@fast', '89539989'
@@ -56,7 +62,13 @@ def names_and_settings_are_checked(c):
         for name, text in [('dfs-data@slow', 'has no policy'), ('s3@x', 'is not for disks'), ('\x01' * 200, 'is not for disks')]:
             rejects(c, s, f'{text}; valid names: dfs-data, {FAST}.', 'nbd', 'create', 'vm', '-size=1m', '-collection=' + name)
         rejects(c, s, 'valid names', 'nbd', 'set', 'plain', '-collection=dfs-log')
-        rejects(c, s, 'holds data of', 'collection', 'rm', FAST)
+        rejects(c, s, 'cannot be removed', 'collection', 'rm', FAST)
+        rejects(c, s, 'there is no collection', 'collection', 'rm', 'dfs-data@typo')
+        s.set_policy('s3@y', '-disk=ssd', '-replication=002', '-coldDisk=hdd', '-coldAfter=1d', '-code=2+1')
+        status, said = s.tool('collection', 'rm', 's3@y')
+        c.ok('the removal of an unused one is rejected with advice', status == 1 and len(advice_in(said)) == 1, said)
+        c.equal('which can be followed', run([o.dfs, *advice_in(said)[0]])[0], 0)
+        c.ok('and removes the policy', 's3@y' not in s.must('collection', 'ls'))
         statuses = [ask(s[0].master, f'/col/policy?collection=fs@{i}&disk=ssd&apply=true', 'POST')[0] for i in range(255)]
         c.equal('the 257th name is rejected', statuses, [200] * 254 + [409])
         said = Registers(s).call('choose', kind=3, collection='fs@none')['error']
@@ -197,6 +209,142 @@ def a_full_collection_frees_only_its_own_space(c):
         c.ok('an unused disk is cleaned', eventually(lambda: disks.info('second')['StoredBytes'] < stored - 2 * MIB), s.describe())
 
 
+def a_disk_also_frees_the_collection_that_it_has_left(c):
+    with ShapedCluster(o.dfs, Shape([('r1', 48)], '000', 'ssd')).up() as s, Gateway(o.dfs, s.masters, ['-loops=1']).start() as gateway:
+        disks = Disks(o.dfs, s.masters)
+
+        def fill(name, mib):
+            disks.must('create', name, '-size=1g', '-collection=' + FAST)
+            with gateway.connect(name) as guest:
+                guest.write_many(0, marked(name, MIB), mib, depth=2)
+                guest.disconnect()
+            disks.must('release', name)
+        s.must('collection', 'set', FAST, '-disk=ssd')
+        disks.must('create', 'empty', '-size=1g', '-collection=' + FAST)
+        disks.must('set', 'empty', '-collection=none')
+        disks.must('rm', 'empty')
+        fill('first', 24)
+        disks.must('set', 'first', '-collection=none')
+        disks.must('rm', 'first')
+        s[0].restart()
+        s.wait('the masters', lambda: disks.run('ls')[0] == 0)
+        fill('second', 24)
+        c.equal('which disks are still in the trash', [disks.trash('undo', f'nbd://{x}')[0] == 0 for x in ('empty', 'first')], [True, False])
+
+        with gateway.connect('second') as guest:
+            for at in range(0, 24 * MIB, MIB):
+                guest.trim(at, MIB // 4)
+            guest.disconnect()
+        disks.must('release', 'second')
+        disks.must('set', 'second', '-collection=none')
+        stored = disks.info('second')['StoredBytes']
+        fill('third', 12)
+        c.ok('a disk that has left is cleaned', eventually(lambda: disks.info('second')['StoredBytes'] < stored - 2 * MIB), s.describe())
+        c.equal('its blocks', read(gateway, 'second', MIB)[MIB // 4:].count(mark_of('second')), 3 * MIB // 4 // 64)
+
+
+class Tenants(contextlib.ExitStack):
+    """The gateways of a cluster that has a bucket, a subvolume and a disk of each name in TYPES."""
+    TYPES = {'fast': 'ssd', 'slow': 'hdd'}
+    KINDS = 's3', 'fs', 'dfs-data'
+
+    def __init__(self, s, dfs=None):
+        super().__init__()
+        dfs = dfs or o.dfs
+        self.s, self.disks = s, Disks(dfs, s.masters)
+        self.nbd = self.enter_context(Gateway(dfs, s.masters, ['-loops=1']).start())
+        self.s3 = self.enter_context(S3Gateway(dfs, s.masters, ['-partitions=1']).up())
+        self.fs = self.enter_context(FsGateway(dfs, s.masters).up())
+
+    def create(self):
+        self.fs.create('team')
+        for name, disk_type in self.TYPES.items():
+            for kind in self.KINDS:
+                self.s.set_policy(f'{kind}@{name}', f'-disk={disk_type}')
+            self.s3.must('s3', 'bucket', name, f'-collection=s3@{name}')
+            self.fs.create(f'team/{name}', f'-collection=fs@{name}')
+            self.disks.must('create', name, '-size=64m', f'-collection=dfs-data@{name}')
+
+    @contextlib.contextmanager
+    def mounted(self):
+        mount = DrivenMount(self.s, 'team', None)
+        self.callback(mount.abort)
+        mount.up()
+        yield mount.connect()
+        mount.abort()
+
+    def write(self, number):
+        with self.mounted() as calls:
+            for name in self.TYPES:
+                self.s3.client().put(name, str(number), marked(f's3 {name}', 400 * KIB)).must()
+                calls.write_file(f'{name}/{number}', marked(f'fs {name}', 400 * KIB))
+                write(self.nbd, name, f'dfs-data {name}', number * 2 * MIB)
+                self.disks.must('release', name)
+
+    def misplaced(self):
+        found = {(kind, name): types_with(self.s, f'{kind} {name}') for kind in self.KINDS for name in self.TYPES}
+        return {tenant: types for tenant, types in found.items() if types != {self.TYPES[tenant[1]]}}
+
+    def contents(self):
+        with self.mounted() as calls:
+            return [(self.s3.client().get(name, '0').body, calls.read_file(f'{name}/0'), read(self.nbd, name, MIB)) for name in self.TYPES]
+
+
+def derived_volumes(server):
+    return {path.stem.rpartition('_')[0] for path in server.dats().values() if '@' in path.name}
+
+
+def all_tenants_stay_on_their_disks(c):
+    """Every service's volumes go through a vacuum, a repair, a balance, a drain and a full restore."""
+    backup = temp_dir()
+    with MixedDisks(o.dfs, master_options=['-repairDelay=1s']).up() as s, Tenants(s) as t:
+        everything = {f'{kind}@{name}' for kind in t.KINDS for name in t.TYPES}
+        t.create()
+        t.write(0)
+        t.write(1)
+        contents = t.contents()
+        c.equal('misplaced at first', t.misplaced(), {})
+        s.must('vacuum', '-garbageThreshold=0')
+        c.equal('after a vacuum', t.misplaced(), {})
+
+        repaired = set()
+        for lost in s.volume_nodes:
+            if derived_volumes(lost) <= repaired:
+                continue
+            repaired |= derived_volumes(lost)
+            lost.kill()
+            s.wait('the repair', lambda: all(len(x['Full']) == 2 and lost.volume not in x['Full'] for x in s.sets().values()))
+            c.equal(f'after the loss of {lost}', t.misplaced(), {})
+            for directory in lost.disks:
+                empty_directory(directory)
+            lost.start()
+            s.converge()
+        c.equal('the collections that were repaired', repaired, everything)
+
+        for server in s.volume_nodes[:4]:
+            s.must('volume', 'drain', server.volume)
+        s.wait('the drains', lambda: not any(server.dats() for server in s.volume_nodes[:4]), explain=s.status_text)
+        c.equal('after drains', t.misplaced(), {})
+        for server in s.volume_nodes[:4]:
+            s.must('volume', 'drain', '-cancel', server.volume)
+        said = s.must('balance', '-apply', '-wait')
+        s.converge()
+        balanced = set().union(*map(derived_volumes, s.volume_nodes[:4]))
+        c.ok('the balance moves volumes of both types', {x.partition('@')[2] for x in balanced} == set(t.TYPES), (balanced, said))
+        c.equal('after it', t.misplaced(), {})
+        s.must('backup', backup)
+
+    with MixedDisks(o.dfs) as s:
+        status, said = run([o.dfs, 'restore', backup, f'-dir={next(iter(s.volume_nodes[0].disks))}', f'-mdir={s[0].mdir}'])
+        c.ok('the full restore, to one HDD', status == 0, said)
+        wait_readable(s.up(0))
+        with Tenants(s) as t:
+            s.wait('the saved policies to move the volumes', lambda: time.sleep(5) or not t.misplaced(), 20 * PATIENCE_S, t.misplaced)
+            c.ok('the contents', t.contents() == contents)
+            t.write(2)
+            c.equal('misplaced after new writes', t.misplaced(), {})
+
+
 def journals_must_cover_the_strongest_collection(c):
     with MixedDisks(o.dfs, servers=3).up() as s:
         disks = Disks(o.dfs, s.masters)
@@ -241,6 +389,59 @@ def older_nodes_are_kept_away(c):
         c.equal('which keeps its collection', disks.ls()['Disks'][0]['Collection'], FAST)
 
 
+def a_downgrade_works_until_the_first_use(c):
+    old = released_program(WITHOUT_DERIVED)
+    with MixedDisks(o.dfs, servers=2).up() as s:
+        with Tenants(s) as t:
+            t.fs.create('team', '-collection=none')
+            for name in t.TYPES:
+                t.s3.must('s3', 'bucket', name, '-collection=s3')
+                t.s3.must('s3', 'bucket', name, '-collection=none', '-storageClass=STANDARD_IA')
+                t.fs.create(f'team/{name}', '-collection=none')
+                t.disks.must('create', name, '-size=64m', '-collection=dfs-data')
+            t.write(0)
+            for words in ['s3', 'bucket', 'fast'], ['fs', 'set', 'team/fast'], ['nbd', 'set', 'fast']:
+                s.must(*words, '-collection=none')
+                rejects(c, s, 'valid names', *words, f'-collection={FAST}')
+            s.set_policy('s3', '-disk=hdd', '-coldDisk=none')
+            contents = t.contents()
+        c.equal('exit statuses', s.end(), {})
+        for node in *s.nodes, *s.volume_nodes:
+            node.dfs = old
+        with Tenants(s.up(), old) as t:
+            c.ok('release 0.5.0 reads everything', t.contents() == contents)
+            t.write(1)
+        c.ok('and is healthy', eventually(lambda: run([old, 'status', f'-master={s.masters}'])[0] == 0))
+
+
+def an_older_backup_copies_everything_and_fails(c):
+    backup = pathlib.Path(temp_dir())
+    with MixedDisks(o.dfs, servers=2).up() as s, Tenants(s) as t:
+        t.create()
+        t.write(0)
+        status, said = run([released_program(WITHOUT_DERIVED), 'backup', f'-master={s.masters}', backup], PATIENCE_S)
+        c.ok('it does not report success', status == 1, said)
+        c.equal('the collections', {p.stem.rpartition('_')[0] for p in backup.glob('*@*.dat')}, derived_volumes(s.volume_nodes[0]))
+        c.ok('this version completes that backup', (result := s.tool('backup', str(backup)))[0] == 0, result)
+        c.ok('no pin stays', eventually(lambda: not t.disks.info('fast')['Snapshots']), t.disks.info('fast'))
+
+
+def an_imported_collection_keeps_its_blobs(c):
+    with MixedDisks(o.dfs, servers=1, master_options=['-defaultReplication=000']).up(0) as s:
+        fid = s.put(b'a blob', '000', 'collection=photos')
+        s.end()
+        empty_directory(s[0].mdir)
+        for path in pathlib.Path(s.volume_nodes[0].directory).glob('*/photos_*'):
+            path.rename(path.with_name(path.name.replace('photos', 's3@x')))
+        with S3Gateway(o.dfs, s.up(0).masters, ['-partitions=1']).up() as gateway:
+            gateway.client().create_bucket('pail')
+            gateway.client().put('pail', 'k', marked('object', 100 * KIB)).must()
+            s.wait_told("Collection 's3@x' has no policy")
+            rejects(c, s, 'cannot be removed', 'collection', 'rm', 's3@x')
+            said = s.tool('s3', 'check', '-repair')[1]
+            c.ok('a check deletes no blob', s.volume_nodes[0].read(fid) == b'a blob', said)
+
+
 def the_guide_works(c):
     with MixedDisks(o.dfs, master_options=['-defaultReplication=002']).up() as s:
         directory = temp_dir()
@@ -261,6 +462,8 @@ def the_guide_works(c):
 o = arguments(__doc__)
 checks = Checks()
 run_cases(checks, [names_and_settings_are_checked, disks_stay_on_their_disk_type, another_collection_gets_only_new_data,
-                   a_full_collection_frees_only_its_own_space, journals_must_cover_the_strongest_collection,
-                   older_nodes_are_kept_away, the_guide_works])
+                   a_full_collection_frees_only_its_own_space, a_disk_also_frees_the_collection_that_it_has_left,
+                   all_tenants_stay_on_their_disks, journals_must_cover_the_strongest_collection, older_nodes_are_kept_away,
+                   a_downgrade_works_until_the_first_use, an_older_backup_copies_everything_and_fails,
+                   an_imported_collection_keeps_its_blobs, the_guide_works])
 checks.done()

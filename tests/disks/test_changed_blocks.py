@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
-"""The dirty bitmap: for random histories with trims, clones, rollbacks and growth, a full export plus the changed blocks equals the later
-snapshot.  SEEDS=N runs more histories.
+"""The dirty bitmap: for random histories with trims, clones, rollbacks, growth and changes of the collection, a full export plus the
+changed blocks equals the later snapshot.  SEEDS=N runs more histories.
 sim: yes"""
 import os
 import pathlib
@@ -13,6 +13,7 @@ from kit.checks import Checks, arguments, run_cases, seed_of
 from kit.cluster import ReplicaCluster
 from kit.nbd import (BLOCK, BLOCK_STATUS, OPT_LIST_META_CONTEXT, OPT_SET_META_CONTEXT, OPT_STRUCTURED_REPLY, REQ_ONE, Disks, Gateway,
                      Rejected, with_length)
+from kit.placement import CollectionDraws
 from kit.system import temp_dir
 
 o = arguments(__doc__)
@@ -61,6 +62,7 @@ def change(name, content, rng):
 def an_export_and_the_changed_blocks_give_the_later_snapshot(c, seed):
     rng, directory, name = random.Random(seed), pathlib.Path(temp_dir()), f'h{seed}'
     heads, snapshots, clean_bytes = {name: bytearray(SIZE)}, {}, 0
+    draws = CollectionDraws(o.dfs, seed)
     disks.create(name, SIZE)
     for step in range(10):
         action = rng.choice(['write', 'write', 'clone', 'rollback', 'grow']) if snapshots else 'write'
@@ -76,6 +78,7 @@ def an_export_and_the_changed_blocks_give_the_later_snapshot(c, seed):
             disks.must('resize', name, str(len(heads[name])))
         if action in ('clone', 'rollback'):
             heads[name] = bytearray(snapshots[source])
+        draws.redraw_disk(s, disks, name)
         change(name, heads[name], rng)
         disks.snapshot(f'{name}@s{step}')
         snapshots[f'{name}@s{step}'] = bytes(heads[name])

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """Disks, snapshots and clones are removed in random order, by commands that are killed, and in a full cluster.  The survivors keep their
-contents, and the others leave no needle.
+contents, and the others leave no needle in any of the collections that they have drawn.
 sim: yes"""
 import contextlib
 import glob
@@ -13,6 +13,7 @@ sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases, seed_of
 from kit.cluster import ReplicaCluster
 from kit.nbd import BLOCK, Disks, Gateway, Registers, live_needles
+from kit.placement import CollectionDraws
 from kit.vdisk.history import journal_command, journal_needles, leaked_needles
 from kit.vdisk.interruption import run_through_proxy, run_until_response
 from kit.wait import PATIENCE_S, eventually
@@ -55,7 +56,7 @@ def differing(gateway, contents):
 
 
 def removal_in_random_order(c, seed):
-    rng, contents = random.Random(seed), {}
+    rng, draws, contents = random.Random(seed), CollectionDraws(o.dfs, seed), {}
 
     def add(number):
         snapshots, writable = [x for x in contents if '@' in x], [x for x in contents if '@' not in x]
@@ -70,6 +71,7 @@ def removal_in_random_order(c, seed):
             name = rng.choice(writable[-2:])
             disks.snapshot(f'{name}@s{number}')
             contents[f'{name}@s{number}'] = bytes(contents[name])
+        draws.redraw_disk(s, disks, name)
         change(gateway, name, contents[name], rng)
         if rng.random() < 0.3:
             disks.must('release', name)

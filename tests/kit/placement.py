@@ -12,6 +12,7 @@ import random
 
 from kit.erasure.cluster import CodedCluster
 from kit.erasure.files import shard_files
+from kit.system import run
 
 MARK_BYTES = 16
 
@@ -24,6 +25,27 @@ def marked(tag, size, rng=random):
     """Bytes of which every 80 contain the tag's mark, so that it survives being cut into blocks or shards."""
     unit = mark_of(tag) + rng.randbytes(3 * MARK_BYTES)
     return (unit * (size // len(unit) + 1))[:size]
+
+
+class CollectionDraws:
+    """Draws values of -collection.  Its generator is its own, so a seed keeps the rest of its test."""
+
+    def __init__(self, dfs, seed):
+        self.dfs, self.rng = dfs, random.Random(f'collections {seed}')
+
+    def draw(self, s, base):
+        """Gives a derived collection a policy in the cluster `s`."""
+        def set_policy():
+            return run([self.dfs, 'collection', 'set', collection, '-disk=hdd', '-wait=false', f'-master={s.masters}'])
+        collection = self.rng.choice(['none', f'{base}@a', f'{base}@b'])
+        if collection != 'none':
+            s.wait('the policy', lambda: set_policy()[0] == 0, explain=set_policy)
+        return collection
+
+    def redraw_disk(self, s, disks, name):
+        """Sometimes gives the disk another collection."""
+        if self.rng.random() < 0.4:
+            disks.must('set', name, '-collection=' + self.draw(s, 'dfs-data'))
 
 
 def files_with(s, tag, with_log=False):

@@ -2,8 +2,8 @@
 service even if a command has failed, and follows the advice that dfs prints.
 
 The rule: whenever the status is healthy, every name reads back, unless the operator has accepted a loss that covers it.  The cluster then also
-accepts writes.  No blob that was deleted before the backup is back, although the servers have run out of slots.  New data may go
-to derived collections, and an object must lie in the one that its bucket names."""
+accepts writes.  No blob that was deleted before the backup is back, although the servers have run out of slots.  New data must lie in the
+collections that were drawn for it (placed_cluster.py)."""
 import collections
 import itertools
 import pathlib
@@ -13,9 +13,11 @@ import time
 
 from kit import dat
 from kit.advice import AdvisedOperator
-from kit.backup.site import BUCKET, KINDS, GatewayCluster, loss_option, new_backup_path, remove_volumes
+from kit.backup.placed_cluster import PlacedCluster
+from kit.backup.site import KINDS, GatewayCluster, loss_option, new_backup_path, remove_volumes
 from kit.client import ask
 from kit.node import empty_directory
+from kit.placement import CollectionDraws
 from kit.system import temp_dir
 
 JOURNAL_KINDS = ('object', 'disk', 'file system')
@@ -28,20 +30,22 @@ def depends_on(name, volume_id, collection):
     if name.kind == 'blob':
         return dat.volume_of(name.text) == volume_id
     base = collection.partition('@')[0]
-    return base in ('dfs-log', 'dfs-data') or (base, name.kind) == ('s3', 'object')
+    return base in ('dfs-log', 'dfs-data') or (base, name.kind) in (('s3', 'object'), ('fs', 'file system'))
 
 
 class Operator(AdvisedOperator):
     """`names` must be readable in `site`, and the blobs in `deleted` must not.  `states` are copies of the backup after each complete run."""
 
-    def __init__(self, dfs, seed):
+    def __init__(self, dfs, seed, draws_collections=True):
         self.dfs, self.rng, self.numbers = dfs, random.Random(seed), itertools.count()
+        self.draws = CollectionDraws(dfs, seed) if draws_collections else None
         self.site, self.names, self.deleted = None, [], []
         self.collections, self.sites = {}, []
         self.backup, self.backup_options, self.states = None, [], []
 
     def new_site(self, count=None):
-        self.sites.append(GatewayCluster(self.dfs, count or self.rng.choice([1, 1, 3])))
+        count = count or self.rng.choice([1, 1, 3])
+        self.sites.append(PlacedCluster(self.dfs, count, self.draws) if self.draws else GatewayCluster(self.dfs, count))
         for node in self.sites[-1].nodes:
             node.options.append(f'-volume.max={SLOTS}')
         return self.sites[-1]
@@ -54,15 +58,6 @@ class Operator(AdvisedOperator):
                 self.names.append(self.site.create(kind, next(self.numbers)))
             except (RuntimeError, OSError) as e:
                 self.fail(f'no {kind} can be created: {str(e)[:2000]}')
-            if kind == 'object' and not self.site.is_in_named_collection(self.names[-1]):
-                self.fail(f'the object {self.names[-1].text} is not in the collection of its bucket')
-
-    def draw_collection(self, base):
-        """A value for -collection."""
-        collection = self.rng.choice(['none', f'{base}@a', f'{base}@b'])
-        if collection != 'none':
-            self.site.wait('the policy', lambda: self.site.run('collection', 'set', collection, '-disk=hdd')[0] == 0)
-        return collection
 
     def back_up(self):
         def run():
@@ -86,7 +81,6 @@ class Operator(AdvisedOperator):
 
     def work(self):
         self.backup, self.backup_options, self.states = new_backup_path(), self.rng.choice([[], ['-keep=1d']]), []
-        self.site.must('s3', 'bucket', BUCKET, '-collection=' + self.draw_collection('s3'))
         self.write(KINDS)
         if len(self.site.nodes) == 3 and self.rng.random() < 0.7:
             for collection in 's3', 'dfs-log', 'dfs-data':

@@ -1,7 +1,6 @@
 """A cluster with every kind of named data, and what an operator does to it, for the tests of restores."""
 import collections
 import contextlib
-import json
 import os
 import pathlib
 import random
@@ -110,9 +109,13 @@ class GatewayCluster(Cluster):
 
     # ---- data ----
 
+    @staticmethod
+    def text_and_content(number):
+        return f'n{number}', random.Random(number).randbytes(25 * BLOCK)
+
     def create(self, kind, number):
         """Returns a Name.  A file system stays empty."""
-        text, content = f'n{number}', random.Random(number).randbytes(25 * BLOCK)
+        text, content = self.text_and_content(number)
         if kind == 'blob':
             text = self.put(content, '', f'collection=c{number % 2}')
         elif kind == 'object':
@@ -123,12 +126,6 @@ class GatewayCluster(Cluster):
         else:
             self.must('fs', 'create', text)
         return Name(kind, text, content)
-
-    def is_in_named_collection(self, name):
-        """Whether the content of an object is in the collection that the bucket names now."""
-        collection = json.loads(self.must('s3', 'bucket', BUCKET, '-json'))['Collection'] or 's3'
-        return any(name.content in path.read_bytes() for node in self.nodes for path in node.dats().values()
-                   if path.name.startswith(collection + '_'))
 
     def create_all(self, first_number=0):
         return [self.create(kind, number) for number, kind in enumerate(KINDS, first_number)]
