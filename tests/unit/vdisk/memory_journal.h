@@ -100,6 +100,7 @@ static struct {
 
     bool is_full, lacks_lease, stalls_reads, stalls_blobs;
     uint64_t room_bytes;    /* that the masters report; 0: unknown */
+    uint64_t earlier_through; /* not 0: the needles up to this checkpoint are in a full collection */
     uint32_t reserve_blobs; /* the optional ones that a full store still accepts */
     uint32_t flips_per_mille; /* of the reads without verification, and of those from the cache */
     uint64_t appends, reads, verified_reads, cache_reads, blob_bytes;
@@ -624,6 +625,18 @@ bool journal_tail_is_long(const struct journal *j)
 struct space_state journal_space_state(const struct journal *j)
 {
     return (struct space_state){.room_bytes = journal_room_bytes(j)};
+}
+
+struct space_state journal_earlier_space(const struct journal *j)
+{
+    (void)j;
+    return (struct space_state){.room_bytes = store.earlier_through != 0 ? 0 : UINT64_MAX};
+}
+
+uint64_t journal_earlier_through(const struct journal *j)
+{
+    (void)j;
+    return store.earlier_through;
 }
 
 struct pin_terms journal_pin_terms(const struct journal *j)

@@ -455,6 +455,22 @@ static void the_cleaner_follows_the_free_space(void **state)
     finish();
 }
 
+static void a_full_earlier_collection_counts_only_with_segments_there(void **state)
+{
+    struct disk *d = begin_with_waste(20, false);
+
+    (void)state;
+    store.earlier_through = 1;
+    let_time_pass(5);
+    assert_true(report_of(d).usage.stored_bytes > 40 * MIB);
+    store.earlier_through = d->journal->checkpoint;
+    let_time_pass(20);
+    assert_in_range(report_of(d).usage.stored_bytes, 32 * MIB, 34 * MIB + MIB / 2);
+    check_disk(d);
+    check_needles(d);
+    finish();
+}
+
 static void cleaning_in_a_full_store_frees_more_than_it_takes(void **state)
 {
     struct disk *d = begin_with_waste(21, false);
@@ -785,6 +801,7 @@ int main(void)
         cmocka_unit_test(a_cancelled_write_without_a_record_has_no_effect),
         cmocka_unit_test(the_cleaner_bounds_the_space),
         cmocka_unit_test(the_cleaner_follows_the_free_space),
+        cmocka_unit_test(a_full_earlier_collection_counts_only_with_segments_there),
         cmocka_unit_test(cleaning_in_a_full_store_frees_more_than_it_takes),
         cmocka_unit_test(a_reserve_without_room_is_tried_ever_more_rarely),
         cmocka_unit_test(a_full_store_does_not_clean_what_a_snapshot_keeps),
