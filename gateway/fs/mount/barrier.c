@@ -140,7 +140,9 @@ static bool may_be_protected(const struct operation *op, const struct open_file 
         return true;
     uint32_t session = m->options.callers->session_of(b->thread);
 
-    return session != 0 && session != b->owner_session && writers_may_include(m, f, session);
+    if (session == 0) /* it has ended, as a killed daemon has by now */
+        session = op->handle->closing_session;
+    return session != b->owner_session && writers_may_include(m, f, session);
 }
 
 void barrier_await(struct barrier *b, uint32_t thread, uint32_t owner_session, operation_step *resume)

@@ -438,8 +438,10 @@ void mount_close(struct mount *m, struct mount_request *r, struct mount_handle *
     leased_names_note_request(&m->names, r->thread);
     r->is_close = true;
     h->was_closed = true;
-    if (m->options.callers != NULL && !LIST_EMPTY(&h->vnode->file->lock_owners))
+    if (m->options.callers != NULL && !LIST_EMPTY(&h->vnode->file->lock_owners)) {
         h->closing_process = m->options.callers->process_of(r->thread);
+        h->closing_session = m->options.callers->session_of(r->thread);
+    }
     if (!may_have_locks && (!h->is_writable || INJECTED(FS_BUG_CLOSE_DOES_NOT_WAIT))) {
         r->done(r, 0);
         return;
