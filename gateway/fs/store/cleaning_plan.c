@@ -151,19 +151,24 @@ static int find_group(struct fs_txn *t, struct fs_cleaning_pass *p, const struct
     return 0;
 }
 
+static int load_needle(struct fs_txn *t, const struct fs_node *n, struct fid fid, struct fs_needle *out)
+{
+    struct row_key k;
+    struct bytes value;
+    struct bytes key = fs_needle_key(&k, n->row->content, &fid);
+    int rc = map_get(t->rows.map, key, &value);
+
+    return rc != 0 ? rc : fs_needle_decode(&t->arena, key, value, out);
+}
+
 static int judge_needle(struct fs_txn *t, const struct fs_cleaning_pass *p, const struct fs_node *n, struct fid fid,
                         bool *is_chosen)
 {
-    struct row_key k;
     struct fs_needle needle;
-    struct bytes value;
 
     if (!precedes(&p->after, &fid) || precedes(&p->last, &fid))
         return 0;
-    struct bytes key = fs_needle_key(&k, n->row->content, &fid);
-    int rc = map_get(t->rows.map, key, &value);
-    if (rc == 0)
-        rc = fs_needle_decode(&t->arena, key, value, &needle);
+    int rc = load_needle(t, n, fid, &needle);
     if (rc == 0)
         *is_chosen = is_victim(t, p, n, needle.row);
     return rc;
@@ -352,9 +357,25 @@ static bool should_join(const Fs__Extent *a, const Fs__Extent *b)
            max_u64(a->length, b->length) < SMALL_EXTENT_BYTES;
 }
 
+/* Marks the needles of the layout, by Extent.needle, that a pin keeps whose budget permits no copy. */
+static int find_spared(struct fs_txn *t, const struct fs_node *n, const Fs__Layout *layout, uint64_t spared_through,
+                       bool *is_spared)
+{
+    for (size_t i = 0; spared_through != 0 && i < layout->n_needles; i++) {
+        struct fs_needle needle;
+        int rc = load_needle(t, n, fs_needle_fid(layout->needles[i]), &needle);
+
+        if (rc != 0)
+            return rc;
+        is_spared[1 + i] = fs_txn_born(t, fs_scope_of(n->inode->subvolume), needle.row) <= spared_through;
+    }
+    return 0;
+}
+
 /* Pins keep the old needles, so the copies count against their budget.  DFS_ENOTFOUND: there is no further step. */
 static int step_defragmenting(struct fs_txn *t, struct fs_fragmented_file *f)
 {
+    bool is_spared[1 + FS_LAYOUT_EXTENTS_MAX] = {false};
     bool is_chosen[FS_LAYOUT_EXTENTS_MAX] = {false};
     Fs__Layout *layout;
     struct fs_node *n;
@@ -371,13 +392,16 @@ static int step_defragmenting(struct fs_txn *t, struct fs_fragmented_file *f)
 
     if (n->inode->links == 0 || fs_space_is_low(t, c) || fs_placement_is_avoided(t, c->name))
         return DFS_ENOTFOUND;
-    if (terms_of(t, c).spared_through != 0)
-        return DFS_ENOTFOUND;
     rc = fs_content_layout(t, n, f->offset, FS_LAYOUT_EXTENTS_MAX, &layout);
+    if (rc == 0)
+        rc = find_spared(t, n, layout, terms_of(t, c).spared_through, is_spared);
     if (rc != 0)
         return rc;
     for (size_t i = 1; i < layout->n_extents; i++) {
-        if (should_join(layout->extents[i - 1], layout->extents[i])) {
+        const Fs__Extent *before = layout->extents[i - 1];
+        const Fs__Extent *after = layout->extents[i];
+
+        if (should_join(before, after) && !is_spared[before->needle] && !is_spared[after->needle]) {
             is_chosen[i - 1] = true;
             is_chosen[i] = true;
         }

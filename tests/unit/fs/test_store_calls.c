@@ -420,6 +420,18 @@ static void a_fragmented_file_is_left_while_pins_forbid_copies(void **state)
     assert_int_equal(planned_bytes(), 30000);
 }
 
+static void a_fragmented_file_that_is_newer_than_the_pins_is_rewritten(void **state)
+{
+    struct pin_terms older_pin = {.newest = memory_map.commits, .spared_through = memory_map.commits};
+
+    (void)state;
+    rig.holder.base.space = (struct fs_space){.room_bytes = 1u << 30, .capacity_bytes = UINT64_C(1) << 40, .pins = older_pin};
+    assert_true(older_pin.spared_through > 0);
+    rig_write(file, 0, 100, 300, 100);
+    rig.now_ms += FS_QUIET_MS;
+    assert_int_equal(planned_bytes(), 30000);
+}
+
 static void report_scan(void)
 {
     assert_int_equal(RIG_CALL(GET_INODE, GetInode, get_inode, .inode = file, .was_scanned = true)->error, 0);
@@ -549,6 +561,7 @@ int main(void)
         TEST(a_pass_leaves_what_is_pinned_after_it_has_begun),
         TEST(a_fragmented_file_is_rewritten_when_it_is_quiet),
         TEST(a_fragmented_file_is_left_while_pins_forbid_copies),
+        TEST(a_fragmented_file_that_is_newer_than_the_pins_is_rewritten),
         TEST(a_scanned_range_waits_for_room),
         TEST(a_scanned_range_is_rewritten_while_its_file_is_written),
         TEST(a_full_store_accepts_only_what_frees_space_or_is_needed),
