@@ -45,7 +45,9 @@ static uint32_t clients_quarters(const struct pin_budget *b, const struct budget
 {
     if (pin->follows_loan && pin->peak_room_bytes < space_target_bytes(b->sample.space))
         return RECOVERY_QUARTERS;
-    return b->has_first_pins ? FIRST_PINS_QUARTERS : USUAL_QUARTERS;
+    bool has_predecessor = pin->series != 0 ? b->has_snapshot_gone : b->has_other_pin_gone;
+
+    return has_predecessor ? USUAL_QUARTERS : FIRST_PINS_QUARTERS;
 }
 
 /* The clients' share is a part of what they can write. */
@@ -163,7 +165,7 @@ static void note_removal(const struct budget_pin *gone, struct budget_pin *pins,
 
 /* Gives `pins` what is known about them.  Both lists are in the order of their checkpoints, and a new pin follows the
  * others of its checkpoint.  Returns the number of pins that are in both. */
-static uint32_t carry_over(const struct pin_budget *b, struct budget_pin *pins, uint32_t count)
+static uint32_t carry_over(struct pin_budget *b, struct budget_pin *pins, uint32_t count)
 {
     const struct budget_pin *oldest_gone = NULL;
     uint32_t older_count = 0, kept = 0, at = 0;
@@ -174,7 +176,11 @@ static uint32_t carry_over(const struct pin_budget *b, struct budget_pin *pins, 
         if (at < count && is_same(&pins[at], &b->pins[i])) {
             pins[at++] = b->pins[i];
             kept++;
-        } else if (oldest_gone == NULL) {
+            continue;
+        }
+        b->has_snapshot_gone |= b->pins[i].series != 0;
+        b->has_other_pin_gone |= b->pins[i].series == 0;
+        if (oldest_gone == NULL) {
             oldest_gone = &b->pins[i];
             older_count = at;
         }
@@ -202,10 +208,10 @@ void pin_budget_set_pins(struct pin_budget *b, struct budget_pin **pins, uint32_
     uint32_t kept = carry_over(b, *pins, count);
 
     b->are_pins_renewed |= b->has_had_pins && kept < count;
-    if (!b->has_had_pins)
-        b->has_first_pins = b->is_started;
-    else if (kept < b->count)
-        b->has_first_pins = false;
+    if (!b->is_started && count > 0) {
+        b->has_snapshot_gone = true;
+        b->has_other_pin_gone = true;
+    }
     b->has_had_pins |= count > 0;
     b->is_started = true;
     free(b->pins);

@@ -53,7 +53,8 @@ struct pin_budget {
     uint32_t count;
     struct space_sample sample;
     bool is_started, has_had_pins;
-    bool has_first_pins;   /* the holder has seen the journal without pins, and none has gone since */
+    /* Whether a snapshot, or another pin, has gone.  A holder that finds pins at its start assumes both. */
+    bool has_snapshot_gone, has_other_pin_gone;
     bool are_pins_renewed; /* a new pin has followed an earlier one */
     struct space_estimate room, lendable;
     uint64_t copied_under;         /* the checkpoint of the pin that was the newest at the last copy */

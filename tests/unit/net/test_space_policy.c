@@ -135,6 +135,20 @@ static void the_cleaner_gets_half_of_the_room_once_a_pin_has_gone(void **state)
     assert_int_equal(spared_at(0.09), 6);
 }
 
+static void a_backup_does_not_show_that_snapshots_go(void **state)
+{
+    struct budget_pin *backup = calloc(1, sizeof *backup);
+
+    (void)state;
+    assert_non_null(backup);
+    backup->checkpoint = 2;
+    report(0.2);
+    set_pins(0, 1, 0);
+    pin_budget_set_pins(&budget, &backup, 1);
+    set_pins(0, 5, 5);
+    assert_int_equal(spared_at(0.11), 5);
+}
+
 static void the_clients_get_their_share_of_what_they_can_write(void **state)
 {
     (void)state;
@@ -353,6 +367,7 @@ int main(void)
         cmocka_unit_test_setup(a_large_store_keeps_its_trash_while_the_room_lasts, reset),
         cmocka_unit_test_setup(a_pin_that_stays_gets_only_a_part_of_the_room, reset),
         cmocka_unit_test_setup(the_cleaner_gets_half_of_the_room_once_a_pin_has_gone, reset),
+        cmocka_unit_test_setup(a_backup_does_not_show_that_snapshots_go, reset),
         cmocka_unit_test_setup(the_clients_get_their_share_of_what_they_can_write, reset),
         cmocka_unit_test_setup(no_copy_takes_the_last_megabytes, reset),
         cmocka_unit_test_setup(a_rotation_that_frees_nothing_permits_no_further_copies, reset),
