@@ -26,6 +26,7 @@
 #define TICK_MS         1000u
 #define UPDATE_MAX      256u /* grants that one call renews, and that it returns */
 #define CALL_TIMEOUT_MS 30000u
+#define FAILURE_KEPT_MS 30000u
 #define STOP_MS         2000u
 #define STOP_POLL_MS    10u
 
@@ -643,10 +644,19 @@ void grant_target_release(struct grant_target *t)
     t->released_ms = loop_now_ms(t->pool->loop);
 }
 
+/* A failure that no other attempt has followed for so long says nothing about the next upload. */
+static bool is_failing(const struct grant_target *t)
+{
+    return t->failing_since_ms != 0 && loop_now_ms(t->pool->loop) < t->failed_ms + FAILURE_KEPT_MS;
+}
+
 void grant_target_note_failure(struct grant_target *t)
 {
-    if (t->failing_since_ms == 0)
-        t->failing_since_ms = loop_now_ms(t->pool->loop);
+    bool was_failing = is_failing(t);
+
+    t->failed_ms = loop_now_ms(t->pool->loop);
+    if (!was_failing)
+        t->failing_since_ms = t->failed_ms;
 }
 
 /* ---- the pool ---- */
@@ -686,14 +696,14 @@ bool grant_pool_fails_apart(struct grant_pool *p, const char *collection)
 {
     const struct grant_target *t = grant_pool_has_named(p) ? find_target(p, collection) : NULL;
 
-    return t != NULL && t->failing_since_ms != 0;
+    return t != NULL && is_failing(t);
 }
 
 bool grant_pool_is_stalled(struct grant_pool *p, const char *collection)
 {
     const struct grant_target *t = find_target(p, collection);
 
-    return t != NULL && t->failing_since_ms != 0 && loop_now_ms(p->loop) >= t->failing_since_ms + GRANT_STALL_MS;
+    return t != NULL && is_failing(t) && loop_now_ms(p->loop) >= t->failing_since_ms + GRANT_STALL_MS;
 }
 
 static void note_large_claim(struct grant_supply *s, uint32_t bytes)

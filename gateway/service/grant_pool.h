@@ -41,6 +41,7 @@ struct grant_service {
 struct grant_target {
     struct writer *writer;
     uint64_t failing_since_ms; /* from a failed write or assign until a write succeeds; otherwise 0 */
+    uint64_t failed_ms;        /* the last failure */
 
     /* private */
     struct grant_pool *pool;
@@ -117,7 +118,7 @@ void grant_pool_prepare(struct grant_pool *p, const char *collection, uint32_t p
 bool grant_pool_has_id(struct grant_pool *p, const char *collection, uint32_t partition);
 /* Whether writes to the collection are failing, and the pool also serves others, which they should not delay. */
 bool grant_pool_fails_apart(struct grant_pool *p, const char *collection);
-/* Whether the last write or assign in the collection has failed, and none has succeeded for GRANT_STALL_MS. */
+/* Whether the last write or assign in the collection has failed recently, and none has succeeded for GRANT_STALL_MS. */
 bool grant_pool_is_stalled(struct grant_pool *p, const char *collection);
 /* Whether it has lately been asked for another collection than the base. */
 static inline bool grant_pool_has_named(const struct grant_pool *p)
