@@ -9,6 +9,7 @@ struct watched_room {
     struct named_room last;
     uint64_t wanted_ms;
     uint64_t request; /* the value of `requests` when it was last chosen; 0: never */
+    bool has_response;
 };
 
 static const struct collection_room unknown_room = {.free_bytes = UINT64_MAX, .room_bytes = UINT64_MAX, .usable_bytes = UINT64_MAX};
@@ -51,6 +52,13 @@ bool room_watch_get(struct room_watch *w, const char *collection, uint64_t now_m
     return is_new;
 }
 
+bool room_watch_awaits(const struct room_watch *w, const char *collection)
+{
+    const struct watched_room *r = find(w, collection);
+
+    return r != NULL && !r->has_response;
+}
+
 static void forget_unwanted(struct room_watch *w, uint64_t now_ms)
 {
     for (uint32_t i = w->count; i-- > 0;)
@@ -77,7 +85,10 @@ void room_watch_update(struct room_watch *w, const struct named_rooms *reported)
     for (uint32_t i = 0; i < reported->count; i++) {
         struct watched_room *r = find(w, reported->list[i].collection);
 
-        if (r != NULL && reported->list[i].room.smallest_disk_bytes != 0)
+        if (r == NULL)
+            continue;
+        r->has_response = true;
+        if (reported->list[i].room.smallest_disk_bytes != 0)
             r->last.room = reported->list[i].room;
     }
 }

@@ -18,6 +18,8 @@ struct room_watch {
 /* Sets *out to the last report.  Without one, or without memory, its free, room and usable bytes are UINT64_MAX and the
  * rest is 0.  Returns true if the collection is watched only from now on. */
 bool room_watch_get(struct room_watch *w, const char *collection, uint64_t now_ms, struct collection_room *out);
+/* Whether the collection is watched, and no response has named it yet.  That of one without disks brings no room. */
+bool room_watch_awaits(const struct room_watch *w, const char *collection);
 /* Sets *out to the collections that have waited longest for a request. */
 void room_watch_choose(struct room_watch *w, uint64_t now_ms, struct named_rooms *out);
 /* Takes note of a response.  While the masters do not know a room, its last report stays. */

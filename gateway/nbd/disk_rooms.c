@@ -31,7 +31,7 @@ static void end_shortage(struct disk_rooms *r, const char *collection)
 
 struct disk_room disk_rooms_get(struct disk_rooms *r, const char *collection, uint64_t now_ms)
 {
-    struct disk_room out = {.state = r->base};
+    struct disk_room out = {.state = r->base, .is_awaited = r->base.room_bytes == UINT64_MAX};
     struct collection_room room;
 
     if (collection[0] != '\0') {
@@ -40,6 +40,7 @@ struct disk_room disk_rooms_get(struct disk_rooms *r, const char *collection, ui
         if (is_new) /* a shortage from an earlier watch may have ended since */
             end_shortage(r, collection);
         out.state = space_state_of_room(room);
+        out.is_awaited = room_watch_awaits(&r->watch, collection);
     }
     const struct shortage *shortage = find_shortage(r, collection);
 

@@ -10,6 +10,7 @@ struct disk_room {
     struct space_state state;
     uint64_t short_since_ms; /* since when the trash has had to go; otherwise 0 */
     uint64_t full_since_ms;  /* the same for no room at all */
+    bool is_awaited;         /* the room is unknown, and the next response may bring it */
 };
 
 /* Private; begins zeroed. */

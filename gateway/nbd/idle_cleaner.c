@@ -247,9 +247,9 @@ static void make_room_in(struct idle_cleaner *ic, const char *collection, bool h
 {
     struct disk_room room = disk_rooms_get(&ic->rooms, collection, now_ms(ic));
     bool is_short = room.short_since_ms != 0 && now_ms(ic) >= room.short_since_ms + SHORTAGE_MS;
-    bool is_known = room.state.room_bytes != UINT64_MAX; /* otherwise the next round asks for it, and must come soon */
 
-    ic->least_room_bytes = min_u64(ic->least_room_bytes, is_known ? room.state.room_bytes : 0);
+    /* The next round asks for a room that is awaited, and must come soon. */
+    ic->least_room_bytes = min_u64(ic->least_room_bytes, room.is_awaited ? 0 : room.state.room_bytes);
     if (is_short || has_full_disk)
         trash_sweeper_make_room(ic->sweeper, collection);
 }

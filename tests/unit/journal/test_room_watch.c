@@ -42,6 +42,19 @@ static void the_last_known_room_stays_until_nobody_wants_it(void **state)
     room_watch_release(&w);
 }
 
+static void a_collection_without_disks_is_awaited_only_once(void **state)
+{
+    struct room_watch w = {0};
+    struct collection_room room;
+
+    (void)state;
+    get(&w, 1, 0, &room);
+    assert_true(room_watch_awaits(&w, "s3@1"));
+    renew(&w, 0, (struct collection_room){0});
+    assert_false(room_watch_awaits(&w, "s3@1"));
+    room_watch_release(&w);
+}
+
 static void many_collections_take_turns_and_are_bounded(void **state)
 {
     struct room_watch w = {0};
@@ -65,6 +78,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(the_last_known_room_stays_until_nobody_wants_it),
+        cmocka_unit_test(a_collection_without_disks_is_awaited_only_once),
         cmocka_unit_test(many_collections_take_turns_and_are_bounded),
     };
 
