@@ -8,6 +8,7 @@ import os
 import pathlib
 import random
 import shutil
+import subprocess
 import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
@@ -60,8 +61,11 @@ def any_k_shards_are_enough(c):
 
 def the_result_is_printed_as_json(c):
     directory = pathlib.Path(temp_dir(), 'data')
-    status, said = run([o.dfs, 'ec', 'join', '-json', f'-dir={directory}', *(str(x.path) for x in copies())])
-    c.equal('the result', (status, json.loads(said)),
+    paths = [str(x.path) for x in copies()]
+    done = subprocess.run([o.dfs, 'ec', 'join', '-json', f'-dir={directory}', *paths, paths[0]],
+                          capture_output=True, text=True, check=False)
+    c.ok('a skipped file is named on standard error', 'skipping' in done.stderr, done.stderr)
+    c.equal('the result', (done.returncode, json.loads(done.stdout)),
             (0, {'volume': volume_id, 'path': str(directory / DAT), 'blobs': len(WANTED), 'lost': 0}))
 
 

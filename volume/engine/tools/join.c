@@ -1,6 +1,7 @@
 /* dfs ec join: builds an ordinary volume from shard files alone, for when every replica of a coded volume is lost. */
 #include <fcntl.h>
 #include <inttypes.h>
+#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -31,6 +32,7 @@ struct block {
 
 struct join {
     struct console console;
+    bool as_json;
     struct shard_manifest manifest;
     const char *paths[ERASURE_SHARDS_MAX]; /* NULL: the shard was not given */
     int fds[ERASURE_SHARDS_MAX];
@@ -43,6 +45,20 @@ struct join {
     unsigned offset_width;
     uint64_t dat_bytes, joined, lost;
 };
+
+/* Prints a line.  With -json it goes to standard error, because standard output has only the result. */
+__attribute__((format(printf, 2, 3))) static void remark(struct join *j, const char *fmt, ...)
+{
+    FILE *out = j->as_json ? stderr : stdout;
+    va_list ap;
+
+    (void)console_clear(&j->console);
+    va_start(ap, fmt);
+    vfprintf(out, fmt, ap);
+    va_end(ap);
+    fputc('\n', out);
+    fflush(out);
+}
 
 /* ---- the shards ---- */
 
@@ -85,11 +101,11 @@ static int add_shard(struct join *j, const char *path)
         j->manifest = m;
     }
     if (rc != 0) {
-        console_say(&j->console, "skipping '%s', which has no usable manifest: %s", path, dfs_err_text(rc));
+        remark(j, "skipping '%s', which has no usable manifest: %s", path, dfs_err_text(rc));
     } else if (!shard_manifest_same_set(&m, &j->manifest)) {
         status = console_error(&j->console, "'%s' and '%s' belong to different shard sets", j->first_path, path);
     } else if (j->paths[m.shard] != NULL) {
-        console_say(&j->console, "skipping '%s', which is shard %u, as is '%s'", path, m.shard, j->paths[m.shard]);
+        remark(j, "skipping '%s', which is shard %u, as is '%s'", path, m.shard, j->paths[m.shard]);
     } else {
         if (j->manifest.table == NULL)
             try_block_crcs(j, fd);
@@ -200,7 +216,7 @@ static int append_records(struct join *j)
         rc = append_record(j, &stub);
         if (rc == DFS_ECORRUPT) {
             fid_format(&(struct fid){j->manifest.volume_id, stub.cookie, stub.key}, fid);
-            console_say(&j->console, "lost: %s", fid);
+            remark(j, "lost: %s", fid);
             j->lost++;
         } else if (rc != 0) {
             return rc;
@@ -277,7 +293,7 @@ static void print_as_text(struct join *j)
                              "chunk lists or very small files.");
 }
 
-static int join_shards(struct join *j, const char *dir, bool as_json)
+static int join_shards(struct join *j, const char *dir)
 {
     const struct shard_manifest *m = &j->manifest;
     int rc, n = snprintf(j->base, sizeof j->base, "%s/%s%s%" PRIu32, dir, m->collection, m->collection[0] != '\0' ? "_" : "",
@@ -292,7 +308,7 @@ static int join_shards(struct join *j, const char *dir, bool as_json)
     rc = write_volume(j, dir);
     if (rc != 0)
         return console_error(&j->console, "cannot write the volume '%s': %s", j->base, dfs_err_text(rc));
-    if (as_json)
+    if (j->as_json)
         print_as_json(j);
     else
         print_as_text(j);
@@ -314,6 +330,7 @@ int join_main(const struct file_tool_options *o, int argc, char **argv)
         fprintf(stderr, "dfs " TOOL ": %s\n", dfs_err_text(DFS_ENOMEM));
         return 1;
     }
+    j->as_json = o->json;
     j->dat_fd = j->idx_fd = -1;
     status = console_start(&j->console, TOOL);
     for (int i = 0; i < argc && status == 0; i++)
@@ -321,7 +338,7 @@ int join_main(const struct file_tool_options *o, int argc, char **argv)
     if (status == 0 && j->manifest.table == NULL)
         status = console_error(&j->console, "no file has an intact manifest");
     if (status == 0)
-        status = join_shards(j, o->dirs, o->json);
+        status = join_shards(j, o->dirs);
     (void)console_clear(&j->console);
     for (unsigned i = 0; i < ERASURE_SHARDS_MAX; i++)
         if (j->paths[i] != NULL)
