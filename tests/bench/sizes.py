@@ -2,8 +2,8 @@
 """Measures what may grow with the size of a store, and prints the tables of docs/limits.md.  It needs root.
 
 fill_names.c and fill_disk.c fill one `dfs server`, and the real commands then run on it.  Most figures are counts, which other work on the
-machine does not change.  10^7 names take about 5 GB of disk and 3 GiB of memory, and --names 8 ten times as much disk.  The exit status
-says only whether everything could be measured."""
+machine does not change.  10^7 names take about 6 GB of disk, 3 GiB of memory and ten minutes of CPU, and --names 8 ten times as
+much disk and CPU.  The exit status says only whether everything could be measured."""
 import argparse
 import contextlib
 import os
