@@ -50,16 +50,6 @@ int config_init(struct config *c)
     return c->given != NULL ? option_defaults(c) : -1;
 }
 
-const char *config_keep_addresses(struct config *c, const char *list, uint16_t default_port)
-{
-    char *complete = address_list_complete(list, default_port);
-    const char *kept = complete != NULL ? config_keep(c, complete, strlen(complete)) : NULL;
-
-    free(complete);
-    c->names_https |= address_list_has_https(list);
-    return kept;
-}
-
 struct option_origin *config_origin(const struct config *c, const char *name, option_scope scope)
 {
     size_t i = 0;

@@ -83,7 +83,7 @@ bool destination_has_writes(const struct destination *d)
     return d->running_writes > 0 || !TAILQ_EMPTY(&d->queued_writes);
 }
 
-bool destination_is_stalled(const struct mount *m, const struct destination *d)
+static bool destination_is_stalled(const struct mount *m, const struct destination *d)
 {
     bool has_others = m->base.next != NULL;
 

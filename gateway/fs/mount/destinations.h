@@ -19,9 +19,7 @@ struct destination *destination_of(struct mount *m, const struct vnode *v);
 bool destination_is_throttled(const struct mount *m, const struct destination *d);
 /* Whether a needle is being written to it, or waits for that. */
 bool destination_has_writes(const struct destination *d);
-/* Whether the mount has other collections, and none of the writes to this one has ended for MOUNT_OUTAGE_MS. */
-bool destination_is_stalled(const struct mount *m, const struct destination *d);
-/* Whether that is so for any. */
+/* Whether the mount has several collections, and none of the writes to one of them has ended for MOUNT_OUTAGE_MS. */
 bool destinations_have_stalled(const struct mount *m);
 /* Whether it is so for the one that the file's oldest batch goes to. */
 bool file_is_stalled(const struct mount *m, const struct open_file *f);
