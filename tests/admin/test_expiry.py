@@ -158,12 +158,6 @@ def a_server_keeps_a_young_write(c):
             code = expire(server, name, fids[name], True)
             c.ok(what, code != Code.OK and s.wait('a read', lambda: (x := server.read(fids[name])) != 503 and x) == content, code)
 
-        server, = holders(s, fids['behind'])
-        clock.shift(-AGE_DAYS)
-        s.wait('a write', lambda: server.write(fids['behind'], b'new') == 201)
-        clock.shift(0)
-        check_kept('behind', 'a write under a clock that was behind', server, b'new')
-
         server, = holders(s, fids['same'])
         s.wait('a write', lambda: server.write(fids['same'], b'old') in (201, 204))
         check_kept('same', 'a write of the same content', server, b'old')
@@ -177,6 +171,14 @@ def a_server_keeps_a_young_write(c):
         c.equal('one replica is deleted', expire(first, 'between', fids['between'], True), Code.OK)
         s.wait('a write', lambda: second.write(fids['between'], b'new') == 201)
         check_kept('between', 'a write between the deletions of two replicas', second, b'new')
+
+        # A server that has noticed the jump back to the present deletes nothing, so this follows the deletion.
+        server, = holders(s, fids['behind'])
+        clock.shift(-AGE_DAYS)
+        s.wait('a write', lambda: server.write(fids['behind'], b'new') == 201)
+        clock.shift(0)
+        check_kept('behind', 'a write under a clock that was behind', server, b'new')
+
         s.wait('the repair', lambda: first.read(fids['between']) == b'new' and len(s.full(volume_of(fids['between']))) == 2)
 
         fid = fids['racing']
