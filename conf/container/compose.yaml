@@ -2,7 +2,7 @@
 name: dfs
 services:
   dfs:
-    image: dfs:0.5.0
+    image: dfs:0.6.0
     pull_policy: never
     environment:
       DFS_S3: "true"

@@ -31,7 +31,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
         - name: dfs
-          image: dfs:0.5.0 # replace it with the name under which you have pushed the image
+          image: dfs:0.6.0 # replace it with the name under which you have pushed the image
           args: [server, -master=false, -fs] # the gateway relays the contents that this pod stores
           envFrom:
             - secretRef: {name: dfs}

@@ -64,7 +64,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
         - name: dfs
-          image: dfs:0.5.0 # replace it with the name under which you have pushed the image
+          image: dfs:0.6.0 # replace it with the name under which you have pushed the image
           envFrom:
             - secretRef: {name: dfs}
           env:
