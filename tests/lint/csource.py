@@ -3,6 +3,8 @@ import functools
 import re
 
 IDENT = re.compile(r'[A-Za-z_]\w*')
+COMMENT_OR_LITERAL = re.compile(r'''//[^\n]*|/\*.*?\*/|"(?:[^"\\\n]|\\.)*"|'(?:[^'\\\n]|\\.)*[']''', re.S)
+CALL = re.compile(r'(?<![\w.>])(\w+)\s*\(')
 # Words before a parenthesis that name no function.
 NOT_A_NAME = {'if', 'for', 'while', 'switch', 'return', 'sizeof', '__attribute__', '_Atomic', '_Static_assert', '_Alignas',
               'alignof', 'defined', 'typeof', '__typeof__'}
@@ -11,33 +13,12 @@ NOT_A_NAME = {'if', 'for', 'while', 'switch', 'return', 'sizeof', '__attribute__
 @functools.cache
 def strip(text, strings=True):
     """The same text with comments (and the insides of strings) blanked; lines and columns stay where they are."""
-    out, i, n = [], 0, len(text)
-    while i < n:
-        two = text[i:i + 2]
-        if two == '//':
-            end = text.find('\n', i)
-            end = n if end < 0 else end
-        elif two == '/*':
-            end = text.find('*/', i + 2)
-            end = n if end < 0 else end + 2
-        elif text[i] in '"\'':
-            end = i + 1
-            while end < n and text[end] != text[i] and text[end] != '\n':
-                end += 2 if text[end] == '\\' else 1
-            end = min(end + 1, n)
-            if not strings:
-                out.append(text[i:end])
-            else:
-                out.append(text[i] + ' ' * (end - i - 2) + text[i] if end - i >= 2 else text[i:end])
-            i = end
-            continue
-        else:
-            out.append(text[i])
-            i += 1
-            continue
-        out.append(''.join(c if c == '\n' else ' ' for c in text[i:end]))
-        i = end
-    return ''.join(out)
+    def blanked(match):
+        token = match[0]
+        if token[0] == '/':
+            return '\n'.join(' ' * len(line) for line in token.split('\n'))
+        return token[0] + ' ' * (len(token) - 2) + token[0] if strings else token
+    return COMMENT_OR_LITERAL.sub(blanked, text)
 
 
 def without_preprocessor(code):
@@ -80,7 +61,8 @@ def items(text):
     """Functions and prototypes at file scope, in order."""
     code = without_preprocessor(strip(text))
     out, depth, start, opened = [], 0, 0, None
-    for i, c in enumerate(code):
+    for match in re.finditer('[{};]', code):
+        i, c = match.start(), match[0]
         if c == '{':
             if depth == 0:
                 head = code[start:i].strip()
@@ -106,11 +88,15 @@ def _item(code, start, end, statement, body):
     return Item(_name(statement), statement, code.count('\n', 0, start) + 1, code.count('\n', 0, end) + 1, body)
 
 
+@functools.cache
+def _all_calls(text):
+    return [(m.start(), m[1]) for m in CALL.finditer(strip(text))]
+
+
 def calls(text, names):
     """(line, name) of each call, by name, of a function in `names`; members (x->open(), x.open()) are other functions."""
-    code = strip(text)
-    pattern = re.compile(r'(?<![\w.>])(' + '|'.join(names) + r')\s*\(')
-    return [(code.count('\n', 0, m.start()) + 1, m.group(1)) for m in pattern.finditer(code)]
+    is_wanted = re.compile('|'.join(names)).fullmatch
+    return [(text.count('\n', 0, offset) + 1, name) for offset, name in _all_calls(text) if is_wanted(name)]
 
 
 def mixed_initializers(text):

@@ -331,11 +331,12 @@ class Tree:
         return os.path.join(ROOT, self.build, 'dfs')
 
 
+@functools.cache
 def includes(text):
     """(line, '<' or '"', name, whether it depends on an #if) of each; the guard of a header is no condition."""
     out, depth = [], 0
     for i, line in enumerate(csource.strip(text, strings=False).split('\n'), 1):
-        m = re.match(r'\s*#\s*(if|endif|include)\w*\s*(?:([<"])([^">]+)[">])?', line)
+        m = '#' in line and re.match(r'\s*#\s*(if|endif|include)\w*\s*(?:([<"])([^">]+)[">])?', line)
         if m and m.group(3) and m.group(1) == 'include':
             out.append((i, m.group(2), m.group(3), depth > 0))
         elif m and m.group(1) == 'if':
@@ -761,6 +762,7 @@ def check_walls_in_objects(t):
                 yield f'{path}: {name} is inside the engine'
 
 
+@functools.cache
 def knots(t):
     """[(the folder that holds them all, files of which each uses all the others, directly or not)], the largest first.  Calls are
     followed through the whole program, so that folders hide nothing."""
@@ -783,20 +785,24 @@ def told_knots(t):
         print(f'  {folder}: ' + ' '.join(map(os.path.basename, knot)))
 
 
+@functools.cache
+def names_in_tests(t):
+    return {name for path in t.c_files('tests') for name in csource.IDENT.findall(csource.strip(t.text[path]))}
+
+
 def check_unused(t):
     """what is public is called from another file, be it a test or a deliberate bug"""
-    tests = ' '.join(csource.strip(t.text[p]) for p in t.c_files('tests'))
-    tests += ' '.join(bug for p in t.c_files(*MODULES, suffix='.c') for bug in re.findall(r'\bINJECTED\([^;]*;', t.text[p]))
+    bugs = ' '.join(bug for p in t.c_files(*MODULES, suffix='.c') for bug in re.findall(r'\bINJECTED\([^;]*;', t.text[p]))
+    named = names_in_tests(t).union(csource.IDENT.findall(bugs))
     for path, name in called_from_nowhere_else(t):
-        if not re.search(rf'\b{name}\b', tests):
+        if name not in named:
             yield f'{path}: {name}() is called from other files by nobody'
 
 
 def told_for_tests(t):
     """Not wrong, but each should have a reason."""
-    tests = ' '.join(csource.strip(t.text[p]) for p in t.c_files('tests'))
     for path, name in called_from_nowhere_else(t):
-        if re.search(rf'\b{name}\b', tests):
+        if name in names_in_tests(t):
             print(f'    {path}: {name}()')
 
 
