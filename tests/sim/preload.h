@@ -139,6 +139,9 @@ struct descriptor {
 /* Returns the entry of an open descriptor.  It has the kind FD_DEVICE outside the simulation, and for an invalid descriptor. */
 struct descriptor *descriptor_of(int fd);
 
+/* Increases whenever the generation of a descriptor of this process changes. */
+extern uint64_t descriptor_releases;
+
 /* Returns a cleared entry of this kind for a descriptor that was just created.  `fd` may be -1. */
 struct descriptor *descriptor_init(int fd, enum descriptor_kind kind);
 

@@ -20,6 +20,7 @@
 
 static struct descriptor table[DESCRIPTORS_MAX];
 static int table_end;
+uint64_t descriptor_releases;
 
 /* ---- the table ---- */
 
@@ -35,14 +36,13 @@ static struct descriptor *entry_of(int fd)
     return &table[fd];
 }
 
-struct descriptor *descriptor_of(int fd)
+/* It is not inlined, so that the frequent lookup of a known descriptor needs no stack frame. */
+__attribute__((noinline)) static struct descriptor *classify(int fd)
 {
     static __thread struct descriptor untracked __attribute__((tls_model("initial-exec")));
     struct descriptor *d = entry_of(fd);
     struct stat st;
 
-    if (d != NULL && d->kind != FD_UNKNOWN)
-        return d;
     if (d == NULL || REAL(fstat)(fd, &st) == -1) {
         untracked = (struct descriptor){.kind = FD_DEVICE, .generation = d != NULL ? d->generation : 0};
         return &untracked;
@@ -54,6 +54,13 @@ struct descriptor *descriptor_of(int fd)
     else
         d->kind = FD_KERNEL;
     return d;
+}
+
+struct descriptor *descriptor_of(int fd)
+{
+    if (self != NULL && fd >= 0 && fd < table_end && table[fd].kind != FD_UNKNOWN)
+        return &table[fd];
+    return classify(fd);
 }
 
 struct descriptor *descriptor_init(int fd, enum descriptor_kind kind)
@@ -80,11 +87,13 @@ void descriptor_release(int fd)
     if (d->kind == FD_KERNEL && is_simulated())
         wake_kernel_waiters();
     *d = (struct descriptor){.generation = d->generation + 1};
+    descriptor_releases++;
 }
 
 void descriptors_forget(void)
 {
     memset(table, 0, (size_t)table_end * sizeof *table);
+    descriptor_releases++;
 }
 
 bool descriptor_blocks(int fd)

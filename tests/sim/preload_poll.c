@@ -18,7 +18,8 @@ struct interest {
 struct epoll_set {
     struct interest *interests;
     size_t count, capacity;
-    size_t next; /* where the next search begins, so that no descriptor starves */
+    size_t next;       /* where the next search begins, so that no descriptor starves */
+    uint64_t releases; /* descriptor_releases when the interests of closed descriptors were last removed */
 };
 
 static bool is_modelled(const struct descriptor *d)
@@ -26,13 +27,13 @@ static bool is_modelled(const struct descriptor *d)
     return d->kind == FD_SOCKET || d->kind == FD_EVENT || d->kind == FD_TIMER;
 }
 
-static uint32_t modelled_events(const struct descriptor *d)
+static uint32_t modelled_events(const struct descriptor *d, uint32_t wanted)
 {
     if (d->kind == FD_SOCKET)
-        return tcp_events(d->socket);
+        return tcp_events(d->socket, wanted) & (wanted | ALWAYS_REPORTED);
     if (d->kind == FD_EVENT)
-        return POLLOUT | (d->value > 0 ? POLLIN : 0);
-    return d->value <= world->now_ns ? POLLIN : 0;
+        return (POLLOUT | (d->value > 0 ? POLLIN : 0)) & wanted;
+    return d->value <= world->now_ns ? POLLIN & wanted : 0;
 }
 
 /* Makes the next wait end when the descriptor may have changed. */
@@ -40,7 +41,9 @@ static void watch_descriptor(int fd, uint64_t *deadline_ns)
 {
     const struct descriptor *d = descriptor_of(fd);
 
-    if (is_modelled(d) || d->kind == FD_SIGNALS)
+    if (d->kind == FD_SOCKET)
+        watch(tcp_watch_bit(d->socket));
+    else if (is_modelled(d) || d->kind == FD_SIGNALS)
         watch(descriptor_watch_bit(fd));
     else
         self->wakeups.kernel = true;
@@ -75,7 +78,7 @@ static int poll_once(struct pollfd *fds, nfds_t count)
         const struct descriptor *d = descriptor_of(p->fd);
 
         if (is_modelled(d))
-            p->revents = (short)(modelled_events(d) & (uint32_t)(p->events | ALWAYS_REPORTED));
+            p->revents = (short)modelled_events(d, (uint32_t)p->events);
         else if (REAL(poll)(p, 1, 0) <= 0)
             p->revents = 0;
         ready += p->revents != 0;
@@ -173,6 +176,9 @@ void epoll_set_free(struct epoll_set *set)
 
 static void remove_closed(struct epoll_set *set)
 {
+    if (set->releases == descriptor_releases)
+        return;
+    set->releases = descriptor_releases;
     for (size_t i = set->count; i-- > 0;)
         if (descriptor_of(set->interests[i].fd)->generation != set->interests[i].generation)
             set->interests[i] = set->interests[--set->count];
@@ -223,18 +229,23 @@ static int epoll_once(int epoll_fd, struct epoll_set *set, struct epoll_event *o
     int n = 0;
 
     remove_closed(set);
-    for (size_t i = 0; i < set->count && n < max; i++) {
-        struct interest *interest = &set->interests[(set->next + i) % set->count];
+    size_t first = set->count > 0 ? set->next % set->count : 0;
+
+    for (size_t i = first; i < first + set->count && n < max; i++) {
+        struct interest *interest = &set->interests[i < set->count ? i : i - set->count];
         const struct descriptor *d = descriptor_of(interest->fd);
 
         if (!is_modelled(d)) {
             ask_kernel = true;
             continue;
         }
-        uint32_t events = modelled_events(d) & (interest->event.events | ALWAYS_REPORTED);
+        uint32_t events = modelled_events(d, interest->event.events);
+
+        if (events == 0)
+            continue;
         uint64_t changes = d->kind == FD_SOCKET ? d->socket->changes : d->changes;
 
-        if (events == 0 || ((interest->event.events & EPOLLET) != 0 && changes == interest->reported_changes))
+        if ((interest->event.events & EPOLLET) != 0 && changes == interest->reported_changes)
             continue;
         interest->reported_changes = changes;
         out[n++] = (struct epoll_event){events, interest->event.data};

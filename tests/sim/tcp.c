@@ -517,7 +517,7 @@ int tcp_shutdown(struct tcp_socket *s, int how)
     return 0;
 }
 
-uint32_t tcp_events(const struct tcp_socket *s)
+uint32_t tcp_events(const struct tcp_socket *s, uint32_t wanted)
 {
     if (s->state == SOCKET_LISTENING)
         return s->next_queued != NULL ? POLLIN : 0;
@@ -525,8 +525,10 @@ uint32_t tcp_events(const struct tcp_socket *s)
         return s->state == SOCKET_NEW ? POLLOUT | POLLHUP : 0;
     if (s->broken)
         return POLLIN | POLLOUT | POLLRDHUP | POLLHUP | (s->error != 0 ? POLLERR : 0);
-    return (s->read < s->arrived ? POLLIN : 0) | (s->fin_arrived ? POLLIN | POLLRDHUP : 0) |
-           (s->fin_sent || is_writable(s) ? POLLOUT : 0) | (s->fin_arrived && s->fin_sent ? POLLHUP : 0);
+    bool can_send = (wanted & POLLOUT) != 0 && (s->fin_sent || is_writable(s));
+
+    return (s->read < s->arrived ? POLLIN : 0) | (s->fin_arrived ? POLLIN | POLLRDHUP : 0) | (can_send ? POLLOUT : 0) |
+           (s->fin_arrived && s->fin_sent ? POLLHUP : 0);
 }
 
 uint32_t tcp_unacknowledged(const struct tcp_socket *s)

@@ -99,8 +99,8 @@ void tcp_send(struct tcp_socket *s, const void *p, size_t n);
 ssize_t tcp_receive(struct tcp_socket *s, void *p, size_t n, bool peek);
 int tcp_shutdown(struct tcp_socket *s, int how);
 
-/* Returns the events of poll() that are true now. */
-uint32_t tcp_events(const struct tcp_socket *s);
+/* Returns the events of poll() that are true now.  It may omit POLLOUT if that is not among the `wanted` ones. */
+uint32_t tcp_events(const struct tcp_socket *s, uint32_t wanted);
 
 /* Returns the bytes that were sent and are not acknowledged. */
 uint32_t tcp_unacknowledged(const struct tcp_socket *s);
