@@ -324,8 +324,8 @@ def arguments():
     o = a.parse_args()
     if o.record and o.part[1] > 1:
         a.error('--record would move steps between the parts: run all parts first, and then --resume --record without --part')
-    if o.record and (o.busy or {'ONLY', 'SIM'}.intersection(os.environ)):
-        a.error('--record needs the usual durations, because the time limits follow from them: leave out --busy, ONLY and SIM')
+    if o.record and (o.busy or {'ONLY', 'EXCEPT', 'SIM'}.intersection(os.environ)):
+        a.error('--record needs the usual durations, because the time limits follow from them: leave out --busy, ONLY, EXCEPT and SIM')
     if o.list or o.step:
         o.asan, o.tsan = o.asan or 'build/asan', o.tsan or 'build/tsan'
     return o

@@ -76,6 +76,10 @@ SLOW_WITH_LOOPS = ('loops/s3/test_budgets', 'loops/s3/test_content_memory')
 NEMESES = ('masters', 'replicas', 'operator', 'erasure', 'disks', 's3', 'fs')
 # Reads, preallocation and the choice of volumes have code of their own for rotational disks.  These scripts and cases run with it too.
 ALSO_ROTATIONAL = {'nemesis/test_replicas': 'nemesis', 'nemesis/test_s3': 'with_keys_and_tls'}
+# The gate leaves out these long cases, and `make test-slow` runs their scripts whole.  In the gate, rotational/nemesis/test_s3 has
+# keys and TLS, and nemesis/test_ssd has file systems with keys and TLS and disks with three replicas.
+SLOW_CASES = {'nemesis/test_s3': 'with_keys_and_tls', 'nemesis/test_fs': 'with_keys_and_tls', 'nemesis/test_disks': 'nemesis 002',
+              'fs/test_commands': 'the_limit_is_255'}
 TIDY_PARTS = 16
 FEWER_CRASHES = {'DFS_CRASH_RUNS': '30'}  # under a sanitizer it is the program that is watched, not the crash points
 
@@ -83,6 +87,10 @@ FEWER_CRASHES = {'DFS_CRASH_RUNS': '30'}  # under a sanitizer it is the program 
 LONG_C_TESTS = {'fault/test_crash': 'gate', 'fault/test_order': 'gate', **dict.fromkeys((
     'fault/test_consensus', 'fault/test_conversion', 'unit/engine/test_damaged_dat', 'unit/engine/test_volume_load',
     'unit/engine/test_blob_of_records', 'unit/engine/test_needle_map', 'unit/engine/test_torn_index'), 'slow')}
+# `make test` runs these too, but under AddressSanitizer they take too long for the gate.
+SLOW_UNDER_ASAN = {'asan/' + name for name in (
+    'unit/vdisk/test_vdisk', 'unit/journal/test_journal', 'unit/fs/test_store_quotas', 'unit/master/test_fsm_sets',
+    'unit/master/test_topology', 'unit/master/test_placement', 'fault/test_in_place', 'fault/test_move')}
 # `make test` runs the other models.
 LONG_MODELS = {'replicas': 'gate', 'clones': 'full', 'journal': 'full', 'moves': 'full', 'expiry': 'full',
                **{'erasure_' + name: 'full' for name in ('coding', 'holders', 'replicas', 'log', 'trash', 'purge', 'adoption')}}
@@ -147,6 +155,12 @@ def split_off_releases(script):
     return [script.variant('', {'DFS_TEST_RELEASES': '0'}, 'gate'), script.variant('releases/', {}, 'slow')]
 
 
+def split_off_slow_cases(step):
+    if step.name not in SLOW_CASES:
+        return [step]
+    return [step.variant('', {'EXCEPT': SLOW_CASES[step.name]}, step.tier), step.variant('whole/', {}, 'slow')]
+
+
 def steps_with_loops(root, dfs, prefix, env, scale):
     steps = integration_steps(root, dfs, prefix + 'loops/', {**env, **FOUR_LOOPS}, 'full')
     for step in steps:
@@ -160,7 +174,7 @@ def sanitizer_steps(root, asan, tsan):
         s += binary_steps(root, asan, 'asan/', ASAN_ENV, 'unit')
         s += binary_steps(root, asan, 'asan/', {**ASAN_ENV, **FEWER_CRASHES}, 'fault')
         s += fuzz_steps(root, asan, 'asan/', ASAN_ENV)
-    in_gate = {step.name for step in s if step.tier == 'quick'}
+    in_gate = {step.name for step in s if step.tier == 'quick'} - SLOW_UNDER_ASAN
     always = {step.name for step in s}.union(SANITIZED_SCRIPTS)
     if asan:
         s += integration_steps(root, os.path.join(root, asan, 'dfs'), 'asan/', ASAN_ENV, 'asan')
@@ -193,6 +207,7 @@ def all_steps(root, build, asan, tsan):
     s += [step for script in integration_steps(root, dfs, '', {}, 'full') for step in split_off_releases(script)]
     s += [x.variant('rotational/', {'DFS_TEST_ROTATIONAL': '1', 'ONLY': ALSO_ROTATIONAL[x.name]}, 'gate')
           for x in s if x.name in ALSO_ROTATIONAL]
+    s = [part for step in s for part in split_off_slow_cases(step)]
     s += steps_with_loops(root, dfs, '', {}, 'full')
     # Without seeds, the search only checks that it can start, and that it knows every injected bug.
     s += [Step('nemesis/soak_sim', ['python3', os.path.join(root, 'tests/nemesis/soak_sim.py'), '--dfs', dfs, '--seeds', '0'])]

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Tests `dfs undo` and `dfs purge` across vacuum, restart, repair and a move, with dropped collections, and on a nearly full disk.
 scale: every
-tier: quick"""
+tier: gate"""
 import fcntl
 import gzip
 import json

@@ -3,7 +3,7 @@
 two names side by side, and that nothing wrong passes for right.
 scale: every
 sim: yes
-tier: quick"""
+tier: gate"""
 import glob
 import json
 import os

@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """Virtual disks whose live blocks fit go on writing in a small store with default options, whoever holds the garbage.
+tier: slow
 sim: yes"""
 import concurrent.futures
 import contextlib

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """The cluster's own work goes on under a busy virtual disk: elections, repair, drain, vacuum, scrub, and all of it with keys and TLS.
 scale: asan
+tier: slow
 sim: yes"""
 import collections
 import contextlib

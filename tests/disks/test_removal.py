@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Disks, snapshots and clones are removed in random order, by commands that are killed, and in a full cluster.  The survivors keep their
 contents, and the others leave no needle in any of the collections that they have drawn.
+tier: slow
 sim: yes"""
 import contextlib
 import glob

@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """S3 on a coded collection: objects of every kind, a lost node, the sweep, and the restore of a whole cluster.
+tier: slow
 sim: yes"""
 import os
 import random

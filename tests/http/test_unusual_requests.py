@@ -3,7 +3,7 @@
 encodings, pieces and conditions, types and names that are none.  Nothing that a client said may be dropped in silence.
 scale: every
 sim: yes
-tier: quick"""
+tier: gate"""
 import concurrent.futures
 import gzip
 import json

@@ -104,11 +104,13 @@ class Checks:
 def run_cases(checks, cases, at_once=1):
     """Runs each case, which is a function or a tuple (function, arguments ...).  The function receives its own Checks first.  An exception
     counts as a failed check and does not stop the other cases.  With at_once=1 the cases run in order on the calling thread.  ONLY in the
-    environment selects cases by a part of their name."""
+    environment selects cases by a part of their name, and EXCEPT leaves cases out in the same way."""
     def run_one(case):
         function, *more = case if isinstance(case, tuple) else (case,)
         name, began = ' '.join([function.__name__, *map(str, more)]), time.monotonic()
         if os.environ.get('ONLY', '') not in name:
+            return
+        if (unwanted := os.environ.get('EXCEPT')) and unwanted in name:
             return
         with checks.lock:
             checks.counts['cases'] += 1

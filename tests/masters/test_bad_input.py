@@ -2,7 +2,7 @@
 """Masters that get bad peer lists, keys, directories, disks or bytes print one line with the cause, and leave nothing half started.
 scale: asan
 sim: yes
-tier: quick"""
+tier: gate"""
 import contextlib
 import json
 import os

@@ -3,6 +3,7 @@
 requests that wait are answered at a stop, jobs keep out of each other's way, who asks for a vacuum gets his own, one that fails is
 tried less and less often, volumes that fill up cost no write while others can be made, and what is not built says so.
 scale: every
+tier: slow
 sim: yes"""
 import base64
 import glob

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Assigned ids can be written to, and volume growth leaves room for future collections.
 scale: full
+tier: slow
 sim: yes"""
 import os
 import re

@@ -3,7 +3,7 @@
 leaders, volumes that a leader left unfinished, lost or recovered Raft logs, and clients that lose a node.
 scale: every
 sim: yes
-tier: quick"""
+tier: gate"""
 import concurrent.futures
 import os
 import re

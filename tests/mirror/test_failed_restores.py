@@ -1,5 +1,6 @@
 """No failed or mismatched restore, promotion or rebuild ends in a healthy cluster that lacks data, and the corrected command needs no
 cleaning by hand.  A promoted mirror accepts writes.
+tier: slow
 sim: yes"""
 import os
 import pathlib

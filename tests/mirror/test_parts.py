@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """`dfs restore` brings objects, blobs and disks back into a running cluster, from both kinds of backup.
+tier: slow
 sim: yes"""
 import base64
 import contextlib

@@ -1,4 +1,5 @@
 """The space of a restore and of a backup with recovery points: thinning, a full disk, and a kill at each step that frees space.
+tier: slow
 sim: yes"""
 import contextlib
 import itertools

@@ -2,6 +2,7 @@
 """Faults come and go: `dfs status`, the web UI, the metrics and /readyz all report each one, and its end.  The times of disks
 and of slow requests; the access log.  SHOW=1 prints what `dfs status` says.
 scale: full
+tier: slow
 sim: yes"""
 import contextlib
 import http.client

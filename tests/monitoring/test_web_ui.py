@@ -2,7 +2,7 @@
 """Tests the web UI of master and volume server in Chromium: healthy, with a server down, a full disk and a thousand volumes; by keyboard,
 without scripts, on a phone, dark and light; and its history.  PICTURES=DIRECTORY keeps a screenshot of each state.
 scale: full
-tier: quick"""
+tier: gate"""
 import concurrent.futures
 import contextlib
 import os

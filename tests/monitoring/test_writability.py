@@ -2,7 +2,7 @@
 """`dfs status` exits with 0 only while new files are accepted, without any client traffic, and recovers by itself.  After a restart
 no master shows findings from before it.
 scale: every
-tier: quick
+tier: gate
 sim: yes"""
 import contextlib
 import os

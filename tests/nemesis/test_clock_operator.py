@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """Paused machines and corrected clocks, on one node and on three (kit/hosts/clock_operator.py).
+tier: slow
 sim: yes"""
 import os
 import sys

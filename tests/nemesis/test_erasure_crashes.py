@@ -4,6 +4,7 @@ move of a shard.  After each crash the operation must end, and every rule of the
 
 A row of POINTS is a series of steps.  One step of each row is drawn from the seed; DFS_TEST_WHOLE=1 takes all of them in turn.
 scale: full
+tier: slow
 sim: yes"""
 import collections
 import concurrent.futures

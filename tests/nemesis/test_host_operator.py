@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """The short form of test_all_host_events.py: the seed chooses a few incidents that lose nothing, one of them with keys.
+tier: slow
 sim: yes"""
 import os
 import random

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Disks with a capacity get peaks of two and ten times that, from clients that time out and retry.  The store gets slower and never
 stops, nothing is read twice, and tenants, repair and scrub get their turns.
+tier: slow
 sim: yes"""
 import concurrent.futures
 import contextlib

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """When short faults that overlap have ended, blobs, S3, disks and file systems work again within 10 s, although their clients never
 stop trying.
+tier: slow
 sim: yes"""
 import os
 import random

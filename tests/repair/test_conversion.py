@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Existing volumes follow the replication and the disk type of their collection's policy, under load and through failures.
 scale: asan
+tier: slow
 sim: yes"""
 import os
 import pathlib

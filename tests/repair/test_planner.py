@@ -2,7 +2,7 @@
 """Replicas are rebuilt, moved and quarantined without an operator.  Also tests drain, balance and accept, and what the status reports.
 scale: every
 sim: yes
-tier: quick"""
+tier: gate"""
 import json
 import os
 import re

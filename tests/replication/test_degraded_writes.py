@@ -3,6 +3,7 @@
 cases show when a write is rejected.  With DFS_TEST_WHOLE in the environment, each node also stays down for ten minutes, or for
 AWAY_SECONDS.
 scale: full
+tier: slow
 sim: yes"""
 import collections
 import os

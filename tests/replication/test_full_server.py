@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """For new data, a server whose disk is full counts like one that is down; and an error names what a write lacks.
+tier: slow
 sim: yes"""
 import contextlib
 import os

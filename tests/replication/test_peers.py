@@ -2,6 +2,7 @@
 """Tests how volume servers recognize their peers: despite each other's allowlist, without a master, after a return, and when one of them is
 too busy to send a file.
 scale: full
+tier: slow
 sim: yes"""
 import http.client
 import json

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Tests the masters' side of replica sets: members that leave and join, leases, lookups, deleted volumes, and lost Raft logs.
 sim: yes
-tier: quick"""
+tier: gate"""
 import concurrent.futures
 import json
 import os

@@ -55,7 +55,7 @@ def the_parts_have_every_step_once(c):
 
 def a_case_that_the_gate_leaves_out_runs_elsewhere(c):
     shortened = [name for name, step in STEPS.items() if step.env.get('DFS_TEST_RELEASES') == '0']
-    whole = [STEPS['releases/' + name] for name in shortened]
+    whole = [STEPS['releases/' + name] for name in shortened] + [STEPS['whole/' + name] for name in steps.SLOW_CASES]
     c.ok('in the slow tier', whole and all(step.tier == 'slow' and not step.env for step in whole), [vars(step) for step in whole])
 
 

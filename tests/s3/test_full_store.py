@@ -1,5 +1,6 @@
 """Everything that frees space in S3 works on a full store with default options, and uploads then succeed again.  The store is
 on tmpfs in the simulation, and on ext4 with SIM=0.
+tier: slow
 sim: yes"""
 import concurrent.futures
 import contextlib

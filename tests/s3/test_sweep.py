@@ -1,5 +1,6 @@
 """The holder's background work, with a day of two seconds: failed uploads, old trash, readers, and lifecycle rules.
 scale: asan
+tier: slow
 sim: yes"""
 import http.client
 import os

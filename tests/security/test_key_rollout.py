@@ -2,7 +2,7 @@
 """The cluster key and tokens are switched on node by node under load, by SIGHUP and by restarts, and no request is rejected.
 scale: every
 sim: yes
-tier: quick"""
+tier: gate"""
 import os
 import sys
 

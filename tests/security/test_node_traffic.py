@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """Counts the requests and TLS handshakes that the gateways of three secured nodes cause.
+tier: slow
 sim: yes"""
 import concurrent.futures
 import os

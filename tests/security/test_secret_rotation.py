@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """The secrets of the peer ports are rotated under load, with gateways that are down, frozen, killed or not upgraded.
 scale: asan
+tier: slow
 sim: yes"""
 import contextlib
 import itertools

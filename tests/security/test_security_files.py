@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """SeaweedFS's security file in each format and directory, and the settings that are warnings unless -strictSecurity is given.
 scale: every
-tier: quick"""
+tier: gate"""
 import base64
 import json
 import os

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """How many flushes of the array each operation waits for in a row, on three nodes, with and without -journalDir.  Each such flush takes
 so much simulated time that the duration of an operation gives their number.
+tier: slow
 sim: yes"""
 import itertools
 import os

@@ -2,6 +2,7 @@
 """Disks are added, removed and replaced while their server runs and clients use its other disks.  The disks are real mounts, so that a
 descriptor that stays open makes the unmount fail.
 scale: every
+tier: slow
 sim: yes"""
 import collections
 import contextlib

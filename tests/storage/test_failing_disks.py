@@ -2,6 +2,7 @@
 """Disks that hang or return errors: they are named, avoided and repaired around, the other disks go on, and they come back.  A slow or
 full disk and a paused process are not taken for one.
 scale: full
+tier: slow
 sim: yes"""
 import os
 import pathlib

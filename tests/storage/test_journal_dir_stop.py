@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """An orderly stop moves the writes in -journalDir to the data directories, or says that it could not.
+tier: slow
 sim: yes"""
 import os
 import sys

@@ -3,7 +3,7 @@
 worker asks for anything else, reads back with the right content after each restart (long runs of faults are a
 part of the suite).
 scale: full
-tier: quick
+tier: gate
 sim: yes"""
 import os
 import random

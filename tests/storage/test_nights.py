@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Each kind of data is overwritten for more than the free space, under nightly snapshots and backups.  The first case is the short
 form of test_sixty_nights.py.
+tier: slow
 sim: yes"""
 import json
 import os

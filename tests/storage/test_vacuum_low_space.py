@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """Vacuums on a nearly full disk: the tools and a restart after a kill in the middle, a slow download, `dfs undo`, and the rate.
+tier: slow
 sim: yes"""
 import concurrent.futures
 import contextlib
