@@ -327,6 +327,8 @@ static void on_drain_set(void *arg, int rc, const char *why)
     struct master_req *q = arg;
 
     planner_wake(q->master->repair);
+    if (rc == 0 && asks(q, "cancel"))
+        drain_note_cancelled(q->master->repair, server_of(q));
     if (rc == 0)
         reply_drain(q, !asks(q, "cancel"));
     else

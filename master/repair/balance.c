@@ -6,6 +6,7 @@
 #include "master/repair/choice.h"
 #include "master/repair/claims.h"
 #include "master/repair/conversion.h"
+#include "master/repair/disk_drain.h"
 #include "master/repair/pins.h"
 #include "master/topology/disk_report.h"
 #include "master/topology/file_bytes.h"
@@ -284,11 +285,28 @@ const struct data_node *balance_find_newcomer(struct repair *r)
     return found;
 }
 
+/* A disk whose drain was cancelled has no room until the next round and its server's next heartbeat. */
+static const struct data_node *find_returning_disk(struct repair *r)
+{
+    TOPOLOGY_FOREACH_NODE (n, &r->master->topology) {
+        for (uint32_t i = 0; i < n->uuid_count && data_node_takes_data(n); i++) {
+            const struct disk_report *disk = data_node_disk(n, i);
+            bool seems_draining = n->uuids[i].draining || (disk != NULL && disk->draining);
+            const struct fsm_location *location = seems_draining ? disk_drain_location(r, n, i) : NULL;
+
+            if (location != NULL && !fsm_location_disk_drains(location))
+                return n;
+        }
+    }
+    return NULL;
+}
+
 void balance_plan(struct repair *r, bool is_automatic, struct balance_plan *out)
 {
     struct planning p = {.repair = r, .plan = out, .is_automatic = is_automatic}, disks = p, rest = p;
 
     *out = (struct balance_plan){.least_share = 1, .unready = balance_find_newcomer(r)};
+    out->returning = find_returning_disk(r);
     for (; p.disk_type <= r->master->topology.disk_types.last; p.disk_type++) {
         rest.disk_type = p.disk_type;
         if (!plan_servers(&p, true)) /* the placement may keep servers from the mean, as in racks of different sizes */
@@ -331,8 +349,11 @@ void balance_describe(const struct balance_plan *p, const struct reporter *s)
         reportf(s, "%s, %s%s.", phrase_count(p->count, "move", "moves").text, phrase_bytes(p->bytes).text, more);
     else if (p->cut_short)
         reportf(s, "Nothing can be moved off the fullest servers; the others were not examined.");
-    else if (p->unready == NULL)
+    else if (p->unready == NULL && p->returning == NULL)
         reportf(s, "Nothing to move: the servers and their disks are as even as their volumes allow.");
     if (p->unready != NULL)
         reportf(s, "%s has not reported all its volumes yet, and was skipped: ask again in a moment.", p->unready->url);
+    if (p->returning != NULL)
+        reportf(s, "A disk of %s is just returning from a drain, and was skipped: ask again in a moment.",
+                p->returning->url);
 }

@@ -31,6 +31,7 @@ struct balance_plan {
     bool cut_short;                  /* it has reached a limit, and more may be needed after these */
     bool may_continue;               /* a volume was skipped because it has a move already */
     const struct data_node *unready; /* a server that is up and could not take part yet, or NULL */
+    const struct data_node *returning; /* a server with a disk whose drain has just been cancelled, or NULL */
 };
 
 /* Changes nothing; its work is bounded.  An automatic plan has no target that is slow or has failed lately. */

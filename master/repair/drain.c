@@ -35,6 +35,15 @@ static const struct fsm_location *next_dir(struct repair *r, const char *url, co
     return NULL;
 }
 
+static void mark_node(struct repair *r, struct data_node *n, bool is_draining)
+{
+    if (n->draining == is_draining)
+        return;
+    n->draining = is_draining;
+    for (uint32_t i = 0; i < n->volume_count; i++)
+        topology_refresh(&r->master->topology, n->volumes[i]);
+}
+
 void drain_mark(struct repair *r)
 {
     const struct fsm *a = raft_cluster_fsm(r->master->raft);
@@ -48,13 +57,18 @@ void drain_mark(struct repair *r)
         if (d != NULL)
             d->now.draining = true;
     }
-    TOPOLOGY_FOREACH_NODE (n, &r->master->topology) {
-        if (n->repair_node == NULL || n->draining == n->repair_node->now.draining)
-            continue;
-        n->draining = n->repair_node->now.draining;
-        for (uint32_t i = 0; i < n->volume_count; i++)
-            topology_refresh(&r->master->topology, n->volumes[i]);
-    }
+    TOPOLOGY_FOREACH_NODE (n, &r->master->topology)
+        if (n->repair_node != NULL)
+            mark_node(r, n, n->repair_node->now.draining);
+}
+
+void drain_note_cancelled(struct repair *r, const char *url)
+{
+    struct data_node *n = topology_find_node(&r->master->topology, bytes_str(url));
+    bool is_on;
+
+    if (n != NULL && drain_is_on(r, url, &is_on) == 0 && !is_on)
+        mark_node(r, n, false);
 }
 
 struct stats_server drain_left(const struct repair *r, const struct repair_node *d)

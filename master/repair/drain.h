@@ -24,6 +24,8 @@ int drain_is_on(struct repair *r, const char *url, bool *out);
 bool drain_is_possible(struct repair *r, const char *url, const struct reporter *s);
 /* Proposes to set or clear the mark on a known server's directories; errors and `done` as with raft_cluster_propose(). */
 int drain_set(struct repair *r, const char *url, bool on, raft_done_fn *done, void *arg);
+/* Call it when a cancellation has been committed.  The server then takes data again without waiting for a round. */
+void drain_note_cancelled(struct repair *r, const char *url);
 /* How many of the server's directories are being drained one by one (disk_drain.h). */
 uint32_t drain_count_disks(struct repair *r, const char *url);
 /* Reports what a possible drain would move. */

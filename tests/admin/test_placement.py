@@ -327,7 +327,6 @@ def all_tenants_stay_on_their_disks(c):
         c.equal('after drains', t.misplaced(), {})
         for server in s.volume_nodes[:4]:
             s.must('volume', 'drain', '-cancel', server.volume)
-        s.wait('the planner to see the end of the drains', lambda: 'Nothing to move' not in s.must('balance'))
         said = s.must('balance', '-apply', '-wait')
         s.converge()
         balanced = set().union(*map(derived_volumes, s.volume_nodes[:4]))
