@@ -115,9 +115,10 @@ static int resolve_mount_point(const char *path, char out[PATH_MAX])
 /* The masters of the source replace -master.  Returns 0 or the exit status. */
 static int take_masters(struct mount_command *c)
 {
-    const char *given = config_keep(c->config, c->source.masters.p, c->source.masters.n);
+    char *given = strndup(c->source.masters.p, c->source.masters.n);
     const char *masters = given != NULL ? config_keep_addresses(c->config, given, DEFAULT_MASTER_PORT) : NULL;
 
+    free(given);
     if (masters == NULL)
         return tool_complain(TOOL, "%s", dfs_err_text(DFS_ENOMEM));
     c->config->tool.server = masters;

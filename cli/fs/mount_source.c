@@ -24,13 +24,16 @@ static bool take_name(const char **text, const char *ends, char *out, size_t cap
     return n > 0 && n < cap;
 }
 
-/* The masters may be URLs, so the slashes of "://" do not count. */
+/* The masters may be URLs, so the slashes of "://" do not count, and neither does one that ends a URL. */
 static const char *first_slash(const char *text)
 {
     const char *slash = strchr(text, '/');
 
-    while (slash != NULL && slash > text && slash[-1] == ':' && slash[1] == '/')
+    while (slash != NULL && slash > text && slash[-1] == ':' && slash[1] == '/') {
         slash = strchr(slash + 2, '/');
+        if (slash != NULL && slash[-1] != ':' && (slash[1] == ':' || slash[1] == ','))
+            slash = strchr(slash + 1, '/');
+    }
     return slash;
 }
 

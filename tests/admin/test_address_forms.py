@@ -51,7 +51,7 @@ def masters(c):
 
 
 def mounts(c):
-    for master in HOST, MASTER, f'http://{MASTER}', f'http://{HOST},{MASTER}':
+    for master in HOST, MASTER, f'http://{MASTER}', f'http://{HOST},{MASTER}', f'http://{MASTER}/', f'http://{HOST}/,{MASTER}':
         result = run([o.dfs, 'mount', f'{master}:/absent', temp_dir()], env={'DFS_MASTER': f'{HOST}:1'})
         c.ok(master, result[0] == 1 and "there is no file system 'absent'" in result[1], result)
     says(c, f'mount https://{MASTER}:/absent {temp_dir()}', 'no security.toml turns on TLS', 2)
