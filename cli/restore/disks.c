@@ -134,7 +134,7 @@ static int restore(struct worker *w)
 }
 
 /* Prints the disk with its snapshots, or only that snapshot. */
-static void print_disk(const struct worker *w, const struct journal_root *root, const struct journal_pin *only)
+static void print_disk(struct worker *w, const struct journal_root *root, const struct journal_pin *only)
 {
     struct listed_entry disk = {.kind = LISTED_DISK, .bytes = root->usage.size_bytes};
 

@@ -3,10 +3,13 @@
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
+#include <stdlib.h>
 
+#include "needle/err.h"
 #include "needle/label.h"
 #include "net/text/json_print.h"
 #include "net/text/reporter.h"
+#include "net/text/text_buffer.h"
 
 static const struct {
     const char *name, *detail_key;              /* in JSON */
@@ -42,30 +45,45 @@ static void print_as_json(const struct listed_entry *e, const char *address)
     json_print(&w);
 }
 
-static void print_as_text(const struct listed_entry *e, const char *address)
+/* Returns 0 or DFS_ENOMEM. */
+static int print_as_text(const struct listed_entry *e, const char *address)
 {
-    char raw[2 * RESTORE_NAME_MAX], shown[3 * sizeof raw];
+    struct text_buffer raw = {0};
     struct phrase time = {.text = "-"};
-    int length = snprintf(raw, sizeof raw, "%s%s%s", kinds[e->kind].before, address, kinds[e->kind].after);
 
+    text_printf(&raw, "%s%s%s", kinds[e->kind].before, address, kinds[e->kind].after);
     if (e->detail.n != 0)
-        snprintf(raw + length, sizeof raw - (size_t)length, "%s%.*s", kinds[e->kind].before_detail, (int)e->detail.n, e->detail.p);
-    label_text(bytes_str(raw), shown, sizeof shown);
+        text_printf(&raw, "%s%.*s", kinds[e->kind].before_detail, (int)e->detail.n, e->detail.p);
     if (e->time_s > 0)
         time = phrase_time((uint64_t)e->time_s);
-    printf("%-23s %14" PRIu64 "  %s\n", time.text, e->bytes, shown);
+    size_t cap = strlen("%XX") * raw.len + LABEL_MAX;
+    char *shown = raw.failed ? NULL : malloc(cap);
+    int rc = shown != NULL ? 0 : DFS_ENOMEM;
+
+    if (rc == 0) {
+        label_text(bytes_of(raw.data, raw.len), shown, cap);
+        printf("%-23s %14" PRIu64 "  %s\n", time.text, e->bytes, shown);
+    }
+    free(shown);
+    text_release(&raw);
+    return rc;
 }
 
-void listing_print(const struct worker *w, const struct listed_entry *e, const char *fmt, ...)
+void listing_print(struct worker *w, const struct listed_entry *e, const char *fmt, ...)
 {
-    char address[RESTORE_NAME_MAX];
+    char *address;
     va_list ap;
 
     va_start(ap, fmt);
-    vsnprintf(address, sizeof address, fmt, ap);
+    int length = vasprintf(&address, fmt, ap);
     va_end(ap);
+    if (length == -1) {
+        worker_report(w, DFS_ENOMEM);
+        return;
+    }
     if (w->run->options->json)
         print_as_json(e, address);
     else
-        print_as_text(e, address);
+        worker_report(w, print_as_text(e, address));
+    free(address);
 }

@@ -25,8 +25,9 @@ struct listed_entry {
     struct bytes detail; /* the collection of a volume or the file name of a blob; may be empty */
 };
 
-/* Prints one line.  The format gives the entry's address, as `dfs restore` takes it. */
-void listing_print(const struct worker *w, const struct listed_entry *e, const char *fmt, ...)
+/* Prints one line.  The format gives the entry's address, as `dfs restore` takes it, and of any length.
+ * A lack of memory is reported through the worker. */
+void listing_print(struct worker *w, const struct listed_entry *e, const char *fmt, ...)
     __attribute__((format(printf, 3, 4)));
 
 #endif

@@ -356,7 +356,7 @@ static int restore(struct worker *w)
 }
 
 struct listed_bucket {
-    const struct worker *worker;
+    struct worker *worker;
     const char *name;
 };
 

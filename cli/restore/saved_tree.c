@@ -105,7 +105,7 @@ struct listed_directory {
 };
 
 struct listing {
-    const struct worker *worker;
+    struct worker *worker;
     struct saved_tree tree;
     struct listed_directory *directories; /* in the order in which they are listed */
     size_t count, cap, next;
@@ -128,7 +128,7 @@ static int print_inode(struct listing *l, const Fs__Inode *inode, uint32_t depth
         return 0;
     if (!ARRAY_RESERVE(l->directories, l->cap, l->count + 1))
         return DFS_ENOMEM;
-    char *copy = strndup(address, RESTORE_NAME_MAX);
+    char *copy = strdup(address);
     if (copy == NULL)
         return DFS_ENOMEM;
     l->directories[l->count++] = (struct listed_directory){.id = inode->id, .address = copy, .depth = depth};
