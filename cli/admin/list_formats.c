@@ -215,6 +215,24 @@ static void append_setting(struct text_buffer *s, const char *option, struct byt
     list_value_append(s, value);
 }
 
+/* In the largest unit that keeps it exact, as `dfs collection set` takes it. */
+static void append_cold_after(struct text_buffer *s, const struct list_entry *policy)
+{
+    static const struct {
+        uint64_t seconds;
+        char name;
+    } units[] = {{86400, 'd'}, {3600, 'h'}, {60, 'm'}, {1, 's'}};
+    uint64_t seconds = list_entry_number(policy, "ColdAfterSeconds");
+    size_t i = 0;
+
+    if (list_entry_get(policy, "ColdAfterSeconds").n == 0)
+        return;
+    while (seconds % units[i].seconds != 0)
+        i++;
+    append_comma(s);
+    text_printf(s, "coldAfter=%llu%c", (unsigned long long)(seconds / units[i].seconds), units[i].name);
+}
+
 static const char *collection_owner(const struct list_entry *e)
 {
     if (member_is(e, "Role", "user"))
@@ -246,6 +264,7 @@ static void print_collection(struct table *t, const struct list_entry *e, struct
     append_setting(s, "cold", list_entry_get(&policy, "ColdDisk"));
     append_setting(s, "ttl", list_entry_get(&policy, "Ttl"));
     append_setting(s, "code", list_entry_get(&policy, "Code"));
+    append_cold_after(s, &policy);
     put_collected(t, s);
     put_bytes(t, &policy, "QuotaBytes");
     put_percent(t, list_entry_number(&policy, "UsedBytes"), list_entry_number(&policy, "QuotaBytes"));

@@ -65,6 +65,7 @@ def names_and_settings_are_checked(c):
         rejects(c, s, 'cannot be removed', 'collection', 'rm', FAST)
         rejects(c, s, 'there is no collection', 'collection', 'rm', 'dfs-data@typo')
         s.set_policy('s3@y', '-disk=ssd', '-replication=002', '-coldDisk=hdd', '-coldAfter=1d', '-code=2+1')
+        c.ok('the list has the whole policy', 'cold=hdd,code=2+1,coldAfter=1d ' in s.must('collection', 'ls'))
         status, said = s.tool('collection', 'rm', 's3@y')
         c.ok('the removal of an unused one is rejected with advice', status == 1 and len(advice_in(said)) == 1, said)
         c.equal('which can be followed', run([o.dfs, *advice_in(said)[0]])[0], 0)
