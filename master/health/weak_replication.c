@@ -78,13 +78,24 @@ static bool has_lower_policy(const struct master_server *m)
     return false;
 }
 
-/* Without -replication the command takes the default. */
-static struct advice_command raise_command(const struct master_server *m)
+static bool journal_needs_more(const struct survey *s)
 {
+    return s->journal != NULL &&
+           !replication_covers(s->master->default_placement, s->need[volume_layout_role(s->journal)]);
+}
+
+/* Without -replication the command takes the default.  Either way the journals get what they need.  If that is more,
+ * the command names no replication: the default would look too low, and theirs would raise all other collections. */
+static struct advice_command raise_command(const struct survey *s)
+{
+    const struct master_server *m = s->master;
+    bool names_default = replica_placement_copies(m->default_placement) > 1 && !journal_needs_more(s);
     char replication[4];
 
     replica_placement_format(m->default_placement, replication);
-    if (replica_placement_copies(m->default_placement) == 1)
+    if (!names_default && has_lower_policy(m))
+        return advice_command("dfs collection set -all -keepPolicies -master %s", m->self);
+    if (!names_default)
         return advice_command("dfs collection set -all -master %s", m->self);
     if (has_lower_policy(m))
         return advice_command("dfs collection set -all -keepPolicies -replication %s -master %s", replication, m->self);
@@ -120,7 +131,7 @@ static void report_weak(const struct cluster_check *e, const struct survey *s)
     else if (s->example != NULL)
         finding_say(f.advice, "If a collection is meant to have fewer replicas, give it a policy that says so.");
     finding_say(f.advice, "%s: %s", s->has_unconverted ? "To raise the replication of the existing data" : "To follow the progress",
-                raise_command(e->master).text);
+                raise_command(s).text);
     findings_add(e->out, &f);
 }
 

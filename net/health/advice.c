@@ -7,10 +7,12 @@
 #include <string.h>
 
 #include "needle/check.h"
+#include "net/addr.h"
 #include "net/text/printable.h"
 
 #define PLAIN_CHARACTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-.,:/@%+"
 #define COMMAND_START ": dfs "
+#define MASTER_OPTION " -master "
 
 static struct {
     const char *security_file, *config_dir;
@@ -62,6 +64,38 @@ static void put_word(struct writer *w, const char *word)
     put(w, "'", 1);
 }
 
+/* Appends an entry of a list of masters, without a gRPC port that is the default for its port. */
+static int put_master(struct bytes entry, void *writer)
+{
+    struct writer *w = writer;
+    const char *colon = memrchr(entry.p, ':', entry.n);
+    const char *dot = memrchr(entry.p, '.', entry.n);
+    struct addr a;
+
+    if (colon != NULL && dot != NULL && dot > colon && addr_parse(entry, &a) == 0 &&
+        a.grpc_port == a.port + ADDR_GRPC_PORT_STEP)
+        entry.n = (size_t)(dot - entry.p);
+    if (w->length > 0)
+        put(w, ",", 1);
+    put(w, entry.p, entry.n);
+    return 0;
+}
+
+static void put_masters(struct writer *w, const char *masters)
+{
+    struct writer list = {0};
+
+    addr_list_each(bytes_str(masters), put_master, &list);
+    put_word(w, list.length < sizeof list.command.text ? list.command.text : masters);
+}
+
+static bool is_value_of_master(const char *fmt, const char *directive)
+{
+    size_t n = strlen(MASTER_OPTION);
+
+    return (size_t)(directive - fmt) >= n && memcmp(directive - n, MASTER_OPTION, n) == 0;
+}
+
 /* Whether the %s at `directive` is the command's last word, and not the value of an option. */
 static bool is_last_argument(const char *fmt, const char *directive)
 {
@@ -85,7 +119,10 @@ struct advice_command advice_command(const char *fmt, ...)
 
             if (word[0] == '-' && is_last_argument(fmt, p - 1))
                 put(&w, "-- ", 3);
-            put_word(&w, word);
+            if (is_value_of_master(fmt, p - 1))
+                put_masters(&w, word);
+            else
+                put_word(&w, word);
         } else {
             CHECK(*p == 'u');
             put(&w, number, (size_t)snprintf(number, sizeof number, "%u", va_arg(ap, unsigned)));

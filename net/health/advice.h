@@ -14,7 +14,7 @@ struct advice_command {
 
 /* Like printf with %s and %u only.  The value of each %s becomes one shell word, quoted if necessary.  A name that may begin
  * with a dash belongs last, where it gets "--" before it.  A result that does not fit is replaced by a remark, because a truncated
- * command might do something else. */
+ * command might do something else.  The value of -master loses the gRPC ports that are the default. */
 struct advice_command advice_command(const char *fmt, ...) __attribute__((format(printf, 1, 2)));
 /* A size as options take it, in the largest unit that divides it: "20g". */
 struct advice_command advice_size(uint64_t bytes);

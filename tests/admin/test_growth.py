@@ -126,21 +126,25 @@ def a_request_survives_a_new_leader(c):
         wait_green(s)
 
 
-def the_journals_are_as_safe_as_the_objects(c):
-    with S3Cluster(o.dfs, ['-master.defaultReplication=000']).up() as s:
+def the_journals_are_as_safe_as_the_objects(c, default, raised):
+    with S3Cluster(o.dfs, [f'-master.defaultReplication={default}']).up() as s:
         with s[0].client() as s3:
             s3.create_bucket('photos')
             s3.put('photos', 'key', os.urandom(1 << 20)).must()
-        s.wait('a note with a replication that the cluster can store', lambda: 'set -all -replication 002' in dfs(s, 'status')[1])
-        s.wait('the policy', lambda: dfs(s, 'collection', 'set', 's3', '-replication=001')[0] == 0)
+        if default == '000':
+            s.wait('a note with a replication that the cluster can store', lambda: 'set -all -replication 002' in dfs(s, 'status')[1])
+        s.wait('the policy', lambda: dfs(s, 'collection', 'set', 's3', f'-replication={raised}')[0] == 0)
         found = s.wait('the warning', lambda: warning(s))
-        c.ok('it names what the journals need', 'replication 000, and needs 001' in found['What'], found)
+        c.ok('it names what the journals need', f'replication {default}, and needs {raised}' in found['What'], found)
+        c.ok('and advises nothing lower', '-replication' not in command_of(found), found)
         c.equal('the suggested command succeeds', run([o.dfs, *command_of(found)])[0], 0)
-        c.equal('the policies', policies(s), {'s3': '001', 'dfs-log': '001', 'dfs-data': '001'})
+        c.equal('the policies', policies(s), dict.fromkeys(['s3', 'dfs-log', 'dfs-data'], raised))
         wait_green(s)
 
 
 checks = Checks()
-run_cases(checks, [the_manual_grows_one_node_to_three, choices_are_respected_and_nothing_is_lowered, the_journals_are_as_safe_as_the_objects,
+run_cases(checks, [the_manual_grows_one_node_to_three, choices_are_respected_and_nothing_is_lowered,
+                   (the_journals_are_as_safe_as_the_objects, '000', '001'),
+                   (the_journals_are_as_safe_as_the_objects, '001', '002'),
                    a_request_survives_a_new_leader], at_once=3)
 checks.done()

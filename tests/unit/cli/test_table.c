@@ -110,6 +110,15 @@ static void a_suggested_command_has_no_control_character(void **state)
     assert_string_equal(advice_command("dfs x %s", "a'\n1\\\033é").text, "dfs x $'a\\047\\0121\\134\\033é'");
 }
 
+static void a_suggested_command_has_no_default_grpc_port(void **state)
+{
+    (void)state;
+    assert_string_equal(advice_command("dfs x -master %s", "10.0.0.1:9333.19333,b:9333.1,10.0.0.3:9333").text,
+                        "dfs x -master 10.0.0.1:9333,b:9333.1,10.0.0.3:9333");
+    assert_string_equal(advice_command("dfs x -master %s %s", "[::1]:1.10001", "a:1.10001").text,
+                        "dfs x -master '[::1]:1' a:1.10001");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -118,6 +127,7 @@ int main(void)
         cmocka_unit_test(a_name_is_one_unambiguous_cell),
         cmocka_unit_test(a_long_table_is_printed_while_it_grows),
         cmocka_unit_test(a_suggested_command_has_no_control_character),
+        cmocka_unit_test(a_suggested_command_has_no_default_grpc_port),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
