@@ -78,6 +78,11 @@ static bool is_reencode(const struct shard_placement *p)
     return current != NULL && (current->record.data_shards == p->rules.k || p->shard_bytes <= current->record.shard_bytes);
 }
 
+static double present_room_bytes(const struct disk_report *disk)
+{
+    return (double)disk->free_bytes + (double)disk->trash_bytes - (double)disk->reserve_bytes;
+}
+
 /* The room that the directory needs to receive a shard of an existing set.  The rescue of a set may use the reserve. */
 static double transfer_room_bytes(const struct coding *c, const struct shard_set_view *s, const struct data_node *n, uint32_t dir)
 {
@@ -97,10 +102,7 @@ static double transfer_room_bytes(const struct coding *c, const struct shard_set
 /* What it lacks of that at present; negative if it has more. */
 static double transfer_lack_bytes(const struct coding *c, const struct shard_set_view *s, const struct data_node *n, uint32_t dir)
 {
-    const struct disk_report *disk = disk_of(n, dir);
-    double room_bytes = (double)disk->free_bytes + (double)disk->trash_bytes - (double)disk->reserve_bytes;
-
-    return transfer_room_bytes(c, s, n, dir) - room_bytes;
+    return transfer_room_bytes(c, s, n, dir) - present_room_bytes(disk_of(n, dir));
 }
 
 static uint64_t missing_for_transfer(const struct coding *c, const struct shard_set_view *s, const struct data_node *n,
@@ -145,6 +147,12 @@ uint64_t shard_room_missing(const struct coding *c, const struct shard_placement
     return missing_bytes(c, n, dir, p->shard_bytes + (p->shard_bytes - min_u64(p->shard_bytes, kept_bytes)), false);
 }
 
+/* Whether the replica's directory gets back at least as much as the decode adds to it. */
+static bool decode_frees_space(const struct coded_volume *v, const struct replica_view *r)
+{
+    return holds_current_shard(v, r->node, r->dir) && space_content(v->largest).bytes <= v->current->record.shard_bytes;
+}
+
 uint64_t shard_room_missing_to_decode(const struct coding *c, const struct coded_volume *v, const struct replica_view *r)
 {
     struct volume_content content = space_content(v->largest);
@@ -152,10 +160,19 @@ uint64_t shard_room_missing_to_decode(const struct coding *c, const struct coded
     if (content.files == 0)
         return 0;
     uint64_t bytes = space_decode_bytes(v->largest);
-    bool frees_space = holds_current_shard(v, r->node, r->dir) && content.bytes <= v->current->record.shard_bytes;
 
     /* The directory's reserve shrinks by half of the replica's whole records, which is more than a small decode adds. */
-    return missing_bytes(c, r->node, r->dir, bytes, frees_space || bytes <= content.bytes / 2);
+    return missing_bytes(c, r->node, r->dir, bytes, decode_frees_space(v, r) || bytes <= content.bytes / 2);
+}
+
+bool shard_room_decode_spares_clients(const struct coding *c, const struct coded_volume *v, const struct replica_view *r)
+{
+    const struct disk_report *disk = disk_of(r->node, r->dir);
+    struct room_claim claim = claims_for(c->master->repair, COPY_TO_MOVE, space_decode_bytes(v->largest));
+
+    if (disk == NULL || claim.clients_share <= 0 || decode_frees_space(v, r))
+        return true;
+    return room_needed_bytes(disk, claim) + (double)promised_bytes(c, r->node, r->dir) <= present_room_bytes(disk);
 }
 
 /* The less is free, the less garbage is tolerated, so that re-encodes usually keep up with the writes before any is rejected. */

@@ -15,6 +15,8 @@
 uint64_t shard_room_missing(const struct coding *c, const struct shard_placement *p, const struct data_node *n, uint32_t dir);
 /* The same for the records that this replica of a coded volume stores when it is decoded. */
 uint64_t shard_room_missing_to_decode(const struct coding *c, const struct coded_volume *v, const struct replica_view *r);
+/* Whether that decode leaves -clientRoom in the replica's directory, or takes no space there in the end. */
+bool shard_room_decode_spares_clients(const struct coding *c, const struct coded_volume *v, const struct replica_view *r);
 /* Whether a directory with one of the volume's current shards is full, or has less space left than would be freed if all its shards
  * had this volume's share of garbage. */
 bool shard_room_is_short(const struct coding *c, const struct coded_volume *v);

@@ -357,15 +357,28 @@ static void encode(struct coding *c, const struct coded_volume *v, const struct 
     reportf(waits, "Volume %u cannot be encoded now: %s.", v->id, missing);
 }
 
+/* A decode that the policy asks for is a change of replication.  The others free garbage, which the clients need. */
+static bool decode_yields_to_clients(const struct coding *c, const struct coded_volume *v)
+{
+    return v->code->k == 0 && v->stage == STAGE_CODED && space_content(v->largest).files > 0 &&
+           transcode_urgent_garbage(c, v) <= 0;
+}
+
 static bool replicas_have_room(const struct coding *c, const struct coded_volume *v, const struct reporter *waits)
 {
     uint64_t bytes = space_decode_bytes(v->largest);
+    bool yields = decode_yields_to_clients(c, v);
 
     FOREACH_REPLICA (r, &v->replicas.set_view) {
-        if (!replica_serves(r) || r->replica->coded_kib == 0 || shard_room_missing_to_decode(c, v, r) == 0)
+        if (!replica_serves(r) || r->replica->coded_kib == 0)
             continue;
-        reportf(waits, "Volume %u needs %s on disk %u of %s to be decoded. Free some space there, or use `dfs volume move`.", v->id,
-                phrase_bytes(bytes).text, r->dir, r->url);
+        bool fits = shard_room_missing_to_decode(c, v, r) == 0;
+
+        if (fits && (!yields || shard_room_decode_spares_clients(c, v, r)))
+            continue;
+        reportf(waits,
+                "Volume %u needs %s%s on disk %u of %s to be decoded. Free some space there, or use `dfs volume move`.",
+                v->id, phrase_bytes(bytes).text, fits ? " beyond -clientRoom" : "", r->dir, r->url);
         return false;
     }
     return true;

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """One server's disk is full while a volume waits for its conversion, or for a re-encode that needs this server's stale replica.  That
-server must accept writes again without a command.
+server must accept writes again without a command.  A decode that the policy asks for leaves -clientRoom.
 sim: yes"""
 import os
 import random
@@ -94,10 +94,28 @@ def a_stale_replica_returns_to_a_full_disk(c):
         c.equal('wrong files', s.wrong_files(files, [small]), {})
 
 
+def a_decode_leaves_room_for_clients(c):
+    with small_disk(f'{DISK_MIB}m') as disk, CodedCluster(o.dfs, 1, 3, ['-clientRoom=50'], ['-minFreeSpace=auto']) as s:
+        s.volume_nodes[0].data = disk
+        volume_id, files = s.up().fill(random.Random(3), [MIB] * 4, '002')
+        s.set_code('2+1')
+        s.encode(volume_id)
+        s.wait_coded(volume_id)
+        filler = os.path.join(disk, 'filler')
+        with open(filler, 'wb') as f:
+            os.posix_fallocate(f.fileno(), 0, DISK_MIB // 2 * MIB)
+        s.wait('a heartbeat', lambda: min(d['FreeBytes'] for d in s.ask_leader('/disk/ls')['Disks']) < DISK_MIB // 2 * MIB)
+        s.set_code('none')
+        s.wait('the decode to wait', lambda: 'beyond -clientRoom' in s.describe_coding(), explain=s.describe_coding)
+        os.unlink(filler)
+        s.wait_decoded(volume_id)
+        c.equal('wrong files', s.wrong_files(files, s.volume_nodes[:1]), {})
+
+
 o = arguments(__doc__)
 checks = Checks()
 if not use_private_mounts():
     checks.skip_all('small file systems need root')
-run_cases(checks, [(late_writes_fill_a_disk, 14, True), (late_writes_fill_a_disk, 8, False), a_stale_replica_returns_to_a_full_disk],
-          at_once=3)
+run_cases(checks, [(late_writes_fill_a_disk, 14, True), (late_writes_fill_a_disk, 8, False), a_stale_replica_returns_to_a_full_disk,
+                   a_decode_leaves_room_for_clients], at_once=3)
 checks.done()
