@@ -83,7 +83,7 @@ int find_masters(struct config *c, enum command_id cmd)
     if (o == NULL || c->given[o - option_table].value != NULL)
         return 0;
     if (masters != NULL && masters[0] != '\0') {
-        masters = option_keep_addresses(c, o, masters);
+        masters = config_keep_addresses(c, masters, (uint16_t)o->scale);
         if (masters == NULL)
             return config_error(NULL, NULL, "out of memory");
         if ((why = o->check(masters)) != NULL)

@@ -252,11 +252,6 @@ static const char *store_count(const struct option *o, void *at, uint64_t u)
     return NULL;
 }
 
-const char *option_keep_addresses(struct config *c, const struct option *o, const char *text)
-{
-    return config_keep_addresses(c, text, (uint16_t)o->scale);
-}
-
 /* Stores a value; NULL or why not (static, or in buf). */
 static const char *store_value(struct config *c, const struct option *o, const char *text, char *buf, size_t cap)
 {
@@ -267,7 +262,7 @@ static const char *store_value(struct config *c, const struct option *o, const c
     int choice;
 
     if (o->type == OPTION_ADDRESSES)
-        text = option_keep_addresses(c, o, text);
+        text = config_keep_addresses(c, text, (uint16_t)o->scale);
     if (text == NULL)
         return "out of memory";
     if (o->check != NULL)

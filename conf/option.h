@@ -282,9 +282,6 @@ int option_set(struct config *c, enum command_id cmd, const char *name, const ch
 int option_set_in_section(struct config *c, enum command_id cmd, enum command_id section, const char *name, const char *value,
                           const char *where);
 
-/* The value that a row of OPTION_ADDRESSES stores for this text, before its check.  NULL if there is no memory. */
-const char *option_keep_addresses(struct config *c, const struct option *o, const char *text);
-
 /* Parses the value of a switch, such as "true", "no" or "1".  False for any other text. */
 bool option_parse_bool(const char *text, bool *out);
 

@@ -3,10 +3,10 @@
 
 #include "gateway/map/state.h"
 #include "needle/err.h"
+#include "net/cluster/index_limits.h"
 
 /* Percentages of the capacity.  A manifest of twice the capacity can still be stored. */
 #define LARGE_TENANTS_PERCENT 100u
-#define LARGE_TRASH_PERCENT   115u
 #define ALL_TENANTS_PERCENT   125u
 #define LONG_KEYS_PERCENT     150u
 

@@ -36,7 +36,7 @@ static void on_put(struct writer_put *put, int rc)
     struct chunk_put *p = CONTAINER_OF(put, struct chunk_put, put);
 
     if (rc == 0)
-        p->target->failing_since_ms = 0;
+        grant_target_note_success(p->target);
     finish(p, rc == 0 || rc == DFS_EDENIED ? rc : p->rejections == REJECTIONS_MAX ? DFS_ENOSPC : DFS_EUNAVAILABLE);
 }
 

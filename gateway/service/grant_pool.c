@@ -659,6 +659,11 @@ void grant_target_note_failure(struct grant_target *t)
         t->failing_since_ms = t->failed_ms;
 }
 
+void grant_target_note_success(struct grant_target *t)
+{
+    t->failing_since_ms = 0;
+}
+
 /* ---- the pool ---- */
 
 static struct grant_supply *supply_in_need(struct grant_target *t, uint32_t partition)

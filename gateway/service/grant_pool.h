@@ -111,6 +111,8 @@ struct grant_target *grant_pool_hold_target(struct grant_pool *p, const char *co
 void grant_target_release(struct grant_target *t);
 /* A write or an assign in its collection has failed. */
 void grant_target_note_failure(struct grant_target *t);
+/* A write in its collection has succeeded. */
+void grant_target_note_success(struct grant_target *t);
 
 /* Claims for that collection and partition will follow, for about so many bytes, or 0 if that is unknown. */
 void grant_pool_prepare(struct grant_pool *p, const char *collection, uint32_t partition, uint64_t bytes);

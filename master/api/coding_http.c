@@ -7,7 +7,6 @@
 #include "needle/array.h"
 #include "needle/erasure/manifest.h"
 #include "needle/err.h"
-#include "net/address_forms.h"
 #include "net/text/ascii.h"
 
 /* The unknown shards that one response names. */
@@ -179,21 +178,12 @@ static uint32_t discard_unknown(const struct unknown_list *list, bool applies, c
     return kept;
 }
 
-/* A name that a server has given itself wins over a host of that name. */
-static struct data_node *find_server(struct master_server *m, struct bytes name)
-{
-    struct data_node *found = topology_find_node(&m->topology, name);
-    char address[ADDR_TEXT_MAX];
-
-    if (found == NULL && address_of_volume_server(name, address))
-        found = topology_find_node(&m->topology, bytes_str(address));
-    return found;
-}
-
 void master_coding_discard(struct master_req *q)
 {
     struct bytes server = http_params_get(&q->params, "server");
-    struct unknown_list list = {.master = q->master, .server = find_server(q->master, server)};
+    char address[ADDR_TEXT_MAX];
+    struct bytes name = topology_resolve_name(&q->master->topology, server, address);
+    struct unknown_list list = {.master = q->master, .server = topology_find_node(&q->master->topology, name)};
     bool applies = http_params_bool(&q->params, "apply", false);
     struct jsonw w;
 

@@ -6,6 +6,7 @@
 #include "master/health/open_findings.h"
 #include "master/health/vdisk_health.h"
 #include "master/registers.h"
+#include "net/cluster/index_limits.h"
 #include "net/health/advice.h"
 #include "net/health/events.h"
 #include "net/keyring.h"
@@ -181,7 +182,7 @@ static void report_nearly_full(const struct cluster_check *e, const struct servi
         finding_say(f.what, "%s nearly full too.", phrase_count(w->nearly_full_count - 1, "other is", "others are").text);
     finding_say(f.doing, "%s. Reads and deletes go on.", percent < 100 ? "At 100 % it rejects new names" : "It rejects new names");
     if (words->journal_kind == JOURNAL_KIND_MAP)
-        finding_say(f.doing, "From 115 %% on, deleted objects may bypass the trash.");
+        finding_say(f.doing, "From %u %% on, deleted objects may bypass the trash.", LARGE_TRASH_PERCENT);
     finding_say(f.advice,
                 "Delete %s and remove them from the trash with `dfs purge`, or store new ones elsewhere (docs/limits.md).",
                 words->contents);

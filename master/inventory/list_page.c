@@ -7,7 +7,6 @@
 #include "master/lookup.h"
 #include "master/master.h"
 #include "master/repair/planner.h"
-#include "net/address_forms.h"
 
 void list_page_fail(struct list_page *p, int status, const char *fmt, ...)
 {
@@ -73,16 +72,6 @@ static bool knows_node(struct master_server *m, struct bytes name)
     return topology_find_node(&m->topology, name) != NULL || repair_nodes_find(&m->repair->repair_nodes, name.p) != NULL;
 }
 
-/* A name that a server has given itself wins over a host of that name. */
-static struct bytes read_node(struct list_page *p)
-{
-    struct bytes name = http_params_get(p->params, "node");
-
-    if (name.n == 0 || knows_node(p->master, name) || !address_of_volume_server(name, p->node))
-        return name;
-    return bytes_str(p->node);
-}
-
 /* A mistyped name must not look like an empty list. */
 static void check_names(struct list_page *p)
 {
@@ -99,6 +88,7 @@ static void check_names(struct list_page *p)
 void list_page_begin(struct list_page *p)
 {
     struct bytes disk = http_params_get(p->params, "disk");
+    struct bytes node = http_params_get(p->params, "node");
     uint64_t limit = 0;
 
     jsonw_init(&p->w, http_params_get(p->params, "pretty").n != 0);
@@ -106,7 +96,7 @@ void list_page_begin(struct list_page *p)
     jsonw_put_array(&p->w, p->kind->array);
     p->where = (struct placement_filter){.data_center = http_params_get(p->params, "dataCenter"),
                                          .rack = http_params_get(p->params, "rack"),
-                                         .data_node = read_node(p)};
+                                         .data_node = topology_resolve_name(&p->master->topology, node, p->node)};
     if (http_params_get(p->params, "after").n == 0)
         check_names(p);
     read_states(p);

@@ -48,14 +48,15 @@ static double free_share(struct collection_room room)
     return (double)room.room_bytes / ((double)room.capacity_bytes + 1);
 }
 
-static struct collection_room scarcest_earlier_room(struct master_server *m, const struct journal_register *reg)
+static struct collection_room scarcest_earlier_room(struct master_server *m, const struct journal_register *reg,
+                                                    struct replica_placement rp)
 {
     const char *base = raft_cluster_fsm(m->raft)->journals.data_collection;
     struct collection_room scarcest = {0};
     char name[JOURNAL_NAME_MAX];
 
     for (const char *at = reg->earlier_collections; earlier_collections_next(&at, base, name);) {
-        struct collection_room room = policy_room_with(m, name[0] != '\0' ? name : base, replication_of(m, reg));
+        struct collection_room room = policy_room_with(m, name[0] != '\0' ? name : base, rp);
 
         if (room.smallest_disk_bytes == 0)
             continue;
@@ -75,7 +76,7 @@ struct journal_space journal_free_space(struct master_server *m, const struct jo
         .data = policy_room_with(m, data, rp),
         .s3 = policy_room_of(m, names->s3_collection),
         .fs = policy_room_of(m, names->fs_collection),
-        .earlier = scarcest_earlier_room(m, reg),
+        .earlier = scarcest_earlier_room(m, reg, rp),
     };
 
     if (space.data.smallest_disk_bytes == 0)

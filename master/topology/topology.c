@@ -10,6 +10,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "needle/order.h"
+#include "net/address_forms.h"
 #include "net/sys/log.h"
 
 #define FIRST_BUCKETS 1024u
@@ -153,6 +154,11 @@ struct data_node *topology_find_node(struct topology *t, struct bytes url)
         if (bytes_eq(bytes_str(n->id), url))
             found = n;
     return found;
+}
+
+struct bytes topology_resolve_name(struct topology *t, struct bytes name, char buffer[ADDR_TEXT_MAX])
+{
+    return topology_find_node(t, name) == NULL && address_of_volume_server(name, buffer) ? bytes_str(buffer) : name;
 }
 
 int topology_node(struct topology *t, const struct addr *addr, struct data_node **out)

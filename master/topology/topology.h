@@ -169,6 +169,9 @@ static inline enum collection_role topology_collection_role(const struct topolog
 struct data_node *topology_node_at(struct topology *t, struct bytes url);
 /* The same, or by its own name; walks all nodes for that. */
 struct data_node *topology_find_node(struct topology *t, struct bytes url);
+/* The server that a user means by `name`, as topology_find_node() takes it.  A name that a server has given itself wins
+ * over a host of that name.  The result is `name`, or a view of `buffer`. */
+struct bytes topology_resolve_name(struct topology *t, struct bytes name, char buffer[ADDR_TEXT_MAX]);
 /* Finds or makes.  DFS_ENOMEM, DFS_ENOSPC. */
 int topology_node(struct topology *t, const struct addr *addr, struct data_node **out);
 /* Another node that is up and has one of these directories; NULL. */

@@ -3,7 +3,6 @@ healthy disk is declared stalled or failed, and memory stays bounded."""
 import concurrent.futures
 import contextlib
 import dataclasses
-import math
 import time
 from collections.abc import Callable, Iterator, Sequence
 
@@ -100,7 +99,7 @@ def check_peaks(c: Checks, nemesis: Nemesis, clients: dict[str, short_faults.Cli
     with limited_disks(s.servers()), concurrent.futures.ThreadPoolExecutor(1) as pool:
         for factor in PEAK_S:
             named = c.named(f'a peak of {factor} times the capacity')
-            with short_faults.recovery(named, nemesis.status_rule, nemesis.network, clients, slow_s=math.inf):
+            with short_faults.recovery(named, nemesis.status_rule, nemesis.network, clients, may_be_slow=True):
                 peak = Peak(target, factor, processes)
                 running = pool.submit(peak.load.run)
                 time.sleep(peak.seconds)

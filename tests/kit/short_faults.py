@@ -28,9 +28,10 @@ def uploader(node: Node, fid: str) -> Client:
 class SteadyClient(threading.Thread):
     """Makes an attempt in each period, and records when the last one ended that failed or was held up."""
 
-    def __init__(self, name: str, client: Client, offset_s: float, period_s: float = PERIOD_S, slow_s: float = SLOW_S) -> None:
+    def __init__(self, name: str, client: Client, offset_s: float, period_s: float = PERIOD_S,
+                 may_be_slow: bool = False) -> None:
         super().__init__(name=name, daemon=True)
-        self.client, self.offset_s, self.period_s, self.slow_s = client, offset_s, period_s, slow_s
+        self.client, self.offset_s, self.period_s, self.may_be_slow = client, offset_s, period_s, may_be_slow
         self.troubled_at, self.successes, self.is_stopping, self.has_finished = 0.0, 0, False, False
         self.start()
 
@@ -40,7 +41,7 @@ class SteadyClient(threading.Thread):
             began = time.monotonic()
             succeeded = self.client(self.successes)
             self.successes += succeeded
-            if not succeeded or time.monotonic() - began > self.slow_s:
+            if not succeeded or (not self.may_be_slow and time.monotonic() - began > SLOW_S):
                 self.troubled_at = time.monotonic()
             time.sleep(self.period_s - (time.monotonic() - began) % self.period_s)
         self.has_finished = True
@@ -48,10 +49,10 @@ class SteadyClient(threading.Thread):
 
 @contextlib.contextmanager
 def recovery(c: Checks, status_rule: StatusRule, network: Network, *groups: dict[str, Client],
-             slow_s: float = SLOW_S) -> Iterator[None]:
+             may_be_slow: bool = False) -> Iterator[None]:
     """Encloses faults, and heals the network.  The clients of each group take turns, and never stop trying."""
     cluster = status_rule.cluster
-    threads = [SteadyClient(name, client, i * PERIOD_S / len(group), slow_s=slow_s)
+    threads = [SteadyClient(name, client, i * PERIOD_S / len(group), may_be_slow=may_be_slow)
                for group in groups for i, (name, client) in enumerate(group.items())]
     try:
         cluster.wait('the first operations', lambda: all(t.successes for t in threads), RECOVERY_S)
