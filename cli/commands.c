@@ -31,6 +31,7 @@
 #include "cli/version.h"
 #include "conf/key_file.h"
 #include "needle/check.h"
+#include "net/text/json_print.h"
 
 /* The commands that need only the options of a tool and their arguments. */
 static int (*const tools[CMD_COUNT])(const struct tool_options *o, int argc, char **argv) = {
@@ -170,6 +171,9 @@ int command_run(struct config *c, enum command_id cmd, int argc, char **argv)
     case CMD_BACKUP:
         return backup_command_run(&c->files, argc, argv);
     case CMD_RESTORE:
+        c->files.json = c->tool.json;
+        if (c->tool.json)
+            json_print_divert_text();
         if (restore_is_partial(c, argc))
             return restore_partial(c, argc, argv);
         return tool_restore(&c->files, saved_check, argc, argv);

@@ -16,6 +16,7 @@
 #include "conf/option_sources.h"
 #include "conf/security.h"
 #include "net/cluster/uuid.h"
+#include "net/text/json_print.h"
 #include "net/text/printable.h"
 #include "volume/engine/location/store_directories.h"
 
@@ -29,6 +30,25 @@ static bool names_daemon(char **word, enum command_id *out)
         return false;
     *out = (enum command_id)cmd;
     return true;
+}
+
+/* The other options are parsed as the daemon's, which has no -json.  So this removes it, and returns its value. */
+static bool take_json(int *argc, char **argv)
+{
+    bool as_json = false;
+    int kept = 0;
+
+    for (int i = 0; i < *argc; i++) {
+        const char *word = argv[i] + (strncmp(argv[i], "--", 2) == 0);
+        const char *value = strncmp(word, "-json=", strlen("-json=")) == 0 ? word + strlen("-json=") : NULL;
+
+        if (strcmp(word, "-json") == 0)
+            as_json = true;
+        else if (value == NULL || !option_parse_bool(value, &as_json))
+            argv[kept++] = argv[i];
+    }
+    *argc = kept;
+    return as_json;
 }
 
 static enum command_id take_daemon(int *argc, char ***argv)
@@ -204,7 +224,21 @@ static void show_row(const char *name, const char *value, bool live, const char 
     printf(ROW, name, value[0] != '\0' ? value : "\"\"", live ? "reload" : "restart", from);
 }
 
-static void show_option(const struct config *c, const struct option *o)
+static void show_row_as_json(const char *name, const char *value, bool live, const char *from)
+{
+    struct jsonw w;
+
+    jsonw_init(&w, false);
+    jsonw_object(&w);
+    jsonw_put_str(&w, "option", name);
+    jsonw_put_str(&w, "value", value);
+    jsonw_put_str(&w, "needs", live ? "reload" : "restart");
+    jsonw_put_str(&w, "from", from);
+    jsonw_object_end(&w);
+    json_print(&w);
+}
+
+static void show_option(const struct config *c, const struct option *o, setting_show_fn *show)
 {
     const struct option_origin *g = &c->given[o - option_table];
     const char *value = option_value(c, o), *from = g->where != NULL ? g->where : "command line";
@@ -221,16 +255,21 @@ static void show_option(const struct config *c, const struct option *o)
         from = both;
     }
     option_spelling(o, c->cmd, name, sizeof name);
-    show_row(name, value, (o->scope & LIVE) != 0, from);
+    show(name, value, (o->scope & LIVE) != 0, from);
 }
 
-static void show_all(const struct config *c)
+static void show_all(const struct config *c, bool as_json)
 {
-    printf(ROW, "OPTION", "VALUE", "NEEDS", "FROM");
+    setting_show_fn *show = as_json ? show_row_as_json : show_row;
+
+    if (as_json)
+        json_print_divert_text();
+    else
+        printf(ROW, "OPTION", "VALUE", "NEEDS", "FROM");
     for (const struct option *o = option_table; o < option_table + option_count; o++)
         if (option_is_shown(o, c->cmd))
-            show_option(c, o);
-    security_show(c, show_row);
+            show_option(c, o, show);
+    security_show(c, show);
     config_meaning_show(c);
     printf("\nNo errors for `dfs %s`%s%s.\n", command_table[c->cmd].name, c->ini_path != NULL ? " in " : "; no dfs.ini was found",
            c->ini_path != NULL ? c->ini_path : "");
@@ -267,6 +306,7 @@ static void show_predictions(const struct config *c, bool is_daemon_named)
 
 int config_check(struct config *c, int argc, char **argv)
 {
+    bool as_json = take_json(&argc, argv);
     int given_count = argc;
     enum command_id cmd = take_daemon(&argc, &argv);
     int rest, rc = option_sources_read(c, cmd, argc, argv, &rest);
@@ -283,7 +323,7 @@ int config_check(struct config *c, int argc, char **argv)
     rc |= check_ports(c);
     if (rc != 0)
         return rc;
-    show_all(c);
+    show_all(c, as_json);
     show_predictions(c, argc < given_count);
     return 0;
 }

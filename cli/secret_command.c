@@ -12,6 +12,7 @@
 #include "gateway/s3/auth/session.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"
+#include "net/text/json_print.h"
 
 #define TOOL            "secret"
 #define POLL_MS         200u
@@ -172,8 +173,7 @@ static void show(const struct secret_run *run)
                strcmp(name, "s3") == 0 ? "When the earlier sessions have expired" : "After `dfs fs key renew` for each key", name);
 }
 
-/* Returns the exit status. */
-static int show_as_json(const struct secret_run *run)
+static void show_as_json(const struct secret_run *run)
 {
     static const char *const phases[] = {[SECRET_SINGLE] = "single", [SECRET_STAGED] = "staged", [SECRET_SWITCHED] = "switched"};
     struct jsonw w;
@@ -185,7 +185,7 @@ static int show_as_json(const struct secret_run *run)
     if (run->secrets.step != 0)
         jsonw_put_u64(&w, "Changed", run->secrets.changed_s);
     jsonw_object_end(&w);
-    return tool_print_json(TOOL, &w);
+    json_print(&w);
 }
 
 int tool_secret(const struct tool_options *o, int argc, char **argv)
@@ -210,7 +210,7 @@ int tool_secret(const struct tool_options *o, int argc, char **argv)
     if (rc != 0)
         status = tool_complain(TOOL, "%s", run.cluster.client.admin.error);
     else if (o->json)
-        status = show_as_json(&run);
+        show_as_json(&run);
     else
         show(&run);
     partition_client_close(&run.cluster.client);

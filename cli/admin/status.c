@@ -13,6 +13,7 @@
 #include "net/health/events.h"
 #include "net/health/findings_format.h"
 #include "net/sys/clock.h"
+#include "net/text/json_print.h"
 
 #define WATCH_EVERY_MS 2000u
 
@@ -273,7 +274,7 @@ static void print_json(const struct findings *all, bool pretty)
     jsonw_object(&w);
     findings_json(all, clock_wall_s(), &w);
     jsonw_object_end(&w);
-    (void)tool_print_json("status", &w);
+    json_print(&w);
 }
 
 /* A terminal is redrawn; a pipe gets only changes. */

@@ -12,7 +12,6 @@
 #include "net/health/advice.h"
 #include "net/sys/rand.h"
 #include "net/text/ascii.h"
-#include "net/text/json_print.h"
 
 /* The tools run on one thread. */
 static char complaint[1024];
@@ -58,13 +57,6 @@ void tool_say(const struct tool_options *o, const char *fmt, ...)
     va_start(ap, fmt);
     vfprintf(o->json ? stderr : stdout, fmt, ap);
     va_end(ap);
-}
-
-int tool_print_json(const char *tool, struct jsonw *w)
-{
-    int rc = json_print(w);
-
-    return rc == 0 ? 0 : tool_complain(tool, "cannot print the result: %s", dfs_err_text(rc));
 }
 
 int tool_parse_server(const char *tool, const char *text, char out[ADDR_TEXT_MAX])

@@ -15,8 +15,6 @@ int tool_usagef(const char *tool, const char *fmt, ...) __attribute__((format(pr
 
 /* Prints a remark to standard output, or with -json to standard error.  The format has its own newline. */
 void tool_say(const struct tool_options *o, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
-/* Prints the complete document and a newline, and releases the writer.  Returns 0, or 1 after an error message. */
-int tool_print_json(const char *tool, struct jsonw *w);
 
 /* Parse a word of the command line: a volume server in a form of address_forms.h, which is normalized, or a volume id.
  * They return 0, or 2 after a message. */

@@ -8,6 +8,7 @@
 #include "net/marker_files.h"
 #include "net/sys/log.h"
 #include "net/sys/rand.h"
+#include "net/text/json_print.h"
 
 static int follow_masters(const char *masters, const char *dir, struct master_follower **out)
 {
@@ -24,7 +25,7 @@ int backup_command_run(const struct file_tool_options *o, int argc, char **argv)
     bool is_run = argc == 1 && !o->list && (!o->accept || o->keep[0] != '\0');
 
     if (o->json && !o->list)
-        return tool_usage("backup", "-json needs -list");
+        json_print_divert_text();
     int rc = is_run ? follow_masters(o->masters, argv[0], &follower) : 0;
 
     if (rc != 0)

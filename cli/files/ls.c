@@ -81,7 +81,7 @@ static void print_row(const struct volume_listing *v, const char *id, const DfsP
     table_name(t, text_of(f->name));
 }
 
-static int print_json(const struct volume_listing *v, const char *id, const DfsPb__ListedFile *f)
+static void print_json(const struct volume_listing *v, const char *id, const DfsPb__ListedFile *f)
 {
     struct ttl ttl = ttl_from_u32(f->ttl);
     uint64_t written_s = f->written_ns / SECOND_NS;
@@ -107,7 +107,7 @@ static int print_json(const struct volume_listing *v, const char *id, const DfsP
     if (f->is_compressed)
         jsonw_put_bool(&w, "compressed", true);
     jsonw_object_end(&w);
-    return json_print(&w);
+    json_print(&w);
 }
 
 /* A manifest is written after its chunks, so -since alone never selects a chunk without its manifest. */
@@ -134,8 +134,8 @@ static int take_file(const struct volume_listing *v, const DfsPb__ListedFile *f)
         return chunk_guard_hold(&l->guard, fid);
     fid_format(&fid, id);
     if (l->o->json)
-        return print_json(v, id, f);
-    if (l->o->only_ids)
+        print_json(v, id, f);
+    else if (l->o->only_ids)
         puts(id);
     else
         print_row(v, id, f);

@@ -20,6 +20,7 @@
 #include "needle/err.h"
 #include "needle/order.h"
 #include "net/text/ascii.h"
+#include "net/text/json_print.h"
 #include "net/text/jsonw.h"
 #include "net/text/reporter.h"
 
@@ -518,8 +519,7 @@ static int run_step(const char *tool, struct command_run *run, int (*step)(struc
 
     if (rc == 0 && run->options->json) {
         jsonw_object_end(&run->json);
-        if (tool_print_json(tool, &run->json) != 0)
-            status = 1;
+        json_print(&run->json);
     }
     jsonw_release(&run->json);
     fs_admin_close(&run->admin);

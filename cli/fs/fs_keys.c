@@ -14,6 +14,7 @@
 #include "needle/err.h"
 #include "needle/order.h"
 #include "net/health/advice.h"
+#include "net/text/json_print.h"
 #include "net/text/jsonw.h"
 
 #define TOOL      "fs key"
@@ -326,7 +327,8 @@ static int run_step(struct key_run *run, int (*step)(struct key_run *run))
     if (!run->options->json)
         return 0;
     jsonw_object_end(&run->json);
-    return tool_print_json(TOOL, &run->json);
+    json_print(&run->json);
+    return 0;
 }
 
 int tool_fs_key(const struct tool_options *o, int argc, char **argv)

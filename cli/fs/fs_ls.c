@@ -31,7 +31,7 @@ static int fail_to_decode(struct listing *l)
     return fs_admin_fail(&l->admin, DFS_EPROTO, "cannot decode the gateway's response");
 }
 
-static int print_as_json(struct listing *l, struct bytes name, const Fs__Inode *inode)
+static void print_as_json(struct bytes name, const Fs__Inode *inode)
 {
     struct jsonw w;
 
@@ -42,9 +42,7 @@ static int print_as_json(struct listing *l, struct bytes name, const Fs__Inode *
     jsonw_put_u64(&w, "size", S_ISDIR(inode->mode) ? 0 : inode->size);
     jsonw_put_i64(&w, "written", inode->mtime_s);
     jsonw_object_end(&w);
-    int rc = json_print(&w);
-
-    return rc == 0 ? 0 : fs_admin_fail(&l->admin, rc, "%s", dfs_err_text(rc));
+    json_print(&w);
 }
 
 static int print_entry(struct listing *l, struct bytes name, const Fs__Inode *inode)
@@ -54,8 +52,10 @@ static int print_entry(struct listing *l, struct bytes name, const Fs__Inode *in
     if (inode == NULL || name.n == 0 || name.n > FS_NAME_MAX)
         return fail_to_decode(l);
     snprintf(l->last, sizeof l->last, "%.*s", (int)name.n, name.p);
-    if (l->as_json)
-        return print_as_json(l, name, inode);
+    if (l->as_json) {
+        print_as_json(name, inode);
+        return 0;
+    }
     snprintf(shown, sizeof shown, "%s%s", l->last, S_ISDIR(inode->mode) ? "/" : "");
     table_bytes(&l->table, S_ISDIR(inode->mode) ? 0 : inode->size);
     table_time(&l->table, inode->mtime_s > 0 ? (uint64_t)inode->mtime_s : 0);

@@ -125,7 +125,7 @@ int fs_snapshots_drop_stale(struct fs_admin *a, const Fs__Entry *entry)
 
 /* ---- the commands ---- */
 
-static int print_snapshot_json(struct snapshot_run *run)
+static void print_snapshot_json(struct snapshot_run *run)
 {
     struct jsonw w;
 
@@ -135,9 +135,7 @@ static int print_snapshot_json(struct snapshot_run *run)
     jsonw_put_str(&w, "Subvolume", run->address.path);
     jsonw_put_str(&w, "Name", run->pin.name);
     jsonw_object_end(&w);
-    int rc = json_print(&w);
-
-    return rc == 0 ? 0 : fs_admin_fail(&run->admin, rc, "cannot print the result: %s", dfs_err_text(rc));
+    json_print(&w);
 }
 
 static int take_snapshot(struct snapshot_run *run)
@@ -149,8 +147,10 @@ static int take_snapshot(struct snapshot_run *run)
         return fs_admin_fail(a, rc, "the snapshot '%s' already exists", run->subject);
     if (rc != 0)
         return fs_admin_fail(a, rc, "cannot take the snapshot '%s': %s", run->subject, a->client.admin.error);
-    if (run->options->json)
-        return print_snapshot_json(run);
+    if (run->options->json) {
+        print_snapshot_json(run);
+        return 0;
+    }
     printf("took the snapshot '%s'; `dfs mount %s@%s%s%s DIR` mounts it\n", run->subject, run->entry->name, run->pin.name,
            run->pin.subvolume != 0 ? "/" : "", run->address.path);
     return 0;

@@ -8,7 +8,6 @@
 
 #include "cli/admin/limit_options.h"
 #include "gateway/nbd/disk_names.h"
-#include "needle/err.h"
 #include "net/cluster/attachment.h"
 #include "net/text/json_print.h"
 #include "net/text/reporter.h"
@@ -105,17 +104,9 @@ static void print_attachment(const struct attachment *a, const char *subject)
                a->fences[i].ends_with_clients ? "its clients disconnect or " : "");
 }
 
-/* Releases the writer. */
-static int print_json(struct journal_admin *a, struct jsonw *w)
-{
-    int rc = json_print(w);
-
-    return rc == 0 ? 0 : journal_admin_fail(a, rc, "cannot print the result: %s", dfs_err_text(rc));
-}
-
 /* ---- dfs nbd ls ---- */
 
-static int list_as_json(struct journal_admin *a, const struct registers *all)
+static void list_as_json(const struct registers *all)
 {
     struct jsonw w;
 
@@ -133,7 +124,7 @@ static int list_as_json(struct journal_admin *a, const struct registers *all)
         jsonw_array_end(&w);
     }
     jsonw_object_end(&w);
-    return print_json(a, &w);
+    json_print(&w);
 }
 
 /* A cell and the blanks after it.  The width is 0 while no disk has a derived collection, and the column is then left out. */
@@ -204,7 +195,7 @@ int disk_report_list(struct journal_admin *a, bool as_json)
             all.v[all.count++] = all.v[i];
     qsort(all.v, all.count, sizeof *all.v, compare_names);
     if (as_json)
-        rc = list_as_json(a, &all);
+        list_as_json(&all);
     else
         list_as_text(&all);
     free(all.v);
@@ -228,7 +219,7 @@ static enum pin_use describe_pin(const struct registers *all, const struct journ
     return pin_is_snapshot(pin->name) ? PIN_SNAPSHOT : journal_pin_is_undo(pin->name) ? PIN_UNDO : PIN_BACKUP;
 }
 
-static int info_as_json(struct journal_admin *a, const struct root_read *disk, const struct registers *all)
+static void info_as_json(const struct root_read *disk, const struct registers *all)
 {
     static const char *const keys[PIN_USES] = {"Snapshots", "Clones", "Backups", "Trash"};
     const struct journal_pins *pins = &disk->root.pins;
@@ -260,7 +251,7 @@ static int info_as_json(struct journal_admin *a, const struct root_read *disk, c
         jsonw_array_end(&w);
     }
     jsonw_object_end(&w);
-    return print_json(a, &w);
+    json_print(&w);
 }
 
 static void print_holder(const struct root_read *disk)
@@ -332,7 +323,7 @@ int disk_report_info(struct journal_admin *a, const struct root_read *disk, bool
     if (rc != 0)
         return rc;
     if (as_json)
-        rc = info_as_json(a, disk, &all);
+        info_as_json(disk, &all);
     else
         info_as_text(disk, &all);
     free(all.v);

@@ -13,6 +13,7 @@
 #include "net/client/object_form.h"
 #include "net/gzip.h"
 #include "net/text/ascii.h"
+#include "net/text/json_print.h"
 
 #define NEW_IDS "new" /* the value of -to */
 
@@ -268,6 +269,22 @@ static int restore_blob(struct worker *w, struct fid *fid, const struct backup_r
     return write_if_needed(w, fid, r, state, out);
 }
 
+static void print_new_id(const struct worker *w, const char *id)
+{
+    struct jsonw json;
+
+    if (!w->run->options->json) {
+        printf("%s is now %s\n", w->name, id);
+        return;
+    }
+    jsonw_init(&json, false);
+    jsonw_object(&json);
+    jsonw_put_str(&json, "oldId", w->name);
+    jsonw_put_str(&json, "newId", id);
+    jsonw_object_end(&json);
+    json_print(&json);
+}
+
 static int restore(struct worker *w)
 {
     struct outcome outcome = {0};
@@ -291,7 +308,7 @@ static int restore(struct worker *w)
         worker_count_present(w);
     fid_format(&fid, text);
     if (wants_new_ids(w) && !w->run->options->dry_run)
-        printf("%s is now %s\n", w->name, text);
+        print_new_id(w, text);
     return 0;
 }
 

@@ -9,6 +9,7 @@
 #include "cli/fs/unfinished_clone.h"
 #include "cli/restore/clone.h"
 #include "net/sys/log.h"
+#include "net/text/json_print.h"
 #include "net/text/reporter.h"
 
 #define TOOL "fs clone"
@@ -108,7 +109,7 @@ static int resume(struct fs_admin *a, const struct tool_options *o, const Fs__En
     return fs_admin_fail(a, EEXIST, "'%s/%s' is no clone, so the unfinished clone of that name was removed", entry->name, target);
 }
 
-static int print_json(const struct fs_address *clone)
+static void print_json(const struct fs_address *clone)
 {
     struct jsonw w;
 
@@ -117,7 +118,7 @@ static int print_json(const struct fs_address *clone)
     jsonw_put_str(&w, "FileSystem", clone->name);
     jsonw_put_str(&w, "Subvolume", clone->path);
     jsonw_object_end(&w);
-    return tool_print_json(TOOL, &w);
+    json_print(&w);
 }
 
 /* Returns NULL, or why the words are invalid. */
@@ -165,7 +166,7 @@ int tool_fs_clone(const struct tool_options *o, int argc, char **argv)
     int status = rc == 0 ? 0 : tool_complain(TOOL, "%s", admin.client.admin.error);
 
     if (status == 0 && o->json)
-        status = print_json(&target);
+        print_json(&target);
     fs_admin_close(&admin);
     return status;
 }

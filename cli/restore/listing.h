@@ -27,7 +27,6 @@ struct listed_entry {
 
 /* Prints one line.  The format gives the entry's address, as `dfs restore` takes it, and of any length.
  * A lack of memory is reported through the worker. */
-void listing_print(struct worker *w, const struct listed_entry *e, const char *fmt, ...)
-    __attribute__((format(printf, 3, 4)));
+void listing_print(struct worker *w, const struct listed_entry *e, const char *fmt, ...) __attribute__((format(printf, 3, 4)));
 
 #endif

@@ -11,6 +11,7 @@
 #include "needle/err.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
+#include "net/text/json_print.h"
 #include "net/text/reporter.h"
 
 static const struct restore_kind *const kinds[] = {&restore_objects, &restore_files, &restore_disks, &restore_blobs};
@@ -31,7 +32,7 @@ static bool has_write_options(const struct tool_options *o)
 bool restore_is_partial(const struct config *c, int argc)
 {
     return argc > 1 || c->tool.lists_backup || c->tool.list_depth != 0 || c->tool.is_prefix || has_write_options(&c->tool) ||
-           c->tool.json || config_origin(c, "master", IN(RESTORE))->value != NULL;
+           config_origin(c, "master", IN(RESTORE))->value != NULL;
 }
 
 bool restore_calls_cluster(const struct config *c, int argc)
@@ -69,8 +70,6 @@ static int check_command_line(const struct config *c, int argc, char **argv)
     const struct file_tool_options *f = &c->files;
     const struct tool_options *o = &c->tool;
 
-    if (o->json && !o->lists_backup)
-        return tool_usage(RESTORE_TOOL, "-json needs -list");
     if (f->dirs[0] != '\0' || f->master_dir[0] != '\0' || f->volumes[0] != '\0' || f->in_place || f->accept ||
         f->accept_loss[0] != '\0')
         return tool_usage(RESTORE_TOOL,
@@ -126,6 +125,27 @@ static void print_summary(const struct restore_run *run, const struct restore_ki
     printf("\n");
 }
 
+static void print_summary_as_json(const struct restore_run *run)
+{
+    struct backup_times times = backup_reader_times(run->reader);
+    uint64_t time_s = times.point_s != 0 ? times.point_s : times.complete_s;
+    struct jsonw w;
+
+    jsonw_init(&w, false);
+    jsonw_object(&w);
+    jsonw_put_str(&w, "address", run->address);
+    if (time_s != 0)
+        jsonw_put_u64(&w, "time", time_s);
+    jsonw_put_u64(&w, "restored", run->restored);
+    jsonw_put_u64(&w, "bytes", run->bytes);
+    jsonw_put_u64(&w, "present", run->present);
+    jsonw_put_u64(&w, "kept", run->kept);
+    jsonw_put_u64(&w, "failed", run->failed);
+    jsonw_put_bool(&w, "dryRun", run->options->dry_run);
+    jsonw_object_end(&w);
+    json_print(&w);
+}
+
 /* `address` is NULL for the listing of all names of that kind.  Returns the exit status. */
 static int run_address(const struct restore_run *shared, const struct restore_kind *kind, const char *address)
 {
@@ -147,6 +167,8 @@ static int run_address(const struct restore_run *shared, const struct restore_ki
             rc = kind->restore(&w);
         worker_report(&w, rc);
         print_summary(&run, kind);
+        if (run.options->json)
+            print_summary_as_json(&run);
     }
     worker_close(&w);
     free(run.unavailable_volumes);

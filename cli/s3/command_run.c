@@ -10,6 +10,7 @@
 #include "gateway/s3/base/credentials.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"
+#include "net/text/json_print.h"
 
 #define FIRST_START_MS 10000u
 #define POLL_MS        100u
@@ -104,7 +105,7 @@ int command_run_step(const char *tool, struct command_run *run, int (*step)(stru
 
     if (rc == 0 && o->json) {
         jsonw_object_end(&run->json);
-        status = tool_print_json(tool, &run->json);
+        json_print(&run->json);
     }
     jsonw_release(&run->json);
     arena_release(&run->arena);

@@ -37,14 +37,6 @@ static bool is_selected(const struct listing *l, uint64_t time_s)
 }
 
 /* Ends the object, prints it, and releases the writer. */
-static int print_line(struct listing *l, struct jsonw *w)
-{
-    jsonw_object_end(w);
-    int rc = json_print(w);
-
-    return rc == 0 ? 0 : journal_admin_fail(&l->client.admin, rc, "%s", dfs_err_text(rc));
-}
-
 static int print_bucket(struct listing *l, const S3__BucketEntry *entry)
 {
     struct jsonw w;
@@ -60,7 +52,9 @@ static int print_bucket(struct listing *l, const S3__BucketEntry *entry)
     jsonw_put_str(&w, "bucket", entry->name);
     jsonw_put_u64(&w, "created", entry->created_s);
     jsonw_put_str(&w, "owner", entry->owner);
-    return print_line(l, &w);
+    jsonw_object_end(&w);
+    json_print(&w);
+    return 0;
 }
 
 static int print_object(struct listing *l, const char *bucket, const char *key, const S3__Object *object)
@@ -81,7 +75,9 @@ static int print_object(struct listing *l, const char *bucket, const char *key, 
     jsonw_put_u64(&w, "size", object->size);
     jsonw_put_u64(&w, "written", object->time_s);
     jsonw_put_string(&w, "etag", s3_etag_unquote(s3_etag_format(object->md5, object->parts, etag)));
-    return print_line(l, &w);
+    jsonw_object_end(&w);
+    json_print(&w);
+    return 0;
 }
 
 static int flush_output(struct listing *l)

@@ -1,6 +1,6 @@
 #include "cli/undo/undo_json.h"
 
-#include "cli/admin/tool_run.h"
+#include "net/text/json_print.h"
 
 bool undo_json_print(const struct tool_options *o, const struct undone *item)
 {
@@ -20,6 +20,6 @@ bool undo_json_print(const struct tool_options *o, const struct undone *item)
         jsonw_put_u64(&w, "lost", item->lost_s);
     jsonw_put_bool(&w, "dryRun", o->dry_run);
     jsonw_object_end(&w);
-    (void)tool_print_json("undo", &w); /* after a failure the undo goes on, and main() sets the exit status */
+    json_print(&w);
     return true;
 }

@@ -80,8 +80,7 @@ static bool has_lower_policy(const struct master_server *m)
 
 static bool journal_needs_more(const struct survey *s)
 {
-    return s->journal != NULL &&
-           !replication_covers(s->master->default_placement, s->need[volume_layout_role(s->journal)]);
+    return s->journal != NULL && !replication_covers(s->master->default_placement, s->need[volume_layout_role(s->journal)]);
 }
 
 /* Without -replication the command takes the default.  Either way the journals get what they need.  If that is more,

@@ -84,13 +84,15 @@ def objects_and_blobs(c):
 
 def recovery_points(c):
     backup = temp_dir()
-    s.must('backup', backup, '-keep=7d')
+    point, = lines(f'backup {backup} -keep=7d')
+    c.equal('a run', (point['complete'], point['time']), (True, lines(f'backup {backup} -list')[0]['time']))
     c.equal('the list', [(x['complete'], x['volumes'] > 0) for x in lines(f'backup {backup} -list')], [(True, True)])
-    c.equal('a run takes no -json', s.run('backup', backup, '-json')[0], 2)
     pins = lines('journal unpin')
     c.ok('the pins', 'vm' in [x['journal'] for x in pins] and len({(x['kind'], x['backup']) for x in pins}) == 1, pins)
     c.equal('dropping them prints only remarks', lines(f'journal unpin {pins[0]["backup"]}'), [])
     c.equal('then there are none', lines('journal unpin'), [])
+    c.equal('a promotion', json.loads(offline(f'restore {backup} -inPlace -json')),
+            {'time': point['time'], 'volumes': point['volumes']})
 
 
 def content_of_a_backup(c):
@@ -101,7 +103,8 @@ def content_of_a_backup(c):
     path.write_bytes(b'content')
     fid = document(f'put -collection=album {path}')[0]['fid']
     volume = fid.split(',')[0]
-    s.must('backup', backup)
+    saved = document(f'backup {backup}')
+    c.ok('the run', saved['complete'] and saved['bytes'] > 0 and saved['fetchedBytes'] > 0, saved)
     kinds = {address: x['kind'] for address, x in listed().items()}
     wanted = {f's3://{BUCKET}': 'bucket', 'fs://team': 'fileSystem', 'nbd://vm': 'disk', 'nbd://vm@monday': 'snapshot'}
     c.equal('all kinds', {address: kinds.get(address) for address in wanted}, wanted)
@@ -110,7 +113,33 @@ def content_of_a_backup(c):
     c.equal('an object', listed(f's3://{BUCKET}')[f's3://{BUCKET}/{KEY}']['size'], 7)
     c.equal('files', [(address, x['kind']) for address, x in listed('fs://team/web').items()],
             [('fs://team/web', 'directory'), ('fs://team/web/file', 'file')])
-    c.equal('a restore takes no -json', s.run('restore', backup, f'-dir={temp_dir()}', '-json')[0], 2)
+    c.equal('a whole restore', json.loads(offline(f'restore {backup} -dir={temp_dir()} -json')),
+            {'time': saved['time'], 'volumes': saved['volumes']})
+    moved, summary = lines(f'restore {backup} {fid} -to=new')
+    c.equal('a new id', (moved['oldId'], offline(f'get {moved["newId"]} -o - -master={s.masters}')), (fid, 'content'))
+    c.equal('its summary', [summary[x] for x in ('address', 'restored', 'bytes', 'failed')], [fid, 1, 7, 0])
+    c.equal('a bucket', document(f'restore {backup} s3://{BUCKET} -to=s3://second')['failed'], 0)
+
+
+def long_addresses(c):
+    """Only a rename can make a path longer than PATH_MAX."""
+    calls, backup, name = s.extras[0].connect(), temp_dir(), 'n' * 250
+    calls.mkdir('web/inner')
+    for _ in range(20):
+        calls.mkdir('web/outer')
+        calls.rename('web/inner', f'web/outer/{name}')
+        calls.rename('web/outer', 'web/inner')
+    s.must('backup', backup)
+    deepest = 'fs://team/web/inner' + f'/{name}' * 20
+    c.equal('as JSON', lines(f'restore {backup} -list fs://team/web/inner')[-1]['address'], deepest)
+    c.ok('as text', s.must('restore', backup, '-list', 'fs://team/web/inner').endswith(f' {deepest}/\n'))
+
+
+def options(c):
+    shown = [json.loads(text) for text in offline('config check -json master -port=9444 -conf=/dev/null').splitlines()]
+    c.equal('a value', [x for x in shown if x['option'] == 'port'],
+            [{'option': 'port', 'value': '9444', 'needs': 'restart', 'from': 'command line'}])
+    c.ok('-json=false', offline('config check -conf=/dev/null master -json=false').startswith('OPTION'))
 
 
 def secrets(c):
@@ -140,6 +169,6 @@ def offline_volumes(c):
 checks = Checks()
 with GatewayCluster(o.dfs) as s:
     s.begin()
-    run_cases(checks, [disks, file_systems, objects_and_blobs, recovery_points, content_of_a_backup, secrets,
-                       offline_volumes])
+    run_cases(checks, [disks, file_systems, objects_and_blobs, recovery_points, content_of_a_backup, long_addresses, options,
+                       secrets, offline_volumes])
 checks.done()

@@ -2,6 +2,7 @@
 """One server's disk is full while a volume waits for its conversion, or for a re-encode that needs this server's stale replica.  That
 server must accept writes again without a command.  A decode that the policy asks for leaves -clientRoom.
 sim: yes"""
+import contextlib
 import os
 import random
 import shutil
@@ -95,13 +96,16 @@ def a_stale_replica_returns_to_a_full_disk(c):
 
 
 def a_decode_leaves_room_for_clients(c):
-    with small_disk(f'{DISK_MIB}m') as disk, CodedCluster(o.dfs, 1, 3, ['-clientRoom=50'], ['-minFreeSpace=auto']) as s:
-        s.volume_nodes[0].data = disk
+    with contextlib.ExitStack() as stack:
+        disks = [stack.enter_context(small_disk(f'{DISK_MIB}m')) for _ in range(3)]
+        s = stack.enter_context(CodedCluster(o.dfs, 1, 3, ['-clientRoom=50'], ['-minFreeSpace=auto']))
+        for node, disk in zip(s.volume_nodes, disks, strict=True):
+            node.data = disk
         volume_id, files = s.up().fill(random.Random(3), [MIB] * 4, '002')
         s.set_code('2+1')
         s.encode(volume_id)
         s.wait_coded(volume_id)
-        filler = os.path.join(disk, 'filler')
+        filler = os.path.join(disks[0], 'filler')
         with open(filler, 'wb') as f:
             os.posix_fallocate(f.fileno(), 0, DISK_MIB // 2 * MIB)
         s.wait('a heartbeat', lambda: min(d['FreeBytes'] for d in s.ask_leader('/disk/ls')['Disks']) < DISK_MIB // 2 * MIB)

@@ -148,7 +148,11 @@ def a_single_node_drains_a_disk(c):
         check_rejected(c, s, 1, 'is being drained', 'volume move', volume, f'{node.volume}:0')
         s.wait('the status', lambda: f'Disk 0 of {node.volume} is drained' in s.command('status')[1])
         check_files(c, s, files, 1)
+        node.freeze()
         c.equal('cancel', dfs(s, 'disk drain', node.volume, 0, '-cancel')[0], 0)
+        said = dfs(s, 'balance', '-dryRun')[1]
+        node.thaw()
+        c.ok('a balance knows that the disk is not back yet', 'Nothing to move' not in said and 'ask again' in said, said)
         s.wait('a volume on the disk again', lambda: fill(s, 1, '000') and volumes_in(old))
 
 

@@ -155,7 +155,7 @@ static void test_a_failure_to_print_is_remembered(void **state)
     jsonw_init(&w, false);
     jsonw_null(&w);
     w.rc = DFS_ENOMEM;
-    assert_int_equal(json_print(&w), DFS_ENOMEM);
+    json_print(&w);
     assert_true(json_print_has_failed());
 }
 

@@ -9,6 +9,7 @@
 #include "net/text/reporter.h"
 #include "volume/engine/backup/backup_lookup.h"
 #include "volume/engine/backup/catalog.h"
+#include "volume/engine/backup/outcome.h"
 #include "volume/engine/backup/pruning.h"
 #include "volume/engine/backup/replica_copy.h"
 #include "volume/engine/tools/tools.h"
@@ -247,6 +248,12 @@ static void back_up_all(struct backup *b, uint64_t began_s)
     console_say(c, "The backup is %s: %s up to date, with %s. This run fetched %" PRIu64 " bytes.",
                 c->status == 0 ? "complete" : "NOT complete", phrase_count(b->volumes, "volume is", "volumes are").text,
                 phrase_bytes(b->bytes).text, b->fetched_bytes);
+    if (b->options->json)
+        outcome_print_backup(&(struct backup_outcome){.time_s = began_s,
+                                                      .volumes = b->volumes,
+                                                      .bytes = b->bytes,
+                                                      .fetched_bytes = b->fetched_bytes,
+                                                      .is_complete = c->status == 0});
 }
 
 static int open_catalog(struct backup *b)

@@ -9,6 +9,7 @@
 #include "net/sys/cluster_clock.h"
 #include "net/text/reporter.h"
 #include "volume/engine/backup/backup_lookup.h"
+#include "volume/engine/backup/outcome.h"
 #include "volume/engine/backup/point_bugs.h"
 #include "volume/engine/backup/point_copy.h"
 #include "volume/engine/backup/point_space.h"
@@ -238,6 +239,12 @@ static void say_outcome(struct point_runs *m, const struct run *r)
     struct console *c = &m->console;
     bool is_complete = r->has_point && m->dir.newest.complete_s == m->dir.newest.time_s;
 
+    if (m->options->json && r->has_point)
+        outcome_print_backup(&(struct backup_outcome){.time_s = m->dir.newest.time_s,
+                                                      .volumes = r->copy.volumes,
+                                                      .bytes = r->copy.bytes,
+                                                      .fetched_bytes = r->copy.fetched_bytes,
+                                                      .is_complete = is_complete});
     if (m->every_s != 0 && is_complete && clock_mono_ms() < m->next_say_ms)
         return;
     m->next_say_ms = is_complete ? clock_mono_ms() + SAY_MS : 0;

@@ -7,6 +7,7 @@
 #include "net/sys/disk.h"
 #include "net/text/reporter.h"
 #include "volume/engine/backup/index_mark.h"
+#include "volume/engine/backup/outcome.h"
 #include "volume/engine/backup/point_dir.h"
 #include "volume/engine/backup/restore_source.h"
 #include "volume/engine/backup/restore_target.h"
@@ -270,6 +271,8 @@ int promote_main(const struct file_tool_options *o, const struct restore_hooks *
         advise_start(&p);
     else if (rc < 0)
         console_error(&p.console, "'%s' is not promoted: %s", dir, dfs_err_text(rc));
+    if (o->json && rc == 0 && p.console.status == 0)
+        outcome_print_restore(&p.backup_dir, p.backup_dir.count);
     restore_plan_release(&p.plan);
     backup_dir_close(&p.backup_dir);
     return p.console.status;

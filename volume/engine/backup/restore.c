@@ -10,6 +10,7 @@
 #include "net/text/reporter.h"
 #include "volume/engine/backup/backup_dir.h"
 #include "volume/engine/backup/live_records.h"
+#include "volume/engine/backup/outcome.h"
 #include "volume/engine/backup/restore_source.h"
 #include "volume/engine/backup/restore_target.h"
 #include "volume/engine/store.h"
@@ -369,6 +370,8 @@ static void restore_backup(struct restore *r, const char *backup)
         rc = restore_into_target(r);
     if (rc != 0)
         console_error(&r->console, "nothing is restored: %s", dfs_err_text(rc));
+    if (r->options->json && r->console.status == 0)
+        outcome_print_restore(&r->backup_dir, r->volumes);
     restore_plan_release(&r->plan);
     backup_dir_close(&r->backup_dir);
 }
