@@ -7,7 +7,7 @@ import subprocess
 
 import steps
 from kit.fs.ganesha import ganesha_files
-from kit.release import BEFORE_SETS, COMMIT, released_program
+from kit.release import BEFORE_SETS, COMMIT, released_program, released_program_with_mount
 from kit.s3.programs import boto3_directory
 from kit.system import FIXTURES, ROOT, built_preload, ruff_binary, schema_tools, weed_binary
 from kit.vdisk.guest import IS_POSSIBLE, guest_files
@@ -29,8 +29,9 @@ for source in os.listdir(os.path.join(ROOT, 'tests/preload')):
 if tier != 'quick':
     ganesha_files()
 if tier not in steps.GATE_TIERS:
-    for commit in COMMIT, BEFORE_SETS, '184e384', '0961982d', 'db243ccb', 'c2cc18f6', '89539989':
+    for commit in COMMIT, BEFORE_SETS, '184e384', '0961982d', 'db243ccb', 'c2cc18f6':
         released_program(commit)
+    released_program_with_mount('89539989')
     boto3_directory()
     schema_tools()
     if IS_POSSIBLE:

@@ -32,3 +32,17 @@ def released_program(commit=COMMIT, measured=False):
             subprocess.run(['make', '-s', f'-j{os.cpu_count()}', *level, 'dfs'], cwd=directory, env=env,
                            stdout=subprocess.DEVNULL, check=True)
     return os.path.abspath(program)
+
+
+@simulation.paused()
+def released_program_with_mount(commit):
+    """The program in the release's build directory, from which DrivenMount then takes that release's own mount."""
+    tree, target = os.path.dirname(released_program(commit)), 'build/release/tests/nemesis/mount_driver'
+    if not os.path.exists(makefile := os.path.join(tree, 'Makefile')):
+        raise LookupError(f'the program of {commit} must be at the top of the tree in which it was built')
+    with open(makefile) as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        if not os.path.exists(os.path.join(tree, target)):
+            subprocess.run(['make', '-s', 'OPT=-Og', target], cwd=tree, env={**os.environ, 'MAKEFLAGS': '', 'DEVELOPER': ''},
+                           stdout=subprocess.DEVNULL, check=True)
+    return os.path.join(tree, 'build/release/dfs')
