@@ -596,12 +596,25 @@ uint32_t assign_primaries(const struct assign *a, uint32_t out[LAYOUT_TARGETS_MA
     return keep_quick(a, out, count);
 }
 
-/* The index of the replica whose server the client should write to. */
+/* The index of the replica whose server the client should write to.  The servers take turns, because a primary sends
+ * each byte to all its peers. */
 static uint32_t pick_replica(const struct assign *a)
 {
-    uint32_t targets[LAYOUT_TARGETS_MAX], count = assign_primaries(a, targets);
+    const struct replica *replicas = a->volume->replicas;
+    struct topology *t = &a->master->topology;
+    uint32_t targets[LAYOUT_TARGETS_MAX];
+    uint32_t count = assign_primaries(a, targets);
 
-    return count > 0 ? targets[count > 1 ? rand_below(count) : 0] : 0;
+    if (count == 0)
+        return 0;
+    uint32_t picked = targets[0];
+
+    for (uint32_t i = 1; i < count; i++)
+        if (replicas[targets[i]].node->primary_turn < replicas[picked].node->primary_turn)
+            picked = targets[i];
+    t->primary_turns++;
+    replicas[picked].node->primary_turn = t->primary_turns;
+    return picked;
 }
 
 static int check_quota(struct assign *a)
