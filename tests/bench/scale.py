@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Measures whether throughput grows with the nodes, beside MooseFS, SeaweedFS and MinIO.  It needs root, FUSE and fio.
 
-The page has the method, and is saved after each part.  The exit status says only whether everything could be measured."""
+The page has the method.  The exit status says only whether everything could be measured."""
 import argparse
 import itertools
 import json
@@ -9,12 +9,14 @@ import os
 import pathlib
 import re
 import signal
+import subprocess
 import sys
 import tempfile
+import time
 
 import report
 from scale_loads import PARTS, Trial
-from scale_page import Page
+from scale_page import TARGET_LIMIT, TARGET_NODES, Page
 from scale_site import LIMITS, REPLICAS, hardware
 from scale_systems import SYSTEMS
 from kit.client import NoResponse
@@ -50,9 +52,12 @@ def parse_options():
     parser.add_argument('--seconds', type=int, default=5, help='the duration of a load at its bound')
     parser.add_argument('--server-option', action='append', default=[], help='is added to `dfs server`')
     parser.add_argument('--mount-option', action='append', default=[], help='is added to `dfs mount`')
-    parser.add_argument('--dir', default='build/bench/scale', type=pathlib.Path, help='for results.json')
+    parser.add_argument('--dir', default='build/bench/scale', type=pathlib.Path, help='for the results of each limit and cluster')
     parser.add_argument('--page', type=pathlib.Path, help='by default SCALE.md in that directory')
-    parser.add_argument('--render', action='store_true', help='only writes the page again, from results.json')
+    parser.add_argument('--nodes-at-once', type=int, default=23, help='clusters run side by side up to so many nodes')
+    parser.add_argument('--resume', action='store_true', help='keeps the results that the directory has')
+    parser.add_argument('--render', action='store_true', help='only writes the page again, from those results')
+    parser.add_argument('--no-page', action='store_true', help='only measures')
     options = parser.parse_args()
     options.dfs = options.dfs or os.path.join(options.build, 'dfs')
     options.page = options.page or options.dir / 'SCALE.md'
@@ -66,8 +71,8 @@ def parse_options():
     for cluster in options.clusters:
         if not re.fullmatch(r'\d+(\+\d+)?', cluster) or not all(REPLICAS <= count <= NODES_MAX for count in node_counts(cluster)):
             parser.error(f'a cluster has {REPLICAS} to {NODES_MAX} nodes, as in 12 or 3+6, not {cluster}')
-    if min(options.rounds, options.seconds) < 1:
-        parser.error('--rounds and --seconds must be positive')
+    if min(options.rounds, options.seconds, options.nodes_at_once) < 1:
+        parser.error('--rounds, --seconds and --nodes-at-once must be positive')
     return options
 
 
@@ -88,29 +93,78 @@ def run_part(site, options, where, records):
         print(f'{where} has failed: {error}', file=sys.stderr, flush=True)
 
 
-def measure(options, saved_path):
+def results_path(options, limit, cluster):
+    return options.dir / f'{limit}-{cluster}.json'
+
+
+def measure(options, limit, cluster):
+    """One interleaved run of all systems.  The namespaces that it enters last as long as the process."""
     saved = {'machine': report.machine(tempfile.gettempdir()), 'rounds': options.rounds, 'records': []}
-    most_nodes = max(node_counts(cluster)[1] for cluster in options.clusters)
-    for limit in options.limits:
-        with hardware(limit, most_nodes, options.build) as site:
-            for _, cluster, part, system in itertools.product(range(options.rounds), options.clusters, options.parts, options.systems):
-                run_part(site, options, {'limit': limit, 'cluster': cluster, 'part': part, 'system': system}, saved['records'])
-                saved_path.write_text(json.dumps(saved))
-                Page(saved).write(options.page)
+    with hardware(limit, node_counts(cluster)[1], options.build) as site:
+        for _, part, system in itertools.product(range(options.rounds), options.parts, options.systems):
+            run_part(site, options, {'limit': limit, 'cluster': cluster, 'part': part, 'system': system}, saved['records'])
+    results_path(options, limit, cluster).write_text(json.dumps(saved))
+
+
+def weight(options, limit, cluster):
+    """The share of --nodes-at-once that a run takes."""
+    nodes = node_counts(cluster)[1]
+    if limit == TARGET_LIMIT and nodes >= TARGET_NODES:
+        return options.nodes_at_once
+    return min(nodes, options.nodes_at_once)
+
+
+def measure_side_by_side(options, runs):
+    """Starts a process for each run, the heaviest first."""
+    waiting = sorted(((weight(options, *run), *run) for run in runs), key=lambda entry: -entry[0])
+    running = {}
+    try:
+        while waiting or running:
+            room = options.nodes_at_once - sum(running.values())
+            entry = next((entry for entry in waiting if entry[0] <= room), None)
+            if entry:
+                waiting.remove(entry)
+                nodes, limit, cluster = entry
+                argv = [sys.executable, *sys.argv, f'--limits={limit}', f'--clusters={cluster}', '--no-page']
+                running[subprocess.Popen(argv)] = nodes
+            else:
+                time.sleep(1)
+                running = {process: nodes for process, nodes in running.items() if process.poll() is None}
+    finally:
+        for process in running:
+            process.terminate()
+        for process in running:
+            process.wait()
+
+
+def measure_all(options, runs):
+    if not has_namespaces():
+        sys.exit('scale.py needs root, to create network namespaces')
+    if 'seaweedfs' in options.systems:
+        weed_binary()  # it cannot be installed from inside the namespaces
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
+    if options.resume:
+        runs = [run for run in runs if not results_path(options, *run).exists()]
+    for run in runs:
+        results_path(options, *run).unlink(missing_ok=True)
+    if len(runs) == 1:
+        measure(options, *runs[0])
+    else:
+        measure_side_by_side(options, runs)
 
 
 def main():
     options = parse_options()
-    saved_path = options.dir / 'results.json'
     options.dir.mkdir(parents=True, exist_ok=True)
+    runs = list(itertools.product(options.limits, options.clusters))
     if not options.render:
-        if not has_namespaces():
-            sys.exit('scale.py needs root, to create network namespaces')
-        if 'seaweedfs' in options.systems:
-            weed_binary()  # it cannot be installed from inside the namespaces
-        signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
-        measure(options, saved_path)
-    page = Page(json.loads(saved_path.read_text()))
+        measure_all(options, runs)
+    if options.no_page:
+        return 0
+    paths = [results_path(options, *run) for run in runs]
+    if missing := [path.name for path in paths if not path.exists()]:
+        sys.exit(f'{options.dir} has no {", ".join(missing)}; --resume measures what is missing')
+    page = Page([json.loads(path.read_text()) for path in paths], options.nodes_at_once)
     page.write(options.page)
     print(page.results())
     return 1 if page.values('error') else 0

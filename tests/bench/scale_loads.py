@@ -70,6 +70,7 @@ class Trial:
                 return
 
     def observe(self, load, is_cached):
+        costs_before = self.site.costs()
         before, began, idle_before, samples = self.site.work(), time.monotonic(), idle_s(), []
         with concurrent.futures.ThreadPoolExecutor(1) as pool:
             job = pool.submit(load)
@@ -79,7 +80,8 @@ class Trial:
         payload, work = job.result(), self.work_since(before)
         busiest = max(work, key=max)
         seconds = samples[-1][0] if is_cached else steady_seconds(samples)
-        return {'rate': payload / seconds, 'busiest': max(busiest) / max(sum(busiest), 1),
+        costs = {name: (count - costs_before[name]) * MIB / payload for name, count in self.site.costs().items()}
+        return {**costs, 'rate': payload / seconds, 'busiest': max(busiest) / max(sum(busiest), 1),
                 'traffic': max(map(sum, work)) / payload, 'idle': (idle_s() - idle_before) / samples[-1][0]}
 
     def measure(self, name, kind, clients, load, prepare=None, is_small=False):
@@ -232,9 +234,10 @@ def keyed_label(count):
 
 def keyed_part(trial):
     mounts = Mounts(trial, is_keyed=True)
-    for count in GRID:
+    counts = GRID[-1:] if trial.site.has_caches else GRID  # CubeFS's grid is about the clients' links
+    for count in counts:
         mounts.measure_sequential(keyed_label(count) + ':', trial.clients[:count])
-    for count in GRID:
+    for count in counts:
         mounts.measure_random(keyed_label(count) + ':', trial.clients[:count])
 
 

@@ -8,6 +8,7 @@ import scale_site as site
 from scale_loads import GRID, keyed_label
 
 NAMES = {'dfs': 'dfs', 'baseline': 'baseline', 'moosefs': 'MooseFS', 'seaweedfs': 'SeaweedFS', 'minio': 'MinIO'}
+TARGET_LIMIT, TARGET_NODES = 'links', 12
 TARGETS = {'8 keyed mounts: read': 0.8, '8 keyed mounts: write': 0.8, '8 keyed mounts: random read': 0.7, '8 keyed mounts: random write': 0.7,
            '8 mounts: read': 0.8, '8 mounts: write': 0.8, 'one fast mount: read': 0.7, 'one fast mount: write': 0.7,
            '8 mounts: read one file': 0.7, 'one disk: read': 0.7, 'one disk: write': 0.7, 'S3 PUT': 0.8, 'S3 GET': 0.8,
@@ -43,8 +44,10 @@ BUSY_IDLE_SHARE = 0.05
 class Page:
     """A record has the keys limit, cluster, system and load, and then figures or an error."""
 
-    def __init__(self, saved):
-        self.machine, self.rounds, self.records = saved['machine'], saved['rounds'], saved['records']
+    def __init__(self, runs, nodes_at_once):
+        self.machine, self.nodes_at_once = runs[0]['machine'], nodes_at_once
+        self.rounds = min(run['rounds'] for run in runs)
+        self.records = [record for run in runs for record in run['records']]
 
     def values(self, key, **where):
         return list(dict.fromkeys(x[key] for x in self.records if where.items() <= x.items() and key in x))

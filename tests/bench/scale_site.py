@@ -65,6 +65,7 @@ class Hardware:
 
     limit(is_small), unlimit()         slow the hardware down for a measurement, and end that
     work()                             for each direction, a counter of bytes for each node
+    costs()                            further counters of all nodes, by their names
     bound(kind, clients, is_small)     the payload in bytes a second that the hardware allows
     flush(), evict()                   wait for the caches, and empty them"""
 
@@ -104,6 +105,9 @@ class Links(Hardware):
         lines = pathlib.Path('/proc/thread-self/net/dev').read_text().splitlines()[2:]
         ports = {name.strip(): counters.split() for name, _, counters in (line.partition(':') for line in lines)}
         return [[int(ports[machine.port][column]) for machine in self.machines] for column in (0, 8)]
+
+    def costs(self):
+        return {}
 
     def bound(self, kind, clients, is_small):
         """A write enters three nodes, also through a relay or an S3 gateway, because that can use a replica on its own node.
@@ -156,6 +160,9 @@ class Disks(Hardware):
 
     def work(self):
         return [[sum((machine.array / name).stat().st_size for name in ('read', 'written')) for machine in self.machines]]
+
+    def costs(self):
+        return {name: sum((machine.array / name).stat().st_size for machine in self.machines) for name in ('seeks', 'flushes')}
 
     def bound(self, kind, _clients, is_small):
         if kind == 'write':
