@@ -94,6 +94,12 @@ def write_disk(disk, offsets_mib):
         disk.write(at << 20, MIB)
 
 
+def servers_take_turns_as_the_primary_of_blobs(c):
+    with cluster([24] * 3).up() as s:
+        write_blobs(s, 1)
+        c.equal('each server sends 10 of 30 blobs to two peers', during(s, forwarded, lambda: write_blobs(s, 30)), [20] * 3)
+
+
 def three_servers_grow_to_five(c):
     with cluster([24] * 3).up() as s:
         s3 = s3_client(s)
@@ -180,7 +186,7 @@ def a_slow_server_is_avoided_until_it_recovers(c):
         c.ok('the finding ends', s.wait('the status', lambda: write_for(2) or not named(), 30))
 
 
-run_cases(checks, [three_servers_grow_to_five, one_stream_uses_twelve_servers,
+run_cases(checks, [servers_take_turns_as_the_primary_of_blobs, three_servers_grow_to_five, one_stream_uses_twelve_servers,
                    unequal_disks_of_a_server_all_take_writes, reads_avoid_a_busy_replica,
                    a_slow_server_is_avoided_until_it_recovers])
 checks.done()
