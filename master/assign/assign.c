@@ -596,24 +596,35 @@ uint32_t assign_primaries(const struct assign *a, uint32_t out[LAYOUT_TARGETS_MA
     return keep_quick(a, out, count);
 }
 
+/* Keeps the targets that have not had their turn, or all if that begins a new round.  Returns their number. */
+static uint32_t keep_due(const struct assign *a, uint32_t *targets, uint32_t count)
+{
+    uint32_t due = 0;
+
+    for (uint32_t i = 0; i < count; i++)
+        if (!a->volume->replicas[targets[i]].node->was_primary)
+            targets[due++] = targets[i];
+    if (due > 0)
+        return due;
+    for (uint32_t i = 0; i < count; i++)
+        a->volume->replicas[targets[i]].node->was_primary = false;
+    return count;
+}
+
 /* The index of the replica whose server the client should write to.  The servers take turns, because a primary sends
- * each byte to all its peers. */
+ * each byte to all its peers.  Each round has a random order, or periodic clients would always get the same server. */
 static uint32_t pick_replica(const struct assign *a)
 {
-    const struct replica *replicas = a->volume->replicas;
-    struct topology *t = &a->master->topology;
-    uint32_t targets[LAYOUT_TARGETS_MAX];
-    uint32_t count = assign_primaries(a, targets);
+    uint32_t targets[LAYOUT_TARGETS_MAX], count = assign_primaries(a, targets);
 
     if (count == 0)
         return 0;
-    uint32_t picked = targets[0];
+    if (count == 1)
+        return targets[0];
+    count = keep_due(a, targets, count);
+    uint32_t picked = targets[rand_below(count)];
 
-    for (uint32_t i = 1; i < count; i++)
-        if (replicas[targets[i]].node->primary_turn < replicas[picked].node->primary_turn)
-            picked = targets[i];
-    t->primary_turns++;
-    replicas[picked].node->primary_turn = t->primary_turns;
+    a->volume->replicas[picked].node->was_primary = true;
     return picked;
 }
 

@@ -118,8 +118,8 @@ struct data_node {
     const char *avoided;           /* the same for another reason, a static text: silent, stopping, drained; or NULL */
     bool is_journal_dir_exempt;    /* from that, because only its other disks are slow */
     bool is_slow;                  /* it gets new data only if no other can: master/sets/slow_servers.h */
+    bool was_primary;              /* an assign has named it in the current round of turns */
     uint64_t streams_until_ms;     /* a gateway on its node counts as writing a stream: master/assign/spread.h */
-    uint64_t primary_turn;     /* topology.primary_turns when an assign last named it */
     bool supports_degraded_writes; /* it has said so on its open Attend stream, which only the leader serves */
     bool keeps_sets;               /* it supports replica sets and generations */
     bool supports_journals;        /* it may hold volumes of the gateway collections */

@@ -122,7 +122,6 @@ struct topology {
     struct data_node **node_array; /* the same, and a NULL */
     uint32_t node_count, nodes_up, nodes_away, nodes_loading;
     uint32_t nodes_slow; /* those with is_slow */
-    uint64_t primary_turns; /* counts the assigns that have named a server */
     void *urls, *uuids;           /* tsearch() trees of data_node.url and node_uuid.text */
     struct data_node *rejected;   /* those of which a replica was ever rejected */
     struct topo_volume **buckets;
