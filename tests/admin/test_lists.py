@@ -129,7 +129,7 @@ def a_healthy_cluster(c):
                 ('volume', ['-state=ful'], 2, "'ful' is not a state"), ('volume', ['-collection=fotos'], 1, "'fotos' does not exist"),
                 ('volume', ['-collection=a/b'], 2, 'not a valid collection name'), ('volume', ['-disk=tape'], 1, "'tape'"),
                 ('volume', ['-node=127.0.0.1:1'], 1, "'127.0.0.1:1'"), ('node', ['-rack=r9\n\x1b[2J'], 1, "rack 'r9"),
-                ('node', ['-dataCenter=dc9'], 1, "'dc9'"), ('disk', ['nobody'], 1, "'nobody'"), ('disk', ['a:1', 'b:1'], 2, 'at most one'),
+                ('node', ['-dataCenter=dc9'], 1, "'dc9'"), ('disk', ['nobody'], 1, "'nobody:8080'"), ('disk', ['a:1', 'b:1'], 2, 'at most one'),
                 ('collection', ['refused'], 1, "'refused' does not exist"), ('collection', ['-sort=big'], 2, 'big')):
             got, out, errors = dfs(m, what, *words)
             c.ok(f'{what} ls {words} names the cause', (got, out, errors.count('\n')) == (status, '', 1) and cause in errors and
