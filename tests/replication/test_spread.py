@@ -99,7 +99,7 @@ def servers_take_turns_as_the_primary_of_blobs(c):
         write_blobs(s, 3)
         counts = during(s, forwarded, lambda: write_blobs(s, 60))
         c.ok('each server sends 19 to 21 of 60 blobs to two peers', 38 <= min(counts) <= max(counts) <= 42, counts)
-        first_of_three = [s.assign('002')['url'] for _ in range(60)][::3]
+        first_of_three = [s.assign('002')[1] for _ in range(60)][::3]
         c.equal('a client that makes every third assign gets all servers', len(set(first_of_three)), 3)
 
 
