@@ -3,6 +3,7 @@
 
 The page has the method.  The exit status says only whether everything could be measured."""
 import argparse
+import hashlib
 import itertools
 import json
 import os
@@ -16,8 +17,8 @@ import time
 
 import report
 from scale_loads import PARTS, Trial
-from scale_page import TARGET_LIMIT, TARGET_NODES, Page
-from scale_site import LIMITS, REPLICAS, hardware
+from scale_page import Page
+from scale_site import LIMITS, REPLICAS, TARGET_LIMIT, TARGET_NODES, hardware
 from scale_systems import SYSTEMS
 from kit.client import NoResponse
 from kit.s3.client import UnexpectedResponse
@@ -26,6 +27,7 @@ from slowdisk import Unavailable
 
 FAILURES = OSError, RuntimeError, NoResponse, UnexpectedResponse, Unavailable
 NODES_MAX = 64
+SETTINGS = 'systems', 'parts', 'rows', 'rounds', 'seconds', 'server_option', 'mount_option', 'baseline', 'nodes_at_once'
 
 
 def words(text):
@@ -55,7 +57,7 @@ def parse_options():
     parser.add_argument('--dir', default='build/bench/scale', type=pathlib.Path, help='for the results of each limit and cluster')
     parser.add_argument('--page', type=pathlib.Path, help='by default SCALE.md in that directory')
     parser.add_argument('--nodes-at-once', type=int, default=23, help='clusters run side by side up to so many nodes')
-    parser.add_argument('--resume', action='store_true', help='keeps the results that the directory has')
+    parser.add_argument('--resume', action='store_true', help='keeps complete results of this program with these options')
     parser.add_argument('--render', action='store_true', help='only writes the page again, from those results')
     parser.add_argument('--no-page', action='store_true', help='only measures')
     options = parser.parse_args()
@@ -97,9 +99,26 @@ def results_path(options, limit, cluster):
     return options.dir / f'{limit}-{cluster}.json'
 
 
+def settings_of(options):
+    program = hashlib.sha256(pathlib.Path(options.dfs).read_bytes()).hexdigest()
+    return {'program': program, **{name: getattr(options, name) for name in SETTINGS}}
+
+
+def has_failures(saved):
+    return any('error' in record for record in saved['records'])
+
+
+def is_measured(options, limit, cluster):
+    path = results_path(options, limit, cluster)
+    if not path.exists():
+        return False
+    saved = json.loads(path.read_text())
+    return saved['settings'] == settings_of(options) and not has_failures(saved)
+
+
 def measure(options, limit, cluster):
     """One interleaved run of all systems.  The namespaces that it enters last as long as the process."""
-    saved = {'machine': report.machine(tempfile.gettempdir()), 'rounds': options.rounds, 'records': []}
+    saved = {'machine': report.machine(tempfile.gettempdir()), 'settings': settings_of(options), 'records': []}
     with hardware(limit, node_counts(cluster)[1], options.build) as site:
         for _, part, system in itertools.product(range(options.rounds), options.parts, options.systems):
             run_part(site, options, {'limit': limit, 'cluster': cluster, 'part': part, 'system': system}, saved['records'])
@@ -126,7 +145,7 @@ def measure_side_by_side(options, runs):
                 waiting.remove(entry)
                 nodes, limit, cluster = entry
                 argv = [sys.executable, *sys.argv, f'--limits={limit}', f'--clusters={cluster}', '--no-page']
-                running[subprocess.Popen(argv)] = nodes
+                running[subprocess.Popen(argv, start_new_session=True)] = nodes  # a second signal would end its cleanup
             else:
                 time.sleep(1)
                 running = {process: nodes for process, nodes in running.items() if process.poll() is None}
@@ -144,7 +163,7 @@ def measure_all(options, runs):
         weed_binary()  # it cannot be installed from inside the namespaces
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
     if options.resume:
-        runs = [run for run in runs if not results_path(options, *run).exists()]
+        runs = [run for run in runs if not is_measured(options, *run)]
     for run in runs:
         results_path(options, *run).unlink(missing_ok=True)
     if len(runs) == 1:
@@ -159,15 +178,15 @@ def main():
     runs = list(itertools.product(options.limits, options.clusters))
     if not options.render:
         measure_all(options, runs)
-    if options.no_page:
-        return 0
     paths = [results_path(options, *run) for run in runs]
     if missing := [path.name for path in paths if not path.exists()]:
         sys.exit(f'{options.dir} has no {", ".join(missing)}; --resume measures what is missing')
-    page = Page([json.loads(path.read_text()) for path in paths], options.nodes_at_once)
-    page.write(options.page)
-    print(page.results())
-    return 1 if page.values('error') else 0
+    results = [json.loads(path.read_text()) for path in paths]
+    if not options.no_page:
+        page = Page(results)
+        page.write(options.page)
+        print(page.results())
+    return 1 if any(map(has_failures, results)) else 0
 
 
 if __name__ == '__main__':

@@ -10,7 +10,7 @@ import time
 
 from production_site import MIB, at_once, command
 from production_systems import BUCKET
-from scale_site import REPLICAS
+from scale_site import REPLICAS, TARGET_NODES
 from kit.s3.client import PART_MIN, UNSIGNED, document
 
 FILE_BYTES, LARGE_FILE_BYTES, OBJECT_BYTES = 32 * MIB, 160 * MIB, 4 * MIB
@@ -104,7 +104,7 @@ class Trial:
             figures = self.observe(flushed_load, kind == 'write' and self.site.has_caches)
         finally:
             self.site.unlimit()
-        self.note(name, {**figures, 'share': figures['rate'] / bound})
+        self.note(name, {**figures, 'bound': bound, 'share': figures['rate'] / bound})
 
 
 def blob_part(trial):
@@ -234,7 +234,8 @@ def keyed_label(count):
 
 def keyed_part(trial):
     mounts = Mounts(trial, is_keyed=True)
-    counts = GRID[-1:] if trial.site.has_caches else GRID  # CubeFS's grid is about the clients' links
+    has_grid = len(trial.nodes) >= TARGET_NODES and not trial.site.has_caches  # elsewhere the nodes limit even a few clients
+    counts = GRID if has_grid else GRID[-1:]
     for count in counts:
         mounts.measure_sequential(keyed_label(count) + ':', trial.clients[:count])
     for count in counts:

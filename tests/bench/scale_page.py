@@ -1,4 +1,5 @@
 """The targets of scale.py, its page and its plot."""
+import itertools
 import math
 import statistics
 
@@ -8,7 +9,6 @@ import scale_site as site
 from scale_loads import GRID, keyed_label
 
 NAMES = {'dfs': 'dfs', 'baseline': 'baseline', 'moosefs': 'MooseFS', 'seaweedfs': 'SeaweedFS', 'minio': 'MinIO'}
-TARGET_LIMIT, TARGET_NODES = 'links', 12
 TARGETS = {'8 keyed mounts: read': 0.8, '8 keyed mounts: write': 0.8, '8 keyed mounts: random read': 0.7, '8 keyed mounts: random write': 0.7,
            '8 mounts: read': 0.8, '8 mounts: write': 0.8, 'one fast mount: read': 0.7, 'one fast mount: write': 0.7,
            '8 mounts: read one file': 0.7, 'one disk: read': 0.7, 'one disk: write': 0.7, 'S3 PUT': 0.8, 'S3 GET': 0.8,
@@ -21,9 +21,11 @@ HEAD = """# Throughput against the number of nodes
 `make bench-scale` wrote this page. **The links and the arrays are models, and all nodes and clients share one machine:**
 {machine}
 
-Each cell is a share of what the hardware allows with three replicas, and the median of {rounds}. Bold misses the target.
+Each cell is a share of what the hardware allows with three replicas, and the median of {rounds}. Bold misses a target; those are for twelve
+nodes with slow links. [DESIGN.md](DESIGN.md#more-nodes) gives the causes.
 A star marks a load during which the processors were never idle, so that they may have been its limit.
 dfs and MinIO encrypt and flush. MooseFS and SeaweedFS do neither, and MinIO's erasure code writes fewer bytes, so it can exceed 1.
+Twelve nodes with slow links had the machine to themselves. The other clusters ran side by side, with up to {nodes_at_once} nodes in all.
 """
 METHOD = f"""## Method
 
@@ -44,9 +46,10 @@ BUSY_IDLE_SHARE = 0.05
 class Page:
     """A record has the keys limit, cluster, system and load, and then figures or an error."""
 
-    def __init__(self, runs, nodes_at_once):
-        self.machine, self.nodes_at_once = runs[0]['machine'], nodes_at_once
-        self.rounds = min(run['rounds'] for run in runs)
+    def __init__(self, runs):
+        self.machine = runs[0]['machine']
+        self.rounds = min(run['settings']['rounds'] for run in runs)
+        self.nodes_at_once = max(run['settings']['nodes_at_once'] for run in runs)
         self.records = [record for run in runs for record in run['records']]
 
     def values(self, key, **where):
@@ -66,24 +69,41 @@ class Page:
         return text + '\\*' * (self.median('idle', **where) < BUSY_IDLE_SHARE)
 
     def shares(self, limit):
-        columns = [(cluster, system) for cluster in self.values('cluster', limit=limit) for system in NAMES
-                   if self.values('load', limit=limit, cluster=cluster, system=system)]
-        rows = [[load, target, *(self.cell(target * (system == 'dfs'), limit=limit, cluster=cluster, system=system, load=load)
-                                 for cluster, system in columns)]
-                for load, target in TARGETS.items() if load in self.values('load', limit=limit)]
-        return report.table(['load', 'target', *(f'{cluster} nodes: {NAMES[system]}' for cluster, system in columns)], rows)
+        clusters, rows = self.values('cluster', limit=limit), []
+        for (load, target), system in itertools.product(TARGETS.items(), NAMES):
+            if load not in self.values('load', limit=limit, system=system):
+                continue
+            has_target = system == 'dfs' and limit == site.TARGET_LIMIT
+            targets = {str(site.TARGET_NODES): target} if has_target else {}
+            cells = [self.cell(targets.get(cluster, 0), limit=limit, cluster=cluster, system=system, load=load) for cluster in clusters]
+            rows.append([load, NAMES[system], *cells, *targets.values()])
+        head = ['load', 'system', *(f'{cluster} nodes' for cluster in clusters)]
+        if limit == site.TARGET_LIMIT:
+            head.append('target')
+        return report.table(head, [row + [''] * (len(head) - len(row)) for row in rows])
+
+    def array_rates(self):
+        """What fio has measured, which differs a little between the runs."""
+        lines = []
+        for what, load, crossings in ('wrote', '8 mounts: write', site.REPLICAS), ('read', '8 mounts: read', 1):
+            rates = [x['bound'] * crossings / sum(map(int, x['cluster'].split('+'))) / 1e6
+                     for x in self.records if x['limit'] == 'disks' and x.get('load') == load]
+            if rates:
+                lines.append(f'On one array, fio {what} {min(rates):.1f} to {max(rates):.1f} MB/s.')
+        return ['', ' '.join(lines)] if lines else []
 
     def grid(self, limit):
         rows = [[cluster, count, *(self.cell(limit=limit, cluster=cluster, system='dfs', load=f'{keyed_label(count)}: {load}')
                                    for load in GRID_LOADS)]
-                for cluster in self.values('cluster', limit=limit) for count in GRID]
+                for cluster in self.values('cluster', limit=limit, load=f'{keyed_label(GRID[0])}: read') for count in GRID]
         rows = [row for row in rows if any(row[2:])]
         return ['', *report.table(['nodes', 'keyed mounts', *GRID_LOADS], rows)] if rows else []
 
     def results(self):
         lines = []
         for limit in self.values('limit'):
-            lines += [f'## With the {limit} as the limit', '', *self.shares(limit), *self.grid(limit), '']
+            lines += [f'## With the {limit} as the limit', '', *self.shares(limit), *self.grid(limit)]
+            lines += [*self.array_rates(), ''] if limit == 'disks' else ['']
         for x in self.records:
             if 'error' in x:
                 lines += [f'The part {x["part"]} has failed for {NAMES[x["system"]]} on {x["cluster"]} nodes, with {x["limit"]}.', '']
@@ -100,7 +120,8 @@ class Page:
         return plot.line_chart(f'dfs on modelled links of {site.LINK_MBIT} Mbit/s', 'nodes', 'MB/s', series, counts)
 
     def write(self, path):
-        parts = [HEAD.format(machine=report.machine_text(self.machine), rounds=f'{self.rounds} run' + 's' * (self.rounds > 1))]
+        rounds = f'{self.rounds} run' + 's' * (self.rounds > 1)
+        parts = [HEAD.format(machine=report.machine_text(self.machine), rounds=rounds, nodes_at_once=self.nodes_at_once)]
         if svg := self.plot():
             picture = path.with_name('scale.svg')
             picture.write_text(svg)

@@ -12,6 +12,7 @@ from kit.network import CLONE_NEWNET, Namespaces, sh
 from kit.system import temp_dir
 
 REPLICAS = 3
+TARGET_LIMIT, TARGET_NODES = 'links', 12  # the targets are for this cluster
 CLIENT_COUNT = 8
 LINK_MBIT = 40
 CLIENT_LINKS, FAST_CLIENT_LINKS = 2, 10  # multiples of a node's link
