@@ -115,7 +115,7 @@ def blob_part(trial):
         argv = [system.dfs, 'benchmark', f'-server={system.masters}', '-replication=002', f'-c={depth}', f'-size={size}', f'-n={count}']
         at_once(lambda client: system.command(*client.wrap, *argv, f'-list={name}-{client.host}', *options), clients)
         return count * size * len(clients)
-    trial.warm_up(lambda name: [run(trial.fast, 100, 20000, name, '-writeOnly', '-assignBatch=25') for _ in trial.replica_sets()])
+    trial.warm_up(lambda name: [run(trial.fast, 100, 200000, name, '-writeOnly', '-assignBatch=25') for _ in trial.replica_sets()])
     trial.measure('blob write', 'write', trial.clients, lambda amount: run(trial.clients, MIB, amount, 'written', '-writeOnly'))
     trial.measure('blob read', 'read', trial.clients, lambda amount: run(trial.clients, MIB, amount, 'read', '-readOnly', '-readSequentially'),
                   prepare=lambda amount: run(trial.clients, MIB, amount, 'read', '-writeOnly'))
