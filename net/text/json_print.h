@@ -1,4 +1,4 @@
-/* The JSON output of commands. */
+/* Prints the JSON output of commands, and notes whether any of it was lost. */
 #ifndef DFS_NET_TEXT_JSON_PRINT_H
 #define DFS_NET_TEXT_JSON_PRINT_H
 
