@@ -97,9 +97,9 @@ def write_disk(disk, offsets_mib):
 def servers_take_turns_as_the_primary_of_blobs(c):
     with cluster([24] * 3).up() as s:
         write_blobs(s, 3)
-        counts = during(s, forwarded, lambda: write_blobs(s, 60))
-        c.ok('each server sends 19 to 21 of 60 blobs to two peers', 38 <= min(counts) <= max(counts) <= 42, counts)
-        first_of_three = [s.assign('002')[1] for _ in range(60)][::3]
+        counts = during(s, forwarded, lambda: write_blobs(s, 300))
+        c.ok('each server sends 99 to 101 of 300 blobs to two peers', 198 <= min(counts) <= max(counts) <= 202, counts)
+        first_of_three = [s.assign('002')[1] for _ in range(150)][::3]
         c.equal('a client that makes every third assign gets all servers', len(set(first_of_three)), 3)
 
 

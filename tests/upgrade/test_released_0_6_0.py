@@ -52,7 +52,7 @@ def the_settings_hold(c):
             compare_limits(c, g)
             c.equal('the clone', {x['Name'] for x in document(g, 'fs ls', 'other')['Subvolumes']}, {'source', 'clone'})
             status, output = g.mirror.command(KEEP, g.security)
-            c.ok('a backup that uses dfs.checked', status == 0, output)
+            c.ok('a backup accepts dfs.checked', status == 0, output)
             check_learned_addresses(c, g)
 
 
