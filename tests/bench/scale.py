@@ -27,7 +27,7 @@ from slowdisk import Unavailable
 
 FAILURES = OSError, RuntimeError, NoResponse, UnexpectedResponse, Unavailable
 NODES_MAX = 64
-SETTINGS = 'systems', 'parts', 'rows', 'rounds', 'seconds', 'server_option', 'mount_option', 'baseline', 'nodes_at_once'
+SETTINGS = 'systems', 'parts', 'rows', 'rounds', 'seconds', 'server_option', 'mount_option'
 
 
 def words(text):
@@ -100,8 +100,9 @@ def results_path(options, limit, cluster):
 
 
 def settings_of(options):
-    program = hashlib.sha256(pathlib.Path(options.dfs).read_bytes()).hexdigest()
-    return {'program': program, **{name: getattr(options, name) for name in SETTINGS}}
+    paths = [path for path in (options.dfs, options.baseline) if path]
+    programs = [hashlib.sha256(pathlib.Path(path).read_bytes()).hexdigest() for path in paths]
+    return {'programs': programs, **{name: getattr(options, name) for name in SETTINGS}}
 
 
 def has_failures(saved):
@@ -118,11 +119,12 @@ def is_measured(options, limit, cluster):
 
 def measure(options, limit, cluster):
     """One interleaved run of all systems.  The namespaces that it enters last as long as the process."""
-    saved = {'machine': report.machine(tempfile.gettempdir()), 'settings': settings_of(options), 'records': []}
+    saved = {'machine': report.machine(tempfile.gettempdir()), 'settings': settings_of(options),
+             'nodes_at_once': options.nodes_at_once, 'records': []}
     with hardware(limit, node_counts(cluster)[1], options.build) as site:
         for _, part, system in itertools.product(range(options.rounds), options.parts, options.systems):
             run_part(site, options, {'limit': limit, 'cluster': cluster, 'part': part, 'system': system}, saved['records'])
-    results_path(options, limit, cluster).write_text(json.dumps(saved))
+        results_path(options, limit, cluster).write_text(json.dumps(saved))
 
 
 def weight(options, limit, cluster):
@@ -161,7 +163,8 @@ def measure_all(options, runs):
         sys.exit('scale.py needs root, to create network namespaces')
     if 'seaweedfs' in options.systems:
         weed_binary()  # it cannot be installed from inside the namespaces
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
+    for number in signal.SIGTERM, signal.SIGHUP:
+        signal.signal(number, lambda *_: sys.exit(1))
     if options.resume:
         runs = [run for run in runs if not is_measured(options, *run)]
     for run in runs:
@@ -182,6 +185,8 @@ def main():
     if missing := [path.name for path in paths if not path.exists()]:
         sys.exit(f'{options.dir} has no {", ".join(missing)}; --resume measures what is missing')
     results = [json.loads(path.read_text()) for path in paths]
+    if any(saved['settings'] != results[0]['settings'] for saved in results):
+        sys.exit(f'the results in {options.dir} are of different programs or options')
     if not options.no_page:
         page = Page(results)
         page.write(options.page)

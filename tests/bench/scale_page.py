@@ -49,7 +49,7 @@ class Page:
     def __init__(self, runs):
         self.machine = runs[0]['machine']
         self.rounds = min(run['settings']['rounds'] for run in runs)
-        self.nodes_at_once = max(run['settings']['nodes_at_once'] for run in runs)
+        self.nodes_at_once = max(run['nodes_at_once'] for run in runs)
         self.records = [record for run in runs for record in run['records']]
 
     def values(self, key, **where):
