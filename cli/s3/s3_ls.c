@@ -36,7 +36,6 @@ static bool is_selected(const struct listing *l, uint64_t time_s)
     return time_s >= l->range.since_s && (l->range.until_s == 0 || time_s < l->range.until_s);
 }
 
-/* Ends the object, prints it, and releases the writer. */
 static int print_bucket(struct listing *l, const S3__BucketEntry *entry)
 {
     struct jsonw w;
