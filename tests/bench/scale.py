@@ -56,7 +56,7 @@ def parse_options():
     parser.add_argument('--mount-option', action='append', default=[], help='is added to `dfs mount`')
     parser.add_argument('--dir', default='build/bench/scale', type=pathlib.Path, help='for the results of each limit and cluster')
     parser.add_argument('--page', type=pathlib.Path, help='by default SCALE.md in that directory')
-    parser.add_argument('--nodes-at-once', type=int, default=23, help='clusters run side by side up to so many nodes')
+    parser.add_argument('--nodes-at-once', type=int, default=14, help='clusters run side by side up to so many nodes')
     parser.add_argument('--resume', action='store_true', help='keeps complete results of this program with these options')
     parser.add_argument('--render', action='store_true', help='only writes the page again, from those results')
     parser.add_argument('--no-page', action='store_true', help='only measures')

@@ -83,14 +83,14 @@ class Page:
         return report.table(head, [row + [''] * (len(head) - len(row)) for row in rows])
 
     def array_rates(self):
-        """What fio has measured, which differs a little between the runs."""
-        lines = []
+        """What fio has measured.  The lowest rate of all runs gives the highest shares."""
+        parts = []
         for what, load, crossings in ('wrote', '8 mounts: write', site.REPLICAS), ('read', '8 mounts: read', 1):
             rates = [x['bound'] * crossings / sum(map(int, x['cluster'].split('+'))) / 1e6
                      for x in self.records if x['limit'] == 'disks' and x.get('load') == load]
             if rates:
-                lines.append(f'On one array, fio {what} {min(rates):.1f} to {max(rates):.1f} MB/s.')
-        return ['', ' '.join(lines)] if lines else []
+                parts.append(f'{what} at least {math.floor(min(rates) * 10) / 10} MB/s')
+        return ['', f'On one array, fio {" and ".join(parts)}.'] if parts else []
 
     def grid(self, limit):
         rows = [[cluster, count, *(self.cell(limit=limit, cluster=cluster, system='dfs', load=f'{keyed_label(count)}: {load}')
