@@ -115,6 +115,8 @@ class Run:
         self.began = time.monotonic()
         self.results = {'machine': report.machine(tempfile.gettempdir()), 'versions': peer_versions(), 'seconds': options.seconds,
                         'slowdown': options.slowdown, 'openssl': {}, 'floors': [], 'measurements': [], 'failures': []}
+        if options.baseline:
+            self.results['baseline'] = report.output(options.baseline, 'version').splitlines()[0]
 
     def save(self, news):
         print(f'{time.monotonic() - self.began:4.0f} s  {self.setup.name} {news}', flush=True)
@@ -203,7 +205,7 @@ def main():
             run.select(site, setup)
             if not options.systems or 'floors' in options.systems:
                 run.measure_floors(site, round_number)
-            for name in SYSTEMS:
+            for name in SYSTEMS if round_number % 2 else reversed(SYSTEMS):  # a system is affected by what ran before it
                 if plan[setup, name]:
                     run.measure_system(site, name, plan[setup, name], round_number)
     render(options)

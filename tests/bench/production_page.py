@@ -13,6 +13,7 @@ NEAR_FLOOR = 0.8
 REBUILD_SHARE = 0.5
 MIXED_PARTS = {'put': 'S3 PUT 256 KiB, 8 clients', 'random': 'mount, random read 4 KiB, 4 processes',
                'flush': 'disk, write 4 KiB and flush'}
+BASELINES = {DEPLOYED: 'baseline-journal', 'dfs': 'baseline'}
 HEADLINE_ROWS = 'blob-write-1m', 'blob-read-1m', 's3-put-4k-64', 's3-put-4m', 'mount-tar'  # the worst row is added
 DESCRIPTIONS = {  # the name, what it is, and what it flushes before it responds
     'dfs-journal': ('dfs', 'three replicas, keys, TLS and `-volume.journalDir` on an SSD', 'everything'),
@@ -40,6 +41,7 @@ FLOORS = """With all three arrays busy, fio writes {write:,.0f} MiB/s to each, a
 UNFLUSHED = """MooseFS responds to writes and to `fsync` once the data is in its nodes' memory, and dfs once it is on their disks.
 If the writes of 1 MiB are timed until a final `sync` on all nodes, dfs makes {dfs} a second, and MooseFS {moosefs}.
 The writes of 4 KiB go to a file that is not cached, so MooseFS waits for its arrays only to read the blocks that it changes."""
+AGAINST_BASELINE = 'Each cell is the rate of dfs divided by that of {version}, with the range of the rounds.'
 
 
 def number(value):
@@ -151,6 +153,13 @@ class Figures:
         lines.append(['MiB rebuilt', '', number(self.median('rebuild', DEPLOYED, 'rebuilt_mib')), ''])
         return table(['all at once, on dfs', 'healthy', 'while a node is rebuilt', 'target'], lines)
 
+    def baseline_cell(self, row: Row, system: str) -> str:
+        ours, theirs = self.values(row.name, system), self.values(row.name, BASELINES[system])
+        if not ours or not theirs:
+            return ''
+        rounds = sorted(zip(ours, theirs), key=lambda rates: rates[0] / rates[1])
+        return f'{ratio(statistics.median(ours), statistics.median(theirs))} ({ratio(*rounds[0])}-{ratio(*rounds[-1])})'
+
     def detail_line(self, row, system):
         def median(figure):
             return self.median(row.name, system, figure)
@@ -161,7 +170,7 @@ class Figures:
 
     def details(self):
         lines = [self.detail_line(row, system) for row in ROWS for system in SYSTEMS
-                 if self.is_affected(system) and self.values(row.name, system)]
+                 if system not in BASELINES.values() and self.is_affected(system) and self.values(row.name, system)]
         return table(['load', 'system', 'rate', 'range', 'busy cores: nodes + clients + model', 'flushes', 'seeks',
                       'connections that the nodes opened'], lines)
 
@@ -192,6 +201,12 @@ class Page:
             lines.append([*DESCRIPTIONS[system], number(peak)])
         return table(['system', 'setup', 'flushed before the response', 'peak MiB of a node, in its rows'], lines)
 
+    def baseline_section(self) -> str:
+        lines = [[row.title + (', no SSD' if system != DEPLOYED else ''), *(x.baseline_cell(row, system) for x in self.figures.values())]
+                 for row in ROWS for system in BASELINES]
+        text = table(['load', *(setup.name for setup in self.figures)], [line for line in lines if any(line[1:])])
+        return text and f'{AGAINST_BASELINE.format(version=self.results["baseline"])}\n\n{text}'
+
     def sections(self) -> dict[str, str]:
         plain = self.figures[PLAIN]
         measured = {f'{setup.title} (OpenSSL {self.results["openssl"][setup.name]})': figures for setup, figures in self.figures.items()
@@ -200,6 +215,7 @@ class Page:
                 **{title: f'{figures.targets()}\n\n{figures.floor_text()}'.strip() for title, figures in measured.items()},
                 'Writes on mounts': plain.unflushed_text(),
                 'A mixed load, and a rebuild': plain.rebuild(),
+                'Against the baseline': self.baseline_section(),
                 'All measurements': '\n\n'.join(f'### {figures.setup.title}\n\n{figures.details()}' for figures in measured.values()),
                 'Not measured': '\n'.join(f'- {x}' for x in self.results['failures'])}
 

@@ -51,6 +51,11 @@ def cpu_s(processes):
     return ticks / os.sysconf('SC_CLK_TCK')
 
 
+def array_counters(machines, names):
+    """The sums over the arrays of these machines."""
+    return {name: sum((machine.array / name).stat().st_size for machine in machines) for name in names}
+
+
 class Machine:
     """`wrap` is the prefix of a command that runs on it."""
 
@@ -150,7 +155,7 @@ class Testbed:
 
     def counters(self):
         """The sums over all machines."""
-        counts = {name: sum((m.array / name).stat().st_size for m in self.machines) for name in ARRAY_COUNTERS}
+        counts = array_counters(self.machines, ARRAY_COUNTERS)
         counts['connections'] = sum(m.connections_opened() for m in self.machines)
         counts['arrays_cpu_s'] = cpu_s(m.model for m in self.machines)
         return counts

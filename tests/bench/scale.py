@@ -100,28 +100,31 @@ def results_path(options, limit, cluster):
 
 
 def settings_of(options):
-    paths = [path for path in (options.dfs, options.baseline) if path]
-    programs = [hashlib.sha256(pathlib.Path(path).read_bytes()).hexdigest() for path in paths]
-    return {'programs': programs, **{name: getattr(options, name) for name in SETTINGS}}
+    return {name: getattr(options, name) for name in SETTINGS}
+
+
+def program_hashes(options):
+    return [hashlib.sha256(pathlib.Path(path).read_bytes()).hexdigest() for path in (options.dfs, options.baseline) if path]
 
 
 def has_failures(saved):
     return any('error' in record for record in saved['records'])
 
 
-def is_measured(options, limit, cluster):
+def is_measured(options, programs, limit, cluster):
     path = results_path(options, limit, cluster)
     if not path.exists():
         return False
     saved = json.loads(path.read_text())
-    return saved['settings'] == settings_of(options) and not has_failures(saved)
+    return saved['programs'] == programs and saved['settings'] == settings_of(options) and not has_failures(saved)
 
 
 def measure(options, limit, cluster):
     """One interleaved run of all systems.  The namespaces that it enters last as long as the process."""
-    saved = {'machine': report.machine(tempfile.gettempdir()), 'settings': settings_of(options),
+    saved = {'machine': report.machine(tempfile.gettempdir()), 'programs': program_hashes(options), 'settings': settings_of(options),
              'nodes_at_once': options.nodes_at_once, 'records': []}
     with hardware(limit, node_counts(cluster)[1], options.build) as site:
+        saved['probes'] = site.probes
         for _, part, system in itertools.product(range(options.rounds), options.parts, options.systems):
             run_part(site, options, {'limit': limit, 'cluster': cluster, 'part': part, 'system': system}, saved['records'])
         results_path(options, limit, cluster).write_text(json.dumps(saved))
@@ -166,7 +169,8 @@ def measure_all(options, runs):
     for number in signal.SIGTERM, signal.SIGHUP:
         signal.signal(number, lambda *_: sys.exit(1))
     if options.resume:
-        runs = [run for run in runs if not is_measured(options, *run)]
+        programs = program_hashes(options)
+        runs = [run for run in runs if not is_measured(options, programs, *run)]
     for run in runs:
         results_path(options, *run).unlink(missing_ok=True)
     if len(runs) == 1:
@@ -186,7 +190,7 @@ def main():
         sys.exit(f'{options.dir} has no {", ".join(missing)}; --resume measures what is missing')
     results = [json.loads(path.read_text()) for path in paths]
     if any(saved['settings'] != results[0]['settings'] for saved in results):
-        sys.exit(f'the results in {options.dir} are of different programs or options')
+        sys.exit(f'the results in {options.dir} were measured with different options')
     if not options.no_page:
         page = Page(results)
         page.write(options.page)

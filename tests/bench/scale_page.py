@@ -47,8 +47,9 @@ class Page:
     """A record has the keys limit, cluster, system and load, and then figures or an error."""
 
     def __init__(self, runs):
+        self.runs = runs
         self.machine = runs[0]['machine']
-        self.rounds = min(run['settings']['rounds'] for run in runs)
+        self.rounds = runs[0]['settings']['rounds']
         self.nodes_at_once = max(run['nodes_at_once'] for run in runs)
         self.records = [record for run in runs for record in run['records']]
 
@@ -74,9 +75,9 @@ class Page:
             if load not in self.values('load', limit=limit, system=system):
                 continue
             has_target = system == 'dfs' and limit == site.TARGET_LIMIT
-            targets = {str(site.TARGET_NODES): target} if has_target else {}
-            cells = [self.cell(targets.get(cluster, 0), limit=limit, cluster=cluster, system=system, load=load) for cluster in clusters]
-            rows.append([load, NAMES[system], *cells, *targets.values()])
+            cells = [self.cell(target if has_target and cluster == str(site.TARGET_NODES) else 0,
+                               limit=limit, cluster=cluster, system=system, load=load) for cluster in clusters]
+            rows.append([load, NAMES[system], *cells, *[target] * has_target])
         head = ['load', 'system', *(f'{cluster} nodes' for cluster in clusters)]
         if limit == site.TARGET_LIMIT:
             head.append('target')
@@ -84,13 +85,17 @@ class Page:
 
     def array_rates(self):
         """What fio has measured.  The lowest rate of all runs gives the highest shares."""
-        parts = []
-        for what, load, crossings in ('wrote', '8 mounts: write', site.REPLICAS), ('read', '8 mounts: read', 1):
-            rates = [x['bound'] * crossings / sum(map(int, x['cluster'].split('+'))) / 1e6
-                     for x in self.records if x['limit'] == 'disks' and x.get('load') == load]
-            if rates:
-                parts.append(f'{what} at least {math.floor(min(rates) * 10) / 10} MB/s')
-        return ['', f'On one array, fio {" and ".join(parts)}.'] if parts else []
+        probes = [run['probes'] for run in self.runs if run['probes']]
+        write, read = (math.floor(min(rates[kind] for rates in probes) / 1e5) / 10 for kind in ('write', 'read'))
+        return ['', f'On one array, fio wrote at least {write} MB/s and read at least {read} MB/s.']
+
+    def other_commits(self):
+        """A whole run takes hours, so some of its parts may have been repeated later."""
+        columns = {}
+        for run in self.runs:
+            columns.setdefault(run['machine']['commit'], []).append('{cluster} nodes with slow {limit}'.format(**run['records'][0]))
+        del columns[self.machine['commit']]
+        return ''.join(f'\nCommit {commit} was measured on {", ".join(names)}.' for commit, names in columns.items())
 
     def grid(self, limit):
         rows = [[cluster, count, *(self.cell(limit=limit, cluster=cluster, system='dfs', load=f'{keyed_label(count)}: {load}')
@@ -121,7 +126,8 @@ class Page:
 
     def write(self, path):
         rounds = f'{self.rounds} run' + 's' * (self.rounds > 1)
-        parts = [HEAD.format(machine=report.machine_text(self.machine), rounds=rounds, nodes_at_once=self.nodes_at_once)]
+        machine = report.machine_text(self.machine) + self.other_commits()
+        parts = [HEAD.format(machine=machine, rounds=rounds, nodes_at_once=self.nodes_at_once)]
         if svg := self.plot():
             picture = path.with_name('scale.svg')
             picture.write_text(svg)

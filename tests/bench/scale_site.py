@@ -6,7 +6,7 @@ import pathlib
 import shutil
 import tempfile
 
-from production_site import KIB, Machine, at_once, command, fio
+from production_site import KIB, Machine, array_counters, at_once, command, fio
 from kit.fs.mounts import c_call
 from kit.network import CLONE_NEWNET, Namespaces, sh
 from kit.system import temp_dir
@@ -62,7 +62,8 @@ class PlainNode(Host):
 
 
 class Hardware:
-    """`machines` are the nodes of the current cluster.  A subclass provides:
+    """`machines` are the nodes of the current cluster, and `probes` the bytes a second that one of them was measured to allow.
+    A subclass provides:
 
     limit(is_small), unlimit()         slow the hardware down for a measurement, and end that
     work()                             for each direction, a counter of bytes for each node
@@ -74,7 +75,7 @@ class Hardware:
         self.client_host, self.subnet = network.NET + '1', network.NET + '0/24'
         self.clients = [Host(network, CLIENT_LINKS) for _ in range(CLIENT_COUNT)]
         self.fast_client = Host(network, FAST_CLIENT_LINKS)
-        self.nodes, self.machines = [], []
+        self.nodes, self.machines, self.probes = [], [], {}
 
     def new_cluster(self, count):
         self.machines = self.nodes[:count]
@@ -135,9 +136,7 @@ class Disks(Hardware):
         for node in self.nodes:
             node.attach_array(stack)
         self.new_cluster(1)
-        self.write_rate = self.probe('write', 1024)
-        self.read_rate = self.probe('randread', 1024)
-        self.small_read_rate = self.probe('randread', 4)
+        self.probes = {'write': self.probe('write', 1024), 'read': self.probe('randread', 1024), 'small read': self.probe('randread', 4)}
 
     def probe(self, pattern, kib):
         """Returns bytes a second."""
@@ -160,15 +159,15 @@ class Disks(Hardware):
         self.set_slowdown(1)
 
     def work(self):
-        return [[sum((machine.array / name).stat().st_size for name in ('read', 'written')) for machine in self.machines]]
+        return [[sum(array_counters([machine], ('read', 'written')).values()) for machine in self.machines]]
 
     def costs(self):
-        return {name: sum((machine.array / name).stat().st_size for machine in self.machines) for name in ('seeks', 'flushes')}
+        return array_counters(self.machines, ('seeks', 'flushes'))
 
     def bound(self, kind, _clients, is_small):
         if kind == 'write':
-            return len(self.machines) * self.write_rate / REPLICAS
-        return len(self.machines) * (self.small_read_rate if is_small else self.read_rate)
+            return len(self.machines) * self.probes['write'] / REPLICAS
+        return len(self.machines) * self.probes['small read' if is_small else 'read']
 
     def flush(self):
         at_once(lambda machine: command('sync', '--file-system', machine.data), self.machines)
