@@ -11,6 +11,9 @@
 
 #define PROBE_BACKOFF ((struct backoff){.first_ms = 1000, .limit_ms = 60000})
 #define KEEP_MS       600000u /* without a reference, so that a later route needs no probe */
+/* A relay may fail only some tasks, such as those that need a master.  So a success resets its backoff only this long
+ * after its last pause. */
+#define RECOVERY_MS   10000u
 
 struct relay {
     struct partitions *set;
@@ -20,7 +23,7 @@ struct relay {
     LIST_ENTRY(relay) link;
 
     bool is_usable;
-    uint32_t failures; /* since a task has succeeded.  A probe does not show that the relay reaches the volumes */
+    uint32_t failures; /* since it has last recovered.  A probe does not show that the relay reaches the volumes */
     uint64_t next_probe_ms;
     struct peer_call probe;
     uint64_t window; /* of its replay filter */
@@ -284,7 +287,8 @@ static void note_success(const struct relay_exchange *x)
     struct relay *r = c->relay;
     uint64_t outstanding_bytes = max_u64(x->outstanding_bytes, r->outstanding_bytes);
 
-    r->failures = 0;
+    if (now_ms(r) >= r->next_probe_ms + RECOVERY_MS)
+        r->failures = 0;
     relay_speed_note(speed_of(r, c->data.n != 0), c->load_bytes, outstanding_bytes, x->began_ms, now_ms(r));
 }
 
