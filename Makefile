@@ -274,7 +274,7 @@ test test-slow test-full: test-deps
 test-deps: deps build/prometheus/usr/bin/prometheus
 
 # A stage that fails ends the run.
-gate: test-deps ## run what every change must pass: lint, `make test`, the simulation, and the C tests under AddressSanitizer (30 minutes)
+gate: test-deps ## run what every change must pass: lint, `make test`, the simulation, and the C tests under AddressSanitizer (40 minutes)
 	@$(SUBMAKE) dfs
 	@$(RUN_TESTS) --tier lint
 	@$(MAKE) --no-print-directory test

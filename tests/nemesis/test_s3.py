@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Every kind of fault at least once against three busy S3 gateways and their cluster (kit/s3/faults.py).
 scale: full
+tier: slow
 sim: yes"""
 import os
 import sys

@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """Rebuilds and drains use all disks and servers.  A balance converges, rests, pauses, and outlives its leader.
+tier: slow
 sim: yes"""
 import json
 import os
