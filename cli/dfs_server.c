@@ -204,6 +204,18 @@ static void on_change_dirs(struct dir_reload *r, void *arg)
     volume_server_reload_dirs(((struct process *)arg)->volume, r);
 }
 
+static void show_gateway_metrics(struct text_buffer *out, void *arg)
+{
+    struct process *p = arg;
+
+    pthread_mutex_lock(&p->metrics_lock);
+    if (p->shown_s3 != NULL)
+        s3_server_metrics(p->shown_s3, out);
+    if (p->shown_fs != NULL)
+        fs_server_metrics(p->shown_fs, out);
+    pthread_mutex_unlock(&p->metrics_lock);
+}
+
 static void show_more_metrics(struct text_buffer *out, void *arg)
 {
     struct process *p = arg;
@@ -215,11 +227,8 @@ static void show_more_metrics(struct text_buffer *out, void *arg)
         tls_metrics(out);
         process_metrics(out);
     }
-    if (p->shown_s3 != NULL)
-        s3_server_metrics(p->shown_s3, out);
-    if (p->shown_fs != NULL)
-        fs_server_metrics(p->shown_fs, out);
     pthread_mutex_unlock(&p->metrics_lock);
+    show_gateway_metrics(out, p);
 }
 
 /* Shows the metrics of the servers that exist by now, or of none. */
@@ -302,8 +311,10 @@ static int start_volume(struct process *p)
         o.state_dirs[1 + gateway - CMD_NBD] = config_runs_gateway(c, c->cmd, gateway) ? config_gateway(c, gateway)->dir : NULL;
     name_origin(c, CMD_VOLUME, o.masters);
     int rc = volume_server_new(&o, p->dirs->discovery, p->main_loop, &p->volume);
-    if (rc == 0)
+    if (rc == 0) {
+        volume_server_set_more_metrics(p->volume, show_gateway_metrics, p);
         rc = volume_server_start(p->volume);
+    }
     if (rc == 0)
         show_metrics(p, true);
     for (enum command_id gateway = CMD_NBD; command_is_gateway(gateway); gateway++)

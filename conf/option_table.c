@@ -525,7 +525,7 @@ const struct option option_table[] = {
     {"loops", NULL, IN(S3), OPTION_U32, S3(loops), 0, 0, S3_LOOPS_MAX, NULL, "0", NULL,
      "Number of threads that serve S3 requests; 0 means half of the CPUs that the process may use, up to 8.", NULL},
     {"metricsPort", NULL, IN(S3), OPTION_U16, S3(core.metrics_port), 0, 0, 65535, NULL, "0", "port",
-     "Port for the gateway's /metrics; 0 opens no port. In `dfs server` with a master, -metricsPort has these metrics too.", NULL},
+     "Port for the gateway's /metrics; 0 opens no port. In `dfs server`, -metricsPort has these metrics too.", NULL},
     {"metricsIp", NULL, IN(S3), OPTION_TEXT, S3(core.metrics_ip), 0, 0, 0, NULL, "127.0.0.1", "address",
      "Listen address of the gateway's metrics port.", NULL},
 
@@ -555,7 +555,7 @@ const struct option option_table[] = {
      "for that file system; from 2s to 5m.",
      check_lease},
     {"metricsPort", NULL, IN(FS), OPTION_U16, FS(core.metrics_port), 0, 0, 65535, NULL, "0", "port",
-     "Port for the gateway's /metrics; 0 opens no port. In `dfs server` with a master, -metricsPort has these metrics too.", NULL},
+     "Port for the gateway's /metrics; 0 opens no port. In `dfs server`, -metricsPort has these metrics too.", NULL},
     {"metricsIp", NULL, IN(FS), OPTION_TEXT, FS(core.metrics_ip), 0, 0, 0, NULL, "127.0.0.1", "address",
      "Listen address of the gateway's metrics port.", NULL},
 

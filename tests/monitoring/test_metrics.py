@@ -14,6 +14,7 @@ from kit.checks import Checks, arguments
 from kit.client import ask, metric, vacuum
 from kit.grpc_client import MASTER, Peer, message
 from kit.node import Master, Server, VolumeServer
+from kit.s3.servers import S3Server
 from kit.system import free_port
 from kit.wait import wait_for
 
@@ -46,7 +47,15 @@ began, port = time.time(), free_port()
 s = Server(o.dfs, options=[f'-metricsPort={port}'])
 for name, addr in (('master port', s.master), ('volume port', s.volume), ('metrics port', f'127.0.0.1:{port}')):
     check_process(f'dfs server, {name}', addr, s, began)
-c.equal('it ends', s.end(), 0)
+
+began_added, port = time.time(), free_port()
+added = S3Server(o.dfs, ['-master=false', f'-volume.master={s.full}', '-fs', f'-fs.port.peer={free_port()}', f'-metricsPort={port}'],
+                 name='added').start()
+page = f'127.0.0.1:{port}'
+added.wait('the metrics of both gateways', lambda: all(metric(page, f'dfs_{kind}_gateways') == 1 for kind in ('s3', 'fs')))
+check_process('dfs server without a master, metrics port', page, added, began_added)
+c.ok('its volume port has no metrics of gateways', b'dfs_fs_gateways' not in ask(added.volume, '/metrics')[2])
+c.equal('both end', [added.end(), s.end()], [0, 0])
 
 m = Master(o.dfs, options=['-growth.copy2=1', '-defaultReplication=001'])
 a, b = (VolumeServer(o.dfs, m.full, name=name, options=['-undoDays=0']) for name in 'ab')

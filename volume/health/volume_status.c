@@ -333,6 +333,13 @@ static int render_metrics(const struct health_sources *s, struct page *p)
     return p->text.failed ? DFS_ENOMEM : 0;
 }
 
+static int render_all_metrics(const struct health_sources *s, struct page *p)
+{
+    if (s->more_metrics != NULL)
+        s->more_metrics(&p->text, s->more_metrics_arg);
+    return render_metrics(s, p);
+}
+
 static int render_ui(const struct health_sources *s, struct page *p)
 {
     return volume_page_write(s, p->r->head.query, &p->text);
@@ -429,9 +436,16 @@ void vs_page_ui(struct http_req *r, const struct health_sources *s)
     page_start(r, s, FRAME_TYPE, render_ui);
 }
 
+#define METRICS_TYPE "text/plain; version=0.0.4; charset=utf-8"
+
 void vs_page_metrics(struct http_req *r, const struct health_sources *s)
 {
-    page_start(r, s, "text/plain; version=0.0.4; charset=utf-8", render_metrics);
+    page_start(r, s, METRICS_TYPE, render_metrics);
+}
+
+void vs_page_all_metrics(struct http_req *r, const struct health_sources *s)
+{
+    page_start(r, s, METRICS_TYPE, render_all_metrics);
 }
 
 /* ---- health: this process and its disks, nothing else ---- */
