@@ -11,8 +11,8 @@
 
 #define PROBE_BACKOFF ((struct backoff){.first_ms = 1000, .limit_ms = 60000})
 #define KEEP_MS       600000u /* without a reference, so that a later route needs no probe */
-/* A relay may fail only some tasks, such as those that need a master.  So a success resets its backoff only this long
- * after its last pause. */
+/* A relay may fail only some tasks, such as those that need a master.  So a success resets its backoff only when it has been
+ * usable for this long. */
 #define RECOVERY_MS   10000u
 
 struct relay {
@@ -24,7 +24,7 @@ struct relay {
 
     bool is_usable;
     uint32_t failures; /* since it has last recovered.  A probe does not show that the relay reaches the volumes */
-    uint64_t next_probe_ms;
+    uint64_t next_probe_ms, usable_since_ms;
     struct peer_call probe;
     uint64_t window; /* of its replay filter */
     bool uses_aes;
@@ -109,6 +109,7 @@ static void on_probed(struct peer_call *c, int rc, const struct peer_entry *entr
         return;
     }
     r->is_usable = true;
+    r->usable_since_ms = now_ms(r);
     if (r->set->relays.logged == r)
         r->set->relays.logged = NULL;
 }
@@ -287,7 +288,7 @@ static void note_success(const struct relay_exchange *x)
     struct relay *r = c->relay;
     uint64_t outstanding_bytes = max_u64(x->outstanding_bytes, r->outstanding_bytes);
 
-    if (now_ms(r) >= r->next_probe_ms + RECOVERY_MS)
+    if (r->is_usable && now_ms(r) >= r->usable_since_ms + RECOVERY_MS)
         r->failures = 0;
     relay_speed_note(speed_of(r, c->data.n != 0), c->load_bytes, outstanding_bytes, x->began_ms, now_ms(r));
 }
