@@ -157,8 +157,11 @@ class Figures:
         ours, theirs = self.values(row.name, system), self.values(row.name, BASELINES[system])
         if not ours or not theirs:
             return ''
+        text = ratio(statistics.median(ours), statistics.median(theirs))
+        if self.values(row.name, system, 'round') != self.values(row.name, BASELINES[system], 'round'):  # one has failed
+            return text
         rounds = sorted(zip(ours, theirs), key=lambda rates: rates[0] / rates[1])
-        return f'{ratio(statistics.median(ours), statistics.median(theirs))} ({ratio(*rounds[0])}-{ratio(*rounds[-1])})'
+        return f'{text} ({ratio(*rounds[0])}-{ratio(*rounds[-1])})'
 
     def detail_line(self, row, system):
         def median(figure):

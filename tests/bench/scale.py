@@ -191,6 +191,9 @@ def main():
     results = [json.loads(path.read_text()) for path in paths]
     if any(saved['settings'] != results[0]['settings'] for saved in results):
         sys.exit(f'the results in {options.dir} were measured with different options')
+    programs_of_commit = {saved['machine']['commit']: saved['programs'] for saved in results}
+    if any(saved['programs'] != programs_of_commit[saved['machine']['commit']] for saved in results):
+        sys.exit(f'the results in {options.dir} are of different programs, which the page would name by one commit')
     if not options.no_page:
         page = Page(results)
         page.write(options.page)

@@ -123,7 +123,7 @@ def a_relay_loses(c, what):
             delays = delays_during(mount, files, 120)
         print(f'# delays: {delays}')
         c.ok('no call waits for long', max(delays, default=0) <= FIRST_GRANT_S + PATIENCE_OF_MOUNT_S, delays)
-        c.ok('and few wait at all', len(delays) <= 8, delays)
+        c.ok('some wait, but few', 1 <= len(delays) <= 8, delays)
         c.equal('the other relays take its writes', s.holder().relayed('write', 'holder') // FILE_BYTES, 0)
         s.network.heal()
         s.await_relays(mount, 5)
@@ -264,7 +264,7 @@ def a_busy_relay_keeps_its_task(c):
         with stalled_senders(s, relay):
             c.ok('small reads still have memory', (took_s := seconds_of(read_uncached, other, files)) < 1, took_s)
             took_s = seconds_of(write_new, mount, files, 5)
-            c.ok('senders that stay silent lose the memory after a minute', took_s < STALLED_SENDER_S + 2, took_s)
+            c.ok('senders that stay silent lose the memory after a minute', STALLED_SENDER_S / 2 < took_s < STALLED_SENDER_S + 2, took_s)
 
         with stalled_senders(s, relay):
             writing = begin_writes()

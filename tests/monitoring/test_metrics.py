@@ -54,7 +54,8 @@ added = S3Server(o.dfs, ['-master=false', f'-volume.master={s.full}', '-fs', f'-
 page = f'127.0.0.1:{port}'
 added.wait('the metrics of both gateways', lambda: all(metric(page, f'dfs_{kind}_gateways') == 1 for kind in ('s3', 'fs')))
 check_process('dfs server without a master, metrics port', page, added, began_added)
-c.ok('its volume port has no metrics of gateways', b'dfs_fs_gateways' not in ask(added.volume, '/metrics')[2])
+own = ask(added.volume, '/metrics')[2]
+c.ok("its volume port has only the volume server's metrics", V.encode() in own and b'dfs_fs_gateways' not in own)
 c.equal('both end', [added.end(), s.end()], [0, 0])
 
 m = Master(o.dfs, options=['-growth.copy2=1', '-defaultReplication=001'])
