@@ -2,6 +2,7 @@
 import itertools
 import math
 import statistics
+import textwrap
 
 import plot
 import report
@@ -95,7 +96,7 @@ class Page:
         for run in self.runs:
             columns.setdefault(run['machine']['commit'], []).append('{cluster} nodes with slow {limit}'.format(**run['records'][0]))
         del columns[self.machine['commit']]
-        return ''.join(f'\nCommit {commit} was measured on {", ".join(names)}.' for commit, names in columns.items())
+        return ''.join('\n' + textwrap.fill(f'Commit {commit} was measured on {", ".join(names)}.', 140) for commit, names in columns.items())
 
     def grid(self, limit):
         rows = [[cluster, count, *(self.cell(limit=limit, cluster=cluster, system='dfs', load=f'{keyed_label(count)}: {load}')
