@@ -107,7 +107,8 @@ class Story:
         self.s.network.heal()
         self.s.network.limit(self.hosts(), LINK_MBIT)
         for load in self.loads:
-            load.longest_s = load.retries = 0
+            load.longest_s = 0
+        retries = [load.retries for load in self.loads]
         with concurrent.futures.ThreadPoolExecutor() as pool:
             streams = [pool.submit(load.attempt, load.step) for load in self.loads]
             time.sleep(self.rng.uniform(0.3, 1.5))
@@ -117,7 +118,7 @@ class Story:
               ', '.join(f'{x} {x.longest_s:.1f} s' for x in self.loads), flush=True)
         self.check_clients(f'{self.s.stage}: no request fails')
         if event not in (self.one_of_five_dies, self.two_of_eleven_die, self.all_nodes_restart, self.a_node_is_retired):
-            self.c.equal(f'{self.s.stage}: no client retries', [str(x) for x in self.loads if x.retries], [])
+            self.c.equal(f'{self.s.stage}: no client retries', [load.retries for load in self.loads], retries)
         self.c.equal(f'{self.s.stage}: no stream takes a minute', [str(x) for x in self.loads if x.longest_s > REQUEST_MAX_S], [])
 
     def check_clients(self, what):
