@@ -21,7 +21,8 @@ LIBS := $(RAFT_LIBS) -levent_core -lleveldb -lsodium -linih -lnghttp2 -lprotobuf
 
 WARN := -Wall -Wextra -Wshadow -Wstrict-prototypes -Wmissing-prototypes -Wpointer-arith -Wwrite-strings -Wvla \
 	-Wformat=2 -Wundef
-OPT ?= -O2 -g
+# Line tables suffice for backtraces and profiles.  For a debugger, build with OPT='-O2 -g', which takes a fifth longer.
+OPT ?= -O2 -g1
 HARDEN := -D_FORTIFY_SOURCE=2 -fstack-protector-strong -fPIE
 CFLAGS_ALL := -std=gnu11 -D_GNU_SOURCE -I. -I$(B)/gen $(WARN) $(if $(DEVELOPER),-Werror) $(OPT) $(HARDEN) $(SAN) \
 	$(PKG_CFLAGS) -MMD -MP $(CFLAGS)
@@ -54,7 +55,6 @@ TSAN_FLAGS := -fsanitize=thread -DDFS_DEBUG
 # Sub-makes use every core unless the caller has set the number of jobs.
 JOBS = $(if $(findstring -j,$(MAKEFLAGS))$(findstring --jobserver,$(MAKEFLAGS)),,-j$(shell nproc))
 SUBMAKE = $(MAKE) --no-print-directory $(JOBS)
-# Line tables are all that the reports of a sanitizer need, and they halve the size of the objects.
 VARIANT_MAKE = $(SUBMAKE) OPT="-O1 -g1" HARDEN=-fPIE DEVELOPER=$(DEVELOPER)
 ASAN_MAKE = $(VARIANT_MAKE) B=build/asan SAN="$(ASAN_FLAGS)"
 TSAN_MAKE = $(VARIANT_MAKE) B=build/tsan SAN="$(TSAN_FLAGS)"

@@ -8,7 +8,7 @@ RUN apt-get update && apt-get install -y --no-install-recommends busybox ca-cert
 COPY . .
 # The commit for `dfs version`, if the tree cannot tell it, as in a git worktree.
 ARG COMMIT=
-# Compiler options in place of the Makefile's "-O2 -g".
+# Compiler options in place of the Makefile's "-O2 -g1".
 ARG OPT=
 RUN make -j"$(nproc)" dfs ${COMMIT:+"COMMIT=$COMMIT"} ${OPT:+"OPT=$OPT"}
 # With "libgd.so.3", dfs supports image scaling, and the result is several times as large.
