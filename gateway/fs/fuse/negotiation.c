@@ -15,14 +15,22 @@
 
 #include "needle/err.h"
 
-#define FLAGS2_DIRECT_IO_ALLOW_MMAP (1u << 4) /* an older kernel ignores it */
-#define FLAGS2_ALLOW_IDMAP          (1u << 8) /* likewise */
-#define MINOR_WITH_EXPIRY           38u       /* of the protocol; Linux 6.2 */
+#define FLAGS_HAVE_FLAGS2           (1u << 30) /* FUSE_INIT_EXT */
+#define FLAGS2_DIRECT_IO_ALLOW_MMAP (1u << 4)  /* an older kernel ignores it */
+#define FLAGS2_ALLOW_IDMAP          (1u << 8)  /* likewise */
+#define MINOR_WITH_EXPIRY           38u        /* of the protocol; Linux 6.2 */
 
+/* The body is a fuse_init_out, which has no flags2 in the headers before Linux 5.17, as on Ubuntu 22.04. */
 struct init_response {
     struct fuse_out_header header;
-    struct fuse_init_out body;
+    struct {
+        uint32_t major, minor, max_readahead, flags;
+        uint32_t limits[4];
+        uint32_t flags2;
+        uint32_t unused[7];
+    } body;
 };
+_Static_assert(sizeof(struct init_response) == sizeof(struct fuse_out_header) + sizeof(struct fuse_init_out), "same size");
 
 /* Has libfuse process the request while `file` takes the place of the device. */
 static int process_into(struct fuse_session *session, const struct fuse_buf *request, int file)
@@ -49,7 +57,7 @@ static int forward_response(const struct fuse_channel *c, int file)
 
     if (pread(file, &response, sizeof response, 0) != sizeof response) /* libfuse has refused the kernel */
         return DFS_EPROTO;
-    response.body.flags |= FUSE_INIT_EXT;
+    response.body.flags |= FLAGS_HAVE_FLAGS2;
     response.body.flags2 |= FLAGS2_DIRECT_IO_ALLOW_MMAP;
     if (c->allows_id_mappings)
         response.body.flags2 |= FLAGS2_ALLOW_IDMAP;
@@ -69,7 +77,7 @@ int negotiation_run(struct fuse_channel *c, struct fuse_buf *buffer)
     const struct fuse_in_header *header = buffer->mem;
     const struct fuse_init_in *offer = (const void *)(header + 1);
 
-    if (buffer->size < sizeof *header + offsetof(struct fuse_init_in, flags2))
+    if (buffer->size < sizeof *header + offsetof(struct fuse_init_in, flags) + sizeof offer->flags)
         return DFS_EPROTO;
     c->has_extended_setxattr = (offer->flags & FUSE_SETXATTR_EXT) != 0;
     c->expires_names = offer->minor >= MINOR_WITH_EXPIRY;
