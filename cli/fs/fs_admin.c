@@ -82,11 +82,14 @@ static int exchange(struct fs_admin *a, const Fs__Entry *entry, Fs__Call *call, 
     struct bytes request = arena_pack(&a->arena, &call->base);
     if (request.p == NULL)
         return fs_admin_fail(a, DFS_ENOMEM, "%s", dfs_err_text(DFS_ENOMEM));
-    for (;; a->first_start_ms -= POLL_MS) {
+    for (uint64_t waited_ms = 0;; waited_ms += POLL_MS) {
         rc = partition_client_call(&a->client, entry != NULL ? entry->partition : 0, request, fs_call_changes(call), &response);
         if (rc != DFS_ENOTFOUND || a->first_start_ms < POLL_MS)
             break;
+        journal_admin_explain_wait(&a->client.admin, waited_ms,
+                                   "no file system gateway has started yet; `dfs server -fs` runs one");
         clock_sleep_ms(POLL_MS);
+        a->first_start_ms -= POLL_MS;
     }
     if (rc != 0)
         return rc;

@@ -24,6 +24,7 @@
 #define FIRST_CONTACT_MS 5000u
 #define STARTING_MS      15000u /* for a master that responds, but has no leader or no volume server yet */
 #define QUIET_WAIT_MS    5000u
+#define BRIEF_WAIT_MS    2000u
 #define STARTUP_MS 15000u /* until its volume servers have registered, a cluster seems to have no space */
 #define POLL_MS 200u
 #define RESEND_MS 1000u
@@ -112,6 +113,15 @@ static void announce_wait(struct journal_admin *a, const char *why)
         return;
     fprintf(stderr, "dfs %s: waiting: %s\n", a->tool, why);
     a->has_announced_wait = true;
+}
+
+void journal_admin_explain_wait(struct journal_admin *a, uint64_t waited_ms, const char *why)
+{
+    if (waited_ms < BRIEF_WAIT_MS)
+        return;
+    if (a->first_wait_ms == 0)
+        a->first_wait_ms = clock_mono_ms() - waited_ms;
+    announce_wait(a, why);
 }
 
 static void announce_silent_holder(struct journal_admin *a, const struct journal_register *reg, uint64_t lease_left_ms)

@@ -19,6 +19,7 @@ bool command_wait_for_start(struct command_run *run)
 {
     if (run->waited_ms >= min_u64(run->options->timeout_ms, FIRST_START_MS))
         return false;
+    journal_admin_explain_wait(&run->client.admin, run->waited_ms, "no S3 gateway is ready yet; `dfs server -s3` runs one");
     clock_sleep_ms(POLL_MS);
     run->waited_ms += POLL_MS;
     return true;

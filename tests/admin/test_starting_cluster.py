@@ -103,6 +103,15 @@ def a_missing_leader_is_named(c):
     node.end()
 
 
+def a_missing_gateway_is_named(c):
+    node = Node(o.dfs, 'server', 'server')
+    node.start().wait('the master', node.status)
+    for words in ['fs', 'create', 'home'], ['s3', 'key', 'new', 'app']:
+        status, text, _ = command(node.full, [*words, '-timeout=6s'])
+        c.ok(f'by {words[0]}, while it waits', status == 1 and 'waiting: no ' in text and f'server -{words[0]}`' in text, text)
+    node.end()
+
+
 def a_missing_volume_server_is_named(c):
     master = Master(o.dfs)
     text = command(master.full, COMMANDS[0])[1]
@@ -112,5 +121,6 @@ def a_missing_volume_server_is_named(c):
 
 checks = Checks()
 run_cases(checks, [commands_wait_for_the_server, the_status_waits_for_all_masters, a_wrong_address_fails_soon, a_missing_leader_is_named,
-                   a_missing_volume_server_is_named, a_purge_waits_for_a_volume_server, masters_die_while_the_status_waits])
+                   a_missing_gateway_is_named, a_missing_volume_server_is_named, a_purge_waits_for_a_volume_server,
+                   masters_die_while_the_status_waits])
 checks.done()
