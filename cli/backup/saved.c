@@ -309,7 +309,7 @@ void root_drop_pin(struct journal_root *root, uint32_t index)
 {
     struct journal_pins *pins = &root->pins;
 
-    memmove(pins->v + index, pins->v + index + 1, (--pins->count - index) * sizeof *pins->v);
+    ARRAY_REMOVE(pins->v, pins->count, index);
 }
 
 /* What died after the checkpoint is either in use again, or newer than the checkpoint and so garbage that no pin may keep. */

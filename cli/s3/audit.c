@@ -58,8 +58,9 @@ static struct audit_bucket *bucket_of(struct audit *a, uint64_t id)
     if (found != NULL || !ARRAY_RESERVE(a->buckets.v, a->buckets.cap, a->buckets.count + 1))
         return found;
     size_t at = bucket_position(a, id);
-    memmove(&a->buckets.v[at + 1], &a->buckets.v[at], (a->buckets.count++ - at) * sizeof *found);
-    a->buckets.v[at] = (struct audit_bucket){.id = id, .stored = S3__USAGE__INIT, .counted = S3__USAGE__INIT};
+    struct audit_bucket added = {.id = id, .stored = S3__USAGE__INIT, .counted = S3__USAGE__INIT};
+
+    ARRAY_INSERT(a->buckets.v, a->buckets.count, at, added);
     return &a->buckets.v[at];
 }
 
