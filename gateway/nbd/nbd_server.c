@@ -210,7 +210,8 @@ static int listen_on_tcp(struct nbd_server *s)
         rc = listener_new(&l, &s->tcp);
     }
     if (rc != 0)
-        log_error("cannot listen for NBD clients at %s: %s", s->options->listen, listener_error_text(rc));
+        log_error("cannot listen for NBD clients at %s (-listen, or -nbd.listen in `dfs server`): %s", s->options->listen,
+                  listener_error_text(rc));
     return rc;
 }
 

@@ -266,7 +266,8 @@ static int listen_for_clients(struct s3_server *s)
     s3_dispatch_configure(&h);
     int rc = http_server_new(&h, &s->http);
     if (rc != 0)
-        log_error("cannot listen for S3 clients at %s:%u: %s", h.host, h.port, listener_error_text(rc));
+        log_error("cannot listen for S3 clients at %s:%u (-port, or -s3.port in `dfs server`): %s", h.host, h.port,
+                  listener_error_text(rc));
     return rc;
 }
 

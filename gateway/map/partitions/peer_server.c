@@ -349,6 +349,7 @@ int peer_server_init(struct partitions *p)
     int rc = http_server_new(&o, &p->server);
 
     if (rc != 0)
-        log_error("cannot listen at %s:%u (the gateway's peer port): %s", o.host, o.port, listener_error_text(rc));
+        log_error("cannot listen at %s:%u (the gateway's -port.peer, or -%s.port.peer in `dfs server`): %s", o.host, o.port,
+                  p->options.name, listener_error_text(rc));
     return rc;
 }
