@@ -21,7 +21,7 @@ const char *version_text(void)
 static const char *const headings[] = {
     [GROUP_DAEMONS] = "run a daemon",
     [GROUP_REPORTS] = "look at the cluster",
-    [GROUP_FILES] = "files",
+    [GROUP_FILES] = "blobs and other data",
     [GROUP_VOLUMES] = "collections and volumes",
     [GROUP_ERASURE] = "erasure coding",
     [GROUP_SERVERS] = "servers and their disks",

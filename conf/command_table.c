@@ -92,7 +92,7 @@ const struct command command_table[CMD_COUNT] = {
                 .mixed = true},
     [CMD_PUT] = {.name = "put",
                  .args = "[FILE ... | -]",
-                 .summary = "store files or standard input, and print their ids as JSON",
+                 .summary = "store files or standard input as blobs, and print their ids as JSON",
                  .example = "dfs put photo.jpg",
                  .group = GROUP_FILES,
                  .mixed = true},
