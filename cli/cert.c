@@ -12,7 +12,7 @@
 #include "conf/settings_file.h"
 #include "needle/check.h"
 #include "needle/err.h"
-#include "net/addr.h"
+#include "net/address_forms.h"
 #include "net/sys/disk.h"
 #include "net/sys/rand.h"
 #include "net/text/json_print.h"
@@ -33,23 +33,30 @@ static bool cannot(const char *verb, const char *what, const char *why)
     return false;
 }
 
-static int check_host(struct bytes host, void *unused)
-{
-    char text[NODE_TEXT_MAX + sizeof "[]:1"];
-    struct addr a;
+struct node {
+    char hosts[NODE_TEXT_MAX + 1]; /* separated by commas, without schemes, brackets and ports */
+};
 
-    (void)unused;
-    snprintf(text, sizeof text, memchr(host.p, ':', host.n) != NULL ? "[%.*s]:1" : "%.*s:1", (int)host.n, host.p);
-    return host.p[0] == '.' || host.p[0] == '-' ? DFS_EINVAL : addr_parse(bytes_str(text), &a);
+static int add_host(struct bytes address, void *arg)
+{
+    struct node *node = arg;
+    char host[ADDR_HOST_MAX + 1];
+    size_t used = strlen(node->hosts);
+    uint16_t port;
+
+    if (!address_split(address, host, &port) || host[0] == '.')
+        return DFS_EINVAL;
+    snprintf(node->hosts + used, sizeof node->hosts - used, "%s%s", used > 0 ? "," : "", host);
+    return 0;
 }
 
-static bool check_node(const char *hosts)
+static bool parse_node(const char *text, struct node *out)
 {
-    if (strcspn(hosts, ",") > 0 && strlen(hosts) <= NODE_TEXT_MAX && strpbrk(hosts, " \t") == NULL &&
-        addr_list_each(bytes_str(hosts), check_host, NULL) == 0)
+    *out = (struct node){0};
+    if (strcspn(text, ",") > 0 && strlen(text) <= NODE_TEXT_MAX && strpbrk(text, " \t") == NULL &&
+        addr_list_each(bytes_str(text), add_host, out) == 0)
         return true;
-    return cannot("create a certificate for", hosts,
-                  "a node must be a host name or an IP address without a port, or a comma-separated list of them");
+    return cannot("create a certificate for", text, "a node must be a host, host:port or URL, or a comma-separated list of them");
 }
 
 /* ---- keys and certificates ---- */
@@ -173,7 +180,7 @@ static bool update_toml(FILE *remarks)
     return true;
 }
 
-static void print_as_json(uint32_t days, int argc, char **argv)
+static void print_as_json(uint32_t days, int count, const struct node *nodes)
 {
     char dir[NODE_DIR_BYTES];
     struct jsonw w;
@@ -183,10 +190,10 @@ static void print_as_json(uint32_t days, int argc, char **argv)
     jsonw_put_str(&w, "CA", CERT_DIR "/ca.crt");
     jsonw_put_u64(&w, "Days", days);
     jsonw_put_array(&w, "Nodes");
-    for (int i = 0; i < argc; i++) {
+    for (int i = 0; i < count; i++) {
         jsonw_object(&w);
-        jsonw_put_str(&w, "Hosts", argv[i]);
-        jsonw_put_str(&w, "Directory", node_dir_of(argv[i], dir));
+        jsonw_put_str(&w, "Hosts", nodes[i].hosts);
+        jsonw_put_str(&w, "Directory", node_dir_of(nodes[i].hosts, dir));
         jsonw_object_end(&w);
     }
     jsonw_array_end(&w);
@@ -194,30 +201,44 @@ static void print_as_json(uint32_t days, int argc, char **argv)
     json_print(&w);
 }
 
-int cert_main(uint32_t days, bool as_json, int argc, char **argv)
+static int make_nodes(uint32_t days, bool as_json, int count, const struct node *nodes)
 {
     FILE *remarks = as_json ? stderr : stdout;
     struct identity ca = {0};
-
-    if (argc == 0) {
-        fprintf(stderr, "dfs cert: list the nodes by their -ip, this machine first: dfs cert 10.0.0.1 10.0.0.2\n");
-        return EXIT_USAGE;
-    }
-    for (int i = 0; i < argc; i++)
-        if (!check_node(argv[i]))
-            return EXIT_USAGE;
     const char *why = rand_init() == 0 ? openssl_init() : "no source of randomness";
+
     if (why != NULL) {
         fprintf(stderr, "dfs cert: %s\n", why);
         return EXIT_FAILURE;
     }
     bool ok = load_or_create_ca(remarks, &ca);
-    for (int i = 0; i < argc && ok; i++)
-        ok = make_node(remarks, &ca, argv[i], days);
+    for (int i = 0; i < count && ok; i++)
+        ok = make_node(remarks, &ca, nodes[i].hosts, days);
     identity_release(&ca);
-    if (!ok || !link_own(remarks, argv[0]) || !update_toml(remarks))
+    if (!ok || !link_own(remarks, nodes[0].hosts) || !update_toml(remarks))
         return EXIT_FAILURE;
     if (as_json)
-        print_as_json(days, argc, argv);
+        print_as_json(days, count, nodes);
     return EXIT_SUCCESS;
+}
+
+int cert_main(uint32_t days, bool as_json, int argc, char **argv)
+{
+    if (argc == 0) {
+        fprintf(stderr, "dfs cert: list the nodes by their -ip, this machine first: dfs cert 10.0.0.1 10.0.0.2\n");
+        return EXIT_USAGE;
+    }
+    struct node *nodes = calloc((size_t)argc, sizeof *nodes);
+    bool is_valid = true;
+
+    if (nodes == NULL) {
+        fprintf(stderr, "dfs cert: out of memory\n");
+        return EXIT_FAILURE;
+    }
+    for (int i = 0; i < argc && is_valid; i++)
+        is_valid = parse_node(argv[i], &nodes[i]);
+    int status = is_valid ? make_nodes(days, as_json, argc, nodes) : EXIT_USAGE;
+
+    free(nodes);
+    return status;
 }

@@ -340,17 +340,21 @@ static int finish_volume(struct config *c, int cmd)
 }
 
 /* "3" is short for 003, but most people mean three replicas. */
-static void note_short_replication(const struct config *c, const char *prefix)
+static void note_short_replication(const struct config *c, enum command_id cmd)
 {
-    const char *value = c->master.default_replication;
+    for (const struct option *o = option_table; !c->again && o < option_table + option_count; o++) {
+        const char *value = option_value(c, o);
+        bool is_replication = strcmp(o->name, "replication") == 0 || strcmp(o->name, "defaultReplication") == 0;
+        char name[OPTION_NAME_MAX + 1];
 
-    if (c->again || value[0] < '1' || value[0] > '9' || value[1] != '\0')
-        return;
-    int digit = value[0] - '0';
+        if (!is_replication || value[0] < '1' || value[0] > '9' || value[1] != '\0')
+            continue;
+        int digit = value[0] - '0';
 
-    config_error(NULL, config_origin(c, "defaultReplication", IN(MASTER))->where,
-                 "note: -%sdefaultReplication %d means 00%d, which is %d replicas; for %d, write 00%d", prefix, digit, digit,
-                 digit + 1, digit, digit - 1);
+        option_spelling(o, cmd, name, sizeof name);
+        config_error(NULL, c->given[o - option_table].where, "note: -%s %d means 00%d, which is %d replicas; for %d, write 00%d",
+                     name, digit, digit, digit + 1, digit, digit - 1);
+    }
 }
 
 /* A master on an unusual port would not find itself among peers without one, and would add itself to them. */
@@ -388,7 +392,6 @@ static int finish_master(struct config *c, int cmd)
     m->leader_data_center = keep_label(c, m->leader_data_center);
     if (m->data_center == NULL || m->leader_data_center == NULL)
         return config_error(NULL, NULL, "out of memory");
-    note_short_replication(c, prefix_of(cmd, "master."));
     if (check_grpc_port(c, CMD_MASTER, prefix_of(cmd, "master."), m->port, m->port_grpc) != 0)
         return -1;
     if (m->dir[0] != '\0')
@@ -709,6 +712,7 @@ int config_finish(struct config *c, int cmd)
         c->tool.names_collection = config_given(c, "collection", IN(EC_POLICY));
     if (check_not_empty(c, cmd) != 0)
         return -1;
+    note_short_replication(c, cmd);
     if ((IN_LIMITS >> cmd & 1) != 0) {
         c->tool.sets_rate = config_given(c, "rate", IN(NBD_SET));
         c->tool.sets_iops = config_given(c, "iops", IN(NBD_SET));

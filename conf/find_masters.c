@@ -9,6 +9,7 @@
 #include "conf/config.h"
 #include "conf/config_error.h"
 #include "conf/environment.h"
+#include "conf/host_options.h"
 #include "conf/ini.h"
 #include "net/client/master_lists.h"
 
@@ -67,7 +68,7 @@ static int take_from_node(struct config *c, enum command_id cmd, const char *pat
     if (path != NULL)
         (void)ini_read(&node, CMD_SERVER, path);
     (void)environment_read(&node, CMD_SERVER);
-    masters = masters_of_node(&node, cmd);
+    masters = host_options_split(&node, CMD_SERVER) == 0 ? masters_of_node(&node, cmd) : NULL;
     *out = masters != NULL ? config_keep(c, masters, strlen(masters)) : NULL;
     if (c->common.data_center[0] == '\0') /* a command that uses the node's cluster is in the node's site */
         c->common.data_center = config_keep(c, node.common.data_center, strlen(node.common.data_center));

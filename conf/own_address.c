@@ -185,17 +185,32 @@ static enum detected detect(const struct config *c, enum command_id cmd, char ou
     return d.listed[0] == '\0' && d.maybe_listed ? DETECTED_FOR_NOW : DETECTED;
 }
 
-/* Copies this machine's entry in -peers to `out`, which stays as it is unless there is exactly one. */
-static void find_among_peers(const struct config *c, char out[ADDR_HOST_MAX + 1])
+static struct detection examine_peers(const struct config *c)
 {
     struct detection d = {.master_port = c->master.port};
 
     if (getifaddrs(&d.interfaces) != 0)
-        return;
+        return (struct detection){0};
     addr_list_each(bytes_str(c->master.peers), examine_master, &d);
     freeifaddrs(d.interfaces);
+    d.interfaces = NULL;
+    return d;
+}
+
+/* Copies this machine's entry in -peers to `out`, which stays as it is unless there is exactly one. */
+static void find_among_peers(const struct config *c, char out[ADDR_HOST_MAX + 1])
+{
+    const char *where = config_origin(c, "peers", IN(MASTER))->where;
+    struct detection d = examine_peers(c);
+
     if (d.own_entries == 1)
         memcpy(out, d.listed, sizeof d.listed);
+    else if (d.own_entries > 1)
+        config_error(NULL, where, "note: %u of the peers are this machine with the port %u: set -ip to one of them", d.own_entries,
+                     d.master_port);
+    else if (d.has_remote)
+        config_error(NULL, where, "note: none of the peers is this machine with the port %u%s, so -ip stays " LOOPBACK,
+                     d.master_port, d.maybe_listed ? " (not all names resolve)" : "");
 }
 
 /* ---- choosing ---- */
@@ -222,26 +237,12 @@ bool own_address_follows_peers(const struct config *c, enum command_id cmd)
     return has_peers && !has_loopback;
 }
 
-/* Removes the brackets that an IPv6 address has in a list of masters.  False if out of memory. */
-static bool drop_brackets(struct config *c, const char **host)
-{
-    size_t n = strlen(*host);
-
-    if (n > 2 && (*host)[0] == '[' && (*host)[n - 1] == ']')
-        *host = config_keep(c, *host + 1, n - 2);
-    return *host != NULL;
-}
-
 int own_address_choose(struct config *c, enum command_id cmd)
 {
     struct common_options *o = &c->common;
     char host[ADDR_HOST_MAX + 1] = LOOPBACK;
-    const char *address;
+    const char *address = configured_address(c);
 
-    if (!drop_brackets(c, &o->ip) || !drop_brackets(c, &o->ip_bind) || !drop_brackets(c, &o->ip_bind_cluster) ||
-        !drop_brackets(c, &o->metrics_ip))
-        return config_error(NULL, NULL, "out of memory");
-    address = configured_address(c);
     if (o->ip_bind[0] == '\0' && addr_text_is_any(o->ip))
         o->ip_bind = o->ip;
     if (address == NULL && !c->again && detect(c, cmd, host) == NOT_DETECTED)
@@ -283,6 +284,11 @@ static const char *missing_address(const struct config *c, enum command_id cmd)
     for (size_t i = 0; i < ARRAY_LEN(hosts); i++)
         if (is_late_name(hosts[i]))
             return hosts[i];
+    if (own_address_follows_peers(c, cmd)) {
+        struct detection d = examine_peers(c);
+
+        return d.own_entries == 0 && d.maybe_listed ? "a name among the peers does not resolve" : NULL;
+    }
     return configured_address(c) == NULL && detect(c, cmd, host) != DETECTED ? "-ip is not set" : NULL;
 }
 

@@ -8,8 +8,8 @@
 /* Longer than the 30 s for which the DNS servers of Kubernetes cache a missing name. */
 #define OWN_ADDRESS_WAIT_S 45u
 
-/* Sets c->common.ip to the address to announce, and ip_bind if -ip is a wildcard; removes the brackets of IPv6 addresses.  May
- * block on DNS, unless c->again is set: then the loopback address stands in for a detected one.  Returns 0, or -1 after printing an
+/* Sets c->common.ip to the address to announce, and ip_bind if -ip is a wildcard.  May block on DNS, unless
+ * c->again is set: then the loopback address stands in for a detected one.  Returns 0, or -1 after printing an
  * error. */
 int own_address_choose(struct config *c, enum command_id cmd);
 

@@ -1,5 +1,6 @@
 #include "net/address_forms.h"
 
+#include <arpa/inet.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -31,20 +32,68 @@ struct bytes address_authority(struct bytes text)
     return text;
 }
 
-bool address_complete(struct bytes text, uint16_t default_port, char out[ADDR_TEXT_MAX])
+static bool is_ipv6(struct bytes text)
+{
+    char copy[INET6_ADDRSTRLEN];
+    struct in6_addr unused;
+
+    if (text.n == 0 || text.n >= sizeof copy)
+        return false;
+    snprintf(copy, sizeof copy, "%.*s", (int)text.n, text.p);
+    return inet_pton(AF_INET6, copy, &unused) == 1;
+}
+
+/* "fd00::1:9333" is an address, and also an address with a port. */
+static bool is_ambiguous_ipv6(struct bytes text)
+{
+    uint64_t port;
+
+    if (!is_ipv6(text))
+        return false;
+    const char *colon = memrchr(text.p, ':', text.n);
+    size_t host_bytes = (size_t)(colon - text.p);
+
+    return is_ipv6(bytes_of(text.p, host_bytes)) && bytes_u64(bytes_of(colon + 1, text.n - host_bytes - 1), &port);
+}
+
+static bool append_port(struct bytes host, uint16_t port, char out[ADDR_TEXT_MAX], struct addr *parsed)
+{
+    int length = snprintf(out, ADDR_TEXT_MAX, is_ipv6(host) ? "[%.*s]:%u" : "%.*s:%u", (int)host.n, host.p, port);
+
+    return length < ADDR_TEXT_MAX && addr_parse(bytes_str(out), parsed) == 0;
+}
+
+bool address_split(struct bytes text, char host[ADDR_HOST_MAX + 1], uint16_t *port)
 {
     struct bytes authority = address_authority(text);
+    char with_port[ADDR_TEXT_MAX];
     struct addr parsed;
     uint64_t number;
 
     if (authority.n == 0 || authority.n >= ADDR_TEXT_MAX || authority.p[0] == '-' || bytes_u64(authority, &number))
         return false;
-    snprintf(out, ADDR_TEXT_MAX, "%.*s", (int)authority.n, authority.p);
-    if (addr_parse(authority, &parsed) == 0)
-        return true;
-    int length = snprintf(out, ADDR_TEXT_MAX, "%.*s:%u", (int)authority.n, authority.p, default_port);
+    bool has_port = addr_parse(authority, &parsed) == 0;
 
-    return length < ADDR_TEXT_MAX && addr_parse(bytes_str(out), &parsed) == 0;
+    if (!has_port && !append_port(authority, 1, with_port, &parsed))
+        return false;
+    memcpy(host, parsed.host, sizeof parsed.host);
+    *port = has_port ? parsed.port : 0;
+    return true;
+}
+
+bool address_complete(struct bytes text, uint16_t default_port, char out[ADDR_TEXT_MAX])
+{
+    struct bytes authority = address_authority(text);
+    char host[ADDR_HOST_MAX + 1];
+    struct addr parsed;
+    uint16_t port;
+
+    if (!address_split(text, host, &port) || is_ambiguous_ipv6(authority))
+        return false;
+    if (port == 0)
+        return append_port(authority, default_port, out, &parsed);
+    snprintf(out, ADDR_TEXT_MAX, "%.*s", (int)authority.n, authority.p);
+    return true;
 }
 
 bool address_of_volume_server(struct bytes text, char out[ADDR_TEXT_MAX])

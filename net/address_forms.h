@@ -23,8 +23,13 @@
 /* Returns a view of the part of a URL between its scheme and its final slash, or else the text itself. */
 struct bytes address_authority(struct bytes text);
 
-/* Writes the address as addr_parse() takes it, with default_port if it names none.  Returns false if the text has none of the
- * forms.  A number is no host, because it is more likely a port, and neither is what looks like an option. */
+/* Writes the host, without brackets, and the port, which is 0 if the text names none.  Returns false if the text
+ * has none of the forms.  A number is no host, because it is more likely a port, and neither is what looks like an
+ * option. */
+bool address_split(struct bytes text, char host[ADDR_HOST_MAX + 1], uint16_t *port);
+
+/* Writes the address as addr_parse() takes it, with default_port if it names none.  Returns false if
+ * address_split() does, and for an IPv6 address without brackets whose last group may be meant as the port. */
 bool address_complete(struct bytes text, uint16_t default_port, char out[ADDR_TEXT_MAX]);
 
 /* The same for a volume server, as the masters name it: with the usual port if it has none, and without a gRPC port. */

@@ -1,6 +1,7 @@
 #include "cli/s3/s3_targets.h"
 
 #include <stdio.h>
+#include <string.h>
 
 #include "cli/admin/tool_run.h"
 #include "cli/s3/command_run.h"
@@ -19,6 +20,7 @@ static const char tool[] = "s3 target";
 struct target_run {
     struct command_run run;
     S3__Target target;
+    char url[FOREIGN_URL_MAX + 2]; /* one that was cut is still too long */
     S3__Result *targets;
     S3__Result *queues[PARTITIONS_MAX]; /* by partition; NULL after the last */
 };
@@ -114,7 +116,11 @@ static int create_target(struct target_run *t)
 
     if (o->webhook[0] == '\0' || o->buckets[0] == '\0')
         return tool_usage(tool, "`new` needs -webhook URL and -buckets PATTERN");
-    t->target.url = (char *)o->webhook;
+    /* It is not guessed that a token may travel without TLS. */
+    bool implies_http = strstr(o->webhook, "://") == NULL && o->token_file[0] == '\0';
+
+    snprintf(t->url, sizeof t->url, "%s%s", implies_http ? "http://" : "", o->webhook);
+    t->target.url = t->url;
     t->target.buckets = (char *)o->buckets;
     int status = read_text(&t->run, o->token_file, &t->target.token);
     if (status == 0)

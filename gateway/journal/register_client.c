@@ -8,6 +8,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/cluster_clock.h"
+#include "net/wire_phrases.h"
 #include "net/wrong_clocks.h"
 
 struct register_exchange {
@@ -37,6 +38,10 @@ static int explain_status(struct register_call *call, int status, struct bytes b
     json_decref(root);
     if (body.n > 0 && memmem(body.p, body.n, "<Error><Code>", strlen("<Error><Code>")) != NULL) {
         snprintf(call->error, sizeof call->error, "-master names an S3 endpoint, not a master, whose default port is 9333");
+        return DFS_EUNAVAILABLE;
+    }
+    if (status == 400 && strstr(text, WIRE_NOT_A_FILE_ID) != NULL) {
+        snprintf(call->error, sizeof call->error, "-master names a volume server, not a master, whose default port is 9333");
         return DFS_EUNAVAILABLE;
     }
     if (status == 404) {

@@ -41,8 +41,10 @@ static int add_name(struct bytes entry, void *arg)
     const struct naming *naming = arg;
     struct bytes node = address_authority(entry);
     char name[ADDR_TEXT_MAX];
+    uint16_t port;
 
-    (void)snprintf(name, sizeof name, "%.*s", (int)min_u64(node.n, sizeof name), node.p);
+    if (!address_split(node, name, &port) || port != 0)
+        (void)snprintf(name, sizeof name, "%.*s", (int)min_u64(node.n, sizeof name), node.p);
     return stop_targets_add_name(naming->targets, name, naming->why);
 }
 

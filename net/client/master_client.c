@@ -7,6 +7,7 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/address_forms.h"
 #include "net/client/master_lists.h"
 #include "net/client/read_times.h"
 #include "net/client/resolver.h"
@@ -20,9 +21,12 @@
 #include "net/sys/cluster_clock.h"
 #include "net/sys/rand.h"
 #include "net/text/ascii.h"
+#include "net/tls/tls.h"
 #include "net/wire_phrases.h"
 
 #define PLACE_BUCKETS 1024u
+#define HTTP_PORT     80
+#define HTTPS_PORT    443
 #define FORGET_MIN_MS 1000u
 #define REFRESH_FAR_MS 10000u /* a volume in use that has no near replica is looked up again, because one may have returned */
 #define SILENT_SERVERS_MAX 8u
@@ -255,10 +259,24 @@ static void on_again(void *arg)
         question_end(q, rc, status);
 }
 
+/* -publicUrl may be a host or a URL, which has the port of its scheme as it has for a browser. */
+static bool complete_public_url(const char *url, char out[ADDR_TEXT_MAX])
+{
+    bool uses_tls = tls_use_towards(ADDR_OF_VOLUME_SERVER) != TLS_NEVER;
+
+    if (!uses_tls && address_list_has_https(url))
+        return false;
+    return address_complete(bytes_str(url), uses_tls ? HTTPS_PORT : HTTP_PORT, out);
+}
+
 /* The address of a volume server that a response names.  DFS_EAGAIN: call wait_for_names(). */
 static int server_address(struct master_question *q, const char *url, struct addr **out)
 {
     struct master_client *m = q->client;
+    char complete[ADDR_TEXT_MAX];
+
+    if (m->o.use_public_url && complete_public_url(url, complete))
+        url = complete;
     int rc = resolver_get(m->resolver, bytes_str(url), ADDR_OF_VOLUME_SERVER, q->started_ms, out);
 
     return rc == DFS_EAGAIN && loop_now_ms(m->o.loop) >= q->give_up_ms ? DFS_ETIMEOUT : rc;

@@ -6,6 +6,7 @@
 
 #include "needle/crc.h"
 #include "needle/err.h"
+#include "net/addr.h"
 
 #define HOST_SEPARATOR " on "
 
@@ -253,6 +254,7 @@ bool gateway_name_matches(const struct gateway_name *g, const char *text)
 {
     char address[GATEWAY_NAME_MAX], host_and_port[2 * GATEWAY_NAME_MAX] = "";
     const char *host = "";
+    struct addr parsed;
 
     snprintf(address, sizeof address, "%s", g->text);
     char *separator = strstr(address, HOST_SEPARATOR);
@@ -269,5 +271,9 @@ bool gateway_name_matches(const struct gateway_name *g, const char *text)
         return true;
     if (port != NULL)
         *port = '\0';
-    return separator == NULL && strcmp(text, address) == 0;
+    if (separator != NULL)
+        return false;
+    bool is_unbracketed = addr_parse(bytes_str(g->text), &parsed) == 0 && strcmp(text, parsed.host) == 0;
+
+    return is_unbracketed || strcmp(text, address) == 0;
 }

@@ -3,7 +3,9 @@
 sim: yes"""
 import json
 import os
+import pathlib
 import sys
+import urllib.request
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases
@@ -13,6 +15,7 @@ from kit.system import run, temp_dir
 o = arguments(__doc__)
 HOST = '127.0.0.84'
 MASTER, VOLUME = f'{HOST}:9333', f'{HOST}:8080'
+METRICS = f'http://{HOST}:9327/'
 
 
 def forms(address):
@@ -57,9 +60,45 @@ def mounts(c):
     says(c, f'mount https://{MASTER}:/absent {temp_dir()}', 'no security.toml turns on TLS', 2)
 
 
+def options_of_a_host(c):
+    def check(line):
+        status, text = dfs(f'config check {line} -conf=/dev/null -dir={temp_dir()}')
+        return status, {x.split()[0]: x.split()[1] for x in text.splitlines() if ' restart ' in x}, text
+
+    for line, port, wanted in ((f'master -ip=http://{HOST}:9444/', 'port', '9444'), (f'volume -ip.bind={HOST}:81', 'port', '81'),
+                               (f'server -ip={HOST}:9444', 'volume.master', f'{HOST}:9444.19444'),
+                               (f'server -ip={VOLUME}', 'volume.master', f'{MASTER}.19333'),
+                               ('server -ip=http://[::1]', 'volume.master', '[::1]:9333.19333'),
+                               (f'server -master=false -ip={HOST}:81', 'volume.port', '81'),
+                               ('server -s3 -s3.ip.bind=[::]:9000', 's3.port', '9000'),
+                               (f'server -fs -fs.metricsIp={HOST}:9100', 'fs.metricsPort', '9100')):
+        status, values, text = check(line)
+        c.ok(line, status == 0 and values[port] == wanted and 'note:' not in text, text)
+    for line, port, wanted in (f'master -ip={HOST}:81 -port=82', 'port', '82'), (f'master -ip.admin={HOST}:81', 'port.admin', '0'):
+        status, values, text = check(line)
+        c.ok(line, status == 0 and values[port] == wanted and f'is ignored: -{port} sets' in text, text)
+    c.ok('a network', "'10.0.0.1/24' is not a host" in check('master -ip=10.0.0.1/24')[2])
+    c.ok('the metrics are served at a URL', b'dfs_' in urllib.request.urlopen(METRICS + 'metrics', timeout=30).read())
+    result = run([o.dfs, 'node', 'ls'], env={'DFS_MASTER': '', 'DFS_IP': f'http://{MASTER}/'})
+    c.ok("a command finds the master in the node's -ip", result[0] == 0 and VOLUME in result[1], result)
+
+
+def public_urls(c):
+    path = pathlib.Path(temp_dir(), 'photo')
+    path.write_text('content')
+    fid = json.loads(dfs(f'put -usePublicUrl {path}')[1])[0]['fid']
+    says(c, f'get -usePublicUrl {fid} -o -', 'content')
+
+
+def certificates(c):
+    directory = temp_dir()
+    run([o.dfs, 'cert', f'https://n1:9333/,[::1],{MASTER}', 'n2:8080'], cwd=directory)
+    c.equal('the nodes', sorted(os.listdir(directory + '/certs')), ['ca.crt', 'ca.key', 'n1', 'n2'])
+
+
 checks = Checks()
-node = FsServer(o.dfs, ['-volume.id=shelf'], host=HOST)
+node = FsServer(o.dfs, ['-volume.id=shelf', f'-volume.publicUrl=http://{VOLUME}/', f'-metricsIp={METRICS}'], host=HOST)
 node.use_ports([9333, 8080, 19333, 18080])
 with node.up():
-    run_cases(checks, [volume_servers, masters, mounts])
+    run_cases(checks, [volume_servers, masters, mounts, options_of_a_host, public_urls, certificates])
 checks.done()

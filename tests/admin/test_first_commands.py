@@ -42,6 +42,14 @@ def servers(s):
     says(s, f'disk ls {node.volume}', node.data)
     says(s, f'benchmark -n=1 -server={node.volume} -list={temp_dir()}/list', 'this is a volume server', 1)
     says(s, f'config check -dir={temp_dir()} -master.defaultReplication=3', 'which is 4 replicas; for 3, write 002')
+    says(s, 'nbd create vm0 -replication=3', '-replication 3 means 003', 2)
+    says(s, f'fs ls -master={node.volume}', 'names a volume server, not a master', 1)
+    hook = 's3 target new hook -webhook=127.0.0.1:1/events -buckets=none'
+    says(s, hook + ' -json', '"http://127.0.0.1:1/events"')
+    with open(token := temp_dir() + '/token', 'w') as f:
+        f.write('secret')
+    says(s, f'{hook} -token={token}', 'must begin with http:// or https://', 2)
+    s.must('s3', 'target', 'remove', 'hook')
 
 
 def missing_parents(s):

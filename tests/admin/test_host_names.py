@@ -5,6 +5,7 @@ import ctypes
 import os
 import pathlib
 import socket
+import subprocess
 import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
@@ -105,8 +106,25 @@ def a_master_finds_its_address_among_its_peers(c):
     c.equal('of two on this machine, the one with its port', own_ip(f'{V4}:9334,{OTHER},192.0.2.9'), [OTHER])
     c.equal('-ip wins', own_ip(f'{V4},{remote}', f'-ip={OTHER}'), [OTHER])
     c.equal('loopback peers keep it on loopback', own_ip('127.0.0.1,127.0.0.1:9334,127.0.0.1:9335'), ['127.0.0.1'])
-    for name, peers in ('two entries', f'{V4},{OTHER},192.0.2.9'), ('no entry', remote):
-        c.ok(f'{name} of this machine', 'set -ip' in run([o.dfs, 'config', 'check', f'-master.peers={peers}'])[1])
+    c.equal('IPv6 without brackets', own_ip(f'{V6},2001:db8::8,2001:db8::9'), [V6])
+    for count, peers in ('2', f'{V4},{OTHER},192.0.2.9'), ('none', remote):
+        text = run([o.dfs, 'config', 'check', f'-master.peers={peers}'])[1]
+        c.ok(f'{count} of the peers', 'set -ip' in text and f'{count} of the peers' in text, text)
+
+
+def a_master_waits_for_its_name_among_its_peers(c):
+    isolate()
+    node = Node(o.dfs, 'master', host=V4)
+    argv = [o.dfs, 'master', f'-dir={temp_dir()}', f'-port={node.port}', f'-port.grpc={node.grpc}', f'-raftPort={node.raft}',
+            f'-peers=newborn:{node.port},192.0.2.8:{node.port},192.0.2.9:{node.port}']
+    with subprocess.Popen(argv, stderr=subprocess.PIPE, text=True) as master:
+        try:
+            c.ok('it says so', 'does not resolve' in master.stderr.readline())
+            with open('/etc/hosts', 'a') as hosts:
+                hosts.write(f'{V4} newborn\n')
+            c.ok('then it listens at that name', eventually(lambda: is_open(V4, node.port)))
+        finally:
+            master.kill()
 
 
 def started(host, kind='master', *options):
@@ -164,6 +182,6 @@ def clients_pass_a_silent_address(c):
 
 checks = Checks()
 run_cases(checks, [every_port_has_both_addresses, the_raft_port_has_both_addresses, a_master_finds_its_address_among_its_peers,
-                   a_late_address_is_served, a_loopback_name_is_reported, a_master_without_its_peers_reports_it,
-                   a_second_line_for_the_name_is_enough, clients_pass_a_silent_address])
+                   a_master_waits_for_its_name_among_its_peers, a_late_address_is_served, a_loopback_name_is_reported,
+                   a_master_without_its_peers_reports_it, a_second_line_for_the_name_is_enough, clients_pass_a_silent_address])
 checks.done()

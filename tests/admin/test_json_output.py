@@ -78,7 +78,7 @@ def objects_and_blobs(c):
     c.equal('a dry run', undone(f's3://{BUCKET} -since=1h -dryRun'), [('object', BUCKET, KEY, True)])
     c.equal('an object', undone(f's3://{BUCKET} -since=1h'), [('object', BUCKET, KEY, False)])
     fid = s.put(b'content', '', 'collection=photos')
-    s.must('rm', fid)
+    c.equal('rm', document(f'rm {fid}')[0]['fid'], fid)
     c.equal('a blob', undone('-collection=photos -since=1h'), [('blob', None, fid, False)])
 
 

@@ -171,7 +171,7 @@ def bad_rules(c):
 def bad_commands(c):
     url, buckets = '-webhook=' + Webhook().url, '-buckets=a*'
     for words in ([], ['new', 'a', url], ['new', 'a', buckets], ['new', 'a b', url, buckets], ['new', 'a', url, '-buckets=a,b'], ['list', url],
-                  *(['new', 'a', buckets, '-webhook=' + x] for x in ('127.0.0.1:1', 'ftp://127.0.0.1/', 'http://u:p@127.0.0.1/', 'http://',
+                  *(['new', 'a', buckets, '-webhook=' + x] for x in ('127.0.0.1:x', 'ftp://127.0.0.1/', 'http://u:p@127.0.0.1/', 'http://',
                                                                      'http://127.0.0.1:0/', 'http://127.0.0.1/a b')),
                   *(['new', 'a', url, buckets, f'-token={x}'] for x in ('/nonexistent', file_with(''), file_with('a\r\nHost: b'))),
                   ['new', 'a', url.replace('http', 'https'), buckets, f'-ca={file_with("no certificate")}']):

@@ -264,7 +264,7 @@ def bad_input(c):
             with open(env['SHIFT_CLOCK'], 'wb') as f:
                 f.write(struct.pack('q', days * 86400))
             rejected(what, other, words, env=env)
-    for words in ([], [''], ['..'], ['a/b'], ['a:8080'], [',a'], ['good', 'b c'], ['x' * 300]):
+    for words in ([], [''], ['..'], ['a/b'], ['a:http'], [',a'], ['good', 'b c'], ['x' * 300]):
         c.equal(f'dfs cert {words!s:.30}', run([o.dfs, 'cert', *words], cwd=other.directory)[0], 2)
     os.unlink(other.path('certs/ca.key'))
     c.equal('dfs cert replaces no CA', run([o.dfs, 'cert', 'a'], cwd=other.directory)[0], 1)

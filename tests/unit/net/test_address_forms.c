@@ -26,6 +26,28 @@ static void test_each_form_is_completed(void **state)
     assert_completed("10.0.0.1, [fd00::1]", "10.0.0.1:9333,[fd00::1]:9333");
     assert_completed("http://n1:9334/,HTTPS://n2,nbd://[::1]:1", "n1:9334,n2:9333,[::1]:1");
     assert_completed("n1:1.2,n2", "n1:1.2,n2:9333");
+    assert_completed("::1,fd00::2,fd00::1:a,1:2:3:4:5:6:7:8", "[::1]:9333,[fd00::2]:9333,[fd00::1:a]:9333,[1:2:3:4:5:6:7:8]:9333");
+}
+
+static void test_each_form_is_split(void **state)
+{
+    static const struct {
+        const char *text, *host;
+        uint16_t port;
+    } forms[] = {{"n1", "n1", 0},         {"n1:7", "n1", 7},
+                 {"http://n1/", "n1", 0}, {"https://[::1]:7/", "::1", 7},
+                 {"[::]", "::", 0},       {"fd00::1:7", "fd00::1:7", 0}};
+    char host[ADDR_HOST_MAX + 1];
+    uint16_t port;
+
+    (void)state;
+    for (size_t i = 0; i < ARRAY_LEN(forms); i++) {
+        assert_true(address_split(bytes_str(forms[i].text), host, &port));
+        assert_string_equal(host, forms[i].host);
+        assert_int_equal(port, forms[i].port);
+    }
+    assert_false(address_split(BYTES_LIT(":7"), host, &port));
+    assert_false(address_split(BYTES_LIT("10.0.0.1/24"), host, &port));
 }
 
 static void test_other_text_is_unchanged(void **state)
@@ -65,9 +87,8 @@ static void test_https_is_noticed(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_each_form_is_completed),
-        cmocka_unit_test(test_other_text_is_unchanged),
-        cmocka_unit_test(test_a_volume_server_is_named_as_the_masters_name_it),
+        cmocka_unit_test(test_each_form_is_completed),  cmocka_unit_test(test_each_form_is_split),
+        cmocka_unit_test(test_other_text_is_unchanged), cmocka_unit_test(test_a_volume_server_is_named_as_the_masters_name_it),
         cmocka_unit_test(test_https_is_noticed),
     };
 
