@@ -2,10 +2,12 @@
 #include "gateway/s3/store/sweep.h"
 
 #include <inttypes.h>
+#include <stdlib.h>
 
 #include "gateway/s3/base/lifecycle.h"
 #include "gateway/s3/store/collections.h"
 #include "gateway/s3/store/expiry.h"
+#include "needle/injected.h"
 #include "net/sys/log.h"
 
 #define TOTALS_MS 2000u /* the totals are added up at most this often */
@@ -68,7 +70,7 @@ int s3_sweep_start(struct s3_holder *h, const struct sweep_job_type types[SWEEP_
 
     for (size_t i = 0; i < SWEEP_JOBS; i++)
         o.jobs[i] = types[i].name;
-    if (o.day_s != S3_DAY_S)
+    if (INJECTED_SETTING("DFS_TEST_S3_DAY_S") != NULL)
         log_warning("s3 partition %" PRIu32 ": DFS_TEST_S3_DAY_S is set, so trash and lifecycle rules count %" PRIu32 " s as a day",
                     h->index, o.day_s);
     h->sweep_jobs = types;
