@@ -8,17 +8,19 @@
 #include "gateway/fs/base/task.h"
 #include "needle/check.h"
 #include "needle/err.h"
+#include "needle/hash_table.h"
 
-#define BUCKETS  256u
 #define FRESH_MS 60000u
 #define SOON_MS  2000u /* instead, for the general route while it is used, and after a change of the gateways */
 #define KEEP_MS  600000u
 #define BEGIN_MS 1000u /* at least, between two requests that begin a stream */
 
+#define TICKS_PER_SWEEP 256u
+
 struct route {
     struct routes *all;
-    uint32_t volume_id; /* 0: the general route */
-    LIST_ENTRY(route) link;
+    uint32_t volume_id;    /* 0: the general route */
+    struct hash_link link; /* the hash is that id */
 
     struct relay *relays[FS_ROUTE_RELAYS_MAX]; /* the near ones first */
     uint32_t count, near_count;
@@ -36,8 +38,8 @@ struct routes {
     struct partitions *partitions;
     uint32_t partition;
     struct route general;
-    LIST_HEAD(, route) buckets[BUCKETS];
-    uint32_t sweeps;
+    struct hash_table by_volume;
+    uint32_t ticks;
     uint64_t membership; /* of the latest response */
     uint64_t used_ms, next_stream_ms;
     uint64_t old_holder_epoch; /* of a holder that knows no routes, or 0 */
@@ -168,23 +170,19 @@ static void release_route(struct route *r)
 
 static struct route *find_route(const struct routes *all, uint32_t volume_id)
 {
-    struct route *r;
-
-    LIST_FOREACH (r, &all->buckets[volume_id % BUCKETS], link)
-        if (r->volume_id == volume_id)
-            break;
-    return r;
+    return HASH_ENTRY(hash_table_find(&all->by_volume, volume_id), struct route, link);
 }
 
-static void sweep_bucket(struct routes *all, uint32_t index, bool frees_all)
+static void sweep(struct routes *all, bool frees_all)
 {
-    for (struct route *r = LIST_FIRST(&all->buckets[index]), *next; r != NULL; r = next) {
+    for (struct hash_link *link = hash_table_walk(&all->by_volume, NULL), *next; link != NULL; link = next) {
+        struct route *r = CONTAINER_OF(link, struct route, link);
         bool is_unused = !r->is_asking && age_ms(r) >= KEEP_MS;
 
-        next = LIST_NEXT(r, link);
+        next = hash_table_walk(&all->by_volume, link);
         if (is_unused || frees_all) {
             release_route(r);
-            LIST_REMOVE(r, link);
+            hash_table_remove(&all->by_volume, link);
             free(r);
         }
     }
@@ -203,7 +201,7 @@ bool routes_prepare(struct routes *all, Fs__Needle *needle, struct route_wait *w
         if (r == NULL)
             return false;
         init_route(r, all, needle->volume);
-        LIST_INSERT_HEAD(&all->buckets[needle->volume % BUCKETS], r, link);
+        hash_table_insert(&all->by_volume, &r->link, needle->volume);
     }
     ask_if_older(r, needle, r->membership == all->membership ? FRESH_MS : SOON_MS);
     if (wait == NULL || r->answered_ms != 0 || !r->is_asking)
@@ -248,8 +246,9 @@ void routes_tick(struct routes *all)
 
     ask_if_older(&all->general, NULL, is_used ? SOON_MS : FRESH_MS);
     check_relays(&all->general);
-    sweep_bucket(all, all->sweeps % BUCKETS, false);
-    all->sweeps++;
+    all->ticks++;
+    if (all->ticks % TICKS_PER_SWEEP == 0)
+        sweep(all, false);
 }
 
 int routes_new(struct loop *loop, struct partitions *partitions, uint32_t partition, struct routes **out)
@@ -268,8 +267,8 @@ void routes_free(struct routes *all)
 {
     if (all == NULL)
         return;
-    for (uint32_t i = 0; i < BUCKETS; i++)
-        sweep_bucket(all, i, true);
+    sweep(all, true);
+    hash_table_release(&all->by_volume);
     release_route(&all->general);
     free(all);
 }

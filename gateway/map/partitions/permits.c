@@ -16,7 +16,7 @@
 struct permit {
     struct partitions *set;
     uint64_t key;
-    LIST_ENTRY(permit) link;
+    struct hash_link link;
 
     struct text_buffer text;
     uint64_t valid_until_ms;
@@ -98,34 +98,34 @@ static void free_permit(struct permit *e)
     partition_cancel(&e->call);
     end_waits(e, DFS_ESTALE);
     text_release(&e->text);
-    LIST_REMOVE(e, link);
+    hash_table_remove(&e->set->permits.by_key, &e->link);
     free(e);
 }
 
 static void sweep(void *arg)
 {
     struct partitions *p = arg;
+    const struct hash_table *all = &p->permits.by_key;
 
-    for (uint32_t i = 0; i < PERMIT_BUCKETS; i++) {
-        for (struct permit *e = LIST_FIRST(&p->permits.buckets[i]), *next; e != NULL; e = next) {
-            bool is_idle = !e->is_asking && loop_now_ms(p->loop) >= e->asked_ms + PERMIT_MS;
+    for (struct hash_link *link = hash_table_walk(all, NULL), *next; link != NULL; link = next) {
+        struct permit *e = CONTAINER_OF(link, struct permit, link);
+        bool is_idle = !e->is_asking && loop_now_ms(p->loop) >= e->asked_ms + PERMIT_MS;
 
-            next = LIST_NEXT(e, link);
-            if (is_idle || p->is_freeing)
-                free_permit(e);
-            else
-                loop_timer_set(&p->permits.sweep, SWEEP_MS);
-        }
+        next = hash_table_walk(all, link);
+        if (is_idle || p->is_freeing)
+            free_permit(e);
+        else
+            loop_timer_set(&p->permits.sweep, SWEEP_MS);
     }
 }
 
 /* NULL: out of memory. */
 static struct permit *find_or_add(struct partitions *p, uint32_t index, uint64_t key)
 {
-    struct permit_list *bucket = &p->permits.buckets[key % PERMIT_BUCKETS];
+    uint64_t hash = key / 2; /* the ids of keys are odd */
     struct permit *e;
 
-    LIST_FOREACH (e, bucket, link)
+    HASH_FOREACH_MATCH (e, &p->permits.by_key, hash, link)
         if (e->key == key && e->call.index == index)
             return e;
     e = malloc(sizeof *e);
@@ -140,7 +140,7 @@ static struct permit *find_or_add(struct partitions *p, uint32_t index, uint64_t
         .kind = PARTITION_ADMISSION,
     };
     TAILQ_INIT(&e->waits);
-    LIST_INSERT_HEAD(bucket, e, link);
+    hash_table_insert(&p->permits.by_key, &e->link, hash);
     if (!loop_timer_pending(&p->permits.sweep))
         loop_timer_set(&p->permits.sweep, SWEEP_MS);
     return e;
@@ -181,5 +181,6 @@ void permits_release(struct partitions *p)
 {
     CHECK(p->is_freeing);
     sweep(p);
+    hash_table_release(&p->permits.by_key);
     loop_timer_release(&p->permits.sweep);
 }

@@ -12,6 +12,7 @@
 #include "gateway/map/partitions/peer_message.h"
 #include "gateway/map/partitions/replay_filter.h"
 #include "gateway/map/partitions/secrets.h"
+#include "needle/hash_table.h"
 #include "net/client/resolver.h"
 #include "net/http/http_server.h"
 #include "net/site.h"
@@ -26,7 +27,6 @@
 /* Of one partition.  Each keeps blocks or a response in the map while it waits, which the peer port's limits do not count. */
 #define KEY_TRANSACTIONS_MAX 512u
 #define PERMIT_MS            1000u /* for which a permit may be used */
-#define PERMIT_BUCKETS       251u  /* a prime, because the ids of keys are odd */
 /* In the response to a request that was sealed with the previous secret.  It is only a hint, and is not authenticated. */
 #define OLD_SECRET_HEADER    "x-dfs-old-secret"
 
@@ -219,7 +219,6 @@ struct peer_keyring {
 };
 
 TAILQ_HEAD(permit_waits, permit_wait);
-LIST_HEAD(permit_list, permit);
 
 /* Its owner zeroes it, and sets the first three fields. */
 struct permit_wait {
@@ -233,7 +232,7 @@ struct permit_wait {
 };
 
 struct permits {
-    struct permit_list buckets[PERMIT_BUCKETS];
+    struct hash_table by_key;
     struct loop_timer sweep;
 };
 
