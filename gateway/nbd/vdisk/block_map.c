@@ -4,8 +4,8 @@
 #include "gateway/nbd/vdisk/block_map.h"
 
 #include <stdlib.h>
-#include <string.h>
 
+#include "needle/array.h"
 #include "needle/bytes.h"
 #include "needle/check.h"
 #include "needle/err.h"
@@ -97,11 +97,8 @@ static int insert_entry(struct block_map *m, uint64_t *entry, uint64_t index)
     if (page->count == page->cap && resize_page(m, entry, 2 * page->cap) != 0)
         return DFS_ENOMEM;
     page = page_of(*entry);
-    uint32_t at = position_of(m, page, index);
-    memmove(&page->entries[at + 1], &page->entries[at], (page->count - at) * sizeof(uint64_t));
-    page->entries[at] = EMPTY;
+    ARRAY_INSERT(page->entries, page->count, position_of(m, page, index), EMPTY);
     page->is_stored[index / 64] |= UINT64_C(1) << index % 64;
-    page->count++;
     return 0;
 }
 
@@ -109,11 +106,9 @@ static int insert_entry(struct block_map *m, uint64_t *entry, uint64_t index)
 static void remove_entry(struct block_map *m, uint64_t *entry, uint64_t index)
 {
     struct page *page = page_of(*entry);
-    uint32_t at = position_of(m, page, index);
 
-    page->count--;
+    ARRAY_REMOVE(page->entries, page->count, position_of(m, page, index));
     page->is_stored[index / 64] &= ~(UINT64_C(1) << index % 64);
-    memmove(&page->entries[at], &page->entries[at + 1], (page->count - at) * sizeof(uint64_t));
     if (page->count > 0 && page->count <= page->cap / 4)
         (void)resize_page(m, entry, page->cap / 2);
 }

@@ -70,10 +70,8 @@ static void add_other(S3__Bucket *bucket, const char *collection)
     for (size_t i = 0; i < bucket->n_other_collections; i++)
         if (strcmp(names[i], collection) == 0)
             return;
-    if (bucket->n_other_collections == OTHER_COLLECTIONS_MAX) {
-        bucket->n_other_collections--;
-        memmove(names, names + 1, bucket->n_other_collections * sizeof *names);
-    }
+    if (bucket->n_other_collections == OTHER_COLLECTIONS_MAX)
+        ARRAY_REMOVE(names, bucket->n_other_collections, 0);
     names[bucket->n_other_collections++] = (char *)collection;
 }
 

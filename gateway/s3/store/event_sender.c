@@ -703,8 +703,7 @@ static struct queue *touch_queue(struct event_sender *s, const struct queue_id *
         TAILQ_INIT(&q->waiting);
         TAILQ_INIT(&q->settled);
         TAILQ_INIT(&q->read);
-        memmove(&s->queues[at + 1], &s->queues[at], (s->queue_count++ - at) * sizeof(struct queue *));
-        s->queues[at] = q;
+        ARRAY_INSERT(s->queues, s->queue_count, at, q);
     }
     q->is_dirty = true;
     keep_ticking(s);
