@@ -193,11 +193,16 @@ EXPORT int pthread_once(pthread_once_t *once, void (*function)(void))
 
 /* ---- locks ---- */
 
+/* Code belongs to the object that was loaded next below it.  dladdr() would take the loader's lock, which a thread
+ * without the turn may hold, and glibc 2.34 lacks _dl_find_object(). */
 static bool is_in_libcrypto(void *code)
 {
-    struct dl_find_object found;
+    const struct link_map *owner = NULL;
 
-    return _dl_find_object(code, &found) == 0 && strstr(found.dlfo_link_map->l_name, "/libcrypto.") != NULL;
+    for (const struct link_map *m = _r_debug.r_map; m != NULL; m = m->l_next)
+        if (m->l_addr <= (uintptr_t)code && (owner == NULL || m->l_addr > owner->l_addr))
+            owner = m;
+    return owner != NULL && strstr(owner->l_name, "/libcrypto.") != NULL;
 }
 
 /* A stall before a lock lets other threads in between two critical sections.  OpenSSL takes thousands of locks for a handshake, so
