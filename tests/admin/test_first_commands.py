@@ -52,6 +52,11 @@ def servers(s):
     s.must('s3', 'target', 'remove', 'hook')
 
 
+def taken_ports(s):
+    server = f'server -dir={temp_dir()} -ip={s[0].host} -master.port={free_port()} -master.port.grpc={free_port()}'
+    says(s, f'{server} -volume.port={free_port()} -volume.port.grpc={s[0].vgrpc}', '-volume.port in `dfs server`', 1)
+
+
 def missing_parents(s):
     parent = temp_dir() + '/disk'
     ports = f'-port={free_port()} -port.grpc={free_port()}'
@@ -103,7 +108,7 @@ with GatewayCluster(o.dfs) as site:
     node.up()
     c.ok('a master has its data center', re.search('master .* north', site.must('node', 'ls')))
     says(site, f'benchmark -n=1 -list={temp_dir()}', 'choose another file with -list', 1)
-    for check in servers, missing_parents, addresses, listings, owners, policies:
+    for check in servers, taken_ports, missing_parents, addresses, listings, owners, policies:
         check(site)
     says(site, f'disk drain {node.volume} {journal_dir}', '-journalDir may be removed')
 c.done()
