@@ -3,7 +3,11 @@
  *   OFFSET  SIZE  MEANING
  *   0       36    the uuid of a data directory
  *   36      8     its mark in Unix nanoseconds, big-endian
- *   44      4     the CRC-32C of those, big-endian */
+ *   44      4     the CRC-32C of those, big-endian
+ *
+ * journal_serial.c also flushes a rising number before it copies it.  But that is a counter which is written in
+ * place, up to ten times a second, and its rollback empties the directory.  A mark is a time, which is compared with
+ * the volumes' last writes. */
 #include "volume/disks/write_marks.h"
 
 #include <stdio.h>
