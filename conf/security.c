@@ -294,6 +294,19 @@ static bool is_relative(const char *path)
     return path != NULL && path[0] != '/';
 }
 
+/* A file that cannot be used is no error, because the system's certificate authorities may suffice. */
+static void trust_aws_bundle(void)
+{
+    const struct setting bundle = {.name = "AWS_CA_BUNDLE", .text = getenv("AWS_CA_BUNDLE"), .where = ""};
+
+    if (bundle.text == NULL || bundle.text[0] == '\0')
+        return;
+    const char *why = tls_trust_also(&bundle);
+
+    if (why != NULL)
+        config_error(NULL, NULL, "note: %s", why);
+}
+
 /* An S3 client uses none of the cluster's settings, and trusts the system's certificate authorities. */
 static int start_https_client(void)
 {
@@ -306,7 +319,10 @@ static int start_https_client(void)
     const char *why = tls_setup(&s->options, NULL, NULL, s->strict);
 
     free(s);
-    return why == NULL ? 0 : config_error(NULL, NULL, "%s", why);
+    if (why != NULL)
+        return config_error(NULL, NULL, "%s", why);
+    trust_aws_bundle();
+    return 0;
 }
 
 int security_start(struct config *c, enum command_id cmd)

@@ -138,6 +138,8 @@ uint64_t load_worker_take_max_ns(struct load_worker *w, int kind);
 void load_slot_ended(struct load_slot *s, int rc);
 /* Keeps the text if it is the first of its kind, and the first of all; LOAD_KINDS: of no kind. */
 void load_phase_error(struct load_phase *p, enum load_kind kind, const char *fmt, ...) __attribute__((format(printf, 3, 4)));
+/* Begins nothing more, after a failure that every further operation would repeat. */
+void load_phase_give_up(struct load_phase *p);
 
 /* ---- load_ops.c ---- */
 

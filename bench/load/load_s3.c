@@ -6,7 +6,9 @@
 
 #include "bench/load/load_internal.h"
 #include "bench/load/payload.h"
+#include "needle/check.h"
 #include "needle/err.h"
+#include "net/tls/setup.h"
 
 #define SIGNED_HEADERS "host;x-amz-content-sha256;x-amz-date"
 #define KEY_MAX (LOAD_S3_TEXT_MAX + 17u)
@@ -94,12 +96,68 @@ static int judge(struct load_slot *s, int status)
     return s->op.kind == LOAD_READ && (s->corrupt || s->got_bytes != s->op.size_bytes) ? DFS_ECORRUPT : 0;
 }
 
+/* ---- failures ---- */
+
+static const char *tls_mistake(void)
+{
+    switch (tls_last_fault()) {
+    case TLS_FAULT_PLAIN_PEER:
+        return "the port does not use TLS: begin -endpoint with http://";
+    case TLS_FAULT_UNKNOWN_CA:
+        return "the CA of its certificate is not trusted: set AWS_CA_BUNDLE to the file of that CA, such as ca.crt";
+    case TLS_FAULT_OTHER_HOST:
+        return "its certificate names another host: use that name in -endpoint";
+    case TLS_FAULT_OTHER:
+        break;
+    }
+    return NULL;
+}
+
+/* dfs, MinIO and nginx reject a request without TLS in different words, but all name HTTPS. */
+static bool asks_for_https(const struct load_slot *s)
+{
+    const struct text_buffer *body = &s->response;
+
+    if (body->len == 0)
+        return false;
+    return memmem(body->data, body->len, "use https", strlen("use https")) != NULL ||
+           memmem(body->data, body->len, "HTTPS", strlen("HTTPS")) != NULL;
+}
+
+/* The cause and the remedy, if the failure shows a mistake in the benchmark's settings.  Otherwise NULL. */
+static const char *find_mistake(const struct load_slot *s, int rc, int status)
+{
+    static const struct {
+        const char *code, *text;
+    } by_code[] = {
+        {"InvalidAccessKeyId", "the endpoint does not know the access key: check AWS_ACCESS_KEY_ID"},
+        {"SignatureDoesNotMatch", "the secret is not that of the access key: check AWS_SECRET_ACCESS_KEY"},
+        {"AccessDenied", "the access key lacks the permission: use another key, or another -bucket"},
+        {"AuthorizationHeaderMalformed", "the endpoint may be in another region: check -region"},
+    };
+    struct bytes code = find_element(s, BYTES_LIT("<Code>"));
+    bool uses_tls = tls_is_on(TLS_HTTP_CLIENT);
+    bool is_first_request = s->op.target == LOAD_S3_BUCKET;
+
+    if (status == 0 && uses_tls)
+        return tls_mistake();
+    if (status == 400 && !uses_tls && asks_for_https(s))
+        return "the port requires TLS: begin -endpoint with https://";
+    if (status == 0 && is_first_request && (rc == DFS_ECLOSED || rc == DFS_EPROTO))
+        return "the port does not respond in HTTP: if it requires TLS, begin -endpoint with https://";
+    for (size_t i = 0; status / 100 == 4 && i < ARRAY_LEN(by_code); i++)
+        if (bytes_eq(code, bytes_str(by_code[i].code)))
+            return by_code[i].text;
+    return NULL;
+}
+
 static void report_failure(const struct load_slot *s, int rc, int status)
 {
     const char *bucket = s->worker->o->s3->bucket;
     const char *verb = s->op.target == LOAD_S3_LIST ? "list from" : s->op.target == LOAD_S3_BUCKET ? "create"
                                                                                                    : load_kind_name(s->op.kind);
     struct bytes code = find_element(s, BYTES_LIT("<Code>"));
+    const char *mistake = find_mistake(s, rc, status);
     char key[KEY_MAX] = "", why[KEY_MAX];
 
     if (s->op.target != LOAD_S3_BUCKET)
@@ -108,7 +166,10 @@ static void report_failure(const struct load_slot *s, int rc, int status)
         snprintf(why, sizeof why, "HTTP %d %.*s", status, BYTES_SHOWN(http_is_token(code) ? code : BYTES_NONE, 48));
     else
         snprintf(why, sizeof why, "%s", rc == DFS_ECORRUPT ? "the response is not what was written" : dfs_err_text(rc));
-    load_phase_error(s->worker->phase, s->op.kind, "cannot %s s3://%s/%s: %s", verb, bucket, key, why);
+    load_phase_error(s->worker->phase, s->op.kind, "cannot %s s3://%s/%s: %s%s%s", verb, bucket, key, why,
+                     mistake != NULL ? "; " : "", mistake != NULL ? mistake : "");
+    if (mistake != NULL)
+        load_phase_give_up(s->worker->phase);
 }
 
 static void on_done(void *arg, struct http_call *call, int rc, int status)

@@ -36,6 +36,19 @@ void load_phase_error(struct load_phase *p, enum load_kind kind, const char *fmt
     pthread_mutex_unlock(&p->mutex);
 }
 
+static void give_up_locked(struct load_phase *p)
+{
+    p->gave_up = true;
+    __atomic_store_n(&p->stopped, true, __ATOMIC_RELAXED);
+}
+
+void load_phase_give_up(struct load_phase *p)
+{
+    pthread_mutex_lock(&p->mutex);
+    give_up_locked(p);
+    pthread_mutex_unlock(&p->mutex);
+}
+
 /* ---- lists ---- */
 
 static void slot_ready(struct load_slot *s)
@@ -107,8 +120,7 @@ static void note_outcome(struct load_phase *p, const struct load_slot *s, int rc
         p->success_ms = now_ms;
         p->failures = 0;
     } else if (counts && ++p->failures >= LOAD_GIVE_UP_FAILURES && now_ms >= p->success_ms + LOAD_GIVE_UP_MS && !p->gave_up) {
-        p->gave_up = true;
-        __atomic_store_n(&p->stopped, true, __ATOMIC_RELAXED);
+        give_up_locked(p);
     }
 }
 

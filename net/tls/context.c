@@ -237,17 +237,22 @@ static bool check_file(struct tls_context *c, const struct setting *s, bool secr
     return true;
 }
 
+bool tls_context_trust(struct tls_context *c, const struct setting *ca)
+{
+    if (!check_file(c, ca, false))
+        return false;
+    /* As in Go, every certificate in the file is trusted, whether or not it is a root. */
+    X509_STORE_set_flags(SSL_CTX_get_cert_store(c->ssl), X509_V_FLAG_PARTIAL_CHAIN);
+    return SSL_CTX_load_verify_file(c->ssl, ca->text) == 1 || tls_fail(ca, "cannot be used: %s", openssl_reason());
+}
+
 static bool load_ca(struct tls_context *c, const struct setting *ca)
 {
     if (!c->verifies)
         return true;
     if (ca->text[0] == '\0')
         return SSL_CTX_set_default_verify_paths(c->ssl) == 1 || tls_fail(ca, "is needed: %s", openssl_reason());
-    if (!check_file(c, ca, false))
-        return false;
-    /* As in Go, every certificate in the file is trusted, whether or not it is a root. */
-    X509_STORE_set_flags(SSL_CTX_get_cert_store(c->ssl), X509_V_FLAG_PARTIAL_CHAIN);
-    return SSL_CTX_load_verify_file(c->ssl, ca->text) == 1 || tls_fail(ca, "cannot be used: %s", openssl_reason());
+    return tls_context_trust(c, ca);
 }
 
 /* Automatic renewal usually happens when a third of the lifetime is left, so the warning starts at a fifth.  The limit keeps a

@@ -176,9 +176,38 @@ static void keep_waiting(struct session *s)
     wake_owner(s, true, true);
 }
 
-static const char *failure_text(const struct session *s, int reason)
+static _Thread_local enum tls_fault last_fault;
+
+enum tls_fault tls_last_fault(void)
+{
+    return last_fault;
+}
+
+static enum tls_fault fault_of(const struct session *s, int reason)
 {
     if (reason == SSL_R_WRONG_VERSION_NUMBER || reason == SSL_R_HTTP_REQUEST)
+        return TLS_FAULT_PLAIN_PEER;
+    if (reason != SSL_R_CERTIFICATE_VERIFY_FAILED)
+        return TLS_FAULT_OTHER;
+    switch (SSL_get_verify_result(s->ssl)) {
+    case X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT:
+    case X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT_LOCALLY:
+    case X509_V_ERR_UNABLE_TO_VERIFY_LEAF_SIGNATURE:
+    case X509_V_ERR_CERT_SIGNATURE_FAILURE: /* a trusted CA has the same name as its own */
+    case X509_V_ERR_DEPTH_ZERO_SELF_SIGNED_CERT:
+    case X509_V_ERR_SELF_SIGNED_CERT_IN_CHAIN:
+        return TLS_FAULT_UNKNOWN_CA;
+    case X509_V_ERR_HOSTNAME_MISMATCH:
+    case X509_V_ERR_IP_ADDRESS_MISMATCH:
+        return TLS_FAULT_OTHER_HOST;
+    default:
+        return TLS_FAULT_OTHER;
+    }
+}
+
+static const char *failure_text(const struct session *s, int reason)
+{
+    if (fault_of(s, reason) == TLS_FAULT_PLAIN_PEER)
         return "it does not use TLS";
     if (reason != SSL_R_CERTIFICATE_VERIFY_FAILED)
         return openssl_reason();
@@ -214,6 +243,7 @@ static void log_failure(struct session *s, int reason)
     const char *why = failure_text(s, reason);
     uint64_t swallowed;
 
+    last_fault = fault_of(s, reason);
     if (s->use == TLS_NEVER)
         s->context->failure = why;
     if (log_every(&gates[s->use], LOG_EVERY_MS, &swallowed))

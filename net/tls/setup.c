@@ -476,6 +476,15 @@ const char *tls_setup(const struct security_options *o, const char *master_host,
     return set_up(o, master_host, volume_host, strict, false);
 }
 
+const char *tls_trust_also(const struct setting *ca)
+{
+    struct tls_context *c = tls_context_get(TLS_HTTP_CLIENT);
+    bool is_loaded = tls_context_trust(c, ca);
+
+    tls_context_put(c);
+    return is_loaded ? NULL : tls_error_text();
+}
+
 const char *tls_check_reload(const struct security_options *o, const char *master_host, const char *volume_host, bool strict)
 {
     return set_up(o, master_host, volume_host, strict, true);

@@ -19,7 +19,16 @@ void tls_serve_nbd(const char *dir, const char *where);
 /* The same for the S3 port, which asks for no certificate.  The paths must stay valid. */
 void tls_serve_s3(const char *cert_file, const char *key_file, const char *where);
 
+/* After tls_setup(): the HTTP client also trusts the certificates in the file that the setting names.  Only for a
+ * tool, because a reload forgets them.  Returns NULL, or a one-line error.  Main thread, before any connection. */
+const char *tls_trust_also(const struct setting *ca);
+
 /* All below: any thread. */
+
+enum tls_fault { TLS_FAULT_OTHER, TLS_FAULT_PLAIN_PEER, TLS_FAULT_UNKNOWN_CA, TLS_FAULT_OTHER_HOST };
+/* Why TLS has last failed on this thread, or TLS_FAULT_OTHER if it never has.  A client's handshakes run on
+ * the thread of its loop. */
+enum tls_fault tls_last_fault(void);
 
 /* The member "Tls" of a status, and the dfs_tls_* metrics.  Both add nothing without TLS. */
 void tls_status(struct jsonw *w);

@@ -60,9 +60,18 @@ def verification(server, s3):
     c.ok('and so does a list that lacks it', status == 1 and phases['list']['corrupt'] > 0, output)
 
 
+def check_mistake(what, remedy, server, **how):
+    """Only a run that begins with put creates the bucket, and fails there."""
+    status, output, _ = benchmark(server, 'put', **how)
+    c.ok(f'{what} is named with its remedy', status == 1 and remedy in output, output)
+    status, output, phases = benchmark(server, 'get', '-n=2', '-t=1', **how)
+    c.ok('and ends a phase at once', status == 1 and remedy in output and phases['get']['failed'] == 1, output)
+
+
 def bad_input(server):
-    status, output, _ = benchmark(server, AWS_SECRET_ACCESS_KEY='wrong')
-    c.ok('a wrong secret is named', status == 1 and 'SignatureDoesNotMatch' in output, output)
+    check_mistake('a wrong secret', 'SignatureDoesNotMatch; the secret is not', server, AWS_SECRET_ACCESS_KEY='wrong')
+    check_mistake('a wrong key', 'check AWS_ACCESS_KEY_ID', server, AWS_ACCESS_KEY_ID='wrong')
+    check_mistake('https for a port without TLS', 'begin -endpoint with http://', server, endpoint=f'https://{server.s3}')
     status, output, _ = benchmark(server, endpoint=f'http://127.0.0.1:{free_port()}')
     c.ok('an endpoint where nothing listens is named', status == 1 and 'http://127.0.0.1' in output, output)
     for words in (['post'], ['get'], ['-prefix=a&b'], ['-endpoint=ftp://127.0.0.1:1'], ['-endpoint=http://127.0.0.1:1/path'], ['-mix=1']):
@@ -96,7 +105,12 @@ def https():
         url = f'https://{server.s3}'
         status, output, _ = benchmark(server, 'put', '-n=5', endpoint=url, SSL_CERT_FILE=site.path('tls/ca.crt'))
         c.ok('a run with TLS succeeds', status == 0, output)
-        c.equal('an unknown authority fails it', benchmark(server, 'put', '-n=5', endpoint=url)[0], 1)
+        status, output, _ = benchmark(server, 'put', '-n=1', endpoint=url, AWS_CA_BUNDLE=site.path('tls/ca.crt'))
+        c.ok('also with AWS_CA_BUNDLE', status == 0, output)
+        status, output, _ = benchmark(server, 'put', '-n=1', endpoint=url, SSL_CERT_FILE=site.path('tls/ca.crt'), AWS_CA_BUNDLE='missing')
+        c.ok('a bundle that is missing is only noted', status == 0 and "AWS_CA_BUNDLE 'missing' cannot be read" in output, output)
+        check_mistake('an unknown CA', 'set AWS_CA_BUNDLE', server, endpoint=url, AWS_CA_BUNDLE='')
+        check_mistake('http for a port with TLS', 'begin -endpoint with https://', server)
 
 
 several_servers()
