@@ -100,6 +100,9 @@ class GrowingCluster:
 
     def execute(self, host, line):
         """Returns whether the command has succeeded."""
+        if m := re.fullmatch(r'(.*) \| grep -wF (\S+)', line):
+            self.execute(host, m[1])
+            return m[2] in self.said.split()
         program, *words = shlex.split(line, comments=True)
         status = 0
         if program == 'systemctl' and words[-1] == 'dfs-server':
@@ -140,7 +143,9 @@ def a_cluster_outlives_its_hardware(c):
         site.request(lambda s3: s3.put('photos', ''))
         site.write()
 
-        site.type(NEW[0], ADD)
+        waits = re.findall(r'^until (.*); do', string.Template(ADD).substitute(IP=NEW[0]), re.M)
+        c.ok('the loops do not end before the new node has joined', not all(site.execute(site.hosts[OLD[0]], x) for x in waits))
+        site.type(NEW[0], ADD, IP=NEW[0])
         site.wait_status(NEW[0], 'S3 has 4 gateways')
         for address in site.running():
             site.type(address, RESTART, NODE=address)
@@ -159,7 +164,7 @@ def a_cluster_outlives_its_hardware(c):
         for address in NEW[1:]:
             ini = site.hosts[address].ini
             ini.write_text(ini.read_text().replace('[common]', f'[common]\nrack = {RACKS[address]}').replace('= 002', '= 020'))
-            site.type(address, ADD)
+            site.type(address, ADD, IP=address)
         for i, (old, new) in enumerate(zip(OLD, NEW)):
             for address in site.running():
                 site.type(address, NEW_LIST, OLD=old, NEW=new)
