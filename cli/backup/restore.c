@@ -222,7 +222,7 @@ static int on_seed(void *restore, const struct restore_source *source, const cha
     if (rc == 0 && r->counts.s3_partitions > 0)
         puts("It sends no S3 events until you run `dfs s3 target resume`. Do that unless this is a test.");
     if (rc == 0 && state->policies.count > 0)
-        printf("The restored master has the policies of %s. A collection accepts new files once the cluster has the servers and "
+        printf("The restored master has the policies of %s. A collection accepts new blobs once the cluster has the servers and "
                "disks that its policy asks for.\n",
                phrase_count(state->policies.count, "collection", "collections").text);
     return rc;

@@ -17,7 +17,7 @@ groups:
         expr: max by (job) (dfs_cluster_findings{kind="no_writes"}) > 0
         for: 1m
         labels: {severity: critical}
-        annotations: {summary: "New files are rejected."}
+        annotations: {summary: "New blobs are rejected."}
       - alert: DfsUnreachable
         expr: max by (job) (dfs_cluster_findings{kind="unreachable"}) > 0
         for: 1m
@@ -121,7 +121,7 @@ groups:
         expr: max by (job) (dfs_cluster_files{copies="too_few"}) > 0
         for: 15m
         labels: {severity: warning}
-        annotations: {summary: "{{ $value }} files are under-replicated."}
+        annotations: {summary: "{{ $value }} blobs are under-replicated."}
       - alert: DfsMissingShards
         expr: max by (job) (dfs_cluster_findings{kind="few_shards"}) > 0
         for: 15m
@@ -131,7 +131,7 @@ groups:
         expr: max by (job) (dfs_cluster_findings{kind="degraded"}) > 0
         for: 10m
         labels: {severity: warning}
-        annotations: {summary: "Volumes are degraded but writable: new files get fewer replicas than their replication asks for."}
+        annotations: {summary: "Volumes are degraded but writable: new blobs get fewer replicas than their replication asks for."}
       - alert: DfsBrokenVolumes
         expr: dfs_volume_unreadable_volumes > 0
         for: 1m

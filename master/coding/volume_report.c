@@ -91,7 +91,7 @@ static void describe_stage(const struct coding *c, const struct coded_volume *v,
     else
         reportf(s, "Volume %u is %s.", v->id, coding_stage_name(v->stage));
     if (n->unreadable > 0)
-        reportf(s, "It has too few shards, so some of its files cannot be read: see `dfs status`.");
+        reportf(s, "It has too few shards, so some of its blobs cannot be read: see `dfs status`.");
     else if (n->missing_shards > 0)
         reportf(s, "It lacks %s, and is read from the others: see `dfs status`.",
                 phrase_count(n->missing_shards, "shard", "shards").text);

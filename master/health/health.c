@@ -551,7 +551,7 @@ void health_metrics(const struct master_server *m, struct text_buffer *out)
     findings_metrics(health_findings(m), "cluster", loop_wall_s(m->loop), out);
     if (!master_leads(m))
         return;
-    f = metric_family(out, METRIC_GAUGE, "dfs_cluster_files", "Files with any current replica, with only one, and with too few.");
+    f = metric_family(out, METRIC_GAUGE, "dfs_cluster_files", "Blobs with any current replica, with only one, and with too few.");
     metric_put(f, LABELS("copies", "any"), c->all.needles);
     metric_put(f, LABELS("copies", "one"), c->sole_needles);
     metric_put(f, LABELS("copies", "too_few"), c->under_replicated.needles);

@@ -367,8 +367,8 @@ void policy_effect_describe(const struct master_server *m, const struct policy_e
     if (policy_sets(&e->after, POLICY_QUOTA) && e->exists)
         reportf(s, "It uses %s%s.", phrase_bytes(e->used_bytes).text,
                 e->used_bytes < e->after.quota_bytes ? ""
-                : is_applied || e->changed == 0      ? ", so new files are rejected"
-                                                     : ", so new files would be rejected");
+                : is_applied || e->changed == 0      ? ", so new blobs are rejected"
+                                                     : ", so new blobs would be rejected");
     if (e->offline_volumes > 0 && e->changed != 0)
         reportf(s, "These numbers leave out %s.", phrase_count(e->offline_volumes, "offline volume", "offline volumes").text);
 }

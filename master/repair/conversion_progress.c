@@ -359,7 +359,7 @@ void conversions_print_metrics(const struct repair *r, struct text_buffer *out)
     for (uint32_t i = 0; i < all->count; i++)
         if (all->all[i].counted)
             metric_put(f, LABELS("collection", all->all[i].policy.collection), all->all[i].last.volumes);
-    f = metric_family(out, METRIC_GAUGE, "dfs_master_conversion_left_bytes", "Bytes of the live files in those volumes.");
+    f = metric_family(out, METRIC_GAUGE, "dfs_master_conversion_left_bytes", "Bytes of the live blobs in those volumes.");
     for (uint32_t i = 0; i < all->count; i++)
         if (all->all[i].counted)
             metric_put(f, LABELS("collection", all->all[i].policy.collection), all->all[i].last.bytes);

@@ -201,7 +201,7 @@ static void say_unavailable(struct repair *r, const struct condition *v)
     if (old != NULL)
         remedy = old->node != NULL ? "continue with an older replica" : "start the server of an older replica, then";
     else if (set_record_is_coded(&v->set_view.set))
-        remedy = "recover its files from the shards with `dfs ec join` (see `man dfs-check`), and only then write the volume off";
+        remedy = "recover its blobs from the shards with `dfs ec join` (see `man dfs-check`), and only then write the volume off";
     if (last->dir_gone) {
         fate = "which has lost the directory";
         unless = "Mount its disk, check -dir and -journalDir, and restart that server. If the disk is permanently lost";
@@ -238,7 +238,7 @@ static void say_doubled(struct repair *r, const struct condition *v)
             *(topo_volume_names(v->set_view.volume, c->node) ? &listed : &other) = c;
     if (listed != NULL && other != NULL)
         reportf(&s,
-                "Volume %u has a second replica on %s: reads from it return old files, and files written to it cannot be found. To "
+                "Volume %u has a second replica on %s: reads from it return old blobs, and blobs written to it cannot be found. To "
                 "quarantine it: %s",
                 id, other->url, advice_to_accept(id, listed->url, r->master->self).text);
 }

@@ -35,12 +35,12 @@ enum severity { SEVERITY_FINE, SEVERITY_AT_RISK, SEVERITY_UNREADABLE };
     X(UNREADABLE, "unreadable", "a volume has no current replica")                                                                 \
     X(CORRUPT, "corrupt", "a record is corrupt")                                                                                   \
     X(STALE, "behind", "a replica is stale")                                                                                       \
-    X(UNDER_REPLICATED, "few_copies", "files are under-replicated")                                                                \
+    X(UNDER_REPLICATED, "few_copies", "blobs are under-replicated")                                                                \
     X(FEW_SHARDS, "few_shards", "coded volumes have missing shards")                                                               \
     X(DEGRADED, "degraded", "under-replicated volumes accept writes")                                                              \
     X(DISK_FULL, "disk_full", "a disk is full")                                                                                    \
     X(READ_ONLY, "read_only", "a volume accepts no writes")                                                                        \
-    X(NO_WRITES, "no_writes", "new files are rejected")                                                                            \
+    X(NO_WRITES, "no_writes", "new blobs are rejected")                                                                            \
     X(VDISK_REBUILD, "vdisk_rebuild", "the list of disks and partitions must be rebuilt")                                          \
     X(VDISK_WAITING, "vdisk_waiting", "a virtual disk is stalled")                                                                 \
     X(VDISK_LEASE, "vdisk_lease", "the lease of a virtual disk has ended")                                                         \

@@ -472,7 +472,7 @@ void findings_metrics(const struct findings *all, const char *scope, uint64_t no
         {"health", "Overall health: 0 fine, 1 at risk, 2 some data cannot be read.", all->verdict},
         {"health_age_seconds", "Age of the oldest information in the health report.", (double)findings_age_s(all, now_s)},
         {"space_bytes", "Total size of the disks.", (double)all->capacity.total_bytes},
-        {"space_free_bytes", "Disk space that is available for new files.", (double)all->capacity.available_bytes},
+        {"space_free_bytes", "Disk space that is available for new blobs.", (double)all->capacity.available_bytes},
         {"space_days_left", "Days until the disks are full, at the rate of the last day.", capacity_days_left(&all->capacity)},
     };
     struct metric_family f;

@@ -10,7 +10,7 @@ void quota_error_text(const char *collection, uint64_t used_bytes, uint64_t quot
     int n =
         snprintf(out, QUOTA_ERROR_MAX,
                  QUOTA_ERROR_PREFIX "collection '%.100s' uses %s, and its quota is %s (a quota may be exceeded by the writes of "
-                                    "one heartbeat interval). Delete files, or raise the quota",
+                                    "one heartbeat interval). Delete blobs, or raise the quota",
                  collection, phrase_bytes(used_bytes).text, phrase_bytes(quota_bytes).text);
     int room = (int)QUOTA_ERROR_MAX - n;
 

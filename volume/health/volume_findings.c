@@ -38,7 +38,7 @@ static const struct {
          "Reads still work. Unless a peer replica has correct timestamps, writes and deletes are rejected and no replica is "
          "created.",
          "Correct this server's clock if it is wrong, and restart it. If all replicas stay read-only, stop their servers, remove "
-         "the volume's .ckp files, and start them. Then rewrite the files that were written while the clock was wrong."},
+         "the volume's .ckp files, and start them. Then rewrite the blobs that were written while the clock was wrong."},
     [LOADING] = {FINDING_UNKNOWN, SEVERITY_AT_RISK, "still being opened", "Clients are asked to retry.", ""},
     [BACKFILLING] = {FINDING_STALE, SEVERITY_AT_RISK, "not up to date",
                      "The missing data is being backfilled from the other replicas.", ""},
@@ -163,7 +163,7 @@ static const char *remedy_for_corruption(const struct health_sources *s, uint32_
     struct volume_info v;
 
     if (store_volume_info(s->store, volume_id, &v) && v.role != COLLECTION_USER)
-        return "restore the affected objects, files or virtual disk from a backup; do not delete files of this volume by id";
+        return "restore the affected objects, files or virtual disk from a backup; do not delete blobs of this volume by id";
     return "rewrite or delete each affected blob; \"Scrub\" in the server's /status lists the keys";
 }
 
