@@ -37,13 +37,12 @@ static void report_none_up(const struct cluster_check *e)
 {
     const struct master_server *m = e->master;
     bool had_volumes = sequencer_max_volume_id(m->sequencer) > 0;
-    bool has_usual_ports = m->options.port_grpc == m->options.port + ADDR_GRPC_PORT_STEP;
     struct finding f = finding_of(FINDING_SERVER_DOWN, had_volumes ? SEVERITY_UNREADABLE : SEVERITY_AT_RISK, "");
 
     f.follows = FAULT_DOWN;
     finding_say(f.what, "No volume server is online: nothing can be read or written.");
     finding_say(f.advice, "Start them, each with its own -dir and -ip: %s",
-                advice_command("dfs volume -master %s", has_usual_ports ? m->self : m->self_grpc).text);
+                advice_command("dfs volume -master %s", m->self_grpc).text);
     findings_add(e->out, &f);
 }
 
