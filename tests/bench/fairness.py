@@ -166,7 +166,7 @@ class Run:
         self.options, self.began = options, time.monotonic()
         self.results = {'machine': report.machine(tempfile.gettempdir()), 'seconds': options.seconds, 'failures': [], 'figures': {}}
         if options.baseline:
-            self.results['baseline'] = report.output(options.baseline, 'version').splitlines()[0]
+            self.results['baseline'] = report.dfs_version(options.baseline)
 
     def save(self, news: str) -> None:
         print(f'{time.monotonic() - self.began:4.0f} s  {news}', flush=True)

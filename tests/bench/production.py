@@ -116,7 +116,7 @@ class Run:
         self.results = {'machine': report.machine(tempfile.gettempdir()), 'versions': peer_versions(), 'seconds': options.seconds,
                         'slowdown': options.slowdown, 'openssl': {}, 'floors': [], 'measurements': [], 'failures': []}
         if options.baseline:
-            self.results['baseline'] = report.output(options.baseline, 'version').splitlines()[0]
+            self.results['baseline'] = report.dfs_version(options.baseline)
 
     def save(self, news):
         print(f'{time.monotonic() - self.began:4.0f} s  {self.setup.name} {news}', flush=True)

@@ -45,6 +45,10 @@ def machine_text(m):
             f"{m['commit']}.")
 
 
+def dfs_version(program):
+    return output(program, 'version').splitlines()[0]
+
+
 def nginx_version():
     for name in ('nginx', '/usr/sbin/nginx'):
         try:

@@ -98,17 +98,14 @@ def delays_during(mount, files, seconds):
 
 # ---- a relay that responds, but cannot work ----
 
-def all_volume_servers(s, relay, _stack):
-    for node in s.volume_nodes:
-        s.cut_between(relay, node, [node.port])
-
-
-def the_masters(s, relay, _stack):
-    s.cut_between(relay, s[0], [s[0].port])
-
-
-def its_own_disk(s, relay, stack):
-    stack.enter_context(simulation.disk_at(node_of(s, relay).data).fault('hanging'))
+def cut_off(s, relay, what, stack):
+    if what == 'all_volume_servers':
+        for node in s.volume_nodes:
+            s.cut_between(relay, node, [node.port])
+    elif what == 'the_masters':
+        s.cut_between(relay, s[0], [s[0].port])
+    else:
+        stack.enter_context(simulation.disk_at(node_of(s, relay).data).fault('hanging'))
 
 
 def a_relay_loses(c, what):
@@ -119,7 +116,7 @@ def a_relay_loses(c, what):
         mount, relay, files = s.up().keyed_mount(), s.relay(), {}
         write_new(mount, files, 15)
         with contextlib.ExitStack() as stack:
-            globals()[what](s, relay, stack)
+            cut_off(s, relay, what, stack)
             delays = delays_during(mount, files, 120)
         print(f'# delays: {delays}')
         c.ok('no call waits for long', max(delays, default=0) <= FIRST_GRANT_S + PATIENCE_OF_MOUNT_S, delays)
@@ -342,7 +339,7 @@ if not simulation.ACTIVE:
     checks.skip_all('it needs the hosts of the simulation')
 pace.economize()
 with secured(o.dfs, Simulated()):
-    run_cases(checks, [*((a_relay_loses, x.__name__) for x in (all_volume_servers, the_masters, its_own_disk)),
+    run_cases(checks, [*((a_relay_loses, x) for x in ('all_volume_servers', 'the_masters', 'its_own_disk')),
                        routes_follow_a_drain, routes_follow_a_replaced_node, a_late_commit_writes_again,
                        a_relay_writes_under_a_closed_grant, a_busy_relay_keeps_its_task, full_nodes,
                        a_backup_during_relayed_writes])
