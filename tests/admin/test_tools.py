@@ -59,6 +59,14 @@ dfs('a run of records', 0, 'left', 'benchmark', 'records', master, '-rw=write', 
 dfs('cleanup names them', 1, 'benchmark_list.txt', 'benchmark', 'cleanup', master)
 c.equal('-all takes both', dfs('cleanup -all', 0, '', 'benchmark', 'cleanup', '-all', master).count('Removed'), 2)
 c.equal('nothing is left', sum(v['FileCount'] - v['DeleteCount'] for v in volumes_of(s.volume).values()), 0)
+if os.geteuid() == 0:
+    foreign = work / 'benchmark_list.txt'
+    foreign.unlink(missing_ok=True)
+    foreign.symlink_to('elsewhere')  # root may open any other file
+    os.lchown(foreign, 65534, 65534)
+    dfs("a run beside another user's list", 0, '', 'benchmark', master, '-n=5', '-c=1')
+    c.equal('has a list of its own', [(work / name).exists() for name in ('benchmark_list.0.txt', 'elsewhere')], [True, False])
+    foreign.unlink()
 ask(s.master, '/col/delete?collection=benchmark')
 
 for name, data in TREE.items():
