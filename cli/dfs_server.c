@@ -305,16 +305,16 @@ static int start_volume(struct process *p)
     struct stat st;
 
     name_own_daemons(c);
+    o.more_metrics = show_gateway_metrics;
+    o.more_metrics_arg = p;
     o.master_device = p->master != NULL && disk_stat(c->master.dir, &st) == 0 ? st.st_dev : 0;
     o.state_dirs[0] = p->dirs->state_dirs[0] != NULL ? c->master.dir : NULL;
     for (enum command_id gateway = CMD_NBD; command_is_gateway(gateway); gateway++)
         o.state_dirs[1 + gateway - CMD_NBD] = config_runs_gateway(c, c->cmd, gateway) ? config_gateway(c, gateway)->dir : NULL;
     name_origin(c, CMD_VOLUME, o.masters);
     int rc = volume_server_new(&o, p->dirs->discovery, p->main_loop, &p->volume);
-    if (rc == 0) {
-        volume_server_set_more_metrics(p->volume, show_gateway_metrics, p);
+    if (rc == 0)
         rc = volume_server_start(p->volume);
-    }
     if (rc == 0)
         show_metrics(p, true);
     for (enum command_id gateway = CMD_NBD; command_is_gateway(gateway); gateway++)

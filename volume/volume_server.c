@@ -375,7 +375,7 @@ static int new_health(struct volume_server *s)
 {
     s->health = (struct health_sources){&s->node,    s->control,   s->store, s->sets,  s->scrub, s->auto_vacuum,
                                         s->repairer, s->heartbeat, &s->gate, &s->data, NULL,     NULL,
-                                        s->disks,    s->holder,    NULL,     NULL};
+                                        s->disks,    s->holder};
     int rc = health_check_new(&s->health, &s->health.health_check);
     return rc != 0 ? rc : timeline_new(s->control, &volume_page_history, &s->health, &s->health.timeline);
 }
@@ -475,12 +475,6 @@ struct store *volume_server_store(struct volume_server *s)
 void volume_server_metrics(struct volume_server *s, struct text_buffer *out)
 {
     vs_metrics(&s->health, out);
-}
-
-void volume_server_set_more_metrics(struct volume_server *s, void (*append)(struct text_buffer *out, void *arg), void *arg)
-{
-    s->health.more_metrics = append;
-    s->health.more_metrics_arg = arg;
 }
 
 /* ---- start ---- */

@@ -45,9 +45,6 @@ void volume_server_free(struct volume_server *s);
 
 /* Appends the text of /metrics.  Any thread, until volume_server_free(). */
 void volume_server_metrics(struct volume_server *s, struct text_buffer *out);
-/* Has a worker call append() for each request to -metricsPort, which then shows the other daemons of the process too.
- * Before volume_server_start(). */
-void volume_server_set_more_metrics(struct volume_server *s, void (*append)(struct text_buffer *out, void *arg), void *arg);
 
 /* For tests and for `dfs server`, which waits for its own volumes. */
 struct store *volume_server_store(struct volume_server *s);

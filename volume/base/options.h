@@ -38,6 +38,8 @@ enum volume_compress {
 /* Every option of the daemon.  Strings are borrowed for the server's life and never NULL after volume_options_init(). */
 #define VOLUME_STATE_DIRS 4
 
+struct text_buffer;
+
 struct volume_options {
     /* identity and addresses */
     const char *ip;         /* -ip: the advertised address; "127.0.0.1" */
@@ -47,6 +49,9 @@ struct volume_options {
     uint16_t port_grpc;     /* -port.grpc; 0 = port + 10000 */
     uint16_t metrics_port;  /* -metricsPort: /metrics alone, on ip_bind; 0 = only on the main port */
     const char *metrics_ip; /* -metricsIp; "" = ip_bind */
+    /* Appends the other daemons of the process to what -metricsPort shows, on a worker; may be NULL. */
+    void (*more_metrics)(struct text_buffer *out, void *arg);
+    void *more_metrics_arg;
     const char *public_url; /* -publicUrl; "" = ip:port (of port_public when there is one) */
     const char *id;         /* -id: the server's name for the master; "" = none */
     const char *data_center;

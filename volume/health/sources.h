@@ -19,8 +19,6 @@ struct health_sources {
     struct timeline *timeline;
     struct disks *disks;
     struct holder *holder;
-    void (*more_metrics)(struct text_buffer *out, void *arg); /* see volume_server_set_more_metrics(); or NULL */
-    void *more_metrics_arg;
 };
 
 #endif

@@ -335,8 +335,10 @@ static int render_metrics(const struct health_sources *s, struct page *p)
 
 static int render_all_metrics(const struct health_sources *s, struct page *p)
 {
-    if (s->more_metrics != NULL)
-        s->more_metrics(&p->text, s->more_metrics_arg);
+    const struct volume_options *o = &s->node->o;
+
+    if (o->more_metrics != NULL)
+        o->more_metrics(&p->text, o->more_metrics_arg);
     return render_metrics(s, p);
 }
 
