@@ -304,7 +304,6 @@ static int start_volume(struct process *p)
     struct volume_options o = c->volume;
     struct stat st;
 
-    name_own_daemons(c);
     o.more_metrics = show_gateway_metrics;
     o.more_metrics_arg = p;
     o.master_device = p->master != NULL && disk_stat(c->master.dir, &st) == 0 ? st.st_dev : 0;
@@ -553,6 +552,7 @@ int daemons_run(const struct config *c, bool with_master, bool with_volume)
     }
     calls.reload.found = p.config;
     examine_own_name(c, with_volume);
+    name_own_daemons(p.config);
     rc = loop_new("dfs-main", &p.main_loop);
     if (rc == 0)
         rc = daemon_new(p.main_loop, c, calls, &p.daemon);

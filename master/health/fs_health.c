@@ -90,6 +90,7 @@ static void add_partition(struct fs_summary *s, struct survey *v, const struct p
 
 static const struct service_wording wording = {
     .journal_kind = JOURNAL_KIND_FS,
+    .gateway = OWN_FS,
     .lost_kind = FINDING_FS_LOST,
     .unserved_kind = FINDING_FS_UNSERVED,
     .waiting_kind = FINDING_FS_WAITING,

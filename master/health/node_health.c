@@ -115,6 +115,35 @@ const struct data_node *node_health_beside_master(const struct topology *t, cons
     return is_ambiguous ? NULL : found;
 }
 
+static bool is_gateway(const char *running, const char *wanted)
+{
+    return running[0] != '\0' && (wanted == NULL || strcmp(running, wanted) == 0);
+}
+
+static const char *find_gateway(const struct master_server *m, enum own_daemon kind, const char *address)
+{
+    if (is_gateway(own_daemons_address(kind), address))
+        return own_daemons_address(kind);
+    TOPOLOGY_FOREACH_NODE (n, &m->topology) {
+        bool responds = node_health_is_current(n) && !node_health_is_unresponsive(n);
+
+        if (responds && is_gateway(n->health->daemons.addresses[kind], address))
+            return n->health->daemons.addresses[kind];
+    }
+    return NULL;
+}
+
+bool node_health_advise_on_gateway(const struct master_server *m, enum own_daemon kind, const char *address, struct finding *f)
+{
+    const char *running = find_gateway(m, kind, address);
+
+    if (running == NULL)
+        return false;
+    finding_say(f->advice, "The gateway %.100s is running, and may still be starting. If this lasts, read its log.",
+                running);
+    return true;
+}
+
 const struct dir_history_unlisted *node_health_next_unlisted(struct topology *t, const struct data_node *n, uint32_t *index)
 {
     while (node_health_is_current(n) && *index < DIR_HISTORY_IDS_MAX) {

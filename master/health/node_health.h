@@ -66,6 +66,10 @@ bool node_health_may_lack_dir(struct master_server *m, const struct data_node *n
  * of those are in one rack.  NULL if there is none. */
 const struct data_node *node_health_beside_master(const struct topology *t, const char *master);
 
+/* If a gateway of that kind runs in the process of this master, or of a volume server that responds, says so in
+ * f->advice and returns true.  `address` is that of the gateway, or NULL for any. */
+bool node_health_advise_on_gateway(const struct master_server *m, enum own_daemon kind, const char *address, struct finding *f);
+
 /* Names a finding about a server in a few words, such as "disk full".  Static. */
 const char *node_health_words(const struct finding *f);
 /* The same for the worst problem that the server itself reports; NULL if it reports none. */

@@ -3,6 +3,7 @@
 
 #include <stdio.h>
 
+#include "master/health/node_health.h"
 #include "master/health/open_findings.h"
 #include "master/health/vdisk_health.h"
 #include "master/registers.h"
@@ -108,7 +109,8 @@ static void report_unserved(const struct cluster_check *e, const struct service_
 
     if (w->held_count == 0) {
         finding_say(f.what, "%s", words->no_gateway);
-        finding_say(f.advice, "%s", words->start_advice);
+        if (!node_health_advise_on_gateway(e->master, words->gateway, NULL, &f))
+            finding_say(f.advice, "%s", words->start_advice);
     } else {
         finding_say(f.what, "%s has no holder.", words->subject_of(&w->unheld).text);
         partition_say_others(words, w->unheld_count, &f);

@@ -6,6 +6,7 @@
 #include "master/health/cluster_findings.h"
 #include "master/master.h"
 #include "net/health/findings.h"
+#include "net/health/own_daemons.h"
 #include "net/page/table.h"
 
 struct partition_status {
@@ -30,6 +31,7 @@ struct partition_subject {
 /* What differs between the findings of the services. */
 struct service_wording {
     enum journal_kind journal_kind;
+    enum own_daemon gateway;
     enum finding_kind lost_kind, unserved_kind, waiting_kind, sweep_kind;
     struct partition_subject (*subject_of)(const struct partition_status *p);
     const char *other, *others, *contents; /* nouns; the rest are sentences */

@@ -77,6 +77,7 @@ static struct partition_subject subject_of(const struct partition_status *p)
 
 static const struct service_wording wording = {
     .journal_kind = JOURNAL_KIND_MAP,
+    .gateway = OWN_S3,
     .lost_kind = FINDING_VDISK_REBUILD,
     .unserved_kind = FINDING_S3_UNSERVED,
     .waiting_kind = FINDING_S3_WAITING,

@@ -6,6 +6,7 @@
 #include "master/health/absent_dirs.h"
 #include "master/health/health.h"
 #include "master/health/journal_dir_health.h"
+#include "master/health/node_health.h"
 #include "master/health/open_findings.h"
 #include "master/lookup.h"
 #include "master/master.h"
@@ -131,7 +132,8 @@ static void report_ended_lease(const struct cluster_check *e, const struct vdisk
     if (others > 0)
         finding_say(f.what, "The same is true of %s.", phrase_count(others, "other disk", "other disks").text);
     finding_say(f.doing, "Its lease has ended, so any gateway may take the disk over.");
-    finding_say(f.advice, "Start that gateway, or fix its network.");
+    if (!node_health_advise_on_gateway(e->master, OWN_NBD, disk->holder, &f))
+        finding_say(f.advice, "Start that gateway, or fix its network.");
     if (!lacks_records(e->master, disk->name)) /* that command would wait for them */
         finding_say(f.advice, "If no client needs the disk: %s",
                     advice_command("dfs nbd release -master %s %s", e->master->self, disk->name).text);

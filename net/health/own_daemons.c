@@ -17,6 +17,11 @@ void own_daemons_add(enum own_daemon daemon, const char *address)
     (void)snprintf(own_addresses[daemon], ADDR_TEXT_MAX, "%s", address);
 }
 
+const char *own_daemons_address(enum own_daemon daemon)
+{
+    return own_addresses[daemon];
+}
+
 void own_daemons_json(struct jsonw *w)
 {
     jsonw_put_object(w, REPORT_KEY);

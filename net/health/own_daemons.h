@@ -1,5 +1,5 @@
-/* The daemons that run in one process with a volume server, and so stop with it.  The server names them in its health
- * report. */
+/* The daemons that run in one process, and so start and stop together.  Its volume server names them in its
+ * health report. */
 #ifndef DFS_NET_HEALTH_OWN_DAEMONS_H
 #define DFS_NET_HEALTH_OWN_DAEMONS_H
 
@@ -14,8 +14,10 @@ struct own_daemons {
     char addresses[OWN_DAEMONS][ADDR_TEXT_MAX]; /* as the masters know them; "" for one that the process lacks */
 };
 
-/* Records a daemon of this process.  The address is copied.  Call it before the volume server starts. */
+/* Records a daemon of this process.  The address is copied.  Call it before any server starts. */
 void own_daemons_add(enum own_daemon daemon, const char *address);
+/* The recorded address, or "".  Valid for the life of the process.  Any thread. */
+const char *own_daemons_address(enum own_daemon daemon);
 /* Adds the recorded daemons to the open object of a report.  Any thread. */
 void own_daemons_json(struct jsonw *w);
 /* Reads them from a report, which may be any bytes.  Any thread. */

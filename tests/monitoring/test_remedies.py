@@ -15,10 +15,10 @@ from kit.checks import Checks, arguments, run_cases
 from kit.client import ask
 from kit.cluster import ReplicaCluster
 from kit.fs.servers import FsGateway
-from kit.nbd import BLOCK, Disks, Gateway, Registers
+from kit.nbd import BLOCK, Client, Disks, Gateway, Registers
 from kit.node import empty_directory
 from kit.s3.servers import S3Gateway
-from kit.system import run, temp_dir
+from kit.system import free_port, run, temp_dir
 from kit.vdisk.history import journal_needles, until_killed
 from kit.wait import eventually
 
@@ -223,9 +223,26 @@ def a_gateway_that_waits_is_not_asked_for(c):
         c.equal('the object is back', s.unreadable(names), [])
 
 
+def a_gateway_that_is_starting_is_not_asked_for(c):
+    """After the restart the gateways find no master, so they stay as they are just after a start."""
+    with GatewayCluster(o.dfs) as s:
+        address = '127.0.0.1', free_port()
+        s[0].options += ['-nbd', '-nbd.listen={}:{}'.format(*address)]
+        s.begin().create('file system', 0)
+        s.must('nbd', 'create', '-size=1m', 'vm')
+        with Client(address, 'vm'):
+            s[0].kill()
+        s[0].options += [f'-{gateway}.master=127.0.0.1:{free_port()}' for gateway in ('s3', 'fs', 'nbd')]
+        s[0].start()
+        for words in 'No gateway serves S3', 'No gateway holds the file systems', 'The holder of the virtual disk':
+            text = ' '.join(status_with(s, words)[1].split())
+        c.equal('the status says that each gateway is running', text.count('may still be starting'), 3)
+        c.ok('and asks for none', 'Start a gateway' not in text and 'Start that gateway' not in text, text)
+
+
 checks = Checks()
 run_cases(checks, [an_offline_server_is_asked_for_first, an_offline_replica_is_named_before_a_stale_one,
                    a_faulty_journal_directory_is_not_given_up, a_missing_directory_is_looked_for_first, an_outdated_master_is_rebuilt,
                    one_outdated_register_is_rebuilt_beside_running_gateways, a_lost_register_is_found_again,
-                   a_corrupt_record_is_reported, a_gateway_that_waits_is_not_asked_for])
+                   a_corrupt_record_is_reported, a_gateway_that_waits_is_not_asked_for, a_gateway_that_is_starting_is_not_asked_for])
 checks.done()
