@@ -16,7 +16,7 @@ from kit.system import ROOT, free_port
 
 DFS = os.path.join(ROOT, 'dfs')
 BUILD_STEP = re.compile(r'  (CC|AR|LD|PROTO) ')
-FILES = 10000
+BLOBS = 10000
 
 
 def step(text):
@@ -87,12 +87,12 @@ def upload_and_download(directory, master):
 
 
 def benchmark(directory, master):
-    run(directory, 'benchmark', '-master', master, '-n', str(FILES), '-c', '16', '-list', 'ids', '-json', 'report.json')
+    run(directory, 'benchmark', '-master', master, '-n', str(BLOBS), '-c', '16', '-list', 'ids', '-json', 'report.json')
     with open(os.path.join(directory, 'report.json')) as f:
         phases = json.load(f)['phases']
     for phase, how in zip(phases, ('wrote and flushed', 'read and verified')):
         latency = phase['latency_ms']['percentiles']
-        print(f"{how} {phase['completed']:,} files of 1 KiB: {phase['requests_per_s']:,.0f} per second, "
+        print(f"{how} {phase['completed']:,} blobs of 1 KiB: {phase['requests_per_s']:,.0f} per second, "
               f"latency p50 {latency['50']:.2f} ms, p99 {latency['99']:.2f} ms")
 
 
