@@ -9,12 +9,10 @@
 #include <stdio.h>
 
 #include "master/lookup.h"
-#include "master/repair/claims.h"
 #include "master/sets/controller.h"
 #include "needle/check.h"
 #include "needle/needle.h"
 
-#define DATA_SHARDS          10u /* of SeaweedFS's default code; heartbeats do not name the code */
 #define STEP(name)           DFS_PB__ADOPTION_STEP__ADOPTION_##name
 #define FOREACH_HOLDER(h, v) for (const struct adoption_holder *(h) = (v)->holders; (h) < (v)->holders + (v)->count; (h)++)
 
@@ -123,34 +121,8 @@ static bool is_decoded(const struct adoption_volume *v, const struct topo_volume
     return decoded != NULL;
 }
 
-/* The masters do not know how much of the volume is deleted, so they claim its whole size.  A decode that has begun
- * claims nothing, because the heartbeats already show its bytes. */
-static struct room_claim claim_of(const struct master_server *m, const struct adoption_volume *v,
-                                  const struct adoption_task *task)
-{
-    uint64_t shard_bytes = 0;
-
-    if (task->step == STEP(DECODE) && !task->failed)
-        return (struct room_claim){0};
-    FOREACH_HOLDER (h, v)
-        shard_bytes = max_u64(shard_bytes, h->has.shard_bytes);
-    return claims_for(m->repair, COPY_TO_MOVE, DATA_SHARDS * shard_bytes);
-}
-
-/* Without a share for the clients, only the server decides whether the replica fits. */
-static bool spares_clients(const struct data_node *n, struct room_claim claim)
-{
-    if (claim.clients_share <= 0 || n->disk_count == 0)
-        return true;
-    for (const struct disk_report *d = n->disks; d < n->disks + n->disk_count; d++)
-        if (d->disk_type != DISK_TYPE_JOURNAL && !d->draining &&
-            (double)room_of_disk(n, d, false).room_bytes >= room_needed_bytes(d, claim))
-            return true;
-    return false;
-}
-
 /* Takes turns after each failure.  A holder whose attempt was interrupted serves nothing until the end, so it comes first. */
-static struct data_node *choose_decoder(const struct adoption_volume *v, const struct adoption_task *task, struct room_claim claim)
+static struct data_node *choose_decoder(const struct adoption_volume *v, const struct adoption_task *task)
 {
     struct data_node *candidates[ADOPTION_SERVERS_MAX];
     uint32_t count = 0;
@@ -158,15 +130,15 @@ static struct data_node *choose_decoder(const struct adoption_volume *v, const s
     FOREACH_HOLDER (h, v) {
         if (h->node->up && h->has.closed && task->failures == 0)
             return h->node;
-        if (data_node_takes_data(h->node) && !h->node->draining && spares_clients(h->node, claim))
+        if (data_node_takes_data(h->node) && !h->node->draining)
             candidates[count++] = h->node;
     }
     return count > 0 ? candidates[(v->id + task->failures) % count] : NULL;
 }
 
 /* An interrupted `ec.encode` leaves replicas beside the shards.  They lack the deletes, and would be taken for members. */
-static void decide_decoding(const struct master_server *m, const struct adoption_volume *v, const struct adoption_task *task,
-                            struct topo_volume *leftover, struct adoption_step *s)
+static void decide_decoding(const struct adoption_volume *v, const struct adoption_task *task, struct topo_volume *leftover,
+                            struct adoption_step *s)
 {
     s->kind = ADOPTION_IS_BLOCKED;
     adoption_check_holders(v, s->why);
@@ -178,10 +150,8 @@ static void decide_decoding(const struct master_server *m, const struct adoption
                 leftover->replicas[i].node->url);
     if (s->why[0] != '\0')
         return;
-    struct data_node *decoder = choose_decoder(v, task, claim_of(m, v, task));
-    if (decoder == NULL && choose_decoder(v, task, (struct room_claim){0}) != NULL)
-        say(s->why, "none of its holders has room beyond -clientRoom: add space, or lower that option of the masters");
-    else if (decoder == NULL)
+    struct data_node *decoder = choose_decoder(v, task);
+    if (decoder == NULL)
         say(s->why, "none of its holders accepts new data");
     else if (leftover == NULL || !task->checked)
         call(s, leftover == NULL ? STEP(DECODE) : STEP(CHECK), decoder);
@@ -234,7 +204,7 @@ static void decide_before_commit(struct master_server *m, const struct adoption_
         s->kind = ADOPTION_IS_BLOCKED;
         say(s->why, "%s", absent);
     } else if (task->wanted && (replicas != NULL || !ends_old_set(m, v->id, task, s))) {
-        decide_decoding(m, v, task, replicas, s);
+        decide_decoding(v, task, replicas, s);
     }
 }
 

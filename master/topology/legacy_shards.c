@@ -7,8 +7,6 @@
 #include "needle/array.h"
 #include "needle/order.h"
 
-#define SHARD_BYTES_MAX (1ull << 44) /* more than an index can address */
-
 static uint32_t count_of(const struct legacy_holdings *all)
 {
     return all != NULL ? all->count : 0;
@@ -65,16 +63,6 @@ static const char *keep_name(struct data_node *n, const char *name)
     return NULL;
 }
 
-static uint64_t largest_shard_bytes(const MasterPb__VolumeEcShardInformationMessage *m)
-{
-    int64_t bytes = 0;
-
-    for (size_t i = 0; i < m->n_shard_sizes; i++)
-        if (m->shard_sizes[i] > bytes)
-            bytes = m->shard_sizes[i];
-    return min_u64((uint64_t)bytes, SHARD_BYTES_MAX);
-}
-
 /* Returns false without memory. */
 static bool append(struct data_node *n, struct legacy_holdings *all, MasterPb__VolumeEcShardInformationMessage *const *list,
                    size_t count)
@@ -86,12 +74,7 @@ static bool append(struct data_node *n, struct legacy_holdings *all, MasterPb__V
 
         if (m->id == 0 || collection_name_text(bytes_str(m->collection), name) != 0)
             continue;
-        *h = (struct legacy_holding){.volume_id = m->id,
-                                     .shards = m->ec_index_bits,
-                                     .collection = keep_name(n, name),
-                                     .encoded_ns = (uint64_t)m->encode_ts_ns,
-                                     .shard_bytes = largest_shard_bytes(m),
-                                     .held = m->held};
+        *h = (struct legacy_holding){m->id, m->ec_index_bits, keep_name(n, name), (uint64_t)m->encode_ts_ns, m->held, false, {0}};
         if (h->collection == NULL)
             return false;
         h->closed =

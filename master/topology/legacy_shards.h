@@ -12,7 +12,6 @@ struct legacy_holding {
     uint32_t shards;                      /* a bit for each; 0 if it has only the index */
     const char *collection;               /* as text; valid as long as the server has any shards */
     uint64_t encoded_ns;                  /* 0 = unknown */
-    uint64_t shard_bytes;                 /* of its largest shard; 0 = unknown */
     bool held, closed;                    /* see VolumeEcShardInformationMessage */
     struct replica_placement replication; /* closed: the one that the replica is to get */
 };

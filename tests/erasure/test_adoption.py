@@ -3,7 +3,6 @@
 servers are away, the leader changes, or an interrupted ec.encode has left its .dat.
 tier: slow
 sim: yes"""
-import contextlib
 import json
 import os
 import pathlib
@@ -18,8 +17,7 @@ from kit.cluster import ReplicaCluster
 from kit.dat import key_of
 from kit.erasure.cluster import CodedCluster
 from kit.erasure.legacy import Source, file_of, shard_files, wait_served, wrong_files
-from kit.full_store import MIB, use_private_mounts
-from kit.system import run, small_disk
+from kit.system import run
 from kit.wait import eventually
 
 o = arguments(__doc__)
@@ -226,26 +224,6 @@ def held_shards_that_the_log_does_not_know_are_not_adopted_again(c):
         c.ok('the adoption is refused', is_blocked(s, 'adopted before'))
 
 
-def a_decode_leaves_room_for_clients(c):
-    """The decoded replica of 12 MiB fits beside the filler, but not into the half of the disk that adoption may use."""
-    with contextlib.ExitStack() as stack:
-        disk = stack.enter_context(small_disk('128m'))
-        s = stack.enter_context(ReplicaCluster(o.dfs, servers=2, master_options=['-clientRoom=50']))
-        holder = s.volume_nodes[0]
-        holder.data = disk
-        source.spread([holder], 7)
-        filler = pathlib.Path(disk, 'filler')
-        with filler.open('wb') as f:
-            os.posix_fallocate(f.fileno(), 0, shutil.disk_usage(disk).free - 70 * MIB)
-        s.up()
-        wait_served(s, 7, source.fids(7)[0], [holder])
-        c.ok('the option is named', is_blocked(s, 'beyond -clientRoom'))
-        c.ok('nothing is decoded', s.holds(lambda: not holder.dats(), 1))
-        filler.unlink()
-        finish(s)
-        check_adopted(c, s, 7, source.files(7))
-
-
 def crashes_do_not_stop_it(c):
     """The leader, and then a holder, is killed as soon as the disks show a step."""
     with ReplicaCluster(o.dfs, masters=3, servers=4) as s:
@@ -277,13 +255,11 @@ def crashes_do_not_stop_it(c):
 
 
 checks = Checks()
-use_private_mounts()
 run_cases(checks, [both_layouts_are_adopted, a_drained_holder_does_not_bring_a_deleted_volume_back,
                    a_leftover_dat_is_set_aside_and_the_volume_is_encoded_again,
                    a_leftover_dat_that_joins_the_decoded_replica_brings_no_file_back,
                    a_leftover_dat_is_not_taken_for_the_replica_of_a_crashed_decoding,
                    the_shards_stay_until_a_replica_without_its_mark_is_open,
                    a_dat_that_is_newer_than_the_shards_stays, a_record_that_cannot_be_reconstructed_stops_it,
-                   held_shards_that_the_log_does_not_know_are_not_adopted_again, a_decode_leaves_room_for_clients,
-                   crashes_do_not_stop_it], at_once=3)
+                   held_shards_that_the_log_does_not_know_are_not_adopted_again, crashes_do_not_stop_it], at_once=3)
 checks.done()
