@@ -16,7 +16,7 @@ arguments(__doc__)
 c, seed, release, situations = Checks(), seed_of('operator'), released_program('db243ccb'), set()
 for number in range(EPISODES_MAX):
     try:
-        Operator(release, f'{seed} {number}', draws_collections=False).run(1)
+        Operator(release, f'{seed} {number}', is_old_release=True).run(1)
     except Violation as e:
         situation, evidence = e.args
         print(f'# found after {situation}: {evidence.splitlines()[0]}', flush=True)

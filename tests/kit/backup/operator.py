@@ -36,9 +36,11 @@ def depends_on(name, volume_id, collection):
 class Operator(AdvisedOperator):
     """`names` must be readable in `site`, and the blobs in `deleted` must not.  `states` are copies of the backup after each complete run."""
 
-    def __init__(self, dfs, seed, draws_collections=True):
+    def __init__(self, dfs, seed, is_old_release=False):
+        """An old release has no collections for buckets, disks and files, and does not remove empty volumes."""
         self.dfs, self.rng, self.numbers = dfs, random.Random(seed), itertools.count()
-        self.draws = CollectionDraws(dfs, seed) if draws_collections else None
+        self.is_old_release = is_old_release
+        self.draws = None if is_old_release else CollectionDraws(dfs, seed)
         self.site, self.names, self.deleted = None, [], []
         self.collections, self.sites = {}, []
         self.backup, self.backup_options, self.states = None, [], []
@@ -71,7 +73,7 @@ class Operator(AdvisedOperator):
         site = self.site
         site.must('rm', fid)
         self.deleted.append(fid)
-        if len(self.deleted) > 1:  # later volumes keep their tombstones
+        if self.is_old_release or len(self.deleted) > 1:  # later volumes keep their tombstones
             return
         while 'count' in site.leader().get('/vol/grow?count=1&collection=filler'):
             pass
