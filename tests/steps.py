@@ -70,9 +70,9 @@ SANITIZED_SCRIPTS = (
     'asan/fs/test_relays', 'tsan/fs/test_relays',
     'asan/fs/test_loops', 'tsan/fs/test_loops', 'asan/disks/test_loops', 'tsan/disks/test_loops',
     *('tsan/loops/s3/test_' + x for x in ('objects', 'multipart', 'content_memory', 'sessions', 'events')))
-# The scripts for S3 are repeated with four request loops.  `make test-slow` has those that measure the memory of the process.
+# The scripts for S3 are repeated with four request loops.  `make test-slow` has those about the memory that the loops share.
 FOUR_LOOPS = {'DFS_S3_LOOPS': '4'}
-SLOW_WITH_LOOPS = ('loops/s3/test_budgets', 'loops/s3/test_content_memory')
+SLOW_WITH_LOOPS = ('loops/s3/test_budgets', 'loops/s3/test_bucket_collections', 'loops/s3/test_content_memory')
 NEMESES = ('masters', 'replicas', 'operator', 'erasure', 'disks', 's3', 'fs')
 # Reads, preallocation and the choice of volumes have code of their own for rotational disks.  These scripts and cases run with it too.
 ALSO_ROTATIONAL = {'nemesis/test_replicas': 'nemesis', 'nemesis/test_s3': 'with_keys_and_tls'}

@@ -26,7 +26,6 @@
 #define TICK_MS         1000u
 #define UPDATE_MAX      256u /* grants that one call renews, and that it returns */
 #define CALL_TIMEOUT_MS 30000u
-#define FAILURE_KEPT_MS 30000u
 #define STOP_MS         2000u
 #define STOP_POLL_MS    10u
 
@@ -644,24 +643,28 @@ void grant_target_release(struct grant_target *t)
     t->released_ms = loop_now_ms(t->pool->loop);
 }
 
-/* A failure that no other attempt has followed for so long says nothing about the next upload. */
-static bool is_failing(const struct grant_target *t)
+/* A pool may not know the name of the base collection yet. */
+static const char *key_of(const struct grant_target *t)
 {
-    return t->failing_since_ms != 0 && loop_now_ms(t->pool->loop) < t->failed_ms + FAILURE_KEPT_MS;
+    return is_named(t) ? t->writer->collections.data : "";
+}
+
+/* 0 if it is not failing, or if t is NULL. */
+static uint64_t failing_since_ms(const struct grant_target *t)
+{
+    if (t == NULL)
+        return 0;
+    return failing_collections_since_ms(t->pool->failures, key_of(t), loop_now_ms(t->pool->loop));
 }
 
 void grant_target_note_failure(struct grant_target *t)
 {
-    bool was_failing = is_failing(t);
-
-    t->failed_ms = loop_now_ms(t->pool->loop);
-    if (!was_failing)
-        t->failing_since_ms = t->failed_ms;
+    failing_collections_note_failure(t->pool->failures, key_of(t), loop_now_ms(t->pool->loop));
 }
 
 void grant_target_note_success(struct grant_target *t)
 {
-    t->failing_since_ms = 0;
+    failing_collections_note_success(t->pool->failures, key_of(t), loop_now_ms(t->pool->loop));
 }
 
 /* ---- the pool ---- */
@@ -699,16 +702,14 @@ bool grant_pool_has_id(struct grant_pool *p, const char *collection, uint32_t pa
 
 bool grant_pool_fails_apart(struct grant_pool *p, const char *collection)
 {
-    const struct grant_target *t = grant_pool_has_named(p) ? find_target(p, collection) : NULL;
-
-    return t != NULL && is_failing(t);
+    return grant_pool_has_named(p) && failing_since_ms(find_target(p, collection)) != 0;
 }
 
 bool grant_pool_is_stalled(struct grant_pool *p, const char *collection)
 {
-    const struct grant_target *t = find_target(p, collection);
+    uint64_t since_ms = failing_since_ms(find_target(p, collection));
 
-    return t != NULL && is_failing(t) && loop_now_ms(p->loop) >= t->failing_since_ms + GRANT_STALL_MS;
+    return since_ms != 0 && loop_now_ms(p->loop) >= since_ms + GRANT_STALL_MS;
 }
 
 static void note_large_claim(struct grant_supply *s, uint32_t bytes)
@@ -834,8 +835,15 @@ void grant_pool_init(struct grant_pool *p, struct writer *w, struct partitions *
                      const struct grant_service *service, void *arg)
 {
     *p = (struct grant_pool){.writer = w, .loop = w->client->loop, .partitions = partitions, .service = service, .arg = arg};
+    failing_collections_init(&p->own_failures);
+    p->failures = &p->own_failures;
     add_target(p, &p->base, w);
     loop_timer_init(&p->stop_timer, p->loop, on_stop_timer, p);
+}
+
+void grant_pool_share_failures(struct grant_pool *p, struct grant_pool *other)
+{
+    p->failures = other->failures;
 }
 
 void grant_pool_use_reserve(struct grant_pool *p)
@@ -857,4 +865,5 @@ void grant_pool_release(struct grant_pool *p)
     while (!SLIST_EMPTY(&p->targets))
         remove_target(SLIST_FIRST(&p->targets));
     loop_timer_release(&p->stop_timer);
+    failing_collections_release(&p->own_failures);
 }

@@ -10,6 +10,7 @@
 #include "gateway/journal/stream.h"
 #include "gateway/map/partitions/partitions.h"
 #include "gateway/service/arena.h"
+#include "gateway/service/failing_collections.h"
 #include "net/pb/grants.pb-c.h"
 
 #define GRANT_TROUBLE_LOG_MS 10000u /* between two messages about the same kind of failure */
@@ -40,8 +41,6 @@ struct grant_service {
 /* What a pool keeps for one collection. */
 struct grant_target {
     struct writer *writer;
-    uint64_t failing_since_ms; /* from a failed write or assign until a write succeeds; otherwise 0 */
-    uint64_t failed_ms;        /* the last failure */
 
     /* private */
     struct grant_pool *pool;
@@ -64,6 +63,7 @@ struct grant_pool {
     struct grant_target base;
     SLIST_HEAD(, grant_target) targets; /* including the base */
     uint32_t named_count;
+    struct failing_collections *failures, own_failures;
     void (*stopped)(void *arg);
     void *stopped_arg;
     uint64_t stop_by_ms; /* 0: the pool is not stopping */
@@ -96,6 +96,9 @@ struct id_claim {
 /* Everything is borrowed.  The writer has its client.  *partitions may be set later, but before the first claim. */
 void grant_pool_init(struct grant_pool *p, struct writer *w, struct partitions *const *partitions,
                      const struct grant_service *service, void *arg);
+/* Makes a failure or success that one of the two pools sees count in both.  The other one may be on another loop, and
+ * must outlive the claims and writes of this one.  Before the first claim. */
+void grant_pool_share_failures(struct grant_pool *p, struct grant_pool *other);
 /* Lets the pool's needles take the reserve of a full store.  Only for a writer that frees more than it writes,
  * and before its first claim. */
 void grant_pool_use_reserve(struct grant_pool *p);

@@ -62,6 +62,7 @@ int s3_data_new(struct s3_gateway *g, struct s3_data **out)
     if (g->main != NULL) {
         d->budgets = g->main->data->budgets;
         d->keys = g->main->data->keys;
+        grant_pool_share_failures(&d->grants, &g->main->data->grants);
     }
     int rc = g->main == NULL ? init_shared(d) : 0;
     chunk_memory_init(&d->memory, &d->budgets->chunks, g->loop);
