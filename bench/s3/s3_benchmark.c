@@ -14,6 +14,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/address_forms.h"
+#include "net/client/master_start.h"
 #include "net/http/http_parse.h"
 #include "net/sys/clock.h"
 #include "net/text/ascii.h"
@@ -191,6 +192,10 @@ static int prepare(struct s3_benchmark *b)
     options.s3 = &b->endpoint;
     if (load_new(&options, &b->load, error) != 0)
         return mode_complain(MODE, "%s", error);
+    char first_endpoint[ADDR_TEXT_MAX];
+
+    addr_format(&b->endpoint.addrs[0], first_endpoint);
+    server_await_port("an S3 gateway", first_endpoint, b->o->timeout_ms);
     return b->order[0] == PUT ? create_bucket(b) : 0;
 }
 

@@ -8,7 +8,6 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/cluster_clock.h"
-#include "net/wire_phrases.h"
 #include "net/wrong_clocks.h"
 
 struct register_exchange {
@@ -30,18 +29,15 @@ static int explain_status(struct register_call *call, int status, struct bytes b
 {
     json_t *root = json_loadb(body.p, body.n, 0, NULL);
     const char *error = json_string_value(json_object_get(root, "error"));
+    const char *wrong_port = master_wrong_port_text(status, body);
     struct call_reason reason = {0};
     char text[CALL_REASON_TEXT_MAX];
 
     call_reason_add(&reason, error != NULL ? bytes_str(error) : body);
     call_reason_text(&reason, 0, status, text);
     json_decref(root);
-    if (body.n > 0 && memmem(body.p, body.n, "<Error><Code>", strlen("<Error><Code>")) != NULL) {
-        snprintf(call->error, sizeof call->error, "-master names an S3 endpoint, not a master, whose default port is 9333");
-        return DFS_EUNAVAILABLE;
-    }
-    if (status == 400 && strstr(text, WIRE_NOT_A_FILE_ID) != NULL) {
-        snprintf(call->error, sizeof call->error, "-master names a volume server, not a master, whose default port is 9333");
+    if (wrong_port != NULL) {
+        snprintf(call->error, sizeof call->error, "%s", wrong_port);
         return DFS_EUNAVAILABLE;
     }
     if (status == 404) {

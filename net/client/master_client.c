@@ -829,6 +829,20 @@ static void places_end_asking(struct places *p)
     p->asking = false;
 }
 
+static bool contains(struct bytes body, const char *text)
+{
+    return body.n > 0 && memmem(body.p, body.n, text, strlen(text)) != NULL;
+}
+
+const char *master_wrong_port_text(int status, struct bytes body)
+{
+    if (contains(body, "<Error><Code>"))
+        return "-master names an S3 endpoint, not a master, whose default port is 9333";
+    if (status == 400 && contains(body, WIRE_NOT_A_FILE_ID))
+        return "-master names a volume server, not a master, whose default port is 9333";
+    return NULL;
+}
+
 static void on_looked_up(struct master_question *q, int rc, int status)
 {
     struct places *p = CONTAINER_OF(q, struct places, question);
@@ -845,6 +859,10 @@ static void on_looked_up(struct master_question *q, int rc, int status)
         wait_for_names(q, status);
         return;
     }
+    const char *wrong_port = rc == DFS_ENOTFOUND ? master_wrong_port_text(status, bytes_of(q->answer, q->answer_n)) : NULL;
+
+    if (wrong_port != NULL)
+        snprintf(error, sizeof error, "%s", wrong_port);
     places_end_asking(p);
     p->finishing = p->waiters;
     p->waiters = NULL;
@@ -854,6 +872,7 @@ static void on_looked_up(struct master_question *q, int rc, int status)
         p->finishing = l->next;
         l->count = rc == 0 ? shuffle_places(p, l->places) : 0;
         l->is_unknown = is_unknown;
+        l->is_wrong_port = wrong_port != NULL;
         if (rc != 0)
             memcpy(l->error, error, sizeof error);
         l->done(l, rc);

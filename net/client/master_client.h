@@ -152,9 +152,14 @@ struct master_lookup {
     const struct addr *places[MASTER_PLACES_MAX]; /* as from master_client_places(); valid as long as the client */
     uint32_t count;
     bool is_unknown; /* with DFS_ENOTFOUND: the master denies that the volume exists; else its servers may only be offline */
+    bool is_wrong_port; /* with DFS_ENOTFOUND: the response does not come from a master */
     char error[ASSIGN_ERROR_MAX];
     struct master_lookup *next; /* private */
 };
+
+/* If a response to a request for a master comes from an S3 gateway or a volume server, returns a static text that
+ * says so.  Otherwise NULL.  Any thread. */
+const char *master_wrong_port_text(int status, struct bytes body);
 
 /* The places of the volume, which callers take from the end.  Silent servers are in front, and the others are sorted by site
  * (read_times.h), then by their outstanding work, and then by chance.

@@ -50,29 +50,35 @@ static int needs_no_wait(struct bytes entry, void *arg)
     return 0;
 }
 
-static bool all_refuse(const char *masters)
+static bool all_refuse(const char *addresses)
 {
-    return addr_list_each(bytes_str(masters), needs_no_wait, NULL) == 0;
+    return addr_list_each(bytes_str(addresses), needs_no_wait, NULL) == 0;
 }
 
-void masters_await_port(const char *masters, uint32_t timeout_ms)
+void server_await_port(const char *what, const char *addresses, uint32_t timeout_ms)
 {
-    static bool was_called;
-    bool is_first = !was_called;
     uint64_t patience_ms = PORT_PATIENCE_MS;
 
     if (timeout_ms != 0 && timeout_ms < patience_ms)
         patience_ms = timeout_ms;
     uint64_t until_ms = clock_mono_ms() + patience_ms;
 
-    was_called = true;
-    if (!is_first || !all_refuse(masters))
+    if (!all_refuse(addresses))
         return;
     if (isatty(STDERR_FILENO))
-        fprintf(stderr, "dfs: waiting for a master to start at %s\n", masters);
+        fprintf(stderr, "dfs: waiting for %s to start at %s\n", what, addresses);
     do
         clock_sleep_ms(POLL_MS);
-    while (clock_mono_ms() < until_ms && all_refuse(masters));
+    while (clock_mono_ms() < until_ms && all_refuse(addresses));
+}
+
+void masters_await_port(const char *masters, uint32_t timeout_ms)
+{
+    static bool was_called;
+
+    if (!was_called)
+        server_await_port("a master", masters, timeout_ms);
+    was_called = true;
 }
 
 /* ---- the service ---- */

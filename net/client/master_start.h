@@ -7,9 +7,12 @@
 
 #include "net/client/sync_client.h"
 
-/* While every master of the comma-separated list refuses connections, waits for a few seconds, and says so on a terminal.  The
- * command's `timeout_ms` limits that, unless it is 0.  Only the first call of a process waits.  The next request reports any
+/* While every address of the comma-separated list refuses connections, waits for a few seconds, and says on a terminal
+ * that it waits for `what`.  The command's `timeout_ms` limits that, unless it is 0.  The next request reports any
  * failure. */
+void server_await_port(const char *what, const char *addresses, uint32_t timeout_ms);
+
+/* The same for the masters.  Only the first call of a process waits. */
 void masters_await_port(const char *masters, uint32_t timeout_ms);
 
 /* While the masters report that they have no leader or no volume server, waits for up to ten seconds, and prints that finding.

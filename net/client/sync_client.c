@@ -105,7 +105,7 @@ int sync_reach_master(struct sync_client *c, char error[SYNC_ERROR_MAX])
     struct master_lookup l = {.volume_id = 0}; /* volume 0 cannot exist */
     int rc = sync_lookup(c, &l);
 
-    if (rc == 0 || rc == DFS_ENOTFOUND)
+    if (rc == 0 || (rc == DFS_ENOTFOUND && !l.is_wrong_port))
         return 0;
     snprintf(error, SYNC_ERROR_MAX, "cannot look up: %s", l.error);
     return rc;

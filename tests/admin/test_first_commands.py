@@ -40,7 +40,7 @@ def servers(s):
     says(s, f'status -master=http://{node.full}/', 'The cluster stores')
     says(s, f'status -master=https://{node.full}', 'no security.toml turns on TLS', 2)
     says(s, f'disk ls {node.volume}', node.data)
-    says(s, f'benchmark -n=1 -server={node.volume} -list={temp_dir()}/list', 'this is a volume server', 1)
+    says(s, f'benchmark -n=1 -server={node.volume} -list={temp_dir()}/list', 'names a volume server, not a master', 1)
     says(s, f'config check -dir={temp_dir()} -master.defaultReplication=3', 'which is 4 replicas; for 3, write 002')
     says(s, 'nbd create vm0 -replication=3', '-replication 3 means 003', 2)
     says(s, f'fs ls -master={node.volume}', 'names a volume server, not a master', 1)

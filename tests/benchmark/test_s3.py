@@ -1,10 +1,12 @@
 #!/usr/bin/env python3
 """`dfs benchmark s3` against a real gateway: its counts match the bucket, and wrong content, a missing object and a wrong key fail it.
 sim: yes"""
+import concurrent.futures
 import json
 import os
 import re
 import sys
+import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit import simulation
@@ -113,7 +115,28 @@ def https():
         check_mistake('http for a port with TLS', 'begin -endpoint with https://', server)
 
 
+def a_starting_server():
+    server = S3Server(o.dfs)
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        result = pool.submit(benchmark, server, 'put', '-n=5')
+        time.sleep(1)
+        with server.up():
+            status, output, _ = result.result()
+            c.ok('it waits for a server that starts a second later', status == 0, output)
+            for address, phrase in (server.volume, 'a volume server'), (server.s3, 'an S3 endpoint'):
+                check_wrong_port(address, phrase, server.directory)
+
+
+def check_wrong_port(address, phrase, directory):
+    for mode in [], ['mix']:
+        status, output = run([o.dfs, 'benchmark', *mode, f'-master={address}'], cwd=directory)
+        c.equal(f'the benchmark of blobs at {phrase} fails', status, 1)
+        c.ok('it names the mistake', f'names {phrase}, not a master' in output, output)
+        c.equal('it prints nothing else', len(output.splitlines()), 1)
+
+
 several_servers()
+a_starting_server()
 https()
 with S3Server(o.dfs).up() as gateway, gateway.client() as client:
     all_phases(gateway, client)
