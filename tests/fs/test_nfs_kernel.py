@@ -350,7 +350,9 @@ def space_runs_out(c, error):
         else:
             for node in site.nodes.nodes:
                 os.unlink(node.data + '/filler')
-        site.nodes.wait('room', lambda: not any(clients.write('new', 3)))
+        site.nodes.wait('room for a name', lambda: not any(clients.call('open', 'empty', 'new', 'WRONLY CREAT')))
+        clients.must(('close', 'empty'))
+        site.nodes.wait('room for its content', lambda: not any(clients.write('new', 3)))
         clients.check_stored('writes work again', 'new', 3)
 
 
