@@ -15,6 +15,7 @@
 #include "net/address_forms.h"
 #include "net/sys/disk.h"
 #include "net/sys/rand.h"
+#include "net/text/ascii.h"
 #include "net/text/json_print.h"
 #include "net/tls/ca.h"
 
@@ -42,9 +43,12 @@ static int add_host(struct bytes address, void *arg)
     struct node *node = arg;
     char host[ADDR_HOST_MAX + 1];
     size_t used = strlen(node->hosts);
+    uint64_t number;
     uint16_t port;
 
-    if (!address_split(address, host, &port) || host[0] == '.')
+    if (bytes_u64(address, &number)) /* elsewhere a number is taken for a port, but a container may have such a name */
+        snprintf(host, sizeof host, "%.*s", (int)address.n, address.p);
+    else if (!address_split(address, host, &port) || host[0] == '.')
         return DFS_EINVAL;
     snprintf(node->hosts + used, sizeof node->hosts - used, "%s%s", used > 0 ? "," : "", host);
     return 0;

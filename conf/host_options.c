@@ -57,31 +57,39 @@ static int take_port(struct config *c, enum command_id cmd, const struct option 
     snprintf(value, sizeof value, "%u", port);
     const struct option *o = find_port_option(c, daemons, h->port_name, value);
 
-    if (o != NULL && strcmp(option_value(c, o), value) == 0)
-        return 0;
     option_spelling(host, cmd, host_name, sizeof host_name);
     if (o != NULL)
         option_spelling(o, cmd, port_name, sizeof port_name);
-    if (o != NULL && h->sets_port && c->given[o - option_table].value == NULL)
+    if (o != NULL && h->sets_port && command_is_daemon(cmd) && c->given[o - option_table].value == NULL)
         return option_set_in_section(c, cmd, cmd, port_name, value, host_name);
+    if (o != NULL && strcmp(option_value(c, o), value) == 0)
+        return 0;
     if (!c->again)
         config_error(NULL, c->given[host - option_table].where, "note: the port %u in -%s is ignored: -%s sets that port", port,
                      host_name, port_name);
     return 0;
 }
 
+/* A template for both IP versions puts brackets around any host. */
+static struct bytes without_brackets(struct bytes text)
+{
+    bool has_brackets = text.n > 2 && text.p[0] == '[' && text.p[text.n - 1] == ']';
+
+    return has_brackets ? bytes_of(text.p + 1, text.n - 2) : text;
+}
+
 static int split(struct config *c, enum command_id cmd, const struct option *o)
 {
     const char **value = (const char **)((char *)c + o->offset);
+    struct bytes text = without_brackets(bytes_str(*value));
     char host[ADDR_HOST_MAX + 1];
-    uint16_t port;
+    uint16_t port = 0;
 
-    if (!address_split(bytes_str(*value), host, &port)) {
-        if (!c->again && option_applies(o, cmd) && strpbrk(*value, " /") != NULL)
-            config_error(NULL, c->given[o - option_table].where, "note: '%s' is not a host, host:port or URL", *value);
-        return 0;
-    }
-    *value = config_keep(c, host, strlen(host));
+    if (address_split(text, host, &port))
+        text = bytes_str(host);
+    else if (!c->again && option_applies(o, cmd) && strpbrk(*value, " /") != NULL)
+        config_error(NULL, c->given[o - option_table].where, "note: '%s' is not a host, host:port or URL", *value);
+    *value = config_keep(c, text.p, text.n);
     if (*value == NULL)
         return config_error(NULL, NULL, "out of memory");
     return port != 0 && option_applies(o, cmd) ? take_port(c, cmd, o, port) : 0;

@@ -68,6 +68,7 @@ def options_of_a_host(c):
     for line, port, wanted in ((f'master -ip=http://{HOST}:9444/', 'port', '9444'), (f'volume -ip.bind={HOST}:81', 'port', '81'),
                                (f'server -ip={HOST}:9444', 'volume.master', f'{HOST}:9444.19444'),
                                (f'server -ip={VOLUME}', 'volume.master', f'{MASTER}.19333'),
+                               (f'server -ip=[{HOST}]', 'volume.master', f'{MASTER}.19333'),
                                ('server -ip=http://[::1]', 'volume.master', '[::1]:9333.19333'),
                                (f'server -master=false -ip={HOST}:81', 'volume.port', '81'),
                                ('server -s3 -s3.ip.bind=[::]:9000', 's3.port', '9000'),
@@ -77,6 +78,10 @@ def options_of_a_host(c):
     for line, port, wanted in (f'master -ip={HOST}:81 -port=82', 'port', '82'), (f'master -ip.admin={HOST}:81', 'port.admin', '0'):
         status, values, text = check(line)
         c.ok(line, status == 0 and values[port] == wanted and f'is ignored: -{port} sets' in text, text)
+    minio = {'MINIO_ROOT_USER': 'admin', 'MINIO_ROOT_PASSWORD': 'a long secret'}
+    text = run([o.dfs, 'config', 'check', 's3', '-conf=/dev/null', f'-ip.bind={HOST}:8333'], env=minio)[1]
+    c.ok("the usual port overrides MinIO's", ['port', '8333'] in [x.split()[:2] for x in text.splitlines()], text)
+    says(c, f'backup -metricsIp={HOST}:9100 {temp_dir()}', 'The backup is complete')
     c.ok('a network', "'10.0.0.1/24' is not a host" in check('master -ip=10.0.0.1/24')[2])
     c.ok('the metrics are served at a URL', b'dfs_' in urllib.request.urlopen(METRICS + 'metrics', timeout=30).read())
     result = run([o.dfs, 'node', 'ls'], env={'DFS_MASTER': '', 'DFS_IP': f'http://{MASTER}/'})
@@ -92,8 +97,8 @@ def public_urls(c):
 
 def certificates(c):
     directory = temp_dir()
-    run([o.dfs, 'cert', f'https://n1:9333/,[::1],{MASTER}', 'n2:8080'], cwd=directory)
-    c.equal('the nodes', sorted(os.listdir(directory + '/certs')), ['ca.crt', 'ca.key', 'n1', 'n2'])
+    run([o.dfs, 'cert', f'https://n1:9333/,[::1],{MASTER}', 'n2:8080', '101'], cwd=directory)
+    c.equal('the nodes', sorted(os.listdir(directory + '/certs')), ['101', 'ca.crt', 'ca.key', 'n1', 'n2'])
 
 
 checks = Checks()
