@@ -618,6 +618,7 @@ static struct grant_target *new_target(struct grant_pool *p, const char *collect
     snprintf(named->writer.collections.data, sizeof named->writer.collections.data, "%s", collection);
     add_target(p, &named->target, &named->writer);
     p->named_count++;
+    p->shared->has_named = true;
     return &named->target;
 }
 
@@ -654,17 +655,17 @@ static uint64_t failing_since_ms(const struct grant_target *t)
 {
     if (t == NULL)
         return 0;
-    return failing_collections_since_ms(t->pool->failures, key_of(t), loop_now_ms(t->pool->loop));
+    return failing_collections_since_ms(&t->pool->shared->failures, key_of(t), loop_now_ms(t->pool->loop));
 }
 
 void grant_target_note_failure(struct grant_target *t)
 {
-    failing_collections_note_failure(t->pool->failures, key_of(t), loop_now_ms(t->pool->loop));
+    failing_collections_note_failure(&t->pool->shared->failures, key_of(t), loop_now_ms(t->pool->loop));
 }
 
 void grant_target_note_success(struct grant_target *t)
 {
-    failing_collections_note_success(t->pool->failures, key_of(t), loop_now_ms(t->pool->loop));
+    failing_collections_note_success(&t->pool->shared->failures, key_of(t), loop_now_ms(t->pool->loop));
 }
 
 /* ---- the pool ---- */
@@ -835,15 +836,15 @@ void grant_pool_init(struct grant_pool *p, struct writer *w, struct partitions *
                      const struct grant_service *service, void *arg)
 {
     *p = (struct grant_pool){.writer = w, .loop = w->client->loop, .partitions = partitions, .service = service, .arg = arg};
-    failing_collections_init(&p->own_failures);
-    p->failures = &p->own_failures;
+    failing_collections_init(&p->own_shared.failures);
+    p->shared = &p->own_shared;
     add_target(p, &p->base, w);
     loop_timer_init(&p->stop_timer, p->loop, on_stop_timer, p);
 }
 
 void grant_pool_share_failures(struct grant_pool *p, struct grant_pool *other)
 {
-    p->failures = other->failures;
+    p->shared = other->shared;
 }
 
 void grant_pool_use_reserve(struct grant_pool *p)
@@ -865,5 +866,5 @@ void grant_pool_release(struct grant_pool *p)
     while (!SLIST_EMPTY(&p->targets))
         remove_target(SLIST_FIRST(&p->targets));
     loop_timer_release(&p->stop_timer);
-    failing_collections_release(&p->own_failures);
+    failing_collections_release(&p->own_shared.failures);
 }

@@ -51,6 +51,12 @@ struct grant_target {
     SLIST_ENTRY(grant_target) link;
 };
 
+/* Private.  See grant_pool_share_failures(). */
+struct grant_pool_shared {
+    struct failing_collections failures;
+    _Atomic bool has_named;
+};
+
 struct grant_pool {
     struct writer *writer; /* of the base collection; the others take its client, tenant and own_host */
     bool uses_reserve;
@@ -63,7 +69,7 @@ struct grant_pool {
     struct grant_target base;
     SLIST_HEAD(, grant_target) targets; /* including the base */
     uint32_t named_count;
-    struct failing_collections *failures, own_failures;
+    struct grant_pool_shared *shared, own_shared;
     void (*stopped)(void *arg);
     void *stopped_arg;
     uint64_t stop_by_ms; /* 0: the pool is not stopping */
@@ -125,10 +131,10 @@ bool grant_pool_has_id(struct grant_pool *p, const char *collection, uint32_t pa
 bool grant_pool_fails_apart(struct grant_pool *p, const char *collection);
 /* Whether the last write or assign in the collection has failed recently, and none has succeeded for GRANT_STALL_MS. */
 bool grant_pool_is_stalled(struct grant_pool *p, const char *collection);
-/* Whether it has lately been asked for another collection than the base. */
+/* Whether it, or a pool that shares its failures, has been asked for another collection than the base. */
 static inline bool grant_pool_has_named(const struct grant_pool *p)
 {
-    return p->named_count > 0;
+    return p->shared->has_named;
 }
 /* Sets c->id.  DFS_EAGAIN: done() will be called.  DFS_EINVAL, DFS_ENOMEM. */
 int id_claim_start(struct grant_target *t, struct id_claim *c);
