@@ -168,7 +168,7 @@ static void report_failure(const struct load_slot *s, int rc, int status)
         snprintf(why, sizeof why, "%s", rc == DFS_ECORRUPT ? "the response is not what was written" : dfs_err_text(rc));
     load_phase_error(s->worker->phase, s->op.kind, "cannot %s s3://%s/%s: %s%s%s", verb, bucket, key, why,
                      mistake != NULL ? "; " : "", mistake != NULL ? mistake : "");
-    if (mistake != NULL)
+    if (mistake != NULL && !bytes_eq(code, BYTES_LIT("AccessDenied"))) /* the key may be allowed other operations */
         load_phase_give_up(s->worker->phase);
 }
 

@@ -15,11 +15,13 @@
 #define FIRST_START_MS 10000u
 #define POLL_MS        100u
 
-bool command_wait_for_start(struct command_run *run)
+#define NOT_UPGRADED_YET "not all S3 gateways are known to be upgraded yet"
+
+bool command_wait_for_start(struct command_run *run, const char *why)
 {
     if (run->waited_ms >= min_u64(run->options->timeout_ms, FIRST_START_MS))
         return false;
-    journal_admin_explain_wait(&run->client.admin, run->waited_ms, "no S3 gateway is ready yet; `dfs server -s3` runs one");
+    journal_admin_explain_wait(&run->client.admin, run->waited_ms, why);
     clock_sleep_ms(POLL_MS);
     run->waited_ms += POLL_MS;
     return true;
@@ -37,7 +39,7 @@ int command_call(struct command_run *run, const S3__BucketEntry *bucket, S3__Cal
 
     do
         rc = holder_call(&run->client, &run->arena, bucket, request, out);
-    while (is_temporary(run, rc) && command_wait_for_start(run));
+    while (is_temporary(run, rc) && command_wait_for_start(run, rc == DFS_ENOTFOUND ? NO_GATEWAY_YET : NOT_UPGRADED_YET));
     if (rc <= 0)
         return rc == DFS_ENOTFOUND ? DFS_EUNAVAILABLE : rc;
     if (rc == S3_INVALID_ACCESS_KEY_ID)
