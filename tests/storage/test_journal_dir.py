@@ -125,6 +125,23 @@ def faulty_ssds(c, fault, count, words):
         check_all_after_crash(c, site, clients)
 
 
+def a_slow_ssd_is_vacuumed_later(c):
+    def vacuums(node):
+        return node.log_text().count(f"vacuum of '{node.journal_dir}/dfs-log")
+
+    def write_until_vacuumed(node, times):
+        wanted = vacuums(node) + times
+        return eventually(lambda: clients.write(1) or time.sleep(1) or vacuums(node) >= wanted, 600)
+
+    with running() as (site, clients):
+        with disk_fault([site[0].ssd], 'slow'):
+            site.wait('the finding', lambda: clients.write(1) or 'is slow' in site.status_text())
+            before = vacuums(site[0])
+            c.ok('the other SSDs are vacuumed', write_until_vacuumed(site[1], 4))
+            c.equal('the slow one is not', vacuums(site[0]), before)
+        c.ok('until it is fast again', write_until_vacuumed(site[0], 1))
+
+
 def a_slow_array_is_left_out(c):
     def journal_replicas():
         """The numbers of in-sync replicas of the volumes on the SSDs."""
@@ -630,7 +647,7 @@ run_cases(checks, [
     (all_ssds_are_lost, 3, False, 'rolled back'), (all_ssds_are_lost, 3, True, 'rolled back'),
     all_ssds_die_while_serving, (added_and_removed, 3), (added_and_removed, 1), removed_without_a_drain, a_policy_wins, roots_on_ssds_by_policy,
     (restored, 'with new SSDs'), (restored, 'without an SSD'), (restored, 'beside its old SSD'),
-    a_slow_array_is_left_out, reload_without_the_ssd, accept_while_a_server_is_down,
+    a_slow_ssd_is_vacuumed_later, a_slow_array_is_left_out, reload_without_the_ssd, accept_while_a_server_is_down,
     (undrained_writes_lose_all_ssds, 1), (undrained_writes_lose_all_ssds, 3),
     undrained_writes_are_restored, put_back_with_old_contents, (all_read_only_after_a_crash, 'chmod'), (all_read_only_after_a_crash, 'copy'),
     (all_unmounted_after_a_crash, 1), (all_unmounted_after_a_crash, 3), unmounted_on_purpose,

@@ -5,7 +5,7 @@
 #include "net/health/findings.h"
 #include "net/sys/disk_health.h"
 #include "net/sys/log.h"
-#include "volume/health/trend.h"
+#include "volume/base/trend.h"
 
 struct health_sources;
 

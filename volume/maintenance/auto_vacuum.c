@@ -17,6 +17,7 @@
 #include "volume/base/budget.h"
 #include "volume/base/node.h"
 #include "volume/base/tasks.h"
+#include "volume/base/trend.h"
 #include "volume/engine/store_health.h"
 #include "volume/engine/store_space.h"
 #include "volume/sets/sets_lifecycle.h"
@@ -69,6 +70,8 @@ struct auto_vacuum {
     struct auto_vacuum_deps deps;
     uint64_t round_ms[STORE_LOCATIONS_MAX]; /* when the last round began; each disk's task uses its own element */
     uint64_t log_round_ms[STORE_LOCATIONS_MAX], data_round_ms[STORE_LOCATIONS_MAX]; /* the same for the volumes of journals */
+    struct latency_trend flushes[STORE_LOCATIONS_MAX]; /* of each directory; only for its disk's reclaim_step() */
+    bool is_slow[STORE_LOCATIONS_MAX];                 /* likewise */
 
     pthread_mutex_t lock;
     pthread_cond_t run_ended;
@@ -542,6 +545,22 @@ static bool is_urgent(struct auto_vacuum *w, const struct volume_info *v)
            (v->role == COLLECTION_JOURNAL_LOG && v->deleted_bytes >= log_limit_bytes && is_mostly_garbage);
 }
 
+static void note_flushes(struct auto_vacuum *w, uint32_t dir)
+{
+    struct location_info l;
+
+    store_location_info(w->deps.store, dir, &l);
+    const struct metric_histogram *h = l.flush_seconds;
+
+    w->is_slow[dir] = h != NULL && latency_trend_note(&w->flushes[dir], metric_observed(h), metric_observed_ns(h), l.stalled_ns > 0);
+}
+
+/* The commit of a vacuum holds the writes for about 14 flushes, and every small write waits for the log collection. */
+static bool would_stall_writes(const struct auto_vacuum *w, const struct volume_info *v)
+{
+    return v->role == COLLECTION_JOURNAL_LOG && w->is_slow[v->location_index];
+}
+
 static void vacuum_journal_volumes(struct auto_vacuum *w, uint32_t disk, enum collection_role role, uint64_t *round_ms)
 {
     bool is_due = clock_mono_ms() - *round_ms >= clock_interval_ms(JOURNAL_INTERVAL_MS);
@@ -559,7 +578,7 @@ static void vacuum_journal_volumes(struct auto_vacuum *w, uint32_t disk, enum co
     if (count > 1)
         qsort(all, count, sizeof *all, worst_first);
     for (uint32_t i = 0; i < count && all[i].deleted_bytes > 0; i++)
-        if (is_due || is_urgent(w, &all[i]))
+        if ((is_due && !would_stall_writes(w, &all[i])) || is_urgent(w, &all[i]))
             vacuum(w, all[i].id);
     free(all);
 }
@@ -578,6 +597,7 @@ static uint32_t reclaim_step(void *arg, uint32_t disk)
         if (store_disk_of(w->deps.store, dir) != disk)
             continue;
         store_review_space(w->deps.store, dir);
+        note_flushes(w, dir);
         is_pressed |= level_of(w, dir) == SPACE_SCARCE;
     }
     return is_pressed && count > 0 ? PRESSED_LOOK_MS : LOOK_MS;

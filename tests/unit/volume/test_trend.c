@@ -1,7 +1,7 @@
 /* A disk's figures over days and seconds. */
 #include "tests/unit/net/unit.h"
 
-#include "volume/health/trend.h"
+#include "volume/base/trend.h"
 
 static void the_rate_is_that_of_the_last_day(void **state)
 {

@@ -1,5 +1,5 @@
 /* Estimates the growth of disk usage, and detects sustained high latency. */
-#include "volume/health/trend.h"
+#include "volume/base/trend.h"
 
 #include <string.h>
 

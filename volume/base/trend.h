@@ -1,6 +1,6 @@
 /* Trends of a disk: how fast it fills, and whether it is slow.  Zeroed, both are empty.  Pure. */
-#ifndef DFS_VOLUME_HEALTH_TREND_H
-#define DFS_VOLUME_HEALTH_TREND_H
+#ifndef DFS_VOLUME_BASE_TREND_H
+#define DFS_VOLUME_BASE_TREND_H
 
 #include <stdbool.h>
 #include <stdint.h>
