@@ -18,7 +18,7 @@ static const struct host_option {
     {"ip.bind", "port", true},
     {"ip.bind.cluster", "port.grpc", false},
     {"ip.admin", "port.admin", false},
-    {"metricsIp", "metricsPort", true},
+    {"metricsIp", "metricsPort", false},
 };
 
 static const struct host_option *find_host_option(const struct option *o)
@@ -60,7 +60,7 @@ static int take_port(struct config *c, enum command_id cmd, const struct option 
     option_spelling(host, cmd, host_name, sizeof host_name);
     if (o != NULL)
         option_spelling(o, cmd, port_name, sizeof port_name);
-    if (o != NULL && h->sets_port && command_is_daemon(cmd) && c->given[o - option_table].value == NULL)
+    if (o != NULL && h->sets_port && c->given[o - option_table].value == NULL)
         return option_set_in_section(c, cmd, cmd, port_name, value, host_name);
     if (o != NULL && strcmp(option_value(c, o), value) == 0)
         return 0;

@@ -5,8 +5,8 @@
 
 #include "conf/config.h"
 
-/* Reduces each of them to its host, without brackets, and gives its port to the option for that port unless the
- * user has set it. Call it when all sources of options are read.  Returns 0, or -1 after printing an error. */
+/* Reduces each of them to its host, without brackets, and gives the port of -ip and -ip.bind to -port unless the
+ * user has set that.  Call it when all sources of options are read.  Returns 0, or -1 after printing an error. */
 int host_options_split(struct config *c, enum command_id cmd);
 
 #endif

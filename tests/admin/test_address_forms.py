@@ -72,10 +72,11 @@ def options_of_a_host(c):
                                ('server -ip=http://[::1]', 'volume.master', '[::1]:9333.19333'),
                                (f'server -master=false -ip={HOST}:81', 'volume.port', '81'),
                                ('server -s3 -s3.ip.bind=[::]:9000', 's3.port', '9000'),
-                               (f'server -fs -fs.metricsIp={HOST}:9100', 'fs.metricsPort', '9100')):
+                               (f'server -fs -fs.metricsIp={HOST}:9100 -fs.metricsPort=9100', 'fs.metricsPort', '9100')):
         status, values, text = check(line)
         c.ok(line, status == 0 and values[port] == wanted and 'note:' not in text, text)
-    for line, port, wanted in (f'master -ip={HOST}:81 -port=82', 'port', '82'), (f'master -ip.admin={HOST}:81', 'port.admin', '0'):
+    for line, port, wanted in ((f'master -ip={HOST}:81 -port=82', 'port', '82'), (f'master -ip.admin={HOST}:81', 'port.admin', '0'),
+                               (f'volume -metricsIp={HOST}:81', 'metricsPort', '0')):
         status, values, text = check(line)
         c.ok(line, status == 0 and values[port] == wanted and f'is ignored: -{port} sets' in text, text)
     minio = {'MINIO_ROOT_USER': 'admin', 'MINIO_ROOT_PASSWORD': 'a long secret'}
@@ -102,7 +103,7 @@ def certificates(c):
 
 
 checks = Checks()
-node = FsServer(o.dfs, ['-volume.id=shelf', f'-volume.publicUrl=http://{VOLUME}/', f'-metricsIp={METRICS}'], host=HOST)
+node = FsServer(o.dfs, ['-volume.id=shelf', f'-volume.publicUrl=http://{VOLUME}/', f'-metricsIp={METRICS}', '-metricsPort=9327'], host=HOST)
 node.use_ports([9333, 8080, 19333, 18080])
 with node.up():
     run_cases(checks, [volume_servers, masters, mounts, options_of_a_host, public_urls, certificates])
