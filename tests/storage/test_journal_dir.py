@@ -17,6 +17,7 @@ import time
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.backup.site import advice_in, new_backup_path
 from kit.checks import Checks, arguments, run_cases
+from kit.client import ask
 from kit.cluster import ReplicaCluster
 from kit.dat import volume_of
 from kit.fs.faults import test_program
@@ -129,6 +130,9 @@ def a_slow_ssd_is_vacuumed_later(c):
     def vacuums(node):
         return node.log_text().count(f"vacuum of '{node.journal_dir}/dfs-log")
 
+    def is_vacuuming(node):
+        return json.loads(ask(node.volume, '/status')[2])['Vacuum']['Running']
+
     def write_until_vacuumed(node, times):
         wanted = vacuums(node) + times
         return eventually(lambda: clients.write(1) or time.sleep(1) or vacuums(node) >= wanted, 600)
@@ -136,6 +140,7 @@ def a_slow_ssd_is_vacuumed_later(c):
     with running() as (site, clients):
         with disk_fault([site[0].ssd], 'slow'):
             site.wait('the finding', lambda: clients.write(1) or 'is slow' in site.status_text())
+            site.wait('the end of an earlier vacuum', lambda: not is_vacuuming(site[0]))
             before = vacuums(site[0])
             c.ok('the other SSDs are vacuumed', write_until_vacuumed(site[1], 4))
             c.equal('the slow one is not', vacuums(site[0]), before)

@@ -47,6 +47,8 @@
 #define FULL_LOG_GARBAGE_BYTES (4u << 20)
 /* Nor does it wait with this part of the room, which the cleaners would otherwise have to free at a far higher cost. */
 #define LOG_ROOM_DIVISOR 4u
+/* On a slow disk, less garbage than this is not worth the pause of the writes. */
+#define SLOW_LOG_GARBAGE_BYTES (4u << 20)
 /* With holes of so many times its live bytes, the vacuum of a volume adds little to what has been written to it. */
 #define HOLES_PER_LIVE_BYTE 4u
 /* Less garbage in a volume of journals waits for its round even on a full disk, or each root would cause a vacuum. */
@@ -71,7 +73,6 @@ struct auto_vacuum {
     uint64_t round_ms[STORE_LOCATIONS_MAX]; /* when the last round began; each disk's task uses its own element */
     uint64_t log_round_ms[STORE_LOCATIONS_MAX], data_round_ms[STORE_LOCATIONS_MAX]; /* the same for the volumes of journals */
     struct latency_trend flushes[STORE_LOCATIONS_MAX]; /* of each directory; only for its disk's reclaim_step() */
-    bool is_slow[STORE_LOCATIONS_MAX];                 /* likewise */
 
     pthread_mutex_t lock;
     pthread_cond_t run_ended;
@@ -552,13 +553,17 @@ static void note_flushes(struct auto_vacuum *w, uint32_t dir)
     store_location_info(w->deps.store, dir, &l);
     const struct metric_histogram *h = l.flush_seconds;
 
-    w->is_slow[dir] = h != NULL && latency_trend_note(&w->flushes[dir], metric_observed(h), metric_observed_ns(h), l.stalled_ns > 0);
+    if (h != NULL)
+        (void)latency_trend_note(&w->flushes[dir], metric_observed(h), metric_observed_ns(h), l.stalled_ns > 0);
 }
 
-/* The commit of a vacuum holds the writes for about 14 flushes, and every small write waits for the log collection. */
-static bool would_stall_writes(const struct auto_vacuum *w, const struct volume_info *v)
+/* The commit of a vacuum holds the writes for a dozen flushes, and every small write waits for the log collection.  A disk
+ * that has become idle still counts as slow, because the next write may come at any time. */
+static bool should_postpone(const struct auto_vacuum *w, const struct volume_info *v)
 {
-    return v->role == COLLECTION_JOURNAL_LOG && w->is_slow[v->location_index];
+    if (v->role != COLLECTION_JOURNAL_LOG || !w->flushes[v->location_index].slow)
+        return false;
+    return v->deleted_bytes < SLOW_LOG_GARBAGE_BYTES && level_of(w, v->location_index) < SPACE_SHORT;
 }
 
 static void vacuum_journal_volumes(struct auto_vacuum *w, uint32_t disk, enum collection_role role, uint64_t *round_ms)
@@ -578,7 +583,7 @@ static void vacuum_journal_volumes(struct auto_vacuum *w, uint32_t disk, enum co
     if (count > 1)
         qsort(all, count, sizeof *all, worst_first);
     for (uint32_t i = 0; i < count && all[i].deleted_bytes > 0; i++)
-        if ((is_due && !would_stall_writes(w, &all[i])) || is_urgent(w, &all[i]))
+        if ((is_due && !should_postpone(w, &all[i])) || is_urgent(w, &all[i]))
             vacuum(w, all[i].id);
     free(all);
 }
