@@ -91,7 +91,9 @@ LONG_C_TESTS = {'fault/test_crash': 'gate', 'fault/test_order': 'gate', **dict.f
 # `make test` runs these too, but under AddressSanitizer they take too long for the gate.
 SLOW_UNDER_ASAN = {'asan/' + name for name in (
     'unit/vdisk/test_vdisk', 'unit/journal/test_journal', 'unit/fs/test_store_quotas', 'unit/master/test_fsm_sets',
-    'unit/master/test_topology', 'unit/master/test_placement', 'fault/test_in_place', 'fault/test_move')}
+    'unit/master/test_topology', 'unit/master/test_placement', 'fault/test_in_place', 'fault/test_move',
+    'fault/test_volume_link', 'fault/test_master_disk', 'fault/test_direct', 'unit/s3/test_store_calls',
+    'unit/fs/test_store_subvolumes', 'unit/engine/test_side_files', 'unit/engine/test_vacuum')}
 # `make test` runs the other models.
 LONG_MODELS = {'replicas': 'gate', 'clones': 'full', 'journal': 'full', 'moves': 'full', 'expiry': 'full',
                **{'erasure_' + name: 'full' for name in ('coding', 'holders', 'replicas', 'log', 'trash', 'purge', 'adoption')}}

@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """The snapshots of subvolumes: what they keep, who reads them, and their limits.  test_snapshot_mix.py compares whole trees.
+tier: slow
 sim: yes"""
 import contextlib
 import errno

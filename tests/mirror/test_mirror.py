@@ -1,4 +1,5 @@
 """`dfs backup -every`: idle runs, pins, the lag in the status and the metrics, a wrong clock, and a kill before each step on disk.
+tier: slow
 sim: yes"""
 import os
 import pathlib

@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """Repair and drains count what a copy takes, have garbage and quarantine released for it, and leave room for clients.
+tier: slow
 sim: yes"""
 import contextlib
 import os

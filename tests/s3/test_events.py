@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Targets, notification rules and their events: the format, bad input, webhooks that misbehave, full queues and stores, a restore, and
 gateways of release 0961982d.
+tier: slow
 sim: yes"""
 import contextlib
 import itertools

@@ -9,6 +9,7 @@ Each check begins with the number of its property:
 4. If the data fits on the remaining servers and leaves the clients' room, repair and drains finish.
 
 Without SEED it runs GATE_SEEDS.
+tier: slow
 sim: yes"""
 import contextlib
 import os

@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """At a start, disks are missing, dead, new, or on each other's mount points.  /etc/fstab does not name them.  It needs root.
+tier: slow
 sim: yes"""
 import os
 import pathlib

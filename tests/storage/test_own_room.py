@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """The trash and the cleaners follow the room of their collection, and neither fill it nor leave it full.
+tier: slow
 sim: yes"""
 import contextlib
 import os
