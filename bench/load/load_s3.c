@@ -8,6 +8,7 @@
 #include "bench/load/payload.h"
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/text/ascii.h"
 #include "net/tls/setup.h"
 
 #define SIGNED_HEADERS "host;x-amz-content-sha256;x-amz-date"
@@ -116,12 +117,9 @@ static const char *tls_mistake(void)
 /* dfs, MinIO and nginx reject a request without TLS in different words, but all name HTTPS. */
 static bool asks_for_https(const struct load_slot *s)
 {
-    const struct text_buffer *body = &s->response;
+    struct bytes body = bytes_of(s->response.data, s->response.len);
 
-    if (body->len == 0)
-        return false;
-    return memmem(body->data, body->len, "use https", strlen("use https")) != NULL ||
-           memmem(body->data, body->len, "HTTPS", strlen("HTTPS")) != NULL;
+    return bytes_contains(body, BYTES_LIT("use https")) || bytes_contains(body, BYTES_LIT("HTTPS"));
 }
 
 /* The cause and the remedy, if the failure shows a mistake in the benchmark's settings.  Otherwise NULL. */

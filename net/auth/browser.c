@@ -7,20 +7,17 @@
 
 #include <string.h>
 
+#include "net/text/ascii.h"
+
 static bool has_header(const struct http_head *head, const char *name)
 {
     return http_header_get(head, name).p != NULL;
 }
 
-static bool contains(struct bytes text, struct bytes word)
-{
-    return text.n >= word.n && memmem(text.p, text.n, word.p, word.n) != NULL;
-}
-
 /* PowerShell's web commands also call themselves Mozilla. */
 static bool is_browser(struct bytes user_agent)
 {
-    return contains(user_agent, BYTES_LIT("Mozilla/")) && !contains(user_agent, BYTES_LIT("PowerShell/"));
+    return bytes_contains(user_agent, BYTES_LIT("Mozilla/")) && !bytes_contains(user_agent, BYTES_LIT("PowerShell/"));
 }
 
 enum initiator initiator_of(const struct http_head *head)

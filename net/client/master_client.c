@@ -829,16 +829,11 @@ static void places_end_asking(struct places *p)
     p->asking = false;
 }
 
-static bool contains(struct bytes body, const char *text)
-{
-    return body.n > 0 && memmem(body.p, body.n, text, strlen(text)) != NULL;
-}
-
 const char *master_wrong_port_text(int status, struct bytes body)
 {
-    if (contains(body, "<Error><Code>"))
+    if (bytes_contains(body, BYTES_LIT("<Error><Code>")))
         return "-master names an S3 endpoint, not a master, whose default port is 9333";
-    if (status == 400 && contains(body, WIRE_NOT_A_FILE_ID))
+    if (status == 400 && bytes_contains(body, BYTES_LIT(WIRE_NOT_A_FILE_ID)))
         return "-master names a volume server, not a master, whose default port is 9333";
     return NULL;
 }

@@ -3,6 +3,7 @@
 #define DFS_NET_TEXT_ASCII_H
 
 #include <stdbool.h>
+#include <string.h>
 
 #include "needle/bytes.h"
 
@@ -73,6 +74,12 @@ static inline bool bytes_ieq(struct bytes a, struct bytes b)
 static inline bool bytes_has_iprefix(struct bytes b, struct bytes prefix)
 {
     return b.n >= prefix.n && bytes_ieq(bytes_of(b.p, prefix.n), prefix);
+}
+
+/* Case matters here.  The word is not empty. */
+static inline bool bytes_contains(struct bytes b, struct bytes word)
+{
+    return b.n >= word.n && memmem(b.p, b.n, word.p, word.n) != NULL;
 }
 
 /* Without the blanks around it. */
