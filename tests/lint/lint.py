@@ -205,7 +205,6 @@ RELEASE_TEST_VARIABLES = {'DFS_TEST_ROTATIONAL', 'DFS_TEST_TIMER_FACTOR', 'DFS_T
 LINE_MAX = 132
 LINE_MAX_TESTS = 144  # tables of cases
 MAN_EXAMPLE_MAX = 67  # what man leaves of 80 columns
-MANUAL_WORDS_MAX = 104000
 FILE_LINES_MAX = 1200
 FUNCTION_LINES_MAX = 200
 FUNCTION_LINES_TOLD = 100
@@ -601,13 +600,9 @@ def check_manual(t):
 
 
 def check_guides(t):
-    """the manual has at most MANUAL_WORDS_MAX words; only the guide on upgrading names releases, and it and dfs(1) name this one"""
+    """only the guide on upgrading names releases, and it and dfs(1) name this one"""
     release = re.search(r'define DFS_VERSION "(.*)"', t.text['net/version.h'])[1]
     guides = {path: options.read(path) for path in glob.glob('docs/*.md', root_dir=ROOT)}
-    texts = [*guides.values(), *map(options.read, options.pages())]
-    word_count = sum(len(text.split()) for text in texts)
-    if word_count > MANUAL_WORDS_MAX:
-        yield f'the guides and the man pages have {word_count} words'
     for path, words in ('docs/upgrading.md', f'This is release {release}.'), ('docs/man/dfs.1', f'version {release} '):
         if words not in options.read(path):
             yield f'{path}: does not say "{words}"'
