@@ -287,15 +287,32 @@ RUN_TESTS = python3 tests/run.py --build $(B) --asan build/asan --tsan build/tsa
 test-here:
 	@$(SUBMAKE) tests-fetch tests-build dfs
 	@$(if $(filter-out quick,$(or $(TIER),all)),$(MAKE) --no-print-directory asan-programs)
-	+@$(if $(filter slow,$(TIER)),$(TSAN_MAKE) build/tsan/dfs)
+	+@$(if $(filter gate slow,$(TIER)),$(TSAN_MAKE) build/tsan/dfs)
 	@$(if $(TIER),,$(MAKE) --no-print-directory tsan-programs clang-check)
 	@$(RUN_TESTS) $(TIER:%=--tier %)
 
+# Builds the targets of its argument, each with the flags of its directory.
+define BUILD_PROGRAMS
+	+@$(if $(filter-out build/asan/% build/tsan/%,$(1)),$(SUBMAKE) $(filter-out build/asan/% build/tsan/%,$(1)))
+	+@$(if $(filter build/asan/%,$(1)),$(ASAN_MAKE) $(filter build/asan/%,$(1)))
+	+@$(if $(filter build/tsan/%,$(1)),$(TSAN_MAKE) $(filter build/tsan/%,$(1)))
+endef
+# ./dfs is the copy that the manual's commands run.
+WITH_COPY = $(1) $(if $(filter $(B)/dfs,$(1)),dfs)
+
 test-step: test-deps ## run the step STEP=NAME; REPEAT=N runs it N times, and BUSY=N beside N busy loops
 	@test -n "$(STEP)" || { echo "name a step with STEP=NAME; \`python3 tests/run.py --list\` shows them" >&2; exit 2; }
-	@$(SUBMAKE) tests-fetch tests-build dfs
-	@$(if $(filter asan/% tsan/%,$(STEP)),$(MAKE) --no-print-directory $(firstword $(subst /, ,$(STEP)))-programs)
+	@$(SUBMAKE) tests-fetch
+	$(call BUILD_PROGRAMS,$(call WITH_COPY,$(if $(STEP),$(shell $(RUN_TESTS) --step $(STEP) --programs))))
 	@$(RUN_TESTS) --step $(STEP)
+
+SINCE ?= HEAD
+CHANGED_C = $(filter $(C_SRC),$(shell git diff --name-only $(SINCE) --; git ls-files --others --exclude-standard))
+test-changed: test-deps ## run what the edits since the commit SINCE (HEAD) can affect, unless it has passed with them
+	@$(SUBMAKE) tests-fetch TIER=gate
+	$(call BUILD_PROGRAMS,$(call WITH_COPY,$(shell $(RUN_TESTS) --changed $(SINCE) --programs)))
+	@$(if $(CHANGED_C),$(SUBMAKE) tidy-quick TIDY_SRC="$(CHANGED_C)")
+	@$(RUN_TESTS) --changed $(SINCE)
 
 tests-fetch:
 	@python3 tests/prepare.py $(TIER:%=--tier %) $(STEP:%=--step %)
@@ -410,6 +427,6 @@ help: ## print this list
 	@awk -F':.*## ' '/^[a-z][a-z-]*:.*## /{printf "  %-15s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
 .PHONY: all raft raft-check soak-damage tests-build asan-build tsan-build deps deps-build deps-bench deps-reference demo bench bench-production bench-fairness bench-placement bench-regions bench-results bench-quick bench-fleet unit test test-slow test-full test-here tests-fetch clang-check tidy tidy-quick asan tsan fuzz lint man format install uninstall clean help
-.PHONY: FORCE gate test-deps test-step simulator install-docs screenshot asan-programs tsan-programs deb deps-soak deps-container soak $(SOAKS) $(BENCH_PARTS)
+.PHONY: FORCE gate test-deps test-step test-changed simulator install-docs screenshot asan-programs tsan-programs deb deps-soak deps-container soak $(SOAKS) $(BENCH_PARTS)
 .DELETE_ON_ERROR:
 -include $(C_SRC:%.c=$(B)/%.d) $(INJECTED_OBJ:.o=.d)

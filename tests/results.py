@@ -1,4 +1,5 @@
-"""The outcomes of the steps that have ended, from which a run can be resumed.  They count only for the sources that they were run on."""
+"""The outcomes of the steps that have ended, from which a run can be resumed.  That of a C test counts for the program and the
+fixtures that it was run on, and any other for all sources."""
 import contextlib
 import hashlib
 import json
@@ -12,6 +13,7 @@ from kit import simulation
 
 # The top of the tree also holds the user's logs, and the data directories and mounts of the README's examples.
 SOURCES = ('Makefile', 'README.md', '.clang-format', '.clang-tidy', 'docs', 'tests', *steps.MODULES)
+FIXTURES = ('tests/fixtures', 'tests/golden', 'tests/fuzz/corpus')
 NOT_SOURCES = {'.ruff_cache', '__pycache__', durations.PATH.name}
 
 
@@ -27,10 +29,10 @@ class Outcome(typing.NamedTuple):
         return self.status == 0 and self.counts[1] == 0
 
 
-def fingerprint(root):
+def fingerprint(root, tops=SOURCES):
     """A hash of the sources, and of the variables that change what a step does."""
     digest = hashlib.sha256(repr([os.environ.get(name) for name in ('SIM', *simulation.REPEATED_VARIABLES)]).encode())
-    for top in (pathlib.Path(root, name) for name in SOURCES):
+    for top in (pathlib.Path(root, name) for name in tops):
         for path in [top, *sorted(top.rglob('*'))]:
             name = path.relative_to(root)
             if path.is_file() and NOT_SOURCES.isdisjoint(name.parts):
@@ -41,8 +43,17 @@ def fingerprint(root):
 class Results:
     """A log and a file with the outcome for each step."""
 
-    def __init__(self, logs, sources):
-        self.logs, self.sources = logs, sources
+    def __init__(self, logs, sources, fixtures=''):
+        self.logs, self.sources, self.fixtures = logs, sources, fixtures
+
+    def inputs_of(self, step):
+        """A hash of all that decides the outcome."""
+        if not step.is_c_program():
+            return self.sources
+        digest = hashlib.sha256(repr((self.fixtures, step.argv, step.env)).encode())
+        with contextlib.suppress(FileNotFoundError):
+            digest.update(pathlib.Path(step.argv[0]).read_bytes())
+        return digest.hexdigest()
 
     def log_of(self, step):
         return pathlib.Path(self.logs, step.file_name() + '.log')
@@ -50,13 +61,13 @@ class Results:
     def path_of(self, step):
         return pathlib.Path(self.logs, step.file_name() + '.json')
 
-    def save(self, step, outcome):
-        self.path_of(step).write_text(json.dumps({'sources': self.sources, 'outcome': outcome}))
+    def save(self, step, inputs, outcome):
+        self.path_of(step).write_text(json.dumps({'sources': inputs, 'outcome': outcome}))
 
     def find(self, step):
-        """Returns None if the step has not ended on these sources.  A run that was killed may have left half a file."""
+        """Returns None if the step has not ended on its present inputs.  A run that was killed may have left half a file."""
         with contextlib.suppress(FileNotFoundError, json.JSONDecodeError):
             saved = json.loads(self.path_of(step).read_text())
-            if saved['sources'] == self.sources:
+            if saved['sources'] == self.inputs_of(step):
                 return Outcome(*saved['outcome'])
         return None

@@ -25,11 +25,12 @@ import time
 
 ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 sys.path.insert(0, os.path.join(ROOT, 'tests'))
+import changes  # noqa: E402
 import durations  # noqa: E402
 import steps  # noqa: E402
 from kit import simulation  # noqa: E402
 from kit.system import busy_loops  # noqa: E402
-from results import Outcome, Results, fingerprint  # noqa: E402
+from results import FIXTURES, Outcome, Results, fingerprint  # noqa: E402
 
 COUNT = re.compile(r'^(?:\w+: )?(\d+) passed, (\d+) failed(?:, (\d+) skipped)?$', re.M)
 CMOCKA_OK = re.compile(r'^\[  PASSED  \] (\d+) test', re.M)
@@ -242,10 +243,15 @@ class Runner:
                 self.report.add(step, outcome, ', in an earlier run')
         return [step for step in todo if step not in self.report.outcomes]
 
+    def without_passed(self, todo):
+        """The steps that have not passed on their present inputs."""
+        return [step for step in todo if not (outcome := self.results.find(step)) or not outcome.is_good()]
+
     def run_step(self, step):
+        inputs = self.results.inputs_of(step)  # a build may replace the program while it runs
         with contextlib.nullcontext(0) if step.only_computes else free_lane() as lane:
             outcome = run(step, self.results.log_of(step), lambda: self.durations.limit_s(step), lane)
-        self.results.save(step, outcome)
+        self.results.save(step, inputs, outcome)
         return outcome
 
     def add(self, step, outcome):
@@ -314,12 +320,14 @@ def arguments():
     a.add_argument('--tier', choices=steps.TIERS, help='only the steps of that tier')
     a.add_argument('--only', default='', metavar='WORD[,WORD ...]', help='only the steps whose names contain one of the words')
     a.add_argument('--step', metavar='NAME', help='only that step')
+    a.add_argument('--changed', metavar='COMMIT', help='only the steps that the edits since then can affect, unless they have passed')
     a.add_argument('--part', type=part, default=(1, 1), metavar='K/N', help='only part K of N parts of about equal duration')
     a.add_argument('--resume', action='store_true', help='keep the outcome of each step that has already ended on the same sources')
     a.add_argument('--repeat', type=positive, metavar='N', help='run each step N times; simulated scripts get the seeds 1 to N')
     a.add_argument('--busy', type=int, default=0, metavar='N', help='run N busy loops beside the steps')
     a.add_argument('--record', action='store_true', help='write the durations of the steps that pass to tests/durations.txt')
     a.add_argument('--list', action='store_true', help='only list the steps')
+    a.add_argument('--programs', action='store_true', help='only list the targets of make that the steps need')
     a.add_argument('--no-skips', action='store_true', help='fail if this machine cannot run a test')
     o = a.parse_args()
     if o.record and o.part[1] > 1:
@@ -336,6 +344,8 @@ def chosen_steps(o, recorded):
     words = [w for w in o.only.split(',') if w]
     if words:
         todo = [s for s in todo if any(w in s.name for w in words)]
+    if o.changed:
+        todo = changes.affected(todo, changes.changed_paths(ROOT, o.changed))
     todo = recorded.part(todo, *o.part)
     if o.repeat:
         todo = [s.repeated(number) for number in range(1, o.repeat + 1) for s in todo]
@@ -355,18 +365,23 @@ def main():
     recorded = durations.Durations(durations.read())
     todo = chosen_steps(o, recorded)
     if not todo:
-        print('no such step')
+        print('no such step', file=sys.stderr)
         return 2
     if o.list:
         signal.signal(signal.SIGPIPE, signal.SIG_DFL)
         for s in sorted(todo, key=str):
             print(s, f'({s.tier}, {recorded.of(s):g} s)', '-', ' '.join(s.argv))
         return 0
+    if o.programs:
+        print(*sorted({program for step in todo for program in steps.programs_of(step, ROOT, o.build)}))
+        return 0
     choose_temp_directory()
     logs = os.path.join(ROOT, o.build, 'test-logs')
     os.makedirs(logs, exist_ok=True)
     report = Report(o.build)
-    runner = Runner(Results(logs, fingerprint(ROOT)), recorded, report)
+    runner = Runner(Results(logs, fingerprint(ROOT), fingerprint(ROOT, FIXTURES)), recorded, report)
+    if o.changed:
+        todo = runner.without_passed(todo)
     if o.resume:
         todo = runner.resume(todo)
     with busy_loops(o.busy):

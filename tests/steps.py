@@ -28,6 +28,9 @@ class Step:
     def is_sanitized(self):
         return self.name.startswith(('asan/', 'tsan/'))
 
+    def is_c_program(self):
+        return os.path.isabs(self.argv[0])
+
     def variant(self, prefix, env, tier):
         return Step(prefix + self.name, self.argv, {**self.env, **env}, tier, self.only_computes)
 
@@ -73,6 +76,8 @@ SANITIZED_SCRIPTS = (
 # The scripts for S3 are repeated with four request loops.  `make test-slow` has those about the memory that the loops share.
 FOUR_LOOPS = {'DFS_S3_LOOPS': '4'}
 SLOW_WITH_LOOPS = ('loops/s3/test_budgets', 'loops/s3/test_bucket_collections', 'loops/s3/test_content_memory')
+# The gate has this one, in which four request loops share their memory.
+TSAN_IN_GATE = 'tsan/s3/test_loops'
 NEMESES = ('masters', 'replicas', 'operator', 'erasure', 'disks', 's3', 'fs')
 # Reads, preallocation and the choice of volumes have code of their own for rotational disks.  These scripts and cases run with it too.
 ALSO_ROTATIONAL = {'nemesis/test_replicas': 'nemesis', 'nemesis/test_s3': 'with_keys_and_tls'}
@@ -191,7 +196,7 @@ def sanitizer_steps(root, asan, tsan):
         raise LookupError(f'SANITIZED_SCRIPTS names steps that do not exist: {sorted(missing)}')
     for step in s:
         step.tier = 'slow' if step.name in always else 'full'
-        if step.name in in_gate:
+        if step.name in in_gate or step.name == TSAN_IN_GATE:
             step.tier = 'gate'
     return s
 
@@ -218,6 +223,19 @@ def all_steps(root, build, asan, tsan):
     s += [Step(f'{x.name}_{release}', x.argv, {'FROM': release}, 'full') for x in s if x.name == 'upgrade/test_package_upgrade'
           for release in ('0.2.0', '0.3.0', '0.4.0')]
     return s + sanitizer_steps(root, asan, tsan)
+
+
+def programs_of(step, root, build):
+    """The targets of make that the step needs."""
+    if step.is_c_program():
+        return [os.path.relpath(step.argv[0], root)]
+    if '--dfs' not in step.argv:
+        return [f'{build}/dfs']
+    dfs = os.path.relpath(step.argv[step.argv.index('--dfs') + 1], root)
+    programs = [dfs, 'simulator', f'{build}/tests/nemesis/mistaken', f'{build}/tests/nemesis/mount_driver']
+    if 'scale/fleet' in pathlib.Path(step.argv[1]).read_text():
+        programs.append(f'{os.path.dirname(dfs)}/tests/scale/fleet')
+    return programs
 
 
 def default_steps(root):

@@ -10,6 +10,7 @@ import shlex
 import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
+import changes
 import durations
 import run as runner
 import steps
@@ -91,6 +92,44 @@ def only_sources_change_the_fingerprint(c):
     c.ok('a source', fingerprint(tree) != first)
 
 
+def a_c_test_is_repeated_only_if_its_own_inputs_change(c):
+    logs, program = temp_dir(), pathlib.Path(temp_dir(), 'program')
+    step = Step('unit/test_x', [str(program)], only_computes=True)
+
+    def is_due(sources, fixtures=''):
+        return runner.Runner(Results(logs, sources, fixtures), None, None).without_passed([step]) == [step]
+    program.write_text('#!/bin/sh\necho "0 passed, 1 failed"')
+    program.chmod(0o755)
+    report_of([step], logs)
+    c.ok('one that has failed', is_due('sources'))
+    program.write_text('#!/bin/sh\necho "1 passed, 0 failed"')
+    report_of([step], logs)
+    c.ok('not after an edit elsewhere', not is_due('other sources'))
+    c.ok('after an edit of a fixture', is_due('sources', 'other fixtures'))
+    program.write_text('#!/bin/sh\necho "2 passed, 0 failed"')
+    c.ok('after a change of its program', is_due('sources'))
+
+
+def an_edit_selects_the_scripts_of_its_subject(c):
+    def scripts(*paths):
+        return {step.name for step in changes.affected(list(STEPS.values()), paths) if '--dfs' in step.argv}
+    c.equal('a source', {name.split('/')[0] for name in scripts('gateway/s3/api/put.c')}, {'s3'})
+    c.equal('a document', scripts('gateway/s3/DESIGN.md', 'docs/s3.md'), set())
+    c.equal('a script of any tier', scripts('tests/fs/test_placement.py'), {'fs/test_placement'})
+    c.equal('every directory has subjects', [name for name in steps.MODULES if not changes.subjects_of(name + '/x.c')], [])
+    c.equal('which exist', {name for names in changes.SUBJECTS_OF.values() for name in names} - set(steps.SUBJECTS), set())
+    c.equal('and so do the directories', [name for name in changes.SUBJECTS_OF if not pathlib.Path(ROOT, name).exists()], [])
+
+
+def a_step_needs_only_its_own_programs(c):
+    def programs(name):
+        return steps.programs_of(STEPS[name], ROOT, 'build/release')
+    c.equal('a C test', programs('asan/fault/test_crash'), ['build/asan/tests/fault/test_crash'])
+    c.equal('a script needs no C test', [name for name in programs('s3/test_objects') if '/test_' in name], [])
+    c.ok('under a sanitizer', 'build/tsan/dfs' in programs(steps.TSAN_IN_GATE))
+    c.ok('with a fleet', 'build/release/tests/scale/fleet' in programs('masters/test_fleet'))
+
+
 def repetitions_get_other_seeds(c):
     step = shell_step('seeded', 'test $SEED != 2')
     report, output = report_of([step.repeated(number) for number in (1, 2, 3)], temp_dir())
@@ -127,6 +166,7 @@ def a_lane_has_one_user(c):
 
 checks = Checks()
 run_cases(checks, [the_parts_have_every_step_once, a_case_that_the_gate_leaves_out_runs_elsewhere, a_resumed_run_repeats_nothing,
-                   only_sources_change_the_fingerprint, repetitions_get_other_seeds, a_step_that_hangs_is_killed,
-                   limits_follow_the_durations_and_the_machine, a_lane_has_one_user])
+                   only_sources_change_the_fingerprint, a_c_test_is_repeated_only_if_its_own_inputs_change,
+                   an_edit_selects_the_scripts_of_its_subject, a_step_needs_only_its_own_programs, repetitions_get_other_seeds,
+                   a_step_that_hangs_is_killed, limits_follow_the_durations_and_the_machine, a_lane_has_one_user])
 checks.done()
