@@ -6,6 +6,7 @@
 #include "needle/check.h"
 #include "needle/crc.h"
 #include "needle/err.h"
+#include "needle/field_sum.h"
 
 #define DATA_SIZE_BYTES 4u
 #define LAST_MODIFIED_BYTES 5u
@@ -43,6 +44,11 @@ uint64_t needle_record_bytes(uint8_t version, uint32_t body_bytes)
 {
     uint64_t used = used_bytes(version, body_bytes);
     return used + NEEDLE_ALIGN - used % NEEDLE_ALIGN;
+}
+
+uint32_t needle_padding_bytes(uint8_t version, uint32_t body_bytes)
+{
+    return (uint32_t)(needle_record_bytes(version, body_bytes) - used_bytes(version, body_bytes));
 }
 
 uint32_t needle_data_offset(uint8_t version)
@@ -149,13 +155,28 @@ static bool is_empty_checksum(uint32_t checksum)
     return crc32c_matches(checksum, 0);
 }
 
-/* The byte that fills the padding: it marks a file that a scan could take for a tombstone or for a torn header. */
-static int padding_of(const struct needle *n)
+/* For a record with a body.  `trail` is all between its data and its padding. */
+static uint32_t crc_of_fields(uint8_t version, const void *head, struct bytes trail)
+{
+    return crc32c(crc32c(0, head, needle_data_offset(version)), trail.p, trail.n);
+}
+
+/* A file that a scan could take for a tombstone or for a torn header is marked, and any other file gets its field sum. */
+static void write_padding(uint8_t version, const struct needle *n, struct bytes trail, uint8_t *out)
 {
     bool tombstone = n->body_bytes == 0 && !is_empty_checksum(n->checksum);
     bool filler = n->key == 0 && n->cookie == 0;
+    size_t bytes = needle_padding_bytes(version, n->body_bytes);
+    uint8_t head[NEEDLE_HEADER_BYTES + DATA_SIZE_BYTES];
 
-    return !tombstone && !filler && (n->body_bytes == 0 || n->cookie == NEEDLE_COOKIE_BATCH_DELETE) ? NEEDLE_PADDING_FILE : 0;
+    if (tombstone || filler) {
+        memset(out, 0, bytes);
+    } else if (n->body_bytes == 0 || n->cookie == NEEDLE_COOKIE_BATCH_DELETE) {
+        memset(out, NEEDLE_PADDING_FILE, bytes);
+    } else {
+        (void)needle_encode_head(version, n, head);
+        field_sum_put(field_sum_of(crc_of_fields(version, head, trail), bytes), out, bytes);
+    }
 }
 
 /* Writes no more than the trail's own length, so that records known to be short need no long buffer. */
@@ -176,13 +197,27 @@ static size_t write_trail(uint8_t version, const struct needle *n, uint8_t *out)
         be64_put(out + at, n->append_at_ns);
         at += NEEDLE_TIME_BYTES;
     }
-    memset(out + at, padding_of(n), (size_t)(whole - in_front) - at);
+    write_padding(version, n, bytes_of(out, at), out + at);
     return (size_t)(whole - in_front);
 }
 
 size_t needle_encode_trail(uint8_t version, const struct needle *n, uint8_t out[NEEDLE_TRAILER_MAX])
 {
     return write_trail(version, n, out);
+}
+
+void needle_renew_padding(uint8_t version, uint8_t *record, size_t record_bytes)
+{
+    struct needle n;
+    struct bytes data;
+
+    if (needle_decode(version, bytes_of(record, record_bytes), &n, &data) != 0 || n.body_bytes == 0 ||
+        record_bytes != needle_record_bytes(version, n.body_bytes))
+        return;
+    size_t trail_at = needle_data_offset(version) + data.n;
+    size_t padding_at = (size_t)used_bytes(version, n.body_bytes);
+
+    write_padding(version, &n, bytes_of(record + trail_at, padding_at - trail_at), record + padding_at);
 }
 
 size_t needle_encode_tombstone(uint8_t version, const struct needle_header *deleted, uint32_t deleted_checksum,
@@ -370,15 +405,24 @@ int needle_data_bytes(uint8_t version, struct bytes head, uint32_t *out)
     return 0;
 }
 
-/* p: the padding, as far as it was read; bytes that are missing do not count as the mark. */
-static bool has_file_padding(uint8_t version, uint32_t body_bytes, struct bytes p)
+static bool is_file_padding(struct bytes padding)
 {
-    size_t n = (size_t)(needle_record_bytes(version, body_bytes) - used_bytes(version, body_bytes));
-
-    for (size_t i = 0; i < n; i++)
-        if (i >= p.n || (uint8_t)p.p[i] != NEEDLE_PADDING_FILE)
+    for (size_t i = 0; i < padding.n; i++)
+        if ((uint8_t)padding.p[i] != NEEDLE_PADDING_FILE)
             return false;
     return true;
+}
+
+/* `rest` is the padding as far as it was read, and may go beyond it.  One that is incomplete has no meaning. */
+static void decode_padding(uint8_t version, struct bytes rest, struct needle *n)
+{
+    struct bytes padding = bytes_of(rest.p, needle_padding_bytes(version, n->body_bytes));
+
+    if (rest.n < padding.n)
+        return;
+    n->surely_file = is_file_padding(padding);
+    n->stored_sum = n->body_bytes != 0 ? field_sum_get(padding) : 0;
+    n->sum_differs = n->stored_sum != 0 && n->stored_sum != field_sum_of(n->fields_crc, padding.n);
 }
 
 int needle_decode_split(uint8_t version, struct bytes head, struct bytes trail, struct needle *out)
@@ -408,7 +452,9 @@ int needle_decode_split(uint8_t version, struct bytes head, struct bytes trail, 
     if (version == NEEDLE_V3)
         n.append_at_ns = be64_get(end + NEEDLE_CHECKSUM_BYTES);
     meta_bytes += frame_bytes(version) - NEEDLE_HEADER_BYTES;
-    n.surely_file = has_file_padding(version, h.size, bytes_of(trail.p + meta_bytes, trail.n - meta_bytes));
+    if (h.size != 0)
+        n.fields_crc = crc_of_fields(version, head.p, bytes_of(trail.p, meta_bytes));
+    decode_padding(version, bytes_of(trail.p + meta_bytes, trail.n - meta_bytes), &n);
     *out = n;
     return 0;
 }

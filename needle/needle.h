@@ -7,7 +7,7 @@
  *     16     Size body
  * 16+Size       4 checksum of the stored data bytes (see crc.h)
  * 20+Size      TS append time, Unix nanoseconds
- *  ...    1 .. 8 padding to a multiple of 8 (never 0; written as zeros, ignored by readers)
+ *  ...    1 .. 8 padding to a multiple of 8 (never 0); in a file it holds the sum of field_sum.h, or NEEDLE_PADDING_FILE
  *
  * Body of version 1: the data.  Of versions 2 and 3: empty when the data is empty, else
  *   4 data size | data | 1 flags | [1+n name] [1+m mime] [5 last modified, s] [2 ttl] [2+p pairs, JSON object]
@@ -90,6 +90,9 @@ struct needle {
     uint32_t checksum;           /* as stored: raw or masked */
     uint64_t append_at_ns;       /* version 3; else 0 */
     bool surely_file;            /* out: its padding is NEEDLE_PADDING_FILE */
+    bool sum_differs;            /* out: it has a field sum, and that is not the one of its fields */
+    uint32_t stored_sum;         /* out: the field sum in its padding; 0 = none, or the padding was not read */
+    uint32_t fields_crc;         /* out, if it has a body: CRC-32C of all but its data and padding */
 };
 
 /* The fixed part that every record begins with; any bytes decode, whether they make sense is for the caller to judge. */
@@ -99,6 +102,9 @@ void needle_header_encode(const struct needle_header *h, uint8_t out[NEEDLE_HEAD
 /* Whole record for a body of that many bytes: header, body, checksum, [time], padding.  At most 2^31 + 40 for a body of
  * NEEDLE_BODY_MAX. */
 uint64_t needle_record_bytes(uint8_t version, uint32_t body_bytes);
+
+/* 1 to 8. */
+uint32_t needle_padding_bytes(uint8_t version, uint32_t body_bytes);
 
 /* The shortest record, which is that of a tombstone, an empty file or the smallest filler: 24 or (version 3) 32. */
 uint32_t needle_record_bytes_min(uint8_t version);
@@ -118,6 +124,10 @@ size_t needle_encode_head(uint8_t version, const struct needle *n, uint8_t out[N
 /* Everything behind the data: metadata, checksum (n->checksum as it is), time, padding.  Returns the length, at most
  * NEEDLE_TRAILER_MAX.  head + data + trail is exactly needle_record_bytes(). */
 size_t needle_encode_trail(uint8_t version, const struct needle *n, uint8_t out[NEEDLE_TRAILER_MAX]);
+
+/* Writes the padding of a whole record again, after one of its fields was changed in place.  A record that has no body, or does
+ * not decode, stays as it is. */
+void needle_renew_padding(uint8_t version, uint8_t *record, size_t record_bytes);
 
 /* The whole record that deletes `deleted` (its size is not looked at): key and cookie of the victim, Size 0, and
  * needle_tombstone_checksum() of the checksum stored with it.  append_at_ns counts in version 3.  Returns 24 or 32. */

@@ -177,18 +177,26 @@ void stub_builder_add(struct stub_builder *b, struct bytes piece)
     }
 }
 
-int stub_builder_end(const struct stub_builder *b, uint64_t content_offset, struct stub *out)
+int stub_builder_needle(const struct stub_builder *b, struct needle *out)
 {
-    struct needle n;
-
     if (b->rc != 0 || b->seen_bytes != b->record_bytes)
         return DFS_ECORRUPT;
     if (b->body_bytes == 0)
         return DFS_EUNSUPPORTED;
-    if (needle_decode_split(NEEDLE_V3, bytes_of(b->head, HEAD_BYTES), bytes_of(b->trail, b->record_bytes - b->trail_offset), &n) !=
-            0 ||
-        !crc32c_matches(n.checksum, b->data_crc))
+    struct bytes trail = bytes_of(b->trail, b->record_bytes - b->trail_offset);
+
+    if (needle_decode_split(NEEDLE_V3, bytes_of(b->head, HEAD_BYTES), trail, out) != 0)
         return DFS_ECORRUPT;
+    return crc32c_matches(out->checksum, b->data_crc) ? 0 : DFS_ECORRUPT;
+}
+
+int stub_builder_end(const struct stub_builder *b, uint64_t content_offset, struct stub *out)
+{
+    struct needle n;
+    int rc = stub_builder_needle(b, &n);
+
+    if (rc != 0)
+        return rc;
     if (!stub_is_eligible(&n))
         return DFS_EUNSUPPORTED;
     *out = (struct stub){

@@ -69,5 +69,7 @@ void stub_builder_add(struct stub_builder *b, struct bytes piece);
 /* Makes the stub.  DFS_ECORRUPT: the bytes were not one whole record of that Size with a correct checksum; DFS_EUNSUPPORTED: the
  * record is intact, but not eligible. */
 int stub_builder_end(const struct stub_builder *b, uint64_t content_offset, struct stub *out);
+/* Decodes the record that has been added; the texts in `out` point into b.  The errors are those of stub_builder_end(). */
+int stub_builder_needle(const struct stub_builder *b, struct needle *out);
 
 #endif

@@ -57,6 +57,19 @@ static int plan_record(struct planner *p, const struct idx_row *row, struct stub
     return coding_job_check_temp(p->job, spool_append(p->plan, &r));
 }
 
+/* A stub would vouch for the doubted fields, and take the place of the peers' records.  So the record stays whole for now. */
+static bool leaves_out_as_doubted(struct planner *p, uint64_t key)
+{
+    struct needle n;
+
+    if (stub_builder_needle(&p->builder, &n) != 0 || n.key != key || !n.sum_differs)
+        return false;
+    if (!p->source->is_doubted(p->source->arg, &n))
+        return false;
+    p->source->suspect(p->source->arg, key);
+    return true;
+}
+
 static int take_part(struct planner *p, const struct part *part, const uint8_t *data)
 {
     struct stub stub;
@@ -68,7 +81,7 @@ static int take_part(struct planner *p, const struct part *part, const uint8_t *
         if (part->begins)
             stub_builder_begin(&p->builder, part->row.size);
         stub_builder_add(&p->builder, bytes_of(data, part->bytes));
-        if (!part->ends)
+        if (!part->ends || leaves_out_as_doubted(p, part->row.key))
             return 0;
         rc = stub_builder_end(&p->builder, 0, &stub);
     }

@@ -21,6 +21,8 @@ struct encode_source {
     int (*read_content)(void *arg, uint64_t pos, size_t n, void *out);
     /* Reports that the key's record or stub in the .dat is corrupt or unreadable. */
     void (*suspect)(void *arg, uint64_t key);
+    /* Whether a record whose field sum differs may be damaged. */
+    bool (*is_doubted)(void *arg, const struct needle *n);
     void *arg;
 };
 

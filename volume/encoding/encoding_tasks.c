@@ -173,6 +173,11 @@ static void suspect(void *arg, uint64_t key)
     raw_suspect(((struct work_state *)arg)->volume, key);
 }
 
+static bool is_doubted(void *arg, const struct needle *n)
+{
+    return raw_is_doubted(((struct work_state *)arg)->volume, n);
+}
+
 /* ---- the workers ---- */
 
 static int prepare_job(struct work_state *w, const struct volume_info *replica)
@@ -220,6 +225,7 @@ static int encode_replica(struct work_state *w)
         .read_dat = read_dat,
         .read_content = read_content,
         .suspect = suspect,
+        .is_doubted = is_doubted,
         .arg = w,
     };
     int rc = prepare_job(w, replica);

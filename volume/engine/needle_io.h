@@ -63,6 +63,9 @@ struct needle_read {
     uint32_t data_crc;  /* unmasked, for the ETag */
     bool in_memory;
     struct bytes data;  /* in_memory */
+    /* The data is intact, but another field may have changed (read/doubts.h), and the scrub has been told.  It is also set with
+     * DFS_ECOOKIE and DFS_ENOTFOUND, which may then be wrong. */
+    bool is_doubted;
     /* The replica has only a stub. `needle` lacks name, type and pairs, and needle_read_piece() must not be called. */
     bool coded;
     uint64_t shard_set; /* coded */

@@ -37,6 +37,8 @@ bool raw_find_cookie(struct raw_volume *r, uint64_t key, uint32_t *out);
 int raw_read_stored(struct raw_volume *r, uint64_t pos, size_t n, void *out);
 /* Has the scrub examine the key's record, which the caller has found corrupt or unreadable. Does not block. */
 void raw_suspect(struct raw_volume *r, uint64_t key);
+/* Whether the field sum of a record differs, and the scrub has not confirmed the record (read/doubts.h). */
+bool raw_is_doubted(struct raw_volume *r, const struct needle *n);
 /* Calls fn for each index entry starting at `from`. A nonzero result of fn stops the iteration and is returned. */
 int raw_each_entry(struct raw_volume *r, uint64_t from, int (*fn)(void *arg, const struct idx_row *row), void *arg);
 /* Returns the first entry that a reader may lack if its last record has the time since_ns; r->entry_count if it lacks none. */

@@ -170,6 +170,8 @@ static int store_blob(struct rpc *c, struct raw_volume *r, void *generation)
     bool timed = r->info.version == NEEDLE_V3, keeps_time = q->keeps_time || *(uint32_t *)generation != 0;
     if (timed && (!keeps_time || n.append_at_ns == 0 || n.append_at_ns > now_ns))
         be64_put(q->needle_blob.data + NEEDLE_HEADER_BYTES + size + NEEDLE_CHECKSUM_BYTES, now_ns);
+    if (n.stored_sum != 0 && !n.sum_differs) /* a new sum must not hide any damage */
+        needle_renew_padding(r->info.version, q->needle_blob.data, v.record.n);
     int rc = access_write(c, q->volume_id, &v, !timed);
     if (rc == 0)
         sets_report_local_change(deps_of(c)->sets, q->volume_id);

@@ -297,12 +297,9 @@ static struct read_op *op_of_request(struct http_req *r, struct bytes path)
     return op;
 }
 
-void vs_read_request(struct http_req *r, struct bytes path)
+static void dispatch(struct read_op *op)
 {
-    struct data_path *s = vs_of(r);
-    struct read_op *op = op_of_request(r, path);
-    if (op == NULL)
-        return;
+    struct data_path *s = op->l->data;
     struct volume_facts v;
     if (read_eligible_at_once(s->sets, op->nr.fid.volume_id))
         start(op);
@@ -312,20 +309,45 @@ void vs_read_request(struct http_req *r, struct bytes path)
         ask_for_right(op);
 }
 
+void vs_read_request(struct http_req *r, struct bytes path)
+{
+    struct read_op *op = op_of_request(r, path);
+    if (op != NULL)
+        dispatch(op);
+}
+
 static void serve_after_peers(struct read_op *op)
 {
     op->peers_asked = true;
     go_by_verdict(op, read_eligible_at_once(op->l->data->sets, op->nr.fid.volume_id) ? READ_SERVE : READ_SERVE_STALE);
 }
 
-void read_stale(struct http_req *r)
+/* For a request that no peer has answered. Returns NULL after responding with an error. */
+static struct read_op *op_after_proxy(struct http_req *r)
 {
     struct bytes path;
     struct read_op *op = vs_path(r, &path) == 0 ? op_of_request(r, path) : NULL;
-    if (op != NULL && !loop_is_current(op->l->loop)) /* the server has stopped */
-        reply_in_doubt(op);
-    else if (op != NULL)
+    if (op == NULL || loop_is_current(op->l->loop))
+        return op;
+    reply_in_doubt(op); /* the server has stopped */
+    return NULL;
+}
+
+void read_stale(struct http_req *r)
+{
+    struct read_op *op = op_after_proxy(r);
+    if (op != NULL)
         serve_after_peers(op);
+}
+
+void read_after_doubt(struct http_req *r, bool peers_concur)
+{
+    struct read_op *op = op_after_proxy(r);
+    if (op == NULL)
+        return;
+    op->peers_asked = true;
+    op->peers_concur = peers_concur;
+    dispatch(op);
 }
 
 void read_op_arrived(struct read_op *op, int rc, void (*next)(struct read_op *op, int rc))
@@ -488,9 +510,29 @@ static void reply_absent(struct read_op *op, int rc)
         reply_in_doubt(op);
 }
 
+/* Returns false, and leaves op as it is, if the result of the local record stands. */
+static bool diverts_doubted(struct read_op *op, int rc)
+{
+    struct http_req *r = op->r;
+    enum doubt_verdict verdict = read_doubted(op, rc);
+    if (verdict == DOUBT_ASK_PEERS) {
+        proxy_response(op, op->nr.fid.volume_id, PROXY_DOUBTED_RECORD);
+    } else if (verdict == DOUBT_REJECT) {
+        read_op_release(op);
+        vs_reply_refused(r, 503, DOUBTED_REASON, "this file may be damaged here, and no peer replica has confirmed it: try again");
+    }
+    return verdict != DOUBT_ACCEPT;
+}
+
 static void finish(struct read_op *op, int rc)
 {
     struct http_req *r = op->r;
+    if (rc == DFS_ECOOKIE && op->nr.range.bytes != 0) { /* the field sum is at the other end of the record */
+        restart_with_data(op, 0);
+        return;
+    }
+    if (op->nr.is_doubted && diverts_doubted(op, rc))
+        return;
     switch (rc) {
     case 0:
         break;

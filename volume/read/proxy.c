@@ -39,12 +39,13 @@ struct proxy {
     uint32_t left_count;
     uint64_t asked_ms; /* when left[left_count] was asked; 0 once it has responded */
     uint32_t in_doubt; /* servers that were tried and did not say that they lack the volume */
-    /* A journal's reader gives up a needle that is reported corrupt, so all these peers must first say that they lack it. */
-    uint32_t journal_peers, peers_lacking;
+    /* A journal's reader gives up a needle that is reported corrupt, so all these peers must first say that they lack it.  The
+     * same holds before a doubted record decides a response. */
+    uint32_t peers_needed, peers_lacking;
     enum proxy_source next_source;
     bool has_share;
     bool may_exist; /* a master calls the volume unavailable; or volumes can move, and no master has denied that it exists */
-    enum { STALE_UNSEEN, STALE_PUT_OFF, STALE_TAKEN } stale; /* a response marked as stale is the last choice */
+    enum { STALE_UNSEEN, STALE_PUT_OFF, STALE_TAKEN } stale; /* a response marked as stale or doubted is the last choice */
     struct addr stale_at;
 };
 
@@ -91,7 +92,7 @@ static void reply_for(struct proxy *p)
         reply_nowhere(p);
         return;
     case PROXY_BROKEN:
-        if (p->peers_lacking < p->journal_peers)
+        if (p->peers_lacking < p->peers_needed)
             vs_reply_refused(p->r, 503, "unavailable", "this file cannot be read here, and a peer replica is unavailable");
         else
             vs_reply_refused(p->r, 500, "corrupt", "this file is corrupt here and no peer replica responded");
@@ -104,6 +105,7 @@ static void reply_for(struct proxy *p)
         return;
     case PROXY_BUSY: /* these are served locally after all */
     case PROXY_IN_DOUBT:
+    case PROXY_DOUBTED_RECORD:
         return;
     }
 }
@@ -112,6 +114,8 @@ static void give_up(struct proxy *p)
 {
     struct http_req *r = p->r;
     bool waits = p->why == PROXY_BUSY && !r->dead, stale = p->why == PROXY_IN_DOUBT && !r->dead;
+    bool doubted = p->why == PROXY_DOUBTED_RECORD && !r->dead;
+    bool peers_concur = p->peers_lacking >= p->peers_needed;
     if (!r->dead)
         reply_for(p);
     bool held = p->held;
@@ -120,6 +124,8 @@ static void give_up(struct proxy *p)
         read_limit_wait(r);
     if (stale)
         read_stale(r);
+    if (doubted)
+        read_after_doubt(r, peers_concur);
     if (held)
         http_req_drop(r);
 }
@@ -170,6 +176,7 @@ static bool passes(struct bytes name)
                                             "upgrade",
                                             "x-content-type-options",
                                             "x-amz-request-id",
+                                            DOUBTED_HEADER,
                                             "access-control-allow-origin",
                                             "access-control-allow-credentials",
                                             "access-control-expose-headers"}; /* our own response has these */
@@ -194,9 +201,10 @@ static bool is_of_no_use(const struct proxy *p, const struct http_head *head)
 
 static bool puts_off_stale(struct proxy *p, const struct http_head *head)
 {
-    if (p->stale == STALE_TAKEN || http_header_get(head, STALE_HEADER).n == 0)
+    bool is_marked = http_header_get(head, STALE_HEADER).n != 0 || http_header_get(head, DOUBTED_HEADER).n != 0;
+    if (p->stale == STALE_TAKEN || !is_marked)
         return false;
-    if (p->why == PROXY_BUSY) /* the local response is no worse */
+    if (p->why == PROXY_BUSY || p->why == PROXY_DOUBTED_RECORD) /* the local response is no worse */
         return true;
     p->stale = STALE_PUT_OFF;
     p->stale_at = p->left[p->left_count];
@@ -217,13 +225,20 @@ static void note_read_time(struct proxy *p, bool has_failed)
     p->asked_ms = 0;
 }
 
+static bool lacks_good_record(const struct proxy *p, const struct http_head *head)
+{
+    struct bytes reason = http_header_get(head, "X-Dfs-Reason");
+    bool is_doubted = bytes_eq(reason, BYTES_LIT(DOUBTED_REASON)) || http_header_get(head, DOUBTED_HEADER).n != 0;
+    return http_reason_lacks_copy(reason) || (p->why == PROXY_DOUBTED_RECORD && is_doubted);
+}
+
 static void on_relay_head(struct relay *y, const struct http_head *head)
 {
     struct proxy *p = CONTAINER_OF(y, struct proxy, relay);
     struct http_req *r = p->r;
     note_read_time(p, head->status >= 500 || head->status == 429 || http_header_get(head, STALE_HEADER).n != 0);
     p->in_doubt -= head->status == 404;
-    p->peers_lacking += http_reason_lacks_copy(http_header_get(head, "X-Dfs-Reason"));
+    p->peers_lacking += lacks_good_record(p, head);
     if (r->dead || is_of_no_use(p, head) || puts_off_stale(p, head)) {
         relay_reject(y);
         return;
@@ -232,7 +247,7 @@ static void on_relay_head(struct relay *y, const struct http_head *head)
     for (uint32_t i = 0; i < head->header_count; i++)
         if (passes(head->headers[i].name)) /* the parser has checked name and value */
             http_reply_own_header(r, head->headers[i].name, head->headers[i].value);
-    if (p->why == PROXY_BROKEN)
+    if (p->why == PROXY_BROKEN || p->why == PROXY_DOUBTED_RECORD)
         server_metrics_event(&p->l->data->metrics, EVENT_REPAIR_READ);
     bool bodiless = head->status == 204 || head->status == 304;
     p->src.next = proxy_next;
@@ -347,7 +362,7 @@ static void fetch_away(struct proxy *p, const struct volume_locations *at)
     struct data_path *s = p->l->data;
     free(p->left);
     p->left_count = 0;
-    if (p->peers_lacking < p->journal_peers) /* the same peers may be asked again */
+    if (p->peers_lacking < p->peers_needed) /* the same peers may be asked again */
         p->peers_lacking = 0;
     p->left = calloc(at->count, sizeof *p->left);
     if (p->left == NULL) {
@@ -357,7 +372,7 @@ static void fetch_away(struct proxy *p, const struct volume_locations *at)
     const struct volume_location *order[READ_TIMES_SERVERS_MAX];
     uint32_t count = source_order(p->l, at, order);
     for (uint32_t i = 0; i < count; i++)
-        if (p->why != PROXY_IN_DOUBT || !sets_is_silent(s->sets, order[i]->url))
+        if ((p->why != PROXY_IN_DOUBT && p->why != PROXY_DOUBTED_RECORD) || !sets_is_silent(s->sets, order[i]->url))
             p->left[p->left_count++] = order[i]->addr;
     try_next(p);
 }
@@ -450,8 +465,10 @@ static void ask(struct read_op *op, const struct fid *fid, enum proxy_reason why
     p->why = why;
     p->redirect = redirect;
     struct volume_facts v;
-    if (why == PROXY_BROKEN && store_volume_facts(p->l->data->store, fid->volume_id, &v) && collection_holds_journals(v.role))
-        p->journal_peers = v.copies - 1u;
+    bool is_bad_here = why == PROXY_BROKEN || why == PROXY_DOUBTED_RECORD;
+    if (is_bad_here && store_volume_facts(p->l->data->store, fid->volume_id, &v) &&
+        (why == PROXY_DOUBTED_RECORD || collection_holds_journals(v.role)))
+        p->peers_needed = v.copies - 1u;
     bool held = op->held; /* the hold passes to the proxy */
     op->held = false;
     read_op_release(op);

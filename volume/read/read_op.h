@@ -15,6 +15,11 @@
 /* Text up to this is inflated on the loop, into vs_loop.text. */
 #define READ_TEXT_BYTES (64u * 1024u)
 
+/* Marks the response to a relayed read of a doubted record, so that the other server prefers any other replica. */
+#define DOUBTED_HEADER "X-Dfs-Doubted"
+/* The reason with which such a read is rejected if the doubt is about more than the response's headers. */
+#define DOUBTED_REASON "doubted"
+
 struct coded_read;
 struct gunzip;
 struct manifest_read;
@@ -46,6 +51,7 @@ struct read_op {
     bool is_resumed; /* and it is the rest of that server's response: peer_resume.h */
     bool stale;   /* the copy may have missed something: a file is marked, and one that is not there is no 404 */
     bool peers_asked; /* and none of them could serve the read */
+    bool peers_concur; /* they have all responded, and none has a better record than the doubted one here */
     bool started; /* nr holds something */
     bool pending; /* the engine or a worker has it */
     bool held;    /* so is the request */
@@ -93,8 +99,17 @@ void read_op_hold(struct read_op *op);
 /* No full member has answered in its place: the request is answered from this copy, as stale. */
 void read_stale(struct http_req *r);
 
+/* No peer has answered in place of a doubted record: the request starts over, and the local record decides. */
+void read_after_doubt(struct http_req *r, bool peers_concur);
+
 /* Too few shards can be reached: a peer replica responds, or else the status is 503.  Takes op. */
 void read_lacks_shards(struct read_op *op);
+
+/* ---- read_doubted.c ---- */
+
+/* Whether the engine's result stands, for a read whose nr.is_doubted is set. */
+enum doubt_verdict { DOUBT_ACCEPT, DOUBT_ASK_PEERS, DOUBT_REJECT };
+enum doubt_verdict read_doubted(const struct read_op *op, int rc);
 
 /* ---- read_wants.c ---- */
 
@@ -156,8 +171,10 @@ bool read_limit_acquire(struct read_op *op, uint64_t bytes);
 void read_limit_wait(struct http_req *r);
 
 /* proxy.c: the needle is elsewhere, or cannot be had here.  Takes op.  Where no other server has an answer, it is that of
- * `why`; with PROXY_BUSY, read_limit_wait(); with PROXY_IN_DOUBT, read_stale(). */
-enum proxy_reason { PROXY_NOT_HERE, PROXY_BROKEN, PROXY_NO_SHARDS, PROXY_LOADING, PROXY_BUSY, PROXY_IN_DOUBT };
+ * `why`; with PROXY_BUSY, read_limit_wait(); with PROXY_IN_DOUBT, read_stale(); with PROXY_DOUBTED_RECORD, read_after_doubt(). */
+enum proxy_reason {
+    PROXY_NOT_HERE, PROXY_BROKEN, PROXY_NO_SHARDS, PROXY_LOADING, PROXY_BUSY, PROXY_IN_DOUBT, PROXY_DOUBTED_RECORD
+};
 void proxy_response(struct read_op *op, uint32_t volume_id, enum proxy_reason why);
 /* The same when the volume has other replicas and the request comes from no server that sends it on; else false, and op stays. */
 bool proxy_to_replica(struct read_op *op, enum proxy_reason why);

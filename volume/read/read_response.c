@@ -58,7 +58,7 @@ static bool is_responses_own(struct bytes name)
         BYTES_LIT("accept-ranges"), BYTES_LIT("access-control-allow-credentials"), BYTES_LIT("access-control-allow-origin"),
         BYTES_LIT("access-control-expose-headers"), BYTES_LIT("content-range"), BYTES_LIT("etag"), BYTES_LIT("last-modified"),
         BYTES_LIT("vary"), BYTES_LIT("x-amz-request-id"), BYTES_LIT("x-dfs-reason"), BYTES_LIT(STALE_HEADER),
-        BYTES_LIT("x-file-store"),
+        BYTES_LIT(DOUBTED_HEADER), BYTES_LIT("x-file-store"),
     };
     for (size_t i = 0; i < ARRAY_LEN(own); i++)
         if (bytes_ieq(name, own[i]))
@@ -108,6 +108,8 @@ static void add_validators(struct read_op *op, bool gzip)
     char etag[READ_ETAG_MAX], date[HTTP_DATE_BYTES + 1];
     if (op->stale)
         http_reply_header(r, STALE_HEADER, BYTES_LIT("true"));
+    if (op->nr.is_doubted && op->relayed)
+        http_reply_header(r, DOUBTED_HEADER, BYTES_LIT("true"));
     http_reply_own_header(r, BYTES_LIT("ETag"), read_etag(op, gzip, etag));
     if (op->nr.needle.last_modified_s != 0) {
         http_date_format(read_modified_s(op), date);

@@ -99,6 +99,12 @@ static int read_content(void *arg, uint64_t pos, size_t n, void *out)
     return 0;
 }
 
+static bool is_doubted(void *arg, const struct needle *n)
+{
+    (void)arg;
+    return n->sum_differs;
+}
+
 static void suspect(void *arg, uint64_t key)
 {
     ((struct replica *)arg)->suspect_key = key;
@@ -179,7 +185,7 @@ static void holders_free(struct holders *h)
 
 static int encode(struct holders *h, struct replica *r)
 {
-    struct encode_source source = {r->superblock, r->dat_bytes, each_live, read_dat, read_content, suspect, r};
+    struct encode_source source = {r->superblock, r->dat_bytes, each_live, read_dat, read_content, suspect, is_doubted, r};
     int rc;
 
     h->job.why[0] = '\0';

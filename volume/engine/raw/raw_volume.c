@@ -11,6 +11,7 @@
 #include "volume/engine/location/location_names.h"
 #include "volume/engine/raw/arrival_files.h"
 #include "volume/engine/raw/expanded_dat.h"
+#include "volume/engine/read/doubts.h"
 #include "volume/engine/read/gen_read.h"
 #include "volume/engine/replica/replica_view.h"
 #include "volume/engine/replica/version_table.h"
@@ -204,6 +205,11 @@ int raw_read_stored(struct raw_volume *r, uint64_t pos, size_t n, void *out)
     int rc = pos > end || n > end - pos ? DFS_ECORRUPT : prepare_read(d, 0);
 
     return rc != 0 ? rc : volume_gen_read(d->view.gen, out, n, pos);
+}
+
+bool raw_is_doubted(struct raw_volume *r, const struct needle *n)
+{
+    return doubts_has(r->info.id, n);
 }
 
 void raw_suspect(struct raw_volume *r, uint64_t key)

@@ -18,6 +18,7 @@
 #include "volume/engine/location/disk_location.h"
 #include "volume/engine/read/cached_read.h"
 #include "volume/engine/read/direct_buffer.h"
+#include "volume/engine/read/doubts.h"
 #include "volume/engine/read/gen_read.h"
 #include "volume/engine/replica/version_table.h"
 #include "volume/engine/store.h"
@@ -119,13 +120,24 @@ static int locate(struct needle_read *r, const struct volume_gen *g)
     return 0;
 }
 
-int needle_read_judge(const struct needle_read *r, const struct volume_gen *g, const struct needle *n, uint64_t now_s)
+int needle_read_judge(struct needle_read *r, const struct volume_gen *g, const struct needle *n, uint64_t now_s)
 {
+    int rc = 0;
+
     if (n->key != r->fid.key || n->body_bytes != r->value.size)
         return needle_read_corrupt(r, g, "a different record is at that offset");
-    if (!r->skip_cookie && !cookie_eq(n->cookie, r->fid.cookie))
-        return DFS_ECOOKIE;
-    return needle_expired(g->version, n, now_s) ? DFS_ENOTFOUND : 0;
+    if (!r->skip_cookie && !cookie_eq(n->cookie, r->fid.cookie)) {
+        rc = DFS_ECOOKIE;
+        r->is_doubted = doubts_cookie(r->fid.volume_id, g->version, n, r->fid.cookie);
+    } else if (needle_expired(g->version, n, now_s)) {
+        rc = DFS_ENOTFOUND;
+        r->is_doubted = doubts_expiry(r->fid.volume_id, n);
+    } else {
+        r->is_doubted = doubts_has(r->fid.volume_id, n);
+    }
+    if (r->is_doubted)
+        doubts_report(r->volume, n);
+    return rc;
 }
 
 /* ---- small records ---- */
@@ -505,6 +517,7 @@ int needle_read_start(struct needle_read *r)
     int rc;
 
     r->coded = false;
+    r->is_doubted = false;
     r->volume = store_find(r->store, r->fid.volume_id);
     if (r->volume == NULL)
         return DFS_ENOVOLUME;

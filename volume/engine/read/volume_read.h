@@ -23,8 +23,8 @@ enum needle_read_step {
 int needle_read_corrupt(const struct needle_read *r, const struct volume_gen *g, const char *what);
 /* The same for a failed file call. */
 int needle_read_failed(const struct needle_read *r, const struct volume_gen *g, int rc);
-/* What the needle says of itself: is it the one that was asked for, and alive? */
-int needle_read_judge(const struct needle_read *r, const struct volume_gen *g, const struct needle *n, uint64_t now_s);
+/* What the needle says of itself: is it the one that was asked for, and alive?  Sets r->is_doubted. */
+int needle_read_judge(struct needle_read *r, const struct volume_gen *g, const struct needle *n, uint64_t now_s);
 void needle_read_submit(struct needle_read *r, enum needle_read_step step);
 /* Like volume_gen_read_either().  With `cached` at a busy disk it first asks whether the pages are there, because even a
  * read that does not wait makes the kernel fetch them, out of turn. */

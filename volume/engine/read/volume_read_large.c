@@ -666,7 +666,7 @@ bool needle_read_open_cached(struct needle_read *r)
 {
     if (!may_decide_on_loop(r) || (r->is_partial && !has_cached_ends(r, r->gen)))
         return false;
-    if (needle_read_ends(r, r->gen, true, clock_wall_s()) != 0 || !take_cached_sums(r))
+    if (needle_read_ends(r, r->gen, true, clock_wall_s()) != 0 || r->is_doubted || !take_cached_sums(r))
         return false;
     write_cache_asked(&r->volume->shared->write_cache, r->volume->id, r->fid.key, r->record_bytes);
     return true;

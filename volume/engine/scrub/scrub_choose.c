@@ -3,13 +3,18 @@
  * A record's checksum covers only its data. The other fields are checked against the digest and the metadata sums that the local
  * writer has kept: among all candidates for the records of a bucket, the right combination adds up to those sums. A corrupt
  * field, local or from a peer, therefore cannot win. If no combination adds up, only a record that fails verification is
- * replaced, and only by a candidate that its remaining fields corroborate. */
+ * replaced, and only by a candidate that its remaining fields corroborate.
+ *
+ * A record's own field sum outranks the writer's sums, which know nothing of damage from before a vacuum or a copy.  If it differs,
+ * and is exactly the sum of another source's record, then that record is the original. */
 #include <stdlib.h>
 #include <string.h>
 
 #include "needle/crc.h"
 #include "needle/err.h"
+#include "needle/field_variant.h"
 #include "volume/engine/coded/content.h"
+#include "volume/engine/read/doubts.h"
 #include "volume/engine/read/gen_read.h"
 #include "volume/engine/scrub/scrub_run.h"
 
@@ -26,6 +31,8 @@ struct offer {
     scrub_use_fn *use;
     bool any;          /* some source has supplied a record that fits */
     uint16_t meta_sum; /* of the last such record */
+    struct needle needle; /* the same, without its texts */
+    bool is_contradicted; /* one of them differs from the doubted local record */
     uint8_t *record;   /* the chosen record */
 };
 
@@ -42,6 +49,8 @@ static bool fits(struct offer *o, struct bytes record, struct version_id *id)
         return false;
     *id = version_id_of(version, &n);
     o->meta_sum = meta_hash(version, &n);
+    o->needle = n;
+    o->needle.name = o->needle.mime = o->needle.pairs = BYTES_NONE;
     o->any = true;
     return true;
 }
@@ -83,6 +92,46 @@ static bool corroborates(const struct scrub_run *r, const struct inspection *own
            (id->time_ns != 0 && id->time_ns == own->id.time_ns) || !scrub_time_is_possible(r, own->id.time_ns);
 }
 
+/* Whether the local field sum is that of the record which was offered last, with these fields taken from the local one. */
+static bool has_sum_of_offer(const struct offer *o, unsigned local_fields)
+{
+    const struct inspection *own = &o->suspect.seen;
+    struct field_variant variant = field_variant_of(&o->needle);
+
+    if ((local_fields & LOCAL_TIME) != 0)
+        variant.append_at_ns = own->id.time_ns;
+    if ((local_fields & LOCAL_COOKIE) != 0)
+        variant.cookie = own->id.cookie;
+    return own->stored_sum != 0 && field_variant_sum(o->run->gen->version, &o->needle, variant) == own->stored_sum;
+}
+
+static bool may_have_own_time(const struct offer *o, const struct version_id *id)
+{
+    return !o->run->pass->same_times || id->time_ns < o->run->inherited_ns;
+}
+
+/* A short sum can match by chance, so the other fields must show that it is the same version. */
+static int note_original(void *arg, struct bytes record)
+{
+    struct offer *o = arg;
+    const struct inspection *own = &o->suspect.seen;
+    struct version_id id;
+
+    if (!fits(o, record, &id))
+        return DFS_ENOTFOUND;
+    bool same_time = id.time_ns == own->id.time_ns;
+    bool same_rest = id.cookie == own->id.cookie && o->meta_sum == own->meta_sum;
+
+    o->is_contradicted |= !same_rest || id.checksum != own->id.checksum || (!same_time && !may_have_own_time(o, &id));
+    if (id.checksum != own->id.checksum)
+        return DFS_ENOTFOUND;
+    if ((same_time || same_rest) && has_sum_of_offer(o, 0))
+        add_candidate(o, &id, 0, true);
+    else if (may_have_own_time(o, &id) && has_sum_of_offer(o, LOCAL_TIME))
+        add_candidate(o, &id, LOCAL_TIME, true);
+    return o->suspect.candidate_count > 0 ? 0 : DFS_ENOTFOUND;
+}
+
 static int note_offer(void *arg, struct bytes record)
 {
     struct offer *o = arg;
@@ -92,7 +141,7 @@ static int note_offer(void *arg, struct bytes record)
 
     if (!fits(o, record, &id))
         return DFS_ENOTFOUND;
-    if (!o->run->pass->same_times || id.time_ns < o->run->inherited_ns)
+    if (may_have_own_time(o, &id))
         add_candidate(o, &id, LOCAL_TIME, false);
     if (o->run->pass->same_times)
         add_candidate(o, &id, 0, false);
@@ -199,9 +248,25 @@ static int ask_catalog(struct offer *o)
     return r->pass->pace(r->pass->arg, STUB_BYTES);
 }
 
+int scrub_resolve_doubt(struct scrub_run *r, struct suspect *d)
+{
+    struct offer o = {.run = r, .suspect = *d, .use = note_original};
+    const struct inspection *own = &d->seen;
+
+    o.suspect.seen.state = RECORD_BAD_SUM;
+    int rc = ask_all(&o);
+
+    if (o.suspect.candidate_count > 0)
+        d->seen.state = RECORD_BAD_SUM;
+    else if (rc == 0 && !o.suspect.peer_unreachable && !o.is_contradicted)
+        doubts_confirm(r->volume->id,
+                       &(struct needle){.key = own->id.key, .stored_sum = own->stored_sum, .fields_crc = own->fields_crc});
+    return rc;
+}
+
 static int gather_candidates(struct scrub_run *r, struct suspect *d)
 {
-    struct offer o = {.run = r, .suspect = *d, .use = note_offer};
+    struct offer o = {.run = r, .suspect = *d, .use = d->seen.state == RECORD_BAD_SUM ? note_original : note_offer};
     int rc = scrub_is_stub(r, &d->seen.row) ? ask_catalog(&o) : ask_all(&o);
 
     *d = o.suspect;
@@ -235,7 +300,7 @@ static uint32_t candidates_to_try(const struct suspect *d)
     uint32_t last = d->candidate_count - 1u;
 
     for (uint32_t i = 0; d->seen.state != RECORD_INTACT && i < last; i++)
-        if (d->candidates[i].hash == d->candidates[last].hash)
+        if (d->candidates[i].hash == d->candidates[last].hash || d->seen.state == RECORD_BAD_SUM)
             return last;
     return d->candidate_count;
 }
@@ -350,6 +415,11 @@ static int take_offer(void *arg, struct bytes record)
 
     if (!fits(o, record, &id) || hash_with_local_fields(o, id, c->local_fields) != c->hash || o->meta_sum != c->meta_sum)
         return DFS_ENOTFOUND;
+    bool has_own_sum = has_sum_of_offer(o, c->local_fields);
+    bool has_peers_sum = o->needle.stored_sum != 0 && !o->needle.sum_differs;
+
+    if (o->suspect.seen.state == RECORD_BAD_SUM && !has_own_sum)
+        return DFS_ENOTFOUND;
     o->record = malloc(record.n);
     if (o->record == NULL)
         return DFS_ENOMEM;
@@ -358,6 +428,9 @@ static int take_offer(void *arg, struct bytes record)
         be32_put(o->record, own->cookie);
     if ((c->local_fields & LOCAL_TIME) != 0 && o->run->gen->version == NEEDLE_V3)
         be64_put(o->record + NEEDLE_HEADER_BYTES + own->size + NEEDLE_CHECKSUM_BYTES, own->time_ns);
+    /* Only fields that one of the two sums vouches for get a new one. */
+    if (has_own_sum || (has_peers_sum && may_have_own_time(o, &id) && c->local_fields != 0))
+        needle_renew_padding(o->run->gen->version, o->record, record.n);
     return 0;
 }
 

@@ -5,6 +5,7 @@
 #include "needle/crc.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"
+#include "volume/engine/read/doubts.h"
 #include "volume/engine/scrub/scrub_run.h"
 #include "volume/engine/store_space.h"
 
@@ -67,6 +68,9 @@ static int inspect_record(struct scrub_run *r, struct inspection *s, bool *lost)
         s->id = version_id_of(version, &n);
         s->data_bytes = n.data_bytes;
         s->meta_sum = meta_hash(version, &n);
+        s->is_doubted = doubts_has(r->volume->id, &n);
+        s->stored_sum = n.stored_sum;
+        s->fields_crc = n.fields_crc;
         s->state = n.body_bytes == 0 || skips_data || crc32c_matches(n.checksum, s->data_crc) ? RECORD_INTACT : RECORD_BAD_DATA;
         return 0;
     }

@@ -24,6 +24,7 @@ static const char *const state_words[] = {
     [RECORD_INTACT] = "has a changed cookie, name or time",     [RECORD_BAD_DATA] = "has a wrong checksum",
     [RECORD_BAD_FRAME] = "has a wrong header or wrong lengths", [RECORD_UNREADABLE] = "cannot be read",
     [RECORD_MISSING] = "extends past the end of the data",     [RECORD_BAD_STUB] = "has a corrupt stub",
+    [RECORD_BAD_SUM] = "has a changed cookie, name or time",
 };
 
 static __attribute__((format(printf, 4, 5))) void report(struct scrub_run *r, uint64_t key, bool repaired, const char *fmt, ...)
@@ -51,9 +52,20 @@ static bool dead_needs_repair(const struct scrub_run *r, const struct inspection
     return r->contiguous && (seen->state > RECORD_BAD_DATA || bad_time);
 }
 
-/* A pass reads the disk.  If a reader has found damage that is not there, it is in the page cache, where it would stay. */
-static void drop_damaged_pages(const struct scrub_run *r, const struct idx_row *row)
+static bool cached_is_intact(uint8_t version, struct bytes record, const struct inspection *on_disk)
 {
+    struct needle n;
+    struct bytes data;
+
+    if (!needle_scan_verifies(version, record, &on_disk->row) || needle_decode(version, record, &n, &data) != 0)
+        return false;
+    return n.cookie == on_disk->id.cookie && n.fields_crc == on_disk->fields_crc && n.stored_sum == on_disk->stored_sum;
+}
+
+/* A pass reads the disk.  If a reader has found damage that is not there, it is in the page cache, where it would stay. */
+static void drop_damaged_pages(const struct scrub_run *r, const struct inspection *seen)
+{
+    const struct idx_row *row = &seen->row;
     const struct volume_gen *g = r->gen;
     uint64_t pos = needle_offset_bytes(row->offset);
     size_t n = (size_t)scrub_record_bytes(r, row);
@@ -64,7 +76,7 @@ static void drop_damaged_pages(const struct scrub_run *r, const struct idx_row *
     void *record = n <= COMPARED_BYTES_MAX ? malloc(n) : NULL;
 
     if (record != NULL && volume_gen_read(g, record, n, pos) == 0)
-        is_intact = needle_scan_verifies(g->version, bytes_of(record, n), row);
+        is_intact = cached_is_intact(g->version, bytes_of(record, n), seen);
     free(record);
     if (is_intact)
         return;
@@ -77,6 +89,8 @@ static int read_entry(struct scrub_run *r, const struct idx_row *row, struct sus
     struct scrub_bucket *b = &r->buckets[digest_bucket_of(row->key)];
     int rc = scrub_inspect(r, row, &d->seen);
 
+    if (rc == 0 && d->live && d->seen.state == RECORD_INTACT && d->seen.is_doubted)
+        rc = scrub_resolve_doubt(r, d);
     if (rc != 0)
         return rc;
     if (d->live && d->seen.state != RECORD_INTACT) {
@@ -84,7 +98,7 @@ static int read_entry(struct scrub_run *r, const struct idx_row *row, struct sus
         return scrub_add_suspect(r, d);
     }
     if (d->live)
-        drop_damaged_pages(r, row);
+        drop_damaged_pages(r, &d->seen);
     if (d->seen.state == RECORD_INTACT && !idx_row_deletes(row))
         version_builder_add(r->versions, &(struct version_entry){needle_offset_bytes(row->offset), d->seen.id, d->seen.data_bytes});
     r->intact_count += d->seen.state == RECORD_INTACT;
@@ -245,22 +259,27 @@ static int update_meta_sums(struct volume *v, void *arg)
 {
     struct scrub_run *r = arg;
     struct meta_sums *l = &v->digest_state->kept.meta_sums;
-    bool closes = r->pass->part == NULL && l->gap_from < l->gap_to;
+    bool closes = r->pass->part == NULL && l->gap_from < l->gap_to, has_changed = closes;
+    struct scrub_part explained = {{0}};
 
     if (volume_gen_peek(v) != r->gen)
         return DFS_ESTALE;
-    for (uint32_t i = 0; i < r->suspect_count; i++)
-        *scrub_meta_sum_for(r, &r->suspects[i]) += r->suspects[i].candidates[r->suspects[i].chosen].meta_sum;
+    for (const struct suspect *d = r->suspects; d < r->suspects + r->suspect_count; d++) {
+        *scrub_meta_sum_for(r, d) += d->candidates[d->chosen].meta_sum;
+        if (d->seen.state == RECORD_BAD_SUM) /* if it arrived like that, the writer has summed the wrong metadata */
+            scrub_part_add(&explained, digest_bucket_of(d->seen.row.key));
+    }
     for (uint32_t i = 0; i < DIGEST_BUCKETS; i++) {
         const struct scrub_bucket *b = &r->buckets[i];
         uint16_t error = b->meta_accepted ? (uint16_t)(b->meta_sums - r->meta_sums.sums[i]) : 0;
 
         l->sums[i] += (uint16_t)(error + (closes ? b->gap_meta_sums : 0));
-        r->pass->meta_changed |= error != 0;
+        r->pass->meta_changed |= error != 0 && !scrub_part_has(&explained, i);
+        has_changed |= error != 0;
     }
     if (closes)
         l->gap_from = l->gap_to = 0;
-    if (closes || r->pass->meta_changed)
+    if (has_changed)
         atomic_store(&v->digest_state->unsaved, true);
     return 0;
 }
@@ -276,7 +295,7 @@ static int check_repairs_persist(struct volume *v, void *arg)
 static bool replaces_a_version(const struct scrub_run *r)
 {
     for (uint32_t i = 0; i < r->suspect_count; i++)
-        if (r->suspects[i].seen.state == RECORD_INTACT && suspect_is_repairable(&r->suspects[i]))
+        if (r->suspects[i].seen.state <= RECORD_BAD_SUM && suspect_is_repairable(&r->suspects[i]))
             return true;
     return false;
 }

@@ -19,6 +19,7 @@
 
 enum record_state {
     RECORD_INTACT, /* as far as the record alone shows */
+    RECORD_BAD_SUM, /* its field sum differs, and is that of another source's record; only of live records */
     RECORD_BAD_DATA,
     RECORD_BAD_FRAME, /* its header does not match its index entry, or its lengths contradict each other */
     RECORD_BAD_STUB,
@@ -36,6 +37,8 @@ struct inspection {
     uint32_t data_bytes;  /* of RECORD_INTACT */
     uint16_t meta_sum;
     bool header_agrees;
+    bool is_doubted;                 /* of RECORD_INTACT: read/doubts.h */
+    uint32_t stored_sum, fields_crc; /* as in struct needle, if it decodes */
 };
 
 /* A candidate replacement is a peer's record, possibly with these fields taken from the local one. */
@@ -149,6 +152,9 @@ bool scrub_time_is_possible(const struct scrub_run *r, uint64_t time_ns);
 int scrub_add_suspect(struct scrub_run *r, const struct suspect *d);
 
 /* ---- scrub_choose.c ---- */
+/* Queries the peers about a live record that is doubted.  It becomes RECORD_BAD_SUM if one of them proves that, and is confirmed if
+ * they all respond and none differs.  Fails only if the pass is cancelled. */
+int scrub_resolve_doubt(struct scrub_run *r, struct suspect *d);
 /* Queries the peers, and chooses a candidate for each live suspect. */
 int scrub_choose(struct scrub_run *r);
 /* Fetches the chosen record or stub; the caller frees it. DFS_ENOTFOUND: no source has it any more. */

@@ -18,6 +18,7 @@
 #include "net/sys/log.h"
 #include "volume/engine/coded/convert_digest.h"
 #include "volume/engine/coded/stub_table.h"
+#include "volume/engine/read/doubts.h"
 #include "volume/engine/read/gen_read.h"
 #include "volume/engine/replica/digest_state.h"
 #include "volume/engine/replica/version_table.h"
@@ -356,6 +357,10 @@ bool vacuum_let_expire(struct vacuum *r, const struct needle *n)
 {
     struct version_id id = version_id_of(r->gen->version, n);
 
+    if (doubts_has(r->volume->id, n)) { /* its time or its TTL may be wrong */
+        doubts_report(r->volume, n);
+        return false;
+    }
     if (!needle_expired(r->gen->version, n, cluster_clock_expiry_s()) || !let_go(r, id.time_ns))
         return false;
     r->expired[digest_bucket_of(id.key)] += version_hash(&id, r->inherited_ns);

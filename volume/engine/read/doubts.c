@@ -1,0 +1,94 @@
+/* Decides which records are doubted, and keeps a set-associative table of fingerprints of those that need no further look. */
+#include "volume/engine/read/doubts.h"
+
+#include <inttypes.h>
+#include <stdatomic.h>
+
+#include "needle/field_variant.h"
+#include "net/sys/clock.h"
+#include "net/sys/log.h"
+#include "net/sys/rand.h"
+#include "volume/engine/volume.h"
+
+/* The 512 KB are touched only by a server that meets such records. */
+#define SETS             8192u
+#define WAYS             8u
+/* While a peer is offline the scrub cannot decide, and each read would otherwise start another pass. */
+#define REPORT_PERIOD_MS 10000u
+#define LOG_INTERVAL_MS  1000u
+
+static _Atomic uint64_t table[SETS][WAYS];
+static atomic_uint evictions;
+
+static uint64_t fingerprint_of(uint32_t volume_id, const struct needle *n)
+{
+    uint64_t record = rand_mix64(rand_mix64(volume_id) ^ n->key);
+
+    return rand_mix64(record ^ ((uint64_t)n->fields_crc << 32 | n->stored_sum));
+}
+
+static bool table_has(uint64_t fingerprint)
+{
+    for (size_t way = 0; way < WAYS; way++)
+        if (atomic_load_explicit(&table[fingerprint % SETS][way], memory_order_relaxed) == fingerprint)
+            return true;
+    return false;
+}
+
+/* Returns false if it is there already. */
+static bool table_add(uint64_t fingerprint)
+{
+    _Atomic uint64_t *set = table[fingerprint % SETS];
+    size_t way = 0;
+
+    if (table_has(fingerprint))
+        return false;
+    while (way < WAYS && atomic_load_explicit(&set[way], memory_order_relaxed) != 0)
+        way++;
+    if (way == WAYS)
+        way = atomic_fetch_add_explicit(&evictions, 1, memory_order_relaxed) % WAYS;
+    atomic_store_explicit(&set[way], fingerprint, memory_order_relaxed);
+    return true;
+}
+
+bool doubts_has(uint32_t volume_id, const struct needle *n)
+{
+    return n->sum_differs && !table_has(fingerprint_of(volume_id, n));
+}
+
+/* A record with the padding f1 has no room for a sum.  There, a flipped bit shows in the cookie itself. */
+bool doubts_cookie(uint32_t volume_id, uint8_t version, const struct needle *n, uint32_t cookie)
+{
+    if (n->surely_file)
+        return __builtin_popcount(n->cookie ^ cookie) == 1;
+    struct field_variant meant = {cookie, n->flags, n->append_at_ns};
+
+    return doubts_has(volume_id, n) && field_variant_sum(version, n, meant) == n->stored_sum;
+}
+
+/* A zeroed block that begins inside the time takes the sum with it. */
+bool doubts_expiry(uint32_t volume_id, const struct needle *n)
+{
+    bool ends_in_zeros = n->stored_sum == 0 && n->append_at_ns != 0 && (uint32_t)n->append_at_ns == 0;
+
+    return ends_in_zeros || doubts_has(volume_id, n);
+}
+
+void doubts_report(struct volume *v, const struct needle *n)
+{
+    static struct log_gate gate;
+    uint64_t suppressed;
+
+    if (!table_add(fingerprint_of(v->id, n) ^ rand_mix64(clock_mono_ms() / REPORT_PERIOD_MS)))
+        return;
+    volume_suspect(v, n->key);
+    if (log_every(&gate, LOG_INTERVAL_MS, &suppressed))
+        log_warning("the header or metadata of record %" PRIu32 ",%" PRIx64 " in '%s.dat' may have changed, so the scrub will "
+                    "examine it (%" PRIu64 " more not shown)",
+                    v->id, n->key, v->base, suppressed);
+}
+
+void doubts_confirm(uint32_t volume_id, const struct needle *n)
+{
+    (void)table_add(fingerprint_of(volume_id, n));
+}
