@@ -1074,6 +1074,8 @@ const struct option option_table[] = {
      "With -since and an fs:// directory, also put earlier versions in place of files that exist.", NULL},
     {"prefix", NULL, IN(UNDO) | IN(PURGE) | IN(RESTORE), OPTION_BOOL, TOOL(is_prefix), 0, 0, 0, NULL, "false", NULL,
      "Act on all S3 objects whose keys begin with the KEY of s3://BUCKET/KEY.", NULL},
+    {"newest", NULL, IN(RESTORE), OPTION_BOOL, TOOL(takes_newest), 0, 0, 0, NULL, "false", NULL,
+     "Use the newest state of a bucket or subvolume of which the backup lacks data, instead of its last whole state.", NULL},
     {"all", NULL, IN(PURGE), OPTION_BOOL, TOOL(purge_all), 0, 0, 0, NULL, "false", NULL, "Act on all volumes and disks.", NULL},
     {"dryRun", "dry,dry-run", IN_DRY_RUN, OPTION_BOOL, TOOL(dry_run), 0, 0, 0, NULL, "false", NULL,
      "Print what would be done, and change nothing.", NULL},

@@ -67,6 +67,7 @@ struct tool_options {
     bool names_collection;   /* -collection is given, which may name the default collection "" */
     const char *node, *garbage_threshold; /* scrub, volume ls; vacuum */
     bool is_prefix;          /* undo, purge: of S3 keys */
+    bool takes_newest;       /* restore: also of a tenant that is damaged in the newest state */
     bool use_public_url;
     bool fsync, overwrite, allow_stale;
     uint32_t timeout_ms;

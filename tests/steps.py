@@ -85,7 +85,8 @@ ALSO_ROTATIONAL = {'nemesis/test_replicas': 'nemesis', 'nemesis/test_s3': 'with_
 # file systems with keys and TLS, and disks with three replicas.
 SLOW_CASES = {'nemesis/test_fs': 'with_keys_and_tls', 'nemesis/test_disks': 'nemesis 002', 'fs/test_commands': 'the_limit_is_255',
               'disks/test_undo': 'killed_', 'masters/test_bootstrap': 'killed_at_each_flush',
-              'masters/test_wrong_clocks': 'a_majority_boots_wrong', 's3/test_backup': 'the_list_of_buckets'}
+              'masters/test_wrong_clocks': 'a_majority_boots_wrong', 's3/test_backup': 'the_list_of_buckets',
+              'mirror/test_offline_tenant': 'ten_minutes'}
 TIDY_PARTS = 16
 FEWER_CRASHES = {'DFS_CRASH_RUNS': '30'}  # under a sanitizer it is the program that is watched, not the crash points
 

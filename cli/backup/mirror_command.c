@@ -62,7 +62,7 @@ static int on_begin(void *arg, struct console *c, const char *id, struct bytes p
     return pin_set_begin(&m->pins, &saved, masters_have_journals);
 }
 
-static bool on_needs(void *arg, const char *collection)
+static enum journal_need on_needs(void *arg, const char *collection)
 {
     return pin_set_needs(&((struct mirror_command *)arg)->pins, collection);
 }

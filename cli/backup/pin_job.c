@@ -134,7 +134,9 @@ static const struct journal_pin *find_stray(const struct pin_job *j)
     for (const struct journal_pin *pin = pins->v; pin < pins->v + pins->count; pin++) {
         bool is_wanted = j->task == PIN_TASK_PIN && strcmp(pin->name, j->wanted) == 0;
 
-        if (backup_pin_belongs_to(pin, j->jobs->backup_id) && strcmp(pin->name, j->kept) != 0 && !is_wanted)
+        if (!backup_pin_belongs_to(pin, j->jobs->backup_id) || is_wanted || strcmp(pin->name, j->kept) == 0)
+            continue;
+        if (journal_pins_find(&j->saved, pin->name) == NULL)
             return pin;
     }
     return NULL;

@@ -20,6 +20,7 @@ struct pin_job {
     char kept[JOURNAL_NAME_MAX];   /* "" for none */
     char wanted[JOURNAL_NAME_MAX]; /* becomes `kept` if that pin is used again */
     bool may_reuse;
+    struct journal_pins saved; /* borrowed; the pins that the saved state names, which are never dropped */
 
     /* After the task, which is then PIN_TASK_NONE.  The caller releases the read, and may take its root. */
     int rc; /* DFS_ENOTFOUND: the journal is gone */

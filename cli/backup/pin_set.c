@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "cli/backup/earlier_states.h"
 #include "cli/backup/pin_check.h"
 #include "cli/backup/pin_compare.h"
 #include "cli/backup/point_holds.h"
@@ -26,7 +27,7 @@ struct pinned_journal {
     bool is_pinned, is_gone;
     bool has_previous_pin; /* as far as is known */
     bool is_new_chosen, is_checked;
-    bool loses_files; /* by its check in this run, which a backup without points never omits */
+    bool keeps_previous; /* by its check in this run, the new state lacks data that the previous one has */
     struct journal_holds holds;
     uint64_t version;
 };
@@ -145,6 +146,8 @@ static void prepare_job(struct pin_set *s, uint32_t index, const struct journal_
     struct pin_job *j = &s->jobs[index];
 
     j->reg = *reg;
+    if (previous != NULL)
+        j->saved = previous->pins;
     snprintf(j->wanted, sizeof j->wanted, BACKUP_PIN_PREFIX "%s:%08" PRIx32 "%s", s->id, run, s->suffix);
     for (uint32_t i = 0; previous != NULL && i < previous->pins.count; i++) {
         if (!backup_pin_belongs_to(&previous->pins.v[i], s->id))
@@ -217,13 +220,17 @@ int pin_set_begin(struct pin_set *s, struct saved_journals *previous, bool maste
     return pin_all(s);
 }
 
-bool pin_set_needs(const struct pin_set *s, const char *collection)
+enum journal_need pin_set_needs(const struct pin_set *s, const char *collection)
 {
+    if (s->count == 0)
+        return NEED_NOTHING;
+    if (strcmp(collection, s->collections.log) == 0 || strcmp(collection, s->collections.data) == 0)
+        return NEED_METADATA;
     for (const struct pin_job *j = s->jobs; j < s->jobs + s->count; j++)
         if (journal_kind_is_map(j->reg.kind) &&
             collection_has_base(collection, JOURNAL_CONTENT_COLLECTION(s->collections, j->reg.kind)))
-            return true;
-    return s->count > 0 && (strcmp(collection, s->collections.log) == 0 || collection_has_base(collection, s->collections.data));
+            return NEED_CONTENT;
+    return collection_has_base(collection, s->collections.data) ? NEED_CONTENT : NEED_NOTHING;
 }
 
 /* ---- after the volumes are copied ---- */
@@ -310,6 +317,58 @@ static bool would_lose_files(struct pin_set *s, uint32_t index, const struct pin
     return true;
 }
 
+/* The first partition of S3 lists the buckets of the others. */
+static bool lists_other_partitions(const struct pin_set *s, const struct journal_register *reg)
+{
+    for (const struct pin_job *j = s->jobs; j < s->jobs + s->count; j++)
+        if (is_pinned_last(reg) && j->reg.kind == reg->kind && j->reg.id != reg->id)
+            return true;
+    return false;
+}
+
+/* A backup without points has no later run to wait for, so a partition advances for the sake of its other tenants. */
+static bool advances_with_earlier_states(struct pin_set *s, uint32_t index, const struct pin_terms *terms)
+{
+    const struct pin_job *j = &s->jobs[index];
+
+    return earlier_states_advance(&(struct state_choice){.admin = &s->admin,
+                                                         .console = s->console,
+                                                         .lookup = terms->lookup,
+                                                         .backup_id = s->id,
+                                                         .previous = saved_journals_find(&s->previous, j->reg.id),
+                                                         .next = &s->journals[index].root,
+                                                         .pin = j->wanted,
+                                                         .must_advance = lists_other_partitions(s, &j->reg)});
+}
+
+/* The needles that it lacks are probably in a volume that is only offline, so they do not count as lost. */
+static void await_volumes(struct pin_set *s, uint32_t index, const struct pin_terms *terms, uint32_t lost)
+{
+    struct pinned_journal *p = &s->journals[index];
+    bool may_advance = !has_points(s) && journal_kind_is_map(p->root.kind) && lost != LOST_STATE;
+
+    p->keeps_previous = true;
+    if (may_advance)
+        p->keeps_previous = !advances_with_earlier_states(s, index, terms);
+    else
+        complain(s, &s->jobs[index], s->admin.error);
+}
+
+/* Earlier states stay for as long as their tenants are damaged, also after the volume has been written off. */
+static void note_loss(struct pin_set *s, uint32_t index, const struct pin_terms *terms, struct damaged_contents *damaged)
+{
+    struct pinned_journal *p = &s->journals[index];
+    const struct journal_root *previous = saved_journals_find(&s->previous, p->root.id);
+
+    report_loss(s, index, s->admin.error);
+    if (journal_holds_lost(&p->holds) == LOST_STATE)
+        return;
+    if (previous != NULL && earlier_states_exist(previous))
+        p->keeps_previous = !advances_with_earlier_states(s, index, terms);
+    else
+        p->keeps_previous = would_lose_files(s, index, terms, damaged);
+}
+
 static void check_journal(struct pin_set *s, uint32_t index, const struct pin_terms *terms)
 {
     struct pinned_journal *p = &s->journals[index];
@@ -319,11 +378,14 @@ static void check_journal(struct pin_set *s, uint32_t index, const struct pin_te
         return;
     uint32_t lost = pin_check(&s->admin, &p->root, s->jobs[index].wanted, terms->lookup, &s->cache.journals[index],
                               has_points(s) ? NULL : &damaged);
-    journal_holds_add(&p->holds, (struct point_hold){.journal_id = p->root.id, .point = terms->next_point, .lost = lost});
     p->is_checked = true;
-    if (lost != 0)
-        report_loss(s, index, s->admin.error);
-    p->loses_files = lost != LOST_STATE && would_lose_files(s, index, terms, &damaged);
+    if (terms->awaits_volumes && lost > journal_holds_lost(&p->holds)) {
+        await_volumes(s, index, terms, lost);
+    } else {
+        journal_holds_add(&p->holds, (struct point_hold){.journal_id = p->root.id, .point = terms->next_point, .lost = lost});
+        if (lost != 0)
+            note_loss(s, index, terms, &damaged);
+    }
     free(damaged.v);
 }
 
@@ -357,7 +419,7 @@ static void check_in_turn(struct pin_set *s, const struct pin_terms *terms, uint
 static bool has_trouble(const struct pin_set *s)
 {
     for (const struct pinned_journal *p = s->journals; p < s->journals + s->count; p++)
-        if (!p->is_gone && (!p->is_pinned || journal_holds_lost(&p->holds) != 0))
+        if (!p->is_gone && (!p->is_pinned || p->keeps_previous || journal_holds_lost(&p->holds) != 0))
             return true;
     return false;
 }
@@ -429,7 +491,7 @@ static void check_journals(struct pin_set *s, const struct pin_terms *terms)
             check_journal(s, i, terms);
     if (clock_mono_ms() >= s->next_recheck_ms)
         recheck_damaged(s, terms);
-    if (s->next_check_ms == 0 || (terms->has_gone_volume && !has_trouble(s)))
+    if (s->next_check_ms == 0 || terms->awaits_volumes || (terms->has_gone_volume && !has_trouble(s)))
         check_in_turn(s, terms, UINT64_MAX);
     else if (clock_mono_ms() >= s->next_check_ms)
         check_in_turn(s, terms, CHECK_MS);
@@ -454,13 +516,13 @@ static int choose_state(struct pin_set *s, uint32_t index, const struct pin_term
     struct pinned_journal *p = &s->journals[index];
     struct journal_root *previous = saved_journals_find(&s->previous, s->jobs[index].reg.id);
     bool is_previous_whole = previous == NULL || previous->is_removed || p->has_previous_pin;
-    bool prefers_previous =
-        terms->holds_back || p->loses_files || (previous != NULL && journal_holds_lost(&p->holds) == LOST_STATE);
+    bool waits = terms->holds_back || p->keeps_previous;
+    bool prefers_previous = waits || (previous != NULL && journal_holds_lost(&p->holds) == LOST_STATE);
 
     if (p->is_gone)
         return 0;
     p->is_new_chosen = p->is_pinned && (!prefers_previous || (!is_previous_whole && has_points(s)));
-    if (!is_previous_whole && (!p->is_pinned || terms->holds_back) && !terms->is_overdue)
+    if (!is_previous_whole && (!p->is_pinned || waits) && !terms->is_overdue)
         return console_error(s->console, "%s has lost the pin of the newest recovery point, so there is no new point",
                              journal_label(s->jobs[index].reg.name, s->jobs[index].reg.id).text);
     struct journal_root *chosen = p->is_new_chosen ? &p->root : previous;
@@ -499,6 +561,8 @@ int pin_set_save(struct pin_set *s, const struct pin_terms *terms, struct pin_re
         if (choose_state(s, i, terms, &out->holds) != 0)
             return 1;
     }
+    if (terms->awaits_volumes) /* the first run after the wait must find what is lost */
+        s->next_check_ms = 0;
     if (terms->holds_back)
         console_error(s->console, "virtual disks, S3 buckets and file systems keep their state of the last recovery point");
     if (backup_report_orphans(&s->next) != 0)
@@ -526,7 +590,10 @@ static void plan_unpin(struct pin_set *s, uint32_t index, bool has_new_point)
     bool has_other_pin = j->reg.name[0] != '\0'; /* a removed journal has got no new pin */
 
     if (has_new_point && p->is_new_chosen) {
-        CHECK(saved_journals_find(&s->next, j->reg.id) != NULL);
+        const struct journal_root *saved = saved_journals_find(&s->next, j->reg.id);
+
+        CHECK(saved != NULL);
+        j->saved = saved->pins;
         has_other_pin = p->has_previous_pin;
         memcpy(j->kept, j->wanted, sizeof j->kept);
     }

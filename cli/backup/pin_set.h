@@ -40,8 +40,8 @@ struct pin_set {
 
 /* Begins a run, and takes the saved journals of the newest point.  Returns 0 if a point may follow. */
 int pin_set_begin(struct pin_set *s, struct saved_journals *previous, bool masters_have_journals);
-/* Whether the journals need the volumes of this collection. */
-bool pin_set_needs(const struct pin_set *s, const char *collection);
+/* What the journals keep in the volumes of this collection. */
+enum journal_need pin_set_needs(const struct pin_set *s, const char *collection);
 /* After the volumes are copied.  Returns 0 if a point may follow. */
 int pin_set_save(struct pin_set *s, const struct pin_terms *terms, struct pin_result *out);
 /* Prints what that has saved. */

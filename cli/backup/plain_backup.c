@@ -63,7 +63,7 @@ static bool on_begin(void *arg, struct console *c, const char *dir, const char *
     return write_empty_file(b) == 0;
 }
 
-static bool on_needs(void *arg, const char *collection)
+static enum journal_need on_needs(void *arg, const char *collection)
 {
     const struct plain_backup *b = arg;
 
@@ -71,9 +71,9 @@ static bool on_needs(void *arg, const char *collection)
 }
 
 /* A journal without any whole state must not stop the others, and there is no later run to wait for. */
-static int save(struct plain_backup *b, struct backup_lookup *lookup)
+static int save(struct plain_backup *b, bool awaits_volumes, struct backup_lookup *lookup)
 {
-    const struct pin_terms terms = {.is_overdue = true, .lookup = lookup};
+    const struct pin_terms terms = {.awaits_volumes = awaits_volumes, .is_overdue = true, .lookup = lookup};
     struct pin_result result;
     int status = pin_set_save(&b->pins, &terms, &result);
 
@@ -89,13 +89,13 @@ static int save(struct plain_backup *b, struct backup_lookup *lookup)
     return status;
 }
 
-static void on_end(void *arg, bool is_copied, struct backup_lookup *lookup)
+static void on_end(void *arg, enum journal_need lacking, struct backup_lookup *lookup)
 {
     struct plain_backup *b = arg;
     bool is_saved = false;
 
-    if (is_copied)
-        is_saved = save(b, lookup) == 0;
+    if (lacking != NEED_METADATA)
+        is_saved = save(b, lacking == NEED_CONTENT, lookup) == 0;
     if (is_saved)
         pin_set_describe(&b->pins);
     else

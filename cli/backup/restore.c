@@ -6,6 +6,7 @@
 
 #include "cli/admin/saved_policies.h"
 #include "cli/admin/tool_run.h"
+#include "cli/backup/earlier_states.h"
 #include "cli/journal/journal_tool.h"
 #include "cli/journal/new_roots.h"
 #include "cli/undo/since.h"
@@ -85,7 +86,7 @@ static bool is_obsolete(struct bytes start)
 }
 
 /* What the cluster had lost may still be in the backup, so only the backup can tell whether the journal is whole. */
-static void note_damage(struct journal_restore *r, const struct journal_root *root)
+static void note_damage(struct journal_restore *r, const struct journal_root *root, bool has_earlier_states)
 {
     struct journal_label label = journal_label(root->name, root->id);
 
@@ -97,7 +98,12 @@ static void note_damage(struct journal_restore *r, const struct journal_root *ro
     if (!r->source->may_lack_needles)
         return;
     int rc = r->check(r->source, root);
-    if (rc == DFS_ENOTFOUND)
+    if (rc == DFS_ENOTFOUND && has_earlier_states)
+        restore_note_loss(r->source, root->name,
+                          "%s is damaged, because the backup lacks the newest data of some tenants. Once the new cluster runs, "
+                          "`dfs restore BACKUP ADDRESS -overwrite` restores each of them as it was when it was last whole",
+                          label.text);
+    else if (rc == DFS_ENOTFOUND)
         restore_note_loss(r->source, root->name, "%s is damaged, because the backup lacks some of its data", label.text);
     else if (rc != 0)
         restore_note_loss(r->source, root->name, "%s cannot be read from the backup: %s", label.text, dfs_err_text(rc));
@@ -108,11 +114,12 @@ static int register_root(struct journal_restore *r, struct journal_root *root)
     const struct needle_access access = {r, probe_backup, add_needle};
     struct fsm_journals *registers = &r->state.journals;
     struct fsm_journal journal = {0};
+    bool has_earlier_states = earlier_states_exist(root);
     int rc = new_root_restore(&r->saved, root, &access);
 
     root->epoch = journal_next_generation(root->epoch);
     if (rc == 0 && !root->is_removed)
-        note_damage(r, root);
+        note_damage(r, root, has_earlier_states);
     if (rc == 0)
         rc = new_root_store(root, true, &access, &journal.reg);
     journal.reg.limit = root->limit;

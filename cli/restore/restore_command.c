@@ -6,6 +6,7 @@
 
 #include "cli/admin/tool_run.h"
 #include "cli/restore/kinds.h"
+#include "cli/restore/whole_state.h"
 #include "cli/undo/since.h"
 #include "needle/check.h"
 #include "needle/err.h"
@@ -31,8 +32,8 @@ static bool has_write_options(const struct tool_options *o)
 
 bool restore_is_partial(const struct config *c, int argc)
 {
-    return argc > 1 || c->tool.lists_backup || c->tool.list_depth != 0 || c->tool.is_prefix || has_write_options(&c->tool) ||
-           config_origin(c, "master", IN(RESTORE))->value != NULL;
+    return argc > 1 || c->tool.lists_backup || c->tool.list_depth != 0 || c->tool.is_prefix || c->tool.takes_newest ||
+           has_write_options(&c->tool) || config_origin(c, "master", IN(RESTORE))->value != NULL;
 }
 
 bool restore_calls_cluster(const struct config *c, int argc)
@@ -105,7 +106,9 @@ static void print_summary(const struct restore_run *run, const struct restore_ki
         return;
     printf("%s %s (%s)", run->options->dry_run ? "would restore" : "restored",
            phrase_count(run->restored, kind->one, kind->many).text, phrase_bytes(run->bytes).text);
-    if (times.point_s != 0)
+    if (run->earlier_s != 0)
+        printf(" from the backup of %s", phrase_time(run->earlier_s).text);
+    else if (times.point_s != 0)
         printf(" from the %srecovery point of %s", times.complete_s != times.point_s ? "incomplete " : "",
                phrase_time(times.point_s).text);
     else if (times.complete_s != 0)
@@ -131,6 +134,8 @@ static void print_summary_as_json(const struct restore_run *run)
     uint64_t time_s = times.point_s != 0 ? times.point_s : times.complete_s;
     struct jsonw w;
 
+    if (run->earlier_s != 0)
+        time_s = run->earlier_s;
     jsonw_init(&w, false);
     jsonw_object(&w);
     jsonw_put_str(&w, "address", run->address);
@@ -176,6 +181,28 @@ static int run_address(const struct restore_run *shared, const struct restore_ki
     return run.kept + run.failed != 0 ? 1 : 0;
 }
 
+/* The saved root names the checkpoint of the earlier state meanwhile. */
+static int run_in_whole_state(const struct restore_run *shared, const char *address)
+{
+    struct restore_run run = *shared;
+    struct whole_state earlier = {0};
+
+    if (!run.options->takes_newest)
+        earlier = whole_state_find(run.reader, run.journals, address);
+    if (earlier.root == NULL)
+        return run_address(&run, kind_of(address), address);
+    const struct journal_needle newest = earlier.root->manifest;
+
+    run.earlier_s = earlier.pin->created_s;
+    tool_complain(RESTORE_TOOL, "the backup lacks some of the newest data of '%.200s', so its state of %s is used; see -newest",
+                  address, phrase_time(run.earlier_s).text);
+    earlier.root->manifest = earlier.pin->manifest;
+    int status = run_address(&run, kind_of(address), address);
+
+    earlier.root->manifest = newest;
+    return status;
+}
+
 /* Blobs do not need the journals, so they can be restored even if those are corrupt. */
 static bool needs_journals(int argc, char **argv)
 {
@@ -200,7 +227,7 @@ static int run_all(const struct tool_options *o, struct backup_reader *reader, i
     for (size_t i = 0; argc == 1 && i < ARRAY_LEN(kinds); i++)
         status |= run_address(&shared, kinds[i], NULL);
     for (int i = 1; i < argc; i++)
-        status |= run_address(&shared, kind_of(argv[i]), argv[i]);
+        status |= run_in_whole_state(&shared, argv[i]);
     saved_journals_release(&journals);
     return status;
 }

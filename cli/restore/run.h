@@ -19,6 +19,7 @@ struct restore_run {
     struct backup_reader *reader;
     const struct saved_journals *journals;
     const char *address;
+    uint64_t earlier_s; /* the Unix time of the earlier state that is used for it, or 0 */
     /* A clone reads from the cluster, has its target to itself, and stops at its first error, which is not printed. */
     bool is_clone;
     int (*before_call)(struct worker *w); /* may be NULL; an error prevents a call to the file system */

@@ -189,7 +189,7 @@ DIRECTORY_MAY_INCLUDE = {
     'cli/journal': {'cli/admin', 'cli/backup/backup_pins.h', 'cli/backup/saved.h', 'cli/undo/since.h'},
     'cli/nbd': {'cli/admin', 'cli/journal/journal_admin.h', 'cli/backup/saved.h', 'cli/undo/since.h', 'cli/undo/undo_json.h'},
     'cli/restore': {'cli/admin', 'cli/fs', 'cli/journal', 'cli/backup/pin_check.h', 'cli/backup/saved.h', 'cli/nbd', 'cli/s3',
-                    'cli/undo/since.h'},
+                    'cli/backup/backup_pins.h', 'cli/backup/earlier_states.h', 'cli/undo/since.h'},
     'cli/s3': {'cli/admin', 'cli/files/stream.h', 'cli/journal', 'cli/undo'},
     'cli/undo': {'cli/admin'},
 }

@@ -20,7 +20,8 @@
 struct backup {
     const struct file_tool_options *options;
     const struct backup_hooks *hooks;
-    bool has_journals, lacks_journal_volume;
+    bool has_journals;
+    enum journal_need lacking; /* the most that the journals need of an outdated volume */
     struct console console;
     struct backup_dir backup_dir;
     struct catalog catalog;
@@ -32,9 +33,15 @@ static const struct backup_volume *find(const struct backup_volume *like, const 
     return count > 0 ? bsearch(like, volumes, count, sizeof *volumes, backup_volume_compare) : NULL;
 }
 
-static void note_outdated(struct backup *b, const struct backup_volume *v)
+static enum journal_need need_of(const struct backup *b, const struct backup_volume *v)
 {
-    b->lacks_journal_volume |= b->has_journals && b->hooks->needs(b->hooks->arg, v->collection);
+    return b->has_journals ? b->hooks->needs(b->hooks->arg, v->collection) : NEED_NOTHING;
+}
+
+static void note_lacking(struct backup *b, enum journal_need need)
+{
+    if (need > b->lacking)
+        b->lacking = need;
 }
 
 /* Estimates the work, for the progress bar. */
@@ -73,7 +80,7 @@ static int try_replicas(struct backup *b, struct replica_copy *m, char asked[ADD
  * Without replica sets, only findings that are newer than its disappearance distinguish it from a lost one. */
 static bool was_deleted_during_run(struct backup *b, const struct backup_volume *listed)
 {
-    if (b->has_journals && b->hooks->needs(b->hooks->arg, listed->collection))
+    if (need_of(b, listed) != NEED_NOTHING)
         return false;
     b->catalog.rechecked = false;
     catalog_recheck_loss(&b->catalog);
@@ -116,7 +123,7 @@ static void back_up_volume(struct backup *b, const struct backup_volume *listed)
     if (rc != 0) {
         console_error(&b->console, "volume %u is not up to date: %s: %s", listed->id, rc == DFS_ENOSPC ? b->backup_dir.dir : asked,
                       m.why[0] != '\0' ? m.why : dfs_err_text(rc));
-        note_outdated(b, listed);
+        note_lacking(b, need_of(b, listed));
         return;
     }
     if (m.volume.corrupt != 0)
@@ -144,7 +151,7 @@ static void judge_unlisted(struct backup *b, struct backup_volume *n)
         catalog_recheck_loss(&b->catalog);
     if (b->catalog.has_loss || catalog_look_up(&b->catalog, n->id) != DFS_ENOTFOUND) {
         console_error(&b->console, "volume %u is not up to date: no server serves it; see `dfs status`", n->id);
-        note_outdated(b, n);
+        note_lacking(b, need_of(b, n));
     } else {
         n->state = VOLUME_GONE;
     }
@@ -182,6 +189,13 @@ static void prune_all(struct backup *b)
         console_error(&b->console, "cannot remove files in '%s': %s", s->dir, dfs_err_text(rc));
 }
 
+static int write_info(struct backup *b)
+{
+    int rc = backup_dir_write_info(&b->backup_dir);
+
+    return rc == 0 ? 0 : console_error(&b->console, "cannot write in '%s': %s", b->backup_dir.dir, dfs_err_text(rc));
+}
+
 static void save_journals(struct backup *b)
 {
     const struct catalog *k = &b->catalog;
@@ -190,21 +204,19 @@ static void save_journals(struct backup *b)
     int rc = backup_dir_add_missing(s, k->volumes, k->count);
 
     for (size_t i = 0; i < s->count && rc == 0; i++) /* the list has the lengths from before the run */
-        if (b->hooks->needs(b->hooks->arg, s->volumes[i].collection))
+        if (need_of(b, &s->volumes[i]) != NEED_NOTHING)
             rc = backup_dir_recover(s, &s->volumes[i]);
     if (rc != 0)
         console_error(&b->console, "cannot read the volumes in '%s': %s", s->dir, dfs_err_text(rc));
     console_clear(&b->console);
-    bool is_copied = rc == 0 && !b->lacks_journal_volume && k->unavailable == 0 && !k->has_loss && !k->starting;
-    b->hooks->end(b->hooks->arg, is_copied, &lookup);
+    if (k->unavailable > 0 || k->has_loss)
+        note_lacking(b, NEED_CONTENT);
+    if (b->lacking != NEED_NOTHING) /* a restore then looks for damage, also if this run is killed */
+        s->info.failed_run = 1;
+    if (rc != 0 || k->has_other_loss || k->starting || (b->lacking != NEED_NOTHING && write_info(b) != 0))
+        note_lacking(b, NEED_METADATA);
+    b->hooks->end(b->hooks->arg, b->lacking, &lookup);
     backup_lookup_release(&lookup);
-}
-
-static int write_info(struct backup *b)
-{
-    int rc = backup_dir_write_info(&b->backup_dir);
-
-    return rc == 0 ? 0 : console_error(&b->console, "cannot write in '%s': %s", b->backup_dir.dir, dfs_err_text(rc));
 }
 
 /* Runs before any volume is copied, so that the ids in dfs.backup cover everything in the directory. */
@@ -227,6 +239,7 @@ static void back_up_all(struct backup *b, uint64_t began_s)
         console_error(c, "%s no up-to-date replica online", phrase_count(k->unavailable, "volume has", "volumes have").text);
     else if (k->has_loss)
         console_error(c, "a volume or a data directory of the cluster cannot be read: see `dfs status`");
+    catalog_report_collections(k, c);
     if (k->starting)
         console_error(c, "servers are still starting: volumes may be missing from the backup");
     if (k->has_shards)

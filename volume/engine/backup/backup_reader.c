@@ -245,6 +245,17 @@ int backup_reader_read(struct backup_reader *r, const struct fid *fid, enum back
     return close_volume(&v, rc);
 }
 
+int backup_reader_find(struct backup_reader *r, const struct fid *fid)
+{
+    struct record_head head;
+    struct open_volume v;
+    int rc = open_volume(r, fid->volume_id, &v);
+
+    if (rc == 0)
+        rc = find_head(r, &v, fid, BACKUP_WRITTEN_ONCE, &head);
+    return close_volume(&v, rc);
+}
+
 static int read_range(struct backup_reader *r, const struct open_volume *v, const struct backup_range *range,
                       enum backup_search lookup)
 {

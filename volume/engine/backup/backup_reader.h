@@ -43,6 +43,9 @@ enum backup_search {
 /* DFS_ENOTFOUND, DFS_ENOVOLUME, DFS_ECORRUPT, DFS_ENOMEM, or an error of the disk; there is nothing to free then. */
 int backup_reader_read(struct backup_reader *r, const struct fid *fid, enum backup_search lookup, struct backup_record *out);
 
+/* Returns 0 if the backup has a needle that was written once, without reading its data.  The errors are the same. */
+int backup_reader_find(struct backup_reader *r, const struct fid *fid);
+
 /* A part of the data of a needle that was written once.  The needle's checksum cannot verify it, so the caller does. */
 struct backup_range {
     struct fid fid;

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "needle/array.h"
+#include "needle/check.h"
 #include "needle/err.h"
 #include "needle/order.h"
 #include "net/client/master_start.h"
@@ -12,11 +13,11 @@
 #include "net/sys/clock.h"
 #include "net/tls/tls.h"
 
-#define TIMEOUT_MS 10000u
-#define STEP_MS 500u
-#define STARTING_TRIES 40
-#define FINDINGS_LAG_MS 2000u
-#define VERSION_OF_SETS 2
+#define TIMEOUT_MS          10000u
+#define STEP_MS             500u
+#define STARTING_TRIES      40
+#define FINDINGS_LAG_MS     2000u
+#define VERSION_OF_SETS     2
 #define VERSION_OF_JOURNALS 4
 #define VERSION_OF_POLICIES 5
 
@@ -127,6 +128,18 @@ static bool hides_volumes(const json_t *finding, bool has_sets)
            !bytes_eq(kind, bytes_str(finding_kind_name(FINDING_VDISK_REBUILD)));
 }
 
+/* Whether the finding only concerns volumes, all of which the Raft log lists. */
+static bool is_about_known_volumes(const json_t *finding)
+{
+    static const enum finding_kind kinds[] = {FINDING_UNREADABLE, FINDING_SERVER_DOWN, FINDING_DISK_FAILED, FINDING_BROKEN};
+    const char *kind = survey_text(finding, "Kind");
+
+    for (size_t i = 0; i < ARRAY_LEN(kinds); i++)
+        if (strcmp(kind, finding_kind_name(kinds[i])) == 0)
+            return true;
+    return strcmp(kind, finding_kind_name(FINDING_DIRECTORY_MISSING)) == 0 && survey_text(finding, "Server")[0] != '\0';
+}
+
 static void query_health(struct catalog *k)
 {
     json_t *health = sync_get_json(k->client, &k->leader.addr, "/cluster/health", NULL);
@@ -138,6 +151,7 @@ static void query_health(struct catalog *k)
         if (!hides_volumes(finding, k->has_sets))
             continue;
         k->has_loss = true;
+        k->has_other_loss |= !k->has_sets || !is_about_known_volumes(finding);
         k->lacks_volumes |= strcmp(survey_text(finding, "Kind"), finding_kind_name(FINDING_FS_LOST)) != 0;
     }
     json_decref(health);
@@ -148,6 +162,27 @@ static int compare_ids(const void *id, const void *volume)
     uint32_t a = *(const uint32_t *)id, b = ((const struct backup_volume *)volume)->id;
 
     return (a > b) - (a < b);
+}
+
+static void note_offline_collection(struct catalog *k, const char *name)
+{
+    size_t used = strlen(k->offline_collections);
+    char collection[COLLECTION_NAME_MAX + 1], quoted[COLLECTION_NAME_MAX + sizeof ", ''"];
+
+    if (name[0] == '\0' || collection_name_text(bytes_str(name), collection) != 0)
+        return;
+    snprintf(quoted, sizeof quoted, ", '%s'", collection);
+    const char *alone = quoted + strlen(", ");
+    const char *added = used > 0 ? quoted : alone;
+
+    if (strstr(k->offline_collections, alone) == NULL && used + strlen(added) < sizeof k->offline_collections)
+        memcpy(k->offline_collections + used, added, strlen(added) + 1);
+}
+
+void catalog_report_collections(const struct catalog *k, struct console *c)
+{
+    if (k->offline_collections[0] != '\0')
+        console_error(c, "these collections have volumes that cannot be saved now: %s", k->offline_collections);
 }
 
 /* Looks for volumes that the Raft log has and the list lacks.  The leader's counts and findings do not show these at once after a
@@ -166,6 +201,7 @@ static void find_unlisted(struct catalog *k)
         for (size_t i = 0; i < json_array_size(volumes); i++) {
             uint32_t id = (uint32_t)json_integer_value(json_object_get(json_array_get(volumes, i), "Id"));
 
+            note_offline_collection(k, survey_text(json_array_get(volumes, i), "Collection"));
             if (k->count > 0 && bsearch(&id, k->volumes, k->count, sizeof *k->volumes, compare_ids) != NULL)
                 continue;
             k->has_loss = k->lacks_volumes = true;

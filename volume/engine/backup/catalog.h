@@ -7,6 +7,7 @@
 #include "volume/engine/backup/backup_dir.h"
 
 #define CATALOG_REPLICAS_MAX MASTER_PLACES_MAX
+#define CATALOG_NAMES_BYTES  400u
 
 struct catalog {
     const char *masters;
@@ -22,15 +23,17 @@ struct catalog {
     struct catalog_server {
         struct addr addr; /* a name is not looked up yet */
         bool is_near;     /* see net/site.h */
-    } *listed_servers;
+    } * listed_servers;
     size_t server_count, server_cap;
     uint32_t *unlisted; /* the ids that the Raft log has and the list lacks, in ascending order */
     size_t unlisted_count, unlisted_cap;
-    json_t *emptied; /* the response of /vol/emptied, or NULL */
+    json_t *emptied;      /* the response of /vol/emptied, or NULL */
     uint64_t unavailable; /* volumes without an up-to-date replica online */
     bool starting;        /* the list may lack volumes that are not reported yet */
     bool has_loss;        /* `dfs status` reports volumes that the list may lack */
     bool lacks_volumes;   /* the same, unless all that is lost is the register of a partition */
+    bool has_other_loss;  /* a part of has_loss is not about volumes that the Raft log lists, so journals may be missing too */
+    char offline_collections[CATALOG_NAMES_BYTES]; /* of the unavailable volumes, quoted and separated by commas; as many as fit */
     bool has_shards, has_sets, has_journals, has_policies, rechecked;
 };
 
@@ -40,6 +43,8 @@ void catalog_recheck_loss(struct catalog *k);
 /* `masters` is borrowed.  Call catalog_close() in any case. */
 int catalog_open(struct catalog *k, const char *masters);
 void catalog_close(struct catalog *k);
+/* Names the collections that have unavailable volumes, as an error. */
+void catalog_report_collections(const struct catalog *k, struct console *c);
 /* Whether the volume is among the unlisted ones. */
 bool catalog_is_unavailable(const struct catalog *k, uint32_t volume_id);
 /* Looks up the servers that have an up-to-date replica now.  DFS_EUNAVAILABLE: all are offline; DFS_ENOTFOUND: no such volume. */

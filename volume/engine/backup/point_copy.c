@@ -363,6 +363,7 @@ static void report_all(struct copy *c)
         k->may_lack_volumes |= find_by_id(s->volumes, s->count, catalog->unlisted[i]) == NULL;
     if (k->may_lack_volumes)
         console_error(console, "a volume or a data directory of the cluster cannot be read: see `dfs status`");
+    catalog_report_collections(catalog, console);
     if (catalog->has_shards)
         console_error(console, "volumes that SeaweedFS has erasure-coded are not backed up: run `dfs ec adopt` first");
 }

@@ -113,14 +113,19 @@ static int pin_and_copy(struct point_runs *m, struct run *r)
     return INJECTED(POINT_BUG_COPY_BEFORE_PIN) ? 0 : copy_volumes(m, r);
 }
 
-static bool lacks_journal_volume(const struct point_runs *m, const struct run *r)
+/* The most that the journals may need of the volumes that are not up to date. */
+static enum journal_need find_lacking(const struct point_runs *m, const struct run *r)
 {
     const struct backup_dir *s = &m->dir.backup_dir;
+    enum journal_need lacking = r->copy.may_lack_volumes && r->catalog.has_journals ? NEED_CONTENT : NEED_NOTHING;
 
-    for (const struct backup_volume *n = s->volumes; n < s->volumes + s->count; n++)
-        if (n->state == VOLUME_OUTDATED && m->hooks->needs(m->hooks->arg, n->collection))
-            return true;
-    return r->copy.may_lack_volumes && r->catalog.has_journals;
+    for (const struct backup_volume *n = s->volumes; n < s->volumes + s->count; n++) {
+        enum journal_need need = n->state == VOLUME_OUTDATED ? m->hooks->needs(m->hooks->arg, n->collection) : NEED_NOTHING;
+
+        if (need > lacking)
+            lacking = need;
+    }
+    return lacking != NEED_NOTHING && r->catalog.has_other_loss ? NEED_METADATA : lacking;
 }
 
 /* A point with too early a time would expire early, and `-at` would take it for an older one.  The source's clock replaces ours
@@ -161,16 +166,19 @@ static uint64_t refused_since(struct point_runs *m, uint64_t now_s)
 
 static bool is_gone_journal_volume(const struct point_runs *m, const struct backup_volume *n)
 {
-    return n->state == VOLUME_GONE && n->last_point == m->dir.newest.number && m->hooks->needs(m->hooks->arg, n->collection);
+    return n->state == VOLUME_GONE && n->last_point == m->dir.newest.number &&
+           m->hooks->needs(m->hooks->arg, n->collection) != NEED_NOTHING;
 }
 
 /* A volume that the cluster has lost stays in the points for as long as a journal may need it. */
-static int save_journals(struct point_runs *m, struct point *p, uint64_t refused_s)
+static int save_journals(struct point_runs *m, struct point *p, enum journal_need lacking, uint64_t refused_s)
 {
     struct backup_dir *s = &m->dir.backup_dir;
     struct backup_lookup lookup = {.dir = s};
     struct pin_result result;
-    struct pin_terms terms = {.holds_back = p->outage_s != 0 && p->time_s - p->outage_s < POINT_OUTAGE_S,
+    bool waits = p->outage_s != 0 && p->time_s - p->outage_s < POINT_OUTAGE_S;
+    struct pin_terms terms = {.holds_back = waits && lacking == NEED_METADATA,
+                              .awaits_volumes = waits,
                               .is_overdue = p->time_s - refused_s >= POINT_OUTAGE_S,
                               .has_error = m->console.status != 0,
                               .lookup = &lookup,
@@ -201,9 +209,10 @@ static int add_point(struct point_runs *m, struct run *r)
 
     correct_time(m, r);
     uint64_t refused_s = refused_since(m, p->time_s);
-    if (lacks_journal_volume(m, r))
+    enum journal_need lacking = find_lacking(m, r);
+    if (lacking != NEED_NOTHING)
         p->outage_s = newest->outage_s != 0 ? min_u64(newest->outage_s, p->time_s) : p->time_s;
-    if (save_journals(m, p, refused_s) != 0) {
+    if (save_journals(m, p, lacking, refused_s) != 0) {
         set_refused(m, refused_s);
         return 1;
     }

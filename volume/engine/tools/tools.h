@@ -55,16 +55,22 @@ struct backup_lookup;
  * volume.  DFS_ENOTFOUND, DFS_ENOMEM. */
 int backup_lookup_find(struct backup_lookup *l, const struct fid *fid);
 
+/* What the journals keep in the volumes of a collection. */
+enum journal_need {
+    NEED_NOTHING,
+    NEED_CONTENT,  /* the data of some tenants */
+    NEED_METADATA, /* roots, block maps and tables, without which no journal can be checked */
+};
+
 /* How a backup includes journals, whose needles change while the volumes are copied.  Each hook runs while the backup directory is
  * locked, and prints its own errors. */
 struct backup_hooks {
     void *arg;
     /* Runs before the volumes are listed.  `id` identifies the backup directory.  Returns whether there are journals to save. */
     bool (*begin)(void *arg, struct console *c, const char *dir, const char *id, bool masters_have_journals);
-    /* Whether the journals need the volumes of this collection. */
-    bool (*needs)(void *arg, const char *collection);
-    /* Saves them.  is_copied: every volume that they need is up to date in the backup. */
-    void (*end)(void *arg, bool is_copied, struct backup_lookup *lookup);
+    enum journal_need (*needs)(void *arg, const char *collection);
+    /* Saves them.  `lacking` is the most that they may need of the volumes that are not up to date in the backup. */
+    void (*end)(void *arg, enum journal_need lacking, struct backup_lookup *lookup);
     /* Runs last, after any outcome. */
     void (*close)(void *arg);
     /* Runs before the volumes are copied, and saves the collections' policies.  Returns the exit status. */
@@ -90,7 +96,8 @@ struct point_holds {
 
 /* Which state a journal gets in a recovery point. */
 struct pin_terms {
-    bool holds_back; /* a volume that the journals need is outdated, so they keep their previous states */
+    bool holds_back; /* a volume with their metadata is outdated, so all journals keep their previous states */
+    bool awaits_volumes; /* a volume is outdated, so a journal that lacks needles waits for it */
     bool is_overdue; /* a state that may be damaged is better than no point at all */
     bool has_gone_volume; /* the previous point has a volume of the journals' collections that the cluster no longer has */
     bool has_error;       /* this run has failed to pin or copy something */
@@ -123,7 +130,7 @@ struct mirror_figures {
 struct point_hooks {
     void *arg;
     int (*begin)(void *arg, struct console *c, const char *id, struct bytes previous, bool masters_have_journals);
-    bool (*needs)(void *arg, const char *collection);
+    enum journal_need (*needs)(void *arg, const char *collection);
     int (*save)(void *arg, const struct pin_terms *terms, struct pin_result *out);
     void (*end)(void *arg, bool has_new_point);
     /* Prints what the last save() has saved. */

@@ -1,0 +1,163 @@
+/* Goes back through the saved states, and keeps each one that is the newest whole state of a damaged tenant. */
+#include "cli/backup/earlier_states.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "cli/backup/backup_pins.h"
+#include "cli/journal/needles.h"
+#include "cli/journal/pinned_map.h"
+#include "needle/array.h"
+#include "needle/err.h"
+#include "needle/label.h"
+#include "net/text/reporter.h"
+
+#define TENANTS_SHOWN_MAX 10u
+
+struct search {
+    const struct state_choice *choice;
+    struct tenants lacking; /* those that are still marked as damaged have no whole state yet */
+    size_t named;
+};
+
+static uint32_t count_backup_pins(const struct journal_root *root)
+{
+    uint32_t count = 0;
+
+    for (uint32_t i = 0; i < root->pins.count; i++)
+        count += backup_pin_owner(&root->pins.v[i]) != NULL;
+    return count;
+}
+
+bool earlier_states_exist(const struct journal_root *root)
+{
+    return count_backup_pins(root) > 1;
+}
+
+static int scan_pin(void *map, char type, row_taker *take, void *arg)
+{
+    return pinned_map_scan_type(map, type, take, arg);
+}
+
+/* A needle that only the backup still has can be restored. */
+static int find_in_backup(void *lookup, const struct fid *fid)
+{
+    int rc = backup_lookup_find(lookup, fid);
+
+    return rc == DFS_ENOVOLUME ? 0 : rc;
+}
+
+static int survey_pin(const struct state_choice *c, const char *pin, struct tenants *out)
+{
+    struct pinned_map map = {.admin = c->admin, .journal_id = c->next->id};
+    const struct tenant_source source = {c->next->kind, &map, scan_pin, {find_in_backup, c->lookup}};
+
+    snprintf(map.pin, sizeof map.pin, "%s", pin);
+    return tenants_survey(&source, out);
+}
+
+/* `whole` is NULL if the backup has no whole state of the tenant. */
+static void name_tenant(struct search *s, const struct tenant *t, const struct journal_pin *whole)
+{
+    char address[TENANT_ADDRESS_MAX];
+
+    s->named++;
+    if (s->named > TENANTS_SHOWN_MAX)
+        return;
+    label_text(bytes_str(t->address), address, sizeof address);
+    if (whole == NULL)
+        console_error(s->choice->console, "%s is not up to date: the backup lacks some of its data", address);
+    else
+        console_error(s->choice->console, "%s is not up to date: it can be restored as it was at %s", address,
+                      phrase_time(whole->created_s).text);
+}
+
+/* Returns whether any tenant that still lacks a whole state has one here. */
+static bool settle_tenants(struct search *s, const struct tenants *earlier, const struct journal_pin *pin)
+{
+    bool is_needed = false;
+
+    for (struct tenant *t = s->lacking.v; t < s->lacking.v + s->lacking.count; t++) {
+        if (!t->is_damaged || !tenants_have_whole(earlier, t->id))
+            continue;
+        t->is_damaged = false;
+        is_needed = true;
+        name_tenant(s, t, pin);
+    }
+    return is_needed;
+}
+
+/* It goes before the pins of the same checkpoint, so that the run's own pin stays the backup's last. */
+static int keep_pin(struct journal_root *root, const struct journal_pin *pin)
+{
+    struct journal_pins *pins = &root->pins;
+    struct journal_pin *grown = reallocarray(pins->v, pins->count + 1u, sizeof *grown);
+    uint32_t at = 0;
+
+    if (grown == NULL)
+        return DFS_ENOMEM;
+    pins->v = grown;
+    while (at < pins->count && pins->v[at].checkpoint < pin->checkpoint)
+        at++;
+    ARRAY_INSERT(pins->v, pins->count, at, *pin);
+    return 0;
+}
+
+/* The backup follows the cluster's deletes, so a state whose pin was dropped there is lost. */
+static int try_state(struct search *s, const struct journal_pin *pin, const struct journal_pins *in_cluster)
+{
+    const struct state_choice *c = s->choice;
+    struct tenants earlier = {0};
+
+    if (journal_pins_find(in_cluster, pin->name) == NULL)
+        return 0;
+    int rc = survey_pin(c, pin->name, &earlier);
+
+    if (rc == 0 && settle_tenants(s, &earlier, pin) && keep_pin(c->next, pin) != 0)
+        rc = journal_admin_fail(c->admin, DFS_ENOMEM, "out of memory");
+    free(earlier.v);
+    return rc;
+}
+
+static int find_whole_states(struct search *s)
+{
+    const struct state_choice *c = s->choice;
+    struct root_read present = {.id = c->next->id};
+
+    if (c->previous == NULL)
+        return 0;
+    uint32_t left = count_backup_pins(c->previous);
+    int rc = journal_admin_read(c->admin, &present);
+
+    for (uint32_t i = c->previous->pins.count; i-- > 0 && rc == 0 && tenants_count_damaged(&s->lacking) > 0;) {
+        const struct journal_pin *pin = &c->previous->pins.v[i];
+
+        if (!backup_pin_belongs_to(pin, c->backup_id))
+            continue;
+        if (left <= EARLIER_STATES_MAX)
+            rc = try_state(s, pin, &present.root.pins);
+        left--;
+    }
+    root_read_release(&present);
+    return rc;
+}
+
+bool earlier_states_advance(const struct state_choice *c)
+{
+    struct search s = {.choice = c};
+    int rc = survey_pin(c, c->pin, &s.lacking);
+    bool has_whole_tenant = tenants_count_damaged(&s.lacking) < s.lacking.count;
+
+    if (rc == 0)
+        rc = find_whole_states(&s);
+    for (const struct tenant *t = s.lacking.v; rc == 0 && t < s.lacking.v + s.lacking.count; t++)
+        if (t->is_damaged)
+            name_tenant(&s, t, NULL);
+    if (s.named > TENANTS_SHOWN_MAX)
+        console_error(c->console, "%s not up to date",
+                      phrase_count(s.named - TENANTS_SHOWN_MAX, "more tenant is", "more tenants are").text);
+    if (rc != 0)
+        console_error(c->console, "%s is not up to date: %s", journal_label(c->next->name, c->next->id).text, c->admin->error);
+    free(s.lacking.v);
+    return rc == 0 && (has_whole_tenant || c->must_advance || c->previous == NULL);
+}

@@ -1,0 +1,120 @@
+/* Surveys the tenants of each state, from the newest to the oldest. */
+#include "cli/restore/whole_state.h"
+
+#include <stdlib.h>
+
+#include "cli/backup/backup_pins.h"
+#include "cli/backup/earlier_states.h"
+#include "cli/journal/needles.h"
+#include "cli/restore/saved_map.h"
+#include "needle/err.h"
+
+struct row_visit {
+    row_taker *take;
+    void *arg;
+};
+
+static int visit_row(void *visit, struct arena *a, struct saved_row row)
+{
+    const struct row_visit *v = visit;
+
+    (void)a;
+    return v->take(v->arg, row.key, row.value);
+}
+
+static int scan_saved(void *map, char type, row_taker *take, void *arg)
+{
+    return saved_map_each(map, bytes_of(&type, 1), visit_row, &(struct row_visit){take, arg});
+}
+
+static int find_in_backup(void *reader, const struct fid *fid)
+{
+    int rc = backup_reader_find(reader, fid);
+
+    return rc == DFS_ENOVOLUME ? DFS_ENOTFOUND : rc;
+}
+
+static int survey_state(struct backup_reader *reader, const struct journal_root *root, const struct journal_needle *manifest,
+                        struct tenants *out)
+{
+    struct journal_root state = *root;
+    struct saved_map *map = NULL;
+
+    state.manifest = *manifest;
+    int rc = saved_map_open_root(reader, &state, &map);
+
+    if (rc == 0)
+        rc = tenants_survey(&(struct tenant_source){root->kind, map, scan_saved, {find_in_backup, reader}}, out);
+    saved_map_close(map);
+    return rc;
+}
+
+/* The root of a file system with subvolumes belongs to no single tenant. */
+static bool has_address(const struct tenants *list, const struct tenant *t, const char *address)
+{
+    size_t n = strlen(t->address);
+
+    if (strncmp(address, t->address, n) != 0 || (address[n] != '\0' && address[n] != '/'))
+        return false;
+    bool is_top = address[n + strspn(address + n, "/")] == '\0';
+
+    return t->id != 0 || !is_top || list->count == 1;
+}
+
+/* Subvolumes come after the rest of their file system, so the last match is the closest. */
+static const struct tenant *tenant_of(const struct tenants *list, const char *address)
+{
+    for (size_t i = list->count; i-- > 0;)
+        if (has_address(list, &list->v[i], address))
+            return &list->v[i];
+    return NULL;
+}
+
+static const struct journal_pin *find_whole_pin(struct backup_reader *reader, const struct journal_root *root, uint64_t tenant_id)
+{
+    for (uint32_t i = root->pins.count; i-- > 0;) {
+        const struct journal_pin *pin = &root->pins.v[i];
+        struct tenants earlier = {0};
+
+        if (backup_pin_owner(pin) == NULL || pin->checkpoint == root->checkpoint)
+            continue;
+        bool is_whole = survey_state(reader, root, &pin->manifest, &earlier) == 0 && tenants_have_whole(&earlier, tenant_id);
+
+        free(earlier.v);
+        if (is_whole)
+            return pin;
+    }
+    return NULL;
+}
+
+static const struct journal_pin *find_in_partition(struct backup_reader *reader, const struct journal_root *root,
+                                                   const char *address)
+{
+    const struct journal_pin *pin = NULL;
+    const struct tenant *t = NULL;
+    struct tenants newest = {0};
+
+    if (survey_state(reader, root, &root->manifest, &newest) == 0)
+        t = tenant_of(&newest, address);
+    if (t != NULL && t->is_damaged)
+        pin = find_whole_pin(reader, root, t->id);
+    free(newest.v);
+    return pin;
+}
+
+struct whole_state whole_state_find(struct backup_reader *reader, const struct saved_journals *journals, const char *address)
+{
+    for (struct journal_root *root = journals->roots; root < journals->roots + journals->count; root++) {
+        if (!journal_kind_is_map(root->kind) || !earlier_states_exist(root))
+            continue;
+        const char *service = journal_service(root->kind);
+
+        if (strncmp(address, service, strlen(service)) != 0)
+            continue;
+        const struct journal_pin *pin = find_in_partition(reader, root, address);
+
+        if (pin != NULL)
+            return (struct whole_state){root, pin};
+    }
+    return (struct whole_state){0};
+}

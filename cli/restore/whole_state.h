@@ -1,0 +1,17 @@
+/* Chooses the state from which an address is restored, if a backup without recovery points has kept earlier states for the tenants
+ * that it could not save (cli/backup/earlier_states.h).  Blocks; main thread. */
+#ifndef DFS_CLI_RESTORE_WHOLE_STATE_H
+#define DFS_CLI_RESTORE_WHOLE_STATE_H
+
+#include "cli/backup/saved.h"
+
+struct whole_state {
+    struct journal_root *root;     /* NULL: the address is restored from the newest state */
+    const struct journal_pin *pin; /* of that root */
+};
+
+/* If the tenant of the address is damaged in the newest state, finds its last whole one.  A state that cannot be read is skipped.
+ * The result points into `journals`. */
+struct whole_state whole_state_find(struct backup_reader *reader, const struct saved_journals *journals, const char *address);
+
+#endif
