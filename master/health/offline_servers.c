@@ -1,4 +1,4 @@
-/* Describes each offline server, and merges the descriptions for a rack or a data center that is down as a whole. */
+/* Describes each offline server, and each rack or data center that is down as a whole. */
 #include "master/health/offline_servers.h"
 
 #include <stdio.h>
@@ -78,7 +78,13 @@ static bool describe_absence(const struct cluster_check *e, const struct absence
     return a->severity != SEVERITY_FINE || e->now_s < a->since_s + MENTIONED_S;
 }
 
-static void report_down(const struct cluster_check *e, const struct data_node *n)
+static void set_origin(struct finding *f, const struct domain_name *name)
+{
+    (void)snprintf(f->origin, sizeof f->origin, "%.*s", (int)sizeof f->origin - 1, name->text);
+}
+
+/* `domain` is the lost rack or data center that the server is in, or "". */
+static void report_down(const struct cluster_check *e, const struct data_node *n, const struct domain_name *domain)
 {
     struct finding f = finding_of(FINDING_SERVER_DOWN, SEVERITY_AT_RISK, n->url);
     struct absence a = absence_of(e, n);
@@ -88,6 +94,10 @@ static void report_down(const struct cluster_check *e, const struct data_node *n
         return;
     if (f.severity != SEVERITY_FINE)
         say_remedy(e, &f);
+    if (domain->text[0] != '\0') {
+        set_origin(&f, domain);
+        f.follows = FAULT_DOMAIN;
+    }
     findings_add(e->out, &f);
 }
 
@@ -167,15 +177,10 @@ static void add_absence(struct absence *sum, struct absence a)
     sum->unreadable.has_journals |= a.unreadable.has_journals;
 }
 
-static void set_origin(struct finding *f, const struct domain_name *name)
-{
-    (void)snprintf(f->origin, sizeof f->origin, "%.*s", (int)sizeof f->origin - 1, name->text);
-}
-
 /* With the rack "", it reports the data center. */
 static void report_domain(const struct cluster_check *e, const struct rack_census *c, const char *data_center, const char *rack)
 {
-    struct finding f = finding_of(FINDING_SERVER_DOWN, SEVERITY_AT_RISK, "");
+    struct finding f = finding_of(FINDING_DOMAIN_DOWN, SEVERITY_AT_RISK, "");
     struct domain_name name = rack_census_name(c, data_center, rack);
     struct text_buffer servers = {0};
     struct absence sum = {0};
@@ -271,9 +276,13 @@ void check_offline_servers(const struct cluster_check *e)
     struct rack_census census = take_census(e->master);
 
     report_domains(e, &census);
-    TOPOLOGY_FOREACH_NODE (n, &e->master->topology)
-        if (is_offline(e->master, n) && lost_domain_of(&census, n).text[0] == '\0')
-            report_down(e, n);
+    TOPOLOGY_FOREACH_NODE (n, &e->master->topology) {
+        if (!is_offline(e->master, n))
+            continue;
+        struct domain_name domain = lost_domain_of(&census, n);
+
+        report_down(e, n, &domain);
+    }
     rack_census_release(&census);
     report_never_seen(e);
     report_planned_stops(e);

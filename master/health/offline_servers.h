@@ -1,5 +1,5 @@
 /* Findings about the volume servers that are down, and about planned stops.  A rack or a data center whose servers are all
- * down is one finding.  Belongs to the master's loop. */
+ * down has a finding too, which is the cause of theirs.  Belongs to the master's loop. */
 #ifndef DFS_MASTER_HEALTH_OFFLINE_SERVERS_H
 #define DFS_MASTER_HEALTH_OFFLINE_SERVERS_H
 

@@ -13,6 +13,7 @@ static const struct {
     unsigned follows_there;    /* if the finding has a place */
     unsigned follows_anywhere; /* if it is a problem of the whole cluster */
 } rules[FINDING_KINDS] = {
+    [FINDING_DOMAIN_DOWN] = {.faults = FAULT_DOWN | FAULT_DOMAIN},
     [FINDING_SERVER_DOWN] = {.faults = FAULT_DOWN},
     [FINDING_UNREACHABLE] = {.follows_there = FAULT_DOWN | FAULT_CLOCK},
     [FINDING_DISK_FAILED] = {.faults = FAULT_DISK | FAULT_REPLICAS},
@@ -72,11 +73,13 @@ static unsigned faults_followed_by(const struct finding *f)
 
 static bool explains(const struct finding *cause, const struct finding *f)
 {
-    unsigned faults = cause->faults | rules[cause->kind].faults;
+    unsigned faults = (cause->faults | rules[cause->kind].faults) & faults_followed_by(f);
+    /* A rack is lost only with its last server, and includes those that went down long before. */
+    bool is_too_late = cause->since_s > f->since_s + EARLIER_S && (faults & FAULT_DOMAIN) == 0;
 
-    if (cause == f || (faults & faults_followed_by(f)) == 0)
+    if (cause == f || faults == 0)
         return false;
-    if (cause->severity == SEVERITY_FINE || cause->severity < f->severity || cause->since_s > f->since_s + EARLIER_S)
+    if (cause->severity == SEVERITY_FINE || cause->severity < f->severity || is_too_late)
         return false;
     return place_of(cause)[0] != '\0' && is_within(place_of(cause), place_of(f));
 }

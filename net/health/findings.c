@@ -106,21 +106,50 @@ static bool comes_before(const struct finding *a, const struct finding *b)
     return a->severity != b->severity ? a->severity > b->severity : a->kind < b->kind;
 }
 
+/* The finding that a full list drops first: of the least severe ones, the last that repeats a kind, or else the last.  The many
+ * servers of a lost site must not hide what their loss has stopped. */
+static uint32_t least_needed(const struct findings *all)
+{
+    uint32_t last = all->count - 1;
+
+    for (uint32_t i = last; i > 0 && all->list[i - 1].severity == all->list[last].severity; i--)
+        if (all->list[i - 1].kind == all->list[i].kind)
+            return i;
+    return last;
+}
+
+/* Leaves out one finding of a full list.  Returns false if that is to be the new one. */
+static bool make_room(struct findings *all, const struct finding *f)
+{
+    uint32_t at = least_needed(all);
+    const struct finding *dropped = &all->list[at];
+    bool is_repetition = at > 0 && !comes_before(dropped - 1, dropped);
+
+    all->left_out++;
+    if (f->severity < dropped->severity)
+        return false;
+    for (const struct finding *other = all->list; f->severity == dropped->severity && other < all->list + all->count; other++)
+        if (other->severity == f->severity && other->kind == f->kind)
+            return false;
+    if (!is_repetition && !comes_before(f, dropped))
+        return false;
+    all->count--;
+    memmove(all->list + at, all->list + at + 1, (all->count - at) * sizeof *f);
+    return true;
+}
+
 void findings_add(struct findings *all, const struct finding *f)
 {
+    all->of_kind[f->kind] += f->severity != SEVERITY_FINE;
+    if (all->count == FINDINGS_MAX && !make_room(all, f))
+        return;
     uint32_t at = all->count;
 
     while (at > 0 && comes_before(f, &all->list[at - 1]))
         at--;
-    all->of_kind[f->kind] += f->severity != SEVERITY_FINE;
-    if (all->count < FINDINGS_MAX)
-        all->count++;
-    else
-        all->left_out++;
-    if (at == FINDINGS_MAX)
-        return;
-    memmove(all->list + at + 1, all->list + at, (all->count - 1 - at) * sizeof *f);
+    memmove(all->list + at + 1, all->list + at, (all->count - at) * sizeof *f);
     all->list[at] = *f;
+    all->count++;
     all->verdict = all->list[0].severity;
 }
 

@@ -27,6 +27,7 @@ enum severity { SEVERITY_FINE, SEVERITY_AT_RISK, SEVERITY_UNREADABLE };
 #define FINDING_KINDS_EACH(X)                                                                                                      \
     X(NO_LEADER, "no_leader", "the masters have no leader")                                                                        \
     X(NO_MASTER, "no_master", "no master is reachable")                                                                            \
+    X(DOMAIN_DOWN, "domain_down", "a whole rack or data center is down")                                                           \
     X(SERVER_DOWN, "server_down", "a volume server is down")                                                                       \
     X(UNREACHABLE, "unreachable", "a volume server is unreachable from another server")                                            \
     X(DISK_FAILED, "disk_failed", "a disk hangs or returns errors")                                                                \
@@ -90,6 +91,7 @@ enum fault {
     FAULT_DISK = 1 << 4,     /* it has failed or is missing */
     FAULT_FULL = 1 << 5,
     FAULT_REPLICAS = 1 << 6, /* some of its replicas are out of service */
+    FAULT_DOMAIN = 1 << 7,   /* its whole rack or data center is down */
 };
 
 /* The texts are complete sentences without markup, and may contain any bytes of a path.  A command ends its line. */
@@ -174,7 +176,7 @@ void finding_say(char *text, const char *fmt, ...) __attribute__((format(printf,
 void finding_advise(struct findings *all, struct finding *f, const char *sentence);
 /* A reporter that appends to such a text. */
 struct reporter finding_reporter(char *text, uint64_t now_s);
-/* Inserts a copy in order.  A full list drops its last finding. */
+/* Inserts a copy in order.  A full list drops one of its least severe findings, if possible of a kind that it has several of. */
 void findings_add(struct findings *all, const struct finding *f);
 /* The first of that kind and server, or NULL. */
 const struct finding *findings_find(const struct findings *all, enum finding_kind kind, const char *server);

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """The status says what the loss of each data center or rack would stop, and which servers can get no data, in notes that
-leave its exit status at 0.  A lost rack is one finding.
+leave its exit status at 0.  A lost rack is one event, with a finding for each server.
 sim: yes"""
 import os
 import random
@@ -11,7 +11,9 @@ import time
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit import pace
 from kit.checks import Checks, arguments, run_cases, seed_of
+from kit.client import metric
 from kit.erasure.cluster import CodedCluster
+from kit.placement import MixedDisks
 from kit.s3.servers import S3Gateway
 
 EFFECTS = {'masters': 'voting master', 'writes': 'Writes with replication', 'replicas': 'all replicas', 'journals': 'includes journals',
@@ -125,15 +127,20 @@ def racks_count_like_sites(c):
         s.wait('the advice to end the note', lambda: 'Any one of the 3 racks may fail.' in report(s)['Summary'])
         c.ok('all servers can get data', 'no data' not in str(report(s)))
 
-        def problems():
-            return [f for f in s.ask_leader('/cluster/health').get('Findings', ()) if f['Kind'] == 'server_down']
+        def problems(kind='server_down'):
+            return [f for f in s.ask_leader('/cluster/health').get('Findings', ()) if f['Kind'] == kind]
         first, *others = [v for v in s.volume_nodes if v.rack == 'a']
         for v in others:
             v.kill()
         s.wait('a finding for each, while one is left', lambda: {f['Server'] for f in problems()} == {v.volume for v in others})
+        time.sleep(65)  # they still belong to the event
         first.kill()
         s[0].kill()
-        s.wait('one finding', lambda: len(found := problems()) == 1 and all(v.volume in found[0]['What'] for v in [first, *others]))
+        lost = sorted(v.volume for v in [first, *others])
+        rack = s.wait("the rack's finding", lambda: problems('domain_down'))[0]
+        c.ok('it names the rack and its servers', rack['Origin'] == "rack 'a'" and all(x in rack['What'] for x in lost), rack)
+        c.equal('each server has a finding beneath it', sorted(f['Server'] for f in problems() if f.get('Consequence')), lost)
+        c.equal('which the metric counts', metric(s.leader().master, 'dfs_cluster_findings', {'kind': 'server_down'}), len(lost))
         s.wait('the lost master beneath it', lambda: re.search(r'^ +.*The master \S+ has been down', s.tool('status')[1], re.M),
                explain=lambda: s.tool('status')[1])
         c.ok('the headline names the rack', "The rack 'a' is down" in s.tool('status')[1].splitlines()[0], s.tool('status')[1])

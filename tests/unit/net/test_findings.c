@@ -27,6 +27,20 @@ static void the_gravest_is_never_left_out(void **state)
     assert_int_equal(all.of_kind[FINDING_SERVER_DOWN], 0);
 }
 
+static void many_of_one_kind_hide_no_other(void **state)
+{
+    (void)state;
+    findings_clear(&all, 1);
+    add(FINDING_MASTERS, SEVERITY_AT_RISK);
+    for (unsigned i = 0; i < 100; i++)
+        add(FINDING_SERVER_DOWN, SEVERITY_AT_RISK);
+    add(FINDING_NO_WRITES, SEVERITY_AT_RISK);
+    assert_int_equal(all.list[FINDINGS_MAX - 3].kind, FINDING_SERVER_DOWN);
+    assert_int_equal(all.list[FINDINGS_MAX - 2].kind, FINDING_NO_WRITES);
+    assert_int_equal(all.list[FINDINGS_MAX - 1].kind, FINDING_MASTERS);
+    assert_int_equal(all.left_out, 102 - FINDINGS_MAX);
+}
+
 static void what_lasts_keeps_its_time(void **state)
 {
     (void)state;
@@ -81,6 +95,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(the_gravest_is_never_left_out),
+        cmocka_unit_test(many_of_one_kind_hide_no_other),
         cmocka_unit_test(what_lasts_keeps_its_time),
         cmocka_unit_test(a_command_is_whole_and_ends_its_line),
         cmocka_unit_test(a_text_that_does_not_fit_ends_at_a_boundary),
