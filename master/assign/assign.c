@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "master/assign/default_disk_type.h"
 #include "master/assign/empty_volumes.h"
 #include "master/assign/spread.h"
 #include "master/assign/stranded_room.h"
@@ -83,41 +84,6 @@ static int refuse_disk_type(struct assign *a, struct bytes disk)
     if (lookup_starting(a->master))
         return refuse(a, DFS_ENOTFOUND, 503, "disk type '%s' is not known yet: " LOOKUP_STARTING, name);
     return refuse(a, DFS_EINVAL, 406, "no volume server has a disk of type '%s'", name);
-}
-
-/* The first type that a running server has slots of: an error then says what these disks lack. */
-static uint8_t first_disk_type(const struct topology *t)
-{
-    for (uint8_t type = 0; type <= t->disk_types.last; type++) {
-        struct topology_sums sums;
-
-        topology_sums_on(t, type, &sums);
-        if (sums.max_volumes > 0)
-            return type;
-    }
-    return DISK_TYPE_HDD;
-}
-
-/* The disk type for a request that names none: hdd if such a volume is writable or can be created, else the first other type for
- * which that holds.  With `grows`, writable volumes do not count.  Mixed volumes come last, so their layout grows only while no
- * single type can hold a volume, and what it creates is mixed. */
-static uint8_t default_disk_type(struct master_server *m, const char *collection, struct replica_placement rp, struct ttl ttl,
-                                 const struct placement_filter *f, bool grows)
-{
-    unsigned last = m->topology.disk_types.last;
-
-    if (last == DISK_TYPE_HDD)
-        return DISK_TYPE_HDD;
-    for (unsigned i = 0; i <= last + 1; i++) {
-        uint8_t type = i <= last ? (uint8_t)i : DISK_TYPE_ANY;
-        struct volume_layout *l = volume_layout_find(&m->topology, bytes_str(collection), rp, ttl, type);
-
-        if (l != NULL && (volume_growth_active(l) || (!grows && volume_layout_reaches(l, f))))
-            return type;
-        if (volume_growth_can_place(&m->grower, rp, type, f))
-            return type;
-    }
-    return first_disk_type(&m->topology);
 }
 
 int assign_layout(struct assign *a, struct volume_layout **out)

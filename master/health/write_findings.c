@@ -4,6 +4,7 @@
 
 #include <stdio.h>
 
+#include "master/assign/default_disk_type.h"
 #include "master/lookup.h"
 #include "needle/err.h"
 
@@ -56,14 +57,18 @@ static bool falls_back(struct dry_run *d, const struct volume_layout *l)
 
     if (last == DISK_TYPE_HDD || l->type_requested || (l->disk_type != DISK_TYPE_HDD && l->disk_type != DISK_TYPE_ANY))
         return false;
+    struct spill_limit limit = spill_limit_of(d->master, volume_layout_role(l), l->placement);
+
     for (unsigned i = 0; i <= last + 1; i++) {
         uint8_t type = i <= last ? (uint8_t)i : DISK_TYPE_ANY;
         const struct volume_layout *other = volume_layout_find(l->topology, bytes_str(l->collection), l->placement, l->ttl, type);
 
-        if (other != NULL && other->writable_count > 0)
+        if (spill_limit_bars(limit, type))
+            continue;
+        if ((other != NULL && other->writable_count > 0) || check_placement(d, l->placement, type) == 0)
             return true;
     }
-    return check_placement(d, l->placement, DISK_TYPE_ANY) == 0;
+    return false;
 }
 
 static bool is_idle(const struct dry_run *d, const struct volume_layout *l)
@@ -159,6 +164,9 @@ void check_writes(const struct cluster_check *e, const struct write_dry_run *che
         sentence_trim(reason, sizeof reason);
         finding_say(f.advice, "Fix what prevents new volumes: %s.", reason);
     }
+    if (!policy_sets(policy_find(e->master, l->collection), POLICY_DISK) &&
+        spill_limit_of(e->master, volume_layout_role(l), l->placement).barred_types != 0)
+        finding_say(f.advice, "It keeps off the disk types that the policies of other collections name, unless its own names one.");
     if (check->retry != NULL)
         finding_say(f.doing, "The master retries creating a volume at least once a minute.");
     findings_add(e->out, &f);

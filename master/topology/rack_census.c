@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "master/topology/disk_report.h"
 #include "master/topology/placement.h"
 #include "master/topology/volume_layout.h"
 #include "needle/err.h"
@@ -46,27 +47,81 @@ static void find_sites(struct rack_census *c)
     }
 }
 
+static int begin_census(const struct topology *t, struct rack_census *c)
+{
+    *c = (struct rack_census){.racks = reallocarray(NULL, t->node_count + 1, sizeof *c->racks)};
+    return c->racks != NULL ? 0 : DFS_ENOMEM;
+}
+
+static void add_server(struct rack_census *c, const struct data_node *n, enum rack_presence presence)
+{
+    if (presence != RACK_NO_MEMBER)
+        append(c, (struct rack_tally){.example = n, .servers = 1, .online = presence == RACK_ONLINE});
+}
+
+static void end_census(struct rack_census *c)
+{
+    uint32_t unmerged = c->count;
+
+    qsort(c->racks, unmerged, sizeof *c->racks, compare_racks);
+    c->count = 0;
+    for (uint32_t i = 0; i < unmerged; i++)
+        append(c, c->racks[i]);
+    find_sites(c);
+}
+
 int rack_census_take(const struct topology *t, rack_census_online_fn *is_online, const void *arg, struct rack_census *out)
 {
-    struct rack_census c = {.racks = reallocarray(NULL, t->node_count + 1, sizeof *c.racks)};
+    if (begin_census(t, out) != 0)
+        return DFS_ENOMEM;
+    TOPOLOGY_FOREACH_NODE (n, t)
+        if ((n->up || n->away) && !n->draining)
+            add_server(out, n, n->up && (is_online == NULL || is_online(n, arg)) ? RACK_ONLINE : RACK_OFFLINE);
+    end_census(out);
+    return 0;
+}
 
-    if (c.racks == NULL)
+bool rack_census_counts_disk(const struct disk_report *d)
+{
+    return !d->draining && (d->state == DISK_REPORT_OK || d->state == DISK_REPORT_LOADING || d->state == DISK_REPORT_FULL);
+}
+
+static bool has_disks(const struct data_node *n, uint8_t disk_type)
+{
+    for (uint32_t i = 0; i < n->disk_count; i++)
+        if (disk_type_suits(n->disks[i].disk_type, disk_type))
+            return true;
+    return n->disk_count == 0 && (disk_type == DISK_TYPE_ANY || data_node_disks(n, disk_type).max_volumes > 0);
+}
+
+/* A drained server that is down still leaves a place in a degraded volume. */
+static enum rack_presence presence_on(const struct data_node *n, uint8_t disk_type)
+{
+    enum rack_presence best = n->disk_count == 0 ? RACK_ONLINE : RACK_NO_MEMBER;
+
+    if (!n->up)
+        return RACK_OFFLINE;
+    if (n->draining)
+        return RACK_NO_MEMBER;
+    for (uint32_t i = 0; i < n->disk_count && best != RACK_ONLINE; i++)
+        if (disk_type_suits(n->disks[i].disk_type, disk_type) && !n->disks[i].draining)
+            best = rack_census_counts_disk(&n->disks[i]) ? RACK_ONLINE : RACK_OFFLINE;
+    return best == RACK_ONLINE && !data_node_takes_data_on(n, disk_type) ? RACK_OFFLINE : best;
+}
+
+int rack_census_take_on(const struct topology *t, uint8_t disk_type, rack_census_amend_fn *amend, void *arg,
+                        struct rack_census *out)
+{
+    if (begin_census(t, out) != 0)
         return DFS_ENOMEM;
     TOPOLOGY_FOREACH_NODE (n, t) {
-        if ((!n->up && !n->away) || n->draining)
+        if ((!n->up && !n->away) || !has_disks(n, disk_type))
             continue;
-        bool counts = n->up && (is_online == NULL || is_online(n, arg));
+        enum rack_presence now = presence_on(n, disk_type);
 
-        append(&c, (struct rack_tally){.example = n, .servers = 1, .online = counts});
+        add_server(out, n, amend != NULL ? amend(n, now, arg) : now);
     }
-    uint32_t unmerged = c.count;
-
-    qsort(c.racks, unmerged, sizeof *c.racks, compare_racks);
-    c.count = 0;
-    for (uint32_t i = 0; i < unmerged; i++)
-        append(&c, c.racks[i]);
-    find_sites(&c);
-    *out = c;
+    end_census(out);
     return 0;
 }
 

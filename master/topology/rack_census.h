@@ -33,11 +33,21 @@ struct domain_name {
     char text[2 * TOPOLOGY_NAME_MAX + 40];
 };
 
+enum rack_presence { RACK_NO_MEMBER, RACK_OFFLINE, RACK_ONLINE };
+
 typedef bool rack_census_online_fn(const struct data_node *n, const void *arg);
+/* Returns how to count a server that would otherwise be counted as `now`. */
+typedef enum rack_presence rack_census_amend_fn(const struct data_node *n, enum rack_presence now, void *arg);
 
 /* Sorts the servers.  One is online if it is up, and the function is NULL or agrees.  DFS_ENOMEM. */
 int rack_census_take(const struct topology *t, rack_census_online_fn *is_online, const void *arg, struct rack_census *out);
+/* The same as growth sees it, for the servers with disks of that type, which may be DISK_TYPE_ANY.  One is online if it takes new
+ * data and such a disk works, even a full one.  `amend` may be NULL. */
+int rack_census_take_on(const struct topology *t, uint8_t disk_type, rack_census_amend_fn *amend, void *arg,
+                        struct rack_census *out);
 void rack_census_release(struct rack_census *c);
+/* Whether the directory keeps its server online in such a census. */
+bool rack_census_counts_disk(const struct disk_report *d);
 
 /* Finds a rack, or with the rack "" a data center.  The range is empty if it has no servers. */
 struct rack_range rack_census_find(const struct rack_census *c, const char *data_center, const char *rack);
