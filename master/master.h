@@ -113,6 +113,7 @@ struct master_server {
     struct vacuum_history vacuums;
     bool vacuum_disabled;
     struct admin_lock locks[FSM_LOCKS_MAX];
+    bool is_planning_stop; /* a planned stop is on its way into the log */
 
     struct loop_timer sweep;    /* nodes without heartbeats */
     struct loop_timer vacuum_timer;

@@ -339,7 +339,7 @@ static int set_collection(struct command_run *run)
 
     if (rc != 0)
         return rc;
-    return fs_placement_set(&run->admin, entry, NULL, run->options->collection);
+    return fs_placement_set(&run->admin, entry, NULL, run->options);
 }
 
 static int change_file_system(struct command_run *run)

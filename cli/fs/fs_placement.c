@@ -3,6 +3,7 @@
 
 #include <inttypes.h>
 
+#include "cli/admin/collection_choice.h"
 #include "cli/admin/tool_run.h"
 #include "needle/err.h"
 
@@ -100,19 +101,24 @@ void fs_placement_warn_of_mounts(struct fs_admin *a, const Fs__Entry *entry, con
 
 /* ---- changing it ---- */
 
-int fs_placement_set(struct fs_admin *a, const Fs__Entry *entry, const Fs__Subvolume *subvolume, const char *value)
+int fs_placement_set(struct fs_admin *a, const Fs__Entry *entry, const Fs__Subvolume *subvolume, const struct tool_options *o)
 {
-    Fs__SetCollection *set = FS_MESSAGE(SetCollection, set_collection, .collection = fs_collection_for_call(value));
-    Fs__Result *result;
+    Fs__SetCollection *set = FS_MESSAGE(SetCollection, set_collection, .collection = fs_collection_for_call(o->collection));
+    Fs__Result *before, *result;
 
     set->subvolume = subvolume != NULL ? subvolume->id : 0;
-    int rc = fs_admin_call(a, entry, FS_CALL(SET_COLLECTION, set_collection, set), &result);
+    int rc = fs_admin_get_file_system(a, entry, &before);
 
+    if (rc == 0)
+        rc = fs_admin_call(a, entry, FS_CALL(SET_COLLECTION, set_collection, set), &result);
     if (rc == ENOSYS)
         return fs_admin_fail(a, rc, "the gateway of '%s' is too old for -collection: upgrade it", entry->name);
     if (rc != 0)
         return rc;
     tool_complain("fs", "note: %s", COLLECTION_AFFECTS_NEW_DATA);
+    const char *after = subvolume != NULL ? fs_current_collection(before->file_system, result->subvolumes[0]) : o->collection;
+
+    collection_warn_if_weaker("fs", o->server, fs_current_collection(before->file_system, subvolume), after);
     fs_placement_warn_of_mounts(a, entry, subvolume != NULL ? result->subvolumes[0] : NULL);
     return 0;
 }

@@ -166,7 +166,7 @@ int subvolume_change(struct command_run *run)
     if (rc == 0 && o->owner[0] != '\0')
         rc = fs_admin_set_owner(&run->admin, entry, s->id, run->uid, run->gid);
     if (rc == 0 && o->collection[0] != '\0')
-        rc = fs_placement_set(&run->admin, entry, s, o->collection);
+        rc = fs_placement_set(&run->admin, entry, s, o);
     if (rc != 0)
         return rc;
     return subvolume_show(run);

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cli/admin/collection_choice.h"
 #include "cli/admin/limit_options.h"
 #include "cli/admin/tool_run.h"
 #include "cli/journal/journal_admin.h"
@@ -168,6 +169,7 @@ static int change_collection(struct invocation *v)
         return cannot(v, rc, "set the collection of");
     printf("the collection of '%s' is now: %s\n" COLLECTION_AFFECTS_NEW_DATA "\n", v->subject,
            request.name[0] != '\0' ? request.name : found.collections.data);
+    collection_warn_if_weaker(v->tool, v->options->server, found.reg.collection, request.name);
     return 0;
 }
 

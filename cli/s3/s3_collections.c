@@ -3,6 +3,7 @@
 
 #include <stdio.h>
 
+#include "cli/admin/collection_choice.h"
 #include "gateway/s3/base/bucket_collections.h"
 #include "needle/err.h"
 #include "net/cluster/derived_collection.h"
@@ -47,6 +48,24 @@ int s3_collections_check(struct command_run *run)
 }
 
 /* ---- output ---- */
+
+/* The collection that the option -storageClass refers to. */
+static const char *collection_of_option(const struct tool_options *o, const S3__Bucket *bucket)
+{
+    const char *name = s3_class_name_of(o->storage_class);
+
+    for (unsigned i = 0; name != NULL && i < S3_STORAGE_CLASSES; i++)
+        if (strcmp(s3_class_name((S3__StorageClass)i), name) == 0)
+            return s3_collection_for(bucket, (S3__StorageClass)i);
+    return s3_default_collection(bucket);
+}
+
+void s3_collections_warn_if_weaker(const struct command_run *run, const S3__Bucket *before, const S3__Bucket *after)
+{
+    const struct tool_options *o = run->options;
+
+    collection_warn_if_weaker("s3 bucket", o->server, collection_of_option(o, before), collection_of_option(o, after));
+}
 
 /* The name of the class if the bucket has a pair for it, or else NULL. */
 static const char *own_class(const S3__Bucket *bucket, unsigned index)

@@ -10,6 +10,8 @@ const char *s3_collections_usage_error(const struct tool_options *o);
 int s3_collections_of_options(struct command_run *run, S3__Bucket *values);
 /* Fails the step unless the masters accept -collection and all gateways would obey it.  Blocks. */
 int s3_collections_check(struct command_run *run);
+/* Warns if the command has sent the bucket's new data to a collection with a weaker replication.  Blocks. */
+void s3_collections_warn_if_weaker(const struct command_run *run, const S3__Bucket *before, const S3__Bucket *after);
 
 /* Adds the members "Collection" and "StorageClasses", where "" is the base. */
 void s3_collections_put(struct jsonw *w, const S3__Bucket *bucket);

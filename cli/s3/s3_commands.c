@@ -571,6 +571,20 @@ static void report_creation(struct command_run *run)
     putchar('\n');
 }
 
+static int change_collection(struct command_run *run, const S3__BucketEntry *entry)
+{
+    S3__Result *before = NULL, *after = NULL;
+    int rc = read_bucket(run, entry, &before);
+
+    if (rc == 0)
+        rc = change_setting(run, entry, S3__SETTING__COLLECTIONS);
+    if (rc == 0)
+        rc = read_bucket(run, entry, &after);
+    if (rc == 0)
+        s3_collections_warn_if_weaker(run, before->bucket, after->bucket);
+    return rc;
+}
+
 static int apply_to_bucket(struct command_run *run)
 {
     bool sets_collection = run->options->collection[0] != '\0';
@@ -591,7 +605,7 @@ static int apply_to_bucket(struct command_run *run)
     if (rc == 0 && is_new)
         rc = create_bucket(run, &entry);
     if (rc == 0 && sets_collection)
-        rc = change_setting(run, entry, S3__SETTING__COLLECTIONS);
+        rc = is_new ? change_setting(run, entry, S3__SETTING__COLLECTIONS) : change_collection(run, entry);
     if (rc == 0 && run->options->sets_quota)
         rc = change_setting(run, entry, S3__SETTING__QUOTA);
     if (rc == 0 && limit_is_given(run->options))

@@ -2,6 +2,7 @@
  * without `apply`, and may be repeated. */
 #include "master/api/master_req.h"
 #include "master/coding/shard_drain.h"
+#include "master/health/stop_check.h"
 #include "master/repair/disk_drain.h"
 #include "master/repair/move.h"
 #include "master/topology/disk_name.h"
@@ -58,6 +59,10 @@ static void reply_disk_drain(struct master_req *q, const struct move_end *disk, 
     struct stats_server left = on ? disk_drain_left(r, d, disk->dir) : (struct stats_server){0};
     struct jsonw w;
     struct reporter s = master_req_begin_story(q, &w);
+    const struct disk_report *report = data_node_disk_by_uuid(disk->node, disk->node->uuids[disk->dir].text);
+
+    if (report != NULL && (on || more != NULL) && !asks(q, "cancel"))
+        stop_check_drain(q->master, disk->node, report, &s);
     bool done = on && disk_drain_say(r, d, disk->dir, &s);
 
     if (!on && location != NULL && fsm_location_server_drains(location))

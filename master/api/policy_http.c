@@ -7,6 +7,8 @@
 #include "master/lookup.h"
 #include "master/policy/derived.h"
 #include "master/policy/effect.h"
+#include "master/policy/redundancy.h"
+#include "master/policy/weakening.h"
 #include "master/repair/conversion_progress.h"
 #include "needle/check.h"
 #include "needle/err.h"
@@ -17,6 +19,7 @@ struct policy_request {
     struct master_req *req;
     struct policy_commit commit;
     struct policy_effect effect;
+    bool inherits;                          /* the change has got the replication of the base */
     bool names_code;                        /* the request does */
     struct code_effect code_effect;         /* if so */
     char needs_force[POLICY_REJECTION_MAX]; /* why, or "" */
@@ -197,6 +200,24 @@ static void reply_all(struct master_req *q)
     master_reply_json(q, 200, &w);
 }
 
+/* Says whether data that goes to the collection instead of another one loses redundancy. */
+static void reply_comparison(struct master_req *q, const char *collection, struct bytes instead_of)
+{
+    char other[COLLECTION_NAME_MAX + 1], warning[SENTENCE_MAX];
+    struct jsonw w;
+
+    if (!parse_name(q, instead_of, other))
+        return;
+    weakening_by_move(q->master, other, collection, warning, sizeof warning);
+    jsonw_init(&w, master_req_pretty(q));
+    jsonw_object(&w);
+    put_policy(q->master, collection, &w);
+    if (warning[0] != '\0')
+        jsonw_put_str(&w, "Warning", warning);
+    jsonw_object_end(&w);
+    master_reply_json(q, 200, &w);
+}
+
 static void put_effect(const struct policy_request *r, struct jsonw *w)
 {
     const struct policy_effect *e = &r->effect;
@@ -243,6 +264,9 @@ static void reply(const struct policy_request *r, bool is_applied)
         policy_effect_describe(m, &r->effect, is_applied, &s);
     if (r->names_code)
         code_effect_describe(&r->code_effect, is_applied, &s);
+    if (r->inherits)
+        reportf(&s, "That replication is the one of its base. It does not follow later changes there.");
+    weakening_describe(m, &r->effect, &s);
     if (!is_change)
         coding_counts_say_summary(&coded, &s);
     if (!is_change && converts)
@@ -357,6 +381,28 @@ static bool needs_all_volumes(const struct master_server *m, const struct policy
     return change->replaces != 0 && (change->replaces != POLICY_QUOTA || policy_find(m, change->to.collection) == NULL);
 }
 
+/* A new derived collection that names no replication takes that of its base, if that is stronger than the default and fits. */
+static void inherit_replication(struct policy_request *r)
+{
+    struct master_server *m = r->req->master;
+    struct policy_change change = r->commit.change;
+    struct policy_effect effect;
+    char why[POLICY_REJECTION_MAX];
+
+    if (!collection_is_derived(change.to.collection) || change.to.fields == 0 || (change.replaces & POLICY_REPLICATION) != 0)
+        return;
+    change.to.replication = redundancy_of_base(m, change.to.collection);
+    if (replication_covers(m->default_placement, change.to.replication) ||
+        !replication_covers(change.to.replication, m->default_placement))
+        return;
+    change.replaces |= POLICY_REPLICATION;
+    change.to.fields |= POLICY_REPLICATION;
+    policy_effect_of(m, &change, &effect);
+    r->inherits = effect.before.fields == 0 && !effect.exists && policy_effect_check(m, &effect, why) == 0;
+    if (r->inherits)
+        r->commit.change = change;
+}
+
 static void evaluate(struct policy_request *r)
 {
     struct master_server *m = r->req->master;
@@ -366,6 +412,7 @@ static void evaluate(struct policy_request *r)
     r->names_code = (change->replaces & POLICY_CODE) != 0;
     drop_needless_none(m, change);
     drop_needless_cold(m, change);
+    inherit_replication(r);
     policy_effect_of(m, change, &r->effect);
     if (r->names_code && change->to.code.k != 0 && http_params_get(&r->req->params, "domain").p == NULL) {
         change->to.code.domain = (uint8_t)code_effect_default_domain(m, &r->effect.after);
@@ -387,6 +434,7 @@ void master_policy(struct master_req *q)
 {
     struct bytes name = http_params_get(&q->params, "collection");
     struct bytes at_least = http_params_get(&q->params, "atLeast");
+    struct bytes instead_of = http_params_get(&q->params, "insteadOf");
 
     if (at_least.p != NULL) {
         master_policy_raise(q, at_least);
@@ -407,6 +455,8 @@ void master_policy(struct master_req *q)
         reply_all(q);
     } else if (name.p == NULL) {
         master_reply_rejected(q, 400, "parameter", "collection is required; the default collection has the empty name");
+    } else if (instead_of.p != NULL && change->replaces == 0) {
+        reply_comparison(q, change->to.collection, instead_of);
     } else if (needs_all_volumes(q->master, change) && lookup_may_miss(q->master)) {
         master_reply_rejected(q, 503, "starting", "not all volume servers have reported their volumes yet: try again");
     } else {

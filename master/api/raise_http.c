@@ -46,6 +46,24 @@ static void describe(const struct master_server *m, struct replica_placement lea
         reportf(s, "Note: -defaultReplication is %s, which new collections will get. Raise it on all masters.", usual);
 }
 
+static void describe_kept(const struct master_server *m, struct replica_placement least, const struct reporter *s)
+{
+    const struct fsm_policies *all = &raft_cluster_fsm(m->raft)->policies;
+    uint32_t count = 0;
+    char replication[4];
+
+    for (const struct collection_policy *p = all->all; p != NULL && p < all->all + all->count; p++) {
+        if (!policy_sets(p, POLICY_REPLICATION) || replication_covers(p->replication, least) ||
+            redundancy_is_shared_journal(m, p->collection))
+            continue;
+        replica_placement_format(p->replication, replication);
+        if (count++ < STEPS_DESCRIBED_MAX)
+            reportf(s, "Collection '%s' keeps the replication %s of its policy.", p->collection, replication);
+    }
+    if (count > STEPS_DESCRIBED_MAX)
+        reportf(s, "So do %u more, which `dfs collection ls` shows.", count - STEPS_DESCRIBED_MAX);
+}
+
 /* A volume counts as converted only when the planner says so: its layout changes before all its replicas have. */
 static bool conversions_have_ended(struct master_server *m, struct replica_placement least)
 {
@@ -92,6 +110,8 @@ static void reply(struct master_req *q, struct replica_placement least, const st
     jsonw_init(&w, master_req_pretty(q));
     jsonw_object(&w);
     jsonw_put_array(&w, "Story");
+    if (http_params_bool(&q->params, "keepPolicies", false))
+        describe_kept(m, least, &s);
     if (count == 0 && !is_done)
         reportf(&s, "The leader is completing the conversions that `dfs collection ls` shows.");
     else

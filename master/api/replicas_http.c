@@ -296,9 +296,12 @@ static void reply_drain(struct master_req *q, bool on)
     bool checked = asks(q, "check") && !asks(q, "apply") && !asks(q, "cancel");
     struct jsonw w;
     struct reporter s = master_req_begin_story(q, &w);
-    bool done = on && drain_say(q->master->repair, server_of(q), &s);
     struct data_node *n = topology_find_node(&q->master->topology, bytes_str(server_of(q)));
     struct stop_verdict verdict = {0};
+
+    if (n != NULL && (on || checked))
+        stop_check_drain(q->master, n, NULL, &s);
+    bool done = on && drain_say(q->master->repair, server_of(q), &s);
 
     if (done && n != NULL && n->up)
         stop_check_retirement(q->master, n, &verdict);

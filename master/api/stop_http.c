@@ -3,6 +3,7 @@
 
 #include "master/api/master_req.h"
 #include "master/coding/coding.h"
+#include "master/health/raft_findings.h"
 #include "master/health/stop_check.h"
 #include "master/health/stop_targets.h"
 #include "master/lookup.h"
@@ -11,10 +12,12 @@
 #include "needle/err.h"
 #include "net/address_forms.h"
 
-/* One location of each volume server whose planned stop changes. */
+/* The planned stops that change. */
 struct stop_plan {
-    uint32_t locations[PLANNED_STOPS_MAX];
+    uint32_t locations[PLANNED_STOPS_MAX]; /* one of each volume server */
     uint32_t count;
+    const struct raft_member *masters[RAFT_MEMBERS_MAX];
+    uint32_t master_count;
 };
 
 static const char *text_of(const struct master_req *q, const char *key)
@@ -117,6 +120,7 @@ static void on_planned(void *arg, int rc, const char *why)
 {
     struct master_req *q = arg;
 
+    q->master->is_planning_stop = false;
     planner_wake(q->master->repair);
     coding_wake(q->master->coding);
     if (rc == 0)
@@ -157,23 +161,58 @@ static bool make_plan(const struct stop_targets *t, bool adds, struct stop_plan 
     return true;
 }
 
+static void plan_masters(const struct stop_targets *t, bool adds, struct stop_plan *plan)
+{
+    const struct raft_view *v = raft_view(t->master->raft);
+
+    for (const struct raft_member *member = v->members; member < v->members + v->member_count; member++) {
+        struct master_name name = master_name(member->address);
+
+        if (!stop_targets_have_address(t, name.text))
+            continue;
+        if (planned_stop_is_pending_for(t->master, member) || (adds && !stop_targets_have_server_beside(t, name.text)))
+            plan->masters[plan->master_count++] = member;
+    }
+}
+
+static int propose_plan(struct master_req *q, const struct stop_targets *t, const struct stop_plan *plan, uint32_t seconds)
+{
+    const struct fsm *state = raft_cluster_fsm(q->master->raft);
+    uint32_t left = plan->count + plan->master_count;
+    int rc = 0;
+
+    for (uint32_t i = 0; rc == 0 && i < plan->count; i++) {
+        bool includes_host = stop_targets_have_host(t, state->locations[plan->locations[i] - 1].server);
+
+        left--;
+        rc = planned_stop_propose(q->master, plan->locations[i], seconds, includes_host, left == 0 ? on_planned : NULL, q);
+    }
+    for (uint32_t i = 0; rc == 0 && i < plan->master_count; i++) {
+        left--;
+        rc = planned_stop_propose_for(q->master, plan->masters[i], seconds, left == 0 ? on_planned : NULL, q);
+    }
+    return rc;
+}
+
 /* Returns false if nothing has to change, and the caller is to respond. */
 static bool change_plan(struct master_req *q, const struct stop_targets *t, uint32_t seconds)
 {
     struct stop_plan plan = {0};
-    int rc = 0;
 
     if (!make_plan(t, seconds > 0, &plan)) {
         http_reply_error(q->http, 409, "at most %u servers can have a planned stop at a time", PLANNED_STOPS_MAX);
         return true;
     }
-    for (uint32_t i = 0; rc == 0 && i < plan.count; i++)
-        rc = planned_stop_propose(q->master, plan.locations[i], seconds, i + 1 == plan.count ? on_planned : NULL, q);
-    if (rc != 0)
+    plan_masters(t, seconds > 0, &plan);
+    if (plan.count + plan.master_count == 0)
+        return false;
+    if (propose_plan(q, t, &plan, seconds) != 0) {
         master_reply_rejected(q, 503, "leader", "the Raft log cannot take an entry now: try again");
-    else if (plan.count > 0)
-        http_req_hold(q->http);
-    return plan.count > 0;
+        return true;
+    }
+    q->master->is_planning_stop = true;
+    http_req_hold(q->http);
+    return true;
 }
 
 /* ---- the request ---- */
@@ -214,5 +253,10 @@ void master_ok_to_stop(struct master_req *q)
         master_reply_rejected(q, 503, "starting", "the leader is still counting the replicas: try again");
         return;
     }
-    respond(q, (uint32_t)seconds, seconds > 0 || cancels(q));
+    bool changes_plan = seconds > 0 || cancels(q);
+
+    if (changes_plan && m->is_planning_stop) /* neither of two plans would be judged with the other */
+        master_reply_rejected(q, 503, "changing", "another stop is being planned: try again");
+    else
+        respond(q, (uint32_t)seconds, changes_plan);
 }

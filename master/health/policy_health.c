@@ -2,6 +2,7 @@
 #include "master/health/policy_health.h"
 
 #include "master/lookup.h"
+#include "master/policy/redundancy.h"
 #include "master/repair/cold.h"
 #include "master/topology/collection_totals.h"
 #include "net/health/advice.h"
@@ -92,6 +93,26 @@ static void check_derived(const struct cluster_check *e)
     findings_add(e->out, &f);
 }
 
+/* The policies either all name a replication, or none does. */
+static void report_below_base(const struct cluster_check *e, struct affected a)
+{
+    struct finding f = finding_of(FINDING_POLICY, SEVERITY_FINE, "");
+    char own[4], base[4];
+
+    if (a.first == NULL)
+        return;
+    const char *name = a.first->collection;
+
+    replica_placement_format(redundancy_of_new_data(e->master, a.first), own);
+    replica_placement_format(redundancy_of_base(e->master, name), base);
+    finding_say(f.what, "Collection '%s' has replication %s by %s, which is weaker than the %s of its base.", name, own,
+                policy_sets(a.first, POLICY_REPLICATION) ? "its policy" : "default", base);
+    say_others(&f, a);
+    finding_say(f.advice, "If that is not intended: %s",
+                advice_command("dfs collection set -master %s -replication %s %s", e->master->self, base, name).text);
+    findings_add(e->out, &f);
+}
+
 static bool lacks_cold_disks(const struct master_server *m, const struct collection_policy *p)
 {
     uint8_t type;
@@ -117,6 +138,7 @@ void check_policies(const struct cluster_check *e)
 {
     const struct fsm_policies *all = &raft_cluster_fsm(e->master->raft)->policies;
     struct affected reached = {0}, nearly_reached = {0}, overdue = {0}, no_cold_disks = {0};
+    struct affected weaker_by_default = {0}, weaker_by_choice = {0};
 
     for (uint32_t i = 0; i < all->count; i++) {
         const struct collection_policy *p = &all->all[i];
@@ -130,11 +152,15 @@ void check_policies(const struct cluster_check *e)
             add_affected(&overdue, p);
         if (lacks_cold_disks(e->master, p))
             add_affected(&no_cold_disks, p);
+        if (redundancy_is_below_base(e->master, p))
+            add_affected(policy_sets(p, POLICY_REPLICATION) ? &weaker_by_choice : &weaker_by_default, p);
     }
     report_quota(e, reached, true);
     report_quota(e, nearly_reached, false);
     report_overdue(e, overdue);
     report_no_cold_disks(e, no_cold_disks);
+    report_below_base(e, weaker_by_default);
+    report_below_base(e, weaker_by_choice);
     check_derived(e);
 }
 

@@ -10,6 +10,8 @@
 #include "master/health/raft_findings.h"
 #include "master/locations.h"
 #include "master/master.h"
+#include "master/policy/loss.h"
+#include "master/policy/redundancy.h"
 #include "master/topology/rack_census.h"
 #include "master/topology/volume_layout.h"
 #include "needle/err.h"
@@ -36,8 +38,9 @@ struct domain {
     uint32_t voters, servers;                                             /* that are up */
     /* What could not be read without it. */
     struct data_share replicated, coded;
-    bool has_local_replication;     /* some of the first has a replication that asks for no other domain of this level */
-    char derived[JOURNAL_NAME_MAX]; /* a derived collection among them, or "" */
+    bool has_local_replication;         /* some of the first has a replication that asks for no other domain of this level */
+    char derived[JOURNAL_NAME_MAX];     /* a derived collection among them, or "" */
+    char with_policy[JOURNAL_NAME_MAX]; /* one whose policy names such a replication, apart from the journals; or "" */
 };
 
 struct level {
@@ -267,6 +270,11 @@ static bool is_placed_by_choice(const struct master_server *m, const struct volu
     return policy_sets(p, POLICY_REPLICATION) && policy_sets(p, POLICY_DISK);
 }
 
+static bool has_own_replication(const struct master_server *m, const struct volume_layout *l)
+{
+    return policy_sets(policy_find(m, l->collection), POLICY_REPLICATION) && !redundancy_is_shared_journal(m, l->collection);
+}
+
 static void add_replicas(struct site_survey *s, enum level_id id, const struct topo_volume *v, uint64_t files)
 {
     struct level *l = &s->counting.levels[id];
@@ -274,9 +282,15 @@ static void add_replicas(struct site_survey *s, enum level_id id, const struct t
 
     if (only == NO_DOMAIN)
         return;
-    data_share_add(&l->domains[only].replicated, volume_layout_role(v->layout), files);
-    l->domains[only].has_local_replication |= !spans(v->layout->placement, id) && !is_placed_by_choice(s->master, v->layout);
-    note_collection(&l->domains[only], v);
+    struct domain *d = &l->domains[only];
+
+    data_share_add(&d->replicated, volume_layout_role(v->layout), files);
+    note_collection(d, v);
+    if (spans(v->layout->placement, id) || is_placed_by_choice(s->master, v->layout))
+        return;
+    d->has_local_replication = true;
+    if (d->with_policy[0] == '\0' && has_own_replication(s->master, v->layout))
+        snprintf(d->with_policy, sizeof d->with_policy, "%.*s", (int)sizeof d->with_policy - 1, v->layout->collection);
 }
 
 void site_survey_add(struct site_survey *s, const struct topo_volume *v, uint64_t files)
@@ -304,7 +318,7 @@ struct review {
     const struct cluster_check *check;
     const struct site_count *count;
     struct rack_census census;
-    struct replications used;
+    struct loss_model *model;
     enum level_id level;
     enum level_id remedy; /* the level that advice spreads over; a spread over data centers covers the racks too */
 };
@@ -323,45 +337,34 @@ static void describe_masters(const struct review *r, const struct domain *d, str
     finding_say(f->advice, "Spread the masters over three %s, so that none has half of them.", wordings[r->remedy].many);
 }
 
-/* Finds a replication in use, preferably the default, whose writes work now and would fail without those racks. */
-static const struct replica_placement *find_stopped_writes(const struct review *r, struct rack_range lost)
+static void advise_on_writes(const struct review *r, const struct stopped_write *w, struct finding *f)
 {
-    enum min_replicas setting = raft_cluster_fsm(r->check->master->raft)->min_replicas;
+    const struct wording *words = &wordings[r->remedy];
+    const struct disk_types *types = &r->check->master->topology.disk_types;
 
-    for (const struct replica_placement *rp = r->used.all; rp < r->used.all + r->used.count; rp++) {
-        uint32_t required = min_replicas_required(setting, replica_placement_copies(*rp));
-
-        if (rack_census_fit(&r->census, *rp, lost) < required &&
-            rack_census_fit(&r->census, *rp, (struct rack_range){0}) >= required)
-            return rp;
+    if (w->left >= min_replicas_required(MIN_REPLICAS_MAJORITY, replica_placement_copies(w->need.placement))) {
+        finding_say(f->advice, "To keep writing, set -minReplicas to majority on all masters.");
+        return;
     }
-    return NULL;
+    finding_say(f->advice,
+                "To keep writing, use -minReplicas majority, and replication %s with servers in three %s or %s with "
+                "at least two servers in each of two.",
+                words->across_three, words->many, words->across_two);
+    if (w->need.disk_type != DISK_TYPE_ANY)
+        finding_say(f->advice, "Those servers need disks of type '%s'.", disk_types_shown(types, w->need.disk_type));
 }
 
 static void describe_writes(const struct review *r, const struct domain *d, struct finding *f)
 {
-    enum min_replicas setting = raft_cluster_fsm(r->check->master->raft)->min_replicas;
-    struct rack_range lost = rack_census_find(&r->census, d->data_center, d->rack);
-    const struct replica_placement *rp = find_stopped_writes(r, lost);
-    const struct wording *words = &wordings[r->remedy];
-    char replication[4];
+    struct reporter in_finding = finding_reporter(f->what, r->check->now_s);
+    struct loss_effect effect;
 
-    if (rp == NULL)
-        return;
-    uint32_t copies = replica_placement_copies(*rp), left = rack_census_fit(&r->census, *rp, lost);
-
-    replica_placement_format(*rp, replication);
-    finding_say(f->what,
-                "Writes with replication %s would stop: with -minReplicas %s they need %s, and %u could be placed elsewhere.",
-                replication, min_replicas_name(setting),
-                phrase_count(min_replicas_required(setting, copies), "replica", "replicas").text, left);
-    if (left >= min_replicas_required(MIN_REPLICAS_MAJORITY, copies))
-        finding_say(f->advice, "To keep writing, set -minReplicas to majority on all masters.");
-    else
-        finding_say(f->advice,
-                    "To keep writing, use -minReplicas majority, and replication %s with servers in three %s or %s with "
-                    "at least two servers in each of two.",
-                    words->across_three, words->many, words->across_two);
+    if (loss_assess(r->model, &(struct loss){.data_center = d->data_center, .rack = d->rack}, &effect) != 0) {
+        finding_say(f->what, "The leader lacks the memory to check whether writes would go on.");
+    } else if (effect.count > 0) {
+        loss_effect_report(r->check->master, &effect, &in_finding);
+        advise_on_writes(r, &effect.writes[0], f);
+    }
 }
 
 static void describe_shards(const struct review *r, const struct domain *d, struct finding *f)
@@ -394,10 +397,12 @@ static void describe_replicas(const struct review *r, const struct domain *d, st
         snprintf(replication, sizeof replication, "%s", storage_domains > 2 ? words->across_three : words->across_two);
         finding_say(f->advice, "Set -defaultReplication to %s on all masters.", replication);
     }
-    if (d->derived[0] != '\0')
-        finding_say(f->advice, "With -keepPolicies, the following command spares collections that name their own replication.");
+    if (d->with_policy[0] != '\0')
+        finding_say(f->advice,
+                    "Collections whose policy names a replication, such as '%s', need a `dfs collection set` of their own.",
+                    d->with_policy);
     finding_say(f->advice, "To replicate the existing data across %s: %s", words->many,
-                advice_command("dfs collection set -all -replication %s -master %s", replication, m->self).text);
+                advice_command("dfs collection set -all -replication %s -keepPolicies -master %s", replication, m->self).text);
 }
 
 /* Returns false if the cluster would go on without the domain. */
@@ -464,23 +469,33 @@ static bool review_level(const struct review *r)
     return reviewed > 0 && needed == 0 && l->unplaced.text[0] == '\0' && further->servers + further->voters == 0;
 }
 
-struct phrase check_site_loss(const struct cluster_check *e, const struct site_survey *s)
+static struct phrase review_levels(struct review *r)
 {
-    const struct level *sites = &s->shown.levels[LEVEL_SITE];
-    struct review r = {.check = e, .count = &s->shown};
+    const struct level *sites = &r->count->levels[LEVEL_SITE];
     enum level_id top = sites->count > 1 ? LEVEL_SITE : LEVEL_RACK;
     struct phrase redundant = {""};
 
-    if (!has_several_domains(&s->shown) || rack_census_take(&e->master->topology, NULL, NULL, &r.census) != 0)
-        return redundant;
-    replications_in_use(&e->master->topology, e->master->default_placement, &r.used);
-    for (r.level = top; r.level < LEVELS; r.level++) {
-        r.remedy = r.census.site_count > 1 ? LEVEL_SITE : r.level;
-        if (review_level(&r) && r.level == top)
-            redundant = phrase_count(s->shown.levels[top].count, wordings[top].one, wordings[top].many);
+    for (r->level = top; r->level < LEVELS; r->level++) {
+        r->remedy = r->census.site_count > 1 ? LEVEL_SITE : r->level;
+        if (review_level(r) && r->level == top)
+            redundant = phrase_count(r->count->levels[top].count, wordings[top].one, wordings[top].many);
     }
     if (top == LEVEL_SITE && sites->unplaced.text[0] != '\0')
-        report_unplaced_master(e, sites->unplaced.text);
+        report_unplaced_master(r->check, sites->unplaced.text);
+    return redundant;
+}
+
+struct phrase check_site_loss(const struct cluster_check *e, const struct site_survey *s)
+{
+    struct loss_model model;
+    struct review r = {.check = e, .count = &s->shown, .model = &model};
+    struct phrase redundant = {""};
+
+    if (!has_several_domains(&s->shown))
+        return redundant;
+    if (loss_model_init(&model, e->master) == 0 && rack_census_take(&e->master->topology, NULL, NULL, &r.census) == 0)
+        redundant = review_levels(&r);
     rack_census_release(&r.census);
+    loss_model_release(&model);
     return redundant;
 }

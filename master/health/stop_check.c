@@ -10,8 +10,10 @@
 #include "master/health/partition_status.h"
 #include "master/health/raft_findings.h"
 #include "master/health/stop_targets.h"
+#include "master/planned_stops.h"
+#include "master/policy/loss.h"
 #include "master/registers.h"
-#include "master/topology/rack_census.h"
+#include "master/topology/disk_report.h"
 #include "master/topology/volume_layout.h"
 #include "needle/err.h"
 #include "net/cluster/attachment.h"
@@ -42,6 +44,7 @@ struct volume_group {
 struct check {
     struct master_server *master;
     const struct stop_targets *targets;
+    struct stop_targets absent; /* the targets, and the daemons whose planned stop is pending */
     struct stop_verdict *out;
     bool is_permanent;
     struct id_table seen; /* the volumes that have been looked at */
@@ -96,7 +99,7 @@ static struct replica_tally tally_set(const struct check *c, const struct condit
     FOREACH_REPLICA (r, &v->set_view) {
         if (stop_targets_have_server(c->targets, r->node))
             t.stopping += r->role == ROLE_FULL;
-        else
+        else if (!stop_targets_have_server(&c->absent, r->node))
             t.left += can_stand_alone(v, r);
     }
     return t;
@@ -107,9 +110,10 @@ static struct replica_tally tally_without_set(const struct check *c, const struc
     uint32_t wanted = replica_placement_copies(v->layout->placement);
     struct replica_tally t = {.wanted = wanted, .required = wanted};
 
-    for (uint32_t i = 0; i < topo_volume_named(v); i++)
+    for (uint32_t i = 0; i < topo_volume_named(v); i++) {
         t.stopping += stop_targets_have_server(c->targets, v->replicas[i].node);
-    t.left = topo_volume_named(v) - t.stopping;
+        t.left += !stop_targets_have_server(&c->absent, v->replicas[i].node);
+    }
     return t;
 }
 
@@ -137,12 +141,16 @@ static void judge_replicas(struct check *c, const struct topo_volume *v, struct 
 
 static bool loses_shards(const struct check *c, const struct shard_set_view *s)
 {
-    uint32_t stopping = 0;
+    uint32_t absent = 0;
+    bool has_target = false;
 
-    FOREACH_HOLDER (h, s)
-        if (h->role == HOLDER_ADMITTED && stop_targets_have_server(c->targets, h->node))
-            stopping |= 1u << h->shard;
-    return stopping != 0 && __builtin_popcount(s->usable & ~stopping) < s->record.data_shards;
+    FOREACH_HOLDER (h, s) {
+        if (h->role != HOLDER_ADMITTED || !stop_targets_have_server(&c->absent, h->node))
+            continue;
+        absent |= 1u << h->shard;
+        has_target |= stop_targets_have_server(c->targets, h->node);
+    }
+    return has_target && __builtin_popcount(s->usable & ~absent) < s->record.data_shards;
 }
 
 static void judge_shards(struct check *c, const struct coded_volume *v)
@@ -248,43 +256,81 @@ static int check_volumes(struct check *c)
 
 /* ---- new volumes ---- */
 
-static bool takes_data_without(const struct data_node *n, const void *targets)
+static int assess(struct master_server *m, const struct loss *loss, struct loss_effect *out)
 {
-    return data_node_takes_data(n) && (targets == NULL || !stop_targets_have_server(targets, n));
+    struct loss_model model;
+    int rc = loss_model_init(&model, m);
+
+    if (rc == 0)
+        rc = loss_assess(&model, loss, out);
+    loss_model_release(&model);
+    return rc;
 }
 
-static void compare_fits(const struct check *c, const struct rack_census *now, const struct rack_census *then)
+static bool is_target(const struct data_node *n, uint8_t disk_type, const void *check)
 {
-    enum min_replicas setting = raft_cluster_fsm(c->master->raft)->min_replicas;
-    struct replications used;
+    const struct check *c = check;
 
-    replications_in_use(&c->master->topology, c->master->default_placement, &used);
-    for (const struct replica_placement *rp = used.all; rp < used.all + used.count; rp++) {
-        uint32_t required = min_replicas_required(setting, replica_placement_copies(*rp));
-        uint32_t left = rack_census_fit(then, *rp, (struct rack_range){0});
-        char replication[4];
+    (void)disk_type;
+    return stop_targets_have_server(c->targets, n);
+}
 
-        if (left >= required || rack_census_fit(now, *rp, (struct rack_range){0}) < required)
-            continue;
-        replica_placement_format(*rp, replication);
-        add_line(object(c, OBSTACLE_WRITES),
-                 "Writes with replication %s would stop: with -minReplicas %s they need %s, and %u could be placed.", replication,
-                 min_replicas_name(setting), phrase_count(required, "replica", "replicas").text, left);
-    }
+static bool is_absent(const struct data_node *n, uint8_t disk_type, const void *check)
+{
+    const struct check *c = check;
+
+    (void)disk_type;
+    return stop_targets_have_server(&c->absent, n);
+}
+
+static void add_sentence(void *text, const char *sentence)
+{
+    add_line(text, "%s", sentence);
 }
 
 static int check_new_volumes(const struct check *c)
 {
-    struct rack_census now = {0}, then = {0};
-    int rc = rack_census_take(&c->master->topology, takes_data_without, NULL, &now);
+    struct loss_effect effect;
+    int rc = assess(c->master, &(struct loss){.includes = is_target, .coincides = is_absent, .arg = c}, &effect);
+    bool is_lasting = false;
 
-    if (rc == 0)
-        rc = rack_census_take(&c->master->topology, takes_data_without, c->targets, &then);
-    if (rc == 0)
-        compare_fits(c, &now, &then);
-    rack_census_release(&then);
-    rack_census_release(&now);
-    return rc;
+    if (rc != 0 || effect.count == 0)
+        return rc;
+    loss_effect_report(c->master, &effect, &(struct reporter){.say = add_sentence, .arg = object(c, OBSTACLE_WRITES)});
+    for (uint32_t i = 0; i < effect.count && i < LOSS_WRITES_MAX; i++)
+        is_lasting |= effect.writes[i].is_lasting;
+    if (is_lasting)
+        add_line(c->out->notes,
+                 "Waiting does not help: add servers, lower -minReplicas, or accept that those writes fail meanwhile.");
+    return 0;
+}
+
+struct drained {
+    const struct data_node *node;
+    const struct disk_report *disk; /* NULL: all of them */
+};
+
+static bool is_drained(const struct data_node *n, uint8_t disk_type, const void *drained)
+{
+    const struct drained *d = drained;
+
+    if (n != d->node || d->disk == NULL)
+        return n == d->node;
+    for (const struct disk_report *other = n->disks; other < n->disks + n->disk_count; other++)
+        if (other != d->disk && disk_type_suits(other->disk_type, disk_type) && rack_census_counts_disk(other))
+            return false;
+    return disk_type_suits(d->disk->disk_type, disk_type);
+}
+
+void stop_check_drain(struct master_server *m, const struct data_node *n, const struct disk_report *disk, const struct reporter *s)
+{
+    struct loss loss = {.includes = is_drained, .arg = &(struct drained){n, disk}, .is_drain = true};
+    struct loss_effect effect;
+
+    if (assess(m, &loss, &effect) != 0 || effect.count == 0)
+        return;
+    reportf(s, "Warning: without this %s, some collections can get no new volumes.", disk != NULL ? "disk" : "server");
+    loss_effect_report(m, &effect, s);
 }
 
 /* ---- masters ---- */
@@ -329,7 +375,7 @@ static void check_majority(const struct check *c)
             continue;
         if (stop_targets_have_address(c->targets, name.text))
             stopping++;
-        else
+        else if (!stop_targets_have_address(&c->absent, name.text))
             left += !member->cannot_write && (member->self || !has_just_stopped(c->master, name.text));
     }
     if (stopping == 0 || left > voters / 2)
@@ -347,9 +393,17 @@ static void check_majority(const struct check *c)
  * volume server. */
 struct gateway_tally {
     uint32_t partitions, running;
-    struct address_list stopping;
+    struct address_list stopping; /* also by a planned stop */
+    char target[ADDR_TEXT_MAX];   /* one of them that is among the targets, or "" */
     bool holder_stays, other_stays;
 };
+
+static int add_stopping(const struct check *c, const char *address, struct gateway_tally *t)
+{
+    if (t->target[0] == '\0' && stop_targets_have_address(c->targets, address))
+        (void)snprintf(t->target, sizeof t->target, "%s", address);
+    return address_list_add(&t->stopping, address);
+}
 
 static int tally_holders(const struct check *c, enum journal_kind kind, struct gateway_tally *t)
 {
@@ -363,8 +417,8 @@ static int tally_holders(const struct check *c, enum journal_kind kind, struct g
         if (!p.is_held || strncmp(address, TOOL_ADDRESS_PREFIX, strlen(TOOL_ADDRESS_PREFIX)) == 0)
             continue;
         t->running = (uint32_t)max_u64(t->running, p.view.report.common.gateways);
-        if (stop_targets_have_address(c->targets, address))
-            rc = address_list_add(&t->stopping, address);
+        if (stop_targets_have_address(&c->absent, address))
+            rc = add_stopping(c, address, t);
         else
             t->holder_stays = true;
     }
@@ -380,8 +434,8 @@ static int tally_servers(const struct check *c, enum own_daemon daemon, struct g
 
         if (rc != 0 || address[0] == '\0')
             continue;
-        if (stop_targets_have_address(c->targets, address))
-            rc = address_list_add(&t->stopping, address);
+        if (stop_targets_have_address(&c->absent, address))
+            rc = add_stopping(c, address, t);
         else
             t->other_stays = true;
     }
@@ -410,12 +464,14 @@ static int check_service(const struct check *c, enum journal_kind kind, enum own
 
     if (rc == 0)
         rc = tally_servers(c, daemon, &t);
-    if (rc == 0 && t.partitions > 0 && t.stopping.count > 0 && !t.holder_stays) {
-        uint32_t uncertain = t.other_stays ? 0 : count_other_hosts(&c->targets->hosts, &t.stopping);
+    bool may_stop_one = t.target[0] != '\0' || (t.stopping.count > 0 && count_other_hosts(&c->targets->hosts, &t.stopping) > 0);
+
+    if (rc == 0 && t.partitions > 0 && may_stop_one && !t.holder_stays) {
+        uint32_t uncertain = t.other_stays ? 0 : count_other_hosts(&c->absent.hosts, &t.stopping);
 
         if (t.running <= t.stopping.count + uncertain)
             add_line(object(c, OBSTACLE_GATEWAYS), "The %s gateway %s would stop, and no other is known to take over.", service,
-                     t.stopping.all[0]);
+                     t.target[0] != '\0' ? t.target : t.stopping.all[0]);
     }
     free(t.stopping.all);
     return rc;
@@ -458,9 +514,36 @@ static void check_disks(const struct check *c)
 
 /* ---- the verdict ---- */
 
+static void note_planned_stop(const struct check *c, const char *address)
+{
+    if (!stop_targets_have_address(c->targets, address))
+        add_line(c->out->notes, "%s counts as stopped until it has been restarted, because its stop is planned. To end that: %s",
+                 address, advice_command("dfs ok-to-stop -cancel -master %s %s", c->master->self, address).text);
+}
+
+/* Names the daemons that still run, and yet were counted as stopped. */
+static void note_planned_stops(const struct check *c)
+{
+    const struct raft_view *v = raft_view(c->master->raft);
+    struct planned_stop stop;
+
+    for (uint32_t cursor = 0; planned_stops_next(c->master, &cursor, &stop);) {
+        const struct data_node *n = topology_node_at(&c->master->topology, bytes_str(stop.server));
+
+        if (n != NULL && n->up && planned_stop_is_pending(c->master, &stop))
+            note_planned_stop(c, stop.server);
+    }
+    for (const struct raft_member *member = v->members; member < v->members + v->member_count; member++)
+        if (member->up && planned_stop_is_pending_for(c->master, member))
+            note_planned_stop(c, master_name(member->address).text);
+}
+
 static void check_all(struct check *c, int rc)
 {
     *c->out = (struct stop_verdict){0};
+    c->absent.master = c->master;
+    if (rc == 0)
+        rc = stop_targets_add_with_planned(&c->absent, c->targets);
     if (rc == 0)
         rc = check_volumes(c);
     if (rc == 0)
@@ -473,6 +556,9 @@ static void check_all(struct check *c, int rc)
     check_disks(c);
     if (rc != 0)
         add_line(object(c, OBSTACLE_UNKNOWN), "The check is incomplete: %s.", dfs_err_text(rc));
+    if (c->out->obstacles != 0)
+        note_planned_stops(c);
+    stop_targets_release(&c->absent);
     id_table_release(&c->seen);
 }
 

@@ -6,6 +6,7 @@
 
 #include "master/health/node_health.h"
 #include "master/health/raft_findings.h"
+#include "master/planned_stops.h"
 #include "master/registers.h"
 #include "needle/array.h"
 #include "needle/err.h"
@@ -212,6 +213,45 @@ int stop_targets_add_domain(struct stop_targets *t, const char *data_center, con
     return DFS_ENOTFOUND;
 }
 
+/* ---- planned stops ---- */
+
+static int add_planned_server(struct stop_targets *t, const struct planned_stop *stop)
+{
+    const struct data_node *n = topology_node_at(&t->master->topology, bytes_str(stop->server));
+    int rc = n != NULL ? stop_targets_add_server(t, n) : 0;
+
+    return rc == 0 && n != NULL && stop->includes_host ? address_list_add(&t->hosts, n->addr.host) : rc;
+}
+
+static int add_all(struct address_list *to, const struct address_list *from)
+{
+    int rc = 0;
+
+    for (uint32_t i = 0; rc == 0 && i < from->count; i++)
+        rc = address_list_add(to, from->all[i]);
+    return rc;
+}
+
+int stop_targets_add_with_planned(struct stop_targets *t, const struct stop_targets *other)
+{
+    const struct raft_view *v = raft_view(t->master->raft);
+    const struct id_table *servers = &other->servers;
+    struct planned_stop stop;
+    int rc = add_all(&t->addresses, &other->addresses);
+
+    if (rc == 0)
+        rc = add_all(&t->hosts, &other->hosts);
+    for (const struct stop_server *s = id_table_next(servers, 0); rc == 0 && s != NULL; s = id_table_next(servers, s->number))
+        rc = stop_targets_add_server(t, s->node);
+    for (uint32_t cursor = 0; rc == 0 && planned_stops_next(t->master, &cursor, &stop);)
+        if (planned_stop_is_pending(t->master, &stop))
+            rc = add_planned_server(t, &stop);
+    for (uint32_t i = 0; rc == 0 && i < v->member_count; i++)
+        if (planned_stop_is_pending_for(t->master, &v->members[i]))
+            rc = address_list_add(&t->addresses, master_name(v->members[i].address).text);
+    return rc;
+}
+
 /* ---- the result ---- */
 
 void stop_targets_release(struct stop_targets *t)
@@ -229,9 +269,23 @@ bool stop_targets_have_server(const struct stop_targets *t, const struct data_no
 
 bool stop_targets_have_address(const struct stop_targets *t, const char *address)
 {
+    return list_has(&t->addresses, address) || stop_targets_have_host(t, address);
+}
+
+bool stop_targets_have_host(const struct stop_targets *t, const char *address)
+{
     struct addr at;
 
-    if (list_has(&t->addresses, address))
-        return true;
     return t->hosts.count > 0 && addr_parse(bytes_str(address), &at) == 0 && list_has(&t->hosts, at.host);
+}
+
+bool stop_targets_have_server_beside(const struct stop_targets *t, const char *master)
+{
+    for (const struct stop_server *s = id_table_next(&t->servers, 0); s != NULL; s = id_table_next(&t->servers, s->number)) {
+        if (stop_targets_have_host(t, s->node->url) && address_is_on(master, s->node->addr.host))
+            return true;
+        if (!has_unknown_daemons(s->node) && strcmp(s->node->health->daemons.addresses[OWN_MASTER], master) == 0)
+            return true;
+    }
+    return false;
 }

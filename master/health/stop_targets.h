@@ -38,11 +38,17 @@ int stop_targets_add_server(struct stop_targets *t, const struct data_node *n);
 int stop_targets_add_name(struct stop_targets *t, const char *name, const struct reporter *why);
 /* One of the two names may be "". */
 int stop_targets_add_domain(struct stop_targets *t, const char *data_center, const char *rack, const struct reporter *why);
+/* Adds all of `other`, and the daemons whose planned stop is pending. */
+int stop_targets_add_with_planned(struct stop_targets *t, const struct stop_targets *other);
 void stop_targets_release(struct stop_targets *t);
 
 /* Whether the volume server, which may be NULL, is among the targets. */
 bool stop_targets_have_server(const struct stop_targets *t, const struct data_node *n);
 /* The same for any daemon at "host:port". */
 bool stop_targets_have_address(const struct stop_targets *t, const char *address);
+/* Whether they include the whole host of that address. */
+bool stop_targets_have_host(const struct stop_targets *t, const char *address);
+/* Whether the master at that address stops with one of their volume servers, in its process or on its host. */
+bool stop_targets_have_server_beside(const struct stop_targets *t, const char *master);
 
 #endif

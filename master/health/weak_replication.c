@@ -3,7 +3,7 @@
 
 #include <stdio.h>
 
-#include "master/policy/raise.h"
+#include "master/policy/redundancy.h"
 #include "master/topology/volume_layout.h"
 #include "needle/check.h"
 #include "net/health/advice.h"
@@ -17,6 +17,7 @@ struct survey {
     const struct volume_layout *example, *journal; /* weak ones: of users or content, and of the journals */
     bool has_unconverted;                          /* a weak volume has no policy that raises it */
     bool has_single_replicas;                      /* in a collection of the gateways */
+    const char *single_by_policy;                  /* such a base collection, which -keepPolicies leaves alone; or NULL */
 };
 
 static int find_first_default(struct volume_layout *l, void *arg)
@@ -42,13 +43,17 @@ static int survey_layout(struct volume_layout *l, void *arg)
 {
     struct survey *s = arg;
     enum collection_role role = volume_layout_role(l);
-    bool is_shared = raise_is_shared_journal(s->master, l->collection);
+    bool is_shared = redundancy_is_shared_journal(s->master, l->collection);
     struct replica_placement need = s->need[is_shared ? role : COLLECTION_USER];
     const struct collection_policy *p = policy_find(s->master, l->collection);
     bool has_policy = policy_sets(p, POLICY_REPLICATION);
 
-    if (role != COLLECTION_USER && l->volume_count > 0 && replica_placement_copies(l->placement) == 1)
-        s->has_single_replicas |= !has_policy || !collection_is_derived(l->collection);
+    if (role != COLLECTION_USER && l->volume_count > 0 && replica_placement_copies(l->placement) == 1 &&
+        (!has_policy || !collection_is_derived(l->collection))) {
+        s->has_single_replicas = true;
+        if (has_policy && !is_shared && replica_placement_copies(p->replication) == 1)
+            s->single_by_policy = l->collection;
+    }
     if (l->usage.files == 0 || replication_covers(l->placement, need))
         return 0;
     bool suffices = has_policy && replication_covers(p->replication, need);
@@ -67,17 +72,6 @@ static int survey_layout(struct volume_layout *l, void *arg)
     return 0;
 }
 
-static bool has_lower_policy(const struct master_server *m)
-{
-    const struct fsm_policies *all = &raft_cluster_fsm(m->raft)->policies;
-
-    for (const struct collection_policy *p = all->all; p != NULL && p < all->all + all->count; p++)
-        if (policy_sets(p, POLICY_REPLICATION) && !replication_covers(p->replication, m->default_placement) &&
-            !raise_is_shared_journal(m, p->collection))
-            return true;
-    return false;
-}
-
 static bool journal_needs_more(const struct survey *s)
 {
     return s->journal != NULL && !replication_covers(s->master->default_placement, s->need[volume_layout_role(s->journal)]);
@@ -92,13 +86,9 @@ static struct advice_command raise_command(const struct survey *s)
     char replication[4];
 
     replica_placement_format(m->default_placement, replication);
-    if (!names_default && has_lower_policy(m))
-        return advice_command("dfs collection set -all -keepPolicies -master %s", m->self);
     if (!names_default)
-        return advice_command("dfs collection set -all -master %s", m->self);
-    if (has_lower_policy(m))
-        return advice_command("dfs collection set -all -keepPolicies -replication %s -master %s", replication, m->self);
-    return advice_command("dfs collection set -all -replication %s -master %s", replication, m->self);
+        return advice_command("dfs collection set -all -keepPolicies -master %s", m->self);
+    return advice_command("dfs collection set -all -replication %s -keepPolicies -master %s", replication, m->self);
 }
 
 static void report_weak(const struct cluster_check *e, const struct survey *s)
@@ -120,7 +110,7 @@ static void report_weak(const struct cluster_check *e, const struct survey *s)
         replica_placement_format(s->need[volume_layout_role(s->journal)], need);
         finding_say(f.what, "Collection '%s' has volumes with replication %s, and needs %s: whole %s are lost with them.",
                     s->journal->collection, has, need, gateway_data_phrase(e->files, "and").text);
-        const char *dependent = raise_stronger_dependent(e->master, volume_layout_role(s->journal), s->journal->placement);
+        const char *dependent = redundancy_journal_need(e->master, volume_layout_role(s->journal), s->journal->placement).derived;
 
         if (dependent != NULL)
             finding_say(f.what, "That includes the data in collection '%s', despite its own replication.", dependent);
@@ -147,9 +137,10 @@ static struct replica_placement suggested_replication(struct master_server *m)
     return (struct replica_placement){0, 0, 1};
 }
 
-static void report_single_replicas(const struct cluster_check *e)
+static void report_single_replicas(const struct cluster_check *e, const struct survey *s)
 {
     struct finding f = finding_of(FINDING_UNDER_REPLICATED, SEVERITY_FINE, "");
+    const char *self = e->master->self;
     char replication[4];
 
     replica_placement_format(suggested_replication(e->master), replication);
@@ -157,8 +148,65 @@ static void report_single_replicas(const struct cluster_check *e)
                 gateway_data_phrase(e->files, "or").text);
     if (replica_placement_copies(e->master->default_placement) == 1)
         finding_say(f.advice, "Set -defaultReplication to %s on all masters.", replication);
+    if (s->single_by_policy != NULL)
+        finding_say(
+            f.advice, "The policy of collection '%s' names 000, so change that first: %s", s->single_by_policy,
+            advice_command("dfs collection set -replication %s -master %s %s", replication, self, s->single_by_policy).text);
     finding_say(f.advice, "To raise the replication of the existing data: %s",
-                advice_command("dfs collection set -all -replication %s -master %s", replication, e->master->self).text);
+                advice_command("dfs collection set -all -replication %s -keepPolicies -master %s", replication, self).text);
+    findings_add(e->out, &f);
+}
+
+/* Spreads the replicas over more racks or data centers if the servers do not allow the replication as it is. */
+static struct replica_placement placeable(struct master_server *m, struct replica_placement need)
+{
+    const struct placement_filter filter = {.role = COLLECTION_JOURNAL_LOG};
+
+    for (struct replica_placement rp = need;;) {
+        if (volume_growth_can_place(&m->grower, rp, DISK_TYPE_ANY, &filter))
+            return rp;
+        if (rp.same_rack > 0) {
+            rp.same_rack--;
+            rp.other_racks++;
+        } else if (rp.other_racks > 0) {
+            rp.other_racks--;
+            rp.other_data_centers++;
+        } else {
+            return need;
+        }
+    }
+}
+
+static void advise_raising(struct master_server *m, const char *journal, struct replica_placement need, struct finding *f)
+{
+    struct replica_placement has = redundancy_of_collection(m, journal);
+    char replication[4];
+
+    if (replication_covers(has, need))
+        return;
+    replica_placement_format(placeable(m, replication_covering(has, need)), replication);
+    finding_say(f->advice, "To protect '%s' as well: %s", journal,
+                advice_command("dfs collection set -replication %s -master %s %s", replication, m->self, journal).text);
+}
+
+/* This is only a note, because the operator may have chosen the code to save space, and new data has the replication anyway. */
+static void check_journals_against_codes(const struct cluster_check *e)
+{
+    struct master_server *m = e->master;
+    struct journal_need need = redundancy_journal_need(m, COLLECTION_JOURNAL_LOG, (struct replica_placement){0});
+    const char *journal = need.with_code != NULL ? redundancy_weaker_journal(m, COLLECTION_S3, need.coded) : NULL;
+    struct finding f = finding_of(FINDING_WEAK_REPLICATION, SEVERITY_FINE, "");
+    char has_text[4];
+
+    if (journal == NULL)
+        return;
+    struct replica_placement has = redundancy_of_collection(m, journal);
+
+    replica_placement_format(has, has_text);
+    finding_say(f.what, "The code of collection '%s' survives more than the journals that hold its names: '%s' has replication %s.",
+                redundancy_journal_need(m, COLLECTION_JOURNAL_LOG, has).with_code, journal, has_text);
+    advise_raising(m, m->topology.gateway_collections.log, need.coded, &f);
+    advise_raising(m, m->topology.gateway_collections.data, need.coded, &f);
     findings_add(e->out, &f);
 }
 
@@ -168,11 +216,14 @@ void check_weak_replication(const struct cluster_check *e)
     struct survey s = {.master = m, .first_default_id = UINT32_MAX};
 
     for (enum collection_role role = COLLECTION_USER; role <= COLLECTION_FS; role++)
-        s.need[role] = raise_need(m, role, m->default_placement);
+        s.need[role] =
+            replication_covering(m->default_placement, redundancy_journal_need(m, role, m->default_placement).replicated);
     volume_layout_each(&m->topology, find_first_default, &s);
     volume_layout_each(&m->topology, survey_layout, &s);
     if (s.example != NULL || s.journal != NULL)
         report_weak(e, &s);
     else if (s.has_single_replicas && m->topology.nodes_up >= 2 && (e->files->has_s3 || e->files->has_fs || e->files->has_vdisks))
-        report_single_replicas(e);
+        report_single_replicas(e, &s);
+    else
+        check_journals_against_codes(e);
 }

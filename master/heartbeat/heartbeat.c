@@ -213,6 +213,7 @@ static struct data_node *bind_node(struct master_server *m, struct grpc_call *ca
     topology_node_up(&m->topology, n);
     n->up_ms = loop_now_ms(m->loop);
     n->started_ms = hb->uptime_ms != 0 && hb->uptime_ms < n->up_ms ? n->up_ms - hb->uptime_ms : 0;
+    n->uptime_ms = hb->uptime_ms;
     n->has_journal_dir_fault = false;
     n->vacuum = (struct node_vacuum){.itself = false};
     n->fencing_token = master_fencing_token;

@@ -1,107 +1,10 @@
-/* Compares replications, and plans the policies that raise all collections to one. */
+/* Plans the policies that raise all collections to one replication. */
 #include "master/policy/raise.h"
 
 #include <stdlib.h>
 
 #include "master/topology/volume_layout.h"
 #include "needle/err.h"
-
-/* ---- the order of replications ---- */
-
-static unsigned further_racks(struct replica_placement rp)
-{
-    return (unsigned)rp.other_data_centers + rp.other_racks;
-}
-
-bool replication_covers(struct replica_placement a, struct replica_placement b)
-{
-    return a.other_data_centers >= b.other_data_centers && further_racks(a) >= further_racks(b) &&
-           replica_placement_copies(a) >= replica_placement_copies(b);
-}
-
-struct replica_placement replication_covering(struct replica_placement a, struct replica_placement b)
-{
-    uint64_t centers = max_u64(a.other_data_centers, b.other_data_centers), racks = max_u64(further_racks(a), further_racks(b));
-    uint64_t servers = max_u64(replica_placement_copies(a), replica_placement_copies(b)) - 1;
-
-    return (struct replica_placement){(uint8_t)centers, (uint8_t)(racks - centers), (uint8_t)(servers - racks)};
-}
-
-/* ---- what the journals need ---- */
-
-struct weakest {
-    const struct collection_totals *totals;
-    const struct volume_layout *layout;
-};
-
-static int keep_weakest(struct volume_layout *l, void *arg)
-{
-    struct weakest *w = arg;
-
-    if (l->totals == w->totals && l->usage.files > 0 &&
-        (w->layout == NULL || replication_covers(w->layout->placement, l->placement)))
-        w->layout = l;
-    return 0;
-}
-
-/* The replication that all files of the collection have, or are being converted to.  The weakest volume counts, because disks may
- * differ in their replication. */
-static struct replica_placement replication_of(struct master_server *m, const char *collection)
-{
-    if (collection == NULL || collection[0] == '\0')
-        return (struct replica_placement){0};
-    const struct collection_policy *p = policy_find(m, collection);
-    struct weakest w = {.totals = collection_totals_find(&m->topology, collection)};
-
-    if (policy_sets(p, POLICY_REPLICATION))
-        return p->replication;
-    volume_layout_each(&m->topology, keep_weakest, &w);
-    return w.layout != NULL ? w.layout->placement : (struct replica_placement){0};
-}
-
-/* Whether it is a derived collection with data that is lost with the journals of that role.  The data collection has the tables of
- * the partitions, but nothing of a disk that names another. */
-static bool depends_on(const struct master_server *m, const struct collection_totals *c, enum collection_role role)
-{
-    if (c->usage.files == 0 || !collection_is_derived(c->name))
-        return false;
-    enum collection_role own = topology_collection_role(&m->topology, c->name);
-
-    return collection_holds_content(own) ? collection_holds_journals(role)
-                                         : own == COLLECTION_JOURNAL_DATA && role == COLLECTION_JOURNAL_LOG;
-}
-
-const char *raise_stronger_dependent(struct master_server *m, enum collection_role role, struct replica_placement has)
-{
-    for (uint32_t i = 0; i < m->topology.collection_count; i++) {
-        const struct collection_totals *c = m->topology.collections[i];
-
-        if (depends_on(m, c, role) && !replication_covers(has, replication_of(m, c->name)))
-            return c->name;
-    }
-    return NULL;
-}
-
-bool raise_is_shared_journal(const struct master_server *m, const char *collection)
-{
-    return collection_holds_journals(topology_collection_role(&m->topology, collection)) && !collection_is_derived(collection);
-}
-
-struct replica_placement raise_need(struct master_server *m, enum collection_role role, struct replica_placement least)
-{
-    for (uint32_t i = 0; i < m->topology.collection_count; i++)
-        if (depends_on(m, m->topology.collections[i], role))
-            least = replication_covering(least, replication_of(m, m->topology.collections[i]->name));
-    if (collection_holds_journals(role)) {
-        least = replication_covering(least, replication_of(m, m->topology.gateway_collections.s3));
-        least = replication_covering(least, replication_of(m, m->topology.gateway_collections.fs));
-    }
-    if (role == COLLECTION_JOURNAL_LOG)
-        least = replication_covering(least, replication_of(m, m->topology.gateway_collections.data));
-    return least;
-}
-
-/* ---- the plan ---- */
 
 struct plan {
     struct master_server *master;
@@ -201,7 +104,7 @@ static void plan_journals(struct plan *p, struct replica_placement need)
     include_policy(&r, policy_find(p->master, names.log));
     include_policy(&r, policy_find(p->master, names.data));
     for (uint32_t i = 0; i < p->layout_count; i++)
-        if (raise_is_shared_journal(p->master, p->layouts[i]->collection))
+        if (redundancy_is_shared_journal(p->master, p->layouts[i]->collection))
             include(&r, p->layouts[i]->placement);
     if (!r.is_below && !r.has_policy)
         return;
@@ -213,14 +116,15 @@ static void plan_all(struct plan *p, bool keeps_policies)
 {
     const struct topology *t = &p->master->topology;
     const struct fsm_policies *policies = &raft_cluster_fsm(p->master->raft)->policies;
-    struct replica_placement need = raise_need(p->master, COLLECTION_JOURNAL_LOG, p->least);
+    struct journal_need dependents = redundancy_journal_need(p->master, COLLECTION_JOURNAL_LOG, p->least);
+    struct replica_placement need = replication_covering(p->least, dependents.replicated);
 
     for (uint32_t from = 0, to = 0; from < p->layout_count; from = to) {
         const struct volume_layout *l = p->layouts[from];
 
         while (to < p->layout_count && p->layouts[to]->totals == l->totals)
             to++;
-        if (raise_is_shared_journal(p->master, l->collection))
+        if (redundancy_is_shared_journal(p->master, l->collection))
             continue;
         struct replica_placement goal = plan_collection(p, l->collection, keeps_policies, from, to);
 
@@ -231,7 +135,7 @@ static void plan_all(struct plan *p, bool keeps_policies)
         const char *collection = policies->all[i].collection;
         const struct collection_totals *totals = collection_totals_find(t, collection);
 
-        if ((totals == NULL || totals->usage.volumes == 0) && !raise_is_shared_journal(p->master, collection))
+        if ((totals == NULL || totals->usage.volumes == 0) && !redundancy_is_shared_journal(p->master, collection))
             plan_collection(p, collection, keeps_policies, 0, 0);
     }
     plan_journals(p, need);

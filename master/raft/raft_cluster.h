@@ -70,6 +70,7 @@ struct raft_member {
     struct node_version version; /* as last reported; zeroed if it has not reported to this process */
     char data_center[LABEL_MAX + 1]; /* likewise */
     uint8_t leader_preference;       /* likewise */
+    uint64_t incarnation;            /* likewise; random, and new at each start of its process */
 };
 
 struct raft_view {

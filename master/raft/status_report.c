@@ -259,6 +259,7 @@ static void fill_member(const struct node *n, const struct status_report *t, con
     out->min_replicas = s->min_replicas;
     out->version = s->version;
     out->leader_preference = s->leader_preference;
+    out->incarnation = s->incarnation;
     memcpy(out->data_center, s->data_center, sizeof out->data_center);
 }
 

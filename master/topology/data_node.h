@@ -105,6 +105,7 @@ struct data_node {
     uint32_t far_volume_id;        /* the least of its ids that the sequencer has not reached; 0 = none */
     uint64_t up_ms;                /* since when */
     uint64_t started_ms;           /* when its process started, by the same clock; 0 = unknown, or before that clock began */
+    uint64_t uptime_ms;            /* of its process at up_ms; 0 = unknown */
     bool loading;                  /* it has not listed all its volumes yet: topology_set_loading() */
     bool named_all;                /* it has sent a list, and is not loading */
     char *unnamed;                 /* loading: the collections of those, each with its NUL; NULL: any */

@@ -1,6 +1,8 @@
 #!/usr/bin/env python3
-"""`dfs ok-to-stop` names each obstacle to a stop, a drain gives the same answer, and a planned stop suspends one repair.
+"""`dfs ok-to-stop` names each obstacle to a stop, a drain gives the same answer, and a planned stop suspends one repair and
+counts when another stop is judged.
 sim: yes"""
+import concurrent.futures
 import json
 import os
 import random
@@ -15,6 +17,7 @@ from kit.client import ask
 from kit.dat import volume_of
 from kit.erasure.cluster import CodedCluster
 from kit.nbd import Disks, Gateway
+from kit.placement import MixedDisks
 from kit.s3.servers import S3Cluster, S3Gateway
 from kit.system import run
 
@@ -76,6 +79,30 @@ def two_replicas_are_no_obstacle_while_new_volumes_fit(c):
         becomes(s, {'writes'}, holder.volume)
 
 
+def disk_types(c):
+    with MixedDisks.of(o.dfs, 'hdd hdd hdd+ssd hdd+ssd').up() as s, S3Gateway(o.dfs, s.masters, ['-partitions=1']).up():
+        plain, _, fast, _ = s.volume_nodes
+
+        def said(*words):
+            return dfs(s, *words, fast.volume)[1]
+        s.must('s3', 'bucket', 'photos')
+        becomes(s.converge(), set(), fast.volume)
+        c.ok('a drain that stops nothing', 'Warning' not in said('volume', 'drain', '-dryRun'))
+        s.set_policy('s3@fast', '-disk=ssd')
+        c.equal('a tenant that has not written yet', [obstacles(s, v.volume) for v in (plain, fast)], [set(), {'writes'}])
+        c.ok('it is named', all(x in said('ok-to-stop') for x in ("'s3@fast'", "'ssd'", 'Waiting does not help')), said('ok-to-stop'))
+        c.ok('also by a drain', "'s3@fast'" in said('volume', 'drain', '-dryRun'), said('volume', 'drain', '-dryRun'))
+        c.equal("and by that of the server's SSD", ["'s3@fast'" in s.must('disk', 'drain', '-dryRun', fast.volume, x) for x in fast.disks],
+                [False, True])
+        s.set_policy('s3@fast', '-disk=none')
+        s.must('collection', 'set', 'dfs-log', '-disk=ssd')
+        c.ok('journals stop every tenant', 'all buckets' in said('ok-to-stop'), said('ok-to-stop'))
+        s.set_policy('dfs-log', '-disk=none')
+        s.put(b'x', '001', 'collection=blobs&disk=ssd')
+        s[0].restart()
+        becomes(s.converge(), {'writes'}, fast.volume)
+
+
 def shards(c):
     with CodedCluster(o.dfs, 1, 5, ['-repairDelay=2s', '-minReplicas=1']).up() as s:
         s.coded_volume(random.Random(seed_of('shards')), '2+1')
@@ -83,6 +110,7 @@ def shards(c):
         becomes(s.converge(), set(), first.volume)
         c.ok('two of three holders', 'shards' in obstacles(s, first.volume, second.volume))
         becomes(s, set(), first.volume, '-for=20s')
+        c.ok('a second holder, while the first is planned', 'shards' in obstacles(s, second.volume))
         first.kill()
         c.ok('a second holder', 'shards' in obstacles(s, second.volume))
         c.ok('the shard is not rebuilt', s.holds(lambda: {x.server for x in s.shards()} <= set(holders), 12))
@@ -169,9 +197,50 @@ def a_planned_stop_suspends_one_repair(c):
         c.ok('is not planned', 'is planned' not in dfs(s, 'status')[1])
 
 
+def a_planned_stop_counts_until_the_node_has_been_back(c):
+    with S3Cluster(o.dfs, ['-master.minReplicas=majority']).up().requires('majority') as s:
+        with s[0].client() as s3:
+            s3.create_bucket('photos')
+        first, second, third = s.leader(), *s.followers()
+        becomes(s.converge(), set(), first.volume, '-for=1h')
+        c.equal('another node', obstacles(s, second.volume), {'replicas', 'journals', 'writes', 'masters'})
+        c.ok('the plan is named', f'{first.volume} counts as stopped' in dfs(s, 'ok-to-stop', second.volume)[1])
+        c.equal('the same node', obstacles(s, first.volume), set())
+        s.command('transfer', third.master)
+        s.wait('another leader', lambda: s.leader() is not first)
+        becomes(s.converge(), {'replicas', 'journals', 'writes', 'masters'}, second.volume)
+        first.restart()
+        becomes(s, set(), second.volume)
+        c.ok('while its repair stays suspended', 'is planned' in dfs(s, 'status')[1])
+        leader = s.leader().master
+        for _ in range(5):
+            with concurrent.futures.ThreadPoolExecutor() as pool:
+                answers = list(pool.map(lambda n: ask(leader, f'/node/ok-to-stop?nodes={n.volume}&seconds=600', 'POST'), s.nodes))
+            granted = [n for n, a in zip(s.nodes, answers) if a[0] == 200 and json.loads(a[2])['OkToStop']]
+            c.equal('stops that are granted at the same time', len(granted), 1)
+            dfs(s, 'ok-to-stop', '-cancel', *(n.volume for n in granted))
+
+
+def planned_stops_of_separate_daemons_count(c):
+    with CodedCluster(o.dfs, 3, 5, ['-defaultReplication=002', *MAJORITY]).up().requires('majority') as s:
+        first, second = s.followers()
+        becomes(s, set(), first.master, '-for=1h')
+        c.equal('a second master', obstacles(s, second.master), {'masters'})
+        first.restart()
+        becomes(s, set(), second.master, '-for=1h')
+        dfs(s, 'ok-to-stop', second.master, '-cancel')
+        c.equal('after a cancellation', obstacles(s, first.master), set())
+        one, other, *_ = s.volume_nodes
+        with S3Gateway(o.dfs, s.masters, ['-partitions=1'], host=one.host).up(), S3Gateway(o.dfs, s.masters, host=other.host).up():
+            becomes(s.converge(), set(), one.host, '-for=1h')
+            c.ok("the other gateway's host", 'gateways' in obstacles(s, other.host))
+
+
 o = arguments(__doc__)
 checks = Checks()
 pace.economize()
-run_cases(checks, [replicas_and_racks, two_replicas_are_no_obstacle_while_new_volumes_fit, shards, processes_with_masters_and_gateways,
-                   separate_gateways, a_drain_gives_the_same_answer, a_planned_stop_suspends_one_repair])
+run_cases(checks, [replicas_and_racks, two_replicas_are_no_obstacle_while_new_volumes_fit, disk_types, shards,
+                   processes_with_masters_and_gateways, separate_gateways, a_drain_gives_the_same_answer,
+                   a_planned_stop_suspends_one_repair, a_planned_stop_counts_until_the_node_has_been_back,
+                   planned_stops_of_separate_daemons_count])
 checks.done()

@@ -83,6 +83,15 @@ class MixedDisks(CodedCluster):
         server.use_disks(disks)
         return server
 
+    @classmethod
+    def of(cls, dfs, types, *master_options, server_options=(), places=None):
+        """Unequal servers.  `types` has a word for each, such as 'hdd+ssd', and `places` its rack."""
+        s = cls(dfs, 1, 0, master_options, server_options)
+        for i, word in enumerate(types.split()):
+            s.types = word.split('+')
+            s.add_server(places[i] if places else 'r1')
+        return s
+
     def set_policy(self, collection, *options):
         """Does not wait for the conversion."""
         return self.must('collection', 'set', collection, '-wait=false', *options)

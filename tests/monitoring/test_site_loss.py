@@ -152,6 +152,15 @@ def two_racks(c):
         c.equal('the losses', losses(s, 'rack'), {'a': {'masters'}})
 
 
+def disk_types_count(c):
+    with MixedDisks.of(o.dfs, 'hdd+ssd hdd+ssd hdd', '-defaultReplication=010', places='abc').up() as s:
+        s.put(b'x', '010')
+        c.equal('the losses at first', losses(s, 'rack'), {})
+        s.set_policy('s3@fast', '-disk=ssd')
+        c.equal('with a tenant on the SSDs', losses(s, 'rack'), {'a': {'writes'}, 'b': {'writes'}})
+        c.ok('which is named', "'s3@fast'" in notes(report(s))[0]['What'])
+
+
 def a_lost_data_center_is_one_finding(c):
     with CodedCluster(o.dfs, 1, ['x/a', 'x/b', 'y/a', 'z/a'], ['-defaultReplication=100']).up() as s:
         s.put(b'x', '100', 'dataCenter=x')
@@ -168,5 +177,5 @@ o = arguments(__doc__)
 checks = Checks()
 pace.economize()
 run_cases(checks, [one_site_gets_no_word, two_sites_with_two_replicas, three_sites, every_replica_is_required, journals_in_one_site, shards,
-                   racks_count_like_sites, two_racks, a_lost_data_center_is_one_finding])
+                   racks_count_like_sites, two_racks, disk_types_count, a_lost_data_center_is_one_finding])
 checks.done()

@@ -1,0 +1,262 @@
+/* Collects what the collections need for new volumes, and compares the servers that meet it before and after a loss. */
+#include "master/policy/loss.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "master/master.h"
+#include "master/policy/redundancy.h"
+#include "master/topology/collection_totals.h"
+#include "master/topology/volume_layout.h"
+#include "needle/array.h"
+#include "needle/err.h"
+
+/* The heartbeats may not have reported the first files of a layout that was used within this time. */
+#define UNREPORTED_S 60u
+
+/* ---- the servers ---- */
+
+static int census_of(struct loss_model *model, uint8_t disk_type, const struct rack_census **out)
+{
+    struct rack_census *c = &model->censuses[min_u64(disk_type, DISK_TYPES_MAX)];
+
+    *out = c;
+    return c->racks != NULL ? 0 : rack_census_take_on(&model->master->topology, disk_type, NULL, NULL, c);
+}
+
+static uint32_t required_for(const struct master_server *m, struct replica_placement rp)
+{
+    return min_replicas_required(raft_cluster_fsm(m->raft)->min_replicas, replica_placement_copies(rp));
+}
+
+/* ---- the needs ---- */
+
+static int add_need(struct loss_model *model, struct write_need need)
+{
+    for (struct write_need *n = model->needs; n != NULL && n < model->needs + model->count; n++) {
+        if (n->disk_type == need.disk_type &&
+            replica_placement_to_byte(n->placement) == replica_placement_to_byte(need.placement)) {
+            n->has_journals |= need.has_journals;
+            return 0;
+        }
+    }
+    if (!ARRAY_RESERVE(model->needs, model->cap, model->count + 1))
+        return DFS_ENOMEM;
+    model->needs[model->count++] = need;
+    return 0;
+}
+
+/* As in an assign, the policy replaces what the clients ask for. */
+static int add_collection(struct loss_model *model, const char *collection, struct replica_placement rp, uint8_t disk_type)
+{
+    const struct master_server *m = model->master;
+    const struct collection_policy *p = policy_find(m, collection);
+
+    if (policy_sets(p, POLICY_REPLICATION))
+        rp = p->replication;
+    if (policy_sets(p, POLICY_DISK) && !disk_types_find(&m->topology.disk_types, bytes_str(p->disk), &disk_type))
+        disk_type = DISK_TYPE_ANY;
+    return add_need(model, (struct write_need){rp, disk_type, collection, redundancy_is_shared_journal(m, collection)});
+}
+
+/* The type that the layout's clients ask for, or DISK_TYPE_ANY.  They may have asked only an earlier leader, so volumes on
+ * another type than hdd count as requested if the HDDs could have taken them. */
+static int find_requested_type(struct loss_model *model, const struct volume_layout *l, uint8_t *out)
+{
+    const struct rack_census *hdds;
+
+    *out = DISK_TYPE_ANY;
+    if (volume_layout_role(l) != COLLECTION_USER)
+        return 0;
+    if (l->type_requested || l->disk_type == DISK_TYPE_HDD || l->disk_type == DISK_TYPE_ANY) {
+        *out = l->type_requested ? l->disk_type : DISK_TYPE_ANY;
+        return 0;
+    }
+    int rc = census_of(model, DISK_TYPE_HDD, &hdds);
+
+    if (rc == 0 && rack_census_fit(hdds, l->placement, (struct rack_range){0}) >= required_for(model->master, l->placement))
+        *out = l->disk_type;
+    return rc;
+}
+
+/* The gateways name no replication for the content of buckets and file systems, whatever the existing volumes have. */
+static int add_layout(struct volume_layout *l, void *arg)
+{
+    struct loss_model *model = arg;
+    const struct master_server *m = model->master;
+    bool is_new = l->volume_count > 0 && l->used_s + UNREPORTED_S >= loop_wall_s(m->loop);
+    struct replica_placement rp = collection_holds_content(volume_layout_role(l)) ? m->default_placement : l->placement;
+    uint8_t disk_type;
+
+    if (l->usage.files == 0 && !is_new)
+        return 0;
+    int rc = find_requested_type(model, l, &disk_type);
+
+    return rc == 0 ? add_collection(model, l->collection, rp, disk_type) : rc;
+}
+
+/* A tenant may not have written yet.  The layouts show what the clients of a user's collection ask for once it has files. */
+static int add_policy(struct loss_model *model, const struct collection_policy *p)
+{
+    const struct topology *t = &model->master->topology;
+    const struct collection_totals *totals = collection_totals_find(t, p->collection);
+    bool has_files = totals != NULL && totals->usage.files > 0;
+
+    if (!policy_sets(p, POLICY_REPLICATION | POLICY_DISK))
+        return 0;
+    if (has_files && topology_collection_role(t, p->collection) == COLLECTION_USER)
+        return 0;
+    return add_collection(model, p->collection, model->master->default_placement, DISK_TYPE_ANY);
+}
+
+int loss_model_init(struct loss_model *model, struct master_server *m)
+{
+    const struct fsm_policies *policies = &raft_cluster_fsm(m->raft)->policies;
+
+    *model = (struct loss_model){.master = m};
+    int rc = add_need(model, (struct write_need){.placement = m->default_placement, .disk_type = DISK_TYPE_ANY});
+
+    if (rc == 0)
+        rc = volume_layout_each(&m->topology, add_layout, model);
+    for (uint32_t i = 0; rc == 0 && i < policies->count; i++)
+        rc = add_policy(model, &policies->all[i]);
+    return rc;
+}
+
+void loss_model_release(struct loss_model *model)
+{
+    for (size_t i = 0; i < ARRAY_LEN(model->censuses); i++)
+        rack_census_release(&model->censuses[i]);
+    free(model->needs);
+    *model = (struct loss_model){0};
+}
+
+/* ---- a loss ---- */
+
+/* How many replicas of a new volume can be placed before and after the loss. */
+struct fits {
+    uint32_t before, after;
+    bool has_other_absences;
+};
+
+static bool has_offline_servers(const struct rack_census *c)
+{
+    for (uint32_t i = 0; i < c->count; i++)
+        if (c->racks[i].online < c->racks[i].servers)
+            return true;
+    return false;
+}
+
+static int fit_without_domain(struct loss_model *model, const struct loss *loss, const struct write_need *need, struct fits *out)
+{
+    const struct rack_census *c;
+    int rc = census_of(model, need->disk_type, &c);
+
+    if (rc != 0)
+        return rc;
+    out->before = rack_census_fit(c, need->placement, (struct rack_range){0});
+    out->after = rack_census_fit(c, need->placement, rack_census_find(c, loss->data_center, loss->rack));
+    out->has_other_absences = has_offline_servers(c);
+    return 0;
+}
+
+/* The argument of the next two functions, which also collects what they find. */
+struct trial {
+    const struct loss *loss;
+    uint8_t disk_type;
+    bool loses_any, has_coinciding; /* among the servers that are online with such disks */
+};
+
+static enum rack_presence presence_before(const struct data_node *n, enum rack_presence now, void *arg)
+{
+    const struct trial *t = arg;
+
+    return t->loss->is_drain && n->up && t->loss->includes(n, t->disk_type, t->loss->arg) ? RACK_ONLINE : now;
+}
+
+static enum rack_presence presence_after(const struct data_node *n, enum rack_presence now, void *arg)
+{
+    struct trial *t = arg;
+    const struct loss *loss = t->loss;
+
+    if (presence_before(n, now, t) != RACK_ONLINE)
+        return now;
+    if (loss->includes(n, t->disk_type, loss->arg)) {
+        t->loses_any = true;
+        return loss->is_drain ? RACK_NO_MEMBER : RACK_OFFLINE;
+    }
+    if (loss->coincides == NULL || !loss->coincides(n, t->disk_type, loss->arg))
+        return now;
+    t->has_coinciding = true;
+    return RACK_OFFLINE;
+}
+
+static int fit_without_servers(struct loss_model *model, const struct loss *loss, const struct write_need *need, struct fits *out)
+{
+    const struct topology *topology = &model->master->topology;
+    struct trial t = {.loss = loss, .disk_type = need->disk_type};
+    struct rack_census before = {0}, after = {0};
+    int rc = rack_census_take_on(topology, need->disk_type, presence_before, &t, &before);
+
+    if (rc == 0)
+        rc = rack_census_take_on(topology, need->disk_type, presence_after, &t, &after);
+    if (rc == 0) {
+        out->before = rack_census_fit(&before, need->placement, (struct rack_range){0});
+        out->after = t.loses_any ? rack_census_fit(&after, need->placement, (struct rack_range){0}) : out->before;
+        out->has_other_absences = t.has_coinciding || has_offline_servers(&before);
+    }
+    rack_census_release(&after);
+    rack_census_release(&before);
+    return rc;
+}
+
+int loss_assess(struct loss_model *model, const struct loss *loss, struct loss_effect *out)
+{
+    struct loss_effect effect = {0};
+
+    for (const struct write_need *need = model->needs; need < model->needs + model->count; need++) {
+        uint32_t required = required_for(model->master, need->placement);
+        struct fits fits;
+        int rc =
+            loss->includes != NULL ? fit_without_servers(model, loss, need, &fits) : fit_without_domain(model, loss, need, &fits);
+
+        if (rc != 0)
+            return rc;
+        if (fits.before < required || fits.after >= required)
+            continue;
+        if (effect.count < LOSS_WRITES_MAX)
+            effect.writes[effect.count] = (struct stopped_write){*need, required, fits.after, !fits.has_other_absences};
+        effect.count++;
+        effect.stops_journals |= need->has_journals;
+    }
+    *out = effect;
+    return 0;
+}
+
+/* ---- the description ---- */
+
+static void report_write(const struct master_server *m, const struct stopped_write *w, const struct reporter *s)
+{
+    const char *collection = w->need.collection;
+    char replication[4], disk[DISK_TYPE_NAME_MAX + 32] = "", example[COLLECTION_NAME_MAX + 32] = "";
+
+    replica_placement_format(w->need.placement, replication);
+    if (w->need.disk_type != DISK_TYPE_ANY)
+        snprintf(disk, sizeof disk, " on disk type '%s'", disk_types_shown(&m->topology.disk_types, w->need.disk_type));
+    if (collection != NULL && collection[0] != '\0')
+        snprintf(example, sizeof example, ", as to collection '%s',", collection);
+    reportf(s, "Writes with replication %s%s%s would stop: with -minReplicas %s they need %s, and %u could be placed elsewhere.",
+            replication, disk, example, min_replicas_name(raft_cluster_fsm(m->raft)->min_replicas),
+            phrase_count(w->required, "replica", "replicas").text, w->left);
+}
+
+void loss_effect_report(const struct master_server *m, const struct loss_effect *e, const struct reporter *s)
+{
+    for (uint32_t i = 0; i < e->count && i < LOSS_WRITES_MAX; i++)
+        report_write(m, &e->writes[i], s);
+    if (e->count > LOSS_WRITES_MAX)
+        reportf(s, "The same applies to %s of replication and disk type.",
+                phrase_count(e->count - LOSS_WRITES_MAX, "more combination", "more combinations").text);
+    if (e->stops_journals)
+        reportf(s, "The journals are among them, so writes to all buckets, file systems and virtual disks would stop.");
+}

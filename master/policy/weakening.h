@@ -1,0 +1,13 @@
+/* Warns of a change that lowers the redundancy of a collection, or leaves it below that of related data.  The change is
+ * carried out all the same.  Runs on the leader's loop. */
+#ifndef DFS_MASTER_POLICY_WEAKENING_H
+#define DFS_MASTER_POLICY_WEAKENING_H
+
+#include "master/policy/effect.h"
+
+/* Reports a sentence for each such consequence of the change to a policy, whether or not it has been committed. */
+void weakening_describe(struct master_server *m, const struct policy_effect *e, const struct reporter *s);
+/* Writes a warning if new data in the collection `to` gets a weaker replication than in `from`, and otherwise "". */
+void weakening_by_move(const struct master_server *m, const char *from, const char *to, char *warning, size_t cap);
+
+#endif
