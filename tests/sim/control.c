@@ -50,6 +50,16 @@ EXPORT int sim_disk_read_kib(int disk);
 /* Makes everything on the disk durable. */
 EXPORT void sim_sync_disk(int disk);
 
+/* Gives the bytes [from, to) of the open file a set of enum file_fault, in place of any earlier bad file.  The caller keeps the
+ * file open, so that its inode is not used again. */
+EXPORT void sim_set_bad_file(int fd, int faults, int from, int to);
+
+/* Returns the faults that the bad file still has. */
+EXPORT int sim_bad_file_faults(void);
+
+/* Returns how many calls have failed because of the bad file. */
+EXPORT int sim_bad_file_failed_calls(void);
+
 int sim_is_active(void)
 {
     return self != NULL;
@@ -145,4 +155,24 @@ int sim_disk_read_kib(int disk)
 void sim_sync_disk(int disk)
 {
     undo_log_clear(&world->disks[disk]);
+}
+
+void sim_set_bad_file(int fd, int faults, int from, int to)
+{
+    struct stat st;
+
+    if (REAL(fstat)(fd, &st) == -1)
+        world_fail("descriptor %d is not open", fd);
+    world->bad_file = (struct bad_file){
+        .device = st.st_dev, .inode = st.st_ino, .from = (uint64_t)from, .to = (uint64_t)to, .faults = (uint32_t)faults};
+}
+
+int sim_bad_file_faults(void)
+{
+    return (int)world->bad_file.faults;
+}
+
+int sim_bad_file_failed_calls(void)
+{
+    return (int)world->bad_file.failed_calls;
 }

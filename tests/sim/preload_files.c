@@ -76,6 +76,38 @@ static bool fails(const struct disk *disk, uint32_t faults)
     return (disk->faults & faults & DISK_FULL) != 0 && result_of(-ENOSPC) == -1;
 }
 
+/* ---- the bad file ---- */
+
+/* Whether the descriptor is that of the bad file, and that has the fault.  The script is spared. */
+static bool has_file_fault(int fd, enum file_fault fault)
+{
+    const struct bad_file *bad = &world->bad_file;
+    struct stat st;
+
+    if (!is_simulated() || is_script() || (bad->faults & fault) == 0)
+        return false;
+    return REAL(fstat)(fd, &st) == 0 && st.st_dev == bad->device && st.st_ino == bad->inode;
+}
+
+/* Returns true with errno set if a call for these bytes fails. */
+static bool range_fails(uint64_t pos, uint64_t bytes)
+{
+    struct bad_file *bad = &world->bad_file;
+
+    if (pos >= bad->to || pos + bytes <= bad->from)
+        return false;
+    bad->failed_calls++;
+    return result_of(-EIO) == -1;
+}
+
+static void heal_range(uint64_t pos, uint64_t bytes)
+{
+    struct bad_file *bad = &world->bad_file;
+
+    if (pos <= bad->from && pos + bytes >= bad->to)
+        bad->faults = 0;
+}
+
 /* ---- capacity ---- */
 
 /* NULL if the file's disk has no limit. */
@@ -159,6 +191,8 @@ static int flush(int fd)
         sleep_for(SPINNING_FLUSH_NS, "spinning disk");
     if (fails(disk, DISK_HANGING | DISK_SLOW | DISK_FAILING))
         return -1;
+    if (has_file_fault(fd, FILE_FLUSHES_FAIL) && range_fails(0, UINT64_MAX))
+        return -1;
     undo_log_flush(disk, &st, began_ns);
     return 0;
 }
@@ -208,9 +242,25 @@ ALIAS(posix_fadvise64, posix_fadvise);
 
 /* ---- reading and writing ---- */
 
+static uint64_t bytes_of(const struct iovec *iov, int count)
+{
+    uint64_t total = 0;
+
+    for (int i = 0; i < count; i++)
+        total += iov[i].iov_len;
+    return total;
+}
+
+static uint64_t read_position(int fd, off_t pos)
+{
+    return (uint64_t)(pos == -1 ? lseek(fd, 0, SEEK_CUR) : pos);
+}
+
 ssize_t file_read(int fd, const struct iovec *iov, int count, off_t pos)
 {
     if (fails(descriptor_of(fd)->disk, 0))
+        return -1;
+    if (has_file_fault(fd, FILE_READS_FAIL) && range_fails(read_position(fd, pos), bytes_of(iov, count)))
         return -1;
     ssize_t n = pos == -1 ? REAL(readv)(fd, iov, count) : REAL(preadv)(fd, iov, count, pos);
 
@@ -245,18 +295,20 @@ static uint64_t write_position(int fd, off_t pos)
 {
     if ((REAL(fcntl)(fd, F_GETFL) & O_APPEND) != 0)
         return (uint64_t)lseek(fd, 0, SEEK_END);
-    return (uint64_t)(pos == -1 ? lseek(fd, 0, SEEK_CUR) : pos);
+    return read_position(fd, pos);
 }
 
 ssize_t file_write(int fd, const struct iovec *iov, int count, off_t pos)
 {
     const struct descriptor *d = descriptor_of(fd);
-    size_t total = 0;
+    uint64_t total = bytes_of(iov, count);
 
     if (fails(d->disk, DISK_HANGING | DISK_FULL))
         return -1;
-    for (int i = 0; i < count; i++)
-        total += iov[i].iov_len;
+    if (has_file_fault(fd, FILE_WRITES_FAIL) && range_fails(write_position(fd, pos), total))
+        return -1;
+    if (has_file_fault(fd, FILE_WRITE_HEALS))
+        heal_range(write_position(fd, pos), total);
     if (d->disk != NULL)
         undo_log_data(d->disk, UNDO_WRITE, fd, write_position(fd, pos), total);
     ssize_t n = pos == -1 ? REAL(writev)(fd, iov, count) : REAL(pwritev)(fd, iov, count, pos);

@@ -2,6 +2,7 @@
 """The simulation itself: its schedule, its reports, and the faults of its network, clocks and disks.  No dfs runs here.
 tier: quick
 sim: yes"""
+import contextlib
 import ctypes
 import errno
 import os
@@ -242,6 +243,20 @@ def disks_fail(c):
         c.equal('and ends with the fault', agent.result(), want)
 
 
+def one_file_fails(c):
+    path = pathlib.Path(temp_dir(), 'f')
+    agent, operations = Agent(str(path.parent)), ('get("f")', 'put("f", b"x")', 'flush("f")', 'put("other", b"x")')
+    path.write_bytes(b'x')
+    for fault, want in ('reads fail', [-errno.EIO, 1, None, 1]), ('writes fail', [b'x', -errno.EIO, None, 1]), (
+            'flushes fail', [b'x', 1, -errno.EIO, 1]):
+        with contextlib.closing(simulation.BadFile(path, [fault])) as bad:
+            c.equal(fault, ([agent(x) for x in operations], bad.failed_calls()), (want, 1))
+    with contextlib.closing(simulation.BadFile(path, ['reads fail', 'a write heals'], 1, 3)) as bad:
+        c.equal('the bytes before a bad range are readable', agent('on("f", lambda fd: os.read(fd, 1))'), b'x')
+        c.equal('a write of a part does not heal it', [agent('put("f", b"y", 1)'), agent('get("f")')], [1, -errno.EIO])
+        c.equal('a write of all of it does', [agent('put("f", b"yz", 1)'), agent('get("f")'), bad.is_unreadable()], [2, b'xyz', False])
+
+
 def a_preallocation_cannot_fill_the_machine(c):
     path = pathlib.Path(temp_dir(), 'f')
     with open(path, 'wb') as f:
@@ -291,6 +306,6 @@ def a_power_cut_loses_only_what_is_not_flushed(c):
 run_cases(checks, [a_seed_fixes_the_schedule, a_seed_fixes_the_random_bytes_of_openssl, the_locks_of_python_take_no_time,
                    a_failure_can_be_repeated,
                    a_crashed_process_passes_on_its_turn, a_deadlock_is_reported, blocking_outside_the_scheduler_is_reported,
-                   links_are_cut_and_delayed, a_reset_differs_from_a_close, a_host_has_its_own_wall_clock, disks_fail,
+                   links_are_cut_and_delayed, a_reset_differs_from_a_close, a_host_has_its_own_wall_clock, disks_fail, one_file_fails,
                    a_preallocation_cannot_fill_the_machine, a_power_cut_loses_only_what_is_not_flushed])
 checks.done()

@@ -92,6 +92,17 @@ struct disk {
     uint64_t rotated_ns; /* when its current undo log was begun */
 };
 
+enum file_fault { FILE_READS_FAIL = 1, FILE_WRITES_FAIL = 2, FILE_FLUSHES_FAIL = 4, FILE_WRITE_HEALS = 8 };
+
+/* The one file in which a range returns EIO.  With FILE_WRITE_HEALS the fault ends when the whole range is overwritten, as that of
+ * a sector which the disk then remaps. */
+struct bad_file {
+    uint64_t device, inode;
+    uint64_t from, to;
+    uint32_t faults; /* a set of enum file_fault; 0 if no file is bad */
+    uint32_t failed_calls;
+};
+
 /* What the next thread must wait for before it runs, because the previous one could not finish that while it had the turn. */
 struct departure {
     enum { DEPARTURE_NONE, THREAD_EXITS, PROCESS_EXITS, PROCESS_STOPS } kind;
@@ -119,6 +130,7 @@ struct world {
     struct process processes[PROCESSES_MAX]; /* the script first */
     struct host hosts[HOSTS_MAX];
     struct disk disks[DISKS_MAX];
+    struct bad_file bad_file;
     struct network network;
 };
 

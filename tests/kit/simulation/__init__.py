@@ -21,6 +21,7 @@ REPEATED_VARIABLES = ('SEED', 'SIM_STALLS', 'ONLY', 'EXCEPT', 'PATIENCE', 'AWAY_
                       'DFS_TEST_ROTATIONAL', 'DFS_S3_LOOPS')
 PRIVATE_DIRECTORY = '/tmp/dfs-sim'  # FIXED_DIRECTORY of tests/sim/simulate.c
 DISK_FAULTS = {'full': 1, 'slow': 2, 'failing': 4, 'hanging': 8, 'dead': 16, 'spinning': 32}
+FILE_FAULTS = {'reads fail': 1, 'writes fail': 2, 'flushes fail': 4, 'a write heals': 8}
 SPINNING_FLUSH_S = 0.1
 USER_HOME = os.path.expanduser('~')
 
@@ -145,3 +146,24 @@ class Disk:
 def disk_at(path: str) -> Disk:
     """Only files that a process opens after the first call are on the disk."""
     return Disk(os.path.realpath(path))
+
+
+class BadFile:
+    """A file whose bytes from `start` to `end` have FILE_FAULTS until close().  There is one at a time, and the script is spared.  The faults
+    belong to the inode, so a file that takes its name is intact."""
+
+    def __init__(self, path: os.PathLike, faults: list[str], start: int = 0, end: int = 2 ** 31 - 1):
+        self.path, self.fd = path, os.open(path, os.O_RDONLY)
+        control.sim_set_bad_file(self.fd, sum(FILE_FAULTS[name] for name in faults), start, end)
+
+    def failed_calls(self) -> int:
+        return control.sim_bad_file_failed_calls()
+
+    def is_unreadable(self) -> bool:
+        """Whether the file still has its name, and reads of it still fail."""
+        has_name = os.path.exists(self.path) and os.path.samestat(os.fstat(self.fd), os.stat(self.path))
+        return has_name and bool(control.sim_bad_file_faults() & FILE_FAULTS['reads fail'])
+
+    def close(self) -> None:
+        control.sim_set_bad_file(self.fd, 0, 0, 0)
+        os.close(self.fd)
