@@ -90,7 +90,7 @@ static void keep_room(int fd, uint64_t size, uint64_t needed)
         (void)disk_write_zeros(fd, size, 2 * needed + ROOM_BYTES - size);
 }
 
-static int write_one(struct set_file *f, unsigned which, const char *head, struct bytes body)
+static int overwrite(struct set_file *f, unsigned which, const char *head, struct bytes body)
 {
     char path[PATH_MAX];
     uint64_t size = 0;
@@ -112,6 +112,30 @@ static int write_one(struct set_file *f, unsigned which, const char *head, struc
         rc = disk_sync_folder(f->dir);
     f->named |= rc == 0;
     return rc;
+}
+
+static int replace(const struct set_file *f, unsigned which, const char *head, struct bytes body)
+{
+    char path[PATH_MAX];
+    size_t bytes = SET_FILE_HEAD_BYTES + body.n;
+    char *file = malloc(bytes);
+
+    if (file == NULL)
+        return DFS_ENOMEM;
+    memcpy(file, head, SET_FILE_HEAD_BYTES);
+    memcpy(file + SET_FILE_HEAD_BYTES, body.p, body.n);
+    int rc = disk_replace_file(path_of(f, which, path), file, bytes);
+
+    free(file);
+    return rc;
+}
+
+/* A new file has other blocks than the one that has failed. */
+static int write_one(struct set_file *f, unsigned which, const char *head, struct bytes body)
+{
+    int rc = overwrite(f, which, head, body);
+
+    return rc == DFS_EIO ? replace(f, which, head, body) : rc;
 }
 
 int set_file_write(struct set_file *f, struct bytes body)

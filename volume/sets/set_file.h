@@ -8,7 +8,8 @@
  *       24        the body, followed by reserved space
  *
  * The files are written in place, one after the other, and each is flushed.  So a change fits on a full disk, a crash tears at most
- * one file, and a damaged or lost file does not bring back older sets.  Calls block; one thread at a time. */
+ * one file, and a damaged or lost file does not bring back older sets.  A file that returns EIO is replaced by a new one.
+ * Calls block; one thread at a time. */
 #ifndef DFS_VOLUME_SETS_SET_FILE_H
 #define DFS_VOLUME_SETS_SET_FILE_H
 

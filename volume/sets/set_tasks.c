@@ -2,6 +2,7 @@
 #include "volume/sets/set_tasks.h"
 
 #include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "needle/check.h"
@@ -9,6 +10,7 @@
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
 #include "volume/engine/store_quarantine.h"
+#include "volume/sets/set_file.h"
 
 /* File ids assigned just before a replica left its set still point to this server, which forwards their writes for this long. */
 #define LINGER_MS            5000u
@@ -49,12 +51,25 @@ static bool has_a_use(struct set_tasks *h)
     return usable;
 }
 
+static bool is_unsaved(struct set_tasks *h)
+{
+    pthread_mutex_lock(&h->table->lock);
+    const struct local_replica *c = replica_table_get(h->table, h->volume_id);
+    bool unsaved = c != NULL && c->unsaved;
+    pthread_mutex_unlock(&h->table->lock);
+    return unsaved;
+}
+
 static int create_replica(struct set_tasks *h, char why[REPLICA_WHY_MAX])
 {
     struct store *store = h->table->store;
     const struct replica_spec *k = h->kind;
     if (has_a_use(h))
         return 0;
+    if (is_unsaved(h)) { /* it would step down at once, and be retired and created again without a pause */
+        snprintf(why, REPLICA_WHY_MAX, "its directory's file " SET_FILE_NAME " cannot be written");
+        return DFS_EIO;
+    }
     int rc = k != NULL ? store_dir_writable(store, h->dir_index) : DFS_EPROTO;
     if (rc == 0)
         rc = store_quarantine(store, h->volume_id);
