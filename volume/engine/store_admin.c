@@ -675,13 +675,18 @@ static int read_vif(const struct volume *v, struct volume_vif *vif)
     return 0;
 }
 
-static int write_vif(const struct volume *v, const struct volume_vif *vif)
+/* The superblock of a damaged volume is not vouched for, so its file keeps what it had. */
+static int write_vif(struct volume *v, struct volume_vif *vif)
 {
     static struct log_gate gate;
     char path[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX];
     uint64_t suppressed;
     int rc;
 
+    pthread_mutex_lock(&v->lock);
+    if ((atomic_load(&v->no_write) & VOLUME_DAMAGED) == 0)
+        volume_vif_protect(vif, &v->sb);
+    pthread_mutex_unlock(&v->lock);
     vif_path(v, path);
     rc = volume_vif_write(path, vif);
     if (rc != 0 && log_every(&gate, VIF_LOG_INTERVAL_MS, &suppressed))
@@ -772,6 +777,22 @@ void store_keep_read_failed(struct volume *v)
     pthread_mutex_unlock(&v->location->vif_lock);
 }
 
+void store_protect_vif(struct volume *v)
+{
+    const unsigned unfit = VOLUME_LOADING | VOLUME_BROKEN | VOLUME_OFFLINE | VOLUME_CLOSING | VOLUME_UNMOUNTED | VOLUME_DAMAGED |
+                           VOLUME_PROTECTED;
+    char path[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX];
+    struct volume_vif vif;
+
+    if (v->location->read_only || pthread_mutex_trylock(&v->location->vif_lock) != 0)
+        return;
+    vif_path(v, path);
+    if ((atomic_load(&v->no_write) & unfit) == 0 && !volume_has_moved(v) && volume_vif_read(path, &vif) == 0 && vif.present &&
+        vif.integrity != JSON_INTACT)
+        (void)write_vif(v, &vif);
+    pthread_mutex_unlock(&v->location->vif_lock);
+}
+
 static int configure_on_writer(struct volume *v, void *arg)
 {
     const struct replica_placement *rp = arg;
@@ -798,7 +819,7 @@ static int configure_on_writer(struct volume *v, void *arg)
     return 0;
 }
 
-static int write_replication(const struct volume *v, struct replica_placement rp)
+static int write_replication(struct volume *v, struct replica_placement rp)
 {
     struct volume_vif vif;
     char text[4];

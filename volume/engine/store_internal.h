@@ -96,6 +96,9 @@ int store_check_untaken(struct store *s, uint32_t id, char reason[256]);
 /* Writes down what read errors have made of the volume, so that a restart does not forget it; again with the next call, where the
  * disk does not let us now.  Maintenance, and whoever closes the volume, before it does. */
 void store_keep_read_failed(struct volume *v);
+/* Gives the volume's .vif a checksum and a copy of the superblock, if it lacks them.  It does nothing if that is not possible now.
+ * Blocks. */
+void store_protect_vif(struct volume *v);
 /* Closes it; the caller takes it out of the table.  DFS_ELOADING; DFS_EBUSY: somebody else closes it. */
 int store_close_for_good(struct volume *v);
 /* store_delete_volume(), if may(v, arg) says so on the writer thread when nothing is under way to the volume any more; else

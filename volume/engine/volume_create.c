@@ -73,7 +73,7 @@ static int write_vif(struct volume *v, const struct superblock *sb)
     struct volume_vif vif;
 
     volume_vif_init(&vif);
-    vif.version = sb->version;
+    volume_vif_protect(&vif, sb);
     vif.offset_width = v->offset_width;
     if (!ttl_is_none(sb->ttl))
         vif.expire_at_s = clock_latest_s() + (uint64_t)ttl_minutes(sb->ttl) * 60;

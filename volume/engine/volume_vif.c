@@ -14,6 +14,15 @@ void volume_vif_init(struct volume_vif *vif)
     *vif = (struct volume_vif){.present = false};
 }
 
+void volume_vif_protect(struct volume_vif *vif, const struct superblock *sb)
+{
+    vif->version = sb->version;
+    vif->integrity = JSON_INTACT;
+    vif->superblock.placement = replica_placement_to_byte(sb->placement);
+    ttl_to_bytes(sb->ttl, vif->superblock.ttl);
+    be16_put(vif->superblock.extra_bytes, superblock_is_coded(sb) ? 0 : sb->extra_bytes);
+}
+
 /* ---- read ---- */
 
 /* A number, or a number in a text; absent and null are 0. */
@@ -98,17 +107,30 @@ static int vif_of_object(const json_t *o, struct volume_vif *vif)
     return vif->erasure_coded ? get_shards(json_object_get(o, "ecShardConfig"), &vif->shards) : 0;
 }
 
+/* Corrects a flipped bit of the file in place, and sets what the trailer says.  Returns NULL if the file is not JSON. */
+static json_t *load_verified(char *file, size_t n, size_t flags, struct volume_vif *vif)
+{
+    vif->integrity = json_trailer_verify(file, n, &vif->superblock, sizeof vif->superblock);
+    struct bytes json = bytes_skip_bom(bytes_of(file, n));
+
+    return json_loadb(json.p, json.n, flags, NULL);
+}
+
 int volume_vif_parse(struct bytes text, struct volume_vif *out)
 {
     struct volume_vif vif;
-    json_t *o;
-    int rc;
+    char *file = malloc(text.n + 1);
 
+    if (file == NULL)
+        return DFS_ENOMEM;
+    if (text.n > 0)
+        memcpy(file, text.p, text.n);
     volume_vif_init(&vif);
-    text = bytes_skip_bom(text);
-    o = json_loadb(text.p, text.n, JSON_REJECT_DUPLICATES, NULL);
-    rc = json_is_object(o) ? vif_of_object(o, &vif) : DFS_ECORRUPT;
+    json_t *o = load_verified(file, text.n, JSON_REJECT_DUPLICATES, &vif);
+    int rc = json_is_object(o) ? vif_of_object(o, &vif) : DFS_ECORRUPT;
+
     json_decref(o);
+    free(file);
     if (rc == 0)
         *out = vif;
     return rc;
@@ -139,10 +161,8 @@ static json_t *existing_object(const char *path)
     size_t n = 0;
     json_t *o = NULL;
 
-    if (disk_read_file(path, VOLUME_VIF_BYTES_MAX, &text, &n) == 0) {
-        struct bytes json = bytes_skip_bom(bytes_of(text, n));
-        o = json_loadb(json.p, json.n, 0, NULL);
-    }
+    if (disk_read_file(path, VOLUME_VIF_BYTES_MAX, &text, &n) == 0)
+        o = load_verified(text, n, 0, &(struct volume_vif){.present = false});
     free(text);
     if (json_is_object(o))
         return o;
@@ -176,6 +196,18 @@ static int set_all(json_t *o, const struct volume_vif *vif)
     return bad == 0 ? 0 : DFS_ENOMEM;
 }
 
+static int write_text(const char *path, struct bytes json, const struct volume_vif *vif)
+{
+    if (!volume_vif_is_verified(vif))
+        return disk_replace_file(path, json.p, json.n);
+    size_t n = 0;
+    char *file = json_trailer_append(json, bytes_of(&vif->superblock, sizeof vif->superblock), &n);
+    int rc = file != NULL ? disk_replace_file(path, file, n) : DFS_ENOMEM;
+
+    free(file);
+    return rc;
+}
+
 int volume_vif_write(const char *path, const struct volume_vif *vif)
 {
     json_t *o = existing_object(path);
@@ -187,7 +219,7 @@ int volume_vif_write(const char *path, const struct volume_vif *vif)
     rc = set_all(o, vif);
     if (rc == 0) {
         text = json_dumps(o, JSON_INDENT(2));
-        rc = text == NULL ? DFS_ENOMEM : disk_replace_file(path, text, strlen(text));
+        rc = text == NULL ? DFS_ENOMEM : write_text(path, bytes_str(text), vif);
     }
     free(text);
     json_decref(o);

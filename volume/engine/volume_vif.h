@@ -2,7 +2,8 @@
  *
  * It says how wide the offsets of the .idx are, whether an operator marked the volume read-only, and may name another replica
  * placement than the superblock.  64-bit numbers are texts in it.  A missing or empty file is as good as one of defaults; keys
- * that we do not know are ignored when reading and kept when writing.  Loader and maintenance threads. */
+ * that we do not know are ignored when reading and kept when writing.  Its trailer (json_trailer.h) protects it, and has a copy of
+ * the superblock.  Loader and maintenance threads. */
 #ifndef DFS_VOLUME_ENGINE_VOLUME_VIF_H
 #define DFS_VOLUME_ENGINE_VOLUME_VIF_H
 
@@ -11,9 +12,17 @@
 
 #include "needle/bytes.h"
 #include "needle/replica_placement.h"
+#include "needle/superblock.h"
+#include "volume/engine/json_trailer.h"
 
 /* A file over this is not one of ours. */
 #define VOLUME_VIF_BYTES_MAX (1u << 20)
+
+/* The payload of the trailer: the fields of a superblock that neither the records nor the checkpoint repeat, as they are encoded
+ * there.  A coded volume counts as having no extra block, because that has a checksum of its own. */
+struct superblock_copy {
+    uint8_t placement, ttl[2], extra_bytes[2];
+};
 
 struct volume_vif {
     bool present;             /* the file was there and not empty */
@@ -29,8 +38,18 @@ struct volume_vif {
     struct volume_vif_shards { /* its ecShardConfig, which is never written; 0 = not said */
         uint64_t data, parity, encoded_ns, block_bytes;
     } shards;
+    enum json_integrity integrity;
+    struct superblock_copy superblock; /* only if it is verified */
 };
 
+/* Whether the file had a matching checksum, or is to get one when it is written. */
+static inline bool volume_vif_is_verified(const struct volume_vif *vif)
+{
+    return vif->integrity >= JSON_CORRECTED;
+}
+
+/* Makes it the verified description of a volume with that superblock. */
+void volume_vif_protect(struct volume_vif *vif, const struct superblock *sb);
 /* No file: nothing is said. */
 void volume_vif_init(struct volume_vif *vif);
 /* DFS_ECORRUPT when the text is no JSON object or a known key has a value of another type; DFS_ENOMEM. */

@@ -124,11 +124,65 @@ static void test_written_again(void **state)
     tmpdir_free(dir);
 }
 
+static char *protected_file(const char *dir, struct volume_vif *v, size_t *n)
+{
+    struct superblock sb = {.version = NEEDLE_V3, .placement.same_rack = 2, .ttl = {5, TTL_DAY}};
+    char *path = tmpdir_path(dir, "7.vif");
+
+    *v = (struct volume_vif){.replication = "002", .offset_width = 5, .read_only = true};
+    volume_vif_protect(v, &sb);
+    assert_int_equal(volume_vif_write(path, v), 0);
+    free(path);
+    return vrig_read_file(dir, "7.vif", n);
+}
+
+static void test_every_flipped_bit_is_corrected(void **state)
+{
+    char *dir = tmpdir_new("vif");
+    struct volume_vif written, v;
+    size_t n;
+    char *text = protected_file(dir, &written, &n);
+
+    (void)state;
+    for (size_t at = 0; at < n; at++) {
+        char right = text[at];
+
+        text[at] = (char)(right ^ 1 << at % 8);
+        assert_int_equal(volume_vif_parse(bytes_of(text, n), &v), 0);
+        assert_int_equal(v.integrity, JSON_CORRECTED);
+        assert_string_equal(v.replication, "002");
+        assert_true(v.read_only);
+        assert_memory_equal(&v.superblock, &written.superblock, sizeof v.superblock);
+        text[at] = right;
+    }
+    free(text);
+    tmpdir_free(dir);
+}
+
+static void test_an_edited_file_is_used_unverified(void **state)
+{
+    char *dir = tmpdir_new("vif");
+    struct volume_vif v;
+    size_t n;
+    char *text = protected_file(dir, &v, &n);
+
+    (void)state;
+    memcpy(strstr(text, "002"), "010", 3);
+    assert_int_equal(volume_vif_parse(bytes_of(text, n), &v), 0);
+    assert_int_equal(v.integrity, JSON_EDITED);
+    assert_string_equal(v.replication, "010");
+    assert_int_equal(volume_vif_parse(bytes_of(text, n - JSON_TRAILER_BYTES(sizeof v.superblock)), &v), 0);
+    assert_int_equal(v.integrity, JSON_UNVERIFIED);
+    free(text);
+    tmpdir_free(dir);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_as_the_peer_writes_it), cmocka_unit_test(test_values), cmocka_unit_test(test_refused),
         cmocka_unit_test(test_missing_and_empty),     cmocka_unit_test(test_written_again),
+        cmocka_unit_test(test_every_flipped_bit_is_corrected), cmocka_unit_test(test_an_edited_file_is_used_unverified),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -11,9 +11,11 @@
 #include "needle/order.h"
 #include "net/health/file_error.h"
 #include "net/sys/clock.h"
+#include "net/sys/log.h"
 #include "net/text/jsonw.h"
 #include "volume/engine/backup/point_lengths.h"
 #include "volume/engine/damage_mark.h"
+#include "volume/engine/json_trailer.h"
 #include "volume/engine/location/disk_location.h"
 #include "volume/engine/location/location_names.h"
 #include "volume/engine/read/salvage.h"
@@ -109,6 +111,8 @@ static int read_fields(const char *path, const struct field *fields, void *out)
 
     if (rc != 0)
         return rc;
+    if (json_trailer_verify(text, n, NULL, 0) == JSON_CORRECTED)
+        log_warning("'%s' has a flipped bit, which its checksum has corrected", path);
     json_t *root = json_loadb(text, n, 0, NULL);
     if (json_integer_value(json_object_get(root, "Format")) > FORMAT_THINNED)
         rc = DFS_EVERSION;
@@ -116,6 +120,16 @@ static int read_fields(const char *path, const struct field *fields, void *out)
         rc = read_field(json_object_get(root, f->key), f, (char *)out + f->offset);
     json_decref(root);
     free(text);
+    return rc;
+}
+
+static int write_with_trailer(const char *path, struct bytes json)
+{
+    size_t n = 0;
+    char *file = json_trailer_append(json, BYTES_NONE, &n);
+    int rc = file != NULL ? disk_replace_file(path, file, n) : DFS_ENOMEM;
+
+    free(file);
     return rc;
 }
 
@@ -138,7 +152,7 @@ static int write_fields(const char *path, unsigned format, const struct field *f
     jsonw_object_end(&w);
     int rc = jsonw_done(&w, &text);
     if (rc == 0)
-        rc = disk_replace_file(path, text.p, text.n);
+        rc = write_with_trailer(path, text);
     jsonw_release(&w);
     return rc;
 }

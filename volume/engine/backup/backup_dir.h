@@ -11,7 +11,7 @@
  *   B.damaged            an empty file: a verification has found B.dat or B.idx changed, and no run has repaired them yet
  *   B.next-dat, ...      replacement files, which are valid as soon as B.backup says "Swapping"
  *
- * dfs.backup and B.backup are JSON, and are replaced atomically.  All calls block. */
+ * dfs.backup and B.backup are JSON with a checksum (json_trailer.h), and are replaced atomically.  All calls block. */
 #ifndef DFS_VOLUME_ENGINE_BACKUP_BACKUP_DIR_H
 #define DFS_VOLUME_ENGINE_BACKUP_BACKUP_DIR_H
 

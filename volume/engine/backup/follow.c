@@ -800,7 +800,8 @@ static int open_files(struct update *u)
 static bool is_same_vif(const struct volume_vif *a, const struct volume_vif *b)
 {
     return a->version == b->version && a->offset_width == b->offset_width && strcmp(a->replication, b->replication) == 0 &&
-           a->expire_at_s == b->expire_at_s && a->read_only == b->read_only && a->read_only_can_delete == b->read_only_can_delete;
+           a->expire_at_s == b->expire_at_s && a->read_only == b->read_only && a->read_only_can_delete == b->read_only_can_delete &&
+           a->integrity == b->integrity && memcmp(&a->superblock, &b->superblock, sizeof a->superblock) == 0;
 }
 
 /* All points share the latest .vif. */
@@ -814,6 +815,7 @@ static int update_vif(struct update *u)
     if (rc != 0 || text.n == 0 || volume_vif_parse(bytes_of(text.p, text.n), &theirs) != 0)
         volume_vif_init(&theirs);
     free(text.p);
+    theirs.integrity = volume_vif_is_verified(&theirs) ? JSON_INTACT : JSON_UNVERIFIED; /* as it is written */
     theirs.version = u->source.version;
     theirs.offset_width = POINT_OFFSET_WIDTH;
     if (rc != 0 || (volume_vif_read(path_of(u, ARRIVAL_VIF, path), &ours) == 0 && is_same_vif(&ours, &theirs)))

@@ -63,31 +63,6 @@ static int open_file(struct load *l, const char *suffix, int *fd)
     return disk_open(path, O_RDONLY, fd);
 }
 
-static int read_superblock(struct load *l)
-{
-    uint8_t head[SUPERBLOCK_BYTES];
-    static const uint8_t zeros[SUPERBLOCK_BYTES];
-    int rc;
-
-    if (l->dat_bytes < SUPERBLOCK_BYTES)
-        return load_broken(l, DFS_ECORRUPT, "'%s.dat' has %" PRIu64 " bytes: no superblock", l->v->base, l->dat_bytes);
-    rc = disk_read(l->fd, head, sizeof head, 0, NULL);
-    if (rc != 0)
-        return load_broken(l, rc, "cannot read '%s.dat': %s", l->v->base, strerror(errno));
-    if (memcmp(head, zeros, sizeof head) == 0)
-        return load_broken(l, DFS_ECORRUPT, "the superblock of '%s.dat' is zeros", l->v->base);
-    rc = l->deferred != NULL ? 0 : superblock_read(l->fd, &l->sb);
-    if (rc == DFS_EVERSION)
-        return load_broken(l, rc, "'%s.dat' has unknown version %u", l->v->base, head[0]);
-    if (rc != 0)
-        return load_broken(l, rc, "the superblock of '%s.dat' is damaged", l->v->base);
-    l->first_pos = superblock_end(&l->sb);
-    if (l->first_pos > l->dat_bytes)
-        return load_broken(l, DFS_ECORRUPT, "'%s.dat' ends inside its %s", l->v->base,
-                           superblock_is_coded(&l->sb) ? "table of stubs" : "superblock");
-    return 0;
-}
-
 static int open_deferred(struct load *l)
 {
     int rc = deferred_copy_reopen(l->v, l->fd, l->can_write, &l->sb, &l->deferred);
@@ -116,24 +91,8 @@ static int open_dat(struct load *l)
     l->modified_s = (uint64_t)st.st_mtim.tv_sec;
     if ((uint64_t)st.st_blocks * 512 >= l->dat_bytes + (uint64_t)st.st_blksize) /* more than the rest of its last block */
         l->preallocated_bytes = (uint64_t)st.st_blocks * 512;
-    return read_superblock(l);
-}
-
-static void read_vif(struct load *l)
-{
-    char path[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX];
-    int rc;
-
-    (void)snprintf(path, sizeof path, "%s.vif", l->v->base);
-    rc = volume_vif_read(path, &l->vif);
-    if (rc != 0) {
-        volume_vif_init(&l->vif);
-        log_if_denied(l, path, rc);
-        load_remark(l, true, "'%s' cannot be read: %s%s", path, dfs_err_text(rc),
-                    rc == DFS_ECORRUPT ? "; it must be JSON in UTF-8: fix it and mount the volume again" : "");
-        return;
-    }
-    l->sb.placement = volume_vif_placement(&l->vif, l->sb.placement);
+    load_read_vif(l);
+    return load_read_superblock(l);
 }
 
 /* Whether a file of the volume's erasure-coded form is beside it or in -dir.idx.  path is where it was found. */
@@ -275,12 +234,12 @@ static void write_missing_vif(struct load *l)
     char path[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX];
     struct volume_vif vif = l->vif;
     bool missing = l->vif.offset_width == 0 && l->sb.version == NEEDLE_V3;
-    bool wrong = l->vif.offset_width != 0 && l->vif.offset_width != l->width_out;
+    bool wrong = (l->vif.offset_width != 0 && l->vif.offset_width != l->width_out) || l->vif.integrity == JSON_CORRECTED;
 
     if ((!missing && !wrong) || l->damaged || !l->can_write)
         return;
     (void)snprintf(path, sizeof path, "%s.vif", l->v->base);
-    vif.version = l->sb.version;
+    volume_vif_protect(&vif, &l->sb);
     vif.offset_width = l->width_out;
     if (volume_vif_write(path, &vif) != 0)
         log_warning("cannot write '%s': %s", path, strerror(errno));
@@ -456,9 +415,10 @@ static void doubt_version(struct load *l)
     uint8_t said = l->sb.version, other = l->vif.version;
     bool damaged;
 
-    if (other == said || other < NEEDLE_V1 || other > NEEDLE_V3 || l->dat_bytes == l->first_pos || superblock_is_coded(&l->sb))
+    if (other == said || other < NEEDLE_V1 || other > NEEDLE_V3 || superblock_is_coded(&l->sb))
         return;
-    damaged = version_score(l, other) > version_score(l, said);
+    /* If the records do not decide, as in an empty volume, a verified .vif does. */
+    damaged = version_score(l, other) + volume_vif_is_verified(&l->vif) > version_score(l, said);
     l->scan.version = damaged ? other : said;
     dat_scan_reset(&l->scan, l->dat_bytes);
     if (!damaged)
@@ -475,7 +435,6 @@ static int open_all(struct load *l)
 
     if (rc != 0)
         return rc;
-    read_vif(l);
     rc = look_elsewhere(l);
     if (rc == 0)
         rc = open_idx(l);

@@ -91,6 +91,12 @@ void load_remark(struct load *l, bool damaged, const char *fmt, ...) __attribute
 /* Why the volume is not opened; returns rc. */
 int load_broken(struct load *l, int rc, const char *fmt, ...) __attribute__((format(printf, 3, 4)));
 
+/* ---- load_superblock.c ---- */
+/* Sets vif.  A file that cannot be read counts as missing, and the volume as damaged. */
+void load_read_vif(struct load *l);
+/* Sets sb and first_pos, once the .dat is open and the .vif is read.  Fails by load_broken(). */
+int load_read_superblock(struct load *l);
+
 /* ---- load_index.c ---- */
 /* Applies a row to the map; pos 0 = a tombstone without a place. */
 int load_apply(struct load *l, const struct idx_row *row);

@@ -13,6 +13,7 @@
 #include "volume/engine/replica/digest_state.h"
 #include "volume/engine/replica/version_table.h"
 #include "volume/engine/scrub/scrub_run.h"
+#include "volume/engine/store_internal.h"
 #include "volume/engine/volume_vif.h"
 
 /* The kernel drops only whole folios, which may be so large. */
@@ -222,8 +223,11 @@ static int repair_superblock(struct scrub_run *r, bool same_file)
     if (rc != 0)
         return rc;
     (void)scrub_encode_superblock(r, right);
-    if (superblock_is_intact(r, there, right, n))
+    if (superblock_is_intact(r, there, right, n)) {
+        if (same_file)
+            store_protect_vif(r->volume);
         return 0;
+    }
     rc = same_file ? scrub_write(r, 0, right, n) : DFS_ECORRUPT;
     report(r, 0, rc == 0, "the superblock has changed since the volume was opened; %s", rc == 0 ? "repaired" : "not repaired");
     r->pass->needs_all |= rc != 0;
