@@ -6,6 +6,42 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "needle/crc.h"
+
+/* The last member.  Its value covers the text before the member. */
+#define CHECKSUM_MARK ", \"crc32c\": "
+#define CHECKSUM_TEXT_MAX 32u
+
+static void format_checksum(const char *text, size_t n, char out[CHECKSUM_TEXT_MAX])
+{
+    snprintf(out, CHECKSUM_TEXT_MAX, CHECKSUM_MARK "%" PRIu32 "}\n", crc32c(0, text, n));
+}
+
+/* Releases up to 0.6.0 write no checksum. */
+static bool fails_checksum(const char *text)
+{
+    const char *found = strstr(text, CHECKSUM_MARK);
+    char right[CHECKSUM_TEXT_MAX];
+
+    if (found == NULL)
+        return false;
+    format_checksum(text, (size_t)(found - text), right);
+    return strcmp(found, right) != 0;
+}
+
+/* A newer version would change more than one byte of that text. */
+static bool is_damaged_text_in_log(const char *text)
+{
+    static const char right[] = STATE_TEXT_IN_LOG;
+    unsigned differences = 0;
+
+    if (strlen(text) != sizeof right - 1)
+        return false;
+    for (size_t i = 0; i < sizeof right - 1; i++)
+        differences += text[i] != right[i];
+    return differences == 1;
+}
+
 static enum state_found read_fields(const json_t *root, struct fsm_ids *out)
 {
     const char *id = json_string_value(json_object_get(root, "cluster_id"));
@@ -40,6 +76,8 @@ static enum state_found read_fields(const json_t *root, struct fsm_ids *out)
 
 enum state_found state_file_parse(const char *text, struct fsm_ids *ids)
 {
+    if (fails_checksum(text) || is_damaged_text_in_log(text))
+        return STATE_DAMAGED;
     json_t *root = json_loads(text, JSON_REJECT_DUPLICATES, NULL);
     enum state_found found = root != NULL ? read_fields(root, ids) : STATE_DAMAGED;
 
@@ -49,9 +87,12 @@ enum state_found state_file_parse(const char *text, struct fsm_ids *ids)
 
 void state_file_format(const struct fsm_ids *ids, char out[STATE_TEXT_MAX])
 {
-    snprintf(out, STATE_TEXT_MAX,
+    snprintf(out, STATE_TEXT_MAX - CHECKSUM_TEXT_MAX,
              "{\"format\": 1, \"cluster_id\": \"%s\", \"key_ceiling\": \"%" PRIu64 "\", \"max_volume_id\": %" PRIu32
-             ", \"servers\": %" PRIu32 ", \"cluster_key\": \"%s\"%s%s}\n",
+             ", \"servers\": %" PRIu32 ", \"cluster_key\": \"%s\"%s%s",
              ids->cluster_id, ids->key_high_water, ids->max_volume_id, ids->servers, ids->cluster_key,
              ids->unconfirmed ? ", \"unsure\": true" : "", ids->open ? ", \"open\": true" : "");
+    size_t n = strlen(out);
+
+    format_checksum(out, n, out + n);
 }

@@ -14,7 +14,7 @@
 enum state_found {
     STATE_NONE,         /* no master ever wrote one here */
     STATE_GONE,         /* one did */
-    STATE_DAMAGED,      /* empty, zeros, or truncated, as after a system crash */
+    STATE_DAMAGED,      /* empty, zeros, or truncated, as after a system crash; or it fails its checksum */
     STATE_UNRECOGNIZED, /* complete, but unknown: from a newer version, for example */
     STATE_IN_LOG,
     STATE_IDS,

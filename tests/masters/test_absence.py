@@ -44,7 +44,7 @@ def lose_the_log(s):
     s.wait('the removal', lambda: remove_collection(s, 'removed') == 204)
     paths = [path for v in s.volume_nodes for path in v.directories()]
     s.wait('the number of directories to be stored',
-           lambda: all(pathlib.Path(path, 'dfs.cluster').read_text().split()[3:] == [str(len(paths))] for path in paths))
+           lambda: all(pathlib.Path(path, 'dfs.cluster').read_text().split()[3:4] == [str(len(paths))] for path in paths))
     s.end()
     s[0].wipe().start()
     first.start()

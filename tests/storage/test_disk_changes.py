@@ -149,7 +149,7 @@ def a_disk_is_added_and_removed(c):
 
             # The unknown volume id makes the master look for missing directories.  Those that were released are not missing.
             a.reload([first, Disk().path])
-            s.wait('the count of directories', lambda: pathlib.Path(first, 'dfs.cluster').read_text().split()[3:] == ['4'])
+            s.wait('the count of directories', lambda: pathlib.Path(first, 'dfs.cluster').read_text().split()[3:4] == ['4'])
             shard = pathlib.Path(spare.path, '900.ec00')
             shard.write_bytes(b'x')
             a.reload([first, spare.path])

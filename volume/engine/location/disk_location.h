@@ -229,6 +229,9 @@ void disk_location_set_low(struct disk_location *loc, const struct disk_space *s
 /* ---- location_cluster.c ---- */
 /* At opening: what dfs.cluster says. */
 void location_cluster_read(struct disk_location *loc);
+/* `uuid` has the bytes of that directory's vol_dir.uuid.  If they differ in one byte from the verified copy in dfs.cluster, this
+ * corrects them and returns true.  An id that was replaced on purpose differs in many.  Blocks. */
+bool location_cluster_correct_uuid(const char *dir, char uuid[UUID_BYTES]);
 
 /* ---- location_quarantine.c ---- */
 /* Quarantines one file of a volume that is not listed.  `second` is the wall clock, and the same for all its files.  Blocks. */

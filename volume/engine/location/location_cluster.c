@@ -2,13 +2,21 @@
  *
  * The file keeps the directory from being mistaken for part of another cluster with the same volume ids. It also tells a master
  * that has lost its state the cluster id, the highest volume id, and how many directories to wait for. SeaweedFS's directories,
- * and those that no master has seen yet, have no such file. */
+ * and those that no master has seen yet, have no such file.
+ *
+ *   CLUSTER-ID VOLUME-ID TERM DIRECTORIES
+ *   DIRECTORY-ID crc32c=XXXXXXXX
+ *
+ * The checksum covers all before its eight digits.  Releases up to 0.6.0 read and write only the first line.  The masters take
+ * these numbers as proof that their log is outdated, so a file that fails its checksum says nothing, and the leader supplies the
+ * values again.  The second line also repeats vol_dir.uuid, which SeaweedFS reads, and which has no room for a checksum. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "needle/check.h"
+#include "needle/crc.h"
 #include "needle/err.h"
 #include "net/cluster/fencing_token.h"
 #include "net/health/file_error.h"
@@ -16,12 +24,40 @@
 #include "volume/engine/location/disk_location.h"
 #include "volume/engine/store_internal.h"
 
-#define CLUSTER_FILE_MAX 4096u
+#define CLUSTER_FILE_MAX  4096u
+#define CHECKSUM_MARK     " crc32c="
+#define CHECKSUM_BYTES    9u /* the digits and the line feed */
+#define SECOND_LINE_BYTES (UUID_BYTES + sizeof CHECKSUM_MARK - 1 + CHECKSUM_BYTES)
 
-static bool parse(const char *text, struct cluster_mark *out)
+static void format_checksum(const char *text, size_t n, char out[CHECKSUM_BYTES + 1])
+{
+    (void)snprintf(out, CHECKSUM_BYTES + 1, "%08" PRIx32 "\n", crc32c(0, text, n));
+}
+
+static bool is_verified(const char *text, size_t n)
+{
+    char checksum[CHECKSUM_BYTES + 1];
+
+    if (n < SECOND_LINE_BYTES)
+        return false;
+    format_checksum(text, n - CHECKSUM_BYTES, checksum);
+    return memcmp(text + n - CHECKSUM_BYTES, checksum, CHECKSUM_BYTES) == 0;
+}
+
+/* Both signs of a second line are tested, because damage may have removed one. */
+static bool is_of_earlier_release(const char *text, size_t n)
+{
+    size_t line_bytes = strcspn(text, "\n");
+
+    return line_bytes + strspn(text + line_bytes, "\r\n") == n && strstr(text, CHECKSUM_MARK) == NULL;
+}
+
+static bool parse(const char *text, size_t n, struct cluster_mark *out)
 {
     struct cluster_mark m = {.volume_id = 0};
 
+    if (!is_verified(text, n) && !is_of_earlier_release(text, n))
+        return false;
     if (sscanf(text, "%36s %" SCNu32 " %" SCNu64 " %" SCNu32, m.id, &m.volume_id, &m.term, &m.directories) < 1 ||
         !uuid_is_text(bytes_str(m.id)))
         return false;
@@ -40,23 +76,46 @@ void location_cluster_read(struct disk_location *loc)
 
     if (rc == 0)
         rc = disk_read_file(path, CLUSTER_FILE_MAX, &text, &n);
-    if (rc == 0 && !parse(text, &loc->cluster))
-        log_warning("'%s' does not contain a cluster id: the directory is treated as belonging to no cluster", path);
+    if (rc == 0 && !parse(text, n, &loc->cluster))
+        log_warning("'%s' is damaged, or does not contain a cluster id: the directory is treated as belonging to no cluster "
+                    "until the masters have admitted it again",
+                    path);
     else if (rc != 0 && rc != DFS_ENOTFOUND)
         log_warning("cannot read '%s', so the directory is treated as belonging to no cluster: %s", path,
                     phrase_file_error(loc->dir, path, rc).text);
     free(text);
 }
 
+static int read_file_in(const char *dir, char **text, size_t *n)
+{
+    char file[VOLUME_PATH_MAX + sizeof LOCATION_CLUSTER_NAME];
+
+    (void)snprintf(file, sizeof file, "%s/" LOCATION_CLUSTER_NAME, dir);
+    return disk_read_file(file, CLUSTER_FILE_MAX, text, n);
+}
+
 bool store_dir_read_cluster(const char *path, struct cluster_mark *out)
 {
-    char file[VOLUME_PATH_MAX + sizeof LOCATION_CLUSTER_NAME], *text = NULL;
+    char *text = NULL;
     size_t n = 0;
+    bool found = read_file_in(path, &text, &n) == 0 && parse(text, n, out);
 
-    (void)snprintf(file, sizeof file, "%s/" LOCATION_CLUSTER_NAME, path);
-    bool found = disk_read_file(file, CLUSTER_FILE_MAX, &text, &n) == 0 && parse(text, out);
     free(text);
     return found;
+}
+
+bool location_cluster_correct_uuid(const char *dir, char uuid[UUID_BYTES])
+{
+    char *text = NULL;
+    size_t n = 0, differences = 0;
+    const char *copy = read_file_in(dir, &text, &n) == 0 && is_verified(text, n) ? text + n - SECOND_LINE_BYTES : NULL;
+
+    for (size_t i = 0; copy != NULL && i < UUID_BYTES; i++)
+        differences += copy[i] != uuid[i];
+    if (differences == 1)
+        memcpy(uuid, copy, UUID_BYTES);
+    free(text);
+    return differences == 1;
 }
 
 void store_cluster(struct store *s, uint32_t index, struct cluster_mark *out)
@@ -70,15 +129,16 @@ void store_cluster(struct store *s, uint32_t index, struct cluster_mark *out)
 
 static int keep(struct disk_location *loc, const struct cluster_mark *m)
 {
-    char path[VOLUME_PATH_MAX], text[UUID_BYTES + 48];
-    int n = snprintf(text, sizeof text, "%s %" PRIu32 " %" PRIu64 " %" PRIu32 "\n", m->id, m->volume_id, m->term,
-                     m->directories);
+    char path[VOLUME_PATH_MAX], text[UUID_BYTES + 48 + SECOND_LINE_BYTES];
+    int n = snprintf(text, sizeof text, "%s %" PRIu32 " %" PRIu64 " %" PRIu32 "\n%.36s" CHECKSUM_MARK, m->id, m->volume_id, m->term,
+                     m->directories, loc->uuid);
     int rc = disk_location_path(loc, LOCATION_CLUSTER_NAME, path);
 
+    format_checksum(text, (size_t)n, text + n);
     if (rc == 0)
         rc = disk_location_verify(loc); /* do not write into an empty mount point */
     if (rc == 0)
-        rc = disk_replace_file(path, text, (size_t)n);
+        rc = disk_replace_file(path, text, (size_t)n + CHECKSUM_BYTES);
     if (rc != 0) {
         log_warning("cannot write '%s', which records the directory's cluster: %s", path, dfs_err_text(rc));
         return rc;

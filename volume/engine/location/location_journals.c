@@ -123,6 +123,16 @@ static bool is_among_other_clusters(const struct disk_location *loc)
     return false;
 }
 
+/* Whether dfs.cluster is missing, and not merely damaged. */
+static bool is_detached(const struct disk_location *loc)
+{
+    char path[VOLUME_PATH_MAX];
+    struct stat st;
+
+    return loc->cluster.id[0] == '\0' && disk_location_path(loc, LOCATION_CLUSTER_NAME, path) == 0 &&
+           disk_stat(path, &st) == DFS_ENOTFOUND;
+}
+
 static void load_names(struct disk_location *loc)
 {
     char path[VOLUME_PATH_MAX], *text = NULL, *rest = NULL;
@@ -137,7 +147,7 @@ static void load_names(struct disk_location *loc)
     if (rc == DFS_ENOTFOUND)
         return;
     /* The operator has detached the directory from its cluster. In the next one, a user's collections may have these names. */
-    if (loc->cluster.id[0] == '\0') {
+    if (is_detached(loc)) {
         if (!loc->read_only)
             (void)disk_unlink(path);
         free(text);

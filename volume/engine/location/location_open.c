@@ -133,17 +133,23 @@ static bool uuid_of_text(const char *text, size_t n, char out[STORE_UUID_MAX])
     return true;
 }
 
-int store_dir_read_uuid(const char *path, char out[STORE_UUID_MAX])
+static int read_uuid(const char *path, char out[STORE_UUID_MAX], bool *is_corrected)
 {
     char file[VOLUME_PATH_MAX + sizeof LOCATION_UUID_NAME], *text = NULL;
     size_t n = 0;
 
     (void)snprintf(file, sizeof file, "%s/" LOCATION_UUID_NAME, path);
     int rc = disk_read_file(file, UUID_FILE_MAX, &text, &n);
+    *is_corrected = rc == 0 && n >= UUID_BYTES && location_cluster_correct_uuid(path, text);
     if (rc == DFS_ETOOBIG || rc == DFS_EINVAL || (rc == 0 && !uuid_of_text(text, n, out)))
         rc = DFS_ECORRUPT;
     free(text);
     return rc;
+}
+
+int store_dir_read_uuid(const char *path, char out[STORE_UUID_MAX])
+{
+    return read_uuid(path, out, &(bool){false});
 }
 
 /* Makes the name of a new directory durable, whoever has created it.  A failure is ignored: the parent may not be readable. */
@@ -159,11 +165,19 @@ static void sync_parent(const struct disk_location *loc)
 static void read_or_make_uuid(struct disk_location *loc)
 {
     char path[VOLUME_PATH_MAX];
-    int rc = store_dir_read_uuid(loc->dir, loc->uuid), error = errno;
+    bool is_corrected;
 
+    (void)disk_location_path(loc, LOCATION_UUID_NAME, path); /* resolve_dir() has left room for it */
+    int rc = read_uuid(loc->dir, loc->uuid, &is_corrected), error = errno;
+
+    if (rc == 0 && is_corrected) {
+        bool is_written = !loc->read_only && disk_replace_file(path, loc->uuid, UUID_BYTES) == 0;
+
+        log_warning("'%s' differs in one byte from its verified copy in " LOCATION_CLUSTER_NAME "; %s", path,
+                    is_written ? "repaired" : "the copy is used");
+    }
     if (rc == 0)
         return;
-    (void)disk_location_path(loc, LOCATION_UUID_NAME, path); /* resolve_dir() has left room for it */
     uuid_new(loc->uuid);
     if (rc != DFS_ENOTFOUND && rc != DFS_ECORRUPT) {
         log_warning("cannot read '%s', so the directory has a temporary id until the next start: %s", path,
