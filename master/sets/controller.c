@@ -403,7 +403,7 @@ int controller_new(struct master_server *m, struct controller **out)
     loop_timer_init(&k->work, k->loop, on_work, k);
     loop_timer_init(&k->tick, k->loop, on_tick, k);
     raft_cluster_watch_sets(k->raft, on_set, shard_review_on_change, k);
-    k->topology->sets = (struct topology_sets){listing_judge, on_replicas, k};
+    k->topology->sets = (struct topology_sets){listing_judge, on_replicas, listing_replication, k};
     *out = k;
     return 0;
 }

@@ -132,6 +132,15 @@ void listing_judge(void *arg, struct topo_volume *v)
         judge_space(k, v, &set, members);
 }
 
+bool listing_replication(void *arg, const struct topo_volume *v, struct replica_placement *out)
+{
+    const struct controller *k = arg;
+    struct set_record set;
+
+    return fsm_sets_find(&k->fsm->sets, v->id, &set) && !(set.flags & (SET_IS_UNMANAGED | SET_IS_DELETED)) && set.count > 1 &&
+           set.collection == fsm_collection_hash(v->layout->collection) && replica_placement_from_byte(set.replication, out) == 0;
+}
+
 static bool is_backup(const struct fsm *a, const struct set_member *m)
 {
     return fsm_location_is_backup(&a->locations[m->location - 1]);

@@ -11,6 +11,8 @@ struct controller;
 /* The maximum number of sets in one response. */
 #define LISTING_SETS_MAX 100000u
 
+/* topology.replication; arg: the controller. */
+bool listing_replication(void *arg, const struct topo_volume *v, struct replica_placement *out);
 /* topology.judge; arg: the controller. */
 void listing_judge(void *arg, struct topo_volume *v);
 /* The document of /vol/sets, for the ids from `first` to `last`. */

@@ -18,6 +18,7 @@
  * volume. */
 #define DIGEST_UNTOLD 1u
 #define INLINE_REPLICAS_MAX 3u
+#define DISK_ID_MAX 0x3fffu /* as wide as in struct replica */
 
 _Static_assert(sizeof(struct topo_volume) + sizeof(struct replica) <= 120, "with one more byte malloc takes 16 MB more a million");
 
@@ -543,6 +544,49 @@ static void move_layout(struct topology *t, struct topo_volume *v, struct volume
     tell_sets(t, v);
 }
 
+/* Replicas are reconfigured one after the other; the volume follows when all agree. */
+static bool all_agree(const struct topo_volume *v, struct replica_placement rp)
+{
+    for (uint32_t i = 0; i < (v->by_set ? v->inside_count : v->replica_count); i++)
+        if (replica_placement_to_byte(v->replicas[i].placement) != replica_placement_to_byte(rp))
+            return false;
+    return true;
+}
+
+/* Whether the volume's replica set has several members.  *out is then the replication that the log has for it. */
+static bool has_logged_replication(const struct topo_volume *v, struct replica_placement *out)
+{
+    const struct topology_sets *sets = &v->layout->topology->sets;
+
+    return v->by_set && sets->replication != NULL && sets->replication(sets->arg, v, out);
+}
+
+/* Whether the volume may have the replication rp.  One replica's files may be damaged, so they do not outweigh the log.  Two
+ * replicas do, and so does one whose server has changed it while we watched. */
+static bool may_follow(const struct topo_volume *v, struct replica_placement rp)
+{
+    struct replica_placement logged;
+
+    if (!all_agree(v, rp))
+        return false;
+    if (!has_logged_replication(v, &logged) || replica_placement_to_byte(logged) == replica_placement_to_byte(rp))
+        return true;
+    return v->inside_count > 1 || (v->inside_count == 1 && v->replicas[0].was_reconfigured);
+}
+
+/* The first report of a volume sets its layout.  Unless the members confirm that, the log decides. */
+static void update_replication(struct topology *t, struct topo_volume *v)
+{
+    struct volume_layout *l = v->layout;
+    struct replica_placement logged;
+
+    if (!has_logged_replication(v, &logged) || replica_placement_to_byte(logged) == replica_placement_to_byte(l->placement) ||
+        may_follow(v, l->placement))
+        return;
+    if (volume_layout_get(t, bytes_str(l->collection), logged, l->ttl, l->disk_type, &l) == 0)
+        move_layout(t, v, l);
+}
+
 /* A volume has the disk type that its listed replicas share, else DISK_TYPE_ANY.  A mixed volume stays mixed while it is
  * under-replicated, so that its repair may use the types that it was placed on.  One replica in a journal directory decides the
  * type, so that such a volume gets no roots. */
@@ -595,6 +639,7 @@ static void end_change(struct topology *t, struct topo_volume *v)
         remove_volume(t, v);
         return;
     }
+    update_replication(t, v);
     update_disk_type(t, v);
     for (uint32_t i = topo_volume_named(v); i < v->replica_count; i++)
         tell(t, v, &v->replicas[i], false);
@@ -724,20 +769,11 @@ static int reject_replica(struct topology *t, struct data_node *n, const struct 
     return DFS_EEXIST;
 }
 
-/* Replicas are reconfigured one after the other; the volume follows when all agree. */
-static bool all_agree(const struct topo_volume *v, struct replica_placement rp)
-{
-    for (uint32_t i = 0; i < (v->by_set ? v->inside_count : v->replica_count); i++)
-        if (replica_placement_to_byte(v->replicas[i].placement) != replica_placement_to_byte(rp))
-            return false;
-    return true;
-}
-
 /* The listed replicas and the replication setting are decided when a replica is reported.  A change of one replica may change
  * the outcome for another, whose server has nothing new to report, so that server is asked for a full list. */
 static void ask_again(struct topo_volume *v)
 {
-    bool moves = v->replica_count > 0 && !all_agree(v, v->layout->placement) && all_agree(v, v->replicas[0].placement);
+    bool moves = v->replica_count > 0 && !all_agree(v, v->layout->placement) && may_follow(v, v->replicas[0].placement);
 
     if (moves)
         v->replicas[0].node->wants_list = true;
@@ -791,6 +827,40 @@ static bool reject_outsiders(struct topology *t, uint32_t id, bool non_members_o
     return false;
 }
 
+/* Another member of the cluster whose replica was rejected with the same collection and ttl as r; or NULL. */
+static struct data_node *find_second_witness(struct topology *t, const struct data_node *n, const struct volume_report *r)
+{
+    for (struct data_node *o = t->rejected; o != NULL; o = o->next_rejected) {
+        const struct rejected_replica *c = rejected_replicas_find(&o->rejected, r->id);
+
+        if (o != n && o->membership == MEMBERSHIP_MEMBER && c != NULL && bytes_eq(bytes_str(c->collection), r->collection) &&
+            ttl_to_u32(c->ttl) == ttl_to_u32(r->ttl))
+            return o;
+    }
+    return NULL;
+}
+
+/* The ttl of the replica that was reported first may be damaged, so two others outvote it.  True: it was rejected. */
+static bool outvote_ttl(struct topology *t, struct topo_volume *v, const struct data_node *n, const struct volume_report *r)
+{
+    const struct volume_layout *l = v->layout;
+    struct data_node *first = v->replicas[0].node;
+    struct volume_report outvoted = {.id = v->id, .collection = r->collection, .placement = l->placement, .ttl = l->ttl};
+
+    if (!v->by_set || v->replica_count != 1 || n->membership != MEMBERSHIP_MEMBER ||
+        !bytes_eq(bytes_str(l->collection), r->collection))
+        return false;
+    struct data_node *witness = find_second_witness(t, n, r);
+
+    if (witness == NULL)
+        return false;
+    rejected_replicas_remove(&witness->rejected, r->id);
+    witness->wants_list = true;
+    reject_replica(t, first, &outvoted);
+    drop_replica(t, first, v);
+    return true;
+}
+
 /* Whether n's volume, of layout l, is a replica of what others have under its number; 0 or DFS_EEXIST. */
 static int judge_replica(struct topology *t, struct data_node *n, const struct volume_report *r, const struct volume_layout *l)
 {
@@ -815,6 +885,8 @@ static int judge_replica(struct topology *t, struct data_node *n, const struct v
     }
     if (own != NULL)
         drop_replica(t, n, v);
+    else if (outvote_ttl(t, v, n, r))
+        return 0;
     /* Members of the cluster are believed before others, also when the others came first. */
     if (n->membership == MEMBERSHIP_MEMBER && !member_has_it(v) && reject_outsiders(t, r->id, false))
         return 0;
@@ -841,7 +913,7 @@ static void note_report(const struct data_node *n, struct replica *rep, const st
     rep->placement = r->placement;
     rep->compact_revision = (uint16_t)r->compact_revision;
     rep->modified_s = r->modified_s > 0 ? (uint32_t)min_u64((uint64_t)r->modified_s, UINT32_MAX) : 0;
-    rep->disk_id = (uint16_t)min_u64(r->disk_id, INT16_MAX);
+    rep->disk_id = (uint16_t)min_u64(r->disk_id, DISK_ID_MAX);
     rep->disk_type = r->disk_type;
     rep->located = !r->fresh;
     rep->digest = r->digest != 0 ? r->digest : DIGEST_UNTOLD;
@@ -908,12 +980,13 @@ int topology_report(struct topology *t, struct data_node *n, const struct volume
         rep->came_late |= new && r->late;
         if (new && r->late && !v->by_set && v->replica_count > topo_volume_named(v))
             outdate_numbers(v);
+        rep->was_reconfigured |= !new && replica_placement_to_byte(rep->placement) != replica_placement_to_byte(r->placement);
         note_report(n, rep, r);
         rep->has_holes = topology_collection_role(t, collection) == COLLECTION_JOURNAL_DATA;
         consult_set(t, v);
         if (!v->by_set)
             name_replicas(v, n, new);
-        if (v->layout != l && all_agree(v, r->placement))
+        if (v->layout != l && may_follow(v, r->placement))
             move_layout(t, v, l);
         if (topo_volume_names(v, n))
             note_last_put(t, v, r);

@@ -56,7 +56,8 @@ struct replica {
     uint32_t disk_type : 8;
     uint32_t modified_s;
     uint16_t compact_revision; /* as wide as in a superblock */
-    uint16_t disk_id : 15;
+    uint16_t disk_id : 14;
+    bool was_reconfigured : 1; /* its placement has changed since its server registered */
     bool bypassed : 1;  /* it is low on space, and puts go on without it */
     uint32_t digest;    /* of its last report, while that is what we hold */
     uint32_t seen_seq;  /* node->heartbeat_seq of the last full heartbeat that listed it or may omit it */
@@ -114,6 +115,8 @@ struct topology_sets {
     void (*judge)(void *arg, struct topo_volume *v);
     /* A replica was added, removed or has changed its kind.  Must only record that. */
     void (*on_replicas)(void *arg, uint32_t volume_id);
+    /* Whether the log has a managed set with several members for that volume; *out is then its replication. */
+    bool (*replication)(void *arg, const struct topo_volume *v, struct replica_placement *out);
     void *arg;
 };
 
