@@ -93,6 +93,7 @@ static void on_sweep(void *arg)
     node_reach_sweep(m);
     admin_locks_sweep(m);
     planned_stops_sweep(m);
+    membership_check_masters(m);
     registry_sweep(m);
     root_watch_step(m);
     adoption_sweep(m);

@@ -58,6 +58,8 @@ static void report_rebuild(const struct cluster_check *e)
     else
         finding_say(f.what, "The masters' state was lost or restored, so it lacks the virtual disks, buckets and file "
                             "systems that the volumes may hold.");
+    if (!j->rebuilding && e->master->journals.evidence[0] != '\0')
+        finding_say(f.what, "The evidence is that %s.", e->master->journals.evidence);
     finding_say(f.advice, "%s: %s", j->rebuilding ? "If the rebuild was interrupted" : "When all volume servers are up",
                 advice_command("dfs journal rebuild -master %s", e->master->self).text);
     findings_add(e->out, &f);

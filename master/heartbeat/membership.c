@@ -1,6 +1,7 @@
 /* Compares a volume server's cluster id, term and volume ids with the master's state. */
 #include "master/heartbeat/membership.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -9,6 +10,8 @@
 #include "master/master.h"
 #include "master/raft/raft_cluster.h"
 #include "net/sys/log.h"
+
+#define LOST_ENTRIES_LOG_MS 10000u
 
 /* ---- what the server reports ---- */
 
@@ -72,11 +75,55 @@ static void doubt_state(struct master_server *m, uint32_t known_volume_id)
     m->start_ms = loop_now_ms(m->loop);
 }
 
+static void doubt_registers(struct master_server *m, const struct data_node *n, const char *what, uint64_t number)
+{
+    char evidence[REGISTRY_EVIDENCE_MAX];
+
+    snprintf(evidence, sizeof evidence, "volume server %.100s has %s %" PRIu64 " in its file dfs.cluster, which the Raft log lacks",
+             n->url, what, number);
+    registry_doubt(m, evidence);
+}
+
+/* A higher term base marks all replica sets as unconfirmed and the registers as outdated, in one entry. */
+static void record_lost_entries(struct master_server *m, uint64_t term_base, const char *evidence)
+{
+    static struct log_gate gate;
+    uint64_t more;
+
+    if (log_every(&gate, LOST_ENTRIES_LOG_MS, &more))
+        log_warning("the Raft log has lost committed entries: %s", evidence);
+    registry_doubt(m, evidence);
+    sequencer_saw_term(m->sequencer, term_base + raft_view(m->raft)->term + 1);
+    doubt_state(m, 0);
+}
+
+void membership_saw_newer_set(struct master_server *m, const struct data_node *n, uint32_t volume_id)
+{
+    char evidence[REGISTRY_EVIDENCE_MAX];
+
+    snprintf(evidence, sizeof evidence,
+             "volume server %.100s has a newer replica set of volume %" PRIu32 " in its file dfs.sets than the Raft log has",
+             n->url, volume_id);
+    record_lost_entries(m, raft_cluster_fsm(m->raft)->ids.term_base, evidence);
+}
+
+void membership_check_masters(struct master_server *m)
+{
+    const struct raft_view *view = raft_view(m->raft);
+    char evidence[REGISTRY_EVIDENCE_MAX];
+
+    if (!master_leads(m) || view->lost_commits_at[0] == '\0' || raft_cluster_fsm(m->raft)->ids.term_base > view->lost_term_base)
+        return;
+    snprintf(evidence, sizeof evidence, "master %.100s has committed entries in its file raft/log that the leader lacks",
+             view->lost_commits_at);
+    record_lost_entries(m, view->lost_term_base, evidence);
+}
+
 /* On a first start all servers are empty and know no cluster; anything else existed before our state. */
-static void compare_state(struct master_server *m, const struct node_claim *c)
+static void compare_state(struct master_server *m, const struct data_node *n, const struct node_claim *c)
 {
     if (sequencer_missed_volume(m->sequencer, c->known_volume_id))
-        registry_doubt(m, "a master has told a volume server of volume ids that the Raft log lacks");
+        doubt_registers(m, n, "the volume id", c->known_volume_id);
     if ((!sequencer_settled(m->sequencer) && c->was_used_before) || sequencer_missed_volume(m->sequencer, c->known_volume_id))
         doubt_state(m, c->known_volume_id);
 }
@@ -123,8 +170,10 @@ static bool judge(struct master_server *m, struct grpc_call *call, struct data_n
 
     if (accept_cluster(m, c, c->cluster_id, why) && accept_cluster(m, c, c->odd_id, why)) {
         /* Exceed the term of a lost log, but not that of a live leader, which would do the same in turn. */
-        if (master_leads(m) && !c->follows_other && c->term > sequencer_term(m->sequencer))
+        if (master_leads(m) && !c->follows_other && c->term > sequencer_term(m->sequencer)) {
+            doubt_registers(m, n, "the term", c->term);
             sequencer_saw_term(m->sequencer, c->term);
+        }
         return true;
     }
     membership_reject(m, call, n, why);
@@ -139,7 +188,7 @@ bool membership_admit(struct master_server *m, struct grpc_call *call, struct da
     if (!judge(m, call, n, &c)) /* its volume ids are not ours */
         return false;
     if (master_leads(m))
-        compare_state(m, &c);
+        compare_state(m, n, &c);
     n->claim = c;
     n->rejection[0] = '\0';
     return true;
@@ -249,7 +298,7 @@ void membership_take_over(struct master_server *m)
 {
     for (struct data_node *n = m->topology.nodes; n != NULL; n = n->next)
         if (n->up)
-            compare_state(m, &n->claim);
+            compare_state(m, n, &n->claim);
     for (struct data_node *n = m->topology.nodes; n != NULL; n = n->next)
         if (n->rejection[0] == '\0')
             heed_numbers(m, n);

@@ -44,6 +44,11 @@ void membership_note(struct master_server *m, struct data_node *n, const MasterP
 /* The server has a volume of this number. */
 void membership_saw_volume(struct master_server *m, struct data_node *n, uint32_t volume_id);
 
+/* Only on the leader.  The server has a later generation of that volume's replica set than the log, which has thus lost entries. */
+void membership_saw_newer_set(struct master_server *m, const struct data_node *n, uint32_t volume_id);
+/* Call with each sweep: marks the state as outdated if another master has committed entries that this log lacks. */
+void membership_check_masters(struct master_server *m);
+
 /* Computes how many servers lookup_starting() waits for.  Call with each sweep on a follower. */
 void membership_expect(struct master_server *m);
 /* This master has become the leader, and all servers were reviewed: compares its state with theirs.  Servers that talk only to

@@ -437,8 +437,13 @@ static int check_holder(struct journal_call *call)
         return reject(call, DFS_ELOADING);
     if (!holder_is_ahead(call))
         return 0;
-    if (is_current(call))
-        registry_doubt(call->master, "a gateway knows a later state of its journal than the masters do");
+    if (is_current(call)) {
+        char evidence[REGISTRY_EVIDENCE_MAX];
+
+        snprintf(evidence, sizeof evidence, "a gateway knows a later state of its journal '%.100s' than the masters do",
+                 register_of(call)->name);
+        registry_doubt(call->master, evidence);
+    }
     return reject(call, DFS_ELOADING);
 }
 

@@ -1,6 +1,8 @@
 /* Keeps the table of leases, and records that the registers are outdated. */
 #include "master/journals/registry.h"
 
+#include <stdio.h>
+
 #include "master/journals/collection_names.h"
 #include "master/journals/lease.h"
 #include "master/master.h"
@@ -50,6 +52,7 @@ void registry_doubt(struct master_server *m, const char *evidence)
         return;
     if (fsm_journals_enabled(registers_of(m)))
         log_warning("%s, so the masters' state is outdated: the gateways wait until `dfs journal rebuild` has run", evidence);
+    snprintf(m->journals.evidence, sizeof m->journals.evidence, "%s", evidence);
     m->journals.doubted = true;
     registry_sweep(m);
 }

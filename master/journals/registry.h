@@ -9,6 +9,8 @@
 
 #include "master/journals/gateways.h"
 
+#define REGISTRY_EVIDENCE_MAX 256u
+
 struct lease;
 struct master_server;
 
@@ -22,13 +24,15 @@ struct journal_registry {
     bool doubted;          /* the registers were shown to be outdated, and the Raft log does not say so yet */
     bool marking;          /* the entry that says so has been proposed */
     bool were_enabled;     /* a volume server remembers that a leader has named the collections of journals */
+    char evidence[REGISTRY_EVIDENCE_MAX]; /* of the last registry_doubt() of this leader; or "" */
 };
 
 /* This master has become the leader, or has ceased to be. */
 void registry_lead(struct master_server *m);
 void registry_release(struct journal_registry *r);
 
-/* A server or a holder knows of a state that is newer than the Raft log.  `evidence` is a clause for the log. */
+/* A server or a holder knows of a state that is newer than the Raft log.  `evidence` is a clause that names it,
+ * for the log and the status. */
 void registry_doubt(struct master_server *m, const char *evidence);
 /* Repeats the work of registry_doubt() if the Raft log did not take its entry.  Call it periodically. */
 void registry_sweep(struct master_server *m);

@@ -301,6 +301,8 @@ static void meet(struct node *n, const struct peer_status *self, const struct pe
 
     if (uuid_succeeds(s->cluster_id, self->cluster_id) && s->raft_cluster_id != self->raft_cluster_id)
         restart_empty(n, p, "belongs to a cluster that was recovered from this master's cluster");
+    else if (self->knows_lost_commits && s->leads && s->raft_cluster_id == self->raft_cluster_id && s->term_base > self->term_base)
+        restart_empty(n, p, "has noted that its Raft log has lost entries");
     else if (n->phase == NODE_SUPERSEDED || s->halted)
         return;
     else if (s->raft_cluster_id == self->raft_cluster_id)

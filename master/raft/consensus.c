@@ -334,6 +334,22 @@ static bool has_entry(const struct raftlog *j, uint64_t index, uint64_t term)
     return index <= j->snapshot.index || (index <= raftlog_last(j) && raftlog_get(j, index)->term == term);
 }
 
+static bool has_committed_another(const struct raftlog *j, uint64_t index, uint64_t term)
+{
+    return index > j->snapshot.index && index <= j->commit && !has_entry(j, index, term);
+}
+
+/* Raft rules this out, unless a voter has lost entries that it had acknowledged, and has then helped to elect that leader. */
+static bool contradicts_commits(const struct raftlog *j, const struct raft_wire *w)
+{
+    const struct raft_append_entries *a = &w->message.append_entries;
+    bool contradicts = has_committed_another(j, a->prev_log_index, a->prev_log_term);
+
+    for (unsigned i = 0; i < a->n_entries; i++)
+        contradicts |= has_committed_another(j, a->prev_log_index + 1 + i, w->entries[i].term);
+    return contradicts;
+}
+
 /* One entry per step: the library mistakes the first index of a message for the index of a member list in it. */
 static void receive_entries(struct consensus *c, struct raft_wire *w)
 {
@@ -342,6 +358,10 @@ static void receive_entries(struct consensus *c, struct raft_wire *w)
     struct raft_append_entries *a = &m.append_entries;
     uint64_t before = a->prev_log_index, last = before + a->n_entries;
 
+    if (contradicts_commits(j, w)) {
+        c->rc = DFS_ESTALE;
+        return;
+    }
     /* What the snapshot covers is committed, so it is the leader's, too; the library would reject it as missing. */
     if (before < j->snapshot.index) {
         a->prev_log_index = j->snapshot.index;

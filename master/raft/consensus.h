@@ -32,8 +32,8 @@ struct consensus {
     uint64_t applied;
     struct member_list member_list; /* the latest in the log, committed or not */
     uint64_t members_index;
-    /* Nonzero once it has stopped permanently.  DFS_EVERSION: an entry from a newer version; DFS_ECORRUPT: a leader contradicts
-     * a committed entry; DFS_ENOMEM. */
+    /* Nonzero once it has stopped permanently.  DFS_EVERSION: an entry from a newer version; DFS_ESTALE: the leader lacks an
+     * entry that is committed here; DFS_ECORRUPT: a leader contradicts the log otherwise; DFS_ENOMEM. */
     int rc;
 
     struct consensus_options options;

@@ -178,6 +178,8 @@ void node_status(const struct node *n, struct peer_status *out)
         .votes = member_list_votes(&n->consensus.member_list, n->raftlog.self_id) && !n->removed,
         .leads = node_leads(n),
         .served = n->served,
+        .term_base = ids->term_base,
+        .knows_lost_commits = n->consensus.rc == DFS_ESTALE,
         .has_leader = leader != NULL || node_leads(n),
         .leader = leader != NULL ? leader->status.from : n->options.self,
         .used = node_has_log(n) && (!ids->open || ids->max_volume_id != 0),
@@ -356,6 +358,11 @@ void node_step(struct node *n)
                   FEATURE_LATEST);
     else if (n->consensus.rc == DFS_ENOMEM)
         node_halt(n, NODE_HALTED, NODE_NO_MEMORY_TEXT);
+    else if (n->consensus.rc == DFS_ESTALE)
+        node_halt(n, NODE_SUPERSEDED,
+                  "this master's Raft log has committed entries that the leader's has lost.  It joins again when the leader has "
+                  "marked its state as outdated.  If that does not happen, stop it, remove '%.200s/raft', and start it again",
+                  n->options.dir);
     else
         node_halt(n, NODE_HALTED,
                   "this master's Raft log contradicts the leader's: stop it, remove '%.200s/raft', and start it again",

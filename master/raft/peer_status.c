@@ -96,6 +96,10 @@ void peer_status_code(struct codec *c, struct peer_status *s)
         codec_u64(c, &s->progress.system_time_ns);
     }
     code_site(c, s);
+    if (!c->reads || c->in.n > 0) {
+        codec_u64(c, &s->term_base);
+        codec_bool(c, &s->knows_lost_commits);
+    }
     codec_require(c, s->raft_cluster_id != 0 || s->progress.last_index == 0);
 }
 

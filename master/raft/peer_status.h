@@ -17,7 +17,7 @@ struct peer_status {
     bool cannot_write, leaving, halted;
     uint8_t min_replicas; /* its option (MIN_REPLICAS_OPTION()); sent after the progress, from FEATURE_MIN_REPLICAS on */
     struct node_version version; /* sent after that, from release 0.2.0 on */
-    /* These three are sent last, by releases after 0.4.0. */
+    /* These three are sent after the clocks, by releases after 0.4.0. */
     char data_center[LABEL_MAX + 1];
     uint8_t leader_preference; /* enum leader_preference */
     uint8_t voters_up;         /* as it sees them, including itself */
@@ -33,6 +33,9 @@ struct peer_status {
     struct addr leader; /* with has_leader */
     char cluster_id[UUID_BYTES + 1];
     bool used; /* a volume was made, or a volume server keeps the cluster's id */
+    /* These two are sent last, by releases after 0.6.0. */
+    uint64_t term_base;      /* of its state (struct fsm_ids); it rises whenever the log is found to be outdated */
+    bool knows_lost_commits; /* it has committed entries that the leader lacks, and waits for a higher term_base there */
 
     /* The receiver. */
     struct addr to;

@@ -88,6 +88,8 @@ struct raft_view {
     char notices[RAFT_NOTICES_MAX][RAFT_TEXT_MAX]; /* a wrong key, another list of peers, another cluster */
     uint32_t notice_count;
     char wrong_clock[ADDR_TEXT_MAX]; /* a master whose clock has one of the notices; or "" */
+    char lost_commits_at[ADDR_TEXT_MAX]; /* a master that has committed entries which this log lacks; or "" */
+    uint64_t lost_term_base;             /* that master's; the loss is recorded once this log has a higher one */
     uint64_t leader_changes;
     uint64_t refused_connections; /* at the Raft port */
 };

@@ -310,6 +310,19 @@ static void log_members(const struct node *n, const struct raft_view *before, co
     }
 }
 
+static void fill_lost_commits(const struct node *n, struct raft_view *v)
+{
+    PEERS_EACH(p, &n->peers) {
+        const struct peer_status *s = &p->status;
+
+        if (!peer_up(p) || !s->knows_lost_commits || s->raft_cluster_id != n->raftlog.raft_cluster_id ||
+            s->term_base < v->lost_term_base)
+            continue;
+        snprintf(v->lost_commits_at, sizeof v->lost_commits_at, "%s", p->name);
+        v->lost_term_base = s->term_base;
+    }
+}
+
 bool status_report_update_view(struct node *n, struct status_report *t)
 {
     const struct member_list *r = &n->consensus.member_list;
@@ -331,6 +344,7 @@ bool status_report_update_view(struct node *n, struct status_report *t)
         fill_member(n, t, &self, &r->members[v.member_count], &v.members[v.member_count]);
     fill_notices(n, &self, &v);
     fill_trouble(n, &v);
+    fill_lost_commits(n, &v);
     clock_vote_add_notices(n, &v);
     log_members(n, &t->view, &v);
     changed = !bytes_eq(bytes_of(&v, sizeof v), bytes_of(&t->view, sizeof v));

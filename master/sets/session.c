@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "master/assign/replica_calls.h"
+#include "master/heartbeat/membership.h"
 #include "master/master.h"
 #include "master/sets/changes.h"
 #include "master/sets/links.h"
@@ -281,6 +282,19 @@ static int take_coding(struct controller *k, const DfsPb__ReplicaSet *told, stru
     return DFS_EAGAIN;
 }
 
+/* Servers learn only of committed sets, and store them with a checksum.  So a member with a newer one proves that the log has lost
+ * entries.  That is known already if the set is unconfirmed, and a directory from another cluster is not a member. */
+static bool proves_lost_entries(const struct session *a, const struct set_view *s)
+{
+    if ((s->set.flags & (SET_IS_PUBLISHED | SET_IS_UNCONFIRMED)) != SET_IS_PUBLISHED ||
+        !raft_cluster_is_confirmed(a->controller->raft))
+        return false;
+    FOREACH_REPLICA (c, s)
+        if (c->node == a->node && c->role != ROLE_OUTSIDE)
+            return true;
+    return false;
+}
+
 static void adopt(struct session *a, const DfsPb__SetHeartbeat *b, const DfsPb__ReplicaSet *told)
 {
     struct set_record set = {
@@ -302,6 +316,8 @@ static void adopt(struct session *a, const DfsPb__SetHeartbeat *b, const DfsPb__
         rules_adopt(&s, &set, &v);
         rc = v.changes ? changes_add(a->controller, &s, &v) : DFS_EINVAL;
     }
+    if (rc == 0 && proves_lost_entries(a, &s))
+        membership_saw_newer_set(a->controller->master, a->node, told->volume_id);
     if (rc == DFS_EINVAL) {
         log_error("volume server %s reports an invalid replica set for volume %u", a->node->url, told->volume_id);
     } else if (rc != 0) { /* it is asked again */
