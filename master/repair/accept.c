@@ -34,13 +34,15 @@ static void say_gateway_risk(struct repair *r, const struct condition *v, const 
 /* Names the remedy that loses nothing, before the risks of accepting `url`.  A drain has declared its server lost. */
 static void say_offline_servers(const struct condition *v, const char *url, const struct reporter *s)
 {
-    bool gives_up_all = strcmp(url, ACCEPT_NONE) == 0;
+    bool needs_any = strcmp(url, ACCEPT_NONE) == 0;
 
+    FOREACH_REPLICA (c, &v->set_view)
+        needs_any |= c->lacks_writes;
     if (v->set_view.awaits_restore) /* no server has ever had it in this cluster */
         return;
     FOREACH_REPLICA (c, &v->set_view) {
         bool may_return = c->node == NULL && !replica_is_lost(c) && !c->draining;
-        bool is_needed = c->role == ROLE_FULL || (gives_up_all && c->role == ROLE_EXPECTED);
+        bool is_needed = c->role == ROLE_FULL || (needs_any && c->role == ROLE_EXPECTED);
 
         if (may_return && is_needed && strcmp(c->url, url) != 0)
             reportf(s, "%s is offline, and has a replica of volume %u. Start that server instead, unless it is permanently lost.",
@@ -78,7 +80,9 @@ static void say_risk(const struct condition *v, const struct replica_view *copy,
     reportf(s, "The replica of volume %u on %s has %s in %s%s.", v->set_view.set.volume_id, copy->url,
             phrase_count(replica_live_files(has), "file", "files").text, phrase_bytes(has->size_bytes).text,
             copy->role == ROLE_BACKFILLING ? ", and its backfill did not finish" : "");
-    if (copy->report->agreed_ns != 0 && copy->role != ROLE_BACKFILLING)
+    if (copy->lacks_writes)
+        reportf(s, "It has lost acknowledged writes: their files will be missing, or have their previous contents.");
+    else if (copy->report->agreed_ns != 0 && copy->role != ROLE_BACKFILLING)
         reportf(s,
                 "It has not been compared with the others %s: files written since may be missing, files deleted since may be back.",
                 phrase_since(s, copy->report->agreed_ns / 1000000000).text);
@@ -87,6 +91,22 @@ static void say_risk(const struct condition *v, const struct replica_view *copy,
     FOREACH_REPLICA (c, &v->set_view)
         if (c != copy && c->role == ROLE_FULL)
             reportf(s, "The replica on %s will no longer be used, whatever it holds.", c->url);
+}
+
+/* For a full member that waits for nobody, but is still collecting the writes of its peers. */
+static int accept_loss(struct repair *r, const struct condition *v, const struct replica_view *copy, bool apply,
+                       const struct reporter *s)
+{
+    uint32_t id = v->set_view.set.volume_id;
+
+    if (!apply) {
+        say_risk(v, copy, s);
+        say_gateway_risk(r, v, s);
+        return 0;
+    }
+    controller_accept_loss(r->master->controller, id, copy->location);
+    reportf(s, "%s has not confirmed the change to volume %u yet: try again.", copy->url, id);
+    return DFS_EAGAIN;
 }
 
 static int make_it_count(struct repair *r, const struct condition *v, const char *url, bool apply, const struct reporter *s)
@@ -101,7 +121,11 @@ static int make_it_count(struct repair *r, const struct condition *v, const char
         reportf(s, "%s is not up, or has no replica of volume %u.", url, set->volume_id);
         return DFS_ENOTFOUND;
     }
-    if (replica_serves(copy) && (set->flags & SET_IS_UNCONFIRMED) == 0 &&
+    bool is_in_use = replica_serves(copy) && (set->flags & SET_IS_UNCONFIRMED) == 0;
+
+    if (is_in_use && copy->report->lacks_writes)
+        return accept_loss(r, v, copy, apply, s);
+    if (is_in_use &&
         (!v->unmanaged || set_record_count(set, ROLE_FULL) == 1 || v->legacy)) {
         reportf(s, "The replica of volume %u on %s is%s authoritative.", set->volume_id, url, apply ? "" : " already");
         return 0;

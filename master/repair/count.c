@@ -15,6 +15,7 @@
 #include "master/repair/step.h"
 #include "master/repair/transfers.h"
 #include "master/repair/unmanaged_repair.h"
+#include "master/sets/lost_writes.h"
 #include "net/health/advice.h"
 
 /* While it has one of these, the planner is not done with a volume. */
@@ -115,6 +116,23 @@ static struct advice_command advice_to_accept(uint32_t volume_id, const char *se
     return advice_command("dfs volume accept %u %s -master %s", volume_id, server, master);
 }
 
+/* Returns false if the replica waits for no other. */
+static bool say_loss(const struct condition *v, const struct replica_view *c, const char *master, const struct reporter *s)
+{
+    const struct replica_view *holder = lost_writes_holder(&v->set_view);
+    uint32_t id = v->set_view.set.volume_id;
+
+    if (holder == NULL)
+        return false;
+    const char *remedy = holder->node == NULL && !holder->dir_gone ? "Start that server" : "Make that replica available";
+
+    reportf(s,
+            "Volume %u on %s has lost acknowledged writes, which the replica on %s may have. %s. If it is permanently lost, accept "
+            "the loss: %s",
+            id, c->url, holder->url, remedy, advice_to_accept(id, c->url, master).text);
+    return true;
+}
+
 /* For full members that are up but unusable.  Each may have files that the others lack, so an operator chooses. */
 static bool say_choice(const struct condition *v, const char *master, const struct reporter *s)
 {
@@ -127,6 +145,8 @@ static bool say_choice(const struct condition *v, const char *master, const stru
             best = c;
     if (best == NULL)
         return false;
+    if (best->lacks_writes && say_loss(v, best, master, s))
+        return true;
     reportf(s, "Volume %u on %s is %s, or continue with the data of this replica: %s", id, best->url,
             best->restored ? "older than it was, as after a restore from a backup. Start the servers of its other replicas"
                            : "broken, and no intact replica is up. Fix the disks and restart the servers",

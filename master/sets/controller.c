@@ -100,6 +100,8 @@ static void give_order(const struct set_view *s, const struct replica_view *c, D
     note->retiring &= kind != DFS_PB__ORDER_KIND__ORDER_NONE; /* it is needed after all */
     if (kind != note->move_order) /* the move is no longer possible */
         note->move_order = DFS_PB__ORDER_KIND__ORDER_NONE;
+    if (kind == DFS_PB__ORDER_KIND__ORDER_CLOSE_LOSS) /* a peer that follows it first must not outrank this replica */
+        note->loss_order = (uint8_t)kind;
     updates_add_order(note, kind, note->report.generation > s->set.generation ? note->report.generation : s->set.generation);
 }
 

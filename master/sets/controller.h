@@ -96,6 +96,8 @@ int controller_abandon(struct controller *k, uint32_t volume_id, uint32_t locati
 /* Makes that replica, whose server must be live, a full member, and takes all offline members OUT.  DFS_EBUSY while they may
  * hold a lease; DFS_EDENIED if it is not a full member and a full member is up. */
 int controller_accept(struct controller *k, uint32_t volume_id, uint32_t location);
+/* Has the replica's server drop its open loss, if it has one; its report then shows that.  controller_accept() includes this. */
+void controller_accept_loss(struct controller *k, uint32_t volume_id, uint32_t location);
 /* Marks a volume as deleted when none of its replicas is available. */
 int controller_write_off(struct controller *k, uint32_t volume_id);
 

@@ -165,13 +165,26 @@ int controller_abandon(struct controller *k, uint32_t volume_id, uint32_t locati
     return ask(k, volume_id, location, rules_abandon);
 }
 
+void controller_accept_loss(struct controller *k, uint32_t volume_id, uint32_t location)
+{
+    const struct session *a = soft_state_location(k, location)->owner;
+    struct replica_note *c = a != NULL ? soft_state_find(a, volume_id) : NULL;
+
+    if (c == NULL || !c->report.lacks_writes)
+        return;
+    c->loss_order = DFS_PB__ORDER_KIND__ORDER_ACCEPT_LOSS;
+    soft_state_touch(k, volume_id);
+}
+
 int controller_accept(struct controller *k, uint32_t volume_id, uint32_t location)
 {
     int rc = ask(k, volume_id, location, rules_accept);
 
-    if (rc == 0)
-        member_history_forget(k, volume_id, location);
-    return rc;
+    if (rc != 0)
+        return rc;
+    member_history_forget(k, volume_id, location);
+    controller_accept_loss(k, volume_id, location);
+    return 0;
 }
 
 int controller_write_off(struct controller *k, uint32_t volume_id)

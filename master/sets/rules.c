@@ -7,6 +7,7 @@
 
 #include <string.h>
 
+#include "master/sets/lost_writes.h"
 #include "needle/check.h"
 #include "needle/err.h"
 
@@ -54,9 +55,12 @@ static bool holds(const struct replica_view *c)
     return c->replica != NULL && is_of_use(c);
 }
 
+/* A heartbeat may list a replica before its server has reported that opening it has revealed a loss. */
 static bool stays(const struct set_view *s, const struct replica_view *c)
 {
-    return c->role == ROLE_FULL && holds(c) && !has_stepped_down(s, c) && !c->restored;
+    bool may_report_loss = c->report->loading && !(s->set.flags & SET_IS_UNMANAGED);
+
+    return c->role == ROLE_FULL && holds(c) && !has_stepped_down(s, c) && !c->restored && !may_report_loss;
 }
 
 static uint32_t count_staying(const struct set_view *s)
@@ -733,7 +737,8 @@ static void take_out_after_the_end(const struct set_view *s, struct decision *v)
 }
 
 /* No member goes OUT.  A new generation reinstates those that stepped down, unless one may be older than an offline peer.  A
- * member that stepped down only because its disk hung has missed no write, and need not wait for the others. */
+ * member that stepped down only because its disk hung has missed no write, and need not wait for the others.  Nor need
+ * one with lost writes, when no other may have them. */
 static void judge_no_live_member(const struct set_view *s, struct decision *v)
 {
     uint32_t full = set_record_count(&s->set, ROLE_FULL), deleted = 0, stepped_down = 0;
@@ -745,7 +750,7 @@ static void judge_no_live_member(const struct set_view *s, struct decision *v)
             v->orders[c - s->replicas] = ORDER(STEP_DOWN);
         deleted += c->role == ROLE_FULL && is_deleted(c);
         stepped_down += waits;
-        v->changes |= waits && (c->retiring || c->report->stalled);
+        v->changes |= waits && (c->retiring || c->report->stalled || c->lacks_writes);
     }
     if (deleted == full)
         delete_or_reassign(s, v);
@@ -883,6 +888,7 @@ void rules_judge(const struct set_view *s, struct decision *out)
         (s->set.flags & SET_IS_UNMANAGED ? judge_unmanaged : judge_managed)(s, out);
         order_retirements(s, out);
         order_moves(s, out);
+        lost_writes_order(s, out);
     }
     conclude(s, out);
 }

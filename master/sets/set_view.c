@@ -3,6 +3,7 @@
 
 #include "master/master.h"
 #include "master/raft/fsm_origin.h"
+#include "master/sets/lost_writes.h"
 #include "master/sets/member_history.h"
 #include "master/sets/soft_state.h"
 #include "master/topology/volume_layout.h"
@@ -87,6 +88,8 @@ static void add_reports(struct set_view *s, struct replica_view *c, const struct
     c->reported = true;
     c->retiring = note->retiring;
     c->brought = note->brought;
+    c->loss_order = note->loss_order;
+    c->lacks_writes = note->report.lacks_writes && note->loss_order == DFS_PB__ORDER_KIND__ORDER_NONE;
     c->out_deferred = note->out_deferred;
     c->returned = member_history_was_stopped(a->controller, s->set.volume_id, c->location);
     add_move(s, c, note);
@@ -210,6 +213,13 @@ static void mark_restored(struct controller *k, struct set_view *s)
             (full_away || (other_away && !other_here)) && c->role == ROLE_FULL && member_history_regressed(k, s->set.volume_id, c);
 }
 
+static void mark_outranked_losses(struct set_view *s)
+{
+    for (struct replica_view *c = s->replicas; c < s->replicas + s->count; c++)
+        if (c->role == ROLE_FULL && c->lacks_writes)
+            c->restored |= lost_writes_holder(s) != NULL;
+}
+
 /* `known` is a shard set that has been found decodable. */
 static bool lacks_shards(struct controller *k, uint32_t volume_id, uint64_t id, uint64_t known)
 {
@@ -267,8 +277,10 @@ bool set_view_get(struct controller *k, uint32_t volume_id, struct set_view *out
         cluster_is_restored(k->fsm) && out->required == 1 && k->topology->nodes_up + k->topology->nodes_away == 1;
     out->log_has_min_replicas = k->fsm->feature_version >= FEATURE_MIN_REPLICAS;
     out->log_may_lack_sets = k->fsm->may_lack_sets;
-    if (!(out->set.flags & SET_IS_UNMANAGED))
+    if (!(out->set.flags & SET_IS_UNMANAGED)) {
         mark_restored(k, out);
+        mark_outranked_losses(out);
+    }
     out->undecodable = is_undecodable(k, out);
     return found && !(out->set.flags & SET_IS_DELETED);
 }

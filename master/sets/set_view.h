@@ -18,6 +18,7 @@ struct replica_report {
     DfsPb__ReplicaState state;
     bool needs_out, put_needs_out;
     bool disk_failed, stalled, low_space, rejected_put;
+    bool loading, lacks_writes;
     bool compared;    /* with the other members, in `generation` */
     uint32_t listing; /* a digest of the shard sets in its server's version of the set */
     uint64_t uses[2]; /* the shard sets of its superblock and its running conversion; 0 = none */
@@ -58,6 +59,7 @@ struct replica_view {
     enum move_state move;
     uint32_t move_to;            /* the target location, unless MOVE_NONE */
     DfsPb__OrderKind move_order; /* ORDER_MOVE or ORDER_CANCEL_MOVE, until its server has acknowledged it */
+    DfsPb__OrderKind loss_order; /* ORDER_CLOSE_LOSS or ORDER_ACCEPT_LOSS, until its server has followed it */
     uint64_t timed_out_ms;       /* when a peer last reported that a write to its server had timed out, or 0 */
     bool heard;                  /* live: its server is up, responds, has reported all its sets, and is not stopping */
     bool legacy;                 /* its server is up and does not support generations */
@@ -80,7 +82,10 @@ struct replica_view {
     bool supports_shards;          /* its server has announced that it can open coded volumes */
     bool out_deferred;             /* when it was last seen intact, the OUT of a stopped member was being deferred */
     bool returned;                 /* a full member that was stopped, and has had no new generation since */
-    bool restored;                 /* a full member that has regressed, while all who may have the newer data are offline */
+    bool lacks_writes;             /* it reports an open loss, and has no loss_order */
+    /* A full member that does not count: it has regressed, while all who may have the newer data are offline; or it lacks writes,
+     * and there is a lost_writes_holder(). */
+    bool restored;
 };
 
 struct set_view {

@@ -220,6 +220,8 @@ bool soft_state_report(struct session *a, const DfsPb__ReplicaReport *r)
         .stalled = r->stalled,
         .low_space = r->low_space != 0,
         .rejected_put = r->rejected_put != 0,
+        .loading = r->loading != 0,
+        .lacks_writes = r->lacks_writes != 0,
         .compared = r->compared != 0,
         .listing = r->listing,
         .uses = {r->n_uses > 0 ? r->uses[0] : 0, r->n_uses > 1 ? r->uses[1] : 0},
@@ -235,6 +237,8 @@ bool soft_state_report(struct session *a, const DfsPb__ReplicaReport *r)
     };
     if (c->report.corrupt_keys != NULL)
         memcpy(c->report.corrupt_keys, r->corrupt_keys, min_u64(r->n_corrupt_keys, REPORT_KEYS_MAX) * sizeof(uint64_t));
+    if (!r->lacks_writes)
+        c->loss_order = DFS_PB__ORDER_KIND__ORDER_NONE;
     if (r->move != NULL)
         note_move(c, r->move);
     soft_state_touch(a->controller, r->volume_id);

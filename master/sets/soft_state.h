@@ -88,6 +88,7 @@ struct replica_note {
     uint8_t order; /* DfsPb__OrderKind: the last one */
     uint8_t dir;
     uint8_t move_order; /* DfsPb__OrderKind: a request to start or cancel a move, until the server reports move_id */
+    uint8_t loss_order; /* DfsPb__OrderKind: set_view.h */
     uint32_t move_id, move_to;
     bool retiring, brought;
     bool known_good;   /* member_history.h */

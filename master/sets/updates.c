@@ -585,6 +585,7 @@ static int send_next(struct session *a)
     }
     if (count_queued(a) == 0 && may_grant_lease(a)) {
         grant_lease(a, &l.message);
+        l.message.closes_losses = true;
         add_draining_dirs(a, &l.message, draining);
         l.message.space = fill_space_order(a, &space);
     }

@@ -14,6 +14,7 @@
 #include "volume/base/node.h"
 #include "volume/disks/slots.h"
 #include "volume/engine/store_health.h"
+#include "volume/engine/store_loss.h"
 
 #define STORY_LINES 7u
 
@@ -74,6 +75,22 @@ static bool find_dir(struct disk_request *q)
 
 /* ---- clear ---- */
 
+/* A loss that is still open concerns the whole replica set, so only the leader can accept it. */
+static int accept_final_losses(struct store *store, uint32_t dir_index)
+{
+    struct volume_info *all;
+    uint32_t count;
+    int rc = store_snapshot(store, &all, &count);
+
+    if (rc != 0)
+        return rc;
+    for (const struct volume_info *v = all; v < all + count; v++)
+        if (v->location_index == dir_index && store_loss(store, v->id) == LOSS_FINAL)
+            store_loss_accept(store, v->id);
+    free(all);
+    return 0;
+}
+
 static void clear(struct disk_request *q)
 {
     struct disks *d = q->disks;
@@ -88,8 +105,10 @@ static void clear(struct disk_request *q)
     if (q->dir.disk.state == DISK_HEALTHY) { /* otherwise the operator means the failure, and has not been told of a rollback */
         int rc = write_marks_accept(d, index);
 
+        if (rc == 0)
+            rc = accept_final_losses(d->deps.store, index);
         if (rc != 0)
-            q->status = dir_fail(q->error, 409, "cannot record that the rollback is accepted: %s", dfs_err_text(rc));
+            q->status = dir_fail(q->error, 409, "cannot record that the loss is accepted: %s", dfs_err_text(rc));
     }
     store_clear_disk(d->deps.store, index);
     store_location_info(d->deps.store, index, &q->dir);

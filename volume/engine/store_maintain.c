@@ -99,7 +99,13 @@ static bool checkpoint_wanted(struct volume *v, uint64_t now_ms)
     const unsigned irreparable =
         VOLUME_LOADING | VOLUME_BROKEN | VOLUME_CLOSING | VOLUME_FLUSH_FAILED | VOLUME_OFFLINE | VOLUME_DAMAGED | VOLUME_PROTECTED;
 
-    if ((now_bytes == covered && !atomic_load(&v->digest_state->unsaved)) || (atomic_load(&v->no_write) & irreparable) != 0)
+    if ((atomic_load(&v->no_write) & irreparable) != 0)
+        return false;
+    if (atomic_exchange(&v->ckp_is_urgent, false)) {
+        atomic_store(&v->digest_state->unsaved, true); /* so that a failed attempt is repeated */
+        return true;
+    }
+    if (now_bytes == covered && !atomic_load(&v->digest_state->unsaved))
         return false;
     if (tried_ms == 0) { /* its time runs from when it was first seen behind; one that has none is made at once */
         atomic_store_explicit(&v->ckp_at_ms, now_ms | 1, memory_order_relaxed);

@@ -42,6 +42,7 @@
 #include "volume/engine/read/block_sums.h"
 #include "volume/engine/read/header_cache.h"
 #include "volume/engine/read/read_section.h"
+#include "volume/engine/store_loss.h"
 #include "volume/engine/store_replica.h"
 #include "volume/engine/store_shared.h"
 #include "volume/engine/vacuum/deferred.h"
@@ -78,7 +79,12 @@ struct volume_checkpoint {
     uint8_t offset_width;
     uint8_t version;
     bool damaged;         /* something in front of dat_bytes was left as it was: look again at the next opening */
+    bool entries_follow_flushes; /* the entry of each later put is written only after its record was flushed */
+    enum loss loss;
 };
+
+/* How the puts since a volume was opened have been acknowledged. */
+enum put_history { PUTS_NONE, PUTS_ALL_FLUSHED, PUTS_SOME_UNFLUSHED };
 
 struct volume_gen {
     atomic_uint refs;
@@ -154,6 +160,8 @@ struct volume {
     uint64_t idx_crc_bytes;
     struct volume_checkpoint ckp; /* the one in the side file; idx_bytes 0 = none */
     bool repair_put_off;     /* opening had to leave torn bytes for the next one */
+    bool ckp_predates_opening; /* opening found entries beyond the checkpoint, and no new one has been written */
+    enum put_history puts;
     bool idx_behind;         /* rows are missing in the file: written later */
     struct idx_row *idx_pending; /* rows not in the file yet */
     uint32_t idx_pending_count, idx_pending_cap;
@@ -176,6 +184,9 @@ struct volume {
     _Atomic uint64_t ckp_dat_bytes;   /* covered by the last checkpoint */
     bool read_failed_kept;            /* VOLUME_READ_FAILED stands in the .vif, as a mark; under vif_lock */
     _Atomic uint64_t ckp_at_ms;       /* when it was tried last */
+    atomic_bool ckp_is_urgent;        /* the loss mark has changed */
+    _Atomic(enum loss) loss;
+    _Atomic uint64_t lost_end;        /* the length that the .dat had before a loss that this process has found; else 0 */
     _Atomic uint64_t idx_rows_replayed; /* rows that the last opening had to apply */
     atomic_uint generations;          /* alive: a mount waits until older ones are closed */
 
@@ -330,18 +341,24 @@ int volume_index_reserve(struct volume *v, uint32_t count);
  * one call.  A failed write marks the volume index-behind and is tried again later: it never fails a request that is on disk. */
 int volume_index_add(struct volume *v, const struct idx_row *row);
 void volume_index_flush(struct volume *v);
+/* Call before the entries of a batch with puts are added, so that the checkpoint never claims more for them than is true. */
+void volume_index_note_puts(struct volume *v, bool are_flushed);
 /* fsync of .idx, then a side file with its length and the .dat position covered: rows before it need no check when loading. */
 int volume_index_checkpoint(struct volume *v);
 /* The same for the sake of the digest state, also beside a vacuum that is not exchanging the files.  successor may be NULL. */
 int volume_index_save_digest(struct volume *v, const struct digest_successor *successor);
 /* What binds a stored digest state to the .dat: the CRC of the bytes just before dat_bytes.  Any thread that may block. */
 int volume_end_crc(const struct volume_gen *g, uint64_t dat_bytes, uint32_t *out);
+/* The same for a .dat without an in-place vacuum. */
+int volume_end_crc_of_file(int fd, uint64_t dat_bytes, uint32_t *out);
 /* Reads B.ckp.  DFS_ENOTFOUND; DFS_ECORRUPT when it is not one. */
 int volume_checkpoint_read(const char *base, struct volume_checkpoint *out);
 /* The same with the digest state behind it; DFS_ECORRUPT also when there is none. */
 int volume_checkpoint_read_digest(const char *base, struct volume_checkpoint *out, struct digest_file *digest_state);
 /* Writes one without a digest state. */
 int volume_checkpoint_write(const char *base, const struct volume_checkpoint *ckp);
+/* Durably changes these two fields of B.ckp, and nothing else.  The errors are those of reading and of writing it. */
+int volume_checkpoint_amend(const char *base, bool entries_follow_flushes, enum loss loss);
 /* The .idx is another file now (loading, vacuum): rows go on at its end; crc is that of its bytes. */
 void volume_index_attach(struct volume *v, int idx_fd, uint64_t idx_bytes, uint32_t idx_crc);
 

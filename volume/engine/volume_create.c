@@ -90,7 +90,9 @@ static int write_first_checkpoint(struct volume *v, const struct superblock *sb)
         .revision = sb->compact_revision,
         .offset_width = (uint8_t)v->offset_width,
         .version = sb->version,
+        .entries_follow_flushes = v->shared->options.durability == DURABILITY_GROUP,
     };
+    v->puts = v->ckp.entries_follow_flushes ? PUTS_ALL_FLUSHED : PUTS_NONE;
     atomic_store(&v->ckp_dat_bytes, SUPERBLOCK_BYTES);
     return volume_checkpoint_write(v->base, &v->ckp);
 }
@@ -236,6 +238,7 @@ int volume_close(struct volume *v)
     vacuum_drop(v);
     volume_index_flush(v);
     trim_tail(v, g->fd);
+    v->puts = PUTS_NONE; /* the next writer may be another program */
     rc = v->idx_fd < 0 ? 0 : volume_index_checkpoint(v); /* without one the load has said so */
     commit_map(v, g, rc == 0 && v->idx_fd >= 0 && !v->idx_behind);
     volume_publish(v, NULL);

@@ -10,12 +10,13 @@
  *       36    2 compaction revision
  *       38    1 offset width
  *       39    1 version of the .dat
- *       40    4 flags: 1 = damage in front was left as it was
+ *       40    4 flags: 1 = damage in front was left as it was; 0x100 = the entries of later puts follow their flushes;
+ *               0x600 = the loss mark (enum loss)
  *       44    8 Unix time in seconds after which nothing was put; 0 = unknown
  *       52    8 zero
  *       60    4 CRC-32C of bytes 0..59
  *       64      the digest state as of these rows (copy/digest_file.c); absent for a new volume and in the files of older programs
- * Nothing depends on it: one that does not fit the files is ignored, and the rows are checked like any others. */
+ * If it does not fit the files, the rows are checked like any others, and it is only evidence of a loss (open/load_loss.c). */
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
@@ -35,6 +36,10 @@
 #define CHECKPOINT_BYTES 64u
 #define CHECKPOINT_FILE_MAX (CHECKPOINT_BYTES + DIGEST_FILE_BYTES)
 #define CHECKPOINT_DAMAGED 1u
+#define CHECKPOINT_ENTRIES_FOLLOW_FLUSHES 0x100u
+#define CHECKPOINT_LOSS_SHIFT 9u
+#define CHECKPOINT_LOSS_MASK 3u
+#define END_BYTES (NEEDLE_CHECKSUM_BYTES + NEEDLE_TIME_BYTES + NEEDLE_ALIGN)
 #define PENDING_MIN 64u
 #define CRC_PIECE (1u << 20)
 
@@ -121,6 +126,17 @@ void volume_index_flush(struct volume *v)
 
 /* ---- checkpoints ---- */
 
+static uint32_t checkpoint_flags(const struct volume_checkpoint *c)
+{
+    uint32_t flags = (uint32_t)c->loss << CHECKPOINT_LOSS_SHIFT;
+
+    if (c->damaged)
+        flags |= CHECKPOINT_DAMAGED;
+    if (c->entries_follow_flushes)
+        flags |= CHECKPOINT_ENTRIES_FOLLOW_FLUSHES;
+    return flags;
+}
+
 static void checkpoint_encode(const struct volume_checkpoint *c, uint8_t out[CHECKPOINT_BYTES])
 {
     memset(out, 0, CHECKPOINT_BYTES);
@@ -132,7 +148,7 @@ static void checkpoint_encode(const struct volume_checkpoint *c, uint8_t out[CHE
     be16_put(out + 36, c->revision);
     out[38] = c->offset_width;
     out[39] = c->version;
-    be32_put(out + 40, c->damaged ? CHECKPOINT_DAMAGED : 0);
+    be32_put(out + 40, checkpoint_flags(c));
     be64_put(out + 44, c->last_put_s);
     be32_put(out + 60, crc32c(0, out, 60));
 }
@@ -152,6 +168,8 @@ static int checkpoint_decode(struct bytes in, struct volume_checkpoint *out)
         .offset_width = (uint8_t)in.p[38],
         .version = (uint8_t)in.p[39],
         .damaged = (be32_get(in.p + 40) & CHECKPOINT_DAMAGED) != 0,
+        .entries_follow_flushes = (be32_get(in.p + 40) & CHECKPOINT_ENTRIES_FOLLOW_FLUSHES) != 0,
+        .loss = (enum loss)(be32_get(in.p + 40) >> CHECKPOINT_LOSS_SHIFT & CHECKPOINT_LOSS_MASK),
     };
     return out->offset_width == 4 || out->offset_width == 5 ? 0 : DFS_ECORRUPT;
 }
@@ -198,9 +216,60 @@ int volume_checkpoint_write(const char *base, const struct volume_checkpoint *ck
     return write_file(base, ckp, NULL);
 }
 
+int volume_checkpoint_amend(const char *base, bool entries_follow_flushes, enum loss loss)
+{
+    char path[VOLUME_PATH_MAX + VOLUME_SUFFIX_MAX];
+    struct volume_checkpoint c;
+    char *text = NULL;
+    size_t n = 0;
+
+    (void)snprintf(path, sizeof path, "%s" VOLUME_CHECKPOINT_SUFFIX, base);
+    int rc = disk_read_file(path, CHECKPOINT_FILE_MAX, &text, &n);
+
+    if (rc == 0)
+        rc = checkpoint_decode(bytes_of(text, n), &c);
+    if (rc == 0) {
+        c.entries_follow_flushes = entries_follow_flushes;
+        c.loss = loss;
+        checkpoint_encode(&c, (uint8_t *)text);
+        rc = disk_replace_file(path, text, n);
+    }
+    free(text);
+    return rc;
+}
+
+/* The claim changes at most twice while the volume is open.  If it cannot be made now, the next checkpoint makes it.  If it cannot
+ * be withdrawn, the write goes on all the same, and a power cut may then be taken for a loss. */
+void volume_index_note_puts(struct volume *v, bool are_flushed)
+{
+    enum put_history puts = are_flushed && v->puts != PUTS_SOME_UNFLUSHED ? PUTS_ALL_FLUSHED : PUTS_SOME_UNFLUSHED;
+    bool claims = puts == PUTS_ALL_FLUSHED;
+
+    if (puts == v->puts)
+        return;
+    v->puts = puts;
+    if (claims == v->ckp.entries_follow_flushes || (claims && v->ckp_predates_opening))
+        return;
+    struct disk_call call = disk_call_begin(v->location->monitor, DISK_IO_FLUSH);
+
+    if (disk_call_end(call, volume_checkpoint_amend(v->base, claims, v->ckp.loss)) == 0)
+        v->ckp.entries_follow_flushes = claims;
+}
+
+int volume_end_crc_of_file(int fd, uint64_t dat_bytes, uint32_t *out)
+{
+    uint8_t end[END_BYTES] = {0};
+    int rc = 0;
+
+    if (dat_bytes >= SUPERBLOCK_BYTES + sizeof end)
+        rc = disk_read(fd, end, sizeof end, dat_bytes - sizeof end, NULL);
+    *out = crc32c(0, end, sizeof end);
+    return rc;
+}
+
 int volume_end_crc(const struct volume_gen *g, uint64_t dat_bytes, uint32_t *out)
 {
-    uint8_t end[NEEDLE_CHECKSUM_BYTES + NEEDLE_TIME_BYTES + NEEDLE_ALIGN] = {0};
+    uint8_t end[END_BYTES] = {0};
     int rc = 0;
 
     if (dat_bytes >= SUPERBLOCK_BYTES + sizeof end)
@@ -268,6 +337,8 @@ static bool checkpoint_due(const struct volume *v)
 {
     if (atomic_load(&v->digest_state->unsaved) && (atomic_load(&v->no_write) & (VOLUME_DAMAGED | VOLUME_PROTECTED)) == 0)
         return true;
+    if (atomic_load(&v->loss) != v->ckp.loss || (v->ckp.entries_follow_flushes && v->puts != PUTS_ALL_FLUSHED))
+        return true;
     return v->idx_bytes != v->ckp.idx_bytes || v->append_pos != v->ckp.dat_bytes || v->sb.compact_revision != v->ckp.revision;
 }
 
@@ -283,6 +354,8 @@ static struct volume_checkpoint checkpoint_now(const struct volume *v, uint16_t 
         .offset_width = (uint8_t)v->offset_width,
         .version = v->sb.version,
         .damaged = (atomic_load(&v->no_write) & VOLUME_DAMAGED) != 0,
+        .entries_follow_flushes = v->puts == PUTS_ALL_FLUSHED,
+        .loss = atomic_load(&v->loss),
     };
 }
 
@@ -330,6 +403,7 @@ static int checkpoint(struct volume *v, bool beside_vacuum, const struct digest_
         return rc;
     }
     v->ckp = now;
+    v->ckp_predates_opening = false;
     atomic_store(&v->digest_state->unsaved, false);
     atomic_store_explicit(&v->ckp_dat_bytes, now.dat_bytes, memory_order_relaxed);
     return 0;

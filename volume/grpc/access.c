@@ -38,6 +38,8 @@ static const char *why_not_whole(const struct set_view *set)
     case SET_UNMANAGED:
         return NULL;
     case SET_IN_SYNC:
+        if (set->lacks_writes)
+            return "has lost writes that its peers may have";
         return !set->checked ? "has not been compared with its peers yet" : !set->leased ? "has no lease from the leader" : NULL;
     case SET_BACKFILLING:
         return "is still being backfilled";
@@ -48,7 +50,7 @@ static const char *why_not_whole(const struct set_view *set)
     return "is not known to be a member of its replica set";
 }
 
-int access_whole(struct rpc *c, uint32_t volume_id, uint32_t *generation)
+static int await_whole(struct rpc *c, uint32_t volume_id, bool may_lack_writes, uint32_t *generation)
 {
     for (uint32_t waited_ms = 0;; waited_ms += POLL_MS) {
         struct volume_info info;
@@ -56,6 +58,7 @@ int access_whole(struct rpc *c, uint32_t volume_id, uint32_t *generation)
         if (!store_volume_info(deps_of(c)->store, volume_id, &info))
             return access_failed(c, volume_id, DFS_ENOVOLUME);
         sets_view(deps_of(c)->sets, volume_id, &set);
+        set.lacks_writes &= !may_lack_writes;
         *generation = set.role == SET_UNMANAGED ? 0 : set.generation;
         const char *why = access_is_unmanaged(&set) ? NULL : why_not_whole(&set);
         if (why == NULL)
@@ -63,6 +66,16 @@ int access_whole(struct rpc *c, uint32_t volume_id, uint32_t *generation)
         if (waited_ms >= WHOLE_WAIT_MS || rpc_sleep(c, POLL_MS) != 0)
             return rpc_fail(c, DFS_ESTALE, "the replica of volume %u on %s %s", volume_id, deps_of(c)->node->self_url, why);
     }
+}
+
+int access_whole(struct rpc *c, uint32_t volume_id, uint32_t *generation)
+{
+    return await_whole(c, volume_id, false, generation);
+}
+
+int access_trash(struct rpc *c, uint32_t volume_id, uint32_t *generation)
+{
+    return await_whole(c, volume_id, true, generation);
 }
 
 bool access_is_current(struct rpc *c, uint32_t volume_id)

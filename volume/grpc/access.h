@@ -13,6 +13,8 @@ int access_failed(struct rpc *c, uint32_t volume_id, int rc);
 /* Waits briefly until the local replica is complete: it is in no managed set, or is a verified in-sync member with a lease.
  * *generation is that of the managed set, or 0. DFS_ENOVOLUME, DFS_ESTALE. */
 int access_whole(struct rpc *c, uint32_t volume_id, uint32_t *generation);
+/* The same, but the replica may have an open loss, because the backfills that end such a loss copy its trash. */
+int access_trash(struct rpc *c, uint32_t volume_id, uint32_t *generation);
 /* Whether the local replica has every acknowledged write now, without a lookup: it has a lease, or no peers. Does not block. */
 bool access_is_current(struct rpc *c, uint32_t volume_id);
 /* Opens a complete replica for the duration of use(), and returns its result. */

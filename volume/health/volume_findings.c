@@ -7,6 +7,7 @@
 #include "net/health/advice.h"
 #include "net/sys/clock.h"
 #include "volume/engine/open_files.h"
+#include "volume/engine/store_loss.h"
 #include "volume/health/sources.h"
 #include "volume/maintenance/scrub.h"
 #include "volume/sets/sets.h"
@@ -14,7 +15,21 @@
 /* How long a new volume may wait for its flushes.  It has no files yet, so none is at risk. */
 #define CREATION_MS 5000u
 
-enum problem { LOST, BROKEN, PROTECTED, READS_FAIL, DAMAGED, TIME_AHEAD, LOADING, BACKFILLING, OUTSIDE, MARKED, PROBLEMS };
+enum problem {
+    LOST,
+    BROKEN,
+    PROTECTED,
+    READS_FAIL,
+    DAMAGED,
+    TIME_AHEAD,
+    LOADING,
+    BACKFILLING,
+    LACKS_WRITES,
+    OUTSIDE,
+    LOST_WRITES,
+    MARKED,
+    PROBLEMS,
+};
 
 static const struct {
     enum finding_kind kind;
@@ -42,6 +57,12 @@ static const struct {
     [LOADING] = {FINDING_UNKNOWN, SEVERITY_AT_RISK, "still being opened", "Clients are asked to retry.", ""},
     [BACKFILLING] = {FINDING_STALE, SEVERITY_AT_RISK, "not up to date",
                      "The missing data is being backfilled from the other replicas.", ""},
+    [LACKS_WRITES] = {FINDING_STALE, SEVERITY_AT_RISK, "not in use, because acknowledged writes are missing from its files",
+                      "They are fetched from the other replicas, as soon as those are online.",
+                      "Check the disk (dmesg, smartctl)."},
+    [LOST_WRITES] = {FINDING_BROKEN, SEVERITY_AT_RISK, "in use, but acknowledged writes were lost, and no other replica had them",
+                     "Their blobs are missing, or have their previous contents.",
+                     "Check the disk (dmesg, smartctl), and restore what is missing from a backup. Then accept the loss"},
     [OUTSIDE] = {FINDING_STALE, SEVERITY_AT_RISK, "stale, and not in use",
                  "Once a current replica is online, a stale one catches up or is quarantined.", ""},
     [MARKED] = {FINDING_READ_ONLY, SEVERITY_FINE, "marked read-only", "", "To accept writes again"},
@@ -87,8 +108,12 @@ static enum problem problem_of(const struct health_sources *s, const struct volu
         return DAMAGED;
     if ((v->no_write & VOLUME_TIME_AHEAD) != 0)
         return TIME_AHEAD;
+    if (set.lacks_writes && set.role != SET_BACKFILLING)
+        return LACKS_WRITES;
     if (set.role == SET_BACKFILLING || set.role == SET_OUTSIDE)
         return set.role == SET_BACKFILLING ? BACKFILLING : OUTSIDE;
+    if (store_loss(s->store, v->id) == LOSS_FINAL)
+        return LOST_WRITES;
     return (v->no_write & (VOLUME_MARKED | VOLUME_MARKED_PUTS)) != 0 ? MARKED : PROBLEMS;
 }
 
@@ -113,6 +138,15 @@ static void advise_higher_limit(const struct health_sources *s, struct finding *
     finding_say(f->advice,
                 "Raise the server's hard limit on open files to %" PRIu64 " (LimitNOFILE, ulimit -n), and restart it.",
                 open_files_of(s->store).advised);
+}
+
+static void advise_accepting_loss(const struct health_sources *s, const struct volume_info *v, struct finding *f)
+{
+    struct location_info dir;
+
+    store_location_info(s->store, v->location_index, &dir);
+    finding_say(f->advice, "%s: %s", problems[LOST_WRITES].advice,
+                advice_command("dfs disk clear %s %s", s->node->self_url, dir.dir).text);
 }
 
 static void check_open_files(const struct health_sources *s, struct findings *out)
@@ -150,6 +184,8 @@ static void report_problem(const struct health_sources *s, enum problem t, const
     if (t == READS_FAIL || t == MARKED)
         finding_say(f.advice, "%s: %s", problems[t].advice,
                     advice_command("dfs volume unseal %u -master %s", first->id, s->node->o.masters).text);
+    else if (t == LOST_WRITES)
+        advise_accepting_loss(s, first, &f);
     else if ((t == LOST || t == BROKEN) && open_files_kept_closed(s->store, first->id))
         advise_higher_limit(s, &f);
     else

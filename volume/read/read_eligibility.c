@@ -13,6 +13,8 @@ static void decide(struct read_eligibility *x);
 
 static bool may_serve(const struct set_view *v, uint32_t confirmed)
 {
+    if (v->lacks_writes)
+        return false;
     if (v->role == SET_UNMANAGED && v->count == 0)
         return true;
     return (v->role == SET_UNMANAGED || (v->role == SET_IN_SYNC && v->checked)) && (v->leased || v->generation == confirmed);

@@ -9,6 +9,8 @@
  *   in sync otherwise, or in an unknown set              proxied, else served as stale  served as stale
  *   being backfilled, or outside the set                 proxied, else served as stale  rejected
  *
+ * A replica that has lost writes is never served, not even as stale (sets_hides()).
+ *
  * Loop thread. */
 #ifndef DFS_VOLUME_READ_READ_ELIGIBILITY_H
 #define DFS_VOLUME_READ_READ_ELIGIBILITY_H

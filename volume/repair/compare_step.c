@@ -32,6 +32,7 @@ static bool both_are_members(struct repairer *m, const char *member, const DfsPb
     out->generation = view.generation;
     out->leased = view.leased;
     out->verified = view.checked;
+    out->lacks_writes = view.lacks_writes;
     if (view.generation != q->generation)
         return false;
     if (member == NULL)

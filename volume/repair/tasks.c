@@ -8,6 +8,7 @@
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
 #include "volume/engine/injected_bugs.h"
+#include "volume/engine/store_loss.h"
 #include "volume/engine/store_space.h"
 #include "volume/maintenance/scrub.h"
 #include "volume/repair/digest_compare.h"
@@ -161,7 +162,7 @@ static int check_with_peer(struct pair *p)
     /* Data from a release without digests must be served while they are computed. The first round compares it. A volume
      * that has been coded is no such data: its digest was lost, perhaps together with stubs. */
     bool unsummed = p->mine.outcome == OUTCOME(NOT_SUMMED) || p->theirs.outcome == OUTCOME(NOT_SUMMED);
-    if (unsummed && p->theirs.agreed_ns == 0 && p->mine.shard_set_id == 0 && p->theirs.shard_set_id == 0)
+    if (unsummed && p->theirs.agreed_ns == 0 && p->mine.shard_set_id == 0 && p->theirs.shard_set_id == 0 && !p->view.lacks_writes)
         return 0;
     p->repair_volume->notes.check_needs_sum |= unsummed;
     rc = digest_compare_at_watermark(p, &equal);
@@ -334,6 +335,8 @@ static int backfill(struct pair *p)
     rc = take_over_past(p, p->theirs.forgot_ns);
     if (rc == 0)
         rc = take_over_mark(p);
+    if (rc == 0)
+        rc = store_loss_follow_source(p->store, p->id, p->theirs.lacks_writes);
     if (rc != 0)
         return rc;
     store_refresh_space(p->store, p->dir_index); /* the leader plans the next copy by the next heartbeat */

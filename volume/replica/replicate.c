@@ -802,7 +802,7 @@ static void choose_members(struct replicated_write *w, const struct set_view *se
     if (!new_replicas(w, count))
         return;
     w->duplicates = duplicates;
-    w->unchecked |= !set->checked;
+    w->unchecked |= !set->checked || set->lacks_writes;
     for (uint32_t i = 0; i < count; i++)
         add_replica(w, &set->peers[i]->at, set->peers[i]);
     replicas_chosen(w);

@@ -105,6 +105,8 @@ static void add_report(struct replica_table *t, struct set_heartbeat *b, struct 
     r->low_space = c->low_space;
     r->rejected_put = c->rejected_put_until_ms != 0;
     r->stalled = c->stalled;
+    r->loading = c->present && !c->open && !c->broken;
+    r->lacks_writes = loss_is_open(c->loss);
     r->done_bytes = c->done_bytes;
     r->total_bytes = c->total_bytes;
     r->source = c->source;
@@ -328,6 +330,8 @@ static void obey_locked(struct replica_table *t, const DfsPb__ReplicaOrder *orde
         c->set_task = SET_TASK_DROP;
     else if (order->kind == DFS_PB__ORDER_KIND__ORDER_MOVE || order->kind == DFS_PB__ORDER_KIND__ORDER_CANCEL_MOVE)
         set_moves_obey_locked(t, c, order);
+    else if (order->kind == DFS_PB__ORDER_KIND__ORDER_CLOSE_LOSS || order->kind == DFS_PB__ORDER_KIND__ORDER_ACCEPT_LOSS)
+        local_replica_end_loss(t, c, order->kind == DFS_PB__ORDER_KIND__ORDER_ACCEPT_LOSS);
     c->is_redundant &= order->generation == local_replica_generation(c);
     local_replica_refresh(t, c);
     t->changed(t);
@@ -381,6 +385,8 @@ static void take_response_locked(struct leader_stream *a, const DfsPb__SetUpdate
     take_space_order_locked(a->table, m->space);
     replica_table_confirm(a->table, m->acked_heartbeat, m->in_force,
                           leased ? a->sent_ms[m->acked_heartbeat % LEADER_STREAM_HEARTBEATS_KEPT] + LEADER_STREAM_LEASE_MS : 0);
+    if (!m->closes_losses)
+        replica_table_close_losses(a->table);
     if (a->leaving_heartbeat != 0 && m->acked_heartbeat >= a->leaving_heartbeat)
         loop_timer_set(&a->leave_timer, 0);
 }

@@ -184,10 +184,12 @@ static bool show(const struct replica_table *t, struct local_replica *c, enum se
     const struct members *m = t->masters != MASTERS_KEEP_NONE ? c->set : NULL;
     uint32_t ours = members_ours(m), generation = m != NULL ? m->generation : 0, count = 0;
     bool checked = role == SET_IN_SYNC && (c->checked || (m != NULL && m->full == 1));
-    bool decided = c->set != NULL || c->open || c->broken;
+    bool is_sole_member = is_managed_member(m) && m->full == 1; /* it is not verified, so its loss must be known before a read */
+    bool decided = (c->set != NULL && !(is_sole_member && c->present)) || c->open || c->broken;
+    bool lacks_writes = loss_is_open(c->loss) && role != SET_UNMANAGED;
     if (!again && c->shown.role == role && c->shown.generation == generation && c->shown.checked == checked &&
         c->shown.confirmed_by_leader == c->confirmed_by_leader && c->shown.decided == decided &&
-        c->shown.must_compare == must_compare(c))
+        c->shown.must_compare == must_compare(c) && c->shown.lacks_writes == lacks_writes)
         return false;
     CHECK((role != SET_IN_SYNC && role != SET_BACKFILLING) || (generation != 0 && c->guard_generation >= generation));
     c->shown.serial++;
@@ -204,6 +206,7 @@ static bool show(const struct replica_table *t, struct local_replica *c, enum se
     c->shown.role = role;
     c->shown.generation = generation;
     c->shown.checked = checked;
+    c->shown.lacks_writes = lacks_writes;
     c->shown.confirmed_by_leader = c->confirmed_by_leader;
     c->shown.decided = decided;
     c->shown.serial++;
@@ -224,9 +227,40 @@ static void settle_move(struct replica_table *t, struct local_replica *c)
         c->move.switched.generation = c->set->generation;
 }
 
+static void note_loss(struct replica_table *t, struct local_replica *c)
+{
+    enum loss loss = c->open ? store_loss(t->store, c->id) : LOSS_NONE;
+
+    if (loss == c->loss)
+        return;
+    c->loss = loss;
+    c->unreported = true;
+    t->changed(t);
+}
+
+/* A member of a managed set steps down only once, because the leader reinstates it when no peer is any better.  Any other replica
+ * has no peer that it could be backfilled from. */
+static void settle_loss(struct replica_table *t, struct local_replica *c)
+{
+    if (!loss_is_open(c->loss))
+        return;
+    if (role_of(t, c) == SET_UNMANAGED && (c->confirmed_by_leader || t->masters == MASTERS_KEEP_NONE)) {
+        store_loss_close(t->store, c->id, false);
+        note_loss(t, c);
+    }
+    if (!c->loss_is_new || !is_managed_member(c->set))
+        return;
+    c->loss_is_new = false;
+    if (is_backfilling(c->set) || (c->set->count == 1 && !c->set->awaits))
+        return;
+    c->stepped_down = true;
+    snprintf(c->why, sizeof c->why, "it has lost acknowledged writes");
+}
+
 static void settle(struct replica_table *t, struct local_replica *c, bool again)
 {
     settle_move(t, c);
+    settle_loss(t, c);
     if (is_managed_member(c->set) && c->set_task != SET_TASK_CREATE && (!is_at_home(c, c->set) || is_of_no_use(c)))
         c->stepped_down = true;
     if (is_full(c->set) && c->set->full == 1 && c->open && c->confirmed_by_leader)
@@ -309,6 +343,8 @@ static void begin_generation(struct local_replica *c, const struct members *m)
     /* A set from disk that no leader has confirmed may come from a backup, so the check may have used the wrong peers. */
     if (!is_full(m) || m->unmanaged || (c->set != NULL ? !c->confirmed_by_leader : m->generation > 1))
         c->checked = false;
+    if (loss_is_open(c->loss)) /* a new member may have some of the writes */
+        c->checked = false;
     c->set_task =
         (c->kind != NULL || c->set_task == SET_TASK_CREATE) && local_replica_needs_creating(c, m) ? SET_TASK_CREATE : SET_TASK_NONE;
     c->partial = local_replica_is_partial(c, m);
@@ -360,10 +396,28 @@ void local_replica_set_state(struct replica_table *t, struct local_replica *c, D
     local_replica_refresh(t, c);
 }
 
+void local_replica_end_loss(struct replica_table *t, struct local_replica *c, bool is_accepted)
+{
+    if (is_accepted)
+        store_loss_accept(t->store, c->id);
+    else
+        store_loss_close(t->store, c->id, true);
+    note_loss(t, c);
+    local_replica_refresh(t, c);
+}
+
+void replica_table_close_losses(struct replica_table *t)
+{
+    for (struct local_replica *c = NULL; (c = replica_table_next(t, c)) != NULL;)
+        if (loss_is_open(c->loss) && c->shown.checked && c->confirmed_by_leader)
+            local_replica_end_loss(t, c, false);
+}
+
 static void disappeared(struct local_replica *c)
 {
     c->present = c->open = c->broken = c->reported_broken = c->checked = c->brought = c->disk_failed = c->stalled = false;
-    c->compared = c->low_space = false;
+    c->compared = c->low_space = c->loss_is_new = false;
+    c->loss = LOSS_NONE;
     c->uses = (struct shard_set_uses){0};
     c->move.state = MOVE(NONE);
     c->since_ms = clock_mono_ms();
@@ -417,13 +471,15 @@ static void appeared(struct replica_table *t, struct local_replica *c, uint32_t 
     needs_confirmation(c);
 }
 
-static void opened(struct local_replica *c, const struct volume_info *v, const struct replica_facts *facts)
+static void opened(struct replica_table *t, struct local_replica *c, const struct volume_info *v, const struct replica_facts *facts)
 {
     c->checked &= !c->open && v->file_count == 0;
     c->open = true;
+    c->loss_is_new = loss_is_open(store_loss(t->store, c->id));
     c->compared = false;
     c->opening = facts->opening;
-    c->unreported |= c->agreed_ns != facts->agreed_ns;
+    c->unreported = true;
+    t->changed(t);
     c->agreed_ns = facts->agreed_ns;
     c->since_ms = clock_mono_ms();
     if (c->reported_state == STATE(BACKFILLED))
@@ -484,7 +540,8 @@ static void look(struct replica_table *t, struct local_replica *c)
             appeared(t, c, v.location_index);
         if ((v.no_write & VOLUME_LOADING) == 0 && store_replica_facts(t->store, c->id, &facts) == 0 &&
             (!c->open || facts.opening != c->opening))
-            opened(c, &v, &facts);
+            opened(t, c, &v, &facts);
+        note_loss(t, c);
         (void)local_replica_read_uses(t, c);
         c->replicated = replica_placement_copies(v.placement) > 1 || c->uses.by_superblock != 0;
         /* A replica that an operator made read-only with chmod must not be replaced by a writable one. */
@@ -604,6 +661,7 @@ static void read_shown(struct replica_table *t, struct local_replica *c, struct 
     out->generation = c->shown.generation;
     out->leased = c->shown.confirmed_by_leader;
     out->checked = c->shown.checked;
+    out->lacks_writes = c->shown.lacks_writes;
     out->must_compare = c->shown.must_compare;
     out->is_coded = c->shown.is_coded;
     out->replicas = c->shown.replicas;

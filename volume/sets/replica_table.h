@@ -13,6 +13,7 @@
 #include "volume/engine/coded/store_coded.h"
 #include "volume/engine/move/store_move.h"
 #include "volume/engine/store.h"
+#include "volume/engine/store_loss.h"
 #include "volume/sets/shard_table.h"
 
 #define REPLICA_TABLE_CHAINS 4096u
@@ -47,7 +48,7 @@ struct local_replica {
     struct {
         _Atomic uint32_t serial; /* odd while it changes */
         _Atomic uint32_t role, generation, rank, full, count, replicas;
-        atomic_bool decided, confirmed_by_leader, checked, may_degrade, must_compare, is_coded;
+        atomic_bool decided, confirmed_by_leader, checked, may_degrade, must_compare, is_coded, lacks_writes;
         _Atomic(struct member_location *) others[SET_MEMBERS_MAX];
     } shown;
 
@@ -70,6 +71,8 @@ struct local_replica {
     bool low_space;       /* see ReplicaReport */
     bool stalled;         /* its only fault is a disk that hangs or has hung; lasts until it may serve again */
     bool reported_broken; /* lasts as long as these files exist */
+    enum loss loss;
+    bool loss_is_new; /* the last opening has found it, and the replica has not stepped down for it yet */
     uint32_t dir_index;
     uint64_t opening, agreed_ns;
     struct shard_set_uses uses; /* the last that the store could tell, for as long as the files exist */
@@ -139,6 +142,8 @@ struct local_replica *replica_table_get(struct replica_table *t, uint32_t volume
 void replica_table_refresh_all(struct replica_table *t);
 /* Checks the invariants of all entries: see needle/verify.h. */
 void replica_table_verify(struct replica_table *t);
+/* Closes the losses of verified members, for a leader of release 0.6.0, which never orders that. */
+void replica_table_close_losses(struct replica_table *t);
 /* Records that the leader has responded to this heartbeat, and that all sets it sent before are installed. */
 void replica_table_confirm(struct replica_table *t, uint64_t heartbeat, bool in_force, uint64_t lease_until_ms);
 
@@ -148,6 +153,8 @@ void local_replica_refresh(struct replica_table *t, struct local_replica *c);
 void local_replica_install(struct replica_table *t, struct local_replica *c);
 /* Records the state of the replica in this generation. */
 void local_replica_set_state(struct replica_table *t, struct local_replica *c, DfsPb__ReplicaState state, const char *why);
+/* Follows ORDER_CLOSE_LOSS, or with `is_accepted` ORDER_ACCEPT_LOSS. */
+void local_replica_end_loss(struct replica_table *t, struct local_replica *c, bool is_accepted);
 /* Records that its files were deliberately removed or quarantined. */
 void local_replica_deleted(struct replica_table *t, struct local_replica *c);
 void local_replica_forget(struct replica_table *t, struct local_replica *c);

@@ -161,7 +161,7 @@ bool sets_is_partial(struct sets *s, uint32_t volume_id)
 bool sets_hides(struct sets *s, uint32_t volume_id)
 {
     const struct local_replica *c = lock_replica(s, volume_id);
-    bool hidden = c != NULL && c->partial && s->table.masters != MASTERS_KEEP_SETS;
+    bool hidden = c != NULL && (c->shown.lacks_writes || (c->partial && s->table.masters != MASTERS_KEEP_SETS));
     unlock(s);
     return hidden;
 }

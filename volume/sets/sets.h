@@ -39,6 +39,7 @@ struct set_view {
     uint32_t generation;
     bool leased;   /* the lease from the leader's last response still covers the role */
     bool checked;  /* verified: compared with its in-sync peers since it was opened, or it has none */
+    bool lacks_writes; /* it has lost writes that a peer may still supply, so it serves no read; never in an unmanaged set */
     bool must_compare; /* the leader waits for a comparison in this generation, to retire a shard set */
     bool is_coded;     /* the set lists a shard set, in any state */
     uint32_t replicas; /* how many the volume needs; 0 = as many as its replication asks for */

@@ -21,7 +21,8 @@ bool sets_is_unreachable(struct sets *s, const struct peer *peer);
 bool sets_in_force(struct sets *s);
 /* Whether it keeps them or may have begun to, in which case volumes can move automatically. */
 bool sets_may_move(struct sets *s);
-/* Whether the replica must not be served, because it is partial and no master that keeps sets is known. */
+/* Whether the replica must not be served even as stale: it has lost writes that a peer may still supply, or it is partial and no
+ * master that keeps sets is known. */
 bool sets_hides(struct sets *s, uint32_t volume_id);
 
 #endif

@@ -247,7 +247,7 @@ static int list(struct rpc *c, const DfsPb__TrashRequest *q, struct version_list
     struct page page = {.call = c};
     struct volume_info info;
     uint32_t generation;
-    int rc = access_whole(c, q->volume_id, &generation);
+    int rc = access_trash(c, q->volume_id, &generation);
 
     if (rc == 0 && query.keys != NULL && store_volume_info(deps_of(c)->store, q->volume_id, &info) &&
         collection_holds_journals(info.role))

@@ -612,6 +612,14 @@ static void publish_numbers(struct append_batch *b)
     atomic_store_explicit(&b->gen->end, b->end_pos, memory_order_release);
 }
 
+static bool has_puts(const struct append_batch *b)
+{
+    for (uint32_t i = 0; i < b->count; i++)
+        if (b->records[i].record_bytes > 0 && !b->records[i].w->is_delete)
+            return true;
+    return false;
+}
+
 void append_batch_publish(struct append_batch *b)
 {
     struct volume *v = b->volume;
@@ -625,6 +633,8 @@ void append_batch_publish(struct append_batch *b)
     int rc;
 
     b->published = true;
+    if (has_puts(b))
+        volume_index_note_puts(v, b->sync);
     publish_numbers(b);
     needle_map_begin(map);
     for (uint32_t i = 0; i < b->count; i++) {

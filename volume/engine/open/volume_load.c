@@ -319,6 +319,19 @@ static uint64_t last_put_s(const struct load *l)
     return l->last_append_ns != 0 ? l->last_append_ns / NS_PER_S : l->modified_s;
 }
 
+static void adopt_checkpoint(const struct load *l)
+{
+    struct volume *v = l->v;
+
+    v->ckp = load_has_ckp(l) ? l->ckp : l->lost;
+    v->ckp.entries_follow_flushes = l->found_ckp.entries_follow_flushes;
+    v->ckp.loss = l->found_ckp.loss;
+    v->ckp_predates_opening = !load_has_ckp(l) || l->ckp.idx_bytes != l->idx_bytes;
+    v->puts = PUTS_NONE;
+    atomic_store(&v->loss, l->found_ckp.loss);
+    atomic_store(&v->lost_end, l->lost_end);
+}
+
 static int publish(struct load *l)
 {
     struct volume *v = l->v;
@@ -341,7 +354,7 @@ static int publish(struct load *l)
     load_digest_state(l, g);
     volume_index_attach(v, l->idx_fd, l->idx_bytes, l->idx_crc);
     l->idx_fd = -1;
-    v->ckp = load_has_ckp(l) ? l->ckp : l->lost;
+    adopt_checkpoint(l);
     v->repair_put_off = l->put_off;
     v->append_pos = align8_up(l->dat_bytes);
     v->saved_bytes = l->saved_bytes;
@@ -457,6 +470,8 @@ static int build(struct load *l)
     bool straight;
     int rc = load_straight(l, &straight);
 
+    if (rc == 0)
+        rc = load_find_loss(l, straight);
     if (rc == 0 && !straight)
         rc = load_repair(l);
     if (rc == 0)

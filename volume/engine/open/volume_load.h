@@ -52,6 +52,9 @@ struct load {
     unsigned width_out;      /* what the volume goes on with */
     enum load_ckp ckp_state;
     struct volume_checkpoint ckp;
+    struct volume_checkpoint found_ckp; /* as it was read, whether or not it fits; zeroed if there is none */
+    bool index_is_checkpointed; /* the .idx begins with the entries of found_ckp, which is of this revision */
+    uint64_t lost_end;       /* see struct volume */
     uint64_t synced_to;      /* as far as a checkpoint knows, so nothing in front of it is torn */
     bool all_rows;           /* of that checkpoint are here: what has none in front of synced_to was nobody's then, too */
     struct volume_checkpoint lost; /* one that says of this .dat that it was longer; dat_bytes 0 = none */
@@ -141,6 +144,11 @@ int load_crc_of_idx(struct load *l, uint64_t from, uint64_t to, uint32_t *crc);
 
 /* *straight: the rows cover the data exactly and the map is built; else nothing is changed but the map. */
 int load_straight(struct load *l, bool *straight);
+
+/* ---- load_loss.c ---- */
+/* Sets the loss mark in found_ckp and on the disk, if acknowledged writes are gone.  Call it after load_straight(), and before
+ * any repair.  The errors are those of reading the .idx. */
+int load_find_loss(struct load *l, bool straight);
 
 /* ---- volume_repair.c ---- */
 /* The rows do not cover the data: finds out what is there, builds the map, cuts a torn tail, writes the .idx anew. */

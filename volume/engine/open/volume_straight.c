@@ -202,8 +202,10 @@ static int read_checkpoint(struct load *l)
     l->ckp_state = rc == DFS_ENOTFOUND ? CKP_MISSING : CKP_UNUSABLE;
     set_verify_from(l, l->ckp_state != CKP_MISSING);
     l->unsynced_from = UINT64_MAX;
-    if (rc == 0)
+    if (rc == 0) {
+        l->found_ckp = c;
         set_unsynced_from(l, &c);
+    }
     /* One that was left with an odd end counts as long as it was then. */
     if (rc == 0 && c.version == l->sb.version && c.revision == l->sb.compact_revision) {
         if (c.dat_bytes > (c.damaged ? align8_up(l->dat_bytes) : l->dat_bytes))
@@ -223,6 +225,7 @@ static int read_checkpoint(struct load *l)
         discard_index_of_gateway(l);
     if (rc != 0 || crc != c.idx_crc)
         return rc;
+    l->index_is_checkpointed = true;
     if (c.idx_bytes > 0) {
         rc = load_row_at(l, l->width, c.idx_bytes / idx_row_bytes(l->width) - 1, &row);
         if (rc == 0 && stub_table_has(l->sb.table_bytes, row.offset)) {

@@ -1,0 +1,247 @@
+#!/usr/bin/env python3
+"""A replica whose files have lost acknowledged writes yields to its peers, waits for those that are offline, and reports a loss that
+none of them can make up for.  What a power cut may leave is no loss.
+sim: yes"""
+import os
+import random
+import re
+import sys
+
+sys.path.insert(1, os.path.dirname(sys.path[0]))
+from kit import dat
+from kit.checks import Checks, arguments, run_cases
+from kit.client import ask
+from kit.cluster import ReplicaCluster
+from kit.system import run
+
+o = arguments(__doc__)
+checks = Checks()
+BLOCK = 4096
+LOST = 'lost acknowledged writes'
+
+
+def replace_end(path, make_bytes, count=BLOCK):
+    data = path.read_bytes()
+    path.write_bytes(data[:-count] + make_bytes(count))
+
+
+def put_back(path, older, *suffixes):
+    for suffix in suffixes:
+        path.with_suffix(suffix).write_bytes(older[suffix])
+
+
+# Each gets the path of the .dat, and the volume's files from before the last writes.
+FAULTS = {
+    'zeros': lambda path, older: replace_end(path, bytes),
+    'junk': lambda path, older: replace_end(path, random.Random(1).randbytes),
+    'trailer': lambda path, older: replace_end(path, bytes, 100),
+    'truncated': lambda path, older: replace_end(path, lambda count: b''),
+    'older': lambda path, older: put_back(path, older, '.dat'),
+}
+FAULTS_AFTER_A_STOP = {**FAULTS, 'restored': lambda path, older: put_back(path, older, '.dat', '.idx')}
+
+
+class Volume:
+    """A volume of its own, and what clients were told about it."""
+
+    def __init__(self, s, collection, replication):
+        self.s, self.rng = s, random.Random(collection)
+        self.files = s.put_many(40, self.rng, replication, f'collection={collection}', most_bytes=600, together=True)
+        self.id = dat.volume_of(next(iter(self.files)))
+        self.last = list(self.files)[-1]
+
+    def overwrite(self, server, count=20):
+        for fid in list(self.files)[-count:]:
+            self.files[fid] = self.rng.randbytes(300)
+            self.s.wait('a write', lambda fid=fid: server.write(fid, self.files[fid]) in (201, 204))
+
+    def copy_files(self, server):
+        return {suffix: server.dats()[self.id].with_suffix(suffix).read_bytes() for suffix in ('.dat', '.idx')}
+
+    def is_whole_at(self, server):
+        """A read that counts as proxied is served from the server's own replica."""
+        return all(server.read(fid + '?proxied=true') == data for fid, data in self.files.items())
+
+    def misleads_at(self, server):
+        """Whether the last write is denied, or an older version is passed off as current."""
+        status, headers, body = ask(server.volume, '/' + self.last)
+        return status == 404 or (status == 200 and body != self.files[self.last] and 'x-dfs-stale' not in headers)
+
+
+def cluster(servers, *server_options, min_replicas='majority'):
+    options = ['-repairDelay=1h', f'-minReplicas={min_replicas}']
+    return ReplicaCluster(o.dfs, servers=servers, master_options=options, server_options=server_options).up(2 if servers > 1 else 0)
+
+
+def status(s):
+    code, text = run([o.dfs, 'status', '-master=' + s.masters])
+    return code, ' '.join(text.split())
+
+
+def advised_commands(s, pattern, count=1):
+    found = s.wait('the advice', lambda: len(found := set(re.findall(f'dfs ({pattern})', status(s)[1]))) == count and found)
+    return [[o.dfs, *command.split()] for command in sorted(found)]
+
+
+def becomes_healthy(s):
+    s.wait('a healthy status', lambda: status(s)[0] == 0, explain=lambda: status(s)[1])
+
+
+def kill_all(s):
+    for node in s.everybody():
+        node.kill()
+
+
+def stop_all(s):
+    s.nodes[0].end()
+    s.end()
+
+
+def lose_writes_that_one_peer_has(s, faults, shut_down):
+    """Returns {fault: volume}.  The second server has all writes and is offline, and the third has missed the last ones."""
+    damaged, _, stale = s.volume_nodes
+    volumes = {name: Volume(s, name, '002') for name in faults}
+    s.converge()
+    older = {name: v.copy_files(damaged) for name, v in volumes.items()}
+    stale.kill()
+    for v in volumes.values():
+        v.overwrite(damaged)
+    shut_down(s)
+    for name, v in volumes.items():
+        faults[name](damaged.dats()[v.id], older[name])
+    for node in s.nodes[0], damaged, stale:
+        node.start()
+    return volumes
+
+
+def waits_for_the_intact_peer(c, faults, shut_down):
+    with cluster(3).requires('majority') as s:
+        damaged, intact, stale = s.volume_nodes
+        volumes = lose_writes_that_one_peer_has(s, faults, shut_down)
+
+        def misleading():
+            return [name for name, v in volumes.items() if v.misleads_at(damaged) or v.misleads_at(stale)]
+        c.ok('no read gets a 404 or old bytes', s.holds(lambda: not misleading(), 8), misleading())
+        c.ok('the status names the offline server', f'{LOST}, which the replica on {intact.volume} may have' in status(s)[1], status(s))
+        damaged.restart()
+        s.nodes[0].restart()
+        c.ok('nor after a restart, when the files have been repaired', s.holds(lambda: not misleading(), 8), misleading())
+        c.equal('the intact replica stays in sync', [name for name, v in volumes.items() if intact not in s.full(v.id)], [])
+        intact.start()
+        becomes_healthy(s.converge())
+        c.equal('then every server returns every write',
+                [name for name, v in volumes.items() if not all(map(v.is_whole_at, s.volume_nodes))], [])
+
+
+def index_entries_prove_a_loss(c):
+    waits_for_the_intact_peer(c, FAULTS, kill_all)
+
+
+def a_checkpoint_proves_a_loss(c):
+    waits_for_the_intact_peer(c, FAULTS_AFTER_A_STOP, stop_all)
+
+
+def an_operator_accepts_the_loss(c):
+    with cluster(3).requires('majority') as s:
+        damaged, intact, stale = s.volume_nodes
+        v = lose_writes_that_one_peer_has(s, {'zeros': FAULTS['zeros']}, kill_all)['zeros']
+        s.wait('the finding', lambda: LOST in status(s)[1])
+        code, text = run(advised_commands(s, rf'volume accept {v.id} \S+ -master \S+')[0])
+        c.ok('the advised command warns and succeeds', code == 0 and LOST in text and intact.volume in text, text)
+        first = next(iter(v.files))
+        s.wait('reads and a second replica', lambda: damaged.read(first) == v.files[first] and stale in s.full(v.id))
+        c.equal('writes continue', damaged.write(first, b'new'), 201)
+        intact.start()
+        becomes_healthy(s)
+
+
+def a_stale_replica_supplies_what_the_last_member_has_lost(c):
+    with cluster(3, min_replicas='1').requires('1') as s:
+        damaged, intact, stale = s.volume_nodes
+        v = Volume(s, 'last', '002')
+        s.converge()
+        stale.kill()
+        v.overwrite(damaged)
+        intact.kill()
+        deleted = next(iter(v.files))
+        s.wait('a delete', lambda: damaged.delete(deleted) == 202)
+        v.files[deleted] = 404
+        damaged.kill()
+        FAULTS['zeros'](damaged.dats()[v.id], None)
+        damaged.start()
+        stale.start()
+        c.ok('reads wait for both stale replicas', s.holds(lambda: not v.misleads_at(damaged) and not v.misleads_at(stale), 8))
+        intact.start()
+        misled = []
+        s.wait('reads', lambda: misled.extend(filter(v.misleads_at, s.volume_nodes)) or len(s.full(v.id)) == 3 and v.is_whole_at(stale))
+        c.equal('and until those have given their writes', misled, [])
+        becomes_healthy(s.converge())
+        c.ok('nothing is lost', all(map(v.is_whole_at, s.volume_nodes)))
+
+
+def is_served_and_reported(c, s, replication):
+    v = Volume(s, 'gone', replication)
+    first = next(iter(v.files))
+    becomes_healthy(s)
+    kill_all(s)
+    for server in s.volume_nodes:
+        FAULTS['zeros'](server.dats()[v.id], None)
+    s.start().wait('reads', lambda: all(server.read(first) == v.files[first] for server in s.volume_nodes))
+    s.wait('a write', lambda: s.volume_nodes[0].write(first, b'new') in (201, 204))
+    s.wait('the finding', lambda: 'acknowledged writes were lost' in status(s)[1])
+    stop_all(s)
+    s.start()
+    commands = advised_commands(s, r'disk clear \S+ \S+', len(s.volume_nodes))
+    c.equal('the report outlasts a restart', status(s)[0], 1)
+    c.equal('the advised commands succeed', {run(command)[0] for command in commands}, {0})
+    becomes_healthy(s)
+    stop_all(s)
+    becomes_healthy(s.start())
+
+
+def the_only_replica_has_lost_writes(c):
+    with cluster(1) as s:
+        is_served_and_reported(c, s, '000')
+
+
+def all_replicas_have_lost_the_same_writes(c):
+    with cluster(2) as s:
+        is_served_and_reported(c, s, '001')
+
+
+def a_power_cut_is_no_loss(c):
+    """The .dat loses its end while the .idx keeps its entries, which is what a power cut may do to writes that were not flushed."""
+    with cluster(1) as s:
+        server = s.volume_nodes[0]
+
+        def is_taken_for_a_loss(v):
+            FAULTS['zeros'](server.kill().dats()[v.id], None)
+            server.start().wait_loaded()
+            return LOST in server.last_log_text()
+
+        for mode in 'paced', 'none':
+            v = Volume(s, mode, '000')
+            server.restart('-durability=' + mode)
+            v.overwrite(server)
+            c.ok(f'with -durability {mode}, between two runs with group', not is_taken_for_a_loss(v))
+
+        v = Volume(s, 'foreign', '000')
+        server.end()
+        checkpoint = server.dats()[v.id].with_suffix('.ckp')
+        left_by_the_stop = checkpoint.read_bytes()
+        v.overwrite(server.start())
+        server.kill()
+        checkpoint.write_bytes(left_by_the_stop)
+        c.ok('after writes by a program that ignores the checkpoint', not is_taken_for_a_loss(v))
+        becomes_healthy(s)
+
+        v = Volume(s, 'flushed', '000')
+        server.end()
+        v.overwrite(server.start())
+        c.ok('but the same damage to flushed writes is one', is_taken_for_a_loss(v))
+
+
+run_cases(checks, [index_entries_prove_a_loss, a_checkpoint_proves_a_loss, an_operator_accepts_the_loss,
+                   a_stale_replica_supplies_what_the_last_member_has_lost, the_only_replica_has_lost_writes,
+                   all_replicas_have_lost_the_same_writes, a_power_cut_is_no_loss])
+checks.done()

@@ -1,0 +1,80 @@
+/* Reads and changes the loss marks of volumes. */
+#include "volume/engine/store_loss.h"
+
+#include <inttypes.h>
+
+#include "needle/err.h"
+#include "net/sys/log.h"
+#include "volume/engine/replica/replica_view.h"
+#include "volume/engine/store_internal.h"
+
+enum loss store_loss(struct store *s, uint32_t volume_id)
+{
+    struct volume *v = store_get(s, volume_id);
+    enum loss loss = v != NULL ? atomic_load(&v->loss) : LOSS_NONE;
+
+    volume_unref(v);
+    return loss;
+}
+
+static void change_soon(struct volume *v, enum loss loss)
+{
+    if (atomic_exchange(&v->loss, loss) != loss)
+        atomic_store(&v->ckp_is_urgent, true);
+}
+
+static void close_loss(struct volume *v, bool reconciled)
+{
+    uint64_t lost_end = atomic_load(&v->lost_end);
+    bool is_regained = reconciled && lost_end != 0 && atomic_load(&v->dat_bytes) >= lost_end;
+    bool is_final = atomic_load(&v->loss) == LOSS_PROVEN && !is_regained;
+
+    if (is_final)
+        log_error("volume %" PRIu32 " is served without the writes that it has lost, because no other replica has them", v->id);
+    change_soon(v, is_final ? LOSS_FINAL : LOSS_NONE);
+}
+
+void store_loss_close(struct store *s, uint32_t volume_id, bool reconciled)
+{
+    struct volume *v = store_get(s, volume_id);
+
+    if (v != NULL && loss_is_open(atomic_load(&v->loss)))
+        close_loss(v, reconciled);
+    volume_unref(v);
+}
+
+void store_loss_accept(struct store *s, uint32_t volume_id)
+{
+    struct volume *v = store_get(s, volume_id);
+
+    if (v != NULL)
+        change_soon(v, LOSS_NONE);
+    volume_unref(v);
+}
+
+static int change_on_writer(struct volume *v, void *arg)
+{
+    const enum loss *loss = arg;
+    int rc = replica_access_error(v);
+
+    if (rc != 0)
+        return rc;
+    enum loss before = atomic_exchange(&v->loss, *loss);
+
+    rc = volume_index_save_digest(v, NULL);
+    if (rc != 0)
+        atomic_store(&v->loss, before); /* otherwise the next call would assume that it is saved */
+    return rc;
+}
+
+int store_loss_follow_source(struct store *s, uint32_t volume_id, bool source_lacks_writes)
+{
+    struct volume *v = store_get(s, volume_id);
+    enum loss loss = source_lacks_writes ? LOSS_SUSPECTED : LOSS_NONE;
+    int rc = v != NULL ? 0 : DFS_ENOVOLUME;
+
+    if (rc == 0 && loss_is_open(atomic_load(&v->loss)) != source_lacks_writes)
+        rc = volume_try_on_writer(v, change_on_writer, &loss);
+    volume_unref(v);
+    return rc;
+}

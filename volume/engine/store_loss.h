@@ -1,0 +1,42 @@
+/* The loss mark of a replica, which says that it lacks writes that it had acknowledged.
+ *
+ * Opening a volume sets the mark (open/load_loss.c) before it repairs the files, because the repair removes the evidence.  The mark
+ * is kept in the checkpoint.  A loss is *open* while a peer may still supply the writes, and the replica must not be taken for
+ * current until then.  The engine itself serves a marked volume like any other. */
+#ifndef DFS_VOLUME_ENGINE_STORE_LOSS_H
+#define DFS_VOLUME_ENGINE_STORE_LOSS_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+struct store;
+
+/* The values are stored in checkpoints. */
+enum loss {
+    LOSS_NONE = 0,
+    LOSS_SUSPECTED = 1, /* open: the files have gone back together, or were backfilled from a replica with an open loss */
+    LOSS_PROVEN = 2,    /* open: records that had been flushed are gone */
+    LOSS_FINAL = 3,     /* no peer had those records; this is reported until an operator accepts it */
+};
+
+static inline bool loss_is_open(enum loss loss)
+{
+    return loss == LOSS_SUSPECTED || loss == LOSS_PROVEN;
+}
+
+/* Returns LOSS_NONE also for a volume that is absent or has not been opened.  Any thread; does not block. */
+enum loss store_loss(struct store *s, uint32_t volume_id);
+
+/* These two take effect at once, and become durable within seconds.  Any thread; they do not block. */
+
+/* Ends an open loss, because no peer has more to supply.  A proven loss becomes final, unless the replica was `reconciled` with its
+ * peers and its .dat has thereby regained the length that it had lost. */
+void store_loss_close(struct store *s, uint32_t volume_id, bool reconciled);
+/* Removes the mark. */
+void store_loss_accept(struct store *s, uint32_t volume_id);
+
+/* Records that the replica now equals a source, whose own loss is open or not.  It is durable on return.  Blocks; the errors are
+ * those of store_replica.h. */
+int store_loss_follow_source(struct store *s, uint32_t volume_id, bool source_lacks_writes);
+
+#endif
