@@ -75,9 +75,14 @@ static void each_group(const char *root, const char *controller, void (*visit)(c
 
 /* ---- memory ---- */
 
-static void limit_memory(struct cgroup_memory *m, const char *dir, const char *limit_file, const char *usage_file)
+static uint64_t read_limit(const char *dir, const char *name)
 {
-    uint64_t limit = kernel_file_number(dir, limit_file, "", UINT64_MAX), used = kernel_file_number(dir, usage_file, "", 0);
+    return kernel_file_number(dir, name, "", UINT64_MAX);
+}
+
+static void limit_memory(struct cgroup_memory *m, const char *dir, uint64_t limit, const char *usage_file)
+{
+    uint64_t used = kernel_file_number(dir, usage_file, "", 0);
 
     m->limit_bytes = min_u64(m->limit_bytes, limit);
     m->unused_bytes = min_u64(m->unused_bytes, limit - min_u64(limit, used));
@@ -85,13 +90,16 @@ static void limit_memory(struct cgroup_memory *m, const char *dir, const char *l
 
 static void visit_memory_v1(const char *dir, void *arg)
 {
-    limit_memory(arg, dir, "memory.limit_in_bytes", "memory.usage_in_bytes");
+    /* A container does not see the directories of its ancestors, but memory.stat has the lowest of their limits. */
+    uint64_t inherited = kernel_file_number(dir, "memory.stat", "hierarchical_memory_limit ", UINT64_MAX);
+
+    limit_memory(arg, dir, min_u64(inherited, read_limit(dir, "memory.limit_in_bytes")), "memory.usage_in_bytes");
 }
 
 static void visit_memory_v2(const char *dir, void *arg)
 {
-    limit_memory(arg, dir, "memory.max", "memory.current");
-    limit_memory(arg, dir, "memory.high", "memory.current");
+    limit_memory(arg, dir, read_limit(dir, "memory.max"), "memory.current");
+    limit_memory(arg, dir, read_limit(dir, "memory.high"), "memory.current");
 }
 
 struct cgroup_memory cgroup_memory(const char *root)

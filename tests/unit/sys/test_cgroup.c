@@ -65,6 +65,8 @@ static void version_1_is_found_beside_other_controllers(void **state)
     set_file(root, "sys/fs/cgroup/memory/memory.limit_in_bytes", "5000\n");
     assert_int_equal(cgroup_cpu_quota(root), 2);
     assert_int_equal(cgroup_memory(root).limit_bytes, 5000);
+    set_file(root, "sys/fs/cgroup/memory/memory.stat", "cache 7\nhierarchical_memory_limit 2000\nhierarchical_memsw_limit 9\n");
+    assert_int_equal(cgroup_memory(root).limit_bytes, 2000);
     set_file(root, "sys/fs/cgroup/cpu/cpu.cfs_period_us", "0\n");
     assert_int_equal(cgroup_cpu_quota(root), UINT32_MAX);
     tmpdir_free(root);
