@@ -118,6 +118,9 @@ def checksums_are_combined(c):
         r = s3.get(B, 'sum', {'x-amz-object-attributes': 'ObjectParts', 'x-amz-max-parts': 1, 'x-amz-part-number-marker': 1}, attributes='')
         check.equal('the attributes', (r.text('ObjectParts/PartsCount'), r.text('ObjectParts/IsTruncated'), r.rows('ObjectParts/Part')),
                     ('3', 'true', [{'PartNumber': '2', 'Size': str(PART_MIN + 1), element: sums[1]}]))
+        s3.copy(B, 'sum-copy', B, 'sum').must()
+        check.equal('a copy has the checksum of the whole content',
+                    s3.head(B, 'sum-copy', {'x-amz-checksum-mode': 'ENABLED'}).headers.get(header), checksum_of(algorithm, WHOLE))
     c.equal('CRC64NVME is always of the full object',
             s3.post(B, 'sum', b'', {'x-amz-checksum-algorithm': 'CRC64NVME'}, uploads='').headers['x-amz-checksum-type'], 'FULL_OBJECT')
     for algorithm, kind in (('CRC64NVME', 'COMPOSITE'), ('SHA1', 'FULL_OBJECT'), (None, 'COMPOSITE'), ('CRC16', None), ('CRC32', 'x')):

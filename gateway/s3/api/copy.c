@@ -166,7 +166,7 @@ static void copy_content(struct s3_request *r)
     s3_copy_content(r, &c->source.extent, c->call.object->storage_class, kind, c->key, commit_part);
 }
 
-static bool can_share_body(const struct s3_request *r, const struct copy *c)
+static bool asks_for_same_body(const struct s3_request *r, const struct copy *c)
 {
     const S3__Object *source = c->source.extent.object;
     const S3__Cipher *from = source->cipher, *to = c->call.object->cipher;
@@ -179,10 +179,19 @@ static bool can_share_body(const struct s3_request *r, const struct copy *c)
     return keeps_bucket && keeps_cipher && keeps_checksum && keeps_collection;
 }
 
+/* A copy has one part, so it needs a checksum of the whole content.  A source that is too large to be read keeps its own. */
+static bool can_share_body(const struct s3_request *r, const struct copy *c)
+{
+    const S3__Object *source = c->source.extent.object;
+    bool is_composite = source->checksum != NULL && source->checksum->composite;
+
+    return asks_for_same_body(r, c) && (!is_composite || source->size > S3_PART_MAX);
+}
+
 /* Whether the request copies an object onto itself, and asks for no change. */
 static bool changes_nothing(const struct s3_request *r, const struct copy *c)
 {
-    return can_share_body(r, c) && strcmp(c->source.call.key, r->key) == 0 && c->source.call.version == NULL &&
+    return asks_for_same_body(r, c) && strcmp(c->source.call.key, r->key) == 0 && c->source.call.version == NULL &&
            !c->replaces_headers && s3_header(r, "x-amz-storage-class").n == 0 &&
            s3_header(r, "x-amz-server-side-encryption").n == 0 && s3_header(r, "x-amz-website-redirect-location").n == 0;
 }
