@@ -16,6 +16,7 @@ struct throttle {
     char name[TENANT_NAME_MAX];
     uint64_t serial; /* tells it from an earlier one of that name */
     uint64_t set_ms;
+    uint32_t seats;
     struct token_bucket bucket;
 };
 
@@ -24,6 +25,8 @@ struct throttles {
     pthread_mutex_t lock;
     struct throttle *v;
     uint32_t count, cap;
+    uint32_t seats; /* that are taken, also by names that have lost their limits since */
+    uint32_t seats_max;
     uint64_t last_serial, pruned_ms;
 };
 
@@ -138,6 +141,68 @@ uint64_t throttles_wait_ms(struct throttles *t, const struct throttle_claim *c, 
     }
     pthread_mutex_unlock(&t->lock);
     return wait_ms;
+}
+
+uint64_t throttles_expected_wait_ms(struct throttles *t, const struct throttle_claim *c, uint64_t now_ms)
+{
+    if (!t->is_used)
+        return 0;
+    pthread_mutex_lock(&t->lock);
+    struct throttle *found = find_locked(t, c->name);
+    uint64_t wait_ms = found != NULL ? token_bucket_expected_wait_ms(&found->bucket, &c->tokens, now_ms) : 0;
+
+    pthread_mutex_unlock(&t->lock);
+    return wait_ms;
+}
+
+bool throttles_limit_bytes(struct throttles *t, const char *name)
+{
+    if (!t->is_used)
+        return false;
+    pthread_mutex_lock(&t->lock);
+    const struct throttle *found = find_locked(t, name);
+    bool has_limit = found != NULL && found->bucket.bytes.per_s != 0;
+
+    pthread_mutex_unlock(&t->lock);
+    return has_limit;
+}
+
+void throttles_set_seats(struct throttles *t, uint32_t seats)
+{
+    pthread_mutex_lock(&t->lock);
+    t->seats_max = seats;
+    pthread_mutex_unlock(&t->lock);
+}
+
+bool throttles_take_seat(struct throttles *t, const char *name, bool is_forced, struct throttle_seat *seat)
+{
+    if (seat->serial != 0)
+        return true;
+    pthread_mutex_lock(&t->lock);
+    struct throttle *found = find_locked(t, name);
+    bool has_room = found == NULL || is_forced || found->seats + t->seats < t->seats_max;
+
+    if (found != NULL && has_room) {
+        *seat = (struct throttle_seat){.name = name, .serial = found->serial};
+        found->seats++;
+        t->seats++;
+    }
+    pthread_mutex_unlock(&t->lock);
+    return has_room;
+}
+
+void throttles_leave_seat(struct throttles *t, struct throttle_seat *seat)
+{
+    if (seat->serial == 0)
+        return;
+    pthread_mutex_lock(&t->lock);
+    struct throttle *found = find_locked(t, seat->name);
+
+    if (found != NULL && found->serial == seat->serial)
+        found->seats--;
+    t->seats--;
+    pthread_mutex_unlock(&t->lock);
+    seat->serial = 0;
 }
 
 bool throttles_is_in_debt(struct throttles *t, const char *name, uint64_t now_ms)

@@ -18,6 +18,12 @@ struct throttle_claim {
     uint64_t serial; /* of the bucket that has the claim, or 0 */
 };
 
+/* Counts a request that a limit slows down.  Zeroed, it is not taken. */
+struct throttle_seat {
+    const char *name; /* borrowed */
+    uint64_t serial;
+};
+
 /* DFS_ENOMEM. */
 int throttles_new(struct throttles **out);
 /* NULL is allowed. */
@@ -31,7 +37,18 @@ bool throttles_are_unused(const struct throttles *t);
 /* As the functions of token_bucket.h.  A name without a limit never waits. */
 void throttles_claim(struct throttles *t, struct throttle_claim *c, uint64_t now_ms);
 uint64_t throttles_wait_ms(struct throttles *t, const struct throttle_claim *c, uint64_t now_ms);
+uint64_t throttles_expected_wait_ms(struct throttles *t, const struct throttle_claim *c, uint64_t now_ms);
 bool throttles_is_in_debt(struct throttles *t, const char *name, uint64_t now_ms);
 void throttles_refund(struct throttles *t, const struct throttle_claim *c);
+/* Whether the name has a limit in bytes per second. */
+bool throttles_limit_bytes(struct throttles *t, const char *name);
+
+/* Sets the number of seats, which all names share.  It is 0 at first. */
+void throttles_set_seats(struct throttles *t, uint32_t seats);
+/* Unless the seat is forced, a name gets a further one only while it has fewer than are free.  So one name alone gets half of
+ * them, and a newcomer finds some.  Returns false if it gets none.  A name without a limit needs none. */
+bool throttles_take_seat(struct throttles *t, const char *name, bool is_forced, struct throttle_seat *seat);
+/* It does nothing if the seat is not taken. */
+void throttles_leave_seat(struct throttles *t, struct throttle_seat *seat);
 
 #endif

@@ -131,19 +131,29 @@ static void run_handler(struct s3_request *r)
     r->operation->run(r);
 }
 
-static void on_within_limits(void *request)
+/* A key may lose its rights while its requests wait. */
+static void run_with_current_rights(struct s3_request *r)
 {
-    if (!s3_has_ended(request))
-        s3_await_cpu(request, run_handler);
+    if (s3_queued_ms(r) == 0)
+        run_handler(r);
+    else
+        s3_preauthorize_again(r, run_handler);
+}
+
+static void await_cpu(struct s3_request *r)
+{
+    s3_await_cpu(r, run_with_current_rights);
 }
 
 static void run(struct s3_request *r, const S3__Bucket *bucket)
 {
     if (!is_admitted(r, bucket))
         return;
+    uint64_t content_bytes = r->operation->flags & S3_TAKES_CONTENT ? r->content_length : 0;
+
     /* A read of an object is charged after its lookup. */
-    if (!r->http->is_authorized || s3_await_limits(r, 1, 0, on_within_limits, r))
-        on_within_limits(r);
+    if (!r->http->is_authorized || s3_limits_admit(r, content_bytes, await_cpu) == S3_ADMITTED)
+        await_cpu(r);
 }
 
 static void on_current_signer(struct s3_request *r)

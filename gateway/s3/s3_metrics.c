@@ -9,6 +9,7 @@
 #include <xxhash.h>
 
 #include "gateway/s3/auth/session.h"
+#include "gateway/s3/load/waits.h"
 #include "needle/err.h"
 #include "net/health/request_results.h"
 #include "net/http/access_log.h"
@@ -148,13 +149,17 @@ void s3_metrics_begin(const struct s3_request *r)
 /* Anybody can make a call of STS wait for a token's issuer, which is no part of the cluster. */
 static bool is_abandoned(const struct s3_request *r)
 {
-    return http_req_is_abandoned(r->http) && (r->operation == NULL || !(r->operation->flags & S3_IS_STS));
+    bool has_left = http_req_is_abandoned(r->http) || s3_has_timed_out(r);
+
+    return has_left && (r->operation == NULL || !(r->operation->flags & S3_IS_STS));
 }
 
-/* Clients without a right are slowed down on purpose. */
+/* Clients without a right are slowed down on purpose, and a client that has left counts as such. */
 static bool has_failed(const struct s3_request *r)
 {
-    if (r->error == S3_OK || r->error == S3_NOT_IMPLEMENTED || (r->error == S3_SLOW_DOWN && !r->http->is_authorized))
+    if (r->error == S3_SLOW_DOWN && (!r->http->is_authorized || s3_has_timed_out(r)))
+        return false;
+    if (r->error == S3_OK || r->error == S3_NOT_IMPLEMENTED)
         return false;
     return s3_error_info(r->error)->status >= 500;
 }

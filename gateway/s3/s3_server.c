@@ -259,6 +259,7 @@ static int listen_for_clients(struct s3_server *s)
     h.arg = &s->gateway;
     h.server_header = SERVER_HEADER;
     h.max_connections = connection_limit(o);
+    throttles_set_seats(s->gateway.throttles, h.max_connections / 2);
     h.connections_per_ip = 0; /* behind a load balancer, all clients have one address */
     h.idle_timeout_ms = h.body_timeout_ms = 1000 * o->idle_timeout_s;
     h.unauthorized_bytes_max = o->service.request_bytes / 2 / h.loop_count;

@@ -67,6 +67,15 @@ uint64_t token_bucket_wait_ms(struct token_bucket *b, const struct token_claim *
     return wait_ms;
 }
 
+uint64_t token_bucket_expected_wait_ms(const struct token_bucket *b, const struct token_claim *c, uint64_t now_ms)
+{
+    struct token_bucket bucket = *b;
+    struct token_claim claim = *c;
+
+    token_bucket_claim(&bucket, &claim, now_ms);
+    return token_bucket_wait_ms(&bucket, &claim, now_ms);
+}
+
 uint64_t token_bucket_debt_ms(struct token_bucket *b, uint64_t now_ms)
 {
     advance(b, now_ms);

@@ -29,7 +29,9 @@ void token_bucket_set(struct token_bucket *b, struct rate_limit limit, uint64_t 
 void token_bucket_claim(struct token_bucket *b, struct token_claim *c, uint64_t now_ms);
 /* How long its request must still wait; 0: it may run. */
 uint64_t token_bucket_wait_ms(struct token_bucket *b, const struct token_claim *c, uint64_t now_ms);
-/* The same for a request that would arrive now. */
+/* The same for a claim of these tokens that would be made now. */
+uint64_t token_bucket_expected_wait_ms(const struct token_bucket *b, const struct token_claim *c, uint64_t now_ms);
+/* The same for any request that would arrive now. */
 uint64_t token_bucket_debt_ms(struct token_bucket *b, uint64_t now_ms);
 /* Returns the tokens of a request that will not run.  All that wait move up, so many refunds at once cause a burst. */
 void token_bucket_refund(struct token_bucket *b, const struct token_claim *c);

@@ -97,6 +97,9 @@ def ranges_and_parts_are_selected(c):
     for value in ('bytes=4-2', 'bytes=a-b', 'bytes=', 'lines=1-2', 'bytes=0-1,3-4'):
         c.equal(f'{value} is ignored', read('range', value), (200, None, TEXT))
     c.equal('0- of an empty object', read('range-empty', 'bytes=0-'), (416, 'bytes */0', 'InvalidRange'))
+    for key, size in ('range-empty', '0'), ('range', '10'):
+        r = s3.get(B, key, {'range': 'bytes=10-'})
+        c.equal('the error names the size', (r.text('RangeRequested'), r.text('ActualObjectSize')), ('bytes=10-', size))
     c.equal('-1 of an empty object', read('range-empty', 'bytes=-1'), (200, None, b''))
     c.equal('If-Range', [read('range', 'bytes=1-1', **{'if-range': x})[2] for x in (etag_of(TEXT), '"other"', PAST)], [b'1', TEXT, TEXT])
     r = s3.head(B, 'range', {'range': 'bytes=2-4'})

@@ -102,6 +102,26 @@ def a_half_close_is_served(c):
         c.ok('the content arrives', read_response(connection).body == CONTENT)
 
 
+def a_half_close_outlasts_a_pause_of_the_volume_server(c, method):
+    body = CONTENT if method == 'PUT' else b''
+    with new_gateway() as g, contextlib.ExitStack() as stack:
+        connections = [stack.enter_context(g.admin.connect()) for _ in range(3)]
+        server.freeze()
+        threading.Timer(2, server.thaw).start()
+        for connection in connections:
+            connection.sendall(g.admin.prepare(method, 'busy', 'k', body, UNHASHED).head() + body)
+            connection.shutdown(socket.SHUT_WR)
+        c.equal('all are served', [read_response(x).status for x in connections], [200] * 3)
+
+
+def a_half_close_behind_others_gets_a_response(c):
+    with new_gateway(sleep_ms=30) as g:
+        busy = begin(g, 100, 'HEAD')
+        for connection in busy:
+            connection.shutdown(socket.SHUT_WR)
+        c.equal('the statuses', {read_response(x, 'HEAD').status for x in busy}, {200, 503})
+
+
 def buckets_share_the_link(c, method):
     body = CONTENT if method == 'PUT' else b''
     with new_gateway(mbit=160) as g:
@@ -169,6 +189,8 @@ with make_network() as network:
     network.connect(server)
     network.callback(server.start().abort)
     run_cases(checks, [buckets_share_the_cpu, abandoned_requests_cost_no_cpu, a_long_wait_ends_with_slow_down, a_half_close_is_served,
+                       *((a_half_close_outlasts_a_pause_of_the_volume_server, x) for x in ('GET', 'PUT')),
+                       a_half_close_behind_others_gets_a_response,
                        (buckets_share_the_link, 'PUT'), (buckets_share_the_link, 'GET'), a_saturated_link_to_the_clients_recovers,
                        a_download_that_gets_no_turn_ends_with_slow_down, slow_clients_that_leave_hold_up_nobody])
 checks.done()

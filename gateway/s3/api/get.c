@@ -1,5 +1,6 @@
 /* GetObject, HeadObject and GetObjectAttributes. */
 #include <inttypes.h>
+#include <stdio.h>
 
 #include "gateway/s3/api/arguments.h"
 #include "gateway/s3/api/fields.h"
@@ -81,6 +82,21 @@ static bool if_range_holds(const struct s3_request *r, const S3__Object *object)
     return value.n == 0 || (http_date_parse(value, &time_s) == 0 ? time_s == object->time_s : s3_etag_listed(value, object));
 }
 
+/* The AWS Common Runtime begins each download with a range, and recognizes an empty object by ActualObjectSize. */
+static bool reject_range(struct s3_request *r, struct bytes range, uint64_t object_bytes)
+{
+    const char *requested = s3_new_text(r, range);
+    char size[sizeof "18446744073709551615"];
+
+    if (requested == NULL)
+        return false;
+    snprintf(size, sizeof size, "%" PRIu64, object_bytes);
+    s3_begin(r, 416);
+    http_reply_headerf(r->http, "Content-Range", "bytes */%s", size);
+    return s3_fail_begun_with(r, S3_INVALID_RANGE, NULL,
+                              (struct s3_error_field[]){{"RangeRequested", requested}, {"ActualObjectSize", size}, {0}});
+}
+
 /* As in AWS, a malformed Range, or one with several ranges, selects the whole object. */
 static bool select_range(struct s3_request *r, struct get *g)
 {
@@ -92,11 +108,8 @@ static bool select_range(struct s3_request *r, struct get *g)
     if (value.n == 0 || memchr(value.p, ',', value.n) != NULL || !if_range_holds(r, object))
         return true;
     enum http_range_verdict verdict = http_range_parse(value, object->size, ranges, &count);
-    if (verdict == HTTP_RANGE_UNSATISFIABLE) {
-        s3_begin(r, 416);
-        http_reply_headerf(r->http, "Content-Range", "bytes */%" PRIu64, object->size);
-        return s3_fail_begun(r, S3_INVALID_RANGE, NULL);
-    }
+    if (verdict == HTTP_RANGE_UNSATISFIABLE)
+        return reject_range(r, value, object->size);
     if (verdict == HTTP_RANGE_OK) {
         g->extent.offset = ranges[0].first;
         g->extent.length = ranges[0].count;

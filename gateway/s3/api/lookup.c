@@ -45,29 +45,40 @@ struct object_lookup {
     S3__Result *result;
 };
 
-static void pass_result(void *request)
+static void pass_result(struct s3_request *r)
 {
-    struct s3_request *r = request;
     const struct object_lookup *lookup = r->state;
 
-    if (s3_has_ended(r))
-        return;
     if (lookup->result->error != S3_OK)
         fail_with_result(r, lookup->result);
     else
         lookup->next(r, lookup->result);
 }
 
+static void pass_result_if_visible(struct s3_request *r)
+{
+    const struct object_lookup *lookup = r->state;
+
+    if (may_see_result(r, lookup->result))
+        pass_result(r);
+}
+
+static void on_delayed(struct s3_request *r)
+{
+    s3_preauthorize_again(r, pass_result_if_visible);
+}
+
 static void on_result(struct s3_request *r, S3__Result *result)
 {
     struct object_lookup *lookup = r->state;
+    bool sends_content = r->http->head.method == HTTP_GET && r->operation->subresource == NULL && result->object != NULL;
     bool shows_right = !r->http->is_authorized && result->error != S3_NO_SUCH_BUCKET;
 
     if (!may_see_result(r, result))
         return;
     r->http->is_authorized |= shows_right;
     lookup->result = result;
-    if (!shows_right || s3_await_limits(r, 1, 0, pass_result, r))
+    if (!shows_right || s3_limits_admit(r, sends_content ? result->object->size : 0, on_delayed) == S3_ADMITTED)
         pass_result(r);
 }
 

@@ -31,6 +31,7 @@ struct s3_authentication {
     struct s3_cleanup cleanup;
     void (*with_key)(struct s3_request *r, const S3__AccessKey *key);
     s3_step *next;
+    s3_step *authorized; /* of s3_preauthorize_again() */
 };
 
 /* ---- the session ---- */
@@ -393,4 +394,29 @@ void s3_authenticate_again(struct s3_request *r, s3_step *next)
         s3_find_key(r, r->signer->id, on_current_key);
     else
         next(r);
+}
+
+static void on_current_bucket(struct s3_request *r, const S3__Bucket *bucket)
+{
+    if (r->bucket != NULL && (bucket == NULL || bucket->entry->id != r->bucket->entry->id)) {
+        s3_fail(r, S3_NO_SUCH_BUCKET);
+        return;
+    }
+    r->bucket = bucket;
+    if (s3_preauthorize(r))
+        r->authentication->authorized(r);
+}
+
+static void find_current_bucket(struct s3_request *r)
+{
+    if (r->bucket != NULL)
+        s3_find_bucket(r, r->bucket_name, on_current_bucket);
+    else
+        on_current_bucket(r, NULL);
+}
+
+void s3_preauthorize_again(struct s3_request *r, s3_step *next)
+{
+    r->authentication->authorized = next;
+    s3_authenticate_again(r, find_current_bucket);
 }

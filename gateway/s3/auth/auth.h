@@ -19,6 +19,9 @@ void s3_authenticate(struct s3_request *r, s3_step *next);
 /* Looks up the signer again, if there is one, and rejects the request if its credentials have become invalid. */
 void s3_authenticate_again(struct s3_request *r, s3_step *next);
 
+/* For a request that has waited: does the same, looks up its bucket again, and repeats s3_preauthorize(). */
+void s3_preauthorize_again(struct s3_request *r, s3_step *next);
+
 struct s3_access {
     const char *action;        /* "s3:GetObject", also for a version */
     S3__Right right;

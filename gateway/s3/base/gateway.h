@@ -47,6 +47,7 @@ struct s3_gateway {
     struct client_load *load;
     struct s3_health *health;   /* gateway/s3/health.h; one for all loops */
     struct throttles *throttles; /* gateway/throttles.h; one for all loops.  The catalogs set its limits */
+    uint32_t late_requests;      /* of this loop, which have waited for S3_HALF_CLOSE_MS; see load/waits.c */
     LIST_HEAD(, s3_request) awaiting; /* the requests that s3_request_await_response() keeps */
 };
 

@@ -68,6 +68,7 @@ struct s3_waits {
     struct loop_timer poll;
     uint32_t queues; /* in which the request is now */
     uint64_t since_ms, past_ms;
+    bool is_late, is_paced, was_dropped;
 };
 
 #define S3_LENGTH_UNKNOWN UINT64_MAX
@@ -176,6 +177,12 @@ bool s3_failf(struct s3_request *r, enum s3_error error, const char *fmt, ...) _
 bool s3_fail_with(struct s3_request *r, const S3__Result *result);
 /* Ends a response that s3_begin() has started with the error's status, and that has headers of its own.  message may be NULL. */
 bool s3_fail_begun(struct s3_request *r, enum s3_error error, const char *message);
+/* An element that AWS adds to an error document.  The value is text. */
+struct s3_error_field {
+    const char *name, *value;
+};
+/* The same with further elements, which end with one without a name. */
+bool s3_fail_begun_with(struct s3_request *r, enum s3_error error, const char *message, const struct s3_error_field *fields);
 /* For an operation that may take long and responds with XML.  If it has not ended after 10 s, the response begins with status 200
  * and the XML declaration, and gets a space every 10 s.  xml_send() or an error then completes it, and headers are dropped. */
 void s3_keep_alive(struct s3_request *r);

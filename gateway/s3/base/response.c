@@ -177,6 +177,11 @@ static void send_sts_error(struct s3_request *r, const struct s3_error_info *inf
 
 bool s3_fail_begun(struct s3_request *r, enum s3_error error, const char *message)
 {
+    return s3_fail_begun_with(r, error, message, &(struct s3_error_field){0});
+}
+
+bool s3_fail_begun_with(struct s3_request *r, enum s3_error error, const char *message, const struct s3_error_field *fields)
+{
     const struct s3_error_info *info = s3_error_info(error);
     struct xml_writer w;
 
@@ -192,6 +197,8 @@ bool s3_fail_begun(struct s3_request *r, enum s3_error error, const char *messag
         xml_echo(&w, "BucketName", r->bucket_name);
     if (r->key[0] != '\0')
         xml_echo(&w, "Key", r->key);
+    for (; fields->name != NULL; fields++)
+        xml_echo(&w, fields->name, fields->value);
     xml_send(r, &w);
     return false;
 }

@@ -22,8 +22,8 @@ struct body_reader {
     uint64_t began_ns; /* the start of the request, which precedes the lookup of the object */
     enum s3_error error;
     bool is_awaited;
-    bool is_limited;        /* it waits for the limits */
-    uint64_t charged_until; /* the offset up to which they have been charged */
+    bool is_limited;   /* it waits for the limits */
+    struct bytes rest; /* of the current piece, which they have not allowed yet */
 
     struct chunk_get *reads[READS_MAX]; /* the first is the current one */
     uint32_t read_count;
@@ -116,8 +116,6 @@ static void start_read(struct body_reader *b)
     b->chunk_count--;
 }
 
-static void start_reads(struct body_reader *b);
-
 static void on_within_limits(void *arg)
 {
     struct body_reader *b = arg;
@@ -125,18 +123,7 @@ static void on_within_limits(void *arg)
     if (!b->is_limited) /* the reader has ended */
         return;
     b->is_limited = false;
-    start_reads(b);
     on_chunk_ready(b);
-}
-
-/* Returns whether the next chunk may be read now.  A copy is charged for what it writes. */
-static bool charge_next_chunk(struct body_reader *b)
-{
-    if (b->request->http->head.method == HTTP_GET && !b->is_limited && b->charged_until <= b->offset) {
-        b->charged_until = max_u64(b->offset, min_u64(b->chunk_offset + b->chunks[0]->size, b->end));
-        b->is_limited = !s3_await_limits(b->request, 0, b->charged_until - b->offset, on_within_limits, b);
-    }
-    return !b->is_limited;
 }
 
 static bool wants_read(const struct body_reader *b)
@@ -148,7 +135,7 @@ static bool wants_read(const struct body_reader *b)
 
 static void start_reads(struct body_reader *b)
 {
-    while (wants_read(b) && charge_next_chunk(b))
+    while (wants_read(b))
         start_read(b);
     if (b->error == S3_OK && b->offset < b->end && b->chunk_count == 0 && !b->wants_page) {
         int rc = locate(b, b->offset, b->end - b->offset);
@@ -185,7 +172,7 @@ static void on_located(struct background_call *call, struct background_outcome *
     on_chunk_ready(b);
 }
 
-int body_reader_next(struct body_reader *b, struct http_piece *out)
+static int read_piece(struct body_reader *b, struct http_piece *out)
 {
     int rc = 1;
 
@@ -204,6 +191,39 @@ int body_reader_next(struct body_reader *b, struct http_piece *out)
         return DFS_EIO;
     if (rc == 1 && b->offset < b->end)
         rc = DFS_EAGAIN;
+    return rc;
+}
+
+/* Takes as much of the current piece as the limits allow.  A copy is charged for what it writes. */
+static int take_step(struct body_reader *b, struct http_piece *out)
+{
+    size_t n = b->rest.n;
+
+    if (b->request->http->head.method == HTTP_GET) {
+        n = b->is_limited ? 0 : s3_limits_allow(b->request, n, on_within_limits, b);
+        s3_limits_spend(b->request, n);
+    }
+    b->is_limited = n == 0;
+    if (b->is_limited)
+        return DFS_EAGAIN;
+    *out = (struct http_piece){.mem = bytes_of(b->rest.p, n)};
+    b->rest = bytes_of(b->rest.p + n, b->rest.n - n);
+    return 0;
+}
+
+int body_reader_next(struct body_reader *b, struct http_piece *out)
+{
+    int rc = 0;
+
+    if (b->rest.n == 0) {
+        struct http_piece piece = {0};
+
+        rc = read_piece(b, &piece);
+        if (rc == 0)
+            b->rest = piece.mem;
+    }
+    if (rc == 0)
+        rc = take_step(b, out);
     b->is_awaited = rc == DFS_EAGAIN;
     return rc;
 }
@@ -218,6 +238,7 @@ void body_reader_end(struct body_reader *b)
     for (uint32_t i = 0; i < b->read_count; i++)
         chunk_get_end(b->reads[i]);
     b->read_count = 0;
+    b->rest = BYTES_NONE;
     b->is_limited = false;
     background_call_cancel(&b->call);
     loop_timer_release(&b->timer);

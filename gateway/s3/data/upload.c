@@ -86,8 +86,7 @@ struct upload {
     struct body_reader *source; /* of a copy */
     struct http_piece unused;   /* of the source's last piece */
     uint64_t bytes, bytes_max;
-    uint64_t charged_bytes; /* to the limits */
-    bool is_limited;        /* it waits for them */
+    bool is_limited;      /* it waits for the limits */
     uint32_t chunk_count; /* that have been filled */
     uint32_t hashed_chunks;
     uint32_t jobs; /* on other threads */
@@ -443,6 +442,7 @@ static void add_to_chunk(struct slot *s, uint32_t n)
         s->put.crc = crc32c(s->put.crc, s->buffer->lease.buffer + s->filled, n);
     s->filled += n;
     u->bytes += n;
+    s3_limits_spend(u->request, n);
     set_deadline(s);
     if (s->filled == s->capacity && u->bytes < u->bytes_max) {
         u->is_slow = false;
@@ -472,19 +472,15 @@ static void on_within_limits(void *arg)
     continue_upload(u);
 }
 
-/* Returns whether a new chunk may begin now.  It waits before it has a buffer, which others could use meanwhile.  Content
- * of unknown length is charged as far as it has arrived. */
-static bool charge_next_chunk(struct upload *u, size_t arrived)
+/* Returns how many of the bytes that have arrived may be taken now.  An upload that waits for a limit counts as slow, so it gets
+ * small buffers, and loses them to others that wait. */
+static size_t allowed_bytes(struct upload *u, size_t arrived)
 {
-    uint64_t due_bytes = min_u64(u->bytes + S3_CHUNK_BYTES, u->bytes_max);
+    size_t allowed = s3_limits_allow(u->request, arrived, on_within_limits, u);
 
-    if (u->bytes_max == S3_PART_MAX)
-        due_bytes = u->bytes + arrived;
-    if (u->charged_bytes > u->bytes)
-        return true;
-    u->is_limited = !s3_await_limits(u->request, 0, due_bytes - u->charged_bytes, on_within_limits, u);
-    u->charged_bytes = due_bytes;
-    return !u->is_limited;
+    u->is_limited = allowed == 0;
+    u->is_slow |= u->is_limited;
+    return allowed;
 }
 
 /* Returns how many bytes it has taken. */
@@ -496,8 +492,9 @@ static size_t fill(struct upload *u, struct bytes in)
         fail(u, S3_ENTITY_TOO_LARGE);
     while (taken < in.n && !u->has_stopped) {
         struct slot *s = filling_slot(u);
+        size_t allowed = may_fill(u) ? allowed_bytes(u, in.n - taken) : 0;
 
-        if (!may_fill(u) || (s == NULL && !charge_next_chunk(u, in.n - taken))) {
+        if (allowed == 0) {
             u->is_blocked = true;
             break;
         }
@@ -506,9 +503,9 @@ static size_t fill(struct upload *u, struct bytes in)
         if (s == NULL) {
             fail(u, S3_SLOW_DOWN);
         } else if (s->state == SLOT_FREE || s->filled == s->buffer->room) {
-            request_buffer(s, in.n - taken);
+            request_buffer(s, allowed);
         } else {
-            uint32_t n = (uint32_t)min_u64(in.n - taken, s->buffer->room - s->filled);
+            uint32_t n = (uint32_t)min_u64(allowed, s->buffer->room - s->filled);
 
             memcpy(s->buffer->lease.buffer + s->filled, in.p + taken, n);
             taken += n;
@@ -523,8 +520,6 @@ static void end_content(struct upload *u)
     struct slot *s = filling_slot(u);
 
     u->has_all = true;
-    if (u->bytes > u->charged_bytes)
-        s3_charge_limits(u->request, u->bytes - u->charged_bytes);
     if (!u->has_stopped && s != NULL)
         close_chunk(s);
 }
@@ -802,7 +797,7 @@ static size_t offer_room(struct s3_request *r, void **p)
     if (u->has_stopped || s == NULL)
         return 0;
     *p = s->buffer->lease.buffer + s->filled;
-    return s->buffer->room - s->filled;
+    return s3_limits_credit(r, s->buffer->room - s->filled);
 }
 
 static void on_room_filled(struct s3_request *r, size_t n)

@@ -70,7 +70,7 @@ static void end_sending(struct s3_cleanup *cleanup)
     uint64_t now_ms = loop_now_ms(r->gateway->loop);
     bool is_queued = s3_turn_is_waiting(&s->turn); /* its response, if any, was SlowDown */
 
-    if (!r->http->replied || is_queued) { /* it has waited for a turn or for a disk, and not for the link */
+    if (!r->http->replied || is_queued || s3_has_timed_out(r)) { /* it has waited for a turn or a disk, and not for the link */
         if (is_queued && s3_has_timed_out(r))
             c->timed_out_ms = now_ms;
         s3_turn_cancel(&c->turns, &s->turn);
