@@ -62,7 +62,7 @@ static void check_corrupt(const struct cluster_check *e)
 
     if (e->stats->corrupt_records == 0 || e->out->of_kind[FINDING_CORRUPT] > 0)
         return;
-    say_count(f.what, e->stats->corrupt_records, "record is", "records are", "corrupt, and no intact replica has been found");
+    say_count(f.what, e->stats->corrupt_records, "record is", "records are", "corrupt, and not repaired yet");
     for (uint32_t i = 0; i < e->stats->corrupt.count; i++)
         finding_say(f.what, "%s", e->stats->corrupt.first[i]);
     findings_add(e->out, &f);

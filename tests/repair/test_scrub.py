@@ -8,6 +8,7 @@ import pathlib
 import random
 import shutil
 import sys
+import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases
@@ -66,6 +67,40 @@ def what_is_corrupt_everywhere_is_named_and_kept(c):
         s.wait('the next try', lambda: a.is_intact() and a.said().get('Corrupt') == 0)
         for query, want in (('', 202), ('?volumeId=999', 404), ('?volumeId=x', 400), ('?volumeId=4294967297', 400)):
             c.equal(f'/scrub{query}', ask(a.server.volume, '/scrub' + query, 'POST', b'')[0], want)
+
+
+def verdict_of(s):
+    """The exit status of `dfs status`, or 2 if its text denies an intact replica."""
+    status, text = run([o.dfs, 'status', f'-master={s.masters}'])
+    return 2 if 'no intact replica' in text else status
+
+
+def a_truncated_replica_is_rebuilt_without_a_false_alarm(c):
+    with ReplicaCluster(o.dfs, server_options=['-scrubDays=0']).up() as s:
+        files, (a, _) = fill(s, 8)
+        os.truncate(a.path, len(a.intact) // 2)
+        c.ok('the files are read from the peer', {fid: a.server.read(fid) for fid in files} == files)
+        verdicts = set()
+        s.wait('the old files to be retired', lambda: verdicts.add(verdict_of(s)) or a.server.status().get('SetAside'))
+        s.wait('a healthy cluster', lambda: verdicts.add(verdict := verdict_of(s)) or verdict == 0)
+        c.ok('nothing was called unreadable', 2 not in verdicts)
+        c.equal('both replicas are whole', (len(s.converge().full(a.id)), s.differences(a.id)), (2, {}))
+
+
+def a_record_is_unreadable_only_while_its_intact_replica_is_offline(c):
+    """The damaged file is write-protected, so it stays damaged.  The retries have slowed down by the time the peer returns."""
+    with ReplicaCluster(o.dfs, server_options=['-scrubDays=0']).up() as s:
+        files, (a, b) = fill(s, 3)
+        a.flip(next(iter(files)))
+        a.path.chmod(0o444)
+        a.scrub()
+        s.wait('the count', lambda: a.said().get('Corrupt') == 1)
+        c.ok('with the peer, it is at risk', eventually(lambda: verdict_of(s) == 1) and s.holds(lambda: verdict_of(s) == 1, 2))
+        b.server.end()
+        c.ok('without the peer, it is unreadable', eventually(lambda: verdict_of(s) == 2))
+        time.sleep(33)
+        b.server.start().wait_loaded()
+        c.ok('the return of the peer is noticed soon', eventually(lambda: verdict_of(s) < 2, 15))
 
 
 def corruption_stays_known_while_a_volume_is_unmounted(c):
@@ -258,6 +293,7 @@ run_cases(checks, [*((what_was_appended_from_outside_is_removed, x) for x in ('.
                    what_is_corrupt_everywhere_is_named_and_kept, passes_under_writes_find_nothing,
                    a_replaced_replica_supplies_what_was_corrupted_meanwhile,
                    *((a_replaced_replica_is_kept_although_a_member_reports_no_corruption, x) for x in INTERRUPTIONS),
+                   a_truncated_replica_is_rebuilt_without_a_false_alarm, a_record_is_unreadable_only_while_its_intact_replica_is_offline,
                    what_a_reader_found_is_known_after_a_kill, corruption_stays_known_while_a_volume_is_unmounted,
                    a_drain_ends_once_a_record_is_known_to_be_corrupt_everywhere])
 checks.done()

@@ -88,6 +88,8 @@ struct scrub_pass {
     /* out */
     uint64_t entry_count;
     struct scrub_part left; /* buckets with unrepaired faults */
+    uint32_t lost_count;    /* of those, the live records for which no source has supplied an intact copy */
+    uint64_t lost_key;      /* one of these */
     bool needs_all;         /* the remaining faults need a pass over the whole volume */
     bool needs_sum;         /* the digest is unknown or the files override it: call store_replica_compute_digest() */
     bool meta_changed;      /* metadata such as a name has changed and no peer has another value, so it was accepted */

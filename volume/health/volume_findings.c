@@ -128,8 +128,12 @@ struct volume_verdict volume_verdict_of(const struct health_sources *s, const st
         verdict.state = v->reason;
     if (verdict.severity == SEVERITY_FINE && (v->no_write & (VOLUME_DISK_STALLED | VOLUME_DISK_FAILED)) != 0)
         verdict.severity = SEVERITY_AT_RISK;
-    if (verdict.severity == SEVERITY_FINE && scrub_has_faults(s->scrub, v))
-        verdict = (struct volume_verdict){SEVERITY_UNREADABLE, "corrupt records"};
+    if (verdict.severity != SEVERITY_FINE)
+        return verdict;
+    struct scrub_faults faults = scrub_faults_of(s->scrub, v);
+
+    if (faults.count + faults.covered_count > 0)
+        verdict = (struct volume_verdict){faults.count > 0 ? SEVERITY_UNREADABLE : SEVERITY_AT_RISK, "corrupt records"};
     return verdict;
 }
 
@@ -203,11 +207,24 @@ static const char *remedy_for_corruption(const struct health_sources *s, uint32_
     return "rewrite or delete each affected blob; \"Scrub\" in the server's /status lists the keys";
 }
 
+static void report_covered_records(const struct health_sources *s, const struct scrub_faults *faults, struct findings *out)
+{
+    struct finding f = finding_of(FINDING_CORRUPT, SEVERITY_AT_RISK, s->node->self_url);
+
+    finding_say(f.what, "%s corrupt on %s, for example in volume %u.",
+                phrase_count(faults->covered_count, "record is", "records are").text, s->node->self_url, faults->covered_volume_id);
+    finding_say(f.doing, "Reads go to the other replicas, and this one is being repaired or rebuilt from them.");
+    finding_say(f.advice, "Check the disk (dmesg, smartctl). If this lasts, the server's log says why the repair fails.");
+    findings_add(out, &f);
+}
+
 static void check_records(const struct health_sources *s, struct findings *out)
 {
     struct scrub_faults faults = scrub_faults(s->scrub);
     struct finding f = finding_of(FINDING_CORRUPT, faults.key != 0 ? SEVERITY_UNREADABLE : SEVERITY_AT_RISK, s->node->self_url);
 
+    if (faults.count == 0 && faults.covered_count > 0)
+        report_covered_records(s, &faults, out);
     if (faults.count == 0)
         return;
     finding_say(f.what, "%s corrupt on %s, and no intact replica has been found.",

@@ -16,6 +16,7 @@
 #include "net/sys/clock.h"
 #include "net/sys/disk.h"
 #include "net/sys/log.h"
+#include "net/sys/rand.h"
 #include "net/text/jsonw.h"
 #include "volume/base/node.h"
 #include "volume/base/tasks.h"
@@ -362,6 +363,30 @@ static void take_suspects(struct scrub *s, uint32_t dir_index)
     pthread_mutex_unlock(&s->lock);
 }
 
+static uint64_t peers_fingerprint(const struct scrub *s, uint32_t volume_id)
+{
+    struct set_view set;
+
+    sets_view(s->deps.sets, volume_id, &set);
+    return rand_mix64((uint64_t)set.generation << 32 | set.stopped) ^ set.full;
+}
+
+/* A peer that has returned may have the record, and one that has gone may have had the last intact copy. */
+static void retry_with_other_peers(struct scrub *s, uint32_t dir_index)
+{
+    struct scrub_state *l = &s->dirs[dir_index].state_table;
+
+    pthread_mutex_lock(&s->lock);
+    for (struct scrub_entry *e = l->entries; e < l->entries + l->count; e++) {
+        if (e->report.corrupt == 0 || !e->has_asked_peers || e->running || e->peers_seen == peers_fingerprint(s, e->volume_id))
+            continue;
+        e->has_asked_peers = false;
+        e->setbacks = 0;
+        due_within(e->all_due_ms != 0 && e->part_due_ms == 0 ? &e->all_due_ms : &e->part_due_ms, 0);
+    }
+    pthread_mutex_unlock(&s->lock);
+}
+
 /* A file that changed without growing was modified by another process, and so may be one that changed since the last stop. */
 static void judge_file(const struct scrub *s, struct scrub_entry *e, const struct volume_info *v, uint64_t changed_ns)
 {
@@ -565,6 +590,7 @@ static void tend(struct scrub *s, uint32_t dir_index)
         review(s, dir_index, false);
     }
     take_suspects(s, dir_index);
+    retry_with_other_peers(s, dir_index);
     if (now_ms - f->saved_ms >= SAVE_MS)
         (void)save(s, dir_index);
 }
@@ -589,6 +615,7 @@ static int begin_pass(struct scrub *s, struct pass_state *t)
     if (rc == 0) {
         e->running = true;
         e->has_copied = false;
+        e->peers_seen = peers_fingerprint(s, e->volume_id);
         t->job.quiet = t->job.pass.part != NULL && e->setbacks > 0 && e->report.corrupt > 0;
         t->part = e->part;
         e->part = (struct scrub_part){{0}};
@@ -630,6 +657,9 @@ static bool note_corruption(struct scrub_entry *e, const struct scrub_job *j)
         e->report.corrupt = j->order->corrupt;
         memcpy(e->report.corrupt_keys, j->keys, sizeof j->keys);
     }
+    e->has_asked_peers = true;
+    e->lost_count = j->pass.lost_count;
+    e->lost_key = j->pass.lost_key;
     return e->report.corrupt != old.corrupt || memcmp(e->report.corrupt_keys, old.corrupt_keys, sizeof old.corrupt_keys) != 0;
 }
 
@@ -838,34 +868,52 @@ void scrub_status(struct scrub *s, struct jsonw *w)
     pthread_mutex_unlock(&s->lock);
 }
 
+/* While a replica has in-sync peers, only a pass that has asked them shows that a record is lost. */
+static void add_faults(const struct scrub *s, const struct scrub_entry *e, struct scrub_faults *all)
+{
+    uint64_t count = e->report.corrupt, key = e->report.corrupt_keys[0];
+    struct set_view set;
+
+    if (count == 0)
+        return;
+    sets_view(s->deps.sets, e->volume_id, &set);
+    if (set.full > 0) {
+        count = e->has_asked_peers && is_in_use(s, e) ? min_u64(count, e->lost_count) : 0;
+        key = e->lost_key;
+    }
+    if (count > 0 && all->key == 0) {
+        all->volume_id = e->volume_id;
+        all->key = key;
+    }
+    if (count < e->report.corrupt)
+        all->covered_volume_id = e->volume_id;
+    all->count += count;
+    all->covered_count += e->report.corrupt - count;
+}
+
 struct scrub_faults scrub_faults(struct scrub *s)
 {
     struct scrub_faults all = {0};
 
     pthread_mutex_lock(&s->lock);
     for (const struct scrub_dir *f = s->dirs; f < s->dirs + ARRAY_LEN(s->dirs); f++)
-        for (uint32_t i = 0; i < f->state_table.count; i++) {
-            const struct scrub_entry *e = &f->state_table.entries[i];
-
-            if (e->is_superseded)
-                continue;
-            all.count += e->report.corrupt;
-            if (e->report.corrupt > 0 && all.key == 0) {
-                all.volume_id = e->volume_id;
-                all.key = e->report.corrupt_keys[0];
-            }
-        }
+        for (uint32_t i = 0; i < f->state_table.count; i++)
+            if (!f->state_table.entries[i].is_superseded)
+                add_faults(s, &f->state_table.entries[i], &all);
     pthread_mutex_unlock(&s->lock);
     return all;
 }
 
-bool scrub_has_faults(struct scrub *s, const struct volume_info *v)
+struct scrub_faults scrub_faults_of(struct scrub *s, const struct volume_info *v)
 {
+    struct scrub_faults faults = {0};
+
     pthread_mutex_lock(&s->lock);
     const struct scrub_entry *e = scrub_state_find(&s->dirs[v->location_index].state_table, v->id);
-    bool has = e != NULL && e->report.corrupt > 0;
+    if (e != NULL)
+        add_faults(s, e, &faults);
     pthread_mutex_unlock(&s->lock);
-    return has;
+    return faults;
 }
 
 /* The time since the last pass began, or since the volume was first seen. */

@@ -68,14 +68,18 @@ void scrub_follow(struct scrub *s, const struct volume_info *v, uint64_t since_m
 void scrub_status(struct scrub *s, struct jsonw *w);
 void scrub_metrics(struct scrub *s, struct text_buffer *out);
 
-/* The number of errors that are not repaired yet, and one example; its key is 0 if it affects no single file. Any thread. */
+/* The errors that are not repaired yet. Any thread. */
 struct scrub_faults {
+    /* Those for which no intact replica has been found, and one example; its key is 0 if it affects no single file. */
     uint64_t count, key;
     uint32_t volume_id;
+    /* The others, whose reads are served by peer replicas, and one of their volumes. */
+    uint64_t covered_count;
+    uint32_t covered_volume_id;
 };
 struct scrub_faults scrub_faults(struct scrub *s);
-/* Whether that volume has such an error. Any thread. */
-bool scrub_has_faults(struct scrub *s, const struct volume_info *v);
+/* The same for one volume. */
+struct scrub_faults scrub_faults_of(struct scrub *s, const struct volume_info *v);
 
 /* The volumes whose scrub is overdue by more than a tenth of -scrubDays. A delay counts from the call that first sees it, so
  * a restart, a shorter period, a jump of the clock or a new mount causes none. Call it every few seconds. Any thread. */

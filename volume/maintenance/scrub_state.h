@@ -32,6 +32,11 @@ struct scrub_entry {
     uint64_t failed_ms;               /* Unix time at which the last whole pass that failed began; 0 = none */
     struct scrub_part part;
     struct scrub_report report;
+    /* What the last pass has found out about the corrupt records.  It is not saved, because the peers may change. */
+    bool has_asked_peers;
+    uint32_t lost_count; /* as in struct scrub_pass */
+    uint64_t lost_key;
+    uint64_t peers_seen; /* a fingerprint of the peers that could be asked when it began */
     uint32_t copying; /* corrupt records that `report` counts and that are still being stored */
     bool has_copied;  /* one was stored since the last pass began */
     bool running;

@@ -177,6 +177,8 @@ static int repair_record(struct scrub_run *r, const struct suspect *d, bool same
            row->key, needle_offset_bytes(row->offset), state_words[d->seen.state], outcome_words(r, d, rc));
     if (rc != 0)
         scrub_part_add(&r->pass->left, digest_bucket_of(row->key));
+    if (rc == DFS_ENOTFOUND && d->live && r->pass->lost_count++ == 0)
+        r->pass->lost_key = row->key;
     r->pass->needs_all |= rc == DFS_ECORRUPT;
     r->pass->irreparable |= rc == DFS_EIO;
     return 0;

@@ -18,10 +18,9 @@ static int may_write(const struct scrub_run *r)
 
     if (volume_gen_peek(r->volume) != r->gen || (state & VOLUME_CLOSING) != 0)
         return DFS_ESTALE;
-    if ((state & (VOLUME_PROTECTED | VOLUME_FLUSH_FAILED)) != 0 || disk_fstat(r->gen->fd, &st) != 0 || !disk_mode_writable(&st) ||
-        (uint64_t)st.st_size < r->dat.end)
+    if ((state & (VOLUME_PROTECTED | VOLUME_FLUSH_FAILED)) != 0 || disk_fstat(r->gen->fd, &st) != 0 || !disk_mode_writable(&st))
         return DFS_EREADONLY;
-    return 0;
+    return (uint64_t)st.st_size < r->dat.end ? DFS_EIO : 0; /* a truncated file is beyond a repair in place */
 }
 
 size_t scrub_encode_superblock(const struct scrub_run *r, uint8_t out[SUPERBLOCK_CODED_BYTES])
