@@ -24,6 +24,7 @@ struct losses {
     struct damaged_contents *damaged; /* or NULL */
     uint64_t missing, only_in_backup;
     uint32_t missing_volume, gone_volume; /* an example of each */
+    char snapshot[JOURNAL_NAME_MAX];      /* one that lacks needles, if only snapshots do */
 
     const struct checked_journal *checked;
     struct key_runs found; /* beyond its needles */
@@ -47,15 +48,9 @@ static int note_found(struct losses *l, const struct fid *fid)
     return key_runs_add(&l->found, fid, 1);
 }
 
-static int look_up(void *losses, const struct fid *fid)
+/* rc is the result of backup_lookup_find(). */
+static int count_loss(struct losses *l, const struct fid *fid, int rc)
 {
-    struct losses *l = losses;
-
-    if (is_checked(l->checked, fid))
-        return 0;
-    int rc = backup_lookup_find(l->lookup, fid);
-    if (rc == 0)
-        return note_found(l, fid);
     if (rc == DFS_ENOTFOUND) {
         l->missing++;
         l->missing_volume = fid->volume_id;
@@ -64,6 +59,16 @@ static int look_up(void *losses, const struct fid *fid)
         l->gone_volume = fid->volume_id;
     }
     return rc == DFS_ENOMEM ? rc : 0;
+}
+
+static int look_up(void *losses, const struct fid *fid)
+{
+    struct losses *l = losses;
+
+    if (is_checked(l->checked, fid))
+        return 0;
+    int rc = backup_lookup_find(l->lookup, fid);
+    return rc == 0 ? note_found(l, fid) : count_loss(l, fid, rc);
 }
 
 /* ---- content ---- */
@@ -139,21 +144,73 @@ static int check_content(struct journal_admin *a, const struct root_read *read, 
 
 /* ---- blocks, tables and snapshots ---- */
 
-/* A needle of a snapshot counts only if its volume is gone, because the snapshot may have been removed during the run. */
-static int check_snapshots(struct journal_admin *a, const struct journal_root *root, struct losses *l)
+/* Counts what the backup lacks of these snapshots.  Their needles stay out of the cache, because the removal of a snapshot would
+ * look like their loss there. */
+static int look_up_snapshots(const struct journal_root *root, const struct journal_pins *snapshots, struct losses *l)
 {
     struct fid_list needles = {0};
-    int rc = root_list_snapshots(root, &needles);
+    int rc = root_list_pinned(root, snapshots, &needles);
 
+    for (uint32_t i = 0; i < snapshots->count && rc == 0; i++)
+        rc = fid_list_add(&needles, snapshots->v[i].manifest.fid, 1);
     fid_list_sort(&needles);
-    for (size_t i = 0; i < needles.count && rc == 0; i++) {
-        const struct fid *fid = &needles.v[i];
-
-        if (backup_lookup_is_gone(l->lookup, fid->volume_id) && backup_lookup_find(l->lookup, fid) != DFS_ENOTFOUND)
-            rc = look_up(l, fid);
-    }
+    for (size_t i = 0; i < needles.count && rc == 0; i++)
+        rc = count_loss(l, &needles.v[i], backup_lookup_find(l->lookup, &needles.v[i]));
     free(needles.v);
-    return rc == 0 ? 0 : journal_admin_fail(a, rc, "%s", dfs_err_text(rc));
+    return rc;
+}
+
+/* Leaves only the snapshots that the journal still has. */
+static int drop_removed_snapshots(struct journal_admin *a, uint64_t journal_id, struct journal_pins *snapshots)
+{
+    struct root_read read = {.id = journal_id};
+    uint32_t kept = 0;
+    int rc = journal_admin_read(a, &read);
+
+    for (uint32_t i = 0; rc == 0 && i < snapshots->count; i++) {
+        const struct journal_pin *now = journal_pins_find(&read.root.pins, snapshots->v[i].name);
+
+        if (now != NULL && now->checkpoint == snapshots->v[i].checkpoint && !read.root.is_removed)
+            snapshots->v[kept++] = snapshots->v[i];
+    }
+    snapshots->count = kept;
+    root_read_release(&read);
+    return rc == DFS_ENOTFOUND ? 0 : rc;
+}
+
+static int name_damaged_snapshot(const struct journal_root *root, const struct journal_pins *snapshots, struct losses *l)
+{
+    struct losses trial = {.lookup = l->lookup};
+    int rc = 0;
+
+    for (uint32_t i = 0; i < snapshots->count && rc == 0 && trial.missing == 0; i++) {
+        rc = look_up_snapshots(root, &(struct journal_pins){&snapshots->v[i], 1}, &trial);
+        if (trial.missing > 0)
+            memcpy(l->snapshot, snapshots->v[i].name, sizeof l->snapshot);
+    }
+    return rc;
+}
+
+/* No pin of the backup keeps a snapshot's needles, so one that was removed during the run may lack some.  That is no loss. */
+static int check_snapshots(struct journal_admin *a, const struct journal_root *root, struct losses *l)
+{
+    struct journal_pins snapshots = {.v = calloc(root->pins.count + 1, sizeof *snapshots.v)};
+    struct losses trial = {.lookup = l->lookup};
+    int rc = snapshots.v == NULL ? DFS_ENOMEM : 0;
+
+    for (uint32_t i = 0; i < root->pins.count && rc == 0; i++)
+        if (pin_is_snapshot(root->pins.v[i].name))
+            snapshots.v[snapshots.count++] = root->pins.v[i];
+    if (rc == 0)
+        rc = look_up_snapshots(root, &snapshots, &trial);
+    if (rc == 0 && trial.missing > 0)
+        rc = drop_removed_snapshots(a, root->id, &snapshots);
+    if (rc == 0 && trial.missing > 0 && l->missing == 0)
+        rc = name_damaged_snapshot(root, &snapshots, l);
+    if (rc == 0 && trial.missing + trial.only_in_backup > 0)
+        rc = look_up_snapshots(root, &snapshots, l);
+    free(snapshots.v);
+    return rc == 0 ? 0 : journal_admin_fail(a, rc, "cannot check its snapshots: %s", dfs_err_text(rc));
 }
 
 /* Takes the blobs up to the last checked one out of a disk's manifest.  Later blobs override earlier ones, so the rest maps every
@@ -226,7 +283,10 @@ static int check_checkpoint(struct journal_admin *a, const struct journal_root *
 
 static void describe(struct journal_admin *a, const struct losses *l)
 {
-    if (l->missing > 0)
+    if (l->snapshot[0] != '\0')
+        journal_admin_fail(a, DFS_ENOTFOUND, "%s missing from snapshots such as '%s', for example from volume %u",
+                           phrase_count(l->missing, "needle is", "needles are").text, l->snapshot, l->missing_volume);
+    else if (l->missing > 0)
         journal_admin_fail(a, DFS_ENOTFOUND, "%s missing, for example from volume %u",
                            phrase_count(l->missing, "needle is", "needles are").text, l->missing_volume);
     else if (l->only_in_backup > 0)

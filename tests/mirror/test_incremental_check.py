@@ -11,6 +11,7 @@ from kit.checks import Checks, arguments, run_cases
 from kit.client import metric, vacuum
 from kit.release import released_program
 from kit.s3.needles import stored_needles
+from kit.system import run
 
 o = arguments(__doc__)
 OBJECTS = 400
@@ -84,9 +85,31 @@ def a_rollback_revives_a_lost_needle(c):
             disk.trim(0, 1 << 20)
         s.must()
         s.lose(0)
-        s.must()
+        s.reports_loss(c, 'the snapshot lacks it')
         s.store.disks.must('rollback', 'vm@before')
-        s.reports_loss(c, 'the next run notices')
+        s.store.disks.must('rm', 'vm@before')
+        s.reports_loss(c, 'and then the disk does')
+
+
+def only_a_snapshot_has_lost_data(c, mode, kind):
+    with BackedUpStore(o.dfs, mode, kind) as s:
+        command, name = (s.store.disks.must, 'vm@before') if kind is Disk else (s.store.gateway.must, 'team@before')
+        s.store.write([0])
+        command('snapshot', name)
+        if kind is Disk:
+            with s.store.gateway.attach('vm') as disk:
+                disk.trim(0, 1 << 20)
+        else:
+            with s.store.mounted() as calls:
+                calls.unlink('0')
+            c.equal('the purge', run([o.dfs, 'purge', f'-master={s.cluster.masters}', 'fs://team'])[0], 0)
+        s.store.write([1])
+        s.must()
+        s.lose(0)
+        status, text = s.run()
+        c.ok('the run names the snapshot', status == 1 and 'NOT complete' in text and "snapshots such as 'before" in text, text)
+        command('rm', name)
+        c.equal('it is complete without the snapshot', s.run()[0], 0)
 
 
 def another_program_copies_the_loss(c, mode, commit):
@@ -119,5 +142,6 @@ run_cases(checks, [*in_both_modes(routine_changes_cause_no_full_check, (an_old_n
                                   (another_program_copies_the_loss, None), (another_program_copies_the_loss, RELEASE_0_5_0)),
                    (an_old_needle_is_lost, PLAIN, FileSystem, False), (an_old_needle_is_lost, POINTS, Disk, False),
                    *((a_new_needle_is_lost, kind) for kind in (Bucket, FileSystem, Disk)),
+                   (only_a_snapshot_has_lost_data, PLAIN, Disk), (only_a_snapshot_has_lost_data, POINTS, FileSystem),
                    a_rollback_revives_a_lost_needle, an_earlier_release_finds_what_the_cache_hides])
 checks.done()

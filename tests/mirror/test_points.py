@@ -203,6 +203,23 @@ def a_corrupt_point_is_skipped(c):
         has_files(c, 'the next point is whole', m, None, files, later)
 
 
+def a_missing_point_is_named(c):
+    with cluster() as s:
+        m, files = Mirror(o.dfs, s.masters), put_files(s, 2)
+        m.add_point()
+        m.add_point()
+        path = m.point_files()[-1]
+        path.unlink()
+        status, text = m.command('-list')
+        c.ok('the list names it', status == 1 and path.name in text, text)
+        with m.restored() as r:
+            c.ok('a restore names it, and takes the one before', path.name in r.said and files_of(r, files) == files, r.said)
+        status, text = run([o.dfs, 'restore', m.path, '-inPlace'])
+        c.ok('a promotion stops', status == 1 and path.name in text and '-accept' in text, text)
+        m.add_point()
+        c.equal('the next point takes its place', m.command('-list')[0], 0)
+
+
 def a_lost_volume_keeps_its_last_state(c):
     with cluster(2) as s:
         m, files = Mirror(o.dfs, s.masters), put_files(s, 3)
@@ -350,7 +367,8 @@ def the_stored_format_is_read(c):
 
 
 checks = Checks()
-run_cases(checks, [each_point_keeps_its_state_through_vacuums, expiry_frees_space, everything_is_deleted_and_purged, bad_input_changes_nothing,
+run_cases(checks, [a_missing_point_is_named,
+                   each_point_keeps_its_state_through_vacuums, expiry_frees_space, everything_is_deleted_and_purged, bad_input_changes_nothing,
                    a_promotion_after_a_mass_delete_needs_accept,
                    a_corrupt_point_is_skipped, a_lost_volume_keeps_its_last_state, moves_restarts_and_encoding_store_nothing_again,
                    corruption_at_either_site_loses_nothing, no_point_is_complete_while_a_file_of_the_backup_is_lost,

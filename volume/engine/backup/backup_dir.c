@@ -13,6 +13,7 @@
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
 #include "net/text/jsonw.h"
+#include "net/text/reporter.h"
 #include "volume/engine/backup/point_lengths.h"
 #include "volume/engine/damage_mark.h"
 #include "volume/engine/json_trailer.h"
@@ -60,6 +61,8 @@ static const struct field info_fields[] = {
     NEW_FIELD("Promotion", backup_info, promotion),
     NEW_FIELD("RefusedSecond", backup_info, refused_s),
     NEW_FIELD("FailedRun", backup_info, failed_run),
+    NEW_FIELD("LastPoint", backup_info, last_point),
+    NEW_FIELD("LastPointSecond", backup_info, last_point_s),
     {0},
 };
 
@@ -385,9 +388,34 @@ static void apply_point(struct backup_dir *s)
     s->info.key_ceiling = p->key_ceiling;
 }
 
+bool backup_dir_report_missing_point(const char *dir, const struct backup_info *info, struct console *c)
+{
+    const struct point last = {.number = info->last_point, .time_s = info->last_point_s};
+    struct point_list list;
+    char path[PATH_MAX];
+    int status = c->status;
+    int rc = point_list_read(dir, &list);
+    uint64_t newest = list.count > 0 ? list.v[list.count - 1].number : 0;
+
+    free(list.v);
+    if (rc != 0 || newest >= last.number)
+        return false;
+    console_error(c, "the newest recovery point, of %s, is missing: '%s'", phrase_time(last.time_s).text,
+                  point_path(dir, &last, path));
+    c->status = status;
+    return true;
+}
+
+static int choose_point(struct backup_dir *s, uint64_t at_s, struct console *c)
+{
+    if (at_s == 0 || at_s >= s->info.last_point_s)
+        (void)backup_dir_report_missing_point(s->dir, &s->info, c);
+    return point_choose(s->dir, at_s, &s->point, c);
+}
+
 int backup_dir_select(struct backup_dir *s, uint64_t at_s, struct console *c)
 {
-    if (point_choose(s->dir, at_s, &s->point, c) != 0)
+    if (choose_point(s, at_s, c) != 0)
         return 1;
     apply_point(s);
     return 0;
@@ -400,7 +428,7 @@ int backup_dir_open_at(struct backup_dir *s, const char *dir, uint64_t at_s, str
         return 1;
     if (s->info.has_points == 0)
         return at_s == 0 ? list_volumes(s, c) : console_error(c, "'%s' has no recovery points, because no run has had -keep", dir);
-    if (point_choose(dir, at_s, &s->point, c) != 0 || list_volumes(s, c) != 0)
+    if (choose_point(s, at_s, c) != 0 || list_volumes(s, c) != 0)
         return 1;
     apply_point(s);
     return 0;

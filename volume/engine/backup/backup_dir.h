@@ -45,6 +45,8 @@ struct backup_info {
     uint64_t refused_s; /* when the journals first prevented a point, since the last complete one; 0: they have not */
     /* Set when a run without -every ends incomplete: one more than the number of the newest point then, or 1 without points. */
     uint64_t failed_run;
+    /* The number and the time of the last point that was added.  They are stored after it, and earlier releases drop them. */
+    uint64_t last_point, last_point_s;
 };
 
 /* What a directory with points knows about a volume, whose files are then only appended to. */
@@ -110,6 +112,9 @@ int backup_dir_open_beside(struct backup_dir *s, const char *dir, struct console
 int backup_dir_open_to_promote(struct backup_dir *s, const char *dir, struct console *c);
 /* Makes an open directory appear as it was at a point, which it chooses as above. Returns 1 after printing an error. */
 int backup_dir_select(struct backup_dir *s, uint64_t at_s, struct console *c);
+/* Whether the last point that was added is missing, with no later one in its place.  It prints that, and leaves the exit status as
+ * it is.  `info` must have been read before this call, because a mirror may be running. */
+bool backup_dir_report_missing_point(const char *dir, const struct backup_info *info, struct console *c);
 void backup_dir_close(struct backup_dir *s);
 
 /* Reads or writes dfs.backup. Reading takes no lock. DFS_ENOTFOUND, DFS_ECORRUPT, DFS_EVERSION. */

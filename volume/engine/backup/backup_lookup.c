@@ -103,14 +103,6 @@ int backup_lookup_find(struct backup_lookup *l, const struct fid *fid)
     return rc;
 }
 
-bool backup_lookup_is_gone(const struct backup_lookup *l, uint32_t volume_id)
-{
-    for (size_t i = first_with_id(l->dir, volume_id); has_id_at(l->dir, i, volume_id); i++)
-        if (l->dir->volumes[i].state == VOLUME_GONE)
-            return true;
-    return false;
-}
-
 static const struct backup_volume *find_markable(const struct backup_dir *s, uint32_t volume_id)
 {
     size_t at = first_with_id(s, volume_id);

@@ -19,7 +19,5 @@ bool backup_lookup_mark(const struct backup_lookup *l, uint32_t volume_id, struc
  * DFS_ESTALE: the volume cannot be marked now, or its index does not continue the marked one.  Fails as live_records_open() does.
  */
 int backup_lookup_list_deleted(const struct backup_lookup *l, const struct index_mark *mark, struct key_runs *out);
-/* Whether the backup has a volume with this id that the cluster no longer has. */
-bool backup_lookup_is_gone(const struct backup_lookup *l, uint32_t volume_id);
 
 #endif

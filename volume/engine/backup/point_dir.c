@@ -164,6 +164,8 @@ int point_dir_print(const char *dir, bool as_json, struct console *c)
             newest = p;
         }
     }
+    if (info.has_points != 0 && backup_dir_report_missing_point(dir, &info, c))
+        c->status = 1;
     if (!as_json)
         say_held(&list, &newest, info.keep_s, c);
     point_release(&newest);
@@ -339,6 +341,17 @@ static int prepare_point(struct point_dir *d, struct point *p)
     return rc;
 }
 
+/* A conversion stores dfs.backup itself.  After a failure the point is valid all the same, and save_claim() tries again. */
+static void record_last_point(struct point_dir *d, const struct point *p)
+{
+    struct backup_dir *s = &d->backup_dir;
+
+    s->info.last_point = p->number;
+    s->info.last_point_s = p->time_s;
+    if (s->info.has_points != 0)
+        d->is_info_unsaved = backup_dir_write_info(s) != 0;
+}
+
 int point_dir_add(struct point_dir *d, struct point *p, bool is_complete)
 {
     struct point_list *list = &d->points;
@@ -356,6 +369,7 @@ int point_dir_add(struct point_dir *d, struct point *p, bool is_complete)
         point_release(p);
         return cannot_write(d, rc);
     }
+    record_last_point(d, p);
     note_listed(d, p);
     point_release(&d->newest);
     d->newest = *p;

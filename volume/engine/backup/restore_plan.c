@@ -151,7 +151,7 @@ static bool is_at_newest_point(const struct backup_dir *s)
     bool is_newest = rc == 0 && list.count > 0 && list.v[list.count - 1].number == s->point.number;
 
     free(list.v);
-    return is_newest;
+    return is_newest && s->point.number >= s->info.last_point;
 }
 
 /* Why the state may lack something that its operator expects, or NULL.  An incomplete point has all that the last complete one had,
