@@ -133,6 +133,24 @@ static bool say_loss(const struct condition *v, const struct replica_view *c, co
     return true;
 }
 
+/* For a broken replica.  Returns false if no full member is offline and may return. */
+static bool say_offline_member(const struct condition *v, const struct replica_view *broken, const char *master,
+                               const struct reporter *s)
+{
+    uint32_t id = v->set_view.set.volume_id;
+
+    FOREACH_REPLICA (c, &v->set_view) {
+        if (c->role != ROLE_FULL || c->node != NULL || replica_is_lost(c) || c->draining)
+            continue;
+        reportf(s,
+                "Volume %u on %s is broken, and its replica on %s is offline. Start that server. If it is permanently lost, "
+                "continue with the data of the broken replica: %s",
+                id, broken->url, c->url, advice_to_accept(id, broken->url, master).text);
+        return true;
+    }
+    return false;
+}
+
 /* For full members that are up but unusable.  Each may have files that the others lack, so an operator chooses. */
 static bool say_choice(const struct condition *v, const char *master, const struct reporter *s)
 {
@@ -145,7 +163,7 @@ static bool say_choice(const struct condition *v, const char *master, const stru
             best = c;
     if (best == NULL)
         return false;
-    if (best->lacks_writes && say_loss(v, best, master, s))
+    if (best->lacks_writes ? say_loss(v, best, master, s) : !best->restored && say_offline_member(v, best, master, s))
         return true;
     reportf(s, "Volume %u on %s is %s, or continue with the data of this replica: %s", id, best->url,
             best->restored ? "older than it was, as after a restore from a backup. Start the servers of its other replicas"
@@ -184,6 +202,14 @@ static void advise_fixing_journal_dir(struct stats_examples *e)
     repair_stats_keep_example(e, JOURNAL_DIR_FAULT_ADVICE);
 }
 
+/* Ranks the full members of an unavailable volume.  It is easier to start a server than to get missing files back. */
+static unsigned prospect_of(const struct replica_view *c)
+{
+    if (replica_is_lost(c))
+        return 0;
+    return c->away_ms != 0 ? 2 : 1;
+}
+
 static void say_unavailable(struct repair *r, const struct condition *v)
 {
     struct reporter s = planner_speaker(r, &r->round.repair_stats.unavailable);
@@ -214,7 +240,7 @@ static void say_unavailable(struct repair *r, const struct condition *v)
         return;
     FOREACH_REPLICA (c, &v->set_view) {
         if (c->role == ROLE_FULL)
-            last = replica_is_lost(c) && last->role == ROLE_FULL && !replica_is_lost(last) ? last : c;
+            last = last->role == ROLE_FULL && prospect_of(last) > prospect_of(c) ? last : c;
         else if (!replica_is_lost(c) && (c->replica != NULL || (old == NULL && c->role == ROLE_EXPECTED && c->node == NULL)))
             old = c;
     }

@@ -286,6 +286,10 @@ static bool open_all(struct run *r, bool first)
         }
         if (!first)
             look_at(r, i, "opened");
+        if (!r->lazy && store_loss(r->e[i].store, VOLUME) != LOSS_NONE && !simdisk_dead(r->sim)) {
+            print_error("seed %llu: a crash is taken for a loss\n", (unsigned long long)r->seed);
+            r->totals->wrong++;
+        }
         if (no_write_of(&r->e[i]) != 0 && !simdisk_dead(r->sim)) {
             r->totals->read_only++;
             writable = false;

@@ -31,6 +31,7 @@
 #include "tests/support/fault.h"
 #include "tests/support/simdisk.h"
 #include "tests/support/tmpdir.h"
+#include "volume/engine/store_loss.h"
 
 #define VOLUMES 3u
 #define KEYS 400u
@@ -200,8 +201,11 @@ static uint32_t judge(struct run *r, const char *dir, uint64_t *most_lost, bool 
 
     engine_options(&o, dir);
     engine_open(&e, &o, 1);
-    for (uint32_t i = 0; i < VOLUMES; i++)
+    for (uint32_t i = 0; i < VOLUMES; i++) {
         lost += judge_volume(r, &r->clients[i], &e, &wrong, say);
+        if (say) /* the disk has not lied */
+            assert_int_equal(store_loss(e.store, r->clients[i].volume), LOSS_NONE);
+    }
     engine_close(&e);
     if (lost > WINDOW) {
         wrong++;

@@ -141,6 +141,35 @@ def a_checkpoint_proves_a_loss(c):
     waits_for_the_intact_peer(c, FAULTS_AFTER_A_STOP, stop_all)
 
 
+def a_stale_replica_does_not_replace_destroyed_records(c):
+    """Opening does not see damage in front of the last record of the checkpoint."""
+    def destroy_all_but_the_last_write(path, older):
+        data = bytearray(path.read_bytes())
+        data[-BLOCK - 400:-400] = bytes(BLOCK)
+        path.write_bytes(data)
+
+    with cluster(3).requires('majority') as s:
+        damaged, intact, stale = s.volume_nodes
+        v = lose_writes_that_one_peer_has(s, {'middle': destroy_all_but_the_last_write}, stop_all)['middle']
+        v.last = list(v.files)[-5]
+        c.ok('no read gets a 404 or old bytes', s.holds(lambda: not v.misleads_at(damaged) and not v.misleads_at(stale), 10))
+        c.ok('the status names the offline server', f'the replica on {intact.volume} may have' in status(s)[1], status(s))
+        intact.start()
+        becomes_healthy(s.converge())
+        c.ok('then every server returns every write', all(map(v.is_whole_at, s.volume_nodes)))
+
+
+def the_peer_of_an_unusable_replica_is_named(c):
+    faults = {'truncated': FAULTS['truncated'], 'missing': lambda path, older: path.unlink()}
+    with cluster(3).requires('majority') as s:
+        intact = s.volume_nodes[1]
+        lose_writes_that_one_peer_has(s, faults, stop_all)
+        advised_commands(s, r'volume accept \d+', len(faults))
+        text = status(s)[1]
+        c.ok('beside a truncated .dat', f'its replica on {intact.volume} is offline. Start that server' in text, text)
+        c.ok('beside a missing one', f'was last on {intact.volume}, which is offline. Start that server' in text, text)
+
+
 def an_operator_accepts_the_loss(c):
     with cluster(3).requires('majority') as s:
         damaged, intact, stale = s.volume_nodes
@@ -241,7 +270,8 @@ def a_power_cut_is_no_loss(c):
         c.ok('but the same damage to flushed writes is one', is_taken_for_a_loss(v))
 
 
-run_cases(checks, [index_entries_prove_a_loss, a_checkpoint_proves_a_loss, an_operator_accepts_the_loss,
+run_cases(checks, [index_entries_prove_a_loss, a_checkpoint_proves_a_loss, a_stale_replica_does_not_replace_destroyed_records,
+                   the_peer_of_an_unusable_replica_is_named, an_operator_accepts_the_loss,
                    a_stale_replica_supplies_what_the_last_member_has_lost, the_only_replica_has_lost_writes,
                    all_replicas_have_lost_the_same_writes, a_power_cut_is_no_loss])
 checks.done()

@@ -67,13 +67,13 @@ static int change_on_writer(struct volume *v, void *arg)
     return rc;
 }
 
-int store_loss_follow_source(struct store *s, uint32_t volume_id, bool source_lacks_writes)
+int store_loss_set_open(struct store *s, uint32_t volume_id, bool is_open)
 {
     struct volume *v = store_get(s, volume_id);
-    enum loss loss = source_lacks_writes ? LOSS_SUSPECTED : LOSS_NONE;
+    enum loss loss = is_open ? LOSS_SUSPECTED : LOSS_NONE;
     int rc = v != NULL ? 0 : DFS_ENOVOLUME;
 
-    if (rc == 0 && loss_is_open(atomic_load(&v->loss)) != source_lacks_writes)
+    if (rc == 0 && loss_is_open(atomic_load(&v->loss)) != is_open)
         rc = volume_try_on_writer(v, change_on_writer, &loss);
     volume_unref(v);
     return rc;

@@ -14,7 +14,7 @@ struct store;
 /* The values are stored in checkpoints. */
 enum loss {
     LOSS_NONE = 0,
-    LOSS_SUSPECTED = 1, /* open: the files have gone back together, or were backfilled from a replica with an open loss */
+    LOSS_SUSPECTED = 1, /* open: the files have gone back together, or may have got outdated records from a peer */
     LOSS_PROVEN = 2,    /* open: records that had been flushed are gone */
     LOSS_FINAL = 3,     /* no peer had those records; this is reported until an operator accepts it */
 };
@@ -35,8 +35,8 @@ void store_loss_close(struct store *s, uint32_t volume_id, bool reconciled);
 /* Removes the mark. */
 void store_loss_accept(struct store *s, uint32_t volume_id);
 
-/* Records that the replica now equals a source, whose own loss is open or not.  It is durable on return.  Blocks; the errors are
+/* Opens a suspected loss unless one is open, or removes an open loss.  The change is durable on return.  Blocks; the errors are
  * those of store_replica.h. */
-int store_loss_follow_source(struct store *s, uint32_t volume_id, bool source_lacks_writes);
+int store_loss_set_open(struct store *s, uint32_t volume_id, bool is_open);
 
 #endif

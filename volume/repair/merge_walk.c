@@ -55,6 +55,17 @@ static enum verdict verdict_at(const struct merge_walk *s, uint32_t i)
     return verdict_if(s, i, succeeds);
 }
 
+/* Whether both replicas have the same version under different cookies, and a scrub has not settled that.  One of the headers may
+ * be destroyed, so each side is offered the other's record, which replaces only a damaged one. */
+static bool has_disputed_header(const struct merge_walk *s, uint32_t i)
+{
+    const struct replica_entry *mine = &s->mine[i], *theirs = &s->theirs[i];
+
+    if (!s->rules->by_hash || s->rules->timeless || mine->kind != ENTRY_LIVE || theirs->kind != ENTRY_LIVE)
+        return false;
+    return mine->time_ns == theirs->time_ns && mine->time_ns <= s->rules->watermark_ns && mine->hash != theirs->hash;
+}
+
 /* Reads the whole index, but only if a crash has lost the last agreed watermarks here and the source was reopened since. */
 static int recall_past(struct merge_walk *s)
 {
@@ -111,8 +122,9 @@ static int pull_winners(struct merge_walk *s, enum merge_side side)
     for (uint32_t i = 0; i < s->count && rc == 0; i++) {
         enum verdict verdict = verdict_at(s, i);
         bool yields = verdict == VERDICT_YIELD && (side == MERGE_LOCAL || s->theirs[i].kind == ENTRY_TOMBSTONE);
+        bool is_disputed = verdict == VERDICT_LEAVE && !s->rules->backfilling && has_disputed_header(s, i);
 
-        if (verdict == VERDICT_PULL || yields)
+        if (verdict == VERDICT_PULL || yields || is_disputed)
             s->chosen[count++] = s->theirs[i];
         else if (verdict == VERDICT_UNDECIDED)
             p->undecided_key = s->mine[i].key;
@@ -287,7 +299,7 @@ static int give(struct merge_walk *s)
     int rc = 0;
 
     for (uint32_t i = 0; i < s->count && rc == 0 && !s->pair->rejected; i++) {
-        if (verdict_at(s, i) == VERDICT_GIVE) {
+        if (verdict_at(s, i) == VERDICT_GIVE || has_disputed_header(s, i)) {
             s->chosen[count++] = s->mine[i];
             bytes += s->mine[i].size;
         }

@@ -6,8 +6,10 @@
 #include "needle/err.h"
 #include "net/sys/clock.h"
 #include "net/sys/cluster_clock.h"
+#include "net/sys/log.h"
 #include "net/sys/thread.h"
 #include "volume/engine/coded/store_coded.h"
+#include "volume/engine/store_loss.h"
 #include "volume/repair/pull.h"
 
 static struct repairer *repairer_of(const struct rpc *c)
@@ -109,6 +111,41 @@ static int list_stubs(struct visit *v)
     return rc;
 }
 
+static int has_destroyed_record(struct pair *p, const struct replica_entry *offered, uint32_t count, bool *found)
+{
+    struct entry_page page = {.volume_id = p->id, .count = count, .entries = malloc((count + 1) * sizeof *page.entries)};
+
+    if (page.entries == NULL)
+        return DFS_ENOMEM;
+    for (uint32_t i = 0; i < count; i++)
+        page.entries[i] = (struct replica_entry){.key = offered[i].key};
+    int rc = store_entries_find(p->store, false, &page);
+
+    for (uint32_t i = 0; i < count && rc == 0; i++)
+        *found |= page.entries[i].kind == ENTRY_LIVE && !repair_time_likely(page.entries[i].time_ns);
+    free(page.entries);
+    return rc;
+}
+
+/* Any version wins over a record whose timestamp is destroyed, but that of a stale replica may be an older one.  So this replica
+ * first declares a loss, and serves nothing until the others have had their say. */
+static int guard_destroyed_records(struct pair *p, const struct replica_entry *offered, uint32_t count)
+{
+    bool found = false;
+
+    if (p->peer < p->view.full || p->version != NEEDLE_V3 || p->view.lacks_writes)
+        return 0;
+    int rc = has_destroyed_record(p, offered, count, &found);
+
+    if (rc != 0 || !found)
+        return rc;
+    log_warning("volume %u has lost acknowledged writes: records are destroyed, and %s may have only older versions of them", p->id,
+                pair_url(p));
+    rc = store_loss_set_open(p->store, p->id, true);
+    sets_report_loss(p->repairer->deps.sets, p->id);
+    return rc;
+}
+
 static int take_versions(struct visit *v)
 {
     struct pair *p = &v->pair;
@@ -125,7 +162,9 @@ static int take_versions(struct visit *v)
     for (uint32_t i = 0; i < count; i++)
         if (rows[i].kind == ENTRY_ABSENT || rows[i].time_ns > p->watermark_ns)
             return DFS_EPROTO;
-    int rc = pull_versions(p, rows, count);
+    int rc = guard_destroyed_records(p, rows, count);
+    if (rc == 0)
+        rc = pull_versions(p, rows, count);
     v->page.count = 0;
     v->response.taken = (uint32_t)p->stored;
     v->response.expired = (uint32_t)p->expired;

@@ -142,7 +142,7 @@ int reconcile_replicas(struct pair *p, bool equal)
     struct verdict_rules rules = {.timeless = p->version != NEEDLE_V3,
                                   .peer_first = p->peer < p->view.rank,
                                   .backfilling = p->view.role == SET_BACKFILLING,
-                                  .source_lost = p->repair_volume->notes.source_lost,
+                                  .source_lost = p->repair_volume->notes.source_lost || p->theirs.lacks_writes,
                                   .by_hash = p->repair_volume->notes.scrubbed};
     uint64_t since_ns = rules.backfilling ? p->mine.agreed_ns : min_u64(p->mine.agreed_ns, p->theirs.agreed_ns);
     unsigned idle = 0;

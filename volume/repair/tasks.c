@@ -336,7 +336,7 @@ static int backfill(struct pair *p)
     if (rc == 0)
         rc = take_over_mark(p);
     if (rc == 0)
-        rc = store_loss_follow_source(p->store, p->id, p->theirs.lacks_writes);
+        rc = store_loss_set_open(p->store, p->id, p->theirs.lacks_writes);
     if (rc != 0)
         return rc;
     store_refresh_space(p->store, p->dir_index); /* the leader plans the next copy by the next heartbeat */

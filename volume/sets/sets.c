@@ -355,6 +355,13 @@ void sets_report_scrub(struct sets *s, uint32_t volume_id, const struct scrub_re
     unlock(s);
 }
 
+void sets_report_loss(struct sets *s, uint32_t volume_id)
+{
+    pthread_mutex_lock(&s->table.lock);
+    (void)replica_table_get(&s->table, volume_id);
+    unlock(s);
+}
+
 static void need_out_locked(struct sets *s, struct local_replica *c, uint64_t *until_ms, uint32_t for_ms)
 {
     c->unreported |= *until_ms == 0;

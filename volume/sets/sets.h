@@ -109,6 +109,8 @@ struct scrub_report {
     uint64_t corrupt_keys[SCRUB_KEYS_REPORTED];
 };
 void sets_report_scrub(struct sets *s, uint32_t volume_id, const struct scrub_report *r);
+/* The loss mark of an open volume has been set (store_loss.h).  Its view shows that on return. */
+void sets_report_loss(struct sets *s, uint32_t volume_id);
 /* Reports that a delete cannot reach a member of that generation. For a few seconds the leader then marks stopped members OUT. */
 void sets_report_needs_out(struct sets *s, uint32_t volume_id, uint32_t generation);
 /* The same for a put, which may also be waiting for a member that is low on space.  The leader complies only if as many in-sync
