@@ -73,6 +73,17 @@ def the_log_outvotes_an_unverified_superblock(c):
         s.up().wait('the change that all replicas agree on', lambda: replications(s)[volume_id][0] == '001')
 
 
+def the_scrub_protects_an_older_volume(c):
+    with ReplicaCluster(o.dfs, 1, 2).up() as s:
+        volume_id = volume_of(s.put(DATA))
+        vif = s.converge().volume_nodes[0].dats()[volume_id].with_suffix('.vif')
+        protected = vif.read_text()
+        vif.write_text(protected.rstrip())
+        status, text = run([o.dfs, 'scrub', '-master=' + s.masters])
+        c.ok('the checksum is back', s.wait('a change', lambda: vif.read_text() != protected.rstrip() and vif.read_text(), 30,
+                                            lambda: f'{status} {text}') == protected)
+
+
 def two_replicas_outvote_an_unverified_ttl(c):
     with ReplicaCluster(o.dfs, 1, 3).up() as s:
         fid = s.put(DATA, '002', 'ttl=5d')
@@ -150,8 +161,19 @@ def a_master_starts_with_a_damaged_state(c):
         c.equal('the blob is found', len(s.listed(volume_of(fid))), 2)
 
 
+def a_single_master_verifies_its_state(c):
+    with ReplicaCluster(o.dfs, 1, 0).up(0) as s:
+        state = pathlib.Path(s[0].mdir, 'state')
+        s[0].end()
+        before = json.loads(state.read_text())['cluster_id']
+        flip(state, state.read_text().index(before) + 14, 1)
+        s.up(0)[0].end()
+        c.equal('the cluster keeps its id', json.loads(state.read_text())['cluster_id'], before)
+        c.ok('the damaged file is kept', state.with_suffix('.damaged').exists())
+
+
 checks = Checks()
 run_cases(checks, [the_vif_repairs_the_superblock, the_log_outvotes_an_unverified_superblock, two_replicas_outvote_an_unverified_ttl,
                    a_wrong_version_or_revision_is_healed, a_backup_corrects_its_files, a_directory_keeps_its_identity,
-                   a_master_starts_with_a_damaged_state])
+                   a_master_starts_with_a_damaged_state, a_single_master_verifies_its_state, the_scrub_protects_an_older_volume])
 checks.done()
