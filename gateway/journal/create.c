@@ -164,6 +164,7 @@ static void on_enabled(struct repeated_call *c, int rc)
     if (journal_kind_is_map(s->root.kind))
         memcpy(s->root.content_collection, JOURNAL_CONTENT_COLLECTION(c->response.collections, s->root.kind), JOURNAL_NAME_MAX);
     s->writer = (struct writer){.client = s->client, .collections = c->response.collections};
+    s->writer.is_partition = journal_kind_is_map(s->root.kind);
     writer_use_collection(&s->writer, s->root.collection);
     memcpy(s->writer.replication, s->root.replication, sizeof s->writer.replication);
     s->put = (struct writer_put){

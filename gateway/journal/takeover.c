@@ -41,6 +41,7 @@ static void adopt_root(struct journal *j, struct journal_root *root)
     j->checkpoint.committed = j->root.checkpoint;
     j->commit.has_inherited = journal_root_may_have_tail(&j->root);
     memcpy(j->writer.replication, j->root.replication, sizeof j->writer.replication);
+    j->writer.is_partition = journal_kind_is_map(j->root.kind);
     writer_use_collection(&j->writer, j->root.collection);
     ranges_inherit(j);
 }

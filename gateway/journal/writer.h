@@ -11,6 +11,7 @@ struct writer {
     const struct object_client *client;
     struct journal_collections collections;
     char replication[4];
+    bool is_partition;  /* its data are the tables of a map, not the blocks of a disk */
     const char *tenant; /* net/load/tenant.h; borrowed.  NULL: the collection */
     const char *disk_type; /* static; NULL: the masters choose */
     const char *own_host;  /* borrowed; if set, data goes to volumes with a replica on that host where possible */

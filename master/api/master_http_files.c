@@ -196,6 +196,7 @@ int master_req_assign(struct master_req *q)
     a->filter.data_node = http_params_get(p, "dataNode");
     a->near_data_center = http_params_get(p, SITE_PARAMETER);
     a->uses_reserve = http_params_bool(p, "reserve", false);
+    a->is_for_tables = http_params_bool(p, "tables", false);
     if (http_params_u64(p, "preallocate", 0, &a->preallocate_bytes) != 0 || a->preallocate_bytes > INT64_MAX) {
         http_reply_error(q->http, 406, "preallocate must be a number of bytes");
         return DFS_EINVAL;

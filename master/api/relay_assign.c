@@ -100,7 +100,7 @@ static void pass_on_by_http(struct relay_task *e)
 /* Requests from another master, and the parameters of growth and of stripes, are left to HTTP. */
 static bool is_plain(const struct master_req *q)
 {
-    static const char *const special[] = {"preallocate", "writableVolumeCount", STRIPE_PARAMETER,
+    static const char *const special[] = {"preallocate", "writableVolumeCount", "tables", STRIPE_PARAMETER,
                                           STRIPE_PLAN_PARAMETER, PRIMARIES_PARAMETER, PREFERRED_NODE_PARAMETER};
 
     for (size_t i = 0; i < ARRAY_LEN(special); i++)

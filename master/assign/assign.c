@@ -122,7 +122,7 @@ int assign_layout(struct assign *a, struct volume_layout **out)
         !disk_types_find(&m->topology.disk_types, disk, &disk_type))
         disk = BYTES_NONE; /* only the original cluster had that type */
     if (disk.n == 0)
-        disk_type = default_disk_type(m, collection, rp, ttl, &a->filter, a->grows);
+        disk_type = default_disk_type(a, collection, rp, ttl);
     else if (role == COLLECTION_JOURNAL_LOG && bytes_eq(disk, BYTES_LIT(DISK_TYPE_JOURNAL_NAME)))
         disk_type = DISK_TYPE_JOURNAL;
     else if (!disk_types_find(&m->topology.disk_types, disk, &disk_type))

@@ -49,6 +49,7 @@ struct assign {
     struct bytes near_data_center; /* of the client; without a filter, a replica there is named if that is possible */
     bool needs_writable;         /* it may cause growth only beside a writable volume; see DESIGN.md, "Blocks of ids" */
     bool uses_reserve;           /* see volume_layout_pick_reserve(); only the collections of journals honour it */
+    bool is_for_tables;          /* of a partition; all tenants need those, so no disk type is barred (spill_limit.h) */
     bool grows; /* for assign_layout() alone: the caller creates volumes, so existing ones do not choose the disk type */
     uint64_t preallocate_bytes;
     uint32_t growth_count; /* volumes to grow when growing is needed; 0 = the usual */

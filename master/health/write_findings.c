@@ -4,8 +4,8 @@
 
 #include <stdio.h>
 
-#include "master/assign/default_disk_type.h"
 #include "master/lookup.h"
+#include "master/policy/spill_limit.h"
 #include "needle/err.h"
 
 #define REASON_MAX 1024u

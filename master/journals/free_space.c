@@ -73,7 +73,7 @@ struct journal_space journal_free_space(struct master_server *m, const struct jo
     const char *data = reg->collection[0] != '\0' ? reg->collection : names->data_collection;
     struct journal_space space = {
         .log = policy_room_with(m, names->log_collection, rp),
-        .data = policy_room_with(m, data, rp),
+        .data = journal_kind_is_map(reg->kind) ? policy_room_for_tables(m, data, rp) : policy_room_with(m, data, rp),
         .s3 = policy_room_of(m, names->s3_collection),
         .fs = policy_room_of(m, names->fs_collection),
         .earlier = scarcest_earlier_room(m, reg, rp),

@@ -5,6 +5,7 @@
 
 #include "master/lookup.h"
 #include "master/master.h"
+#include "master/policy/spill_limit.h"
 
 /* Without a type that a server has, assigns use one type after the other, or fail for another reason than space. */
 static struct room_query query_for(const struct master_server *m, const char *collection, struct replica_placement rp)
@@ -19,6 +20,7 @@ static struct room_query query_for(const struct master_server *m, const char *co
         .is_derived = collection_is_derived(collection),
         .min_replicas = raft_cluster_fsm(m->raft)->min_replicas,
         .heard_since_ms = now_ms - min_u64(now_ms, MASTER_FORGET_SERVERS_MS),
+        .obeys_spill_limit = !policy_sets(policy, POLICY_DISK),
     };
 
     if (policy_sets(policy, POLICY_REPLICATION))
@@ -31,7 +33,7 @@ static struct room_query query_for(const struct master_server *m, const char *co
 static bool is_same(const struct room_query *a, const struct room_query *b)
 {
     return replica_placement_to_byte(a->placement) == replica_placement_to_byte(b->placement) && a->disk_type == b->disk_type &&
-           a->role == b->role && a->is_derived == b->is_derived;
+           a->role == b->role && a->is_derived == b->is_derived && a->obeys_spill_limit == b->obeys_spill_limit;
 }
 
 void policy_room_note_awaited(struct master_server *m, const struct awaited_room *awaited)
@@ -69,6 +71,28 @@ static struct collection_room measure_room(const struct master_server *m, struct
     return room;
 }
 
+/* The sum over the types that are not barred.  They may share file systems, so it is at most the room of `all` types. */
+static struct collection_room room_within(const struct master_server *m, struct room_query q, struct spill_limit limit,
+                                          struct collection_room all, uint64_t now_ms)
+{
+    struct collection_room sum = {0};
+
+    for (q.disk_type = 0; q.disk_type <= m->topology.disk_types.last; q.disk_type++) {
+        if (spill_limit_bars(limit, q.disk_type))
+            continue;
+        struct collection_room room = measure_room(m, q, now_ms);
+
+        sum.free_bytes = min_u64(sum.free_bytes + room.free_bytes, all.free_bytes);
+        sum.room_bytes = min_u64(sum.room_bytes + room.room_bytes, all.room_bytes);
+        sum.usable_bytes = min_u64(sum.usable_bytes + room.usable_bytes, all.usable_bytes);
+        sum.cleaning_bytes = min_u64(sum.cleaning_bytes + room.cleaning_bytes, all.cleaning_bytes);
+        sum.capacity_bytes = min_u64(sum.capacity_bytes + room.capacity_bytes, all.capacity_bytes);
+        if (room.smallest_disk_bytes != 0 && (sum.smallest_disk_bytes == 0 || room.smallest_disk_bytes < sum.smallest_disk_bytes))
+            sum.smallest_disk_bytes = room.smallest_disk_bytes;
+    }
+    return sum;
+}
+
 static struct collection_room room_for(struct master_server *m, struct room_query q)
 {
     struct policy_room *kept = m->policies.rooms.kept, *oldest = kept;
@@ -82,9 +106,22 @@ static struct collection_room room_for(struct master_server *m, struct room_quer
     }
     if (lookup_starting(m))
         return (struct collection_room){0};
-    *oldest = (struct policy_room){q, measure_room(m, q, now_ms), now_ms + m->topology.node_count};
-    oldest->room.awaited_bytes = awaited_bytes(m, q.disk_type, oldest->room);
+    struct spill_limit limit = q.obeys_spill_limit ? spill_limit_of(m, q.role, q.placement) : (struct spill_limit){0};
+    struct collection_room room = measure_room(m, q, now_ms);
+
+    if (limit.barred_types != 0)
+        room = room_within(m, q, limit, room, now_ms);
+    room.awaited_bytes = awaited_bytes(m, limit.barred_types != 0 ? limit.home_type : q.disk_type, room);
+    *oldest = (struct policy_room){q, room, now_ms + m->topology.node_count};
     return oldest->room;
+}
+
+struct collection_room policy_room_for_tables(struct master_server *m, const char *collection, struct replica_placement rp)
+{
+    struct room_query q = query_for(m, collection, rp);
+
+    q.obeys_spill_limit = false;
+    return room_for(m, q);
 }
 
 struct collection_room policy_room_with(struct master_server *m, const char *collection, struct replica_placement rp)

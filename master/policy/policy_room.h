@@ -28,6 +28,8 @@ struct policy_rooms {
 struct collection_room policy_room_of(struct master_server *m, const char *collection);
 /* The same for a writer that asks for its own replication, which a policy overrides. */
 struct collection_room policy_room_with(struct master_server *m, const char *collection, struct replica_placement rp);
+/* The same for the tables of a partition, which may use any disk type unless the policy names one. */
+struct collection_room policy_room_for_tables(struct master_server *m, const char *collection, struct replica_placement rp);
 /* room_request_for_clone() for the placement of the collection. */
 void policy_room_reclaim(struct master_server *m, const char *collection, uint64_t bytes);
 /* The planner calls it after each round. */

@@ -22,6 +22,7 @@ struct room_query {
     bool is_derived;
     enum min_replicas min_replicas;
     uint64_t heard_since_ms; /* a server that is down counts if its last heartbeat is not older */
+    bool obeys_spill_limit;  /* only for policy_room.c */
 };
 
 /* How much more can be stored with all replicas.  If that is nothing, but writes can do with fewer, it is their room.

@@ -2,9 +2,11 @@
 """No command lowers a redundancy without saying so, the manual's procedures leave the policies of tenants alone, and content
 does not spill onto the disks that another tenant's policy names.
 sim: yes"""
+import json
 import os
 import re
 import sys
+import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit import pace
@@ -15,8 +17,9 @@ from kit.fs.servers import FsGateway
 from kit.manual import blocks
 from kit.nbd import Disks
 from kit.placement import MixedDisks, marked, types_with
+from kit.room.layout import Shape, ShapedCluster
 from kit.s3.servers import S3Gateway
-from kit.system import run
+from kit.system import run, temp_dir
 
 KIB = 1 << 10
 
@@ -132,9 +135,28 @@ def content_does_not_spill_onto_a_named_type(c):
         c.equal('which collections get a volume', [x for x in ('s3', 'fs', 'dfs-data', 'dfs-log', 'blobs', 'fs@fast') if grows(x)],
                 ['dfs-log', 'blobs', 'fs@fast'])
         s.wait_told('It keeps off the disk types')
+        rooms = {x['Collection']: x['RoomBytes'] for x in json.loads(s.must('collection', 'ls', '-json'))['Collections']}
+        c.ok('the SSDs do not count as its room', 2 * rooms['s3'] < rooms['dfs-log'], rooms)
         s.set_policy('fs@fast', '-disk=none')
         s.wait('an upload once no policy names the SSDs', lambda: upload('later'))
         c.ok('which goes there', 'ssd' in types_with(s, 'later'))
+
+
+def a_tenant_on_ssds_outlasts_full_hdds(c):
+    s = ShapedCluster(o.dfs, Shape([('r1', 48)], '000', 'hdd'))
+    s.volume_nodes[0].use_disks({s.volume_nodes[0].data: 'hdd', temp_dir(): 'ssd'})
+    with s.up(), S3Gateway(o.dfs, s.masters, ['-partitions=1']).up() as gateway:
+        def upload(bucket, name, size):
+            with gateway.client() as s3:
+                return s3.put(bucket, str(name), bytes(size)).status == 200
+        s.must('collection', 'set', 's3@fast', '-disk=ssd')
+        s.must('s3', 'bucket', 'fast', '-collection=s3@fast')
+        s.must('s3', 'bucket', 'plain')
+        c.ok('the plain bucket fills up', not all(upload('plain', i, 1024 * KIB) for i in range(200)))
+        s.wait('HDDs without any room', lambda: ask(s[0].master, '/dir/assign?collection=dfs-data')[0] != 200)
+        time.sleep(5)  # an idle partition probes a store that has no room
+        c.ok('the other takes enough names for new tables', all(upload('fast', i, 4 * KIB) for i in range(300)))
+        c.ok('and content', upload('fast', 'large', 1024 * KIB))
 
 
 def content_falls_back_during_an_outage(c):
@@ -157,5 +179,6 @@ checks = Checks()
 pace.economize()
 run_cases(checks, [a_derived_collection_takes_the_replication_of_its_base, a_weaker_policy_gets_a_warning,
                    a_move_to_a_weaker_collection_gets_a_warning, journals_are_compared_with_codes, the_manual_leaves_tenants_alone,
-                   content_does_not_spill_onto_a_named_type, content_falls_back_during_an_outage, a_degraded_volume_may_mix_types])
+                   content_does_not_spill_onto_a_named_type, a_tenant_on_ssds_outlasts_full_hdds, content_falls_back_during_an_outage,
+                   a_degraded_volume_may_mix_types])
 checks.done()
