@@ -20,7 +20,7 @@ from kit.client import volumes_of
 from kit.fs import peer
 from kit.fs.calls import DIRECT_READ_BYTES
 from kit.fs.relay_nodes import DEFAULT_GROWTH, FILE_BYTES, PATIENCE_OF_MOUNT_S, SETTLE_S, RelayNodes, random_files, read_all, write_all
-from kit.fs.relays import ATTACH, ROUTE, RelayClient
+from kit.fs.relays import ATTACH, ROUTE, RelayClient, RelayGateway
 from kit.machines import make_machines
 from kit.release import released_program
 from kit.wait import PATIENCE_S, eventually
@@ -109,6 +109,19 @@ def contents_stay_in_the_site(c):
         exchange(writer, reader)
         c.equal('the holder is elsewhere', s.holder(), s.gateways[0])
         c.equal('writes take the near relay', s.shares('write', lambda: write_all(writer, files)), [0, 4])
+        crossings = s.crossings(4 * FILE_BYTES, lambda: read_all(reader, files))
+        c.ok('a read does not cross', crossings < 0.1, crossings)
+
+
+def a_replica_without_a_gateway_is_read_within_its_site(c, site):
+    """The gateway of that site is on a host that stores nothing."""
+    s = Nodes('a b', '100')
+    index = 'ab'.index(site)
+    s.extras.remove(s.gateways.pop(index))
+    s.gateways.insert(index, s.gateway(RelayGateway, site, '-holderDataCenter=a'))
+    with s.up():
+        writer, reader, files = s.keyed_mount(site), s.keyed_mount(site), new_files(4)
+        write_all(writer, files)
         crossings = s.crossings(4 * FILE_BYTES, lambda: read_all(reader, files))
         c.ok('a read does not cross', crossings < 0.1, crossings)
 
@@ -313,6 +326,7 @@ checks = Checks()
 if not simulation.ACTIVE:
     checks.skip_all('it needs the hosts of the simulation')
 run_cases(checks, [contents_take_the_nodes_that_store_them, contents_stay_in_the_site,
+                   (a_replica_without_a_gateway_is_read_within_its_site, 'a'), (a_replica_without_a_gateway_is_read_within_its_site, 'b'),
                    streams_that_begin_together_take_different_relays, a_relay_prepares_while_a_needle_arrives,
                    saturated_writers_send_everything_once, tasks_leave_a_relay_that_fails, a_slow_relay_gets_fewer_writes,
                    nothing_begins_after_a_removal, a_slow_read_is_cut_after_a_removal, a_permit_is_not_extended,

@@ -547,8 +547,12 @@ static uint32_t next_route_start(const struct task *t)
 static void end_with_route(struct task *t, uint32_t replica_count)
 {
     const struct partitions *p = *t->relay->partitions;
-    uint32_t start = next_route_start(t);
-    struct bytes response = fs_route_pack(p, t->peer->site, t->replicas.places, replica_count, start, &t->arena);
+    struct master_client *masters = t->relay->client->objects->masters;
+    struct route_replicas replicas = {.places = t->replicas.places, .count = replica_count};
+
+    for (uint32_t i = 0; i < replica_count; i++)
+        replicas.has_near |= !master_client_is_far(masters, t->replicas.volume_id, replicas.places[i]);
+    struct bytes response = fs_route_pack(p, t->peer->site, replicas, next_route_start(t), &t->arena);
 
     end_task(t, response.p != NULL ? 0 : DFS_ENOMEM, response);
 }

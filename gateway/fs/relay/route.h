@@ -9,10 +9,17 @@
 /* The golden ratio.  Any few starts in a row that differ by this are spread almost evenly over the gateways. */
 #define FS_ROUTE_START_STEP 0x9e3779b9u
 
-/* Packs the Route for a mount in that site, as arena_pack() does.  It names the gateways on the hosts of the replicas.  If
- * there are none, it names any.  They are always in the same cyclic order, and the route begins after
- * start / 2^32 of them. */
-struct bytes fs_route_pack(const struct partitions *p, struct bytes site, const struct addr *const *replicas,
-                           uint32_t replica_count, uint32_t start, struct arena *a);
+/* The volume servers of a volume.  Zeroed, it stands for the general route. */
+struct route_replicas {
+    const struct addr *const *places;
+    uint32_t count;
+    bool has_near; /* one of them is in the site of this gateway */
+};
+
+/* Packs the Route for a mount in that site, as arena_pack() does.  It names the gateways on the hosts of the replicas.  If none of
+ * those is in the mount's site, that site's other gateways go first.  If there are none at all, it names any.  They are always in
+ * the same cyclic order, and the route begins after start / 2^32 of them. */
+struct bytes fs_route_pack(const struct partitions *p, struct bytes site, struct route_replicas replicas, uint32_t start,
+                           struct arena *a);
 
 #endif
