@@ -13,6 +13,7 @@
 #include "net/marker_files.h"
 #include "net/sys/clock.h"
 #include "net/sys/disk.h"
+#include "net/sys/file_system.h"
 #include "net/sys/log.h"
 
 #define DIR_BYTES_MAX (PATH_MAX - 32)
@@ -258,7 +259,7 @@ static void make_reserve(struct state_dir *f)
 
     if (!has_room_for_reserve(f) || disk_open(path_of(f, "raft/reserve", path), O_WRONLY | O_CREAT, &fd) != 0)
         return;
-    f->reserved = disk_preallocate(fd, 0, STATE_DIR_RESERVE_BYTES) != DFS_ENOSPC;
+    f->reserved = file_reserve_blocks(fd, STATE_DIR_RESERVE_BYTES) != DFS_ENOSPC;
     disk_close(&fd);
 }
 

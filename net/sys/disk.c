@@ -20,11 +20,13 @@
 #include "net/sys/disk_writeback.h"
 #include "net/sys/eintr.h"
 #include "net/sys/file_cache.h"
+#include "net/sys/file_system.h"
 #include "net/sys/memory.h"
 
 /* Zeros are written from one piece of them, many times in a vector. */
 #define ZEROS_BYTES ((size_t)64 << 10)
 #define ZEROS_VECTORS 16u
+#define ZFS_MAGIC 0x2fc12fc1u
 
 /* Set before any thread makes file calls; NULL = the system calls. */
 static const struct disk_ops *replaced;
@@ -345,13 +347,19 @@ int disk_writeback_wait(int fd, uint64_t pos, uint64_t n)
     return sync_range(fd, pos, n, SYNC_FILE_RANGE_WAIT_BEFORE | SYNC_FILE_RANGE_WRITE | SYNC_FILE_RANGE_WAIT_AFTER);
 }
 
+bool file_system_is_zfs(int fd)
+{
+    struct statfs fs;
+
+    return ON_FILE(FILE_READ, fstatfs, fd, &fs) == 0 && (uint32_t)fs.f_type == ZFS_MAGIC;
+}
+
 /* ZFS has a cache of its own, and overlayfs does not pass the call on. */
 bool disk_supports_writeback(int fd)
 {
-    const uint32_t zfs_magic = 0x2fc12fc1;
     struct statfs fs;
 
-    return fstatfs(fd, &fs) == 0 && (uint32_t)fs.f_type != zfs_magic && fs.f_type != OVERLAYFS_SUPER_MAGIC;
+    return fstatfs(fd, &fs) == 0 && (uint32_t)fs.f_type != ZFS_MAGIC && fs.f_type != OVERLAYFS_SUPER_MAGIC;
 }
 
 void disk_prefetch(int fd, uint64_t pos, uint64_t n)
@@ -397,7 +405,7 @@ uint64_t disk_hole_unit_bytes(int fd)
 {
     struct statfs fs;
 
-    if (fstatfs(fd, &fs) == -1 || (uint32_t)fs.f_type == BTRFS_SUPER_MAGIC)
+    if (ON_FILE(FILE_READ, fstatfs, fd, &fs) == -1 || (uint32_t)fs.f_type == BTRFS_SUPER_MAGIC)
         return 0;
     bool reports_unit = fs.f_type != NFS_SUPER_MAGIC && fs.f_bsize > 0; /* NFS reports the size of a transfer */
 
@@ -409,6 +417,15 @@ bool disk_is_hole(int fd, uint64_t pos, uint64_t n)
     off_t data_pos = ON_FILE(FILE_READ, lseek, fd, (off_t)pos, SEEK_DATA);
 
     return data_pos != -1 ? (uint64_t)data_pos >= pos + n : errno == ENXIO; /* no data follows */
+}
+
+bool file_may_have_holes(int fd)
+{
+    struct stat st;
+
+    if (disk_fstat_brief(fd, &st) != 0)
+        return true;
+    return ON_FILE(FILE_READ, lseek, fd, 0, SEEK_HOLE) < st.st_size;
 }
 
 int disk_extend(int fd, uint64_t pos, uint64_t n)

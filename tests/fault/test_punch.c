@@ -3,6 +3,8 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
+#include <sys/syscall.h>
+#include <sys/vfs.h>
 #include <unistd.h>
 
 #include "needle/check.h"
@@ -419,6 +421,90 @@ static void content_is_punched_only_when_its_space_is_needed(void **state)
     engine_close(&s.e);
 }
 
+/* ---- a model of file systems with large blocks ---- */
+
+#define LARGE_BLOCK_BYTES 16384
+#define ZFS_MAGIC         0x2fc12fc1
+
+static bool has_large_blocks, is_zfs;
+static atomic_uint data_seeks;
+
+int fstatfs(int fd, struct statfs *out)
+{
+    int rc = (int)syscall(SYS_fstatfs, fd, out);
+
+    if (has_large_blocks)
+        out->f_bsize = LARGE_BLOCK_BYTES;
+    if (is_zfs)
+        out->f_type = ZFS_MAGIC;
+    return rc;
+}
+
+off_t lseek(int fd, off_t pos, int whence)
+{
+    data_seeks += whence == SEEK_DATA;
+    return syscall(SYS_lseek, fd, pos, whence);
+}
+
+/* A partial block at either end of a hole keeps its space, and is filled with zeros. */
+static int punch_whole_blocks(int fd, int mode, off_t pos, off_t bytes)
+{
+    static const char zeros[LARGE_BLOCK_BYTES];
+    int rc = disk_system_ops()->fallocate(fd, mode, pos, bytes);
+
+    if (rc != 0 || (mode & FALLOC_FL_PUNCH_HOLE) == 0)
+        return rc;
+    off_t head_bytes = (LARGE_BLOCK_BYTES - pos % LARGE_BLOCK_BYTES) % LARGE_BLOCK_BYTES;
+    off_t tail_bytes = (pos + bytes) % LARGE_BLOCK_BYTES;
+
+    assert_int_equal(pwrite(fd, zeros, (size_t)head_bytes, pos), head_bytes);
+    assert_int_equal(pwrite(fd, zeros, (size_t)tail_bytes, pos + bytes - tail_bytes), tail_bytes);
+    return 0;
+}
+
+static void punch_content_and_restart(bool on_zfs)
+{
+    struct disk_ops ops = *disk_system_ops();
+    struct scene s;
+
+    ops.fallocate = punch_whole_blocks;
+    disk_set_ops(&ops);
+    has_large_blocks = true;
+    is_zfs = on_zfs;
+    set_up(&s, "objects");
+    delete_some(&s);
+    for (uint32_t round = 0; round < DEAD; round++)
+        assert_int_equal(store_punch_content(s.e.store, VOLUME, true), 0);
+    uint64_t freed_bytes = info_of(&s).freed_bytes;
+
+    assert_true(freed_bytes >= (uint64_t)DEAD * LARGE_BLOCK_BYTES);
+    assert_int_equal(engine_delete(&s.e, fid_of(1)), 0);
+    engine_close(&s.e);
+
+    open_store(&s);
+    assert_int_equal(store_punch_content(s.e.store, VOLUME, false), 0);
+    assert_int_equal(info_of(&s).freed_bytes, freed_bytes);
+    assert_int_equal(restorable_count(&s), 1);
+    engine_close(&s.e);
+    has_large_blocks = is_zfs = false;
+    disk_set_ops(NULL);
+}
+
+static void a_restart_finds_holes_of_large_blocks(void **state)
+{
+    (void)state;
+    punch_content_and_restart(false);
+}
+
+/* Each such search would wait for a commit of the pool. */
+static void zfs_is_not_asked_for_the_holes_of_a_changed_file(void **state)
+{
+    (void)state;
+    data_seeks = 0;
+    punch_content_and_restart(true);
+    assert_int_equal(data_seeks, 0);
+}
+
 static bool never(void *arg)
 {
     (void)arg;
@@ -727,6 +813,8 @@ int main(void)
         cmocka_unit_test(a_raw_copy_keeps_its_records),
         cmocka_unit_test(punching_goes_on_when_the_last_copy_has_ended),
         cmocka_unit_test(content_is_punched_only_when_its_space_is_needed),
+        cmocka_unit_test(a_restart_finds_holes_of_large_blocks),
+        cmocka_unit_test(zfs_is_not_asked_for_the_holes_of_a_changed_file),
         cmocka_unit_test(a_copy_may_have_holes_only_in_dead_records),
         cmocka_unit_test(scrub_finds_no_fault_in_holes),
         cmocka_unit_test(scrub_still_finds_a_hole_in_a_live_record),

@@ -8,6 +8,7 @@
 #include "needle/err.h"
 #include "net/sys/clock.h"
 #include "net/sys/disk.h"
+#include "net/sys/file_system.h"
 #include "volume/engine/backup/point_volume.h"
 #include "volume/engine/coded/stub_table.h"
 
@@ -28,7 +29,13 @@ static int add_hole(struct holes *holes, int fd, struct hole range)
     struct hole h = {.pos = (range.pos + BLOCK_BYTES - 1) / BLOCK_BYTES * BLOCK_BYTES,
                      .end = range.end / BLOCK_BYTES * BLOCK_BYTES};
 
-    if (h.pos >= h.end || disk_is_hole(fd, h.pos, h.end - h.pos))
+    if (h.pos >= h.end)
+        return 0;
+    struct file_range blocks = {h.pos, h.end - h.pos};
+    uint64_t unit_bytes = disk_hole_unit_bytes(fd);
+    bool frees_nothing = unit_bytes != 0 && file_range_freed(blocks, unit_bytes).bytes == 0;
+
+    if (frees_nothing || file_range_is_punched(fd, blocks, unit_bytes))
         return 0;
     if (!ARRAY_RESERVE(holes->v, holes->cap, holes->count + 1))
         return DFS_ENOMEM;

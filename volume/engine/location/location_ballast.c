@@ -1,6 +1,6 @@
 /* The reserve of a data folder: blocks that belong to a file of size 0, gone with one unlink, so that deletes and a small vacuum
  * still go through on a full disk.  Deletes leave a part of it for the vacuum that frees their records.  A file that has been
- * reduced to that part has its size, so that a restart can tell. */
+ * reduced to that part has its size, so that a restart can tell.  On ZFS the blocks are written (file_system.h). */
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
@@ -8,6 +8,7 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/sys/file_system.h"
 #include "net/sys/log.h"
 #include "net/sys/loop.h"
 #include "volume/engine/location/disk_location.h"
@@ -49,7 +50,7 @@ static void create_locked(struct disk_location *loc, uint64_t bytes, bool is_for
         return;
     rc = disk_open(path, O_RDWR | O_CREAT | O_TRUNC, &fd);
     if (rc == 0)
-        rc = disk_preallocate(fd, 0, bytes);
+        rc = file_reserve_blocks(fd, bytes);
     if (rc == 0 && is_for_vacuum)
         rc = disk_truncate(fd, bytes);
     disk_close(&fd);

@@ -5,6 +5,7 @@
 
 #include "needle/err.h"
 #include "needle/hole.h"
+#include "net/sys/file_system.h"
 #include "volume/engine/coded/stub_table.h"
 #include "volume/engine/store_space.h"
 
@@ -64,7 +65,20 @@ static bool is_punched(const struct replica_view *view, const struct file_versio
         return false;
     if (volume_gen_has_stub(view->gen, needle_offset_of(p->pos)) || deferred_covers(view->gen->deferred, p->pos))
         return false;
-    return disk_is_hole(view->gen->fd, hole.pos, hole.bytes);
+    int fd = view->gen->fd;
+    uint64_t unit_bytes = disk_hole_unit_bytes(fd);
+    struct file_range range = {hole.pos, hole.bytes};
+
+    if (!file_range_is_punched(fd, range, unit_bytes))
+        return false;
+    struct file_range units = file_range_freed(range, unit_bytes);
+    uint64_t units_end = units.pos + units.bytes;
+
+    if (units.bytes == 0)
+        return true;
+    /* Compression makes holes of zeros too, so the partial blocks at both ends must confirm it. */
+    return file_range_is_zero(fd, (struct file_range){hole.pos, units.pos - hole.pos}) &&
+           file_range_is_zero(fd, (struct file_range){units_end, hole.pos + hole.bytes - units_end});
 }
 
 /* Skips a version that was replaced by an older one (it was never acknowledged) or by one with the same time (it was damaged). */

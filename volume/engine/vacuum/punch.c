@@ -15,6 +15,7 @@
 #include "needle/err.h"
 #include "needle/hole.h"
 #include "net/sys/clock.h"
+#include "net/sys/file_system.h"
 #include "net/sys/log.h"
 #include "volume/engine/location/disk_location.h"
 #include "volume/engine/raw/index_check.h"
@@ -197,12 +198,12 @@ static int check_header(const struct round *r, const struct idx_row *row)
 /* unit_bytes is the result of disk_hole_unit_bytes(). */
 static uint64_t freed_by(struct needle_hole hole, uint64_t unit_bytes)
 {
-    if (unit_bytes == 0)
-        return 0;
-    uint64_t first = (hole.pos + unit_bytes - 1) / unit_bytes;
-    uint64_t end = (hole.pos + hole.bytes) / unit_bytes;
+    return file_range_freed((struct file_range){hole.pos, hole.bytes}, unit_bytes).bytes;
+}
 
-    return (end - min_u64(end, first)) * unit_bytes;
+static bool is_punched(const struct round *r, struct needle_hole hole, uint64_t unit_bytes)
+{
+    return file_range_is_punched(r->gen->fd, (struct file_range){hole.pos, hole.bytes}, unit_bytes);
 }
 
 static void count_hole(struct punch_state *p, struct needle_hole hole, uint64_t unit_bytes)
@@ -216,7 +217,7 @@ static int punch_record(const struct round *r, const struct idx_row *row, uint64
 {
     struct needle_hole hole = hole_of(row);
 
-    if (!disk_is_hole(r->gen->fd, hole.pos, hole.bytes)) {
+    if (!is_punched(r, hole, unit_bytes)) {
         if (freed_by(hole, unit_bytes) == 0 || check_header(r, row) != 0)
             return 0;
         int rc = disk_punch_hole(r->gen->fd, hole.pos, hole.bytes);
@@ -290,6 +291,8 @@ static int run_and_account(struct round *r)
         p->progress_ms = clock_mono_ms();
         atomic_store(&p->has_run, true);
     }
+    if ((rc == 0 && is_complete) || p->unsupported)
+        atomic_store(&p->is_counted, true);
     if (is_complete || p->unsupported || clock_mono_ms() - p->progress_ms >= PATIENCE_MS)
         atomic_store(&p->left_bytes, stats.deleted_bytes - min_u64(stats.deleted_bytes, atomic_load(&p->freed_bytes)));
     return rc == DFS_EBUSY || rc == DFS_EUNAVAILABLE ? 0 : rc;
@@ -300,13 +303,12 @@ static int count_holes(struct round *r)
 {
     struct punch_state *p = r->state;
     uint32_t dead_count = 0;
-    struct stat st;
-    int rc = disk_fstat(r->gen->fd, &st);
 
     CHECK(p->dead_count == 0); /* the entries change their places */
-    if (rc != 0 || st.st_blocks * S_BLKSIZE >= st.st_size)
-        return rc;
-    rc = read_new_entries(r);
+    if (!file_may_have_holes(r->gen->fd))
+        return 0;
+    int rc = read_new_entries(r);
+
     if (rc == 0)
         rc = select_dead(r, &dead_count);
     uint64_t unit_bytes = disk_hole_unit_bytes(r->gen->fd);
@@ -314,7 +316,7 @@ static int count_holes(struct round *r)
     while (dead_count > 0) {
         struct needle_hole hole = hole_of(&p->unpunched[--dead_count]);
 
-        if (!disk_is_hole(r->gen->fd, hole.pos, hole.bytes))
+        if (!is_punched(r, hole, unit_bytes))
             continue;
         count_hole(p, hole, unit_bytes);
         p->unpunched[dead_count] = p->unpunched[--p->count];
@@ -332,8 +334,10 @@ static int rest(struct round *r)
         return 0;
     int rc = count_holes(r);
 
-    if (rc == 0)
+    if (rc == 0) {
         p->progress_ms = clock_mono_ms();
+        atomic_store(&p->is_counted, true);
+    }
     return rc == DFS_EBUSY || rc == DFS_EUNAVAILABLE ? 0 : rc;
 }
 

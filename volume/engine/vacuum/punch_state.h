@@ -26,6 +26,7 @@ struct punch_state {
     /* Any thread may read these. */
     _Atomic uint64_t punched_bytes;
     _Atomic uint64_t freed_bytes; /* the part of the holes that the file system has got back */
+    atomic_bool is_counted;      /* those two include the holes from before the volume was opened */
     atomic_bool has_run;         /* a round has succeeded; until then all dead bytes are garbage */
     _Atomic uint64_t left_bytes; /* the garbage that the last round could not free, and did not expect to */
 };
