@@ -310,6 +310,7 @@ const struct option option_table[] = {
      "Time without repair, maintenance or a new server before an automatic balance starts or continues.", NULL},
     {"clientRoom", NULL, IN(MASTER) | LIVE, OPTION_DOUBLE, MASTER(client_room_percent), 0, 0, 50, NULL, "10", "percent",
      "Share of each disk's capacity that repair, drains and balancing leave for new writes. "
+     "The capacity is what dfs stores there plus what is free. "
      "The repair of a last replica may use it.", NULL},
     {"minReplicas", NULL, IN(MASTER) | LIVE, OPTION_CHOICE, MASTER(min_replicas), 0, 0, 0, "auto|all|majority|1", "auto", NULL,
      "Number of a volume's replicas that must be in sync for it to accept writes. The cluster takes the value that more than half "

@@ -33,7 +33,7 @@ static uint64_t promised_bytes(const struct coding *c, const struct data_node *n
     uint64_t bytes = replicas > 0 ? (uint64_t)replicas : 0;
 
     for (uint32_t i = 0; i < n->uuid_count; i++)
-        if (load->promised_bytes[i] > 0 && (i == dir || data_node_same_device(n, i, dir)))
+        if (load->promised_bytes[i] > 0 && (i == dir || data_node_same_space(n, i, dir)))
             bytes += load->promised_bytes[i];
     return bytes;
 }
@@ -187,7 +187,7 @@ bool shard_room_is_short(const struct coding *c, const struct coded_volume *v)
 
         if (disk == NULL)
             continue;
-        double wanted_bytes = (double)v->current->record.shard_bytes + (double)disk->total_bytes / SHORT_PART +
+        double wanted_bytes = (double)v->current->record.shard_bytes + (double)disk->capacity_bytes / SHORT_PART +
                               garbage * (double)shard_sets_usage(c->master->controller, h->location).bytes;
 
         if (disk->state == DISK_REPORT_FULL || (double)(disk->free_bytes + disk->trash_bytes) < wanted_bytes)

@@ -266,6 +266,7 @@ static void report_full(struct master_server *m, struct data_node *n, const Mast
         .file_count = v->file_count,
         .delete_count = v->delete_count,
         .deleted_bytes = v->deleted_byte_count,
+        .hole_bytes = v->hole_size,
         .coded_bytes = v->coded_size,
         .read_only = v->read_only,
         .can_delete = v->read_only_can_delete,
@@ -307,6 +308,7 @@ static void report_short(struct master_server *m, struct data_node *n, const Mas
         r.file_count = had->file_count;
         r.delete_count = had->delete_count;
         r.deleted_bytes = had->deleted_bytes;
+        r.hole_bytes = replica_hole_bytes(had);
         r.coded_bytes = (uint64_t)had->coded_kib * 1024;
         r.compact_revision = had->compact_revision;
         r.modified_s = had->modified_s;

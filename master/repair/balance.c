@@ -190,7 +190,7 @@ static bool plan_servers(struct planning *p, bool crosses_mean)
 
 /* ---- between the disks of a server ---- */
 
-/* The directories of one file system have the same values. */
+/* Directories that share their free space have the same values. */
 struct disk_fill {
     double fullness, capacity_bytes; /* 0: the directory takes no part */
 };
@@ -205,7 +205,7 @@ static struct disk_fill fill_of(const struct planning *p, const struct repair_no
         n->uuids[dir].draining)
         return (struct disk_fill){0};
     for (uint32_t i = 0; i < n->uuid_count; i++) {
-        if (data_node_same_device(n, i, dir)) {
+        if (data_node_same_space(n, i, dir)) {
             stored += (double)n->uuids[i].weight_bytes;
             planned += (double)d->dirs[i].trial.bytes;
         }

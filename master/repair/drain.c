@@ -168,9 +168,10 @@ static bool sums_fit(const struct repair *r, const struct data_node *n, double d
         if (other != n && data_node_free_slots(other) > 0) {
             struct collection_room room = room_of_node(other, DISK_TYPE_ANY, claim.keeps_floor);
             uint64_t kept_bytes = (uint64_t)(claim.clients_share * (double)room.capacity_bytes);
+            uint64_t spare_bytes = room.usable_bytes - min_u64(room.usable_bytes, kept_bytes);
 
-            bytes += room.usable_bytes - min_u64(room.usable_bytes, kept_bytes);
-            slots += data_node_free_slots(other);
+            bytes += spare_bytes;
+            slots += data_node_trial_slots(other, DISK_TYPE_ANY, min_u64(spare_bytes, claim.bytes));
         }
     }
     if (bytes >= claim.bytes && slots >= n->volume_count)

@@ -14,7 +14,7 @@
 
 #define MASS_SERVERS_MIN 3u
 #define RACKS_LOOKED_AT_MAX 32u
-/* A running copy is assumed to be ahead of the reported space by this part of its disk, up to a limit. */
+/* A running copy is assumed to be ahead of the reported space by this part of the capacity, up to a limit. */
 #define LAG_DISK_DIVISOR 16u
 #define LAG_BYTES_MAX ((uint64_t)1 << 30)
 
@@ -222,12 +222,21 @@ static double promised_bytes(const struct repair_node *d, uint32_t dir, uint8_t 
     return (double)anywhere + (double)repair_node_load(d, dir).promised_bytes;
 }
 
+static uint64_t positive_bytes(int64_t bytes)
+{
+    return bytes > 0 ? (uint64_t)bytes : 0;
+}
+
 static bool has_slot(const struct repair_node *d, uint32_t dir)
 {
     const struct disk_report *disk = data_node_disk(d->node, dir);
 
-    return disk == NULL || dir >= d->dir_count ||
-           disk->free_slots > d->dirs[dir].trial.slots + d->dirs[dir].now.promised_slots;
+    if (disk == NULL || dir >= d->dir_count)
+        return true;
+    const struct repair_dir *planned = &d->dirs[dir];
+    uint64_t taken_bytes = repair_node_load(d, dir).promised_bytes + positive_bytes(planned->trial.bytes);
+
+    return disk_report_trial_slots(disk, taken_bytes) > planned->trial.slots + planned->now.promised_slots;
 }
 
 enum fit { FITS_NOT, FITS_BUT_NO_SLOT, FITS_BUT_BUSY, FITS };
@@ -265,21 +274,23 @@ uint32_t repair_node_best_dir(const struct repair_node *d, uint8_t disk_type, st
 /* The same for all file systems together, over which simulated replicas spread. */
 static double total_surplus_bytes(const struct data_node *n, uint8_t disk_type, struct room_claim claim)
 {
-    struct node_disks disks = data_node_disks(n, disk_type);
     double sum = -(double)claim.bytes;
-    uint64_t devices = 0;
+    uint64_t spaces = 0;
 
-    if (n->disk_count == 0 && disks.total_bytes == 0) /* it does not report its space */
-        return INFINITY;
-    if (n->disk_count == 0)
-        return (double)disks.free_bytes - room_needed_bytes(&(struct disk_report){.total_bytes = disks.total_bytes}, claim);
+    if (n->disk_count == 0) {
+        struct disk_report all = disk_report_of_sums(n, disk_type);
+
+        if (all.total_bytes == 0) /* it does not report its space */
+            return INFINITY;
+        return (double)all.free_bytes - room_needed_bytes(&all, claim);
+    }
     for (uint32_t i = 0; i < n->uuid_count; i++) {
         const struct disk_report *disk = data_node_disk(n, i);
-        uint64_t device = (uint64_t)1 << (disk != NULL ? disk->device : i) % DATA_NODE_UUIDS_MAX;
+        uint64_t space = (uint64_t)1 << (disk != NULL ? disk->space : i) % DATA_NODE_UUIDS_MAX;
 
-        if (!accepts(&n->uuids[i], disk_type) || (devices & device) != 0)
+        if (!accepts(&n->uuids[i], disk_type) || (spaces & space) != 0)
             continue;
-        devices |= device;
+        spaces |= space;
         sum += fmax(0, surplus_bytes(n, i, claim) + (double)claim.bytes);
     }
     return sum;
@@ -289,8 +300,9 @@ bool repair_node_has_room(const struct repair_node *d, uint8_t disk_type, struct
 {
     const struct data_node *n = d->node;
     struct promise promised = promises_on(&d->now.promised, disk_type), trial = promises_on(&d->trial, disk_type);
+    uint64_t taken_bytes = positive_bytes(promised.bytes) + positive_bytes(trial.bytes);
 
-    if (data_node_free_slots_on(n, disk_type) <= promised.slots + trial.slots)
+    if (data_node_trial_slots(n, disk_type, taken_bytes) <= promised.slots + trial.slots)
         return false;
     if (n->keeps_sets) {
         uint32_t dir = repair_node_best_dir(d, disk_type, claim);
@@ -303,14 +315,14 @@ bool repair_node_has_room(const struct repair_node *d, uint8_t disk_type, struct
     return total_surplus_bytes(n, disk_type, claim) > (double)promised.bytes + (double)trial.bytes;
 }
 
-/* Simulated replicas use the space of all directories on a device. */
+/* Simulated replicas take room from all directories that share their free space. */
 static double reserved_bytes(const struct repair_node *d, uint32_t dir)
 {
     const struct data_node *n = d->node;
     double bytes = promised_bytes(d, dir, n->uuids[dir].disk_type) + (double)d->now.local_bytes;
 
     for (uint32_t i = 0; i < n->uuid_count; i++)
-        if (d->dirs[i].trial.bytes > 0 && data_node_same_device(n, i, dir))
+        if (d->dirs[i].trial.bytes > 0 && data_node_same_space(n, i, dir))
             bytes += (double)d->dirs[i].trial.bytes;
     return bytes;
 }
@@ -350,7 +362,7 @@ static uint64_t lag_bytes(const struct repair_node *d, uint32_t dir)
 
     if (disk == NULL || d->now.in == 0)
         return 0;
-    return min_u64(disk->total_bytes / LAG_DISK_DIVISOR, LAG_BYTES_MAX);
+    return min_u64(disk->capacity_bytes / LAG_DISK_DIVISOR, LAG_BYTES_MAX);
 }
 
 bool repair_node_dir_is_ready(const struct repair_node *d, uint32_t dir, struct room_claim claim)

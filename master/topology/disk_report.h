@@ -28,14 +28,18 @@ enum disk_report_state {
 
 struct disk_report {
     uint32_t number;                     /* the disk_id of its replicas */
-    uint32_t device;                     /* the number of the server's first directory on the same device */
+    uint32_t device;                     /* the number of the server's first directory on the same device or pool */
+    uint32_t space;                      /* that of the first with the same free space, which quotas can divide */
     char uuid[DATA_NODE_UUID_BYTES + 1]; /* "" if the directory has none */
     const char *path;                    /* absolute, as label_text() writes it */
     const char *path_as_given;           /* in the server's -dir, likewise written; it may be relative or contain links */
     uint8_t disk_type;                   /* a number of topology.disk_types */
     enum disk_report_state state;
     uint32_t volumes, max_volumes, free_slots;
+    uint32_t renewed_slots, assured_slots; /* these three are 0 unless its slots follow its room: data_node_trial_slots() */
+    uint64_t slot_renewal_bytes;
     uint64_t total_bytes, free_bytes; /* of its file system */
+    uint64_t capacity_bytes;          /* what dfs stores in its space, plus free_bytes */
     uint64_t trash_bytes;             /* used by the trash, which is emptied when space is needed */
     uint64_t garbage_bytes;           /* that vacuum frees when space is needed; these three are 0 from dfs 0.5.0 */
     uint64_t quarantine_bytes;        /* used by quarantined replicas */
@@ -49,6 +53,8 @@ struct disk_report {
 
 /* Replaces n->disks with copies of the first DATA_NODE_UUIDS_MAX reports.  If out of memory, the server has none. */
 void data_node_set_disks(struct data_node *n, struct disk_types *types, struct MasterPb__DiskReport *const *reports, size_t count);
+/* SeaweedFS and dfs 0.1.0 report only sums.  This describes all their disks of that type as one. */
+struct disk_report disk_report_of_sums(const struct data_node *n, uint8_t disk_type);
 /* Find a directory, or return NULL.  The result is valid until the server's next heartbeat. */
 const struct disk_report *data_node_disk(const struct data_node *n, uint32_t number);
 const struct disk_report *data_node_disk_by_uuid(const struct data_node *n, const char *uuid);
@@ -61,7 +67,14 @@ struct node_space {
 
 /* The sums over the server's file systems.  For a server that sends no reports, all free space counts as available. */
 struct node_space data_node_space(const struct data_node *n);
-/* Whether the directories with these numbers are known to share a file system. */
+/* Whether the directories with these numbers are known to share a device, or their free space. */
 bool data_node_same_device(const struct data_node *n, uint32_t a, uint32_t b);
+bool data_node_same_space(const struct data_node *n, uint32_t a, uint32_t b);
+
+/* How many more volumes the directory can hold, if they take so many bytes in all.  That may exceed its free slots, because with
+ * -max 0 a slot stands for the room of a whole volume. */
+uint64_t disk_report_trial_slots(const struct disk_report *d, uint64_t taken_bytes);
+/* The same for the server's directories of that type, which may be DISK_TYPE_ANY; 0 if it takes no data. */
+uint64_t data_node_trial_slots(const struct data_node *n, uint8_t disk_type, uint64_t taken_bytes);
 
 #endif

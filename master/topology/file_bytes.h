@@ -5,8 +5,8 @@
 #include "master/topology/disk_report.h"
 #include "master/topology/volume_layout.h"
 
-/* v is its volume, or NULL.  Deleted content of S3 and of file systems may have been punched out, which heartbeats do
- * not say for each volume.  So it counts only up to the garbage that its directory reports. */
+/* v is its volume, or NULL.  Deleted content of S3 and of file systems may have been punched out, which dfs 0.6.0 does
+ * not report for each volume.  So it counts only up to the garbage that its directory reports. */
 static inline uint64_t replica_file_bytes(const struct topo_volume *v, const struct replica *r)
 {
     if (v == NULL || !collection_holds_content(volume_layout_role(v->layout)))

@@ -16,6 +16,8 @@
 /* A copy needs a margin for its index and for concurrent writes: the lesser of these parts of it and of its disk. */
 #define MARGIN_COPY_DIVISOR      8u
 #define MARGIN_DISK_DIVISOR      32u
+/* A capacity of 0 means that there is no disk, so one that other programs have filled keeps this much. */
+#define CAPACITY_BYTES_MIN       1024u
 #define REQUEST_MS               5000u
 /* Gateways write needles of about this size, and a server counts as full from the first one that does not fit. */
 #define GATEWAY_NEEDLE_BYTES     ((uint64_t)1 << 20)
@@ -32,6 +34,13 @@ static uint64_t reserve_of(const struct disk_report *d, bool keeps_floor)
     return keeps_floor ? max_u64(d->reserve_bytes, space_floor_bytes(d->total_bytes)) : d->reserve_bytes;
 }
 
+static uint64_t capacity_above(const struct disk_report *d, uint64_t reserve_bytes)
+{
+    uint64_t least_bytes = min_u64(excess(d->total_bytes, reserve_bytes), CAPACITY_BYTES_MIN);
+
+    return max_u64(excess(d->capacity_bytes, reserve_bytes), least_bytes);
+}
+
 uint64_t room_releasable_bytes(const struct data_node *n, const struct disk_report *d)
 {
     uint64_t bytes = 0;
@@ -39,9 +48,9 @@ uint64_t room_releasable_bytes(const struct data_node *n, const struct disk_repo
     if (d == NULL)
         return 0;
     for (uint32_t i = 0; i < n->disk_count; i++)
-        if (n->disks[i].device == d->device)
+        if (n->disks[i].space == d->space)
             bytes += n->disks[i].garbage_bytes + n->disks[i].redundant_bytes;
-    return min_u64(bytes, excess(d->total_bytes, d->free_bytes));
+    return min_u64(bytes, excess(d->capacity_bytes, d->free_bytes));
 }
 
 struct collection_room room_of_disk(const struct data_node *n, const struct disk_report *d, bool keeps_floor)
@@ -51,15 +60,15 @@ struct collection_room room_of_disk(const struct data_node *n, const struct disk
     uint64_t prompt_bytes = d->free_bytes;
 
     for (uint32_t i = 0; i < n->disk_count; i++)
-        if (n->disks[i].device == d->device)
+        if (n->disks[i].space == d->space)
             prompt_bytes += n->disks[i].trash_bytes;
     struct collection_room room = {
         .free_bytes = excess(d->free_bytes, reserve_bytes),
-        .room_bytes = excess(min_u64(prompt_bytes, d->total_bytes), reserve_bytes),
-        .usable_bytes = excess(min_u64(prompt_bytes + releasable_bytes, d->total_bytes), reserve_bytes),
+        .room_bytes = excess(min_u64(prompt_bytes, d->capacity_bytes), reserve_bytes),
+        .usable_bytes = excess(min_u64(prompt_bytes + releasable_bytes, d->capacity_bytes), reserve_bytes),
         .cleaning_bytes = excess(d->free_bytes, reserve_bytes / 8 * CLEANING_RESERVE_EIGHTHS),
-        .capacity_bytes = excess(d->total_bytes, reserve_bytes),
-        .smallest_disk_bytes = d->total_bytes,
+        .capacity_bytes = capacity_above(d, reserve_bytes),
+        .smallest_disk_bytes = max_u64(d->capacity_bytes, min_u64(d->total_bytes, CAPACITY_BYTES_MIN)),
     };
 
     if (d->state == DISK_REPORT_FULL) { /* it resumes only somewhat above its reserve */
@@ -78,11 +87,11 @@ static bool is_open_to(const struct disk_report *d, uint8_t disk_type)
     return works && d->total_bytes != 0 && !d->draining && disk_type_suits(d->disk_type, disk_type);
 }
 
-/* Directories that share a file system count once. */
+/* Directories that share their free space count once. */
 static bool adds_space(const struct data_node *n, const struct disk_report *d, uint8_t disk_type)
 {
     for (const struct disk_report *earlier = n->disks; earlier < d; earlier++)
-        if (earlier->device == d->device && is_open_to(earlier, disk_type))
+        if (earlier->space == d->space && is_open_to(earlier, disk_type))
             return false;
     return is_open_to(d, disk_type);
 }
@@ -102,9 +111,8 @@ struct collection_room room_of_node(const struct data_node *n, uint8_t disk_type
 {
     struct collection_room sum = {0};
 
-    if (n->disk_count == 0) { /* SeaweedFS and dfs 0.1.0 report only sums */
-        struct node_disks disks = data_node_disks(n, disk_type);
-        struct disk_report all = {.total_bytes = disks.total_bytes, .free_bytes = disks.free_bytes};
+    if (n->disk_count == 0) {
+        struct disk_report all = disk_report_of_sums(n, disk_type);
 
         return room_of_disk(n, &all, keeps_floor);
     }
@@ -299,7 +307,7 @@ double room_needed_bytes(const struct disk_report *d, struct room_claim claim)
     if (d == NULL || d->total_bytes == 0)
         return (double)claim.bytes + margin_bytes;
     uint64_t reserve_bytes = reserve_of(d, claim.keeps_floor);
-    double capacity_bytes = (double)excess(d->total_bytes, reserve_bytes);
+    double capacity_bytes = (double)capacity_above(d, reserve_bytes);
 
     margin_bytes = fmin(margin_bytes, capacity_bytes / MARGIN_DISK_DIVISOR);
     if (d->disk_type != DISK_TYPE_JOURNAL) /* when that is full, clients use the data directories */

@@ -20,6 +20,8 @@
 #define INLINE_REPLICAS_MAX 3u
 #define DISK_ID_MAX 0x3fffu /* as wide as in struct replica */
 
+#define FILE_COUNT_MAX (((uint64_t)1 << 48) - 1) /* of struct replica */
+
 _Static_assert(sizeof(struct topo_volume) + sizeof(struct replica) <= 120, "with one more byte malloc takes 16 MB more a million");
 
 static uint32_t bucket_of(const struct topology *t, uint32_t volume_id)
@@ -429,11 +431,16 @@ uint64_t topo_volume_size(const struct topo_volume *v)
     return size;
 }
 
+uint64_t replica_hole_bytes(const struct replica *r)
+{
+    return (uint64_t)((unsigned __int128)r->deleted_bytes * r->hole_share / UINT16_MAX);
+}
+
 uint64_t replica_disk_bytes(const struct replica *r)
 {
     if (r->coded_kib != 0)
         return (uint64_t)r->coded_kib * 1024;
-    return r->size_bytes - (r->has_holes ? min_u64(r->size_bytes, r->deleted_bytes) : 0);
+    return r->size_bytes - min_u64(r->size_bytes, replica_hole_bytes(r));
 }
 
 uint64_t replica_weight(const struct replica *r)
@@ -900,11 +907,24 @@ static void outdate_numbers(struct topo_volume *v)
         v->replicas[i].outdated = v->replicas[i].node->wants_list = true;
 }
 
+/* The deleted data of journals is punched out within seconds, also by servers that report no holes.  The share is rounded up, so
+ * that it stays the same when it is computed from replica_hole_bytes(). */
+static uint16_t hole_share_of(const struct volume_report *r, enum collection_role role)
+{
+    if (role == COLLECTION_JOURNAL_DATA)
+        return UINT16_MAX;
+    if (r->deleted_bytes == 0)
+        return 0;
+    unsigned __int128 scaled = (unsigned __int128)min_u64(r->hole_bytes, r->deleted_bytes) * UINT16_MAX;
+
+    return (uint16_t)((scaled + r->deleted_bytes - 1) / r->deleted_bytes);
+}
+
 static void note_report(const struct data_node *n, struct replica *rep, const struct volume_report *r)
 {
     rep->outdated = false;
     rep->size_bytes = r->size_bytes;
-    rep->file_count = r->file_count;
+    rep->file_count = min_u64(r->file_count, FILE_COUNT_MAX) & FILE_COUNT_MAX;
     rep->delete_count = (uint32_t)min_u64(r->delete_count, UINT32_MAX);
     rep->coded_kib = (uint32_t)min_u64(r->coded_bytes / 1024 + (r->coded_bytes % 1024 != 0), UINT32_MAX);
     rep->deleted_bytes = r->deleted_bytes;
@@ -982,7 +1002,7 @@ int topology_report(struct topology *t, struct data_node *n, const struct volume
             outdate_numbers(v);
         rep->was_reconfigured |= !new && replica_placement_to_byte(rep->placement) != replica_placement_to_byte(r->placement);
         note_report(n, rep, r);
-        rep->has_holes = topology_collection_role(t, collection) == COLLECTION_JOURNAL_DATA;
+        rep->hole_share = hole_share_of(r, topology_collection_role(t, collection));
         consult_set(t, v);
         if (!v->by_set)
             name_replicas(v, n, new);

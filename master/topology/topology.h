@@ -34,6 +34,7 @@ struct volume_report {
     struct ttl ttl;
     uint8_t version;
     uint64_t size_bytes, file_count, delete_count, deleted_bytes;
+    uint64_t hole_bytes;        /* the part of deleted_bytes that takes no space */
     uint64_t coded_bytes;       /* on disk, if it has stubs; else 0 */
     bool read_only, can_delete; /* can_delete: though read-only */
     uint32_t compact_revision;
@@ -48,7 +49,9 @@ struct volume_report {
 
 struct replica {
     struct data_node *node;
-    uint64_t size_bytes, file_count, deleted_bytes; /* a stub counts as its whole record */
+    uint64_t size_bytes, deleted_bytes; /* a stub counts as its whole record */
+    uint64_t file_count : 48;
+    uint64_t hole_share : 16; /* of deleted_bytes, where UINT16_MAX is all: replica_hole_bytes() */
     uint32_t delete_count;
     uint32_t coded_kib;            /* on disk, if it has stubs; else 0 */
     struct disk_entry *disk_entry; /* where it is indexed while the volume is writable; or NULL */
@@ -67,7 +70,6 @@ struct replica {
     bool outdated : 1;                  /* its counts predate the late arrival of another replica */
     bool came_late : 1;                 /* it appeared after its server had listed all its volumes */
     bool outside : 1;                   /* by_set: clients are not to be told of it */
-    bool has_holes : 1;                 /* it holds the data of journals, whose deleted records count as punched out */
     bool told : 1;                      /* on_location() was called for it */
 };
 
@@ -222,6 +224,8 @@ struct volume_work topo_volume_work(const struct topo_volume *v);
 int topo_volume_set_work(struct topo_volume *v, struct volume_work to);
 /* Its files less the overwritten and the deleted ones, which file_count has until a vacuum. */
 uint64_t replica_live_files(const struct replica *r);
+/* The part of its deleted bytes that is punched out. */
+uint64_t replica_hole_bytes(const struct replica *r);
 /* The space that it takes on its disk, which is less than its size if it has holes or stubs. */
 uint64_t replica_disk_bytes(const struct replica *r);
 /* The space that a backfill of it takes, which leaves out the deleted records. */

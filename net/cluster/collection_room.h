@@ -11,8 +11,8 @@ struct collection_room {
     uint64_t usable_bytes;        /* can be written once garbage and quarantine are released too; volume slots limit it */
     uint64_t cleaning_bytes;      /* free for work that frees space, which may use a part of the reserves */
     uint64_t awaited_bytes;       /* the room with which the repairs and drains that lack space could end; or 0 */
-    uint64_t capacity_bytes;      /* the room if the disks were empty */
-    uint64_t smallest_disk_bytes; /* the size of the smallest file system, which has the smallest reserve */
+    uint64_t capacity_bytes;      /* the room if dfs stored nothing; the files of other programs lower it */
+    uint64_t smallest_disk_bytes; /* the least that a file system has for dfs, including its reserve */
 };
 
 #endif

@@ -100,6 +100,34 @@ void mount_point_of(const char *table, const char *resolved, char out[PATH_MAX])
     endmntent(f);
 }
 
+/* The source of a mount is a device of the btrfs, or the name of a dataset, which begins with that of its pool. */
+static void name_pool(const struct mntent *m, char *out, size_t cap)
+{
+    size_t length = 0;
+
+    if (strcmp(m->mnt_type, "btrfs") == 0)
+        length = strlen(m->mnt_fsname);
+    else if (strcmp(m->mnt_type, "zfs") == 0)
+        length = strcspn(m->mnt_fsname, "/");
+    snprintf(out, cap, "%.*s", length < cap ? (int)length : 0, m->mnt_fsname);
+}
+
+void mount_pool_of(const char *table, const char *resolved, char *out, size_t cap)
+{
+    char mount_point[PATH_MAX], line[2 * PATH_MAX];
+    struct mntent m;
+
+    out[0] = '\0';
+    mount_point_of(table, resolved, mount_point);
+    FILE *f = setmntent(table, "re");
+    if (f == NULL)
+        return;
+    while (getmntent_r(f, &m, line, sizeof line) != NULL)
+        if (strcmp(m.mnt_dir, mount_point) == 0)
+            name_pool(&m, out, cap);
+    endmntent(f);
+}
+
 bool mount_is_missing(const char *resolved, char out[PATH_MAX])
 {
     char mounted[PATH_MAX];

@@ -4,6 +4,7 @@
 
 #include <limits.h>
 #include <stdbool.h>
+#include <stddef.h>
 
 #define MOUNTS_CURRENT "/proc/self/mounts"
 #define MOUNTS_CONFIGURED "/etc/fstab"
@@ -26,6 +27,9 @@ bool path_is_within(const char *path, const char *dir);
 /* Finds the innermost mount point of the table that contains the resolved path; out is "" if there is none, or if the table cannot
  * be read.  It does not touch the path, so it also works for a disk that hangs. */
 void mount_point_of(const char *table, const char *resolved, char out[PATH_MAX]);
+/* Names the pool of btrfs or ZFS that holds the resolved path, whose subvolumes and datasets each have their own device number.
+ * out is "" on other file systems, and if the name does not fit.  It does not touch the path. */
+void mount_pool_of(const char *table, const char *resolved, char *out, size_t cap);
 /* Returns whether the path belongs on a file system of /etc/fstab that is not mounted; out is then its mount point. */
 bool mount_is_missing(const char *resolved, char out[PATH_MAX]);
 /* Whether a directory is on another device than its parent.  A directory that is bound to itself is not.  Blocks. */

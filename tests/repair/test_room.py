@@ -141,7 +141,7 @@ def the_warning_counts_shards(c):
         time.sleep(10)
         c.ok('no warning while the shards would fit', not s.status_has(WARNING))
         for server in s.volume_nodes:
-            pathlib.Path(server.data, 'filler').write_bytes(bytes(int((room_mib(server) - CLIENTS_MIB - 1) * MIB)))
+            pathlib.Path(server.data, 'filler').write_bytes(bytes(int((room_mib(server) - 2) * MIB)))
         c.ok('the status warns', eventually(lambda: s.status_has(WARNING), 20), s.tool('status')[1])
 
 
@@ -164,6 +164,44 @@ def a_drain_has_garbage_released(c):
         status, text = s.tool('volume', 'drain', source.volume)
         c.ok('the drain ends', status == 0, text)
         c.equal('disks that were full', was_full(s), [])
+
+
+def a_shared_disk_is_repaired(c):
+    """Another program takes more than nine tenths of it."""
+    with Fleet('002', [DISK_MIB, DISK_MIB, 128]).up() as s:
+        shared = s.volume_nodes[2]
+        s.fill(1)
+        s.converge()
+        shared.kill()
+        shared.data = s.disks.enter_context(small_disk('128m'))
+        pathlib.Path(shared.data, 'filler').write_bytes(bytes(116 * MIB))
+        shared.start()
+        c.ok('it gets its replicas', s.converges(), s.not_converged())
+
+
+def small_volumes_use_up_no_automatic_slots(c, target_max, status):
+    with Fleet('000', [64, 64], volume_mib=8) as s:
+        source, target = s.volume_nodes
+        target.options = [*target.options, f'-max={target_max}']
+        s.up()
+        for i in range(12):
+            s.fill(0.25, f'collection=small{i}&dataNode={source.volume}')
+        time.sleep(3)
+        result = s.tool('volume', 'drain', source.volume)
+        c.ok('the drain of twelve volumes to eight slots', result[0] == status, result)
+
+
+def garbage_is_room_for_slots(c):
+    """Less than a whole volume is free on the target."""
+    with Fleet('000', [64, 64], volume_mib=28, server_options=['-max=0']).up() as s:
+        source, target = s.volume_nodes
+        for i in range(6):
+            s.fill(0.25, f'collection=small{i}&dataNode={source.volume}')
+        aged = [s.fill(8, f'collection=aged{i}&dataNode={target.volume}') for i in range(4)]
+        s.delete([fid for fids in aged for fid in fids[12:]])
+        c.ok('the garbage is still there', room_mib(target) + RESERVE_MIB < 28, room_mib(target))
+        status, text = s.tool('volume', 'drain', source.volume)
+        c.ok('the drain ends', status == 0, text)
 
 
 @contextlib.contextmanager
@@ -218,6 +256,8 @@ run_cases(checks, [(the_reported_room_can_be_written, '001', [16, 20, 64], 1),
                    (the_reported_room_can_be_written, '001', [16, 16, 20, 40], 1000),
                    a_volume_weighs_its_live_data, a_rebuild_leaves_room_for_clients, the_warning_counts_shards,
                    (a_replaced_disk_becomes_as_full_as_its_peers, '001', 2), (a_replaced_disk_becomes_as_full_as_its_peers, '002', 3),
+                   a_shared_disk_is_repaired, garbage_is_room_for_slots,
+                   (small_volumes_use_up_no_automatic_slots, 0, 0), (small_volumes_use_up_no_automatic_slots, 8, 1),
                    a_drain_has_garbage_released, a_drain_has_quarantine_released, clients_have_quarantine_released,
                    a_configured_quarantine_is_no_room, the_last_data_of_a_volume_stays_in_quarantine])
 checks.done()

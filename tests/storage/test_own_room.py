@@ -61,6 +61,21 @@ def garbage_counts_as_stored(c):
         c.ok('its bytes are still on the disk', listed()['StoredBytes'] >= 4 * MIB, listed())
 
 
+def holes_do_not_count_as_stored(c):
+    with server(64) as (s, stack):
+        objects, node = Objects(s, stack), s.volume_nodes[0]
+        assert all(objects.write(0, 8) for _ in range(24))
+        Blobs(s, stack).append(free_bytes(node) - 4 * MIB)
+        s.must('purge', 's3://data')
+
+        def sizes():
+            time.sleep(1)
+            files = [path.stat() for path in node.dats().values() if path.stem.startswith('s3_')]
+            listed = next(x for x in s[0].get('/col/ls')['Collections'] if x.get('Collection') == 's3')
+            return listed['StoredBytes'], sum(x.st_blocks * 512 for x in files), sum(x.st_size for x in files)
+        c.ok('the listing shows the blocks', eventually(lambda: (x := sizes())[0] < x[1] + MIB < x[2], 30), sizes())
+
+
 def servers_that_fill_get_few_empty_volumes(c):
     shape = Shape([('r1', mib) for mib in (12, 12, 10, 12, 14, 12, 10, 10, 20)], '001')
     with ShapedCluster(o.dfs, shape) as s, contextlib.ExitStack() as stack:
@@ -99,7 +114,7 @@ def a_store_that_another_client_has_filled_recovers(c, kind, is_attached):
 
 checks = Checks()
 run_cases(checks, [removed_files_make_room_on_their_ssd, replaced_objects_make_room_on_their_ssd, garbage_counts_as_stored,
-                   servers_that_fill_get_few_empty_volumes,
+                   holes_do_not_count_as_stored, servers_that_fill_get_few_empty_volumes,
                    (rotating_snapshots_leave_room_in_an_idle_store, Disk),
                    (rotating_snapshots_leave_room_in_an_idle_store, Files),
                    (a_store_that_another_client_has_filled_recovers, Disk, False),

@@ -139,6 +139,7 @@ def a_slow_download_does_not_keep_the_disk_full(c):
 
 def an_early_vacuum_spares_undo(c):
     with small_disk('200m') as disk, server(disk) as node:
+        fill_volume(node, 'kept', [8 * MIB] * 16)  # the threshold follows what dfs stores
         large = fill_volume(node, 'large', [8 * MIB] * 5)
         small = fill_volume(node, 'small', [10000] * 10)
         lost = next(iter(large))

@@ -9,13 +9,11 @@
 #include "volume/engine/store_replica.h"
 
 /* ---- disks; any thread ---- */
-/* Returns a number below STORE_LOCATIONS_MAX that identifies the directory's device, and stays the same while the directory is in
- * use. After a start, it is the index of the first directory on that device. */
+/* Returns a number below STORE_LOCATIONS_MAX that identifies the directory's device or pool, and stays the same while the
+ * directory is in use. After a start, it is the index of the first directory there. */
 uint32_t store_disk_of(const struct store *s, uint32_t dir_index);
-/* The st_dev of that device. */
+/* The st_dev of the directory. */
 uint64_t store_device_of(const struct store *s, uint32_t dir_index);
-/* Whether no directory with a lower index uses the same device. */
-bool store_is_first_on_disk(const struct store *s, uint32_t dir_index);
 
 /* ---- disks that hang or fail; `index` is that of a data directory ---- */
 /* Starts a monitor for each directory (net/sys/disk_monitor.h); without one a disk counts as healthy.  store_free() ends them.

@@ -9,6 +9,7 @@
 #include "net/sys/clock.h"
 #include "net/sys/cluster_clock.h"
 #include "net/sys/log.h"
+#include "volume/engine/location/location_space.h"
 #include "volume/engine/read/hot_windows.h"
 #include "volume/engine/replica/digest_state.h"
 #include "volume/engine/shards/shard_dir.h"
@@ -225,6 +226,7 @@ static void maintain_volumes(struct disk_location *loc)
 
     for (uint32_t i = own; i < count; i++) /* a round that hangs must not hold the volumes of other disks */
         volume_unref(list[i]);
+    location_space_measure(loc, list, own);
     for (uint32_t i = 0; i < own; i++) {
         volume_map_retry(list[i]);
         store_keep_read_failed(list[i]);

@@ -10,9 +10,26 @@
 
 struct store;
 
-/* The file system of a data directory.  The figures of the room lie above the directory's reserve. */
+/* The index of the first directory that has the same free space: that of a file system, of a pool, or of a quota.  Any thread. */
+uint32_t store_space_of(const struct store *s, uint32_t dir_index);
+/* What dfs stores in that space, plus what is free there, including the reserve.  0 if it is unknown.  Any thread. */
+uint64_t store_capacity_bytes(struct store *s, uint32_t dir_index);
+
+/* With -max 0, a directory's slots follow its room, so a small volume uses none up.  All are 0 with another -max. */
+struct auto_slots {
+    uint64_t renewal_bytes; /* until it has taken so much more, it has room for a whole volume, and so a free slot */
+    uint32_t renewed;       /* the most volumes that it can add until then */
+    uint32_t assured;       /* those that it can add whatever their sizes */
+};
+
+/* Any thread. */
+struct auto_slots store_auto_slots(struct store *s, uint32_t dir_index);
+/* Records the garbage that the directory frees when its space is needed, which counts as room for slots.  Any thread. */
+void store_note_garbage(struct store *s, uint32_t dir_index, uint64_t bytes);
+
+/* The space of a data directory.  The figures of the room lie above the directory's reserve. */
 struct dir_room {
-    uint64_t total_bytes; /* 0 if it is unknown */
+    uint64_t capacity_bytes; /* store_capacity_bytes() */
     uint64_t free_bytes;
     uint64_t room_bytes;      /* with the trash; 0 while it rejects writes */
     uint64_t redundant_bytes; /* of the quarantined replicas that are removed when space is needed */

@@ -6,6 +6,7 @@
 #include "needle/order.h"
 #include "net/sys/clock.h"
 #include "net/sys/cluster_clock.h"
+#include "volume/engine/location/location_space.h"
 #include "volume/engine/store_expiry.h"
 #include "volume/engine/store_internal.h"
 
@@ -187,7 +188,7 @@ void store_location_info(struct store *s, uint32_t index, struct location_info *
         .max_volumes = disk_location_max_volumes(loc),
         .free_slots = disk_location_free_slots(loc),
         .total_bytes = space.total_bytes,
-        .free_bytes = space.free_bytes,
+        .free_bytes = location_free_bytes(loc, &space),
         .trash_bytes = atomic_load(&loc->trash_bytes),
         .quarantine_bytes = atomic_load(&loc->quarantine_bytes),
         .redundant_bytes = atomic_load(&loc->redundant_bytes),

@@ -13,6 +13,7 @@
 #include "volume/disks/disks.h"
 #include "volume/engine/location/location_journal_dir.h"
 #include "volume/engine/store_health.h"
+#include "volume/engine/store_space.h"
 #include "volume/engine/store_tenants.h"
 #include "volume/health/sources.h"
 #include "volume/maintenance/auto_vacuum.h"
@@ -146,14 +147,14 @@ static void report_cannot_create(const struct visit *v, int error)
     add(v, &f);
 }
 
-/* Whether every directory on that disk is being drained, so that its free space takes no new files. */
-static bool disk_is_drained(struct store *s, uint32_t disk)
+/* Whether every directory with that free space is being drained, so that it takes no new files. */
+static bool space_is_drained(struct store *s, uint32_t space)
 {
     for (uint32_t i = 0; i < store_location_count(s); i++) {
         struct location_info l;
 
         store_location_info(s, i, &l);
-        if (store_disk_of(s, i) == disk && !l.released && !l.draining)
+        if (store_space_of(s, i) == space && !l.released && !l.draining)
             return false;
     }
     return true;
@@ -163,20 +164,21 @@ static bool disk_is_drained(struct store *s, uint32_t disk)
 static struct capacity capacity_of(const struct visit *v, uint64_t *stored_bytes)
 {
     const struct location_info *l = &v->location;
-    struct capacity c = {.total_bytes = l->total_bytes, .free_bytes = l->free_bytes};
+    uint64_t capacity_bytes = store_capacity_bytes(v->store, v->index); /* exceeds the size of one among several datasets */
+    struct capacity c = {.total_bytes = max_u64(l->total_bytes, capacity_bytes), .free_bytes = l->free_bytes};
 
     *stored_bytes = 0;
     for (uint32_t i = 0; i < store_location_count(v->store); i++) {
         struct location_info other;
 
-        if (store_disk_of(v->store, i) != store_disk_of(v->store, v->index))
+        if (store_space_of(v->store, i) != store_space_of(v->store, v->index))
             continue;
         store_location_info(v->store, i, &other);
         c.trash_bytes += other.trash_bytes;
         c.garbage_bytes += v->all[i].garbage_bytes;
         *stored_bytes += v->all[i].stored_bytes;
     }
-    if (!l->draining || !disk_is_drained(v->store, store_disk_of(v->store, v->index)))
+    if (!l->draining || !space_is_drained(v->store, store_space_of(v->store, v->index)))
         c.available_bytes = space_available(c.free_bytes, c.trash_bytes, min_free_bytes(l->min_free, l->total_bytes), l->low_space);
     c.reserved_bytes = c.free_bytes + c.trash_bytes - c.available_bytes;
     return c;
@@ -359,7 +361,7 @@ static void check_space(const struct visit *v)
     uint64_t bytes_per_s = recent_growth_note(&v->health->growth, now_s, stored_bytes - c.garbage_bytes);
     uint64_t deferred_bytes = c.available_bytes > 0 && auto_vacuum_defers_garbage(v->auto_vacuum) ? c.garbage_bytes : 0;
     uint64_t usable_bytes = c.available_bytes + deferred_bytes;
-    bool is_drained = l->draining && disk_is_drained(v->store, store_disk_of(v->store, v->index));
+    bool is_drained = l->draining && space_is_drained(v->store, store_space_of(v->store, v->index));
     char words[FINDING_TEXT_MAX];
 
     if (!is_drained && usage_trend_is_sure(&v->health->fill))
@@ -470,7 +472,7 @@ void dir_check(const struct health_sources *s, uint32_t index, struct dir_health
         report_full(&v);
     else if (h->disk.create_error != 0)
         report_cannot_create(&v, h->disk.create_error);
-    if (!is_journal_dir && store_is_first_on_disk(s->store, index) && v.location.total_bytes > 0)
+    if (!is_journal_dir && store_space_of(s->store, index) == index && v.location.total_bytes > 0)
         check_space(&v);
     if (v.location.flush_seconds != NULL)
         check_speed(&v);

@@ -4,6 +4,7 @@
 #include "net/grpc/pb_text.h"
 #include "volume/engine/store_health.h"
 #include "volume/engine/store_quarantine.h"
+#include "volume/engine/store_space.h"
 #include "volume/engine/store_speed.h"
 
 static MasterPb__DiskState state_of(const struct location_info *loc)
@@ -32,6 +33,13 @@ static void put_latencies(MasterPb__DiskReport *r, struct disk_latencies latenci
     r->rotational = latencies.flushes == DISK_LATENCY_SLOW;
 }
 
+static void put_auto_slots(MasterPb__DiskReport *r, struct auto_slots slots)
+{
+    r->slot_renewal_bytes = slots.renewal_bytes;
+    r->renewed_slots = slots.renewed;
+    r->assured_slots = slots.assured;
+}
+
 void disk_reports_fill(MasterPb__Heartbeat *m, struct store *s, uint64_t master_device,
                        const uint64_t garbage_bytes[STORE_LOCATIONS_MAX], struct disk_reports *storage)
 {
@@ -57,7 +65,10 @@ void disk_reports_fill(MasterPb__Heartbeat *m, struct store *s, uint64_t master_
         r->volumes = volumes_of(&loc);
         r->max_volumes = loc.max_volumes;
         r->free_slots = loc.free_slots;
+        put_auto_slots(r, store_auto_slots(s, i));
+        r->space = store_space_of(s, i) + 1;
         r->total_bytes = loc.total_bytes;
+        r->capacity_bytes = store_capacity_bytes(s, i);
         r->free_bytes = loc.free_bytes;
         r->trash_bytes = loc.trash_bytes;
         r->garbage_bytes = garbage_bytes[i];

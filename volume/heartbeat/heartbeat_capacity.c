@@ -8,6 +8,7 @@
 #include "needle/err.h"
 #include "needle/order.h"
 #include "net/text/reporter.h"
+#include "volume/engine/store_space.h"
 
 /* ---- volumes that are being opened ---- */
 
@@ -57,8 +58,19 @@ void heartbeat_unnamed_release(struct heartbeat_unnamed *u)
 
 /* ---- directories ---- */
 
+/* Sets the bit, and returns whether it was clear. */
+static bool is_first(uint64_t *seen, uint32_t space)
+{
+    bool was_clear = (*seen >> space & 1) == 0;
+
+    *seen |= (uint64_t)1 << space;
+    return was_clear;
+}
+
 void heartbeat_disks(struct store *s, struct heartbeat_disks *out)
 {
+    uint64_t sized[STORE_LOCATIONS_MAX] = {0}, open[STORE_LOCATIONS_MAX] = {0}; /* for each type, a bit for each space counted */
+
     *out = (struct heartbeat_disks){0};
     for (uint32_t i = 0; i < store_location_count(s); i++) {
         struct heartbeat_disk *d = out->by_type;
@@ -76,8 +88,13 @@ void heartbeat_disks(struct store *s, struct heartbeat_disks *out)
         if (disk_type_is_journal(type)) /* masters that do not know this type must find no room there */
             continue;
         d->slots += loc.free_slots;
-        d->total_bytes += loc.total_bytes;
-        d->free_bytes += loc.draining ? 0 : loc.free_bytes + loc.trash_bytes;
+        if (is_first(&sized[d - out->by_type], store_space_of(s, i)))
+            d->total_bytes += loc.total_bytes;
+        if (loc.draining)
+            continue;
+        d->free_bytes += loc.trash_bytes;
+        if (is_first(&open[d - out->by_type], store_space_of(s, i)))
+            d->free_bytes += loc.free_bytes;
     }
 }
 

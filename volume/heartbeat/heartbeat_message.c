@@ -62,6 +62,7 @@ static void fill_volume(MasterPb__VolumeInformationMessage *m, const struct hear
     m->file_count = v->file_count;
     m->delete_count = v->delete_count;
     m->deleted_byte_count = v->deleted_bytes;
+    m->hole_size = v->freed_bytes;
     m->read_only = v->no_write != 0 || full;
     m->read_only_can_delete = v->no_write != 0 ? volume_takes_deletes_only(v->no_write) : full;
     m->replica_placement = replica_placement_to_byte(v->placement);
@@ -108,8 +109,10 @@ int heartbeat_report_new(const struct heartbeat_deps *deps, bool with_partial, s
         heartbeat_report_free(r);
         return rc;
     }
-    heartbeat_disks(deps->store, &r->disks);
     auto_vacuum_count_garbage(deps->auto_vacuum, r->v, r->n, r->garbage_bytes);
+    for (uint32_t i = 0; i < store_location_count(deps->store); i++)
+        store_note_garbage(deps->store, i, r->garbage_bytes[i]);
+    heartbeat_disks(deps->store, &r->disks);
     heartbeat_no_room(deps->store, r->no_room);
     *out = r;
     return 0;
@@ -351,7 +354,7 @@ static void fill_update(MasterPb__Heartbeat *m, const struct heartbeat_report *b
             continue;
         }
         bool known = i < before->n && before->v[i].id == now->v[j].id;
-        if (!known || before->digests[i] != now->digests[j])
+        if (!known || before->digests[i] != now->digests[j] || before->v[i].freed_bytes != now->v[j].freed_bytes)
             fill_volume(m->changed_volumes[m->n_changed_volumes++], now, &now->v[j]);
         m->list_digest += (uint32_t)now->digests[j++];
         i += known;

@@ -35,7 +35,7 @@
 #define REJECTED_DELETE_LASTS_MS 15000u
 /* While space is ample, a vacuum that nobody has asked for must free twice as much as it copies. */
 #define AMPLE_THRESHOLD (2.0 / 3)
-/* A vacuum waits for the sake of undo only while the room exceeds this part of the disk. */
+/* A vacuum waits for the sake of undo only while the room exceeds this part of the capacity. */
 #define UNDO_ROOM_DIVISOR 20u
 /* A full disk divides the garbage threshold by these. A vacuum holds up the writes and the hole punching of a journal. */
 #define FULL_DIVISOR 32
@@ -103,11 +103,11 @@ static bool is_requested(const struct auto_vacuum *w, uint32_t dir)
 /* Redundant replicas go before anything is copied, so they count as room.  The room that a copy waits for is taken. */
 static struct space_state space_in(struct dir_room room)
 {
-    if (room.total_bytes == 0)
+    if (room.capacity_bytes == 0)
         return (struct space_state){.room_bytes = UINT64_MAX};
     if (lacks_requested_room(room))
-        return (struct space_state){.capacity_bytes = room.total_bytes};
-    return (struct space_state){.room_bytes = room.room_bytes + room.redundant_bytes, .capacity_bytes = room.total_bytes};
+        return (struct space_state){.capacity_bytes = room.capacity_bytes};
+    return (struct space_state){.room_bytes = room.room_bytes + room.redundant_bytes, .capacity_bytes = room.capacity_bytes};
 }
 
 static struct space_state space_of(const struct auto_vacuum *w, uint32_t dir)

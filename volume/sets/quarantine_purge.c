@@ -47,9 +47,9 @@ static bool may_go_early(const struct quarantine_purge *p, const struct quaranti
 static bool needs_space(struct store *store, uint32_t dir_index)
 {
     struct dir_room room = store_dir_room(store, dir_index);
-    struct space_state space = {.room_bytes = room.free_bytes, .capacity_bytes = room.total_bytes};
+    struct space_state space = {.room_bytes = room.free_bytes, .capacity_bytes = room.capacity_bytes};
 
-    return room.total_bytes != 0 && (room.free_bytes < room.requested_bytes || space_level_of(space) >= SPACE_SHORT);
+    return room.capacity_bytes != 0 && (room.free_bytes < room.requested_bytes || space_level_of(space) >= SPACE_SHORT);
 }
 
 static bool is_due(const struct quarantine_purge *p)

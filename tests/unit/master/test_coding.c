@@ -176,7 +176,7 @@ static void the_space_is_that_of_the_manual(void **state)
         unsigned percent;
     } cases[] = {{"2+1", 156}, {"4+2", 157}, {"10+4", 151}};
     const struct volume_content small_files = {4160 * 1000000ull, 1000000}, tiny_files = {200 * 1000000ull, 1000000};
-    const struct replica absurd = {.size_bytes = UINT64_MAX, .file_count = UINT64_MAX};
+    const struct replica absurd = {.size_bytes = UINT64_MAX, .file_count = UINT64_MAX >> 16};
 
     (void)state;
     for (size_t i = 0; i < ARRAY_LEN(cases); i++) {

@@ -34,6 +34,7 @@ static void set_cluster(const char *words)
         nodes[i].data_center[0] = words[0];
         nodes[i].rack[0] = words[1];
         disks[i][0] = (struct disk_report){.total_bytes = TOTAL_BYTES, .reserve_bytes = RESERVE_BYTES};
+        disks[i][0].capacity_bytes = TOTAL_BYTES;
         disks[i][0].free_bytes = RESERVE_BYTES + strtoull(words + 2, &end, 10);
         node_array[topology.node_count++] = &nodes[i];
         words = end + (*end == ' ');
@@ -135,6 +136,7 @@ static void gateways_cannot_use_the_last_megabyte_of_a_server(void **state)
     for (uint32_t i = 0; i < 2; i++) {
         nodes[i].supports_journals = true;
         disks[i][0] = (struct disk_report){.total_bytes = 64 * mib, .reserve_bytes = 8 * mib, .free_bytes = 11 * mib};
+        disks[i][0].capacity_bytes = 64 * mib;
     }
     assert_int_equal(room_for("000").usable_bytes, 6 * mib);
     query.role = COLLECTION_S3;
@@ -169,7 +171,7 @@ static void absurd_reports_are_bounded(void **state)
     (void)state;
     set_cluster("Aa0 Aa0 Aa0");
     for (uint32_t i = 0; i < 3; i++)
-        disks[i][0].total_bytes = disks[i][0].free_bytes = UINT64_MAX >> i;
+        disks[i][0].total_bytes = disks[i][0].capacity_bytes = disks[i][0].free_bytes = UINT64_MAX >> i;
     assert_in_range(room_for("001").room_bytes, 1, INT64_MAX);
 }
 
@@ -181,6 +183,41 @@ static void a_copy_leaves_the_clients_share(void **state)
     assert_int_equal((int)room_needed_bytes(disks[0], (struct room_claim){.bytes = 8000}), 8287);
     assert_int_equal((int)room_needed_bytes(disks[0], (struct room_claim){80, 0.25, false}), 80 + 2300);
     assert_int_equal((int)room_needed_bytes(disks[0], (struct room_claim){80, 0.5, true}), 80 + 4375 + 450);
+}
+
+static void the_files_of_other_programs_are_no_capacity(void **state)
+{
+    (void)state;
+    set_cluster("Aa2000 Aa500");
+    disks[0][0].capacity_bytes = RESERVE_BYTES + 4000;
+    assert_int_equal(room_for("001").capacity_bytes, 4000);
+    assert_int_equal((int)room_needed_bytes(disks[0], (struct room_claim){80, 0.25, false}), 80 + 1000);
+    disks[0][0].capacity_bytes = disks[0][0].free_bytes = 0; /* it is full, and not missing */
+    assert_int_equal(room_for("001").room_bytes, 0);
+    assert_int_not_equal(room_for("001").smallest_disk_bytes, 0);
+}
+
+static void quotas_on_one_device_add_up(void **state)
+{
+    (void)state;
+    set_cluster("Aa100");
+    disks[0][1] = disks[0][0];
+    disks[0][1].number = disks[0][1].space = 1;
+    nodes[0].disk_count = 2;
+    assert_int_equal(room_for("000").room_bytes, 200);
+}
+
+static void automatic_slots_last_as_long_as_the_room(void **state)
+{
+    (void)state;
+    set_cluster("Aa900");
+    disks[0][0].free_slots = 8;
+    assert_int_equal(data_node_trial_slots(&nodes[0], DISK_TYPE_ANY, 0), 8);
+    disks[0][0].slot_renewal_bytes = 500;
+    disks[0][0].renewed_slots = 100;
+    disks[0][0].assured_slots = 16;
+    assert_int_equal(data_node_trial_slots(&nodes[0], DISK_TYPE_ANY, 499), 100);
+    assert_int_equal(data_node_trial_slots(&nodes[0], DISK_TYPE_ANY, 500), 16);
 }
 
 int main(void)
@@ -195,6 +232,9 @@ int main(void)
         cmocka_unit_test(an_outage_is_no_lack_of_space),
         cmocka_unit_test(absurd_reports_are_bounded),
         cmocka_unit_test(a_copy_leaves_the_clients_share),
+        cmocka_unit_test(the_files_of_other_programs_are_no_capacity),
+        cmocka_unit_test(quotas_on_one_device_add_up),
+        cmocka_unit_test(automatic_slots_last_as_long_as_the_room),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

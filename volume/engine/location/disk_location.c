@@ -6,8 +6,10 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"
+#include "volume/engine/location/location_space.h"
 #include "volume/engine/open_files.h"
 #include "volume/engine/store_internal.h"
+#include "volume/engine/store_space.h"
 
 /* Space that must be freed before a full disk is written to again. */
 #define FULL_SLACK_BYTES (1u << 20)
@@ -84,40 +86,81 @@ bool disk_location_counts_emptied(struct disk_location *loc)
            files.volumes + LOCATION_SLOTS_MIN > files.volumes_max;
 }
 
+/* The volumes that take no slot if -max is 0. */
+static uint64_t slotless_volumes(struct disk_location *loc)
+{
+    uint64_t emptied = min_u64(atomic_load(&loc->emptied_count), LOCATION_EMPTIED_MAX);
+
+    return atomic_load(&loc->coded_count) + min_u64(emptied, atomic_load(&loc->volume_count));
+}
+
+static uint64_t slot_room_bytes(struct disk_location *loc, const struct disk_space *space)
+{
+    uint64_t releasable_bytes = atomic_load(&loc->garbage_bytes) + atomic_load(&loc->redundant_bytes);
+
+    return location_free_bytes(loc, space) + atomic_load(&loc->trash_bytes) + releasable_bytes;
+}
+
+static uint64_t small_slots(const struct disk_space *space)
+{
+    return min_u64(space->total_bytes / LOCATION_SMALL_SLOT_BYTES, LOCATION_SMALL_SLOTS_MAX);
+}
+
 static uint32_t slots_by_option_or_space(struct disk_location *loc)
 {
-    uint64_t limit = shared_size_limit(loc->shared), coded = atomic_load(&loc->coded_count), count, slots, some;
-    uint64_t emptied = min_u64(atomic_load(&loc->emptied_count), LOCATION_EMPTIED_MAX);
+    uint64_t limit = shared_size_limit(loc->shared), slotless = slotless_volumes(loc), count, slots, some;
     struct disk_space space;
 
     if (!loc->max_volumes_auto)
-        return (uint32_t)min_u64((uint64_t)loc->max_volumes + coded, UINT32_MAX);
+        return (uint32_t)min_u64((uint64_t)loc->max_volumes + atomic_load(&loc->coded_count), UINT32_MAX);
     disk_location_space(loc, &space);
-    space.free_bytes += atomic_load(&loc->trash_bytes);
+    uint64_t room_bytes = slot_room_bytes(loc, &space);
+
     count = atomic_load_explicit(&loc->volume_count, memory_order_relaxed);
-    emptied = min_u64(emptied, count);
-    count -= min_u64(count, coded + emptied);
-    slots = count + (limit == 0 ? 0 : space.free_bytes / limit);
-    some = min_u64(space.total_bytes / LOCATION_SMALL_SLOT_BYTES, LOCATION_SMALL_SLOTS_MAX);
-    some = max_u64(some, space.free_bytes / LOCATION_SLOT_BYTES);
+    count -= min_u64(count, slotless);
+    slots = count + (limit == 0 ? 0 : room_bytes / limit);
+    some = max_u64(small_slots(&space), room_bytes / LOCATION_SLOT_BYTES);
     if (some > count + LOCATION_SLOTS_MIN)
         some = count + LOCATION_SLOTS_MIN;
     if (slots < some)
         slots = some;
     if (slots < LOCATION_SLOTS_MIN)
         slots = LOCATION_SLOTS_MIN;
-    return (uint32_t)min_u64(slots + coded + emptied, UINT32_MAX);
+    return (uint32_t)min_u64(slots + slotless, UINT32_MAX);
 }
 
 /* The directories share what the limit on open files still allows.  Rounding up lets any of them have the last volume. */
-uint32_t disk_location_max_volumes(struct disk_location *loc)
+static uint64_t slots_by_open_files(struct disk_location *loc)
 {
     struct open_files files = open_files_of(loc->store);
     uint64_t left = files.volumes_max - min_u64(files.volumes_max, files.volumes);
     uint64_t dirs = max_u64(loc->store->location_count, 1);
-    uint64_t share = (left + dirs - 1) / dirs;
 
-    return (uint32_t)min_u64(slots_by_option_or_space(loc), atomic_load(&loc->volume_count) + share);
+    return (left + dirs - 1) / dirs;
+}
+
+uint32_t disk_location_max_volumes(struct disk_location *loc)
+{
+    return (uint32_t)min_u64(slots_by_option_or_space(loc), atomic_load(&loc->volume_count) + slots_by_open_files(loc));
+}
+
+struct auto_slots store_auto_slots(struct store *s, uint32_t dir_index)
+{
+    struct disk_location *loc = s->locations[dir_index];
+    uint64_t limit_bytes = shared_size_limit(loc->shared);
+    struct disk_space space;
+
+    if (disk_location_is_released(loc) || !loc->max_volumes_auto || limit_bytes == 0 || disk_location_free_slots(loc) == 0)
+        return (struct auto_slots){0};
+    disk_location_space(loc, &space);
+    uint64_t room_bytes = slot_room_bytes(loc, &space);
+    uint64_t most = min_u64(slots_by_open_files(loc), UINT32_MAX);
+    uint64_t assured = small_slots(&space) + slotless_volumes(loc);
+
+    assured -= min_u64(assured, atomic_load(&loc->volume_count));
+    return (struct auto_slots){.renewal_bytes = room_bytes - min_u64(room_bytes, limit_bytes),
+                               .renewed = (uint32_t)most,
+                               .assured = (uint32_t)min_u64(assured, most)};
 }
 
 uint32_t disk_location_free_slots(struct disk_location *loc)

@@ -41,9 +41,9 @@
 #define LOCATION_BALLAST_VACUUM_BYTES (5u << 19)
 /* How old figures of the file system may be. */
 #define LOCATION_SPACE_AGE_MS 1000u
-/* A location whose -max is 0 has as many slots as whole volumes fit.  For collections to come, most of which stay small, it always
- * has so many in all, and so many free ones while it has no more volumes than its disk has free GiB.  However little is free, that
- * holds up to one volume for each LOCATION_SMALL_SLOT_BYTES of the disk's size, and at most LOCATION_SMALL_SLOTS_MAX. */
+/* With -max 0 there are as many slots as whole volumes fit into the room.  For collections to come, most of which stay small, there
+ * are always so many in all, and so many free ones while the disk has no more volumes than GiB of room.  However little is free,
+ * that holds up to one volume for each LOCATION_SMALL_SLOT_BYTES of the disk's size, and at most LOCATION_SMALL_SLOTS_MAX. */
 #define LOCATION_SLOTS_MIN 8u
 #define LOCATION_SLOT_BYTES (1ull << 30)
 #define LOCATION_SMALL_SLOT_BYTES (16u << 20)
@@ -60,6 +60,15 @@ struct ballast {
     uint64_t bytes;       /* held back; 0 = there is no reserve */
     bool is_for_vacuum;   /* deletes have had their part */
     uint32_t loans;       /* location_ballast_lend() */
+};
+
+/* The state of location_space.c.  The first four are set before the directory joins the store. */
+struct space_share {
+    char pool[256];    /* mount_pool_of() */
+    bool is_dataset;   /* of ZFS, whose size leaves out the other datasets of its pool */
+    uint32_t project;  /* whose quota limits the directory, or 0 */
+    uint64_t space_id; /* the same for directories with the same free space; 0 for one that has never been started */
+    _Atomic uint64_t stored_bytes, capacity_bytes, overcommitted_bytes; /* as of the last maintenance */
 };
 
 struct disk_location {
@@ -126,7 +135,9 @@ struct disk_location {
     pthread_mutex_t lock;           /* space and its age */
     struct disk_space space;        /* as last asked for */
     uint64_t space_at_ms;           /* 0 = never */
+    struct space_share share;
     struct ballast ballast;
+    _Atomic uint64_t garbage_bytes;                     /* store_note_garbage() */
     _Atomic uint64_t quarantine_bytes, redundant_bytes; /* store_note_quarantine() */
     _Atomic uint64_t requested_bytes;                   /* store_request_room() */
     atomic_bool request_keeps_undo;

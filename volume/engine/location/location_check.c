@@ -5,6 +5,7 @@
 #include "net/sys/log.h"
 #include "volume/engine/file_check.h"
 #include "volume/engine/location/disk_location.h"
+#include "volume/engine/location/location_space.h"
 #include "volume/engine/preallocate.h"
 #include "volume/engine/shards/shard_dir.h"
 #include "volume/engine/store_internal.h"
@@ -82,7 +83,7 @@ static void check_space(struct disk_location *loc)
         return;
     uint64_t wanted = low_below_bytes(loc, space.total_bytes) + coming_bytes;
     if (atomic_load(&loc->shared->preallocates)) /* whole volumes of unused blocks must not cost the gateways their trash */
-        wanted += space_target_bytes((struct space_state){.capacity_bytes = space.total_bytes});
+        wanted += space_target_bytes((struct space_state){.capacity_bytes = location_capacity_bytes(loc, &space)});
     uint64_t freed_bytes = space.free_bytes < wanted ? trim_volumes(loc, wanted - space.free_bytes) : 0;
     if (freed_bytes > 0)
         trimmed_to = space.free_bytes + freed_bytes; /* XFS may preallocate again at once */

@@ -14,6 +14,7 @@
 #include "volume/engine/location/disk_location.h"
 #include "volume/engine/location/journal_serial.h"
 #include "volume/engine/location/location_preview.h"
+#include "volume/engine/location/location_space.h"
 #include "volume/engine/needle_io.h"
 #include "volume/engine/shards/shard_dir.h"
 #include "volume/engine/store_internal.h"
@@ -379,7 +380,7 @@ int disk_location_preview(struct store *store, const struct dir_spec *spec, stru
     return 0;
 }
 
-/* Directories on one device share a number.  A new device gets its directory's index, unless another device has that number. */
+/* Directories on one disk share a number.  A new disk gets its directory's index, unless another disk has that number. */
 static uint32_t number_of_disk(const struct disk_location *loc)
 {
     uint64_t used = 0;
@@ -387,7 +388,7 @@ static uint32_t number_of_disk(const struct disk_location *loc)
     for (uint32_t i = 0; i < loc->store->location_count; i++) {
         const struct disk_location *other = loc->store->locations[i];
 
-        if (other->dev == loc->dev && !disk_location_is_released(other))
+        if (location_shares_disk(loc, other) && !disk_location_is_released(other))
             return other->disk;
         used |= (uint64_t)(other->state != DIR_CLOSED) << other->disk;
     }
@@ -399,6 +400,7 @@ int disk_location_start(struct disk_location *loc, uint32_t index)
     int rc = new_monitor(loc);
 
     loc->index = index;
+    location_space_identify(loc);
     loc->disk = number_of_disk(loc);
     if (rc == 0)
         rc = start_threads(loc);

@@ -20,6 +20,7 @@
 #include "needle/err.h"
 #include "net/cluster/space_floor.h"
 #include "volume/engine/location/disk_location.h"
+#include "volume/engine/location/location_space.h"
 #include "volume/engine/preallocate.h"
 #include "volume/engine/shards/shard_dir.h"
 #include "volume/engine/store_internal.h"
@@ -147,7 +148,8 @@ int location_reserve_admit(struct disk_location *loc, enum collection_role role,
         return 0;
     /* The masters must assign ids elsewhere, unless the directory lacks room only for an unusually large write. A backfill cannot
      * do without its record, so the directory stays low until that fits, unless it is out of all proportion to the disk. */
-    uint64_t backfill_bytes = claim.kind == CLAIM_BACKFILL || claim.kind == CLAIM_CODED ? space.total_bytes / 2 : 0;
+    bool is_backfill = claim.kind == CLAIM_BACKFILL || claim.kind == CLAIM_CODED;
+    uint64_t backfill_bytes = is_backfill ? location_capacity_bytes(loc, &space) / 2 : 0;
     uint64_t usual = kept + min_u64(bytes, max_u64(loc->shared->options.stage_bytes, backfill_bytes));
     if (level <= RESERVE_NONE && room < usual)
         disk_location_set_low(loc, &space, usual + min_u64(kept / HYSTERESIS_DIVISOR, CREDIT_BYTES_MAX));

@@ -2,6 +2,7 @@
 #include <string.h>
 
 #include "volume/engine/location/disk_location.h"
+#include "volume/engine/location/location_space.h"
 #include "volume/engine/store_internal.h"
 #include "volume/engine/store_space.h"
 
@@ -34,19 +35,30 @@ static void add_request(struct dir_room *room, struct disk_location *loc)
     }
 }
 
+uint64_t store_capacity_bytes(struct store *s, uint32_t dir_index)
+{
+    struct disk_location *loc = s->locations[dir_index];
+    struct disk_space space;
+
+    if (disk_location_is_released(loc))
+        return 0;
+    disk_location_space(loc, &space);
+    return location_capacity_bytes(loc, &space);
+}
+
 struct dir_room store_dir_room(struct store *s, uint32_t dir_index)
 {
     uint64_t trash_bytes = 0;
     struct location_info l;
 
     store_location_info(s, dir_index, &l);
-    struct dir_room room = {.total_bytes = l.total_bytes};
+    struct dir_room room = {.capacity_bytes = store_capacity_bytes(s, dir_index)};
     uint64_t reserve_bytes = min_free_bytes(l.min_free, l.total_bytes);
 
     for (uint32_t i = 0; i < store_location_count(s); i++) {
         struct disk_location *other = s->locations[i];
 
-        if (disk_location_is_released(other) || other->dev != s->locations[dir_index]->dev)
+        if (disk_location_is_released(other) || !location_shares_space(other, s->locations[dir_index]))
             continue;
         trash_bytes += atomic_load(&other->trash_bytes);
         room.redundant_bytes += atomic_load(&other->redundant_bytes);
@@ -69,6 +81,11 @@ void store_request_room(struct store *s, const struct room_request *requests, si
         atomic_store(&s->locations[i]->request_keeps_undo, request.keeps_undo);
         atomic_store(&s->locations[i]->requested_bytes, request.room_bytes);
     }
+}
+
+void store_note_garbage(struct store *s, uint32_t dir_index, uint64_t bytes)
+{
+    atomic_store(&s->locations[dir_index]->garbage_bytes, bytes);
 }
 
 void store_note_quarantine(struct store *s, uint32_t dir_index, struct quarantine_usage usage)

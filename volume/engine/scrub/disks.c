@@ -17,14 +17,6 @@ uint64_t store_device_of(const struct store *s, uint32_t dir_index)
     return s->locations[dir_index]->dev;
 }
 
-bool store_is_first_on_disk(const struct store *s, uint32_t dir_index)
-{
-    for (uint32_t i = 0; i < dir_index; i++)
-        if (store_disk_of(s, i) == store_disk_of(s, dir_index) && !disk_location_is_released(s->locations[i]))
-            return false;
-    return true;
-}
-
 int store_monitor_disks(struct store *s)
 {
     for (uint32_t i = 0; i < s->location_count; i++) {

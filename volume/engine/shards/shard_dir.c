@@ -13,6 +13,7 @@
 #include "net/sys/clock.h"
 #include "net/sys/file_cache.h"
 #include "net/sys/log.h"
+#include "volume/engine/location/location_space.h"
 #include "volume/engine/store_internal.h"
 
 /* A retired shard is served until it has not been asked for during this time. */
@@ -64,6 +65,17 @@ void shard_dir_changed(struct shard_dir *d)
     shared_changed(d->loc->shared);
 }
 
+uint64_t shard_dir_stored_bytes(struct shard_dir *d)
+{
+    uint64_t bytes = 0;
+
+    pthread_mutex_lock(&d->lock);
+    for (uint32_t i = 0; i < d->count; i++)
+        bytes += d->table[i]->file_bytes;
+    pthread_mutex_unlock(&d->lock);
+    return bytes;
+}
+
 /* ---- the reserve ---- */
 
 uint64_t shard_dir_reserve_bytes(const struct disk_location *loc)
@@ -73,7 +85,7 @@ uint64_t shard_dir_reserve_bytes(const struct disk_location *loc)
     for (uint32_t i = 0; i < loc->store->location_count; i++) {
         const struct shard_dir *d = shard_dir_at(loc->store, i);
 
-        if (d == NULL || d->loc->dev != loc->dev)
+        if (d == NULL || !location_shares_space(d->loc, loc))
             continue;
         uint64_t largest_bytes = d->largest_shard_bytes;
 

@@ -78,6 +78,8 @@ int shard_dir_create(struct shard_dir *d);
 /* Whether file calls may be made there now.  DFS_EUNAVAILABLE. */
 int shard_dir_check(const struct shard_dir *d);
 void shard_dir_changed(struct shard_dir *d);
+/* The lengths of the files in the table, added up.  Any thread; no I/O. */
+uint64_t shard_dir_stored_bytes(struct shard_dir *d);
 /* The free space that the directories on this one's disk need so that any of their coded volumes can be encoded again.  Any thread;
  * no I/O. */
 uint64_t shard_dir_reserve_bytes(const struct disk_location *loc);

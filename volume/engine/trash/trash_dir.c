@@ -12,10 +12,11 @@
 #include "net/sys/log.h"
 #include "volume/engine/epoch.h"
 #include "volume/engine/location/location_names.h"
+#include "volume/engine/location/location_space.h"
 
 #define STOP 1
 #define CONTENT_SPAN_NS (86400 * NS_PER_S)
-/* Headroom above -minFreeSpace for what is written between two checks: this fraction of the disk, but at most HEADROOM_BYTES. */
+/* Headroom above -minFreeSpace for what is written between two checks: this part of the capacity, up to HEADROOM_BYTES. */
 #define HEADROOM_PARTS 20u
 #define HEADROOM_BYTES (1ull << 30)
 
@@ -189,14 +190,14 @@ static int remove_and_free(const char *path)
     return rc;
 }
 
-/* The guard of `first` serves all directories on its disk. */
+/* The guard of `first` serves all directories that share its free space. */
 static bool remove_oldest_locked(struct disk_location *first)
 {
     struct oldest o = {.loc = NULL};
     struct stat st;
 
     for (struct disk_location *loc = first; loc != NULL; loc = loc->next_trash)
-        if (loc->dev == first->dev && !loc->read_only)
+        if (location_shares_space(loc, first) && !loc->read_only)
             (void)trash_dir_each(loc, 0, note_oldest, &o);
     if (o.loc == NULL || disk_stat(o.path, &st) != 0)
         return false;
@@ -218,22 +219,45 @@ static bool remove_oldest_locked(struct disk_location *first)
     return true;
 }
 
-/* Returns whether space was freed.  If another thread has freed some while this one waited for the lock, nothing is removed. */
-static bool remove_oldest(dev_t dev)
+/* Returns whether space was freed.  If another thread has freed some while this one waited for the guard, nothing is removed.
+ * The caller holds attached_lock. */
+static bool remove_oldest_near(const struct disk_location *loc)
 {
-    bool removed = false;
+    struct disk_location *first = attached;
+
+    while (first != NULL && !location_shares_space(first, loc))
+        first = first->next_trash;
+    if (first == NULL)
+        return false;
+    uint64_t free_bytes = free_bytes_of(first);
+
+    pthread_mutex_lock(&first->trash_guard.lock);
+    bool removed = free_bytes_of(first) > free_bytes || remove_oldest_locked(first);
+    pthread_mutex_unlock(&first->trash_guard.lock);
+    return removed;
+}
+
+static bool remove_oldest(const struct disk_location *loc)
+{
+    pthread_rwlock_rdlock(&attached_lock);
+    bool removed = remove_oldest_near(loc);
+    pthread_rwlock_unlock(&attached_lock);
+    return removed;
+}
+
+/* If quotas divide the device, the write that has failed is taken to be in the part with the least space. */
+static bool remove_oldest_on_device(dev_t dev)
+{
+    const struct disk_location *fullest = NULL;
 
     pthread_rwlock_rdlock(&attached_lock);
-    struct disk_location *first = attached;
-    while (first != NULL && first->dev != dev)
-        first = first->next_trash;
-    if (first != NULL) {
-        uint64_t free_bytes = free_bytes_of(first);
-
-        pthread_mutex_lock(&first->trash_guard.lock);
-        removed = free_bytes_of(first) > free_bytes || remove_oldest_locked(first);
-        pthread_mutex_unlock(&first->trash_guard.lock);
+    for (const struct disk_location *loc = attached; loc != NULL; loc = loc->next_trash) {
+        if (loc->dev != dev || (fullest != NULL && location_shares_space(loc, fullest)))
+            continue;
+        if (fullest == NULL || free_bytes_of(loc) < free_bytes_of(fullest))
+            fullest = loc;
     }
+    bool removed = fullest != NULL && remove_oldest_near(fullest);
     pthread_rwlock_unlock(&attached_lock);
     return removed;
 }
@@ -241,7 +265,7 @@ static bool remove_oldest(dev_t dev)
 static uint64_t kept_free(const struct disk_location *loc, const struct disk_space *space)
 {
     return min_free_resume_bytes(disk_location_min_free(loc), space->total_bytes) +
-           min_u64(space->total_bytes / HEADROOM_PARTS, HEADROOM_BYTES);
+           min_u64(location_capacity_bytes(loc, space) / HEADROOM_PARTS, HEADROOM_BYTES);
 }
 
 static uint64_t room_with(struct disk_location *loc, uint64_t freed_bytes)
@@ -288,7 +312,7 @@ bool trash_dir_make_room(struct disk_location *loc, uint64_t free_bytes)
     bool removed = false;
 
     while (loc->shared->options.trash_ns != 0 && disk_space(loc->dir, &space) == 0 && space.free_bytes < free_bytes &&
-           remove_oldest(loc->dev))
+           remove_oldest(loc))
         removed = true;
     if (removed)
         expire_and_count(loc);
@@ -359,7 +383,7 @@ void trash_dir_attach(struct disk_location *loc)
     loc->next_trash = attached;
     attached = loc;
     pthread_rwlock_unlock(&attached_lock);
-    disk_on_full(remove_oldest);
+    disk_on_full(remove_oldest_on_device);
 }
 
 void trash_dir_detach(struct disk_location *loc)

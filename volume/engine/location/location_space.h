@@ -1,0 +1,26 @@
+/* Which data directories draw on the same free space, and how much of that space is dfs's.  Internal to the engine.
+ *
+ * A *disk* is what serves the I/O: a device, or a pool of btrfs or ZFS.  A *space* is what one figure of statvfs() describes.  The
+ * directories of a disk have one space, unless quotas divide it.  The *capacity* of a space is what dfs stores there plus what is
+ * free, so it leaves out the files of other programs. */
+#ifndef DFS_VOLUME_ENGINE_LOCATION_LOCATION_SPACE_H
+#define DFS_VOLUME_ENGINE_LOCATION_LOCATION_SPACE_H
+
+#include "volume/engine/location/disk_location.h"
+
+/* Finds the directory's disk and space among those of the store, which it is about to join.  Blocks. */
+void location_space_identify(struct disk_location *loc);
+
+/* These two compare directories that have been identified.  Any thread. */
+bool location_shares_disk(const struct disk_location *a, const struct disk_location *b);
+bool location_shares_space(const struct disk_location *a, const struct disk_location *b);
+
+/* Adds up what the directory stores, and updates its capacity.  `volumes` are its own.  Maintenance. */
+void location_space_measure(struct disk_location *loc, struct volume *const *volumes, uint32_t count);
+/* The free bytes of `space`, but at most the directory's part of a disk whose quotas promise more than it has.  Any thread. */
+uint64_t location_free_bytes(const struct disk_location *loc, const struct disk_space *space);
+/* The capacity as of the last maintenance, given the present `space`; 0 if that is unknown.  It errs on the low side, for instance
+ * while volumes are loading, because a high figure makes space seem short.  Any thread. */
+uint64_t location_capacity_bytes(const struct disk_location *loc, const struct disk_space *space);
+
+#endif
