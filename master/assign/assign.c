@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "master/assign/cold_assign.h"
 #include "master/assign/default_disk_type.h"
 #include "master/assign/empty_volumes.h"
 #include "master/assign/spread.h"
@@ -130,6 +131,10 @@ int assign_layout(struct assign *a, struct volume_layout **out)
     if (needs_writable(a) && volume_layout_find(&m->topology, bytes_str(collection), rp, ttl, disk_type) == NULL)
         return refuse_without_writable(a);
     rc = volume_layout_get(&m->topology, bytes_str(collection), rp, ttl, disk_type, out);
+    if (rc == 0 && disk.n != 0 && !a->grows && policy_sets(policy, POLICY_COLD_DISK)) {
+        disk_type = cold_assign_type(m, policy, *out, &a->filter);
+        rc = volume_layout_get(&m->topology, bytes_str(collection), rp, ttl, disk_type, out);
+    }
     if (rc == 0 && disk.n != 0 && disk_type != DISK_TYPE_JOURNAL) /* its volumes may be repaired onto other types */
         (*out)->type_requested = true;
     if (rc == 0 && !policy_sets(policy, POLICY_REPLICATION) &&

@@ -6,6 +6,7 @@
 #include "master/lookup.h"
 #include "master/master.h"
 #include "master/policy/spill_limit.h"
+#include "master/policy/tiers.h"
 
 /* Without a type that a server has, assigns use one type after the other, or fail for another reason than space. */
 static struct room_query query_for(const struct master_server *m, const char *collection, struct replica_placement rp)
@@ -33,7 +34,8 @@ static struct room_query query_for(const struct master_server *m, const char *co
 static bool is_same(const struct room_query *a, const struct room_query *b)
 {
     return replica_placement_to_byte(a->placement) == replica_placement_to_byte(b->placement) && a->disk_type == b->disk_type &&
-           a->role == b->role && a->is_derived == b->is_derived && a->obeys_spill_limit == b->obeys_spill_limit;
+           a->role == b->role && a->is_derived == b->is_derived && a->obeys_spill_limit == b->obeys_spill_limit &&
+           a->ignores_slots == b->ignores_slots && a->min_replicas == b->min_replicas;
 }
 
 void policy_room_note_awaited(struct master_server *m, const struct awaited_room *awaited)
@@ -124,10 +126,44 @@ struct collection_room policy_room_for_tables(struct master_server *m, const cha
     return room_for(m, q);
 }
 
+/* Two types may share a file system, which counts once in the room of all types. */
+static uint64_t sum_within(uint64_t hot_bytes, uint64_t cold_bytes, uint64_t all_bytes)
+{
+    return max_u64(max_u64(hot_bytes, cold_bytes), min_u64(hot_bytes + cold_bytes, all_bytes));
+}
+
+/* Volumes move from the hot type to make room there, but not back.  So the hot type's room is of no use to a repair
+ * on the cold one.  Cleaners use the reserve of one type only. */
+static struct collection_room tiered_room(struct master_server *m, struct room_query q, uint8_t cold_type)
+{
+    struct collection_room hot = room_for(m, q);
+
+    q.disk_type = cold_type;
+    struct collection_room cold = room_for(m, q);
+
+    if (hot.smallest_disk_bytes == 0 || cold.smallest_disk_bytes == 0)
+        return hot;
+    q.disk_type = DISK_TYPE_ANY;
+    struct collection_room all = room_for(m, q);
+
+    return (struct collection_room){
+        .free_bytes = sum_within(hot.free_bytes, cold.free_bytes, all.free_bytes),
+        .room_bytes = sum_within(hot.room_bytes, cold.room_bytes, all.room_bytes),
+        .usable_bytes = sum_within(hot.usable_bytes, cold.usable_bytes, all.usable_bytes),
+        .cleaning_bytes = sum_within(hot.cleaning_bytes, cold.free_bytes, all.cleaning_bytes),
+        .awaited_bytes = cold.awaited_bytes != 0 ? cold.awaited_bytes + hot.room_bytes : hot.awaited_bytes,
+        .capacity_bytes = sum_within(hot.capacity_bytes, cold.capacity_bytes, all.capacity_bytes),
+        .smallest_disk_bytes = min_u64(hot.smallest_disk_bytes, cold.smallest_disk_bytes),
+    };
+}
+
 struct collection_room policy_room_with(struct master_server *m, const char *collection, struct replica_placement rp)
 {
     const struct collection_policy *policy = policy_find(m, collection);
-    struct collection_room room = room_for(m, query_for(m, collection, rp));
+    struct room_query q = query_for(m, collection, rp);
+    uint8_t cold_type;
+    bool is_tiered = cold_disk_type(policy, &m->topology.disk_types, &cold_type);
+    struct collection_room room = is_tiered ? tiered_room(m, q, cold_type) : room_for(m, q);
 
     if (policy_enforces(m, policy, POLICY_QUOTA)) {
         uint64_t left_bytes = policy->quota_bytes - min_u64(policy->quota_bytes, quota_usage(m, policy));
@@ -143,9 +179,36 @@ struct collection_room policy_room_of(struct master_server *m, const char *colle
     return policy_room_with(m, collection, m->default_placement);
 }
 
+struct space_state policy_room_of_hot_type(struct master_server *m, const char *collection)
+{
+    struct room_query q = query_for(m, collection, m->default_placement);
+
+    if (q.disk_type == DISK_TYPE_ANY)
+        return (struct space_state){0};
+    q.ignores_slots = true;
+    q.min_replicas = MIN_REPLICAS_ALL; /* otherwise the room would rise when a small server becomes full */
+    struct collection_room room = room_for(m, q);
+
+    return (struct space_state){
+        .room_bytes = room.usable_bytes, .capacity_bytes = room.capacity_bytes, .awaited_bytes = room.awaited_bytes};
+}
+
+bool policy_room_includes(const struct master_server *m, const char *collection, const struct data_node *n)
+{
+    uint8_t type = query_for(m, collection, m->default_placement).disk_type;
+
+    if (type == DISK_TYPE_ANY || room_of_node(n, type, false).smallest_disk_bytes != 0)
+        return true;
+    if (!cold_disk_type(policy_find(m, collection), &m->topology.disk_types, &type))
+        return false;
+    return room_of_node(n, type, false).smallest_disk_bytes != 0;
+}
+
 void policy_room_reclaim(struct master_server *m, const char *collection, uint64_t bytes)
 {
     struct room_query q = query_for(m, collection, m->default_placement);
 
     room_request_for_clone(&m->topology, &q, bytes, loop_now_ms(m->loop));
+    if (cold_disk_type(policy_find(m, collection), &m->topology.disk_types, &q.disk_type))
+        room_request_for_clone(&m->topology, &q, bytes, loop_now_ms(m->loop));
 }

@@ -1,20 +1,10 @@
 /* The rules for cold volumes. */
 #include "master/repair/cold.h"
 
-#include "master/topology/disk_report.h"
-#include "master/topology/room.h"
-#include "master/topology/volume_layout.h"
-#include "net/cluster/space_policy.h"
-
 /* Assigns prefer other volumes from 15/16 of the limit on, so few get beyond that. */
-#define FULL_TENTHS        9u
-#define RETURN_DIVISOR     10u
-#define FREE_SLOTS_DIVISOR 10u
-
-bool cold_disk_type(const struct collection_policy *p, const struct disk_types *types, uint8_t *out)
-{
-    return policy_sets(p, POLICY_DISK) && policy_sets(p, POLICY_COLD_DISK) && disk_types_find(types, bytes_str(p->cold_disk), out);
-}
+#define FULL_TENTHS     9u
+#define RETURN_DIVISOR  10u
+#define MOVED_BYTES_MIN 4096u /* a volume with less frees no block */
 
 static bool is_full(const struct topo_volume *v)
 {
@@ -49,89 +39,88 @@ static bool is_listed(const struct cold_oldest *oldest, uint32_t volume_id)
     return false;
 }
 
+/* ---- where a volume belongs ---- */
+
+/* A small volume returns, so that its slot is used for new data.  That must never make the hot type short, or it would
+ * move back and forth.  A move that has begun goes on with less room than it needs to begin. */
+static bool returns(const struct cold_pressure *hot, const struct topo_volume *v, uint8_t cold_type)
+{
+    uint64_t target_bytes = space_target_bytes(hot->space);
+    uint64_t small_bytes = min_u64(v->layout->topology->size_limit_bytes, target_bytes) / RETURN_DIVISOR;
+
+    if (topo_volume_size(v) >= small_bytes || hot->lacking_bytes != 0)
+        return false;
+    if (v->layout->disk_type != cold_type)
+        return hot->space.room_bytes >= target_bytes + target_bytes / 2;
+    return space_level_of(hot->space) == SPACE_AMPLE && hot->has_spare_slots;
+}
+
 bool cold_includes(const struct collection_policy *p, const struct cold_oldest *early, const struct topo_volume *v, uint64_t now_s)
 {
-    const struct topology *t = v->layout->topology;
     uint8_t cold_type;
 
-    if (!cold_disk_type(p, &t->disk_types, &cold_type))
+    if (!cold_disk_type(p, &v->layout->topology->disk_types, &cold_type))
         return false;
-    if (v->coded)
+    if (v->coded || is_listed(early, v->id))
         return true;
     if (has_replica_on(v, cold_type))
-        return topo_volume_size(v) >= t->size_limit_bytes / RETURN_DIVISOR;
-    if (!is_full(v))
-        return false;
-    return (policy_sets(p, POLICY_COLD_AFTER) && last_put_s(v) + p->cold_after_s <= now_s) || is_listed(early, v->id);
+        return early == NULL || !returns(&early->pressure, v, cold_type);
+    return is_full(v) && policy_sets(p, POLICY_COLD_AFTER) && last_put_s(v) + p->cold_after_s <= now_s;
 }
 
 /* ---- volumes that go early ---- */
+
+static uint64_t weight_of(const struct topo_volume *v)
+{
+    return v->replica_count > 0 ? replica_weight(&v->replicas[0]) : 0;
+}
+
+static uint64_t excess(uint64_t value, uint64_t limit)
+{
+    return value - min_u64(value, limit);
+}
+
+/* Moving a volume that is not full gains no slot, because the collection then needs a new one. */
+static bool relieves(const struct cold_candidate *c, uint64_t lacking_bytes, uint64_t lacking_volumes)
+{
+    return (lacking_bytes > 0 && c->weight_bytes >= MOVED_BYTES_MIN) || (lacking_volumes > 0 && c->is_full);
+}
 
 void cold_oldest_offer(struct cold_oldest *oldest, const struct collection_policy *p, const struct topo_volume *v)
 {
     uint8_t cold_type;
 
-    if (!cold_disk_type(p, &v->layout->topology->disk_types, &cold_type) || v->layout->disk_type == cold_type || !is_full(v))
+    if (!cold_disk_type(p, &v->layout->topology->disk_types, &cold_type) || v->layout->disk_type == cold_type)
         return;
-    uint64_t time_s = last_put_s(v);
+    struct cold_candidate candidate = {
+        .volume_id = v->id, .is_full = is_full(v), .last_put_s = last_put_s(v), .weight_bytes = weight_of(v)};
     uint32_t at = oldest->count;
 
-    while (at > 0 && oldest->list[at - 1].last_put_s > time_s)
+    if (!relieves(&candidate, oldest->pressure.lacking_bytes, oldest->pressure.lacking_volumes))
+        return;
+    while (at > 0 && oldest->list[at - 1].last_put_s > candidate.last_put_s)
         at--;
     if (at == COLD_EARLY_MAX)
         return;
     oldest->count = (uint32_t)min_u64(oldest->count + 1, COLD_EARLY_MAX);
     memmove(&oldest->list[at + 1], &oldest->list[at], (oldest->count - 1 - at) * sizeof oldest->list[0]);
-    oldest->list[at].volume_id = v->id;
-    oldest->list[at].last_put_s = time_s;
+    oldest->list[at] = candidate;
 }
 
-/* The sums over the online directories of one type.  Maintenance and drains do not change them. */
-struct supply {
-    struct space_state space; /* garbage and retired replicas count as room, because they are released first */
-    uint64_t slots, used_slots;
-};
-
-static struct supply supply_of(const struct topology *t, uint8_t disk_type)
+void cold_oldest_select(struct cold_oldest *oldest)
 {
-    struct supply s = {0};
+    uint64_t lacking_bytes = oldest->pressure.lacking_bytes;
+    uint64_t lacking_volumes = oldest->pressure.lacking_volumes;
+    uint32_t kept = 0;
 
-    TOPOLOGY_FOREACH_NODE (n, t) {
-        if (!n->up)
+    for (uint32_t i = 0; i < oldest->count; i++) {
+        struct cold_candidate candidate = oldest->list[i];
+
+        if (!relieves(&candidate, lacking_bytes, lacking_volumes))
             continue;
-        s.slots += data_node_disks(n, disk_type).max_volumes;
-        s.used_slots += data_node_disks(n, disk_type).volume_count;
-        for (const struct disk_report *d = n->disks; d < n->disks + n->disk_count; d++) {
-            if (d->disk_type != disk_type || (d->state != DISK_REPORT_OK && d->state != DISK_REPORT_FULL))
-                continue;
-            struct collection_room room = room_of_disk(n, d, true);
-
-            s.space.room_bytes += room.usable_bytes;
-            s.space.capacity_bytes += room.capacity_bytes;
-        }
+        lacking_bytes = excess(lacking_bytes, candidate.weight_bytes);
+        lacking_volumes = excess(lacking_volumes, candidate.is_full);
+        oldest->list[kept++] = candidate;
     }
-    return s;
-}
-
-static uint64_t divide_up(uint64_t value, uint64_t divisor)
-{
-    return value / divisor + (value % divisor != 0);
-}
-
-uint32_t cold_early_count(const struct topology *t, const struct collection_policy *p, struct replica_placement usual)
-{
-    uint64_t copies = replica_placement_copies(policy_sets(p, POLICY_REPLICATION) ? p->replication : usual);
-    uint8_t disk_type;
-
-    if (!disk_types_find(&t->disk_types, bytes_str(p->disk), &disk_type) || t->size_limit_bytes == 0)
-        return 0;
-    struct supply s = supply_of(t, disk_type);
-    uint64_t target_bytes = space_target_bytes(s.space);
-    uint64_t lacking_bytes = target_bytes - min_u64(target_bytes, s.space.room_bytes);
-    uint64_t replicas = divide_up(lacking_bytes, t->size_limit_bytes);
-    uint64_t needed_slots = s.used_slots + max_u64(s.slots / FREE_SLOTS_DIVISOR, copies);
-
-    if (s.slots > 0 && needed_slots > s.slots)
-        replicas = max_u64(replicas, needed_slots - s.slots);
-    return (uint32_t)min_u64(divide_up(replicas, copies), COLD_EARLY_MAX);
+    oldest->count = kept;
 }

@@ -98,15 +98,18 @@ static void survey_volume(const struct repair *r, struct conversion *c, const st
     c->surveying.due.bytes += first->size_bytes - min_u64(first->size_bytes, first->deleted_bytes);
 }
 
-static void end_survey(const struct repair *r, struct conversion *c)
+static void begin_survey(const struct repair *r, struct conversion *c)
 {
-    struct cold_oldest *oldest = &c->surveying.oldest;
+    c->surveying = (struct cold_survey){.is_whole = policy_sets(&c->policy, POLICY_COLD_DISK)};
+    if (c->surveying.is_whole)
+        c->surveying.oldest.pressure = cold_pressure_of(r->master, &c->policy);
+}
 
+static void end_survey(struct conversion *c)
+{
     if (!c->surveying.is_whole)
         return;
-    uint32_t early_count = cold_early_count(&r->master->topology, &c->policy, r->master->default_placement);
-
-    oldest->count = (uint32_t)min_u64(oldest->count, early_count);
+    cold_oldest_select(&c->surveying.oldest);
     c->surveyed = c->surveying;
 }
 
@@ -121,7 +124,7 @@ static void survey_cold(struct repair *r)
     for (struct conversion *c = all->all; c < all->all + all->count; c++) {
         is_needed |= policy_sets(&c->policy, POLICY_COLD_DISK);
         if (all->cold_cursor == 0)
-            c->surveying = (struct cold_survey){.is_whole = policy_sets(&c->policy, POLICY_COLD_DISK)};
+            begin_survey(r, c);
     }
     for (uint32_t seen = 0; is_needed && !has_ended && seen < SCAN_SETS_MAX; seen++) {
         has_ended = !fsm_sets_next(sets, all->cold_cursor, &set);
@@ -135,7 +138,7 @@ static void survey_cold(struct repair *r)
     }
     for (struct conversion *c = all->all; c < all->all + all->count; c++) {
         if (has_ended)
-            end_survey(r, c);
+            end_survey(c);
         conversions_add(all, c->policy.hash, c->surveyed.due.volumes, c->surveyed.due.bytes);
     }
 }

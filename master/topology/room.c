@@ -186,7 +186,7 @@ static void list_servers(const struct topology *t, const struct room_query *q, s
             continue;
         double slotted_bytes = slot_bytes(t, n, q->disk_type);
 
-        if (slotted_bytes < (double)room.room_bytes)
+        if (!q->ignores_slots && slotted_bytes < (double)room.room_bytes)
             room.usable_bytes -= excess(room.room_bytes, (uint64_t)slotted_bytes);
         if (q->role != COLLECTION_USER)
             room.usable_bytes = excess(room.usable_bytes, GATEWAY_NEEDLE_BYTES);

@@ -20,6 +20,7 @@ struct room_query {
     uint8_t disk_type;
     enum collection_role role;
     bool is_derived;
+    bool ignores_slots;
     enum min_replicas min_replicas;
     uint64_t heard_since_ms; /* a server that is down counts if its last heartbeat is not older */
     bool obeys_spill_limit;  /* only for policy_room.c */
