@@ -23,6 +23,11 @@ bool journal_is_full(const struct journal *j)
     return j->writer.is_full;
 }
 
+bool journal_stays_full(const struct journal *j)
+{
+    return j->writer.stays_full;
+}
+
 /* While the room of the data collection is unknown, its last report stays. */
 void space_update(struct journal *j, const struct journal_space *space)
 {
@@ -33,6 +38,7 @@ void space_update(struct journal *j, const struct journal_space *space)
     if (space->smallest_disk_bytes == 0)
         return;
     j->space.reported = *space;
+    j->writer.expects_servers = space->expects_servers;
     j->space.next_sample_ms = 0;
     ssd_update_pause(j);
 }
@@ -61,7 +67,7 @@ static struct collection_room reported_room(const struct journal *j)
 /* No content can be stored without its metadata. */
 static struct collection_room unless_full(const struct journal *j, struct collection_room room)
 {
-    if (j->writer.is_full) {
+    if (j->writer.stays_full) {
         room.free_bytes = 0;
         room.room_bytes = 0;
         room.usable_bytes = 0;
@@ -90,6 +96,21 @@ struct collection_room journal_room_in(struct journal *j, const char *collection
 struct space_state journal_space_state(const struct journal *j)
 {
     return space_state_of_room(journal_collection_room(j));
+}
+
+struct space_state journal_data_space(const struct journal *j)
+{
+    return space_state_of(&j->space.reported);
+}
+
+const char *journal_content_collection(const struct journal *j)
+{
+    return JOURNAL_CONTENT_COLLECTION(j->writer.collections, j->root.kind);
+}
+
+const struct object_client *journal_objects(const struct journal *j)
+{
+    return j->client->objects;
 }
 
 struct space_state journal_earlier_space(const struct journal *j)
@@ -225,6 +246,7 @@ static void on_probed(struct writer_put *p, int rc)
         journal_discard_now(j, &p->fid, false);
     if (rc == 0 && p->is_data) {
         j->writer.is_full = false;
+        j->writer.stays_full = false;
         j->space.full_since_ms = 0;
         j->has_progress = true;
     }

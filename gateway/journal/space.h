@@ -24,6 +24,9 @@ static inline struct space_state space_state_of_room(struct collection_room room
         .room_bytes = room.room_bytes, .capacity_bytes = room.capacity_bytes, .awaited_bytes = room.awaited_bytes};
 }
 
+/* Whether the journal is full, and the masters expect no missing server that could end that.  Only then does it count
+ * as having no room below, so a reboot costs no trash. */
+bool journal_stays_full(const struct journal *j);
 /* The last report, with the room of journal_room_bytes(). */
 struct space_state journal_space_state(const struct journal *j);
 /* All figures of that report.  The free, room and usable bytes are 0 in a full journal, and UINT64_MAX if unknown. */
@@ -31,6 +34,11 @@ struct collection_room journal_collection_room(const struct journal *j);
 /* The same for a named collection; NULL and "" mean the base.  The journal then keeps asking the masters for it with
  * its renewals, until ROOM_WATCH_MS after the last call.  The room is unknown until their first response. */
 struct collection_room journal_room_in(struct journal *j, const char *collection);
+/* The last report for the collection of the journal's own blobs, which in a map have the rows. */
+struct space_state journal_data_space(const struct journal *j);
+/* The name of the base collection for the content of a map, and the client that reaches its volumes.  Both are borrowed. */
+const char *journal_content_collection(const struct journal *j);
+const struct object_client *journal_objects(const struct journal *j);
 /* The last report for the scarcest of a disk's earlier collections, with the room UINT64_MAX if there is none. */
 struct space_state journal_earlier_space(const struct journal *j);
 /* The needles in those collections were born up to this checkpoint, except for one tail. */

@@ -83,6 +83,7 @@ static void read_root(struct journal *j, const struct register_call *taken)
     j->reg = taken->reg;
     j->writer.client = j->client->objects;
     j->writer.collections = taken->collections;
+    j->writer.has_reserve = true;
     if (j->reg.kind == JOURNAL_KIND_DISK)
         j->writer.tenant = tenant_name(TENANT_DISK, bytes_str(j->reg.name), j->tenant);
     space_update(j, &taken->space);

@@ -17,7 +17,10 @@ struct writer {
     const char *own_host;  /* borrowed; if set, data goes to volumes with a replica on that host where possible */
     struct stripe_plan plan; /* the last one: stream.h */
 
+    bool has_reserve;                /* it belongs to a journal, which does not wait for missing servers to bring room */
+    bool expects_servers;            /* as the masters have last told that journal */
     bool is_full;                    /* set here; requests use the reserve until the owner clears it */
+    bool stays_full;                 /* likewise: it is full, and no server is expected that could end that */
     char trouble[JOURNAL_ERROR_MAX]; /* the last failure; placement_error_of() tells the causes of DFS_ENOSPC apart */
 
     /* private */
@@ -50,6 +53,7 @@ struct writer_assign {
     struct writer *writer;
     uint32_t skipped;
     bool was_rejected; /* without the reserve */
+    bool was_deferred; /* that was only until a server returns */
     bool asks_for_plan;
     char query[JOURNAL_NAME_MAX + ADDR_TEXT_MAX + 320];
 };

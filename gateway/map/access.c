@@ -6,6 +6,7 @@
 
 #include <stdlib.h>
 
+#include "gateway/journal/space.h"
 #include "needle/check.h"
 #include "needle/err.h"
 
@@ -155,13 +156,14 @@ void map_expect(struct map_cursor *c, uint32_t count)
     lsm_merge_expect(c->merge, count);
 }
 
-/* An attempt that stops for a page leaves its gap too, so the next attempt needs none of the blocks that this one has passed. */
+/* An attempt that stops for a page leaves its gap too, so the next attempt needs none of the blocks that this one has passed.
+ * One that ignores the pending records leaves none, because those may have put keys into it. */
 static void remember_gap(struct map_txn *t, struct tombstones *row)
 {
     struct map *m = t->map;
     struct lsm_bound to;
 
-    if (row->count >= m->cache->sizes.gap_tombstones) {
+    if (row->count >= m->cache->sizes.gap_tombstones && !t->ignores_pending) {
         lsm_bound_set_after(&to, row->last);
         lsm_gaps_add(&m->gaps, &(struct lsm_gap){row->first, lsm_bound_get(&to), t->last_record, loop_now_ms(m->loop)});
     }
@@ -181,7 +183,7 @@ static void pass_tombstone(struct map_cursor *c, const struct lsm_entry *e, stru
     row->last = e->key;
 
     struct lsm_gap *gap = lsm_gaps_find(&m->gaps, e->key);
-    if (gap != NULL) {
+    if (gap != NULL && (gap->record <= m->log.acked || !c->txn->ignores_pending)) {
         gap->used_ms = loop_now_ms(m->loop);
         depend_on(c->txn, gap->record);
         lsm_merge_seek(c->merge, gap->to, false);
@@ -227,7 +229,7 @@ static void add_change(struct map_txn *t, const struct lsm_change *change)
     struct map *m = t->map;
     struct lsm_attempt *a = &m->attempt;
 
-    if (m->journal == NULL)
+    if (m->journal == NULL || t->is_read_only)
         remember_error(t, DFS_EREADONLY);
     if (a->rc != 0)
         return;
@@ -346,6 +348,16 @@ uint64_t map_born(const struct map_txn *t)
 bool map_is_full(const struct map_txn *t)
 {
     return t->map->journal != NULL && journal_is_full(t->map->journal);
+}
+
+bool map_stays_full(const struct map_txn *t)
+{
+    return t->map->journal != NULL && journal_stays_full(t->map->journal);
+}
+
+void map_declare_read_only(struct map_txn *t)
+{
+    t->is_read_only = t->call->ticket.session == 0;
 }
 
 static struct bytes mark_key(char out[MARK_KEY_BYTES], uint16_t number)

@@ -145,6 +145,7 @@ static struct lsm_record *record_with_room(struct map *m, size_t bytes)
         return NULL;
     r->map = m;
     r->number = ++m->log.last;
+    r->created_ms = loop_now_ms(m->loop);
     TAILQ_INSERT_TAIL(&m->log.pending, r, link);
     return r;
 }

@@ -85,6 +85,12 @@ void map_raise_version(struct map_txn *t, uint8_t version);
 
 /* Whether the store is out of space.  A transaction should then write only if that frees space. */
 bool map_is_full(const struct map_txn *t);
+/* The same, unless a missing server is expected to bring room.  Only this is a reason to give up the trash, or to tell a
+ * client that there is no space. */
+bool map_stays_full(const struct map_txn *t);
+/* Declares that the transaction never writes, and that its response depends on nothing but rows.  If the records that it
+ * has read cannot be stored, it is then repeated on the state before them.  It has no effect with a ticket. */
+void map_declare_read_only(struct map_txn *t);
 /* Room for the transaction's response, at most MAP_RESPONSE_MAX bytes.  NULL: the transaction fails, as for map_put(). */
 void *map_respond(struct map_txn *t, size_t bytes);
 

@@ -23,6 +23,8 @@ struct map_txn {
     uint64_t event;         /* see map_await() */
     struct loop_timer event_timer;
     bool has_waited;
+    bool is_read_only;    /* see map_declare_read_only() */
+    bool ignores_pending; /* its attempts see only the acknowledged records */
 
     /* The outcome of its last attempt. */
     int rc;
@@ -64,6 +66,7 @@ struct lsm_txns {
 struct lsm_record {
     struct map *map;
     uint64_t number;
+    uint64_t created_ms; /* by the loop's clock */
     char header[LSM_RECORD_HEADER_BYTES];
     struct lsm_buffer changes, sizes; /* as in an attempt */
     bool is_sent;

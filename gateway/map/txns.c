@@ -14,6 +14,9 @@
 #define HOLD_BYTES_MIN (256u << 10)
 #define HOLD_BYTES_MAX (256u << 20)
 #define CHANGES_KEPT_BYTES (16u << 10) /* a larger buffer is freed after its attempt */
+/* Reads stop waiting for a record of this age, which may lack space or servers for long.  Repeating them at once would
+ * double the work of most lists under load.  The next renewal of the lease runs the step that notices the age. */
+#define STALL_MS 500u
 
 int map_start(struct map *m, struct map_call *call)
 {
@@ -159,7 +162,11 @@ static void attempt(struct map_txn *t)
     *a = (struct lsm_attempt){.holds = a->holds, .changes = {.p = a->changes.p, .cap = a->changes.cap}};
     lsm_holds_begin(&a->holds, &m->fetcher, hold_limit(t));
     t->last_record = 0;
+    if (t->ignores_pending)
+        lsm_memtable_freeze(m->memtable, m->log.acked);
     t->rc = lsm_sessions_run(t, needs_too_much(t) ? reject : t->call->run);
+    if (t->ignores_pending)
+        lsm_memtable_freeze(m->memtable, LSM_UNCOMMITTED);
 
     bool writes = a->changes.n > 0 || a->has_unique;
     if (t->rc == DFS_EAGAIN) {
@@ -226,6 +233,27 @@ static void run_attempts(struct map *m)
 
 /* ---- completing ---- */
 
+static bool is_stalled(const struct map *m)
+{
+    const struct lsm_record *oldest = TAILQ_FIRST(&m->log.pending);
+
+    return oldest != NULL && loop_now_ms(m->loop) >= oldest->created_ms + STALL_MS;
+}
+
+/* Nobody has learned of the pending changes, so a read may take effect before them. */
+static void repeat_without_pending(struct map_txn *t)
+{
+    struct lsm_txns *txns = &t->map->txns;
+
+    t->ignores_pending = true;
+    free(t->response);
+    t->response = NULL;
+    t->response_bytes = 0;
+    TAILQ_REMOVE(&txns->ended, t, link);
+    TAILQ_INSERT_TAIL(&txns->runnable, t, link);
+    lsm_wake(t->map);
+}
+
 /* The lease is read after the transactions have run and their records are acknowledged, so no successor had begun by then. */
 static void complete(struct map *m)
 {
@@ -238,6 +266,8 @@ static void complete(struct map *m)
         if (t->last_record <= m->log.acked || (INJECTED(JOURNAL_BUG_READS_UNACKNOWLEDGED) && t->call->ticket.session == 0)) {
             TAILQ_REMOVE(ended, t, link);
             finish(t, t->rc);
+        } else if (t->is_read_only && is_stalled(m)) {
+            repeat_without_pending(t);
         }
     }
 }

@@ -17,7 +17,7 @@
 struct loop_claim {
     /* An export keeps these up to date. */
     _Atomic uint64_t disk_id; /* of the journal that it holds or wants; 0: none */
-    atomic_bool is_full;      /* its writes wait for space */
+    atomic_bool is_full;      /* its writes wait for space, and no missing server is expected to bring any */
 
     /* private */
     const char *name; /* NULL: it is not listed */

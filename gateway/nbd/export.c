@@ -6,6 +6,7 @@
 
 #include "gateway/journal/injected_bugs.h"
 #include "gateway/journal/repeated_call.h"
+#include "gateway/journal/space.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/log.h"
@@ -585,7 +586,7 @@ static void step(void *arg)
     struct export *e = arg;
     const struct journal *journal = e->disk != NULL ? vdisk_journal(e->disk) : NULL;
 
-    e->claim.is_full = journal != NULL && journal_is_full(journal);
+    e->claim.is_full = journal != NULL && journal_stays_full(journal);
     loop_timer_set(&e->step, e->next_call_ms > now_ms(e) ? min_u64(e->next_call_ms - now_ms(e), STEP_MS) : STEP_MS);
     if (e->state == EXPORT_OPEN)
         step_open(e);

@@ -6,30 +6,10 @@
 
 #include "master/lookup.h"
 #include "master/master.h"
+#include "master/missing_servers.h"
 #include "needle/err.h"
 #include "net/health/quota_error.h"
 #include "net/wire_phrases.h"
-
-/* Whether servers were lost recently, so that slots and volumes may return.  After a lost state or a migration from SeaweedFS
- * their number is unknown, and once the warm-up is over no more are expected. */
-static bool servers_were_lost(const struct master_server *m)
-{
-    return m->fewer_since_ms != 0 && sequencer_servers(m->sequencer) != SEQUENCER_SERVERS_UNKNOWN;
-}
-
-/* Whether a server is stopping or unresponsive.  It will soon be usable again, or count as lost. */
-static bool a_server_is_avoided(const struct master_server *m)
-{
-    for (const struct data_node *n = m->topology.nodes; n != NULL; n = n->next)
-        if (n->up && n->avoided != NULL)
-            return true;
-    return false;
-}
-
-static bool more_to_come(const struct master_server *m)
-{
-    return servers_were_lost(m) || a_server_is_avoided(m) || lookup_may_miss(m);
-}
 
 static void say_try_again(struct assign *a)
 {
@@ -49,13 +29,13 @@ static struct assign_error judge(const struct assign *a, int rc)
     case DFS_ENOTFOUND: /* no server matches the filter */
         if (lookup_may_miss(m))
             return (struct assign_error){GRPC_UNAVAILABLE, "starting"};
-        return (struct assign_error){servers_were_lost(m) ? GRPC_RESOURCE_EXHAUSTED : GRPC_INVALID_ARGUMENT, "place"};
+        return (struct assign_error){missing_servers_were_lost(m) ? GRPC_RESOURCE_EXHAUSTED : GRPC_INVALID_ARGUMENT, "place"};
     case DFS_ETIMEOUT:
         if (lookup_may_miss(m))
             return (struct assign_error){GRPC_UNAVAILABLE, "starting"};
         return (struct assign_error){GRPC_RESOURCE_EXHAUSTED, "growing"};
     case DFS_ENOSPC:
-        if (a->http_status == 503 || more_to_come(m))
+        if (a->http_status == 503 || missing_servers_are_expected(m, a->layout != NULL ? a->layout->collection : NULL))
             return (struct assign_error){GRPC_RESOURCE_EXHAUSTED, "growing"};
         return (struct assign_error){GRPC_FAILED_PRECONDITION, "slots"};
     case DFS_ENOVOLUME: /* see assign.needs_writable */

@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "master/assign/replica_calls.h"
+#include "master/assign/reserve_placement.h"
 #include "master/topology/room.h"
 #include "needle/check.h"
 #include "needle/err.h"
@@ -301,6 +302,9 @@ static int begin_allocation(struct volume_growth *g, uint32_t placements_tried, 
     if (rc == DFS_ENOSPC && !g->request.can_wait &&
         volume_growth_place_degraded(g->grower, g->layout->placement, g->layout->disk_type, &g->request.filter, a->nodes,
                                      &a->count))
+        rc = 0;
+    if (rc == DFS_ENOSPC && !g->request.can_wait && g->awaited == NULL &&
+        volume_growth_place_in_reserve(g->grower, g->layout, &g->request.filter, a->nodes, &a->count))
         rc = 0;
     if (rc == 0) {
         a->growth = g;

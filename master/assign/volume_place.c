@@ -5,6 +5,7 @@
 
 #include "master/assign/needed_domains.h"
 #include "master/assign/node_fill.h"
+#include "master/assign/reserve_placement.h"
 #include "master/assign/volume_growth.h"
 #include "master/raft/fsm_origin.h"
 #include "master/topology/disk_report.h"
@@ -25,6 +26,7 @@ struct placing {
     uint8_t disk_type;
     uint64_t now_ms;
     bool prompt; /* without servers that are silent */
+    bool uses_reserve; /* full disks count too */
     enum dry_run dry_run;
     struct data_node **chosen;
     uint32_t count;
@@ -43,6 +45,18 @@ static bool has_failed_or_full_disk(const struct data_node *n)
     return n->has_failed_disk;
 }
 
+/* A full disk reports no free slots, so for the reserve its server decides. */
+static bool has_slot(const struct placing *p, const struct data_node *n)
+{
+    for (uint32_t i = 0; p->uses_reserve && i < n->disk_count; i++) {
+        const struct disk_report *d = &n->disks[i];
+
+        if (d->state == DISK_REPORT_FULL && !d->draining && disk_type_suits(d->disk_type, p->disk_type))
+            return data_node_takes_data_on(n, p->disk_type);
+    }
+    return data_node_free_slots_on(n, p->disk_type) > 0;
+}
+
 /* Whether the placement may be degraded, and the server is down, stopping or unresponsive, or a failed or full disk has left it
  * without room.  One that has used its slots, is drained or is in maintenance is not absent, because the operator chose that. */
 static bool is_absent(const struct placing *p, const struct data_node *n)
@@ -54,7 +68,7 @@ static bool is_absent(const struct placing *p, const struct data_node *n)
     if (n->draining || n->maintenance)
         return false;
     return data_node_is_avoided(n, p->disk_type) || data_node_silence_ms(n, p->now_ms) >= GROWTH_ABSENT_MS ||
-           (has_failed_or_full_disk(n) && data_node_free_slots_on(n, p->disk_type) == 0);
+           (has_failed_or_full_disk(n) && !has_slot(p, n));
 }
 
 /* Such a disk reports only the slots that are in use, so a server whose disks were empty no longer shows their type. */
@@ -83,7 +97,7 @@ static bool usable(const struct placing *p, const struct data_node *n)
         return p->absent < p->absent_max && n->keeps_sets && had_slots(p, n);
     if (p->absent_max > 0 && !n->supports_degraded_writes)
         return false;
-    return data_node_free_slots_on(n, p->disk_type) > 0 && !has_failed(p, n) &&
+    return has_slot(p, n) && !has_failed(p, n) &&
            (!p->prompt || data_node_silence_ms(n, p->now_ms) < DATA_NODE_SILENT_MS);
 }
 
@@ -286,6 +300,27 @@ bool volume_growth_place_degraded(struct grower *g, struct replica_placement rp,
                         .chosen = out};
 
     if (!choose_degraded(&p, rp))
+        return false;
+    *count = p.count;
+    return true;
+}
+
+bool volume_growth_place_in_reserve(struct grower *g, struct volume_layout *l, const struct placement_filter *f,
+                                    struct data_node *out[GROWTH_REPLICAS_MAX], uint32_t *count)
+{
+    struct placing p = {.grower = g,
+                        .filter = f,
+                        .disk_type = l->disk_type,
+                        .now_ms = loop_now_ms(g->loop),
+                        .prompt = true,
+                        .uses_reserve = true,
+                        .chosen = out};
+
+    if (!volume_layout_holds_journals(l) || l->disk_type == DISK_TYPE_JOURNAL || g->topology->nodes_away == 0)
+        return false;
+    if (replica_placement_copies(l->placement) > GROWTH_REPLICAS_MAX || volume_layout_pick_reserve(l, f) != NULL)
+        return false;
+    if (!choose_all(&p, l->placement) && !choose_degraded(&p, l->placement))
         return false;
     *count = p.count;
     return true;

@@ -3,6 +3,7 @@
 
 #include "master/journals/root_watch.h"
 #include "master/master.h"
+#include "master/missing_servers.h"
 #include "master/topology/disk_report.h"
 #include "master/topology/packing.h"
 #include "master/topology/volume_layout.h"
@@ -86,6 +87,7 @@ struct journal_space journal_free_space(struct master_server *m, const struct jo
     space.smallest_disk_bytes = space.data.smallest_disk_bytes;
     space.has_journal_dirs = has_journal_dirs(m);
     space.is_stop_over = root_watch_is_stop_over(m);
+    space.expects_servers = missing_servers_are_expected(m, NULL);
     return space;
 }
 

@@ -12,6 +12,7 @@
 #include "net/client/read_times.h"
 #include "net/client/resolver.h"
 #include "net/client/server_loads.h"
+#include "net/health/placement_error.h"
 #include "net/health/quota_error.h"
 #include "net/http/http_retry.h"
 #include "net/http/http_util.h"
@@ -211,6 +212,14 @@ static bool is_later(int status)
     return status == 429 || status == 502 || status == 503 || status == 504;
 }
 
+static bool reports_no_space(const struct master_question *q)
+{
+    struct assign_reply reply;
+
+    return assign_reply_parse(bytes_of(q->answer, q->answer_n), &reply) == 0 &&
+           placement_error_of(reply.error) == PLACEMENT_NO_SPACE;
+}
+
 static void next_master(struct master_question *q)
 {
     struct master_client *m = q->client;
@@ -350,7 +359,7 @@ static void on_done(void *arg, struct http_call *call, int rc, int status)
         m->uses_admin_port = !q->is_to_admin_port;
         if (q->is_to_admin_port || question_send(q) != 0)
             question_end(q, 0, status);
-    } else if (is_later(status)) {
+    } else if (is_later(status) && !(q->ends_if_full && reports_no_space(q))) {
         q->unanswered = 0;
         if (m->master_count > 1)
             next_master(q);
@@ -572,6 +581,7 @@ int master_assign_start(struct master_client *m, struct master_assign *a)
     q->answer_cap = sizeof a->answer;
     q->answered = on_assigned;
     q->no_wait = false;
+    q->ends_if_full = a->ends_if_full;
     q->post = NULL;
     if (a->query.n + 13 < sizeof q->target) {
         memcpy(q->target, "/dir/assign?", 12);

@@ -91,7 +91,7 @@ struct master_question {
     uint32_t waits;
     uint64_t started_ms, give_up_ms;
     int resolving_status; /* of a response that waits for a name to be resolved; else 0 */
-    bool no_wait, is_cancelled, is_to_admin_port;
+    bool no_wait, ends_if_full, is_cancelled, is_to_admin_port;
     uint64_t retry_after_ms;
     char *answer;
     size_t answer_n, answer_cap;
@@ -103,6 +103,7 @@ struct master_assign {
     /* set by the caller */
     struct bytes query; /* "count=1&collection=x"; borrowed until done */
     bool is_repeated;   /* an earlier id was of no use, so the site of this process (net/site.h) is not preferred */
+    bool ends_if_full;  /* a 503 for lack of space is not waited out */
     bool omits_site;    /* set by the start instead: the process has a site, but the masters are not told of it */
     void (*done)(struct master_assign *a, int rc);
     /* for done, when rc is 0 */

@@ -205,6 +205,7 @@ static const struct field response_fields[] = {
     FIELD(journal_message, space.smallest_disk_bytes, "smallestDiskBytes", U64),
     FIELD(journal_message, space.has_journal_dirs, "journalDirs", FLAG),
     FIELD(journal_message, space.is_stop_over, "stopOver", FLAG),
+    FIELD(journal_message, space.expects_servers, "expectsServers", FLAG),
     {0},
 };
 

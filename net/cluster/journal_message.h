@@ -77,6 +77,7 @@ struct journal_space {
     uint64_t smallest_disk_bytes; /* the size of the smallest file system, which has the smallest reserve */
     bool has_journal_dirs;        /* holders should ask for DISK_TYPE_JOURNAL_NAME for their small records */
     bool is_stop_over;            /* holders need not pause any longer after has_journal_dirs was false */
+    bool expects_servers;         /* volume servers are missing, and may bring room when they return */
 
     struct collection_room log, data, s3, fs; /* release 0.5.0 does not report them */
     struct collection_room earlier;           /* of the scarcest earlier collection of the register's disk */

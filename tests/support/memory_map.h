@@ -49,7 +49,7 @@ static struct memory_map {
     struct memory_retired *retired;
     size_t retired_count;
     uint64_t unique, commits;
-    bool is_full, rejects_growth;
+    bool is_full, expects_servers, rejects_growth;
     uint32_t miss_at; /* the read of the next run, counted from 1, that returns DFS_EAGAIN */
 
     /* Of the last run. */
@@ -297,6 +297,16 @@ bool map_is_full(const struct map_txn *t)
 {
     (void)t;
     return memory_map.is_full;
+}
+
+bool map_stays_full(const struct map_txn *t)
+{
+    return map_is_full(t) && !memory_map.expects_servers;
+}
+
+void map_declare_read_only(struct map_txn *t)
+{
+    (void)t;
 }
 
 bool map_has_rejected_key(const struct map_txn *t)

@@ -25,6 +25,7 @@ struct allocation {
     struct bytes collection;
     struct superblock sb;
     uint64_t preallocate_bytes;
+    bool may_use_reserve; /* a directory that is low on space is the last resort */
 };
 
 /* Adds the writable volumes of the collection to the count of their location.  Without memory it adds none. */
@@ -61,6 +62,24 @@ static struct disk_location *pick_location(struct store *s, struct bytes collect
     return best;
 }
 
+/* Whether nothing but its lack of space keeps a data directory from taking a volume. */
+static bool has_slot_in_reserve(struct store *s, struct disk_location *loc)
+{
+    if (!atomic_load(&loc->low_space) || disk_type_is_journal(store_disk_type(s, loc->index)))
+        return false;
+    if (loc->read_only || loc->state != DIR_IN_USE || loc->draining || atomic_load(&loc->offline))
+        return false;
+    return disk_location_no_write(loc) == 0 && atomic_load(&loc->volume_count) < disk_location_max_volumes(loc);
+}
+
+static struct disk_location *pick_reserve(struct store *s, const bool *tried)
+{
+    for (uint32_t i = 0; i < s->location_count; i++)
+        if (!tried[i] && has_slot_in_reserve(s, s->locations[i]))
+            return s->locations[i];
+    return NULL;
+}
+
 /* Puts the volume into the table, which takes its slot, before any file is made: two requests must not both get one id, or the last
  * slot.  *loc is NULL when there is none.  *out comes with a reference. */
 static int take_slot(struct store *s, const struct allocation *a, const bool *tried, struct disk_location **loc,
@@ -72,6 +91,8 @@ static int take_slot(struct store *s, const struct allocation *a, const bool *tr
 
     pthread_mutex_lock(&choosing);
     *loc = pick_location(s, a->collection, tried);
+    if (*loc == NULL && a->may_use_reserve)
+        *loc = pick_reserve(s, tried);
     rc = *loc != NULL ? volume_new(*loc, a->id, a->collection, &v) : DFS_ENOSPC;
     if (rc == 0) {
         v->offset_width = disk_location_offset_width(*loc);
@@ -210,6 +231,7 @@ static int allocate(struct store *s, struct allocation a, bool *tried, char reas
         return DFS_EINVAL;
     }
     a.collection = collection = bytes_str(text);
+    a.may_use_reserve &= collection_holds_journals(store_collection_role(s, text));
     if (atomic_load(&s->shared.stopping))
         return DFS_EUNAVAILABLE;
     rc = store_check_untaken(s, volume_id, reason);
@@ -246,7 +268,7 @@ int store_allocate(struct store *s, uint32_t volume_id, struct bytes collection,
 int store_allocate_on(struct store *s, const char *disk_type, uint32_t volume_id, struct bytes collection,
                       struct replica_placement rp, struct ttl ttl, uint8_t version, uint64_t preallocate_bytes, char reason[256])
 {
-    struct allocation a = {volume_id, collection, {.version = version, .placement = rp, .ttl = ttl}, preallocate_bytes};
+    struct allocation a = {volume_id, collection, {.version = version, .placement = rp, .ttl = ttl}, preallocate_bytes, true};
     bool tried[STORE_LOCATIONS_MAX] = {false};
 
     for (uint32_t i = 0; i < STORE_LOCATIONS_MAX; i++)
@@ -257,7 +279,7 @@ int store_allocate_on(struct store *s, const char *disk_type, uint32_t volume_id
 int store_allocate_in(struct store *s, uint32_t folder, uint32_t volume_id, struct bytes collection, struct replica_placement rp,
                       struct ttl ttl, uint8_t version, char reason[256])
 {
-    struct allocation a = {volume_id, collection, {.version = version, .placement = rp, .ttl = ttl}, 0};
+    struct allocation a = {volume_id, collection, {.version = version, .placement = rp, .ttl = ttl}, 0, false};
     bool tried[STORE_LOCATIONS_MAX];
 
     for (uint32_t i = 0; i < STORE_LOCATIONS_MAX; i++)

@@ -55,7 +55,7 @@ static int create_entry(struct s3_txn *t, const S3__AddEntry *add, const S3__Acc
         creator->policy[0] == '\0') /* the sender has judged a policy */
         return S3_ACCESS_DENIED;
     if (map_is_full(t->map))
-        return S3_INSUFFICIENT_STORAGE;
+        return s3_txn_full_error(t);
     int rc = entry != NULL ? catalog_load(t, &catalog) : DFS_ENOMEM;
     if (rc != 0)
         return rc;

@@ -146,6 +146,11 @@ int s3_txn_admit_name(struct s3_txn *t)
                          "The index of this bucket's partition is full. Delete objects, or use another bucket.");
 }
 
+int s3_txn_full_error(const struct s3_txn *t)
+{
+    return map_stays_full(t->map) ? S3_INSUFFICIENT_STORAGE : S3_SERVICE_UNAVAILABLE;
+}
+
 int s3_txn_reject(struct s3_txn *t, enum s3_error error, const char *message)
 {
     t->result.message = (char *)message;

@@ -78,6 +78,8 @@ int s3_txn_enter(struct s3_txn *t, uint64_t bucket);
 int s3_txn_enter_objects(struct s3_txn *t, uint64_t bucket);
 /* Makes `usage` available.  Changes to it are written when the transaction ends or selects another bucket. */
 int s3_txn_load_usage(struct s3_txn *t);
+/* The error for a call that needs space while map_is_full().  Clients should retry if a server is expected back. */
+int s3_txn_full_error(const struct s3_txn *t);
 /* The entered bucket's share of the partition's rows, for gateway/map/capacity.h.  The counters are loaded. */
 uint64_t s3_txn_owned_rows(const struct s3_txn *t);
 /* Rejects the call with S3_INSUFFICIENT_STORAGE if the partition's index has no room for further names of the entered bucket. */
