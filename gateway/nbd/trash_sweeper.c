@@ -9,6 +9,7 @@
 #include "gateway/journal/pin_change.h"
 #include "gateway/journal/root_ops.h"
 #include "gateway/nbd/disk_names.h"
+#include "gateway/nbd/pinned_data.h"
 #include "gateway/nbd/vdisk/vdisk.h"
 #include "needle/array.h"
 #include "needle/check.h"
@@ -26,20 +27,28 @@
 #define PATIENCE_MS    3600000u /* for one release */
 #define REGISTERS_MANY 6144u    /* three quarters of what the masters accept; the trash is purged beyond them */
 #define SHORT_MAX      16u      /* collections for which one sweep makes room */
+#define LOOKUP_POLL_MS 100u
+
+/* Whether releasing an entry frees a collection that is short of space. */
+enum benefit {
+    BENEFIT_NONE,
+    BENEFIT_UNKNOWN, /* its disk has used such a collection, but also one that has room */
+    BENEFIT_CERTAIN,
+};
 
 /* An undo pin, or with the time 0 the leftover of a command. */
 struct entry {
     uint64_t id, created_s;
     uint64_t import_epoch; /* one more than that of an unfinished import; otherwise 0 */
     char disk[JOURNAL_NAME_MAX], pin[JOURNAL_NAME_MAX];
-    bool frees_short; /* a collection that its disk has used is short of space */
+    enum benefit benefit;
 };
 
 struct trash_sweeper {
     struct journal_client client;
     uint64_t keep_ms;
     struct loop_timer timer;
-    enum { SWEEP_IDLE, SWEEP_LISTING, SWEEP_RELEASING, SWEEP_STOPPED } state;
+    enum { SWEEP_IDLE, SWEEP_LISTING, SWEEP_RELEASING, SWEEP_LOCATING, SWEEP_STOPPED } state;
     uint64_t ended_ms;
     char short_collections[SHORT_MAX][JOURNAL_NAME_MAX]; /* of the next or the running sweep */
     uint32_t short_count;
@@ -55,6 +64,9 @@ struct trash_sweeper {
     uint32_t count, cap;
     struct pin_change change;
     struct vdisk *import;
+    struct pinned_data pinned;                     /* of the entry at `at`, while it is being located */
+    struct collection_volumes *volumes[SHORT_MAX]; /* of each of short_collections, or NULL */
+    bool has_asked;                                /* the masters about the volumes of that entry */
 };
 
 static uint64_t now_ms(const struct trash_sweeper *s)
@@ -67,12 +79,94 @@ static uint64_t pause_ms(const struct trash_sweeper *s)
     return min_u64(max_u64(s->keep_ms / 4, PAUSE_MIN_MS), PAUSE_MAX_MS);
 }
 
+static void forget_volumes(struct trash_sweeper *s)
+{
+    for (uint32_t i = 0; i < SHORT_MAX; i++) {
+        collection_volumes_free(s->volumes[i]);
+        s->volumes[i] = NULL;
+    }
+}
+
 static void end_sweep(struct trash_sweeper *s)
 {
+    forget_volumes(s);
     s->state = SWEEP_IDLE;
     s->short_count = 0;
     s->ended_ms = now_ms(s);
     loop_timer_set(&s->timer, pause_ms(s));
+}
+
+/* ---- locating the data of an entry ---- */
+
+static void end_locating(struct trash_sweeper *s, enum benefit benefit)
+{
+    pinned_data_release(&s->pinned);
+    s->entries[s->at].benefit = benefit;
+    s->state = SWEEP_RELEASING;
+    loop_timer_set(&s->timer, 0);
+}
+
+static void on_pinned_data(struct pinned_data *p, int rc)
+{
+    struct trash_sweeper *s = p->arg;
+
+    if (rc != 0)
+        end_locating(s, BENEFIT_NONE);
+    else
+        loop_timer_set(&s->timer, 0);
+}
+
+static void start_locating(struct trash_sweeper *s, const struct entry *e)
+{
+    s->state = SWEEP_LOCATING;
+    s->has_asked = false;
+    s->pinned = (struct pinned_data){.journal_id = e->id, .pin = e->pin, .arg = s, .done = on_pinned_data};
+    loop_timer_cancel(&s->timer);
+    if (pinned_data_start(s->client.objects, &s->pinned) != 0)
+        end_locating(s, BENEFIT_NONE);
+}
+
+static enum membership test_short_collection(struct trash_sweeper *s, uint32_t index)
+{
+    const char *name = s->short_collections[index];
+
+    if (s->volumes[index] == NULL)
+        s->volumes[index] = collection_volumes_new(s->client.objects, name[0] != '\0' ? name : s->call.collections.data);
+    return s->volumes[index] != NULL ? pinned_data_test(&s->pinned, s->volumes[index]) : MEMBERSHIP_OUTSIDE;
+}
+
+static bool is_asking(const struct trash_sweeper *s)
+{
+    for (uint32_t i = 0; i < s->short_count; i++)
+        if (s->volumes[i] != NULL && collection_volumes_is_asking(s->volumes[i]))
+            return true;
+    return false;
+}
+
+/* A volume that is still unknown after one round of questions is offline, and nothing could be freed in it now. */
+static void continue_locating(struct trash_sweeper *s)
+{
+    bool is_unknown = false;
+
+    if (s->has_asked && is_asking(s)) {
+        loop_timer_set(&s->timer, LOOKUP_POLL_MS);
+        return;
+    }
+    for (uint32_t i = 0; i < s->short_count; i++) {
+        enum membership membership = test_short_collection(s, i);
+
+        if (membership == MEMBERSHIP_INSIDE) {
+            end_locating(s, BENEFIT_CERTAIN);
+            return;
+        }
+        is_unknown |= membership == MEMBERSHIP_UNKNOWN;
+    }
+    if (!is_unknown || s->has_asked) {
+        end_locating(s, BENEFIT_NONE);
+        return;
+    }
+    s->has_asked = true;
+    loop_timer_set(&s->timer, LOOKUP_POLL_MS);
 }
 
 /* ---- releasing ---- */
@@ -122,7 +216,7 @@ static bool has_expired(struct trash_sweeper *s, const struct entry *e)
 /* Returns whether the entry may go before its time, and counts it. */
 static bool admit_early(struct trash_sweeper *s, const struct entry *e)
 {
-    uint32_t *left = e->frees_short && s->early_left > 0 ? &s->early_left : &s->surplus_left;
+    uint32_t *left = e->benefit == BENEFIT_CERTAIN && s->early_left > 0 ? &s->early_left : &s->surplus_left;
 
     if (*left == 0)
         return false;
@@ -140,8 +234,13 @@ static void release_next(struct trash_sweeper *s)
             end_sweep(s);
             return;
         }
-        e = &s->entries[s->at++];
+        e = &s->entries[s->at];
         is_early = !has_expired(s, e);
+        if (is_early && e->benefit == BENEFIT_UNKNOWN && s->early_left > 0) {
+            start_locating(s, e);
+            return;
+        }
+        s->at++;
     } while (is_early && !admit_early(s, e));
     if (is_early)
         log_warning("an earlier state of disk '%s' leaves the trash before -undoDays has passed: the cluster needs room", e->disk);
@@ -158,14 +257,15 @@ static bool is_short(const struct trash_sweeper *s, const char *collection)
     return false;
 }
 
-static bool has_used_short(const struct trash_sweeper *s, const struct journal_register *reg)
+static enum benefit benefit_of(const struct trash_sweeper *s, const struct journal_register *reg)
 {
+    bool is_present_short = is_short(s, reg->collection);
     char name[JOURNAL_NAME_MAX];
 
     for (const char *at = reg->earlier_collections; earlier_collections_next(&at, s->call.collections.data, name);)
-        if (is_short(s, name))
-            return true;
-    return is_short(s, reg->collection);
+        if (is_short(s, name) != is_present_short)
+            return BENEFIT_UNKNOWN;
+    return is_present_short ? BENEFIT_CERTAIN : BENEFIT_NONE;
 }
 
 static void add_entry(struct trash_sweeper *s, const char *pin, uint64_t created_s, uint64_t import_epoch)
@@ -174,7 +274,7 @@ static void add_entry(struct trash_sweeper *s, const char *pin, uint64_t created
         return;
     struct entry *e = &s->entries[s->count++];
     *e = (struct entry){.id = s->read.reg.id, .created_s = created_s, .import_epoch = import_epoch};
-    e->frees_short = has_used_short(s, &s->read.reg);
+    e->benefit = benefit_of(s, &s->read.reg);
     memcpy(e->disk, s->read.root.name, sizeof e->disk);
     snprintf(e->pin, sizeof e->pin, "%s", pin);
 }
@@ -273,6 +373,8 @@ static void step(void *arg)
         list_next(s);
     else if (s->state == SWEEP_RELEASING)
         release_next(s);
+    else if (s->state == SWEEP_LOCATING)
+        continue_locating(s);
 }
 
 int trash_sweeper_new(const struct journal_client *client, double undo_days, struct trash_sweeper **out)
@@ -309,6 +411,8 @@ void trash_sweeper_stop(struct trash_sweeper *s)
     register_call_cancel(&s->call);
     root_read_cancel(&s->read);
     root_read_release(&s->read);
+    pinned_data_release(&s->pinned);
+    forget_volumes(s);
     step(s);
 }
 

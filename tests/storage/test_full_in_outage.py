@@ -1,8 +1,7 @@
 #!/usr/bin/env python3
-"""The servers that remain in an outage become full.  For ten minutes the masters expect the missing one back, so the store
-does not count as full, and gives up no trash.  Then deletes use the reserve, and make room for uploads.
-sim: yes
-tier: slow"""
+"""The servers that remain in an outage are full.  Reads go on, and deletes use the reserve.  For ten minutes the masters
+expect the missing server back, so uploads are told to try again, and no trash is given up.
+sim: yes"""
 import contextlib
 import os
 import sys
@@ -11,7 +10,7 @@ import time
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases
 from kit.full_store import MIB
-from kit.room.clients import NOISE, UNIT_BYTES, Objects
+from kit.room.clients import NOISE, UNIT_BYTES, Blobs, Disk, Files, KeptObjects
 from kit.room.layout import Shape, ShapedCluster
 
 o = arguments(__doc__)
@@ -19,28 +18,61 @@ EXPECTED_BACK_S, RESUME_S = 600, 120
 
 
 @contextlib.contextmanager
-def full_without_the_largest_server():
-    shape = Shape([('r1', mib) for mib in (32, 32, 48, 80)], '002')
-    with ShapedCluster(o.dfs, shape) as s, contextlib.ExitStack() as stack:
-        objects, largest = Objects(s.up(), stack), s.volume_nodes[-1]
-        assert objects.append(23 * MIB) == 0
-        largest.kill()
-        lost_at = time.monotonic()
-        assert objects.append(80 * MIB) > 0
-        yield s, objects, largest, lost_at
+def cluster(kind, sizes_mib, replication):
+    with ShapedCluster(o.dfs, Shape([('r1', mib) for mib in sizes_mib], replication)) as s, contextlib.ExitStack() as stack:
+        client = kind(s.up(), stack)
+        for name in ('kept', 'old', 'older'):
+            client.store_apart(name, client.collection)
+        yield s, client, Blobs(s, stack)
 
 
-def deletes_go_on_when_the_server_returns(c):
-    with full_without_the_largest_server() as (s, objects, largest, _):
-        c.ok('an object is read meanwhile', objects.s3.get('data', '0').body == NOISE[:UNIT_BYTES])
-        largest.start()
-        s.wait('a delete', lambda: objects.s3.delete('data', '0').status == 204, RESUME_S)
-        c.equal('the object is gone', objects.s3.head('data', '0').status, 404)
+def delete_and_read(c, s, client):
+    c.ok('a delete succeeds', client.remove('old'), s.describe())
+    c.ok('another item is read', client.read('kept') == NOISE[:UNIT_BYTES])
+
+
+def a_reboot_costs_no_trash(c, kind):
+    """With both large servers, two replicas still fit."""
+    with cluster(kind, (16, 16, 96, 96), '002') as (s, client, blobs):
+        assert client.remove('older')
+        s.volume_nodes[2].kill()
+        assert blobs.append(64 * MIB) > 0
+        delete_and_read(c, s, client)
+        if kind is KeptObjects:
+            c.equal('an upload', client.s3.put('data', 'new', b'x').status, 503)
+        time.sleep(30)
+        s.volume_nodes[2].start()
+        c.ok('writes resume', any(client.write(0) for _ in range(4)), s.describe())
+        c.equal('what is still in the trash', [client.can_undo(x) for x in ('old', 'older')], [True, True])
+
+
+def a_journal_gets_a_new_volume_on_full_disks(c):
+    with cluster(KeptObjects, (16, 16, 16), '001') as (s, objects, blobs):
+        assert blobs.append(64 * MIB) > 0
+        max(s.volume_nodes, key=lambda x: sum(path.stem.startswith('dfs-log') for path in x.dats().values())).kill()
+        time.sleep(10)
+        delete_and_read(c, s, objects)
+
+
+def reads_pass_a_delete_that_cannot_be_stored(c):
+    with cluster(KeptObjects, (32, 32), '001') as (s, objects, _):
+        s.volume_nodes[0].kill()
+        time.sleep(10)
+        c.ok('the delete fails', not objects.remove('old'))
+        c.ok('both objects are read', objects.read('kept') == objects.read('old') == NOISE[:UNIT_BYTES])
+        s.volume_nodes[0].start()
+        s.wait('the delete', lambda: objects.remove('old'), RESUME_S)
+        c.equal('the object is gone', objects.s3.head('data', 'old').status, 404)
 
 
 def deletes_make_room_when_it_stays_away(c):
-    with full_without_the_largest_server() as (s, objects, _, lost_at):
+    with cluster(KeptObjects, (32, 32, 48, 80), '002') as (s, objects, _):
+        assert objects.append(20 * MIB) == 0
+        s.volume_nodes[-1].kill()
+        lost_at = time.monotonic()
+        assert objects.append(80 * MIB) > 0
         time.sleep(lost_at + EXPECTED_BACK_S + 30 - time.monotonic())
+        c.equal('an upload', objects.s3.put('data', 'new', NOISE[:MIB]).status, 507)
         c.equal('the deletes', {objects.s3.delete('data', str(unit)).status for unit in range(objects.units)}, {204})
         s.must('purge', 's3://data')
         time.sleep(RESUME_S)
@@ -48,5 +80,7 @@ def deletes_make_room_when_it_stays_away(c):
 
 
 checks = Checks()
-run_cases(checks, [deletes_go_on_when_the_server_returns, deletes_make_room_when_it_stays_away])
+run_cases(checks, [*((a_reboot_costs_no_trash, kind) for kind in (KeptObjects, Files, Disk)),
+                   a_journal_gets_a_new_volume_on_full_disks, reads_pass_a_delete_that_cannot_be_stored,
+                   deletes_make_room_when_it_stays_away])
 checks.done()

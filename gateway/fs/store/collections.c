@@ -71,6 +71,18 @@ const struct fs_collection *fs_collection_scarcest(const struct fs_txn *t, const
     return scarcest;
 }
 
+enum membership fs_collection_test_volume(const struct fs_txn *t, struct fs_collection *c, uint32_t volume_id)
+{
+    if (t->holder->map == NULL)
+        return MEMBERSHIP_INSIDE;
+    const struct journal *journal = map_journal(t->holder->map);
+    const char *name = c->name[0] != '\0' ? c->name : journal_content_collection(journal);
+
+    if (c->volumes == NULL)
+        c->volumes = collection_volumes_new(journal_objects(journal), name);
+    return c->volumes != NULL ? collection_volumes_test(c->volumes, volume_id) : MEMBERSHIP_UNKNOWN;
+}
+
 bool fs_collection_is_used(const struct fs_txn *t, const struct fs_collection *c)
 {
     return c->is_used_by_subvolume || fs_placement_uses(t, NULL, c->name);
@@ -99,11 +111,15 @@ void fs_collections_note(const struct fs_txn *t, const Fs__Subvolume *row)
 void fs_collections_clear(struct fs_collection *base)
 {
     base->is_used_by_subvolume = false;
+    base->search = (struct fs_removal_search){0};
+    collection_volumes_free(base->volumes);
+    base->volumes = NULL;
     while (base->next != NULL) {
         struct fs_collection *c = base->next;
 
         base->next = c->next;
         pin_budget_release(&c->budget.budget);
+        collection_volumes_free(c->volumes);
         free(c);
     }
 }

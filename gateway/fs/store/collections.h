@@ -4,7 +4,9 @@
 #define DFS_GATEWAY_FS_STORE_COLLECTIONS_H
 
 #include "gateway/fs/store/cleaning_plan.h"
+#include "gateway/fs/store/needle_search.h"
 #include "gateway/fs/store/space.h"
+#include "gateway/journal/collection_volumes.h"
 #include "gateway/journal/space.h"
 #include "net/pb/fs.pb-c.h"
 
@@ -17,9 +19,11 @@ struct fs_collection {
     /* The journal and the store have these two for the base. */
     struct collection_budget budget;
     uint64_t room_expected_until_ms;
+    struct fs_removal_search search;
 
     /* private */
     bool is_used_by_subvolume;
+    struct collection_volumes *volumes; /* or NULL */
 };
 
 /* Loops over the holder's collections, whether they are used or not. */
@@ -34,11 +38,13 @@ struct fs_collection *fs_collection_of(const struct fs_txn *t, const Fs__Subvolu
 const struct fs_collection *fs_collection_scarcest(const struct fs_txn *t, const Fs__Subvolume *row);
 /* Brings its room and the terms of its pins up to date. */
 void fs_collection_sample(const struct fs_txn *t, struct fs_collection *c);
+/* Whether a volume belongs to it, as collection_volumes_test() says.  In a holder without a journal, any may. */
+enum membership fs_collection_test_volume(const struct fs_txn *t, struct fs_collection *c, uint32_t volume_id);
 /* Whether any file may have needles in it. */
 bool fs_collection_is_used(const struct fs_txn *t, const struct fs_collection *c);
 /* Adds those that the row names.  A new holder learns them all from its first survey of the subvolumes. */
 void fs_collections_note(const struct fs_txn *t, const Fs__Subvolume *row);
-/* Leaves only the base. */
+/* Leaves only the base, and frees what that has allocated. */
 void fs_collections_clear(struct fs_collection *base);
 
 #endif

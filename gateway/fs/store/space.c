@@ -10,7 +10,7 @@
 
 struct space_state fs_space_state(const struct fs_txn *t, const struct fs_collection *c)
 {
-    return (struct space_state){.room_bytes = map_is_full(t->rows.map) ? 0 : c->space.room_bytes,
+    return (struct space_state){.room_bytes = map_stays_full(t->rows.map) ? 0 : c->space.room_bytes,
                                 .capacity_bytes = c->space.capacity_bytes,
                                 .awaited_bytes = c->space.awaited_bytes};
 }
@@ -27,7 +27,7 @@ bool fs_space_rejects_names(const struct fs_txn *t)
 
 bool fs_space_is_low(const struct fs_txn *t, const struct fs_collection *c)
 {
-    return map_is_full(t->rows.map) || c->space.room_bytes < c->space.margin_bytes;
+    return map_stays_full(t->rows.map) || c->space.room_bytes < c->space.margin_bytes;
 }
 
 bool fs_space_is_low_anywhere(const struct fs_txn *t)
@@ -45,12 +45,12 @@ uint64_t fs_space_full_ms(const struct fs_txn *t, const struct fs_collection *c)
     return clock_mono_ms() - c->space.full_since_ms;
 }
 
-uint64_t fs_space_longest_full_ms(const struct fs_txn *t, const Fs__Subvolume *row)
+uint64_t fs_space_longest_full_ms(const struct fs_txn *t)
 {
     uint64_t longest_ms = 0;
 
     FS_COLLECTIONS_EACH (t->holder, c)
-        if (row != NULL ? fs_placement_uses(t, row, c->name) : fs_collection_is_used(t, c))
+        if (fs_collection_is_used(t, c))
             longest_ms = max_u64(longest_ms, fs_space_full_ms(t, c));
     return longest_ms;
 }
@@ -65,6 +65,8 @@ bool fs_space_is_expected(const struct fs_txn *t, const struct fs_collection *c)
 {
     if (t->holder->is_snapshot)
         return false;
+    if (map_is_full(t->rows.map) && !map_stays_full(t->rows.map))
+        return true;
     if (fs_space_is_full(t, c) && fs_space_full_ms(t, c) < FS_FULL_GRACE_MS)
         return true;
     if (clock_mono_ms() < c->room_expected_until_ms)
@@ -75,7 +77,7 @@ bool fs_space_is_expected(const struct fs_txn *t, const struct fs_collection *c)
 /* A store that is nearly full could not drain the queue, whose rows would then take the reserve of the journal. */
 uint32_t fs_space_deferrable_bytes(const struct fs_txn *t, const struct fs_collection *c)
 {
-    if (!fs_has_format_2(t) || fs_space_is_low(t, c))
+    if (!fs_has_format_2(t) || map_is_full(t->rows.map) || fs_space_is_low(t, c))
         return 0;
     if (t->counters->deferred_bytes > FS_DEFERRED_BYTES_MAX - FS_COMMIT_DATA_MAX)
         return 0;

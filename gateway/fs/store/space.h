@@ -24,7 +24,7 @@ struct fs_space {
     uint64_t full_since_ms;     /* 0: it is not full */
 };
 
-/* The collection as the policy for space sees it.  Every collection is full while the journal is. */
+/* The collection as the policy for space sees it.  Every collection is full while map_stays_full(). */
 struct space_state fs_space_state(const struct fs_txn *t, const struct fs_collection *c);
 /* Whether the journal or the collection is full.  Only the first also rejects new names. */
 bool fs_space_is_full(const struct fs_txn *t, const struct fs_collection *c);
@@ -36,8 +36,8 @@ bool fs_space_is_low(const struct fs_txn *t, const struct fs_collection *c);
 bool fs_space_is_low_anywhere(const struct fs_txn *t);
 /* For how long the collection has been full; 0 if it is not. */
 uint64_t fs_space_full_ms(const struct fs_txn *t, const struct fs_collection *c);
-/* The longest such time among those that the file system uses, or among those of one subvolume unless `row` is NULL. */
-uint64_t fs_space_longest_full_ms(const struct fs_txn *t, const Fs__Subvolume *row);
+/* The longest such time among those that the file system uses. */
+uint64_t fs_space_longest_full_ms(const struct fs_txn *t);
 /* Whether a change for which there is no room should be repeated, and not fail. */
 bool fs_space_is_expected(const struct fs_txn *t, const struct fs_collection *c);
 /* Usage.deferrable_bytes.  The counters are loaded. */

@@ -28,8 +28,12 @@ static void sample_all(const struct fs_txn *t)
         fs_collections_note(t, NULL);
     FS_COLLECTIONS_EACH (h, c)
         sample(t, c);
-    if (h->map != NULL)
-        h->is_on_ssd = journal_is_on_ssd(map_journal(h->map));
+    if (h->map == NULL)
+        return;
+    const struct journal *journal = map_journal(h->map);
+
+    h->is_on_ssd = journal_is_on_ssd(journal);
+    h->has_room_for_rows = !journal_stays_full(journal) && space_level_of(journal_data_space(journal)) < SPACE_SHORT;
 }
 
 static void publish_deferred_bytes(struct fs_holder *h, uint64_t bytes)

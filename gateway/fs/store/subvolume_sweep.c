@@ -137,14 +137,18 @@ static int sweep_removal(struct fs_txn *t, struct sweep_step *step, struct bytes
     if (s->row->state == FS__STATE__SWEEPING)
         return delete_subvolume(t, step, s);
     uint64_t wait_ms = fs_trash_wait_ms(t, step, s->row->removed_ms);
-    bool is_last_resort = fs_space_longest_full_ms(t, s->row) >= FS_LAST_RESORT_MS;
+    bool is_last_resort = false;
 
+    if (wait_ms != 0)
+        rc = fs_search_removal(t, step, s->row, &is_last_resort);
+    if (rc != 0)
+        return rc;
     if (wait_ms == 0 || (is_last_resort && is_next_to_go(t->holder, s->row->id))) {
         s->row->state = FS__STATE__SWEEPING;
         return 0;
     }
     step->wait_ms = min_u64(step->wait_ms, min_u64(wait_ms, clock_interval_ms(SWEEP_POLL_MS)));
-    if (!is_last_resort && fs_space_longest_full_ms(t, NULL) >= FS_LAST_RESORT_MS)
+    if (!is_last_resort && fs_space_longest_full_ms(t) >= FS_LAST_RESORT_MS)
         return 0; /* a later one may be in the collection that is full */
     return DFS_ENOTFOUND;
 }

@@ -302,8 +302,14 @@ int fs_system_sweep(struct fs_txn *t, struct sweep_step *step)
     if (t->system == NULL || t->system->state != FS__STATE__REMOVED)
         return 0;
     uint64_t wait_ms = fs_trash_wait_ms(t, step, t->system->removed_ms);
-    if (wait_ms != 0 && fs_space_longest_full_ms(t, NULL) < FS_LAST_RESORT_MS) {
-        step->wait_ms = min_u64(wait_ms, clock_interval_ms(SWEEP_POLL_MS));
+    bool is_last_resort = false;
+    int rc = wait_ms != 0 ? fs_search_removal(t, step, NULL, &is_last_resort) : 0;
+
+    step->continues = rc == FS_UNFINISHED;
+    if (rc != 0)
+        return step->continues ? 0 : rc;
+    if (wait_ms != 0 && !is_last_resort) {
+        step->wait_ms = min_u64(step->wait_ms, min_u64(wait_ms, clock_interval_ms(SWEEP_POLL_MS)));
         return 0;
     }
     step->continues = true;

@@ -319,24 +319,77 @@ static bool must_make_room(const struct fs_txn *t, const struct fs_collection *c
            fs_space_full_ms(t, c) >= LAST_RESORT_MS;
 }
 
-/* Which collections need the space of an entry of some age. */
-enum shortage { SHORTAGE_NONE, SHORTAGE_ELSEWHERE, SHORTAGE_OWN };
+/* Which collections need the space of an entry of some age, as far as the rows of its subvolume tell. */
+enum shortage {
+    SHORTAGE_NONE,
+    SHORTAGE_ELSEWHERE,
+    SHORTAGE_PARTIAL, /* some of those that the subvolume has used */
+    SHORTAGE_OWN,     /* all of them */
+};
 
 static enum shortage shortage_for(const struct fs_txn *t, const Fs__Subvolume *row, const struct sweep_step *step, uint64_t time_ms)
 {
     enum shortage shortage = SHORTAGE_NONE;
+    bool has_short = false, has_roomy = false;
 
     if (fs_trash_is_excessive(t))
         return SHORTAGE_OWN;
+    fs_collections_note(t, row);
     FS_COLLECTIONS_EACH (t->holder, c) {
-        if (!must_make_room(t, c, step, time_ms))
-            continue;
-        if (fs_placement_uses(t, row, c->name))
-            return SHORTAGE_OWN;
-        if (fs_collection_is_used(t, c))
+        bool is_short = must_make_room(t, c, step, time_ms);
+
+        if (fs_placement_uses(t, row, c->name)) {
+            has_short |= is_short;
+            has_roomy |= !is_short;
+        } else if (is_short && fs_collection_is_used(t, c)) {
             shortage = SHORTAGE_ELSEWHERE;
+        }
     }
-    return shortage;
+    if (!has_short)
+        return shortage;
+    return has_roomy ? SHORTAGE_PARTIAL : SHORTAGE_OWN;
+}
+
+/* Sets *out to the row that describes the entry's data, or to NULL if the entry is only a name. */
+static int load_content(struct fs_txn *t, const struct fs_garbage *g, const Fs__InodeRow **out)
+{
+    struct fs_node *n;
+
+    *out = g->row->truncated;
+    if (g->row->kind == FS__GARBAGE__KIND__CONTENT)
+        return 0;
+    int rc = fs_trash_load_inode(t, g, &n);
+
+    *out = rc == 0 ? n->row : NULL;
+    return outcome_is_failure(rc) ? rc : 0;
+}
+
+/* Sets *frees to whether deleting the entry frees a collection that is short.  An entry without needles takes space only
+ * in the journal.  It may also be a directory, without which its files could not be restored, so none of them may stay. */
+static int frees_short_collection(struct fs_txn *t, const struct sweep_step *step, const struct fs_garbage *g,
+                                  const Fs__Subvolume *row, enum shortage shortage, bool *frees)
+{
+    const Fs__InodeRow *content = NULL;
+
+    *frees = shortage == SHORTAGE_OWN && (!t->holder->has_room_for_rows || fs_trash_is_excessive(t));
+    if (*frees || shortage < SHORTAGE_PARTIAL)
+        return 0;
+    int rc = load_content(t, g, &content);
+
+    if (rc != 0 || content == NULL || content->needle_bytes == 0)
+        return rc;
+    *frees = shortage == SHORTAGE_OWN;
+    FS_COLLECTIONS_EACH (t->holder, c) {
+        enum membership membership;
+
+        if (*frees || !fs_placement_uses(t, row, c->name) || !must_make_room(t, c, step, g->time_ms))
+            continue;
+        rc = fs_search_content(t, c, content, &membership);
+        if (rc != 0)
+            return rc;
+        *frees = membership == MEMBERSHIP_INSIDE;
+    }
+    return 0;
 }
 
 static int sweep_trash(struct fs_txn *t, struct sweep_step *step, const struct fs_garbage *g, bool is_early, uint32_t *budget)
@@ -385,8 +438,13 @@ static int sweep_entry(struct fs_txn *t, struct sweep_step *step, const struct f
     }
     uint64_t wait_ms = fs_trash_wait_ms(t, step, g->time_ms);
     enum shortage shortage = shortage_for(t, row, step, g->time_ms);
+    bool is_due = wait_ms == 0;
 
-    if (wait_ms == 0 || shortage == SHORTAGE_OWN)
+    if (!is_due)
+        rc = frees_short_collection(t, step, g, row, shortage, &is_due);
+    if (rc != 0)
+        return rc;
+    if (is_due)
         return sweep_trash(t, step, g, wait_ms != 0, budget);
     wait_ms = min_u64(max_u64(wait_ms, clock_interval_ms(PAUSE_MS)), clock_interval_ms(SWEEP_POLL_MS));
     step->wait_ms = min_u64(step->wait_ms, wait_ms);

@@ -55,6 +55,7 @@ struct fs_holder {
     struct fs_collection base; /* the first of its collections */
     uint64_t deferred_bytes;   /* its share of fs_store.deferred_bytes, as of the last fs_space_sweep() */
     bool is_on_ssd;            /* the small records of the journal are, as of the same time */
+    bool has_room_for_rows;    /* the collection of the journal is not short, as of the same time */
     uint64_t trash_search_ms;  /* before then, the sweep does not look beyond the trash of other collections */
     struct fs_open_files open_files;
     struct fs_unnamed_files unnamed;

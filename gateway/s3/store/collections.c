@@ -1,4 +1,4 @@
-/* A trash row does not say where its content is, so a bucket is judged by every collection that it has used. */
+/* An object is judged by the collection that its row names.  Where that is not one, its bucket's collections stand in. */
 #include "gateway/s3/store/collections.h"
 
 #include <stdio.h>
@@ -176,6 +176,26 @@ struct space_state collections_bucket_space(const struct s3_holder *h, const S3_
     for (size_t i = 1; (name = used_collection(bucket, i)) != NULL; i++)
         scarcest = scarcer(scarcest, space_of(h, name));
     return scarcest;
+}
+
+/* Deleting such an object frees only a row, which is not worth a gap in the trash of a bucket that still has room. */
+static struct space_state space_without_body(const struct s3_holder *h, const S3__Bucket *bucket)
+{
+    if (bucket == NULL || !collections_are_used(bucket))
+        return space_of(h, "");
+    return (struct space_state){.room_bytes = UINT64_MAX};
+}
+
+struct space_state collections_object_space(const struct s3_holder *h, const S3__Bucket *bucket, const S3__Object *object)
+{
+    const char *name;
+
+    if (object->size == 0)
+        return space_without_body(h, bucket);
+    for (size_t i = 0; bucket != NULL && (name = used_collection(bucket, i)) != NULL; i++)
+        if (s3_collection_hash(name) == object->collection_hash)
+            return space_of(h, name);
+    return collections_bucket_space(h, bucket);
 }
 
 struct space_state collections_scarcest_space(const struct s3_holder *h)

@@ -20,6 +20,8 @@ void collections_release(struct s3_holder *h);
 /* These give the free space as the masters last reported it, and as it counts for the trash. */
 /* That of the scarcest collection which may have content of the bucket.  With NULL, that of the base. */
 struct space_state collections_bucket_space(const struct s3_holder *h, const S3__Bucket *bucket);
+/* That of the collection which has the body of an object of that bucket, or of the bucket if its parts are in several. */
+struct space_state collections_object_space(const struct s3_holder *h, const S3__Bucket *bucket, const S3__Object *object);
 /* That of the scarcest among the base and the watched ones. */
 struct space_state collections_scarcest_space(const struct s3_holder *h);
 /* A number that changes when one of those becomes short or scarce, or stops being so. */

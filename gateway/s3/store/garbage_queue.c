@@ -1,5 +1,5 @@
 /* The queue is ordered by time, so a pass ends at the first entry that is not due even in the scarcest collection.  It
- * skips those before it whose buckets have room.  An entry whose work does not fit in one step stays in the queue, and
+ * skips those before it whose own collections have room.  An entry whose work does not fit in one step stays in the queue, and
  * the next step repeats it on the rows that are left. */
 #include "gateway/s3/store/garbage_queue.h"
 
@@ -23,13 +23,14 @@ enum outcome {
     ENTRY_DONE,
     ENTRY_UNFINISHED, /* the step has no room for the rest */
     ENTRY_HELD,       /* by a reader */
-    ENTRY_SKIPPED,    /* only the collections of other buckets are short of room */
+    ENTRY_SKIPPED,    /* only other collections are short of room */
 };
 
 struct entry {
     struct trash_stamp stamp;
     uint64_t grace_ms; /* that a GET has to finish */
     S3__Garbage *garbage;
+    S3__Trash *trash; /* after load_trash() */
     enum outcome outcome;
     uint64_t bytes; /* of the trash that it has removed */
 };
@@ -100,15 +101,27 @@ int trash_remove(struct s3_txn *t, struct bytes key, struct trash_stamp stamp, c
     return object->body != 0 ? garbage_queue_drop_reference(t, object) : 0;
 }
 
+/* Sets e->trash, unless the row is gone. */
+static int load_trash(struct s3_txn *t, struct entry *e)
+{
+    struct row_key k;
+    struct bytes value;
+    int rc = map_get(t->map, row_of_trash(&k, ROW_TRASH, t->bucket_id, bytes_str(e->garbage->key), e->stamp), &value);
+
+    if (rc != 0)
+        return rc == DFS_ENOTFOUND ? 0 : rc;
+    return trash_decode(t, value, &e->trash);
+}
+
 static int sweep_trash(struct s3_txn *t, struct entry *e)
 {
     struct row_key k;
-    struct bytes key = bytes_str(e->garbage->key), value;
-    S3__Trash *trash;
-    int rc = map_get(t->map, row_of_trash(&k, ROW_TRASH, t->bucket_id, key, e->stamp), &value);
+    struct bytes key = bytes_str(e->garbage->key);
+    int rc = e->trash == NULL ? load_trash(t, e) : 0;
+    const S3__Trash *trash = e->trash;
 
-    if (rc != 0 || (rc = trash_decode(t, value, &trash)) != 0)
-        return rc == DFS_ENOTFOUND ? 0 : rc;
+    if (rc != 0 || trash == NULL)
+        return rc;
     if (trash->object->body != 0 && sweep_is_read(t->holder->sweep, trash->object->body)) {
         uint64_t references = 0;
 
@@ -212,13 +225,13 @@ static uint64_t wait_ms(const struct s3_txn *t, const struct sweep_step *step, s
     return time_ms == 0 ? 0 : max_u64(kept_ms - min_u64(age_ms, kept_ms), settles_in_ms);
 }
 
-/* Sets ENTRY_SKIPPED unless the entry is due by the room of its own bucket, which has been entered. */
-static int judge_by_bucket(struct s3_txn *t, const struct sweep_step *step, struct entry *e)
+/* Sets ENTRY_SKIPPED unless the entry is due by the room where its data lies.  Its bucket has been entered. */
+static int judge_by_room(struct s3_txn *t, const struct sweep_step *step, struct entry *e)
 {
     S3__Bucket *bucket = NULL;
     int rc = 0;
 
-    if (wait_ms(t, step, ample_space, e->stamp.time_ms) == 0 || map_is_full(t->map))
+    if (wait_ms(t, step, ample_space, e->stamp.time_ms) == 0 || map_stays_full(t->map))
         return 0;
     if (e->garbage->kind != S3__GARBAGE__KIND__ENTRY) {
         bucket = t->bucket;
@@ -226,7 +239,15 @@ static int judge_by_bucket(struct s3_txn *t, const struct sweep_step *step, stru
     }
     if (rc != 0)
         return rc;
-    if (e->garbage->ignores_space || wait_ms(t, step, collections_bucket_space(t->holder, bucket), e->stamp.time_ms) != 0)
+    if (e->garbage->ignores_space || wait_ms(t, step, collections_bucket_space(t->holder, bucket), e->stamp.time_ms) != 0) {
+        e->outcome = ENTRY_SKIPPED;
+        return 0;
+    }
+    if (e->garbage->kind == S3__GARBAGE__KIND__TRASH)
+        rc = load_trash(t, e);
+    if (rc != 0 || e->trash == NULL)
+        return rc;
+    if (wait_ms(t, step, collections_object_space(t->holder, bucket, e->trash->object), e->stamp.time_ms) != 0)
         e->outcome = ENTRY_SKIPPED;
     return 0;
 }
@@ -244,7 +265,7 @@ static int sweep_entry(struct s3_txn *t, const struct sweep_step *step, struct b
         return DFS_ECORRUPT;
     if (e->garbage->kind != S3__GARBAGE__KIND__ENTRY && (rc = s3_txn_enter_objects(t, e->garbage->bucket)) != 0)
         return rc;
-    rc = judge_by_bucket(t, step, e);
+    rc = judge_by_room(t, step, e);
     if (rc != 0 || e->outcome == ENTRY_SKIPPED)
         return rc;
     switch (e->garbage->kind) {
@@ -313,7 +334,7 @@ int garbage_queue_step(struct s3_txn *t, struct sweep_step *step)
     bool has_missed = false;
     int rc = sweep_scan(t->map, row_begin(&prefix, ROW_GARBAGE), step, &cursor);
 
-    if (map_is_full(t->map))
+    if (map_stays_full(t->map))
         scarcest.room_bytes = 0;
     for (uint32_t visited = 0; rc == 0 && (rc = map_next(cursor, &row, &value)) == 0; visited++) {
         if (row.n != ROW_HEAD_BYTES + 8) {

@@ -4,6 +4,7 @@ import contextlib
 import errno
 import os
 import time
+from collections.abc import Iterator
 from typing import Any
 
 from kit import nbd
@@ -19,26 +20,46 @@ from kit.system import run
 UNIT_BYTES = 128 << 10
 UNIT_S = 0.025  # between two units, so that a heartbeat follows about each volume
 WAIT_S = 15  # for which a client repeats a write, or waits for it
+APART_BYTES = 512 << 10
 
 
 class Client(abc.ABC):
     """It stores items, each of which has PARTS units that can be overwritten singly.  With is_derived, they go
-    to a collection BASE@NAME, and the base keeps the default policy."""
+    to a collection BASE@NAME, and the base keeps the default policy.  On a cluster with a hot type, the collection has both types."""
     COLLECTION, PARTS = '', 1
-    SNAPSHOT_TOOL = ''
+    SNAPSHOT_TOOL, ADDRESS = '', ''
 
     def __init__(self, s: ShapedCluster, stack: contextlib.ExitStack, is_derived: bool = False) -> None:
         self.s, self.units = s, 0
         self.collection = self.COLLECTION + '@drawn' * is_derived
         self.connect(stack)
+        is_tiered = s.has_hot_type and self.COLLECTION != Disk.COLLECTION
+        policy = ['-disk=ssd', '-coldDisk=hdd', '-coldAfter=30d'] if is_tiered else [f'-disk={s.disk_type}']
+        if is_derived or is_tiered or s.disk_type == 'ssd':
+            self.set_policy(self.collection, *policy)
         if is_derived:
-            s.wait('the policy', lambda: s.tool('collection', 'set', self.collection, f'-disk={s.disk_type}')[0] == 0)
-            self.name_collection()
-        elif s.disk_type == 'ssd':
-            s.must('collection', 'set', self.collection, '-disk=ssd')
+            self.name_collection(self.collection)
 
-    def name_collection(self) -> None:
-        self.s.must(self.SNAPSHOT_TOOL, 'set', 'data', f'-collection={self.collection}')
+    def set_policy(self, collection: str, *options: str) -> None:
+        self.s.wait('the policy', lambda: self.s.tool('collection', 'set', collection, *options)[0] == 0)
+
+    def name_collection(self, collection: str) -> None:
+        self.s.must(self.SNAPSHOT_TOOL, 'set', 'data', f'-collection={collection}')
+
+    def store_apart(self, name: str, collection: str) -> None:
+        """Stores an item of APART_BYTES that no unit belongs to.  It is in that collection, and its owner has also used the client's."""
+        raise NotImplementedError
+
+    def remove(self, name: str) -> bool:
+        """Puts such an item in the trash.  False if that has not succeeded within WAIT_S."""
+        raise NotImplementedError
+
+    def read(self, name: str) -> bytes | None:
+        """The beginning of such an item, or None if it has not arrived within WAIT_S."""
+        raise NotImplementedError
+
+    def can_undo(self, name: str) -> bool:
+        return self.s.tool('undo', self.ADDRESS + name, '-dryRun')[0] == 0
 
     @abc.abstractmethod
     def connect(self, stack: contextlib.ExitStack) -> None:
@@ -85,14 +106,29 @@ class Blobs(Client):
 
 
 class Objects(Client):
-    COLLECTION = 's3'
+    COLLECTION, ADDRESS = 's3', 's3://data/'
+    OPTIONS: tuple[str, ...] = ()
 
     def connect(self, stack: contextlib.ExitStack) -> None:
-        self.s3 = stack.enter_context(S3Gateway(self.s.dfs, self.s.masters, ['-partitions=1'], SHORT_DAYS)).up().client()
+        gateway = S3Gateway(self.s.dfs, self.s.masters, ['-partitions=1', *self.OPTIONS], SHORT_DAYS)
+        self.s3 = stack.enter_context(gateway).up().client()
         self.s3.create_bucket('data')
 
-    def name_collection(self) -> None:
-        self.s.must('s3', 'bucket', 'data', f'-collection={self.collection}')
+    def name_collection(self, collection: str) -> None:
+        self.s.must('s3', 'bucket', 'data', f'-collection={collection}')
+
+    def store_apart(self, name: str, collection: str) -> None:
+        self.name_collection(collection)
+        self.s3.put('data', name, NOISE[:APART_BYTES]).must()
+        self.name_collection(self.collection)
+
+    def remove(self, name: str) -> bool:
+        return bool(self.s3.delete('data', name).status == 204)
+
+    def read(self, name: str) -> bytes | None:
+        is_listed = self.s3.request('GET', 'data').status == 200
+        response = self.s3.get('data', name)
+        return response.body[:UNIT_BYTES] if is_listed and response.status == 200 else None
 
     def attempt(self, unit: int, content: bytes) -> bool:
         response = self.s3.put('data', str(unit), content, {'x-amz-content-sha256': UNSIGNED})
@@ -100,14 +136,37 @@ class Objects(Client):
         return bool(response.status == 200)
 
 
+class KeptObjects(Objects):
+    """Days are short, but its trash goes only for lack of room."""
+    OPTIONS = ('-undoDays=365',)
+
+
 class Disk(Client):
-    COLLECTION, PARTS, SNAPSHOT_TOOL = 'dfs-data', 8, 'nbd'
+    COLLECTION, PARTS, SNAPSHOT_TOOL, ADDRESS = 'dfs-data', 8, 'nbd', 'nbd://'
 
     def connect(self, stack: contextlib.ExitStack) -> None:
         self.gateway = stack.enter_context(nbd.Gateway(self.s.dfs, self.s.masters, ['-loops=1'])).start()
         nbd.Disks(self.s.dfs, self.s.masters).create('data', '1g')
         self.guest = self.gateway.attach('data')
         self.waiting: tuple[int, int] | None = None
+
+    def store_apart(self, name: str, collection: str) -> None:
+        """The item is a disk, which is overwritten after the change."""
+        self.s.must('nbd', 'create', name, '-size=64m')
+        for step in (self.collection, collection):
+            self.s.must('nbd', 'set', name, f"-collection={step if '@' in step else 'none'}")
+            with self.gateway.connect(name) as guest:
+                guest.write(0, NOISE[:APART_BYTES])
+                guest.disconnect()
+            self.s.must('nbd', 'release', name)
+
+    def remove(self, name: str) -> bool:
+        return self.s.tool('nbd', 'rm', name, f'-timeout={WAIT_S}s')[0] == 0
+
+    def read(self, name: str) -> bytes | None:
+        with contextlib.suppress(OSError), self.gateway.connect(name) as guest:
+            return bytes(guest.read(0, UNIT_BYTES))
+        return None
 
     def has_replied(self) -> bool:
         if not self.guest.has_input(1):
@@ -127,15 +186,39 @@ class Disk(Client):
 
 
 class Files(Client):
-    COLLECTION, PARTS, SNAPSHOT_TOOL = 'fs', 4, 'fs'
+    COLLECTION, PARTS, SNAPSHOT_TOOL, ADDRESS = 'fs', 4, 'fs', 'fs://data/'
 
     def connect(self, stack: contextlib.ExitStack) -> None:
         stack.enter_context(FsGateway(self.s.dfs, self.s.masters)).up()
         self.s.must('fs', 'create', 'data')
-        mount = DrivenMount(self.s, 'data', {})
-        stack.callback(mount.abort)
-        mount.up()
-        self.calls = stack.enter_context(contextlib.closing(mount.connect()))
+        self.mount = DrivenMount(self.s, 'data', {})
+        stack.callback(self.mount.abort)
+        self.mount.up()
+        self.calls = stack.enter_context(contextlib.closing(self.mount.connect()))
+
+    def store_apart(self, name: str, collection: str) -> None:
+        for step, file_name in ((self.collection, name + '.before'), (collection, name)):
+            self.name_collection(step)
+            time.sleep(2)  # until the mount has learned of it
+            self.calls.write_file(file_name, NOISE[:APART_BYTES if file_name == name else 1])
+        self.name_collection(self.collection)
+
+    @contextlib.contextmanager
+    def impatient_calls(self) -> Iterator[Any]:
+        with contextlib.suppress(OSError), contextlib.closing(self.mount.connect()) as calls:
+            calls.connection.settimeout(WAIT_S)
+            yield calls
+
+    def remove(self, name: str) -> bool:
+        with self.impatient_calls() as calls:
+            calls.unlink(name)
+            return True
+        return False
+
+    def read(self, name: str) -> bytes | None:
+        with self.impatient_calls() as calls:
+            return bytes(calls.read_file(name)[:UNIT_BYTES])
+        return None
 
     def attempt(self, unit: int, content: bytes) -> bool:
         try:

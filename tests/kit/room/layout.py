@@ -1,6 +1,7 @@
 """A cluster whose shape is drawn at random, and a computation of what it can place that is independent of the masters'."""
 import contextlib
 import json
+import pathlib
 import random
 import shutil
 from collections.abc import Callable, Sequence
@@ -35,6 +36,8 @@ class Shape(NamedTuple):
     servers: list[tuple[str, int]]  # the rack of each, and its size in MiB
     replication: str = '000'
     disk_type: str = 'hdd'
+    has_hot_type: bool = False  # each hdd has an ssd of a third of its size beside it
+    foreign_share: float = 0  # each disk is so much larger, and another program's file takes that
 
 
 def copies_of(replication: str) -> int:
@@ -58,7 +61,7 @@ class ShapedCluster(Cluster):
     ssd, it also has a larger hdd."""
 
     def __init__(self, dfs: str, shape: Shape) -> None:
-        self.shape, self.replication, self.disk_type = shape
+        self.shape, self.replication, self.disk_type, self.has_hot_type, foreign_share = shape
         self.copies = copies_of(self.replication)
         options = [*MASTER_OPTIONS, f'-defaultReplication={self.replication}']
         super().__init__(dfs, 1, 'master', options, None, SERVER_OPTIONS)
@@ -66,7 +69,12 @@ class ShapedCluster(Cluster):
         self.capacities: dict[str, int] = {}
         for rack, size_mib in self.shape:
             server = self.add_server(rack)
-            server.data = self.mounts.enter_context(small_disk(f'{size_mib}m'))
+            foreign_mib = int(size_mib * foreign_share)
+            server.data = self.mounts.enter_context(small_disk(f'{size_mib + foreign_mib}m'))
+            if foreign_mib:
+                pathlib.Path(server.data, 'foreign').write_bytes(b'x' * foreign_mib * MIB)
+            if self.has_hot_type:
+                server.use_disks({server.data: 'hdd', self.mounts.enter_context(small_disk(f'{size_mib // 3}m')): 'ssd'})
             if self.disk_type == 'ssd':
                 server.use_disks({self.mounts.enter_context(small_disk(f'{OTHER_TYPE_MIB}m')): 'hdd', server.data: 'ssd'})
 
@@ -108,7 +116,9 @@ class ShapedCluster(Cluster):
 
     def stored_bytes(self) -> int:
         """All that is on the disks, counting one replica."""
-        return sum(self.capacity_of(server) - free_bytes(server) for server in self.volume_nodes) // self.copies
+        hot = [path for server in self.volume_nodes for path in server.directories() if self.has_hot_type and path != server.data]
+        stored = sum(self.capacity_of(server) - free_bytes(server) for server in self.volume_nodes)
+        return (stored + sum(shutil.disk_usage(path).used for path in hot)) // self.copies
 
     def reported_bytes(self, collection: str) -> int:
         """Release 0.5.0 has one figure for all collections."""
