@@ -16,6 +16,7 @@
 #include "net/addr.h"
 #include "net/auth/gate.h"
 #include "net/auth/tokens.h"
+#include "net/auth/watchers.h"
 #include "net/auth/whitelist.h"
 #include "net/sys/log.h"
 #include "net/tls/reload_check.h"
@@ -63,6 +64,23 @@ static int check_keys(struct security_settings *s, const struct token_settings *
     return tokens_needed(use) ? security_settings_fail(s, "%s was removed: disabling tokens requires a restart", t->key.name) : 0;
 }
 
+static int check_watchers(struct security_settings *s)
+{
+    const struct setting *token = &s->options.watch_token, *addresses = &s->options.watch_allowlist;
+    struct whitelist list;
+
+    whitelist_init(&list);
+    int rc = whitelist_add(&list, bytes_str(addresses->text), NULL);
+
+    whitelist_release(&list);
+    if (rc != 0)
+        return security_settings_fail(s, "%s: %s is not a list of addresses and networks such as 10.0.0.7,192.168.0.0/16",
+                                      addresses->where, addresses->name);
+    if (strlen(token->text) > WATCH_TOKEN_BYTES_MAX)
+        return security_settings_fail(s, "%s: %s is longer than %u bytes", token->where, token->name, WATCH_TOKEN_BYTES_MAX);
+    return check_length(s, token);
+}
+
 static int read_all(struct reading *r, const struct config *c)
 {
     struct security_settings *s = &r->settings;
@@ -71,7 +89,7 @@ static int read_all(struct reading *r, const struct config *c)
         return -1;
     if (is_server() && (check_keys(s, &s->options.write, TOKEN_WRITE) != 0 || check_keys(s, &s->options.read, TOKEN_READ) != 0))
         return -1;
-    return 0;
+    return is_server() ? check_watchers(s) : 0;
 }
 
 /* ---- handing on ---- */
@@ -197,7 +215,7 @@ static int apply(struct security_settings *s, const struct config *c, bool again
 
     if ((again && gate_check_reload(s) != 0) || apply_tls(s, c, tls_setup) != 0 || gate_setup(s, c, started.cmd, again) != 0)
         return -1;
-    if (tokens_configure(o) != 0)
+    if (tokens_configure(o) != 0 || (is_server() && watchers_configure(o->watch_token.text, o->watch_allowlist.text) != 0))
         return security_settings_fail(s, "out of memory");
     security_notes_publish(NOTES_OF_SETTINGS, &s->notes);
     return 0;

@@ -5,7 +5,7 @@
 enum permission {
     PERM_UNSET,             /* the row names no permission, so everyone is rejected */
     PERM_PUBLIC,            /* health checks, redirects */
-    PERM_STATUS,            /* status and metrics */
+    PERM_STATUS,            /* status and metrics, also for watchers (net/auth/watchers.h) */
     PERM_PROBE,             /* a status for orchestrators: callers without PERM_STATUS get a minimal response */
     PERM_UI,                /* the volume server's web UI */
     PERM_CLIENT,            /* file ids, locations and tokens from a master */

@@ -33,6 +33,8 @@ static const struct row {
     {"jwt.signing.read.optional", AT(read.optional), SWITCH, 0},
     {"access.ui", AT(access_ui), SWITCH, 0},
     {"guard.white_list", AT(white_list), TEXT, 0},
+    {"watch.token", AT(watch_token), SECRET, 0},
+    {"watch.allowlist", AT(watch_allowlist), TEXT, 0},
     {"cluster.key", AT(cluster_key), SECRET, 0},
     {"cluster.key_file", AT(cluster_key_file), PATH, 0},
     {"cluster.replicate_by_token", AT(replicate_by_token), SWITCH, 0},

@@ -8,6 +8,7 @@
 #include "net/auth/browser.h"
 #include "net/auth/stale_proofs.h"
 #include "net/auth/tokens.h"
+#include "net/auth/watchers.h"
 #include "net/grpc/grpc.h"
 #include "net/http/http_server.h"
 #include "net/keyring.h"
@@ -50,6 +51,7 @@ struct access_check {
     bool lenient; /* ignore keys that are optional */
     enum proof_verdict proof;
     bool misdirected; /* the proof is good, but does not name this node */
+    bool asks_for_watch_token;
     enum gate_rejection rejection;
     char why[256];
 };
@@ -222,6 +224,17 @@ static bool may_write(struct access_check *v, struct http_req *r, const struct g
     return is_listed(v, r, q) && has_token(v, r, q, TOKEN_WRITE);
 }
 
+static bool is_for_watchers(const struct gate_request *q)
+{
+    return (q->permission == PERM_STATUS || q->permission == PERM_UI) && q->port != PORT_PUBLIC && q->client.p == NULL;
+}
+
+static bool is_watcher(struct http_req *r, const struct gate_request *q)
+{
+    return is_for_watchers(q) &&
+           watchers_admit((const struct sockaddr *)http_req_peer_addr(r), http_header_get(&r->head, "Authorization"));
+}
+
 static bool may_read_status(struct access_check *v, struct http_req *r, const struct gate_request *q)
 {
     if (!demands_any_key(v))
@@ -229,7 +242,8 @@ static bool may_read_status(struct access_check *v, struct http_req *r, const st
     if (q->port == PORT_PUBLIC)
         return reject(v, REJECTED_CLOSED, "this port is read-only");
     /* Links to a status work, but a volume server's CORS headers must not let other pages read it. */
-    return is_listed(v, r, q) && (http_header_get(&r->head, "Origin").p == NULL || is_not_from_page(v, r));
+    return (is_listed(v, r, q) || is_watcher(r, q)) &&
+           (http_header_get(&r->head, "Origin").p == NULL || is_not_from_page(v, r));
 }
 
 /* In a cluster with keys, an empty allowlist does not make everyone an administrator. */
@@ -350,6 +364,8 @@ static bool reject_request(struct access_check *v, struct http_req *r)
 {
     count_rejection(v, http_req_peer(r));
     http_reply_begin(r, 401);
+    if (v->asks_for_watch_token) /* a browser then shows its dialog */
+        http_reply_header(r, "WWW-Authenticate", BYTES_LIT("Basic realm=\"dfs status\""));
     http_reply_header(r, "X-Dfs-Reason", bytes_str(rejection_names[v->rejection]));
     http_reply_error_body(r, 401, bytes_str(v->why));
     return false;
@@ -385,6 +401,7 @@ bool gate_admits(struct gate *g, struct http_req *r, const struct gate_request *
         return tolerate(&v, http_req_peer(r));
     if (v.proof == PROOF_STALE && g->o.of_master && q->is_for_journal)
         stale_proofs_note(http_req_peer(r), proofs_in(&r->head));
+    v.asks_for_watch_token = v.rejection == REJECTED_ALLOWLIST && is_for_watchers(q) && watchers_have_token();
     return !respond_to_probe(&v, r, q) && reject_request(&v, r);
 }
 

@@ -35,6 +35,7 @@ struct security_options {
     struct token_settings write, read;
     struct setting access_ui;
     struct setting white_list;
+    struct setting watch_token, watch_allowlist;
     struct setting cluster_key, cluster_key_file, replicate_by_token, cluster_optional, legacy_proofs;
 
     struct setting grpc_ca, grpc_wildcard_domain;

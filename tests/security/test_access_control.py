@@ -3,6 +3,7 @@
 secret is shown anywhere.
 scale: every
 tier: quick"""
+import base64
 import contextlib
 import hashlib
 import http.client
@@ -34,6 +35,9 @@ OPEN = {'/healthz', '/readyz', '/cluster/healthz', '/favicon.ico', '/query', '/a
 PROBED = {'/cluster/status', '/status'}  # 200 without content, for a caller that shows no key
 FOR_CLIENTS = {'KeepConnected', 'Assign', 'StreamAssign', 'LookupVolume', 'GetMasterConfiguration', 'ListClusterNodes', 'Statistics',
                'CollectionList', 'CollectionStatistics', 'VolumeList', 'LookupEcVolume'}
+WATCHER, WATCH_TOKEN = '127.0.0.4', 'c3' * 32
+WATCHED = {'/', '/ui/index.html', '/metrics', '/cluster/health', '/ec/status', '/health',
+           *(f'/stats/{x}' for x in ('disk', 'counter', 'memory', 'health'))}
 ADMIN = ('/vol/grow?count=1', '/vol/vacuum', '/col/delete?collection=none')
 shown, tokens = [], []
 
@@ -92,6 +96,25 @@ def volume_methods():
     found = re.findall(r'^    \{(\w*) ?(?:"(.*?)")?, PERM_(?!UNSET)', tables, re.M)
     c.ok(f'each of {len(found)} methods of a volume server says what it needs', 30 < len(found) == tables.count('\n    {'))
     return [macros.get(macro, '') + name for macro, name in found]
+
+
+def watchers(c):
+    """The page of the volume server stays closed without access.ui, and its / stores files."""
+    def basic(password):
+        return {'Authorization': 'Basic ' + base64.b64encode(f'anybody:{password}'.encode()).decode()}
+    ways = {'an address': (WATCHER, {}), 'a token': (STRANGER, {'Authorization': f'Bearer {WATCH_TOKEN}'}),
+            'a password': (STRANGER, basic(WATCH_TOKEN))}
+    master, volume = rows('master/api/master_http.c', 'routes'), [p or '/' + fid for p in rows('volume/routes.c', 'routes')]
+    for way, (source, headers) in ways.items():
+        for addr, paths, closed in (s.master, master, set()), (admin, master, set()), (s.volume, volume, {'/', '/ui/index.html'}):
+            opened = {p for p in paths for method in ('GET', 'POST') if call(source, addr, p, method, headers=headers)[0] != 401}
+            c.equal(f'{way} opens only the status', opened, (OPEN | PROBED | (WATCHED - closed)) & set(paths))
+        c.ok(f'{way} reads the metrics of the cluster', 'dfs_cluster_health' in call(source, metrics, '/metrics', headers=headers)[3])
+        c.equal(f'{way} does not open the public port', call(source, public, '/stats/disk', headers=headers)[0], 401)
+    wrong = [basic(''), basic(WATCH_TOKEN[:-1]), basic('x' * 2000), *({'Authorization': x} for x in ('Bearer ', 'Basic !', WATCH_TOKEN))]
+    c.equal('wrong credentials', {call(STRANGER, s.master, '/', headers=x)[0] for x in wrong}, {401})
+    c.equal('a browser is asked for the password of the status alone',
+            ['WWW-Authenticate' in ask(s.master, path)[1] for path in ('/', '/dir/assign')], [True, False])
 
 
 def grpc_routes(c):
@@ -167,7 +190,7 @@ def leaks(c):
     with open(f'/proc/{s.pid}/cmdline') as f:
         places = {'ps': f.read(), 'the log': s.log_text(), 'statuses, metrics and errors': '\n'.join(shown), '`dfs key new`': k.said}
     for name, text in places.items():
-        c.equal(f'no secret in {name}', re.findall(f"^.*(?:{'|'.join([*keys, *tokens, MASTER_KEY, fid[-8:]])}).*", text, re.M), [])
+        c.equal(f'no secret in {name}', re.findall(f"^.*(?:{'|'.join([*keys, *tokens, MASTER_KEY, WATCH_TOKEN, fid[-8:]])}).*", text, re.M), [])
     if o.scale == 'full':  # sanitizers map terabytes
         sought = [k.toml.encode(), bytes.fromhex(k.key), *(x.encode() for x in [*keys, MASTER_KEY])]
         c.equal('a core dump has the options, and no key', {x for part in dumped_memory(s.pid) for x in sought if x in part}, {sought[0]})
@@ -271,14 +294,15 @@ def bad_input(c):
 
 k = Keys(o.dfs)
 admin, public, metrics = (f'127.0.0.{n}:{free_port()}' for n in (3, 1, 1))
-s = Server(o.dfs, wait=False, env=k.env, options=[
+s = Server(o.dfs, wait=False, env={**k.env, 'DFS_WATCH_TOKEN': WATCH_TOKEN, 'DFS_WATCH_ALLOWLIST': WATCHER}, options=[
     k.option, f'-whiteList={LISTED}', '-logLevel=debug', '-master.key', MASTER_KEY, '-master.ip.admin=127.0.0.3', '-volume.max=100',
     f'-master.port.admin={admin[-5:]}', f'-volume.port.public={public[-5:]}', f'-metricsPort={metrics[-5:]}'])
 wait_for('the server', lambda: ask(s.volume, '/readyz')[0] == 200 and call(LISTED, s.master, '/dir/assign')[0] == 200)
 _, _, write, assigned = call(LISTED, s.master, '/dir/assign')
 fid = json.loads(assigned)['fid']
 c.equal('a listed client writes with its token', call(LISTED, s.volume, '/' + fid, 'PUT', b'kept', write)[0], 201)
-run_cases(c, [http_routes, grpc_routes, files, replicas_of_seaweedfs, administration, passed_on_assigns, leaks, warnings, bad_input])
+run_cases(c, [http_routes, watchers, grpc_routes, files, replicas_of_seaweedfs, administration, passed_on_assigns, leaks, warnings,
+              bad_input])
 if o.scale == 'full':
     run_cases(c, [padded_keys_in_core_dumps, other_keys_in_core_dumps])
 c.equal('the server ends', s.end(), 0)
