@@ -216,6 +216,20 @@ static void show_gateway_metrics(struct text_buffer *out, void *arg)
     pthread_mutex_unlock(&p->metrics_lock);
 }
 
+/* Only S3 counts, because mounts find their gateway by themselves. */
+static bool gateways_serve(void *arg)
+{
+    struct process *p = arg;
+
+    if (!config_runs_gateway(p->config, p->config->cmd, CMD_S3))
+        return true;
+    pthread_mutex_lock(&p->metrics_lock);
+    bool is_ready = p->shown_s3 != NULL && s3_server_is_ready(p->shown_s3);
+
+    pthread_mutex_unlock(&p->metrics_lock);
+    return is_ready;
+}
+
 static void show_more_metrics(struct text_buffer *out, void *arg)
 {
     struct process *p = arg;
@@ -305,6 +319,7 @@ static int start_volume(struct process *p)
     struct stat st;
 
     o.more_metrics = show_gateway_metrics;
+    o.gateways_serve = gateways_serve;
     o.more_metrics_arg = p;
     o.master_device = p->master != NULL && disk_stat(c->master.dir, &st) == 0 ? st.st_dev : 0;
     o.state_dirs[0] = p->dirs->state_dirs[0] != NULL ? c->master.dir : NULL;

@@ -113,6 +113,7 @@ struct route {
 static const struct route routes[] = {
     {"/healthz", PERM_PUBLIC, MAIN | PUBLIC, ANY, vs_page_health, NULL},
     {"/readyz", PERM_PUBLIC, MAIN | PUBLIC, ANY, vs_page_ready, NULL},
+    {"/servingz", PERM_PUBLIC, MAIN | PUBLIC, ANY, vs_page_serving, NULL},
     {"/favicon.ico", PERM_PUBLIC, MAIN | PUBLIC, ANY, vs_page_favicon, NULL},
     {"/metrics", PERM_STATUS, MAIN, ANY, vs_page_metrics, NULL},
     {"/metrics", PERM_STATUS, METRICS, ANY, vs_page_all_metrics, NULL},

@@ -58,9 +58,8 @@ spec:
             timeoutSeconds: 10
             failureThreshold: 6
           readinessProbe:
-            httpGet: {path: /readyz, port: volume}
-            initialDelaySeconds: 60
-            periodSeconds: 5
+            httpGet: {path: /servingz, port: volume}
+            periodSeconds: 2
             timeoutSeconds: 3
           resources:
             requests: {cpu: 500m, memory: 1Gi}

@@ -97,13 +97,10 @@ spec:
             exec: {command: [dfs, probe]}
             timeoutSeconds: 10
             failureThreshold: 6
-          # The pod has opened its volumes and has a master.
+          # The pod serves S3, and its replicas have caught up, so an update or an eviction may stop the next pod.
           readinessProbe:
-            httpGet: {path: /readyz, port: volume}
-            # The replicas of a restarted pod get this time to catch up before an update or an eviction stops the next pod.
-            # minReadySeconds cannot do that, because many releases of Kubernetes ignore it under the policy Parallel.
-            initialDelaySeconds: 60
-            periodSeconds: 5
+            httpGet: {path: /servingz, port: volume}
+            periodSeconds: 2
             timeoutSeconds: 3
           # The service goes on sending S3 clients to a terminating pod for a moment.
           lifecycle:

@@ -81,6 +81,11 @@ static void publish_gauges(void *arg)
     loop_timer_set(&s->publish, PUBLISH_INTERVAL_MS);
 }
 
+bool s3_server_is_ready(struct s3_server *s)
+{
+    return s3_is_ready(s->gateway.health);
+}
+
 void s3_server_metrics(struct s3_server *s, struct text_buffer *out)
 {
     s3_metrics_write(s->gateway.metrics, out);

@@ -19,6 +19,8 @@ int s3_server_start(struct s3_server *s);
 void s3_server_stop(struct s3_server *s, struct loop *loop, struct loop_msg *stopped);
 /* The server must have stopped, or never have started.  NULL is allowed. */
 void s3_server_free(struct s3_server *s);
+/* What /-/ready says.  Any thread. */
+bool s3_server_is_ready(struct s3_server *s);
 /* Appends the gateway's metrics.  Any thread. */
 void s3_server_metrics(struct s3_server *s, struct text_buffer *out);
 

@@ -68,8 +68,8 @@ static struct bytes token_in(struct bytes authorization, char decoded[CREDENTIAL
 
     if (bytes_ieq(scheme, BYTES_LIT("Bearer")))
         return value;
-    if (!bytes_ieq(scheme, BYTES_LIT("Basic")) || sodium_base642bin((unsigned char *)decoded, CREDENTIALS_BYTES_MAX, value.p, value.n,
-                                                                    NULL, &n, NULL, sodium_base64_VARIANT_ORIGINAL) != 0)
+    if (!bytes_ieq(scheme, BYTES_LIT("Basic")) || sodium_base642bin((unsigned char *)decoded, CREDENTIALS_BYTES_MAX, value.p,
+                                                                    value.n, NULL, &n, NULL, sodium_base64_VARIANT_ORIGINAL) != 0)
         return BYTES_NONE;
     struct bytes password = bytes_of(decoded, n);
 

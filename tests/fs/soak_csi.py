@@ -288,7 +288,7 @@ def postgresql_starts_from_a_snapshot(c):
 image_from_program(o.dfs)
 k = Kubernetes()
 load_sidecars()
-keys = k.deploy_dfs(ready_after_s=20)
+keys = k.deploy_dfs()
 shell(commands('docs/kubernetes.md', 'Install the driver'))
 await_rollout('deployment/writers')
 run_cases(checks, [the_guide_gives_two_pods_one_volume, the_claim_is_expanded, writers_notice_no_update, a_crashed_mount_is_reported,

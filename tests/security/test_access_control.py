@@ -31,13 +31,13 @@ o = arguments(__doc__)
 c = Checks()
 LISTED, STRANGER, OTHER_KEY, MASTER_KEY = '127.0.0.2', '127.0.0.1', '5a' * 32, 'the-text-of-the-masters'
 # All that a stranger may have.  A route that is opened to everybody has to be named here, too.
-OPEN = {'/healthz', '/readyz', '/cluster/healthz', '/favicon.ico', '/query', '/admin/'}
+OPEN = {'/healthz', '/readyz', '/servingz', '/cluster/healthz', '/favicon.ico', '/query', '/admin/'}
 PROBED = {'/cluster/status', '/status'}  # 200 without content, for a caller that shows no key
 FOR_CLIENTS = {'KeepConnected', 'Assign', 'StreamAssign', 'LookupVolume', 'GetMasterConfiguration', 'ListClusterNodes', 'Statistics',
                'CollectionList', 'CollectionStatistics', 'VolumeList', 'LookupEcVolume'}
 WATCHER, WATCH_TOKEN = '127.0.0.4', 'c3' * 32
-WATCHED = {'/', '/ui/index.html', '/metrics', '/cluster/health', '/ec/status', '/health',
-           *(f'/stats/{x}' for x in ('disk', 'counter', 'memory', 'health'))}
+WATCHED = {'/', '/ui/index.html', '/metrics', '/cluster/health', '/ec/status'}
+WATCHED_OF_VOLUMES = {'/metrics', '/health', *(f'/stats/{x}' for x in ('disk', 'counter', 'memory', 'health'))}
 ADMIN = ('/vol/grow?count=1', '/vol/vacuum', '/col/delete?collection=none')
 shown, tokens = [], []
 
@@ -99,22 +99,22 @@ def volume_methods():
 
 
 def watchers(c):
-    """The page of the volume server stays closed without access.ui, and its / stores files."""
+    """The page of the volume server stays closed without access.ui."""
     def basic(password):
         return {'Authorization': 'Basic ' + base64.b64encode(f'anybody:{password}'.encode()).decode()}
     ways = {'an address': (WATCHER, {}), 'a token': (STRANGER, {'Authorization': f'Bearer {WATCH_TOKEN}'}),
             'a password': (STRANGER, basic(WATCH_TOKEN))}
     master, volume = rows('master/api/master_http.c', 'routes'), [p or '/' + fid for p in rows('volume/routes.c', 'routes')]
     for way, (source, headers) in ways.items():
-        for addr, paths, closed in (s.master, master, set()), (admin, master, set()), (s.volume, volume, {'/', '/ui/index.html'}):
+        for addr, paths, watched in (s.master, master, WATCHED), (admin, master, WATCHED), (s.volume, volume, WATCHED_OF_VOLUMES):
             opened = {p for p in paths for method in ('GET', 'POST') if call(source, addr, p, method, headers=headers)[0] != 401}
-            c.equal(f'{way} opens only the status', opened, (OPEN | PROBED | (WATCHED - closed)) & set(paths))
+            c.equal(f'{way} opens only the status', opened, (OPEN | PROBED | watched) & set(paths))
         c.ok(f'{way} reads the metrics of the cluster', 'dfs_cluster_health' in call(source, metrics, '/metrics', headers=headers)[3])
         c.equal(f'{way} does not open the public port', call(source, public, '/stats/disk', headers=headers)[0], 401)
     wrong = [basic(''), basic(WATCH_TOKEN[:-1]), basic('x' * 2000), *({'Authorization': x} for x in ('Bearer ', 'Basic !', WATCH_TOKEN))]
     c.equal('wrong credentials', {call(STRANGER, s.master, '/', headers=x)[0] for x in wrong}, {401})
     c.equal('a browser is asked for the password of the status alone',
-            ['WWW-Authenticate' in ask(s.master, path)[1] for path in ('/', '/dir/assign')], [True, False])
+            ['www-authenticate' in ask(s.master, path)[1] for path in ('/', '/dir/assign')], [True, False])
 
 
 def grpc_routes(c):

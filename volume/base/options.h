@@ -52,6 +52,8 @@ struct volume_options {
     /* Appends the other daemons of the process to what -metricsPort shows, on a worker; may be NULL. */
     void (*more_metrics)(struct text_buffer *out, void *arg);
     void *more_metrics_arg;
+    /* Whether the gateways of the process can serve their clients.  It gets more_metrics_arg, on any thread; may be NULL. */
+    bool (*gateways_serve)(void *arg);
     const char *public_url; /* -publicUrl; "" = ip:port (of port_public when there is one) */
     const char *id;         /* -id: the server's name for the master; "" = none */
     const char *data_center;

@@ -20,6 +20,7 @@
 #include "volume/health/volume_findings.h"
 #include "volume/heartbeat/heartbeat.h"
 #include "volume/heartbeat/known_masters.h"
+#include "volume/sets/sets.h"
 
 #define EVERY_MS 1000u
 /* The masters get a new kind of finding immediately, and new figures after this many rounds, unless space is short. */
@@ -36,6 +37,7 @@ struct health_check {
     pthread_mutex_t lock; /* of these two; the control loop, which alone writes them, reads without it */
     struct findings shown;
     uint32_t unreadable;
+    atomic_bool has_caught_up;
     struct dir_health dirs[STORE_LOCATIONS_MAX];
 };
 
@@ -134,6 +136,29 @@ static void report_to_masters(struct health_check *c, bool again)
     jsonw_release(&w);
 }
 
+/* Until the leader has confirmed a role, and the peers have been compared, a replica does not know what it has missed. */
+static bool knows_its_roles(const struct health_sources *s)
+{
+    bool is_known = true;
+    uint32_t *ids, count;
+
+    if (store_loading(s->store) || !heartbeat_has_leader(s->heartbeat) || sets_list(s->sets, &ids, &count) != 0)
+        return false;
+    for (uint32_t i = 0; i < count && is_known; i++) {
+        struct set_view view;
+
+        sets_view(s->sets, ids[i], &view);
+        is_known = view.role != SET_UNKNOWN && (view.role != SET_IN_SYNC || (view.leased && view.checked));
+    }
+    free(ids);
+    return is_known;
+}
+
+bool health_check_has_caught_up(struct health_check *c)
+{
+    return c->has_caught_up;
+}
+
 static void on_timer(void *arg)
 {
     struct health_check *c = arg;
@@ -144,9 +169,12 @@ static void on_timer(void *arg)
     bool news;
 
     loop_timer_set(&c->timer, EVERY_MS);
+    bool may_have_caught_up = !c->has_caught_up && knows_its_roles(s);
     findings_clear(&c->next, now_s);
     if (volumes_check(s, c->dirs, &totals, &c->next) != 0)
         return; /* the last list ages, and is reported as out of date */
+    if (may_have_caught_up && c->next.of_kind[FINDING_STALE] == 0)
+        c->has_caught_up = true;
     shards_check(s, c->dirs, &c->next);
     for (uint32_t i = 0; i < store_location_count(s->store); i++)
         dir_check(s, i, c->dirs, &c->next);

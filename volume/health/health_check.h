@@ -17,6 +17,9 @@ void health_check_free(struct health_check *c);
 /* The leader names the peers to probe: see peer_probes_set().  On the control loop. */
 void health_check_set_peers(struct health_check *c, uint32_t list_id, char *const *urls, size_t count);
 
+/* Whether all replicas of this server have been up to date at some time since its start.  Any thread. */
+bool health_check_has_caught_up(struct health_check *c);
+
 /* The last list in the forms of net/health/findings_format.h.  Any thread. */
 void health_check_status(struct health_check *c, struct jsonw *w);
 void health_check_metrics(struct health_check *c, struct text_buffer *out);

@@ -476,6 +476,27 @@ void vs_page_ready(struct http_req *r, const struct health_sources *s)
     http_reply_text(r, ready ? 200 : 503, "%s", text);
 }
 
+/* NULL if there is none.  Whether other nodes are up plays no part, so the loss of one makes no other unready. */
+static const char *obstacle_to_serving(const struct health_sources *s)
+{
+    const struct volume_options *o = &s->node->o;
+
+    if (!is_alive(s))
+        return "the volume server is stopping, or has no data directory";
+    if (!health_check_has_caught_up(s->health_check))
+        return "the volume server has not yet found the leader, or its replicas are catching up";
+    if (o->gateways_serve != NULL && !o->gateways_serve(o->more_metrics_arg))
+        return "the S3 gateway is not ready";
+    return NULL;
+}
+
+void vs_page_serving(struct http_req *r, const struct health_sources *s)
+{
+    const char *obstacle = obstacle_to_serving(s);
+
+    http_reply_text(r, obstacle == NULL ? 200 : 503, "%s\n", obstacle == NULL ? "serving" : obstacle);
+}
+
 void vs_page_favicon(struct http_req *r, const struct health_sources *s)
 {
     (void)s;

@@ -29,6 +29,7 @@ void vs_page_metrics(struct http_req *r, const struct health_sources *s);
 void vs_page_all_metrics(struct http_req *r, const struct health_sources *s); /* with `more_metrics` */
 void vs_page_health(struct http_req *r, const struct health_sources *s);
 void vs_page_ready(struct http_req *r, const struct health_sources *s);
+void vs_page_serving(struct http_req *r, const struct health_sources *s);
 void vs_page_favicon(struct http_req *r, const struct health_sources *s);
 
 #endif

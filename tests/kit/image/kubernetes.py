@@ -190,11 +190,11 @@ class Kubernetes:
         logs = [f'{path}:\n{path.read_text()[-1000:]}' for path in pathlib.Path('/var/log/pods').glob('*/*/*.log')]
         return '\n'.join([*logs, run([TOOLS / 'kubectl', 'get', 'events,pods', '-A'])[1][-4000:]])
 
-    def deploy_dfs(self, ready_after_s=60):
+    def deploy_dfs(self):
         """Applies kubernetes.yaml with new keys, and waits for its pods.  Returns the variables of the secret."""
         names = 'AWS_SECRET_ACCESS_KEY', 'DFS_CLUSTER_KEY', 'DFS_JWT_SIGNING_KEY', 'DFS_JWT_SIGNING_READ_KEY'
         keys = {'AWS_ACCESS_KEY_ID': 'admin', **{name: secrets.token_hex(32) for name in names}}
         self.apply({'apiVersion': 'v1', 'kind': 'Secret', 'metadata': {'name': 'dfs'}, 'stringData': keys})
-        self.apply(for_one_node('kubernetes.yaml').replace('initialDelaySeconds: 60', f'initialDelaySeconds: {ready_after_s}'))
+        self.apply(for_one_node('kubernetes.yaml'))
         self.wait_for_pods('dfs-0', 'dfs-1', 'dfs-2')
         return keys
