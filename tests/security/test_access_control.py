@@ -77,7 +77,7 @@ def http_routes(c):
             c.equal(f'{name}: open to {what}', {p for p in paths if call(STRANGER, addr, p, headers=proof(key, addr, 'GET', p))[0] != 401},
                     want)
     c.equal('the public port has only health checks without a token', {p for p in volume if call(LISTED, public, p or '/' + fid)[0] < 400},
-            {'/healthz', '/readyz', '/favicon.ico'})
+            {'/healthz', '/readyz', '/servingz', '/favicon.ico'})
     c.ok('a tool outside the list says so', 'allowlist' in run([o.dfs, 'cluster', 'status', '-master=' + s.master], cwd=temp_dir())[1])
     c.equal('the metrics port', [call(who, metrics, p)[0] for who in (STRANGER, LISTED) for p in ('/metrics', '/' + fid)],
             [401, 404, 200, 404])
