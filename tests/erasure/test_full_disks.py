@@ -106,9 +106,10 @@ def a_decode_leaves_room_for_clients(c):
         s.encode(volume_id)
         s.wait_coded(volume_id)
         filler = os.path.join(disks[0], 'filler')
+        free_bytes = (DISK_MIB // 8 + 6) * MIB  # the reserve, and less than half of the capacity beside the decode
         with open(filler, 'wb') as f:
-            os.posix_fallocate(f.fileno(), 0, DISK_MIB // 2 * MIB)
-        s.wait('a heartbeat', lambda: min(d['FreeBytes'] for d in s.ask_leader('/disk/ls')['Disks']) < DISK_MIB // 2 * MIB)
+            os.posix_fallocate(f.fileno(), 0, shutil.disk_usage(filler).free - free_bytes)
+        s.wait('a heartbeat', lambda: min(d['FreeBytes'] for d in s.ask_leader('/disk/ls')['Disks']) < free_bytes + MIB)
         s.set_code('none')
         s.wait('the decode to wait', lambda: 'beyond -clientRoom' in s.describe_coding(), explain=s.describe_coding)
         os.unlink(filler)

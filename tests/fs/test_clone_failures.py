@@ -244,7 +244,9 @@ def a_copy_that_loses_its_room_is_removed(c):
             create().code()
             s.controller.wait('its copy', lambda: files_of(s, 'clone'))
             run(['mount', '-o', 'remount,size=128m', s.server.data])
-            pathlib.Path(s.server.data, 'filler').write_bytes(bytes(90 * MB))
+            disk = os.statvfs(s.server.data)
+            left_bytes = 35 * MB // 2  # the reserve, and less than a quarter of the capacity
+            pathlib.Path(s.server.data, 'filler').write_bytes(bytes(disk.f_bavail * disk.f_frsize - left_bytes))
             s.controller.wait('little room', lambda: free_bytes(s) < 25 * MB)
         s.controller.wait('its removal, without a call', lambda: s.server.subvolumes() == before[0])
         c.ok('the call fails', (call := outcome(create)).code() == Code.RESOURCE_EXHAUSTED, call.details())
