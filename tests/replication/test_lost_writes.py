@@ -55,6 +55,10 @@ class Volume:
             self.files[fid] = self.rng.randbytes(300)
             self.s.wait('a write', lambda fid=fid: server.write(fid, self.files[fid]) in (201, 204))
 
+    def delete_last(self, server):
+        self.s.wait('a delete', lambda: server.delete(self.last) in (202, 404))
+        self.files[self.last] = 404
+
     def copy_files(self, server):
         return {suffix: server.dats()[self.id].with_suffix(suffix).read_bytes() for suffix in ('.dat', '.idx')}
 
@@ -65,7 +69,9 @@ class Volume:
     def misleads_at(self, server):
         """Whether the last write is denied, or an older version is passed off as current."""
         status, headers, body = ask(server.volume, '/' + self.last)
-        return status == 404 or (status == 200 and body != self.files[self.last] and 'x-dfs-stale' not in headers)
+        if status == 404:
+            return self.files[self.last] != 404
+        return status == 200 and body != self.files[self.last] and 'x-dfs-stale' not in headers
 
 
 def cluster(servers, *server_options, min_replicas='majority'):
@@ -104,8 +110,10 @@ def lose_writes_that_one_peer_has(s, faults, shut_down):
     s.converge()
     older = {name: v.copy_files(damaged) for name, v in volumes.items()}
     stale.kill()
-    for v in volumes.values():
+    for name, v in volumes.items():
         v.overwrite(damaged)
+        if name == 'tombstone':
+            v.delete_last(damaged)
     shut_down(s)
     for name, v in volumes.items():
         faults[name](damaged.dats()[v.id], older[name])
@@ -135,6 +143,15 @@ def waits_for_the_intact_peer(c, faults, shut_down):
 
 def index_entries_prove_a_loss(c):
     waits_for_the_intact_peer(c, FAULTS, kill_all)
+
+
+def a_record_beyond_the_index_has_another_key(c):
+    """All files of a volume have the same cookie here, so the last record then stands for a neighbor."""
+    def change_key(path, older):
+        data, at = path.read_bytes(), list(dat.records(path))[-1].offset + 11
+        path.write_bytes(data[:at] + bytes([data[at] ^ 8]) + data[at + 1:])
+        put_back(path, older, '.idx')
+    waits_for_the_intact_peer(c, {'file': change_key, 'tombstone': change_key}, kill_all)
 
 
 def a_checkpoint_proves_a_loss(c):
@@ -271,7 +288,7 @@ def a_power_cut_is_no_loss(c):
 
 
 run_cases(checks, [index_entries_prove_a_loss, a_checkpoint_proves_a_loss, a_stale_replica_does_not_replace_destroyed_records,
-                   the_peer_of_an_unusable_replica_is_named, an_operator_accepts_the_loss,
+                   a_record_beyond_the_index_has_another_key, the_peer_of_an_unusable_replica_is_named, an_operator_accepts_the_loss,
                    a_stale_replica_supplies_what_the_last_member_has_lost, the_only_replica_has_lost_writes,
                    all_replicas_have_lost_the_same_writes, a_power_cut_is_no_loss])
 checks.done()

@@ -6,6 +6,7 @@
 #include <inttypes.h>
 
 #include "needle/err.h"
+#include "needle/fid.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
 #include "volume/engine/coded/stub_table.h"
@@ -170,4 +171,71 @@ int load_find_loss(struct load *l, bool straight)
                 l->v->base, s.lost_end);
     mark(l, LOSS_PROVEN);
     return 0;
+}
+
+/* ---- records beyond the index ---- */
+
+bool load_is_sole_replica(const struct load *l)
+{
+    return replica_placement_copies(l->sb.placement) == 1 && l->sb.shard_set_id == 0;
+}
+
+static size_t make_tombstone_of_stub(struct load *l, const struct idx_row *entry, uint8_t out[NEEDLE_TOMBSTONE_MAX])
+{
+    struct stub stub;
+
+    if (stub_read_entry(l->fd, l->sb.shard_set_id, entry, &stub) != 0)
+        return 0;
+    return needle_encode_tombstone(l->sb.version, &(struct needle_header){stub.cookie, stub.key, stub.body_bytes}, stub.checksum,
+                                   stub.append_at_ns + 1, out);
+}
+
+size_t load_make_tombstone(struct load *l, const struct idx_row *entry, uint8_t out[NEEDLE_TOMBSTONE_MAX])
+{
+    uint8_t checksum[NEEDLE_CHECKSUM_BYTES];
+    struct needle_header h;
+
+    if (stub_table_has(l->sb.table_bytes, entry->offset))
+        return make_tombstone_of_stub(l, entry, out);
+    uint64_t pos = needle_offset_bytes(entry->offset);
+    uint64_t time_ns = dat_scan_time(&l->scan, pos, entry->size);
+
+    if (dat_scan_header(&l->scan, pos, &h) != 0 || h.key != entry->key || !append_time_is_plausible(time_ns, clock_wall_ns()) ||
+        deferred_read(l->deferred, l->fd, checksum, sizeof checksum, pos + NEEDLE_HEADER_BYTES + entry->size, false) != 0)
+        return 0;
+    return needle_encode_tombstone(l->sb.version, &h, be32_get(checksum), time_ns + 1, out);
+}
+
+/* A tombstone has no field sum, but repeats the cookie and the checksum of the file that it deletes.  One that
+ * recovery has written again follows an entry that has deleted the file already. */
+static bool tombstone_has_changed(struct load *l, const struct needle_scan_item *item, const struct needle_value *before)
+{
+    uint8_t expected[NEEDLE_TOMBSTONE_MAX];
+    struct needle_header h;
+
+    if (before->deleted && item->header.cookie == NEEDLE_COOKIE_CATCH_UP)
+        return false;
+    if (before->offset.units8 == 0)
+        return true;
+    if (load_make_tombstone(l, &(struct idx_row){item->header.key, before->offset, before->size}, expected) == 0)
+        return false;
+    needle_header_decode(expected, &h);
+    return !cookie_eq(h.cookie, item->header.cookie) || be32_get(expected + NEEDLE_HEADER_BYTES) != item->needle.checksum;
+}
+
+/* No entry confirms its key.  With a wrong one it would leave its own file as it was before, and would replace or delete another
+ * one, which the peers would then copy.  A header that a power cut has torn has the cookie 0. */
+bool load_reject_changed_record(struct load *l, uint64_t pos, const struct needle_scan_item *item, bool deletes,
+                                const struct needle_value *before)
+{
+    bool is_written_by_dfs = l->index_is_checkpointed && l->found_ckp.entries_follow_flushes;
+
+    if (!is_written_by_dfs || load_is_sole_replica(l) || item->kind != NEEDLE_SCAN_RECORD || item->header.cookie == 0)
+        return false;
+    if (deletes ? !tombstone_has_changed(l, item, before) : !item->needle.sum_differs)
+        return false;
+    load_remark(l, false, "'%s.dat' has a damaged record at offset %" PRIu64 ", which the index does not name yet", l->v->base,
+                pos);
+    mark(l, LOSS_SUSPECTED);
+    return true;
 }

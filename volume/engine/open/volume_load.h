@@ -149,6 +149,15 @@ int load_straight(struct load *l, bool *straight);
 /* Sets the loss mark in found_ckp and on the disk, if acknowledged writes are gone.  Call it after load_straight(), and before
  * any repair.  The errors are those of reading the .idx. */
 int load_find_loss(struct load *l, bool straight);
+/* Judges a complete record beyond the index, whose key had the value `before`.  If it is not what dfs has written and a peer may
+ * have the original, this sets the loss mark and returns true. */
+bool load_reject_changed_record(struct load *l, uint64_t pos, const struct needle_scan_item *item, bool deletes,
+                                const struct needle_value *before);
+/* Encodes the tombstone for an entry's record, and returns its length, or 0 if the record cannot be read.  The time is the earliest
+ * that the tombstone can have had: a later one might win against a peer's later file. */
+size_t load_make_tombstone(struct load *l, const struct idx_row *entry, uint8_t out[NEEDLE_TOMBSTONE_MAX]);
+/* Whether the volume is neither replicated nor coded. */
+bool load_is_sole_replica(const struct load *l);
 
 /* ---- volume_repair.c ---- */
 /* The rows do not cover the data: finds out what is there, builds the map, cuts a torn tail, writes the .idx anew. */

@@ -296,6 +296,8 @@ static int on_record(void *arg, enum gap_find find, uint64_t pos, const struct n
         rc = believe(p, item, &k, recent, &believed);
     if (rc != 0)
         return rc;
+    if (recent && load_reject_changed_record(p->load, pos, item, deletes, &k.value))
+        believed = false;
     if (!believed) {
         p->rows.changed = true; /* it is covered */
         return GAP_REFUSED;
@@ -577,33 +579,14 @@ static void note_last_time(const struct repair *p)
         l->last_append_ns = max_u64(l->last_append_ns, l->ckp.last_append_ns);
 }
 
-static size_t make_tombstone_of_stub(struct load *l, const struct idx_row *row, uint8_t out[NEEDLE_TOMBSTONE_MAX])
-{
-    struct stub stub;
-
-    if (stub_read_entry(l->fd, l->sb.shard_set_id, row, &stub) != 0)
-        return 0;
-    return needle_encode_tombstone(l->sb.version, &(struct needle_header){stub.cookie, stub.key, stub.body_bytes}, stub.checksum,
-                                   stub.append_at_ns + 1, out);
-}
-
-/* Returns its length; 0: the key is not deleted, or its record cannot be read.  The time is the earliest that the tombstone can
- * have had: a later one might win against a peer's later file. */
+/* Returns its length; 0: the key is not deleted, or its record cannot be read. */
 static size_t make_tombstone(struct load *l, uint64_t key, uint8_t out[NEEDLE_TOMBSTONE_MAX])
 {
-    uint8_t checksum[NEEDLE_CHECKSUM_BYTES];
     struct needle_value victim;
-    struct needle_header h;
 
     if (needle_map_get(l->map, key, &victim) != 0 || !victim.deleted)
         return 0;
-    if (stub_table_has(l->sb.table_bytes, victim.offset))
-        return make_tombstone_of_stub(l, &(struct idx_row){key, victim.offset, victim.size}, out);
-    uint64_t pos = needle_offset_bytes(victim.offset), time_ns = dat_scan_time(&l->scan, pos, victim.size);
-    if (dat_scan_header(&l->scan, pos, &h) != 0 || h.key != key || !append_time_is_plausible(time_ns, clock_wall_ns()) ||
-        deferred_read(l->deferred, l->fd, checksum, sizeof checksum, pos + NEEDLE_HEADER_BYTES + victim.size, false) != 0)
-        return 0;
-    return needle_encode_tombstone(l->sb.version, &h, be32_get(checksum), time_ns + 1, out);
+    return load_make_tombstone(l, &(struct idx_row){key, victim.offset, victim.size}, out);
 }
 
 /* The end of the .dat is gone, and only rows tell of the deletes there.  No comparison would fetch those tombstones, as the digests
@@ -613,9 +596,8 @@ static bool restore_tombstones(const struct repair *p)
     struct load *l = p->load;
     uint64_t end = l->dat_bytes;
     int rc = 0;
-    bool is_sole = replica_placement_copies(l->sb.placement) == 1 && l->sb.shard_set_id == 0;
 
-    if (is_sole || !l->can_write || l->damaged || l->no_new_idx || end % NEEDLE_ALIGN != 0)
+    if (load_is_sole_replica(l) || !l->can_write || l->damaged || l->no_new_idx || end % NEEDLE_ALIGN != 0)
         return false;
     for (const struct placeless *t = p->placeless; t < p->placeless + p->placeless_count && rc == 0; t++) {
         uint8_t record[NEEDLE_TOMBSTONE_MAX];
