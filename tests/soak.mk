@@ -7,7 +7,7 @@ soak-damage: ## test every damaged volume under AddressSanitizer; `make test-ful
 SOAKS := soak-damage soak-million soak-models soak-rolling soak-upgrade soak-kills soak-nemesis soak-assertions \
 	soak-restarts soak-degraded soak-copies soak-copies-asan soak-copies-tsan soak-copies-weed soak-shell
 SOAKS += soak-sim soak-erasure soak-full soak-disks soak-fs soak-s3 soak-s3-clients soak-s3-minio soak-s3-port soak-deploy soak-container soak-array
-SOAKS += soak-csi
+SOAKS += soak-csi soak-one-file
 SOAK_SECONDS ?= 3600
 soak: deps ## run all soak tests (eight hours); tests/README.md lists the target of each
 	@for part in $(SOAKS); do $(SUBMAKE) $$part || exit 1; done
@@ -37,6 +37,9 @@ soak-array: deps-soak
 
 soak-sim: dfs simulator $(MOUNT_DRIVER) ## search for bugs with new seeds of the nemeses, for SOAK_HOURS simulated hours
 	@python3 tests/nemesis/soak_sim.py --hours $(or $(SOAK_HOURS),24)
+
+soak-one-file: ## damage one file of a simulated cluster, for each of SOAK_SEEDS seeds
+	@ONLY=drawn $(SUBMAKE) test-step STEP=nemesis/test_damage REPEAT=$(or $(SOAK_SEEDS),300)
 
 soak-million: dfs
 	@python3 tests/storage/soak_million.py --dfs ./dfs

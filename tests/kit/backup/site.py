@@ -46,9 +46,9 @@ class GatewayCluster(Cluster):
         self.made += 1
         return self.enlist(self.nodes, S3Server(self.dfs, [*self.options, '-fs', f'-fs.port.peer={free_port()}'], name=f'n{self.made}'))
 
-    def run(self, *words):
+    def run(self, *words, timeout_s=400):
         """(exit status, output) of a command for this cluster."""
-        return run([self.dfs, *map(str, words)], 400, env={'DFS_MASTER': self.masters})
+        return run([self.dfs, *map(str, words)], timeout_s, env={'DFS_MASTER': self.masters})
 
     def must(self, *words):
         status, output = self.run(*words)

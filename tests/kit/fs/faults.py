@@ -18,7 +18,7 @@ from kit.nemesis import fault, say
 from kit.pauses import mount_client
 from kit.process import Process
 from kit.system import ROOT, free_port, temp_dir
-from kit.wait import eventually
+from kit.wait import PATIENCE_S, eventually
 
 NAME = 'home'
 SHORT_INTERVALS = {'DFS_TEST_TIMER_FACTOR': '30'}  # grants close during a long fault, but sessions outlast it
@@ -42,6 +42,7 @@ class KernelMount(Mount):
 
 class DrivenMount(Process):
     """The same in the simulation: tests/nemesis/mount_driver.c."""
+    patience_s = PATIENCE_S
 
     def __init__(self, cluster, source, env):
         super().__init__(None, temp_dir(), 'mount', env)
@@ -50,7 +51,7 @@ class DrivenMount(Process):
 
     def up(self):
         self.spawn([self.program, self.cluster.masters, self.source, self.path, str(self.port)])
-        self.wait(f'{self} to mount', self.listens)
+        self.wait(f'{self} to mount', self.listens, self.patience_s)
 
     def connect(self):
         return Calls(socket.create_connection(('127.0.0.1', self.port)))

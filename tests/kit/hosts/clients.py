@@ -253,14 +253,14 @@ class Clients:
             name = self.persist(store, deadline, store.create, node, next(self.numbers), content)
             store.written[name] = Write(content, time.monotonic())
 
-    def change(self, patience_s: float) -> None:
-        """Overwrites one name of each kind, and deletes another."""
+    def change(self, patience_s: float, nodes: Optional[list[Host]] = None) -> None:
+        """Overwrites one name of each kind, and deletes another, by default through any node."""
         deadline = time.monotonic() + patience_s
         for store in self.stores:
             names = [name for name, write in store.written.items() if write.content and store.is_mutable]
             for name, is_deleted in zip(self.rng.sample(names, min(len(names), 2)), (False, True)):
                 content = None if is_deleted else self.rng.randbytes(len(store.written[name].content))
-                self.persist(store, deadline, store.change, self.rng.choice(self.site.nodes), name, content)
+                self.persist(store, deadline, store.change, self.rng.choice(nodes or self.site.nodes), name, content)
                 store.written[name] = Write(content, time.monotonic())
 
     def wrong_names(self, patience_s: float) -> list[str]:
