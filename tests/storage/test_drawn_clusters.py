@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
-"""The seed draws a cluster, an interface, its collection, rotating snapshots and a load.
+"""The seed draws a cluster, an interface, its collection, rotating snapshots and a load.  It may also draw
+a cold type, a change of the collection, files of other programs, and an outage while the store is full.
 Each check begins with the number of its property:
 
 1. The reported room can be written, within a tenth.
@@ -7,6 +8,8 @@ Each check begins with the number of its property:
 3. If the data takes at most 80 % of what its collection can place, writes resume without an operator, at the latest two rotations
    after the snapshots of that moment have gone.
 4. If the data fits on the remaining servers and leaves the clients' room, repair and drains finish.
+5. Trash on disks with ample room lasts its -undoDays.  No trial has a quota, and in these the journals' disks have room too.
+6. What was readable stays so, and a delete succeeds if enough servers are left for a write.
 
 Without SEED it runs GATE_SEEDS.
 tier: slow
@@ -20,21 +23,22 @@ import time
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases, seed_of
 from kit.full_store import MIB
-from kit.room.clients import UNIT_BYTES, Blobs, Disk, Files, Objects, Snapshots
+from kit.room.clients import NOISE, UNIT_BYTES, Blobs, Disk, Files, KeptObjects, Objects, Snapshots
 from kit.room.layout import REPAIR_DELAY_S, VOLUME_BYTES, ShapedCluster, draw_shape, free_bytes
 from kit.simulation import DEFAULT_SEED
 
 o = arguments(__doc__)
 SEED = seed_of('drawn clusters')
-GATE_SEEDS = 46, 60, 89, 126
+GATE_SEEDS = 46, 60, 89, 100, 104, 126
 PERIOD_S, SETTLE_S, REPAIR_S = 12, 4, 180
-DERIVED_SHARE = 0.4  # of the seeds; 46, 60 and 89 are not among them, so they also run on release 0.5.0
+DERIVED_SHARE = 0.4  # of the seeds
 CLIENTS_SHARE = 0.1  # of each disk, which repair leaves
+SHORTAGE_S = 30  # by then every trash has reacted
 
 
 class Trial:
-    def __init__(self, c, s, stack, rng, is_derived):
-        self.c, self.s, self.rng = c, s, rng
+    def __init__(self, c, s, stack, rng, is_derived, has_outage):
+        self.c, self.s, self.stack, self.rng = c, s, stack, rng
         self.servers = list(s.volume_nodes)
         self.capacity = s.placeable_bytes(self.servers, s.capacity_of)
         kind = rng.choice([Blobs, Objects, Disk, Disk, Files, Files])
@@ -45,15 +49,35 @@ class Trial:
         self.leaving = rng.choice(self.servers)
         print(f'# {s.shape} MiB of {s.disk_type}, {s.replication}: {kind.__name__} take {fill:.0%} of {self.capacity // MIB} MiB, '
               f'{kept} snapshots, {self.load.__name__}', flush=True)
+        self.has_trash = kind is not Blobs and (s.disk_type == 'ssd' or s.has_hot_type)
+        if self.has_trash and kind is Objects:
+            kind = KeptObjects
         self.client = kind(s, stack, is_derived and kind is not Blobs)
         print(f'# the collection is {self.client.collection}', flush=True)
-        self.check('1: the empty store takes the data', self.client.append(fill * self.capacity - kept * UNIT_BYTES) == 0)
+        if self.has_trash:
+            self.remove_apart()
+        self.has_outage = has_outage and kind is not Blobs
+        for name in ('kept', 'old') * self.has_outage:
+            self.client.store_apart(name, self.client.collection)
+        self.check('1: the empty store takes a third', self.client.append(0.33 * self.capacity - kept * UNIT_BYTES) == 0)
+        if self.has_trash and s.has_hot_type:
+            self.check('5: the trash outlasts a shortage of the hot type', self.client.can_undo('removed'))
+        self.check('1: it takes the rest', self.client.append(fill * self.capacity - (self.client.units + kept) * UNIT_BYTES) == 0)
         self.check('3: it can be overwritten', all(self.overwrite() or self.overwrite() for _ in range(self.client.units // 3)))
         time.sleep(SETTLE_S)
         self.snapshots = Snapshots(self.client, kept)
 
     def check(self, what, holds):
         self.c.ok(what, holds, '' if holds else self.s.describe())
+
+    def remove_apart(self):
+        """Beside SSDs, the item's owner uses them before and afterwards, but its data is on the HDDs."""
+        collection = self.client.collection
+        if self.s.disk_type == 'ssd':
+            collection = self.client.COLLECTION + '@slow'
+            self.client.set_policy(collection, '-disk=hdd')
+        self.client.store_apart('removed', collection)
+        assert self.client.remove('removed')
 
     def room(self):
         return self.s.placeable_bytes(self.servers, free_bytes)
@@ -146,16 +170,51 @@ class Trial:
         lacking = self.client.append(reported * 0.9)
         self.check(f'1: the reported {reported / MIB:.1f} MiB can be written; {lacking / MIB:.1f} are lacking', lacking == 0)
 
+    def fill_up(self):
+        """Another tenant takes the rest, and what is freed for it."""
+        blobs = Blobs(self.s, self.stack)
+        while blobs.append(self.capacity) == 0:
+            pass
+
+    def outlast_full_ssds(self):
+        self.fill_up()
+        time.sleep(SHORTAGE_S)
+        self.check('5: the trash on the HDDs outlasts full SSDs', self.client.can_undo('removed'))
+
+    def delete_in_outage(self, fills_first):
+        """Two replicas of each volume are needed for a write, and one for a read."""
+        if fills_first:
+            self.fill_up()
+        self.leaving.kill()
+        time.sleep(2 * SETTLE_S)
+        self.fill_up()
+        others = [x for x in self.servers if x is not self.leaving]
+        is_deleted = self.client.remove('old')
+        allows_write = self.s.copies > 2 or self.s.placeable_bytes(others, self.s.capacity_of) > 0
+        if allows_write:
+            self.check('6: a delete succeeds in the outage', is_deleted)
+        if allows_write or isinstance(self.client, Objects):
+            self.check('6: another item is still readable', self.client.read('kept') == NOISE[:UNIT_BYTES])
+
 
 def the_properties_hold(c, seed):
-    rng = random.Random(seed)
+    """The later draws have generators of their own, so that a seed keeps its cluster and its load."""
+    rng, later = random.Random(seed), random.Random(f'types {seed}')
     is_derived = random.Random(f'name {seed}').random() < DERIVED_SHARE
-    with ShapedCluster(o.dfs, draw_shape(rng)) as s, contextlib.ExitStack() as stack:
-        trial = Trial(c, s.up(), stack, rng, is_derived)
+    shape = draw_shape(rng)
+    shape = shape._replace(has_hot_type=later.random() < 0.3 and shape.disk_type == 'hdd', foreign_share=later.choice([0, 0, 0.2, 0.5]))
+    has_outage, fills_first = later.random() < 0.5, later.random() < 0.5
+    print(f'# hot type: {shape.has_hot_type}; other programs add {shape.foreign_share:.0%}', flush=True)
+    with ShapedCluster(o.dfs, shape) as s, contextlib.ExitStack() as stack:
+        trial = Trial(c, s.up(), stack, rng, is_derived, has_outage and s.copies > 1)
         trial.load()
-        if rng.random() < 0.6:
+        if rng.random() < 0.6 and not trial.has_outage:
             trial.lose_server()
         trial.use_room()
+        if trial.has_trash and s.disk_type == 'ssd':
+            trial.outlast_full_ssds()
+        if trial.has_outage:
+            trial.delete_in_outage(fills_first)
 
 
 checks = Checks()
