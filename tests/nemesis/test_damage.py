@@ -16,7 +16,7 @@ from kit.network import make_network
 PLANS = {
     'lost_tail': Plan('only_current_member_boots', 'truncation', r'journal/.*\.dat', security='plain'),
     'superblock': Plan('while_all_are_down', 'flipped_field', r'/plain_\d+\.dat', 'superblock placement', 'plain'),
-    'record': Plan('while_the_victim_is_down', 'flipped_field', r'/plain_\d+\.dat', 'record cookie', 'keys'),
+    'record': Plan('while_the_victim_is_down', 'flipped_field', r'/plain_\d+\.dat', 'record name$', 'keys'),
     'raft_log': Plan('only_current_member_boots', 'older_file', 'raft/log', security='plain'),
     'drawn': Plan(*(os.environ.get(field.name.upper(), '') for field in dataclasses.fields(Plan)))}
 

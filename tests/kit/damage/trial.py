@@ -253,7 +253,7 @@ class Trial:
         return False
 
     def check_service(self) -> None:
-        """The victim may fail requests, as long as the other nodes serve them."""
+        """The victim may fail requests, as long as the other nodes serve them.  No overwrite may hide the damage yet."""
         self.read([self.victim], 0)
         deadline = time.monotonic() + PATIENCE_S
         while failures := self.read([self.stale], EXPOSURE_S):
@@ -261,7 +261,8 @@ class Trial:
                 deadline = time.monotonic() + PATIENCE_S
             elif time.monotonic() > deadline:
                 self.fail('all nodes are up, and a read fails', failures)
-        self.write([self.rng.choice(self.healthy)])
+        if failures := self.clients.add_names([self.rng.choice(self.healthy)], PATIENCE_S):
+            self.fail('all nodes are up, and a write fails', failures)
         self.check_other_nodes()
 
     def defects(self, is_scrubbed: bool) -> list[str]:
@@ -311,11 +312,16 @@ class Trial:
             self.restart_victim()
             self.check_service()
         self.make_healthy(False)
+        self.read_while_healthy(self.victim)  # only now does it serve from its own files
+        self.write([self.rng.choice(self.site.nodes)])
         self.scrub()
-        self.note('the last reads')
-        if failures := self.read([self.victim, self.intact], PATIENCE_S):
-            self.fail('the status is healthy, and a read fails', failures)
+        self.read_while_healthy(self.rng.choice([self.victim, self.intact]))
         self.check_other_nodes()
+
+    def read_while_healthy(self, node: DamageNode) -> None:
+        self.note(f'the reads through {node}')
+        if failures := self.read([node], PATIENCE_S):
+            self.fail('the status is healthy, and a read fails', failures)
 
     def scrub(self) -> None:
         """The command stands for the scrub that would come within two weeks."""
