@@ -22,6 +22,7 @@
 #define WARNINGS_MAX 3u
 #define LOG_EVERY_MS 10000u
 #define CLIENT_WITH_KEY "holder-of-the-key"
+#define CLIENT_WATCHER "watcher"
 #define CHALLENGE_TEXT "the proof of the cluster key was made for another address; it must name this node"
 
 static const char *const rejection_names[GATE_REJECTIONS] = {
@@ -177,10 +178,13 @@ static bool issued_key_counts(const struct access_check *v, const struct gate_re
     return q->has_issued_key && !demands_key(v);
 }
 
-/* For a request that another master has forwarded, the client's address is checked, not that master's. */
+/* For a request that another master has forwarded, the client's address is checked, not that master's.  Only that master has seen
+ * a watcher's token. */
 static bool client_is_listed(struct access_check *v, const struct gate_request *q)
 {
-    return q->client.p == NULL || address_is_listed(v, q->client);
+    if (q->client.p == NULL || (q->permission == PERM_STATUS && bytes_eq(q->client, BYTES_LIT(CLIENT_WATCHER))))
+        return true;
+    return address_is_listed(v, q->client);
 }
 
 static bool is_listed(struct access_check *v, struct http_req *r, const struct gate_request *q)
@@ -229,10 +233,9 @@ static bool is_for_watchers(const struct gate_request *q)
     return (q->permission == PERM_STATUS || q->permission == PERM_UI) && q->port != PORT_PUBLIC && q->client.p == NULL;
 }
 
-static bool is_watcher(struct http_req *r, const struct gate_request *q)
+static bool is_watcher(struct http_req *r)
 {
-    return is_for_watchers(q) &&
-           watchers_admit((const struct sockaddr *)http_req_peer_addr(r), http_header_get(&r->head, "Authorization"));
+    return watchers_admit((const struct sockaddr *)http_req_peer_addr(r), http_header_get(&r->head, "Authorization"));
 }
 
 static bool may_read_status(struct access_check *v, struct http_req *r, const struct gate_request *q)
@@ -242,7 +245,7 @@ static bool may_read_status(struct access_check *v, struct http_req *r, const st
     if (q->port == PORT_PUBLIC)
         return reject(v, REJECTED_CLOSED, "this port is read-only");
     /* Links to a status work, but a volume server's CORS headers must not let other pages read it. */
-    return (is_listed(v, r, q) || is_watcher(r, q)) &&
+    return (is_listed(v, r, q) || (is_for_watchers(q) && is_watcher(r))) &&
            (http_header_get(&r->head, "Origin").p == NULL || is_not_from_page(v, r));
 }
 
@@ -411,7 +414,11 @@ const char *gate_client_name(struct gate *g, struct http_req *r)
 {
     struct access_check v = {.gate = g, .proof = PROOF_MISSING};
 
-    return is_listed(&v, r, &(struct gate_request){0}) || !request_proves_key(&v, r) ? http_req_peer(r) : CLIENT_WITH_KEY;
+    if (is_listed(&v, r, &(struct gate_request){0}))
+        return http_req_peer(r);
+    if (request_proves_key(&v, r))
+        return CLIENT_WITH_KEY;
+    return is_watcher(r) ? CLIENT_WATCHER : http_req_peer(r);
 }
 
 bool gate_admits_form(struct gate *g, struct http_req *r, struct bytes form)

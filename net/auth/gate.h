@@ -82,8 +82,8 @@ struct gate_request {
 };
 /* False: the request was rejected and counted, and its response was sent.  On the request's loop. */
 bool gate_admits(struct gate *g, struct http_req *r, const struct gate_request *q);
-/* How a master names the client of an admitted request that it forwards: by its address, or as a holder of the cluster key if the
- * allowlist lacks that address.  Valid as long as the request. */
+/* How a master names the client of an admitted request that it forwards: by its address, or as a holder of the cluster key or a
+ * watcher if the allowlist lacks that address.  Valid as long as the request. */
 const char *gate_client_name(struct gate *g, struct http_req *r);
 /* Whether this process has a cluster key, and an admitted request does not speak for a holder of it.  A request that is made on
  * its behalf then needs GATE_FOR_CLIENT. */

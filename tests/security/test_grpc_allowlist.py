@@ -111,11 +111,16 @@ def forwarded_by_a_follower(c):
 
 
 def the_key_counts_through_a_follower(c):
-    key, target = 'ab' * 32, '/dir/status'
-    with Cluster(o.dfs, 3, options=['-whiteList=' + CLIENT], env={'DFS_CLUSTER_KEY': key}).start() as g:
+    """So does the token of a watcher, but only for the status."""
+    key, token, target = 'ab' * 32, 'c3' * 32, '/dir/status'
+    watcher = {'Authorization': 'Bearer ' + token}
+    with Cluster(o.dfs, 3, options=['-whiteList=' + CLIENT], env={'DFS_CLUSTER_KEY': key, 'DFS_WATCH_TOKEN': token}).start() as g:
         for n in g.nodes:
             c.ok(f'{n} admits the key', eventually(lambda n=n: ask(n.master, target, headers=proof(key, n.master, 'GET', target))[0] == 200))
             c.equal(f'{n} admits nobody who only claims it', ask(n.master, target, headers={'X-Dfs-Passed-For': 'holder-of-the-key'})[0], 401)
+        for n in g.nodes:
+            c.equal(f'{n} shows a watcher the status', [ask(n.master, x, headers=watcher)[0] for x in ('/', target)], [200, 401])
+            c.equal(f'{n} admits nobody who only claims to watch', ask(n.master, '/', headers={'X-Dfs-Passed-For': 'watcher'})[0], 401)
 
 
 run_cases(c, [strangers, rolling_upgrade, forwarded_by_a_follower, the_key_counts_through_a_follower])
