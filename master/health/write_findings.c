@@ -4,6 +4,7 @@
 
 #include <stdio.h>
 
+#include "master/assign/cold_assign.h"
 #include "master/lookup.h"
 #include "master/policy/spill_limit.h"
 #include "needle/err.h"
@@ -49,6 +50,22 @@ static int check_growth(struct dry_run *d, const struct volume_layout *l)
     return rc;
 }
 
+static bool takes_writes_on(struct dry_run *d, const struct volume_layout *l, uint8_t disk_type)
+{
+    const struct volume_layout *other = volume_layout_find(l->topology, bytes_str(l->collection), l->placement, l->ttl, disk_type);
+
+    return (other != NULL && other->writable_count > 0) || check_placement(d, l->placement, disk_type) == 0;
+}
+
+/* Whether the layout is on the hot type of its policy, and its assigns now succeed on the cold one. */
+static bool continues_on_cold_type(struct dry_run *d, struct volume_layout *l)
+{
+    struct placement_filter filter = {.role = volume_layout_role(l)};
+    uint8_t type = cold_assign_type(d->master, policy_find(d->master, l->collection), l, &filter);
+
+    return type != l->disk_type && takes_writes_on(d, l, type);
+}
+
 /* Whether the clients of an hdd or mixed layout name no type, so that their assigns now succeed on another one.  Volumes of the
  * other types are taken to be asked for, even before a client has said so to this leader. */
 static bool falls_back(struct dry_run *d, const struct volume_layout *l)
@@ -61,11 +78,8 @@ static bool falls_back(struct dry_run *d, const struct volume_layout *l)
 
     for (unsigned i = 0; i <= last + 1; i++) {
         uint8_t type = i <= last ? (uint8_t)i : DISK_TYPE_ANY;
-        const struct volume_layout *other = volume_layout_find(l->topology, bytes_str(l->collection), l->placement, l->ttl, type);
 
-        if (spill_limit_bars(limit, type))
-            continue;
-        if ((other != NULL && other->writable_count > 0) || check_placement(d, l->placement, type) == 0)
+        if (!spill_limit_bars(limit, type) && takes_writes_on(d, l, type))
             return true;
     }
     return false;
@@ -100,7 +114,7 @@ static int check_layout(struct volume_layout *l, void *arg)
     if (l->writable_count > 0 || is_idle(d, l) || !policy_admits(d->master, l) || is_left_by_gateways(d, l))
         return 0;
     rc = check_growth(d, l);
-    if (rc == DFS_ENOSPC && falls_back(d, l))
+    if (rc == DFS_ENOSPC && (falls_back(d, l) || continues_on_cold_type(d, l)))
         rc = 0;
     if (rc == 0 && !lookup_starting(d->master))
         return 0;

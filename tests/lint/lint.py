@@ -140,7 +140,7 @@ DIRECTORY_MAY_INCLUDE = {
     'master/restore': {'master/raft'},
     'master/health': {'master', 'master/coding', 'master/inventory', 'master/policy/loss.h', 'master/policy/redundancy.h', 'master/raft',
                       'master/repair', 'master/sets', 'master/topology', 'master/journals/open_failures.h',
-                      'master/journals/root_watch.h', 'master/policy/spill_limit.h'},
+                      'master/journals/root_watch.h', 'master/policy/spill_limit.h', 'master/assign/cold_assign.h'},
     'master/heartbeat': {'master', 'master/api', 'master/assign', 'master/raft', 'master/health', 'master/sets', 'master/topology',
                          'master/vacuum', 'master/repair/repair_nodes.h'},
     'master/repair': {'master', 'master/policy/tiers.h',

@@ -88,7 +88,7 @@ def volumes_move_although_none_is_full(c):
             return [path for path in node.dats().values() if path.stem.startswith('blobs')]
         assert blobs.append(2 * MIB) == 0
         other = Blobs(s, stack)
-        other.collection = 'other'
+        other.COLLECTION = 'other'
         other.set_policy('other', '-disk=ssd')
         assert other.append(11 * MIB) == 0
         c.ok('the volume leaves', eventually(lambda: any(path.is_relative_to(node.data) for path in volumes())), s.describe())
@@ -99,9 +99,24 @@ def volumes_move_although_none_is_full(c):
         c.ok('new data fills the cold volumes', len(volumes()) - before <= 5, s.describe_volumes())
 
 
+def the_status_knows_that_writes_go_to_the_cold_type(c):
+    """An empty volume frees nothing by moving, so it stays on the full SSD."""
+    with server(48, has_hot_type=True) as (s, stack):
+        blobs, other = Blobs(s, stack), Blobs(s, stack)
+        s.wait('an empty volume', lambda: 'fid' in s[0].assign('collection=blobs'))
+        other.COLLECTION = 'other'
+        other.set_policy('other', '-disk=ssd')
+        assert other.append(32 * MIB) > 0
+        assert blobs.append(MIB) == 0
+        time.sleep(5)
+        status = ' '.join(s.tool('status')[1].split())
+        c.ok('only the other collection is said to reject blobs',
+             "New blobs in collection 'other'" in status and 'more combination' not in status, status)
+
+
 checks = Checks()
 run_cases(checks, [*((an_entry_is_judged_by_where_its_data_lies, kind) for kind in (KeptObjects, Files, Disk)),
                    a_small_file_takes_no_space_on_the_ssd, a_removed_subvolume_is_judged_by_its_files,
                    (a_burst_has_the_room_of_both_types, KeptObjects), (a_burst_has_the_room_of_both_types, Files),
-                   volumes_move_although_none_is_full])
+                   volumes_move_although_none_is_full, the_status_knows_that_writes_go_to_the_cold_type])
 checks.done()
