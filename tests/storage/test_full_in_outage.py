@@ -4,6 +4,7 @@ expect the missing server back, so uploads are told to try again, and no trash i
 sim: yes"""
 import contextlib
 import os
+import pathlib
 import sys
 import time
 
@@ -11,15 +12,18 @@ sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases
 from kit.full_store import MIB
 from kit.room.clients import NOISE, UNIT_BYTES, Blobs, Disk, Files, KeptObjects
-from kit.room.layout import Shape, ShapedCluster
+from kit.room.layout import Shape, ShapedCluster, free_bytes
 
 o = arguments(__doc__)
 EXPECTED_BACK_S, RESUME_S = 600, 120
 
 
 @contextlib.contextmanager
-def cluster(kind, sizes_mib, replication):
+def cluster(kind, sizes_mib, replication, master_options=(), server_options=()):
     with ShapedCluster(o.dfs, Shape([('r1', mib) for mib in sizes_mib], replication)) as s, contextlib.ExitStack() as stack:
+        s[0].options += master_options
+        for server in s.volume_nodes:
+            server.options += server_options
         client = kind(s.up(), stack)
         for name in ('kept', 'old', 'older'):
             client.store_apart(name, client.collection)
@@ -46,10 +50,20 @@ def a_reboot_costs_no_trash(c, kind):
         c.equal('what is still in the trash', [client.can_undo(x) for x in ('old', 'older')], [True, True])
 
 
-def a_journal_gets_a_new_volume_on_full_disks(c):
-    with cluster(KeptObjects, (16, 16, 16), '001') as (s, objects, blobs):
-        assert blobs.append(64 * MIB) > 0
-        max(s.volume_nodes, key=lambda x: sum(path.stem.startswith('dfs-log') for path in x.dats().values())).kill()
+def a_journal_gets_a_new_volume_on_full_disks(c, max_volumes):
+    """With -max 0, small collections take the slots that a disk has without any room."""
+    with cluster(KeptObjects, (16, 16, 16), '001', ['-repairDelay=1h'], [f'-max={max_volumes}']) as (s, objects, blobs):
+        def log_volumes(server):
+            return {number for number, path in server.dats().items() if path.stem.startswith('dfs-log')}
+        for i in range(12):
+            blobs.COLLECTION = f'small{i}'
+            assert blobs.write(i)
+        for server in s.volume_nodes:
+            pathlib.Path(server.data, 'foreign').write_bytes(b'x' * (free_bytes(server) + MIB // 8))
+        time.sleep(10)
+        lost, *others = sorted(s.volume_nodes, key=lambda x: -len(log_volumes(x)))
+        assert not log_volumes(others[0]) & log_volumes(others[1]), s.describe_volumes()
+        lost.kill()
         time.sleep(10)
         delete_and_read(c, s, objects)
 
@@ -81,6 +95,7 @@ def deletes_make_room_when_it_stays_away(c):
 
 checks = Checks()
 run_cases(checks, [*((a_reboot_costs_no_trash, kind) for kind in (KeptObjects, Files, Disk)),
-                   a_journal_gets_a_new_volume_on_full_disks, reads_pass_a_delete_that_cannot_be_stored,
+                   (a_journal_gets_a_new_volume_on_full_disks, 200), (a_journal_gets_a_new_volume_on_full_disks, 0),
+                   reads_pass_a_delete_that_cannot_be_stored,
                    deletes_make_room_when_it_stays_away])
 checks.done()

@@ -10,6 +10,7 @@
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
 #include "volume/engine/append/zero_ahead.h"
+#include "volume/engine/open_files.h"
 #include "volume/engine/replica/digest_state.h"
 #include "volume/engine/store_internal.h"
 #include "volume/engine/store_quarantine.h"
@@ -62,14 +63,21 @@ static struct disk_location *pick_location(struct store *s, struct bytes collect
     return best;
 }
 
-/* Whether nothing but its lack of space keeps a data directory from taking a volume. */
+/* Whether nothing but its lack of space keeps a data directory from taking a volume.  With -max 0 the slots follow the room, so
+ * a full directory may have none. */
 static bool has_slot_in_reserve(struct store *s, struct disk_location *loc)
 {
     if (!atomic_load(&loc->low_space) || disk_type_is_journal(store_disk_type(s, loc->index)))
         return false;
     if (loc->read_only || loc->state != DIR_IN_USE || loc->draining || atomic_load(&loc->offline))
         return false;
-    return disk_location_no_write(loc) == 0 && atomic_load(&loc->volume_count) < disk_location_max_volumes(loc);
+    if (disk_location_no_write(loc) != 0)
+        return false;
+    if (!loc->max_volumes_auto)
+        return atomic_load(&loc->volume_count) < disk_location_max_volumes(loc);
+    struct open_files files = open_files_of(s);
+
+    return files.volumes < files.volumes_max;
 }
 
 static struct disk_location *pick_reserve(struct store *s, const bool *tried)
