@@ -7,7 +7,8 @@
 #include "cli/admin/tool_run.h"
 #include "net/cluster/collection_role.h"
 
-void collection_warn_if_weaker(const char *tool, const char *masters, const char *before, const char *after)
+void collection_warn_if_weaker(const char *tool, const char *masters, const char *before, const char *after,
+                               const char *replication)
 {
     const char *derived = collection_is_derived(after) ? after : before;
     struct admin_target target = admin_target("/col/policy");
@@ -20,6 +21,7 @@ void collection_warn_if_weaker(const char *tool, const char *masters, const char
     snprintf(base, sizeof base, "%.*s", (int)strcspn(derived, "@"), derived);
     admin_target_text(&target, "collection", collection_is_derived(after) ? after : base);
     admin_target_text(&target, "insteadOf", collection_is_derived(before) ? before : base);
+    admin_target_text(&target, "askedReplication", replication);
     tool_options_init(&options);
     options.server = masters;
     if (admin_open(&a, tool, &options) != 0)

@@ -2,8 +2,9 @@
 #ifndef DFS_CLI_ADMIN_COLLECTION_CHOICE_H
 #define DFS_CLI_ADMIN_COLLECTION_CHOICE_H
 
-/* Asks the leader, and prints its warning on standard error.  A name that is not derived means the base.  The warning is not
- * worth failing the command, so errors are ignored. */
-void collection_warn_if_weaker(const char *tool, const char *masters, const char *before, const char *after);
+/* Asks the leader, and prints its warning on standard error.  A name that is not derived means the base.  `replication` is
+ * the one that the writer asks for, or NULL or "".  The warning is not worth failing the command, so errors are ignored. */
+void collection_warn_if_weaker(const char *tool, const char *masters, const char *before, const char *after,
+                               const char *replication);
 
 #endif

@@ -118,7 +118,7 @@ int fs_placement_set(struct fs_admin *a, const Fs__Entry *entry, const Fs__Subvo
     tool_complain("fs", "note: %s", COLLECTION_AFFECTS_NEW_DATA);
     const char *after = subvolume != NULL ? fs_current_collection(before->file_system, result->subvolumes[0]) : o->collection;
 
-    collection_warn_if_weaker("fs", o->server, fs_current_collection(before->file_system, subvolume), after);
+    collection_warn_if_weaker("fs", o->server, fs_current_collection(before->file_system, subvolume), after, NULL);
     fs_placement_warn_of_mounts(a, entry, subvolume != NULL ? result->subvolumes[0] : NULL);
     return 0;
 }

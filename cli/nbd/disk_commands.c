@@ -154,6 +154,16 @@ static int check_collection(struct invocation *v)
     return journal_admin_check_collection(&v->admin, JOURNAL_KIND_DISK, v->options->collection);
 }
 
+/* A disk may have its own replication, which applies in a collection whose policy names none. */
+static void warn_if_weaker(struct invocation *v, const struct journal_register *before, const char *after)
+{
+    struct root_read r = {.id = before->id};
+    const char *replication = journal_admin_read(&v->admin, &r) == 0 ? r.root.replication : NULL;
+
+    collection_warn_if_weaker(v->tool, v->options->server, before->collection, after, replication);
+    root_read_release(&r);
+}
+
 static int change_collection(struct invocation *v)
 {
     struct journal_request request = {.kind = JOURNAL_REQUEST_COLLECTION};
@@ -169,7 +179,7 @@ static int change_collection(struct invocation *v)
         return cannot(v, rc, "set the collection of");
     printf("the collection of '%s' is now: %s\n" COLLECTION_AFFECTS_NEW_DATA "\n", v->subject,
            request.name[0] != '\0' ? request.name : found.collections.data);
-    collection_warn_if_weaker(v->tool, v->options->server, found.reg.collection, request.name);
+    warn_if_weaker(v, &found.reg, request.name);
     return 0;
 }
 

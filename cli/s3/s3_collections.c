@@ -64,7 +64,7 @@ void s3_collections_warn_if_weaker(const struct command_run *run, const S3__Buck
 {
     const struct tool_options *o = run->options;
 
-    collection_warn_if_weaker("s3 bucket", o->server, collection_of_option(o, before), collection_of_option(o, after));
+    collection_warn_if_weaker("s3 bucket", o->server, collection_of_option(o, before), collection_of_option(o, after), NULL);
 }
 
 /* The name of the class if the bucket has a pair for it, or else NULL. */

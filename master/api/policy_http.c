@@ -204,11 +204,18 @@ static void reply_all(struct master_req *q)
 static void reply_comparison(struct master_req *q, const char *collection, struct bytes instead_of)
 {
     char other[COLLECTION_NAME_MAX + 1], warning[SENTENCE_MAX];
+    struct bytes asked_text = http_params_get(&q->params, "askedReplication");
+    struct replica_placement asked = q->master->default_placement;
     struct jsonw w;
 
     if (!parse_name(q, instead_of, other))
         return;
-    weakening_by_move(q->master, other, collection, warning, sizeof warning);
+    if (asked_text.n != 0 && replica_placement_parse(asked_text, &asked) != 0) {
+        master_reply_rejected(q, 400, "parameter", "invalid askedReplication '%.*s': use three digits such as 001",
+                              BYTES_SHOWN(asked_text, 40));
+        return;
+    }
+    weakening_by_move(q->master, other, collection, asked, warning, sizeof warning);
     jsonw_init(&w, master_req_pretty(q));
     jsonw_object(&w);
     put_policy(q->master, collection, &w);

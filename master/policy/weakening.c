@@ -136,10 +136,19 @@ void weakening_describe(struct master_server *m, const struct policy_effect *e, 
 
 /* ---- another collection ---- */
 
-void weakening_by_move(const struct master_server *m, const char *from, const char *to, char *warning, size_t cap)
+static struct replica_placement replication_in(const struct master_server *m, const char *collection,
+                                               struct replica_placement asked)
 {
-    struct replica_placement before = redundancy_of_new_data(m, policy_find(m, from));
-    struct replica_placement after = redundancy_of_new_data(m, policy_find(m, to));
+    const struct collection_policy *p = policy_find(m, collection);
+
+    return policy_sets(p, POLICY_REPLICATION) ? p->replication : asked;
+}
+
+void weakening_by_move(const struct master_server *m, const char *from, const char *to, struct replica_placement asked,
+                       char *warning, size_t cap)
+{
+    struct replica_placement before = replication_in(m, from, asked);
+    struct replica_placement after = replication_in(m, to, asked);
 
     warning[0] = '\0';
     if (!replication_covers(after, before))

@@ -7,7 +7,9 @@
 
 /* Reports a sentence for each such consequence of the change to a policy, whether or not it has been committed. */
 void weakening_describe(struct master_server *m, const struct policy_effect *e, const struct reporter *s);
-/* Writes a warning if new data in the collection `to` gets a weaker replication than in `from`, and otherwise "". */
-void weakening_by_move(const struct master_server *m, const char *from, const char *to, char *warning, size_t cap);
+/* Writes a warning if new data in the collection `to` gets a weaker replication than in `from`, and otherwise "".  Its
+ * writer asks for the replication `asked`, which a policy overrides. */
+void weakening_by_move(const struct master_server *m, const char *from, const char *to, struct replica_placement asked,
+                       char *warning, size_t cap);
 
 #endif

@@ -88,6 +88,11 @@ def a_move_to_a_weaker_collection_gets_a_warning(c):
             moves = [f'{base}@safe', 'none', f'{base}@scratch', f'{base}@scratch', 'none']
             c.equal(f'which moves of {words} warn', ['is weaker' in s.must(*words, f'-collection={x}') for x in moves],
                     [False, True, True, False, False])
+        s.set_policy('dfs-data@usual', '-replication=001')
+        for own, expected in (('002', [True, False]), ('000', [False, True])):
+            Disks(o.dfs, s.masters).create(f'vm{own}', replication=own)
+            c.equal(f'which moves of a disk with {own} warn',
+                    ['is weaker' in s.must('nbd', 'set', f'vm{own}', f'-collection={x}') for x in ('dfs-data@usual', 'none')], expected)
 
 
 def journals_are_compared_with_codes(c):
