@@ -44,6 +44,7 @@ struct mux {
     void *accept_arg;
     uint32_t references; /* one for each channel that has an owner, and one while frames are being received */
     uint32_t opened;     /* channels that the client has opened so far */
+    uint32_t send_max, receive_max; /* bytes of a message */
     struct mux_channel *open[MUX_CHANNELS_MAX];
 
     struct buffer output;
@@ -163,7 +164,7 @@ static char *add_frame(struct mux *m, uint32_t id, enum mux_frame type, size_t p
 {
     if (m->sock.fd == -1)
         return NULL;
-    bool fits = buffer_bytes(&m->output) <= (size_t)m->references * (MUX_MESSAGE_MAX + 4 * MUX_HEADER_BYTES);
+    bool fits = buffer_bytes(&m->output) <= (size_t)m->references * (m->send_max + 4 * MUX_HEADER_BYTES);
     char *p = fits ? buffer_extend(&m->output, MUX_HEADER_BYTES + payload_bytes) : NULL;
     if (p == NULL) {
         disconnect(m, true);
@@ -246,7 +247,7 @@ static ssize_t channel_sendv(struct sock_layer *layer, const struct iovec *iov, 
     (void)more;
     for (size_t i = 0; i < count; i++)
         total += iov[i].iov_len;
-    if (total > MUX_MESSAGE_MAX)
+    if (total > m->send_max)
         return fail(EMSGSIZE);
     char *p = c->ended ? NULL : add_frame(m, c->id, MUX_DATA, total);
     if (p == NULL)
@@ -326,6 +327,16 @@ void mux_attach(struct mux_channel *channel, struct sock *s, event_callback_fn o
     m->references++;
 }
 
+void mux_set_request_limit(struct mux *m, uint64_t bytes)
+{
+    m->send_max = (uint32_t)min_u64(max_u64(bytes, MUX_MESSAGE_MAX), MUX_REQUEST_MAX);
+}
+
+uint32_t mux_request_limit(const struct mux *m)
+{
+    return m->send_max;
+}
+
 struct mux_channel *mux_open(struct mux *m)
 {
     uint32_t slot = 0;
@@ -389,7 +400,7 @@ static bool receive_header(struct mux *m)
     bool is_server = m->accept != NULL;
 
     m->payload_left = be16_get(m->header + 6);
-    if (m->payload_left > (type == MUX_DATA ? MUX_MESSAGE_MAX : 0))
+    if (m->payload_left > (type == MUX_DATA ? m->receive_max : 0))
         return false;
     switch (type) {
     case MUX_OPEN:
@@ -422,7 +433,7 @@ static void receive_payload(struct mux *m, struct bytes payload)
 
     if (c == NULL)
         return;
-    char *p = buffer_bytes(&c->input) + payload.n <= MUX_MESSAGE_MAX ? buffer_extend(&c->input, payload.n) : NULL;
+    char *p = buffer_bytes(&c->input) + payload.n <= m->receive_max ? buffer_extend(&c->input, payload.n) : NULL;
     if (p == NULL) {
         end_channel(c, ECONNRESET);
         add_frame(m, c->id, MUX_RESET, 0);
@@ -497,6 +508,8 @@ static struct mux *start(struct sock *s, struct loop *loop)
         return NULL;
     }
     m->loop = loop;
+    m->send_max = MUX_MESSAGE_MAX;
+    m->receive_max = MUX_MESSAGE_MAX;
     sock_move(&m->sock, s, on_readable, on_writable, m);
     mux_attach(first, s, on_recv, on_send, arg);
     return sock_wait_recv(&m->sock, true) && sock_wait_recv(s, true) ? m : NULL;
@@ -518,5 +531,6 @@ bool mux_start_server(struct sock *s, struct loop *loop, mux_accept_fn *accept, 
         return false;
     m->accept = accept;
     m->accept_arg = arg;
+    m->receive_max = MUX_REQUEST_MAX;
     return true;
 }

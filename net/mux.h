@@ -10,8 +10,9 @@
  *     6       2     length of the payload that follows; 0 except in MUX_DATA
  *
  * There is no flow control, so that an owner that does not read never delays another channel. Channels are meant for requests
- * and responses that alternate and have at most MUX_MESSAGE_MAX bytes. A channel with more unread bytes is reset, and the
- * connection fails if more than that is unsent for each of its channels. Loop thread. */
+ * and responses that alternate and have at most MUX_MESSAGE_MAX bytes. A request may have up to MUX_REQUEST_MAX if the server
+ * has said so. A channel with more unread bytes is reset, and the connection fails if more than that is unsent for each of its
+ * channels. Loop thread. */
 #ifndef DFS_NET_MUX_H
 #define DFS_NET_MUX_H
 
@@ -20,7 +21,12 @@
 
 #define MUX_CHANNELS_MAX 64u
 #define MUX_MESSAGE_MAX  (32u * 1024u)
+#define MUX_REQUEST_MAX  65535u /* a server of release 0.6.0 takes only MUX_MESSAGE_MAX */
 #define MUX_HEADER_BYTES 8u
+
+/* The HTTP response that accepts an offer names the server's limit for requests. */
+#define MUX_LIMIT_HEADER     "X-Dfs-Mux-Limit"
+#define MUX_REQUEST_MAX_TEXT "65535"
 
 /* A frame for a channel that is not open is ignored, because it may have crossed the frame that ended the channel. */
 enum mux_frame {
@@ -44,6 +50,9 @@ typedef bool mux_accept_fn(void *arg, const struct sock *carrier, struct mux_cha
 bool mux_start_client(struct sock *s, struct loop *loop, struct mux **handle);
 bool mux_start_server(struct sock *s, struct loop *loop, mux_accept_fn *accept, void *arg);
 
+/* For the client: notes the largest request that the server has offered to take. It is clamped to the two limits above. */
+void mux_set_request_limit(struct mux *m, uint64_t bytes);
+uint32_t mux_request_limit(const struct mux *m);
 /* For the client: returns a new channel, which must be attached at once, or NULL if there is no room or no memory. */
 struct mux_channel *mux_open(struct mux *m);
 /* Initializes `s` as sock_init() does. sock_close() frees the channel.

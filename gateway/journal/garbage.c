@@ -14,8 +14,10 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "needle/order.h"
+#include "net/mux.h"
 #include "net/sys/log.h"
 #include "net/sys/possible_times.h"
+#include "net/tls/tls.h"
 
 #define DELETE_TIMEOUT_MS 10000u
 #define BATCH_RUNS_MAX 65536u /* so that the ids of a batch can be counted in 32 bits */
@@ -157,6 +159,8 @@ static void apply_window(struct journal *j)
         give_up_wide_window(j);
     else if (!atomic_compare_exchange_strong(&widened, &owner, j) && owner != j)
         g->window.size = DELETE_WINDOW_MIN;
+    if (tls_use_towards(ADDR_OF_VOLUME_SERVER) != TLS_NEVER) /* a call that finds no free channel costs a handshake */
+        g->window.size = (uint32_t)min_u64(g->window.size, MUX_CHANNELS_MAX / 2);
     g->batch.limit = g->window.size;
 }
 

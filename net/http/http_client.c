@@ -347,6 +347,9 @@ static bool await_offer(struct http_call *call)
 static bool call_place(struct http_call *call)
 {
     struct client_peer *peer = call->peer;
+
+    if (call->large_bytes != 0)
+        call->multiplex = peer->mux != NULL ? call->large_bytes <= mux_request_limit(peer->mux) : call->offers_mux;
     struct client_conn *idle = call->fresh ? NULL : find_idle(call);
     struct client_conn *abandoned = skip_reserved(call, LIST_FIRST(&peer->abandoned));
     if (await_offer(call))

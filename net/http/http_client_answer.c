@@ -8,6 +8,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/http/http_client_internal.h"
+#include "net/text/ascii.h"
 
 #define STASH_FIRST_BYTES 4096u
 
@@ -70,7 +71,9 @@ void client_answer_begin(struct client_conn *conn)
 static void frame_body(struct client_conn *conn, const struct http_head *head)
 {
     conn->keep = head->keep_alive;
-    conn->mux_after = head->multiplex && conn->call->multiplex && !mux_is_channel(&conn->sock);
+    conn->mux_after = head->multiplex && conn->call->offers_mux && !mux_is_channel(&conn->sock);
+    if (conn->mux_after && !bytes_u64(http_header_get(head, MUX_LIMIT_HEADER), &conn->mux_limit))
+        conn->mux_limit = 0;
     if (conn->call->method == HTTP_HEAD || head->status == 204 || head->status == 304) {
         conn->body = BODY_NONE;
     } else if (head->chunked) {
@@ -157,7 +160,12 @@ static bool conn_multiplex(struct client_conn *conn)
 
     if (peer->mux != NULL && peer->conns <= MUX_CHANNELS_MAX)
         return false;
-    return mux_start_client(&conn->sock, conn->client->o.loop, peer->mux == NULL ? &peer->mux : &peer->surplus_mux);
+    struct mux **handle = peer->mux == NULL ? &peer->mux : &peer->surplus_mux;
+
+    if (!mux_start_client(&conn->sock, conn->client->o.loop, handle))
+        return false;
+    mux_set_request_limit(*handle, conn->mux_limit);
+    return true;
 }
 
 /* The answer is complete; `leftover` bytes came behind it, which nobody asked for. */

@@ -87,7 +87,9 @@ struct http_call {
     bool asks_progress, is_urgent;
     bool lacks_slot, has_slot; /* of a large call */
     bool has_body, body_is_form;
-    bool multiplex; /* it fits on a channel, and offers to multiplex any other connection */
+    bool multiplex; /* it may use a channel */
+    bool offers_mux; /* on any other connection */
+    uint32_t large_bytes; /* of a request that fits only on the channels of some servers; otherwise 0 */
     int status;
 
     char *text; /* request head */
@@ -119,6 +121,7 @@ struct client_conn {
     bool answer_begun;     /* a byte of the final answer may have come */
     bool keep;
     bool mux_after; /* the server has accepted the offer to multiplex */
+    uint64_t mux_limit; /* with that: the size of a request that it has named, or 0 */
     bool paused;
     bool resume_seen; /* http_call_resume() inside on_body, before its DFS_EAGAIN */
     bool resumed;     /* look at the stash before reading */

@@ -160,6 +160,10 @@ static int build_text(struct http_call *call, const struct http_call_request *re
     need += req->asks_progress ? sizeof PROGRESS_OFFER_LINE : 0;
     need += with_tenant ? sizeof TENANT_LINE_START "\r\n" + strlen(req->tenant) : 0;
     call->multiplex = req->multiplex && need + body_bytes <= MUX_MESSAGE_MAX;
+    call->large_bytes = 0;
+    if (req->multiplex && !call->multiplex && need + body_bytes <= MUX_REQUEST_MAX)
+        call->large_bytes = (uint32_t)(need + body_bytes);
+    call->offers_mux = call->multiplex || (call->large_bytes != 0 && peer->mux == NULL); /* an older server would not take it */
     if (!ARRAY_RESERVE(call->text, call->text_cap, max_u64(need, 512)))
         return DFS_ENOMEM;
     char *w = put(call->text, method, strlen(method));
@@ -174,7 +178,7 @@ static int build_text(struct http_call *call, const struct http_call_request *re
         w = put(w, number, number_text_u64(body_bytes, number));
         w = put(w, "\r\n", 2);
     }
-    if (call->multiplex)
+    if (call->offers_mux)
         w = stpcpy(w, MUX_OFFER_LINE);
     if (req->asks_progress)
         w = stpcpy(w, PROGRESS_OFFER_LINE);

@@ -204,7 +204,7 @@ static bool end_head(struct http_exchange *x, uint64_t length)
     if (x->close_after)
         put(&x->out, BYTES_LIT("Connection: close\r\n"));
     else if (x->mux_after)
-        put(&x->out, BYTES_LIT("Connection: " HTTP_MUX_OFFER "\r\n"));
+        put(&x->out, BYTES_LIT("Connection: " HTTP_MUX_OFFER "\r\n" MUX_LIMIT_HEADER ": " MUX_REQUEST_MAX_TEXT "\r\n"));
     else if (r->head.connection_keep_alive_sent)
         put(&x->out, BYTES_LIT("Connection: keep-alive\r\n"));
     put(&x->out, BYTES_LIT("\r\n"));

@@ -18,6 +18,7 @@ from kit.sites import Sites
 
 CLIENTS, HANDSHAKES_MAX = 64, 16
 TAKEOVER_HANDSHAKES_MAX = 55
+READ_BYTES_MAX = 16384  # a larger read has a connection of its own
 LARGE = os.urandom(400000)
 PREFIX = 'SeaweedFS_volumeServer_'
 
@@ -100,10 +101,10 @@ def other_processes_need_tls_and_tokens(c):
     c.equal('a write without a token is rejected', ask(server.volume, '/' + fid, 'PUT', b'x')[0], 401)
 
 
-def many_clients_share_connections(c, count):
+def many_clients_share_connections(c, count, size=4096):
     def work(i):
-        return all(clients[i].put('box', f'{i}', LARGE[:4096]).status == 200 and clients[i].get('box', f'{i}').body == LARGE[:4096]
-                   for _ in range(3))
+        return all(clients[i].put('box', f'{i}', LARGE[:size]).status == 200 and
+                   (size > READ_BYTES_MAX or clients[i].get('box', f'{i}').body == LARGE[:size]) for _ in range(3))
     node = s[0]
     s.holds(lambda: True, 25)  # idle connections close meanwhile
     clients = [node.client() for _ in range(count)]
@@ -143,5 +144,5 @@ with make_network() as network, secured(o.dfs, network), Deployment(o.dfs, ['-fs
     s[0].client().create_bucket('box')
     run_cases(checks, [s3_uses_the_local_replica, the_relay_uses_the_local_replica, other_processes_need_tls_and_tokens,
                        (many_clients_share_connections, CLIENTS), (many_clients_share_connections, CLIENTS + 16),
-                       (a_takeover_makes_few_handshakes, 70)])
+                       (many_clients_share_connections, CLIENTS, 50000), (a_takeover_makes_few_handshakes, 70)])
 checks.done()

@@ -2,6 +2,7 @@
 #include "tests/unit/net/unit.h"
 
 #include <errno.h>
+#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -172,13 +173,14 @@ static void test_frames_and_reads_in_single_bytes(void **state)
 
 static void test_an_owner_that_does_not_read_affects_no_other(void **state)
 {
-    static const char full[MUX_MESSAGE_MAX + 1];
+    static const char full[MUX_REQUEST_MAX + 1];
 
     (void)state;
     open_channels(2);
     sock_wait_recv(&servers[0].sock, false);
     assert_int_equal(sock_send(&clients[0].sock, full, sizeof full), -1);
-    assert_int_equal(sock_send(&clients[0].sock, full, MUX_MESSAGE_MAX), MUX_MESSAGE_MAX);
+    mux_set_request_limit(mux, MUX_REQUEST_MAX);
+    assert_int_equal(sock_send(&clients[0].sock, full, MUX_REQUEST_MAX), MUX_REQUEST_MAX);
     say(&clients[1], "a");
     run();
     assert_false(clients[0].ended);
@@ -187,6 +189,24 @@ static void test_an_owner_that_does_not_read_affects_no_other(void **state)
     run();
     assert_int_equal(clients[0].error, ECONNRESET);
     assert_string_equal(servers[1].text, "ab");
+}
+
+static void test_only_a_request_may_be_large_and_only_if_the_server_says_so(void **state)
+{
+    static const char large[MUX_REQUEST_MAX + 1];
+
+    (void)state;
+    open_channels(1);
+    sock_wait_recv(&servers[0].sock, false);
+    mux_set_request_limit(mux, 0);
+    assert_int_equal(sock_send(&clients[0].sock, large, MUX_MESSAGE_MAX + 1), -1);
+    mux_set_request_limit(mux, UINT64_MAX);
+    assert_int_equal(sock_send(&clients[0].sock, large, sizeof large), -1);
+    assert_int_equal(sock_send(&clients[0].sock, large, MUX_REQUEST_MAX), MUX_REQUEST_MAX);
+    run();
+    assert_false(clients[0].ended);
+    assert_int_equal(sock_send(&servers[0].sock, large, MUX_MESSAGE_MAX + 1), -1);
+    assert_int_equal(strtoul(MUX_REQUEST_MAX_TEXT, NULL, 10), MUX_REQUEST_MAX);
 }
 
 static void test_reset_of_a_delivered_request_keeps_the_connection(void **state)
@@ -265,6 +285,7 @@ int main(void)
         TEST(test_one_send_carries_a_step),
         TEST(test_frames_and_reads_in_single_bytes),
         TEST(test_an_owner_that_does_not_read_affects_no_other),
+        TEST(test_only_a_request_may_be_large_and_only_if_the_server_says_so),
         TEST(test_reset_of_a_delivered_request_keeps_the_connection),
         TEST(test_reset_of_an_undelivered_request_resets_the_connection),
         TEST(test_declined_channel),
