@@ -237,6 +237,28 @@ static void join_commit(struct attribute_change *c, struct vnode *v)
         commits_await(op, on_joined_commit);
 }
 
+/* Whether a program has just created the file, and its close() will commit.  One that keeps an empty file open for longer may show
+ * by its times that it is alive, so those must not wait. */
+static bool is_being_created(const struct mount *m, const struct vnode *v)
+{
+    const struct mount_handle *h;
+
+    if (v == NULL || v->file == NULL)
+        return false;
+    LIST_FOREACH (h, &v->file->handles, link)
+        if (mount_now_ms(m) < h->new_until_ms && h->is_writable && !h->is_shared && !h->was_closed && !h->is_released &&
+            h->error == 0)
+            return true;
+    return false;
+}
+
+static bool has_next_commit(const struct mount *m, const struct vnode *v, const struct mount_attributes *a)
+{
+    if (vnode_is_dirty(v))
+        return held_writes_error(v) == 0;
+    return is_being_created(m, v) && may_stay_buffered(m, v, a);
+}
+
 static void start_change(struct attribute_change *c, uint64_t id)
 {
     struct operation *op = &c->op;
@@ -255,10 +277,8 @@ static void start_change(struct attribute_change *c, uint64_t id)
         prepare_resize(op, id, a, false, on_truncated);
     else
         prepare_commit(op, id, &a, operation_end_with_attributes);
-    bool has_next_commit = vnode_is_dirty(v) && held_writes_error(v) == 0;
-
     /* With a key that squashes, the holder may reject the change, which must not fail the buffered writes. */
-    if (!a.sets_size && has_next_commit && !m->options.squashes_root && !lock_owners_fence(m, r->thread))
+    if (!a.sets_size && has_next_commit(m, v, &a) && !m->options.squashes_root && !lock_owners_fence(m, r->thread))
         join_commit(c, v);
     else
         commits_await_inode(op, id, send_change);

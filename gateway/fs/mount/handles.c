@@ -20,6 +20,7 @@
 
 #define FIRST_EXTENTS     64u
 #define ACCESS_RECHECK_MS 2000u /* after a change of permissions; by then the kernel's attributes have expired */
+#define NEW_FILE_MS       1000u /* within which a program such as tar has given a file its attributes */
 #define OPEN_FOR_EXEC     0x20  /* the kernel's __FMODE_EXEC */
 
 struct opening {
@@ -336,6 +337,7 @@ static void on_created(struct operation *op, const struct outcome *outcome)
         operation_end(op, error);
         return;
     }
+    op->handle->new_until_ms = mount_now_ms(op->mount) + NEW_FILE_MS;
     op->request->entry = vnode_named_entry(op->mount, op->vnode, outcome->result->feed, o->name_hash);
     leased_names_add(&op->mount->names, op->request->thread, &op->request->entry, o->name.directory, o->name.text);
     end_opened(op);

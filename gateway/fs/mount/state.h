@@ -203,6 +203,7 @@ struct mount_handle {
     int error;      /* of a commit that has failed while the handle was open */
     int sync_error; /* the same also if it only reads, until its next fsync() */
 
+    uint64_t new_until_ms;    /* it has created its file, which counts as new until then */
     bool may_be_mapped;       /* for writing */
     uint32_t closing_process; /* of the last close() while the file had locks; its thread may end before the release */
     uint32_t closing_session; /* that process's, at the close */
