@@ -246,6 +246,7 @@ static int start_core(struct mount_command *c)
         .host = c->host,
         .mount_point = c->mount_point,
         .is_read_only = (c->flags & MOUNT_READ_ONLY) != 0,
+        .leases_directories = (c->flags & (MOUNT_EXPORT | MOUNT_NO_NAME_CACHE)) == 0,
         .buffer_bytes = o->buffer_bytes,
         .exclusive_directory = hash_of(c->source.directory),
         .exclusive_owner = exclusive_owner(o->mount_options),

@@ -77,7 +77,7 @@ def a_lock_sees_the_size_that_a_killed_thread_has_set(c):
 def an_open_is_killed_after_a_harmless_signal(c, number):
     with mounted(gateway, 'home', 2) as (a, b):
         (a / 'opened').write_text('x')
-        user = User(a / 'opened', 'fd = os.open(path, os.O_PATH); stop(); os.open(f"/proc/self/fd/{fd}", 0)')
+        user = User(a / 'opened', 'fd = os.open(path, os.O_PATH); stop(); os.open(f"/proc/self/fd/{fd}", os.O_WRONLY)')
         with frozen(gateway):
             user.thaw()
             a.wait_blocked()

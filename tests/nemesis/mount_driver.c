@@ -3,7 +3,9 @@
  * usage: mount_driver MASTERS FILE_SYSTEM MOUNT_POINT PORT
  *
  * MOUNT_KEY_FILE in the environment has the effect of -keyFile, MOUNT_LOOPS that of -loops, and DFS_DATACENTER that of -dataCenter.
- * MOUNT_BUFFER_BYTES sets the size of the write buffer.  A file of more than FILE_BYTES_MAX must be opened with O_DIRECT.
+ * MOUNT_NO_LEASES leaves out the leases on directories, as release 0.6.0 does, and MOUNT_OLD_KERNEL the expiry of names, as
+ * Linux 6.1. MOUNT_BUFFER_BYTES sets the size of the write buffer.  A file of more than FILE_BYTES_MAX must be opened with
+ * O_DIRECT.
  *
  * Each connection to PORT is a thread of an application, with at most one open file.  It sends the system
  * calls of kit/fs/calls.py.  Like Linux, the driver caches names, sizes and pages for as long as the core allows.  The threads are
@@ -31,6 +33,7 @@
 #define FILE_BYTES_MAX      (512u << 10)
 #define INODE_BUCKETS       4093u
 #define READ_PAGES          32u
+#define LISTED_ENTRIES      200u /* of one request */
 #define STACK_BYTES         (512u << 10)
 #define BUFFER_BYTES        (256u << 10) /* so small that some writes wait for room */
 #define INVALIDATION_US_MAX 3000u
@@ -57,7 +60,9 @@ enum call_kind {
     CALL_SET_ATTRIBUTES,
     CALL_GET_ACL,
     CALL_SET_ACL,
-    CALL_READ_DIRECT
+    CALL_READ_DIRECT,
+    CALL_LIST,
+    CALL_LINK
 };
 
 /* `bytes` of data follow.  In a response, `argument` is the errno. */
@@ -91,6 +96,8 @@ struct thread {
     uint64_t request_event;
     int error;
     uint32_t fetched_bytes;
+    uint32_t listed_bytes, listed_entries; /* in `data`; of the last request */
+    uint64_t next_offset;
 
     struct inode *inode; /* of the open file */
     struct mount_handle *handle;
@@ -140,9 +147,11 @@ static void on_done(struct mount_request *r, int error)
     CHECK(event_base_once(base, -1, EV_TIMEOUT, resume, t, NULL) == 0);
 }
 
+static bool add_entry(struct mount_request *r, const struct mount_dirent *entry);
+
 static struct mount_request *begin(struct thread *t)
 {
-    t->request = (struct mount_request){.done = on_done, .thread = (uint32_t)t->fd};
+    t->request = (struct mount_request){.done = on_done, .add_entry = add_entry, .thread = (uint32_t)t->fd};
     t->request_event = last_event;
     return &t->request;
 }
@@ -248,9 +257,12 @@ static void on_expiry_due(int fd, short events, void *arg)
 static bool expire_name(void *arg, uint64_t directory, const char *text, struct mount_recall *recall)
 {
     const struct timeval delay = {.tv_usec = randombytes_uniform(INVALIDATION_US_MAX)};
-    struct expiry *e = allocate(sizeof *e);
 
     (void)arg;
+    if (getenv("MOUNT_OLD_KERNEL") != NULL)
+        return false;
+    struct expiry *e = allocate(sizeof *e);
+
     *e = (struct expiry){.name = name_of(directory, text, strlen(text)), .recall = recall};
     CHECK(event_base_once(base, -1, EV_TIMEOUT, on_expiry_due, e, &delay) == 0);
     return true;
@@ -267,9 +279,8 @@ static void on_expired_pages(void *arg, uint64_t id, uint64_t offset, uint64_t e
 }
 
 /* Linux keeps the size that it has if the inode was changed or invalidated during the request. */
-static struct inode *take_attributes(const struct thread *t)
+static struct inode *take_entry(const struct thread *t, const struct mount_entry *e)
 {
-    const struct mount_entry *e = &t->request.entry;
     struct inode *n = inode_of(e->id);
 
     if (n->attributes_event > t->request_event)
@@ -283,11 +294,37 @@ static struct inode *take_attributes(const struct thread *t)
     return n;
 }
 
+static struct inode *take_attributes(const struct thread *t)
+{
+    return take_entry(t, &t->request.entry);
+}
+
 /* Linux locks the directory instead, so that no lookup overlaps a change of a name. */
 static void take_name(const struct thread *t, struct name *name)
 {
     name->inode = take_attributes(t);
     name->valid_until_ms = rename_event > t->request_event ? 0 : clock_mono_ms() + t->request.entry.name_timeout_ms;
+}
+
+static bool add_entry(struct mount_request *r, const struct mount_dirent *entry)
+{
+    struct thread *t = CONTAINER_OF(r, struct thread, request);
+    size_t length = strlen(entry->name);
+
+    if (t->listed_entries == LISTED_ENTRIES)
+        return false;
+    CHECK(t->listed_bytes + length < FILE_BYTES_MAX);
+    memcpy(t->data + t->listed_bytes, entry->name, length + 1);
+    t->listed_bytes += (uint32_t)length + 1;
+    t->listed_entries++;
+    t->next_offset = entry->next_offset;
+    if (entry->entry.id == 0 || rename_event > t->request_event)
+        return true;
+    struct name *name = name_of(t->inode->id, entry->name, length);
+
+    name->inode = take_entry(t, &entry->entry);
+    name->valid_until_ms = clock_mono_ms() + entry->entry.name_timeout_ms;
+    return true;
 }
 
 static int resolve(struct thread *t, struct name *name, bool trusts_cache)
@@ -469,6 +506,20 @@ static int read_direct(struct thread *t, uint64_t offset, uint32_t *response_byt
     return 0;
 }
 
+/* The names of the open directory, each with a NUL. */
+static int list_directory(struct thread *t, uint32_t *response_bytes)
+{
+    t->listed_bytes = 0;
+    t->next_offset = 0;
+    do {
+        t->listed_entries = 0;
+        if (AWAIT(t, mount_list, t->handle, t->next_offset, true) != 0)
+            return t->error;
+    } while (t->listed_entries != 0);
+    *response_bytes = t->listed_bytes;
+    return 0;
+}
+
 static int write_file(struct thread *t, uint64_t offset, struct bytes data)
 {
     struct inode *n = t->inode;
@@ -580,6 +631,21 @@ static int rename_file(struct thread *t, const char *path, const char *new_path)
     return error;
 }
 
+static int link_file(struct thread *t, const char *path, const char *new_path)
+{
+    struct name *from, *to;
+
+    if (walk(t, path, true, &from) != 0 || resolve(t, from, true) != 0 || walk(t, new_path, true, &to) != 0)
+        return t->error;
+    lock_directories(t, to->directory, to->directory);
+    int error = AWAIT(t, mount_link, from->inode->id, to->directory, to->text);
+
+    if (error == 0)
+        take_name(t, to);
+    unlock_directories(to->directory, to->directory);
+    return error;
+}
+
 static int remove_name(struct thread *t, const char *path, bool is_directory)
 {
     struct name *name;
@@ -628,6 +694,10 @@ static int run_call(struct thread *t, const struct message *call, uint32_t *resp
         return read_file(t, response_bytes);
     case CALL_READ_DIRECT:
         return read_direct(t, call->argument, response_bytes);
+    case CALL_LIST:
+        return list_directory(t, response_bytes);
+    case CALL_LINK:
+        return link_file(t, t->data, t->data + strlen(t->data) + 1);
     case CALL_WRITE:
         return write_file(t, call->argument, bytes_of(t->data, call->bytes));
     case CALL_LOCK:
@@ -730,6 +800,7 @@ int main(int argc, char **argv)
     const struct tool_options tool = {.server = argv[1], .timeout_ms = REQUEST_TIMEOUT_MS};
     struct mount_options options = {.host = "driver",
                                     .mount_point = argv[3],
+                                    .leases_directories = getenv("MOUNT_NO_LEASES") == NULL,
                                     .buffer_bytes = BUFFER_BYTES,
                                     .invalidate = invalidate,
                                     .drop_attributes = on_outdated_attributes,

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
-"""The nemesis for file systems catches the known bugs of the drain (gateway/fs/base/injected_bugs.h), and the same rounds pass without
-them.  The servers have -journalDir.
+"""The nemesis for file systems catches the known bugs of the drain and of leases (gateway/fs/base/injected_bugs.h), and the same rounds
+pass without them.  The servers have -journalDir.
 sim: yes"""
 import os
 import sys
@@ -17,11 +17,11 @@ checks = Checks()
 ROUNDS = 2
 
 
-def broken_rules(mistake):
+def broken_rules(mistake, fault=FsNemesis.overwrite_during_drains):
     os.environ['MISTAKE'] = mistake
     with make_network() as network, FsRig(test_program(o.dfs, 'mistaken'), network, '002') as rig:
         nemesis = FsNemesis(add_ssds(rig), seed_of('nemesis'))
-        nemesis.run_rounds([FsNemesis.overwrite_during_drains], ROUNDS)
+        nemesis.run_rounds([fault], ROUNDS)
         nemesis.finish()
         return set(rig.checker.check())
 
@@ -38,5 +38,9 @@ def no_drain(c):
     c.equal('the queue stays', broken_rules('no_drain'), {DRAINED})
 
 
-run_cases(checks, [without_a_bug, drain_replaces_newer, no_drain])
+def no_directory_recall(c):
+    c.ok('an open misses a change', FRESH in broken_rules('no_directory_recall', FsNemesis.change_what_a_mount_has_leased))
+
+
+run_cases(checks, [without_a_bug, drain_replaces_newer, no_drain, no_directory_recall])
 checks.done()

@@ -351,6 +351,12 @@ bool partitions_all_have_revision(const struct partitions *p, uint8_t revision)
     return true;
 }
 
+uint8_t partitions_common_revision(const struct partitions *p)
+{
+    (void)p;
+    return UINT8_MAX;
+}
+
 /* Nor does another partition. */
 int partition_start(struct partitions *p, struct partition_call *call)
 {

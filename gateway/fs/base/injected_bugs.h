@@ -12,6 +12,7 @@ enum fs_bug_kind {
     FS_BUG_NO_FENCE,             /* a mount that has lost its locks keeps its writes */
     FS_BUG_DRAIN_REPLACES_NEWER, /* a drain also replaces what was written after its plan */
     FS_BUG_NO_DRAIN,             /* deferred writes stay in their rows */
+    FS_BUG_NO_DIRECTORY_RECALL,  /* a change does not recall the leases on its directory */
 };
 
 #endif

@@ -1,4 +1,5 @@
-/* The lengths and numbers of leases (gateway/fs/store/leases.h), on which both holders and mounts rely. */
+/* The lengths and numbers of leases (gateway/fs/store/leases.h and directory_leases.h), on which both holders and mounts
+ * rely. */
 #ifndef DFS_GATEWAY_FS_BASE_LEASE_LIMITS_H
 #define DFS_GATEWAY_FS_BASE_LEASE_LIMITS_H
 
@@ -7,7 +8,17 @@
 /* The kernel rounds a timeout up to its ticks, and starts it only when the calling thread runs again. */
 #define FS_LEASE_MARGIN_MS 100u
 
-#define FS_LEASES_MAX        262144u /* further ones are not granted */
-#define FS_LEASE_NOTICES_MAX 4096u   /* further leases end by time */
+#define FS_LEASES_MAX            262144u /* further ones are not granted */
+#define FS_LEASE_NOTICES_MAX     4096u   /* further leases end by time */
+/* The shares of the clients of one subvolume. */
+#define FS_SUBVOLUME_LEASES_MAX  (FS_LEASES_MAX / 2)
+#define FS_SUBVOLUME_NOTICES_MAX (FS_LEASE_NOTICES_MAX / 4)
+
+/* Leases on directories have a table of their own, with the same two limits for leases, and these for one client. */
+#define FS_CLIENT_DIRECTORIES_MAX (FS_LEASES_MAX / 4)
+#define FS_CLIENT_RECALLS_MAX     1024u
+
+/* From this partitions_options.revision on, a gateway that takes a partition waits for the leases on directories. */
+#define FS_REVISION_DIRECTORY_LEASES 5u
 
 #endif

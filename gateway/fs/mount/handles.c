@@ -1,5 +1,5 @@
-/* Opens and releases handles.  An open calls the holder, and so learns whether the kernel has reached the inode by a name
- * that is outdated, or has outdated pages of it. */
+/* Opens and releases handles.  An open calls the holder unless a lease covers the inode, and so knows whether the kernel has
+ * reached the inode by a name that is outdated, or has outdated pages of it. */
 #include "gateway/fs/mount/handles.h"
 
 #include <fcntl.h>
@@ -7,6 +7,7 @@
 
 #include "gateway/fs/base/injected_bugs.h"
 #include "gateway/fs/mount/commits.h"
+#include "gateway/fs/mount/directories.h"
 #include "gateway/fs/mount/export.h"
 #include "gateway/fs/mount/held_writes.h"
 #include "gateway/fs/mount/listing.h"
@@ -30,6 +31,7 @@ struct opening {
     bool may_be_repeated; /* by the kernel, after ESTALE */
     uint32_t name_hash;
     struct entry_name name; /* of a new file */
+    struct name_change change;
 };
 
 /* ---- the kernel's second attempt ---- */
@@ -172,32 +174,42 @@ static void await_pages(struct operation *op)
     operation_await_invalidation(op, end_opened);
 }
 
-static void on_opened(struct operation *op, const struct outcome *outcome)
+/* Adds the handle to an inode that is known to be the newest.  Returns false if it has ended the operation instead. */
+static bool admit(struct opening *o, int error, struct vnode *v)
 {
-    struct opening *o = CONTAINER_OF(op, struct opening, op);
-    struct file_layout *layout;
-    bool is_outdated = op->mount->outdated_until_ms > o->arrived_ms && !INJECTED(FS_BUG_OPENS_OLD_NAME);
+    struct mount *m = o->op.mount;
+    bool is_outdated = m->outdated_until_ms > o->arrived_ms && !INJECTED(FS_BUG_OPENS_OLD_NAME);
 
-    if ((is_outdated || outcome->error == ESTALE) && ask_for_repetition(o))
-        return;
-    int error = outcome->error;
-
-    if (error == 0 && op->mount->export != NULL && outcome->vnode->links == 0) /* the client then looks the name up again */
+    if ((is_outdated || error == ESTALE) && ask_for_repetition(o))
+        return false;
+    if (error == 0 && m->export != NULL && v->links == 0) /* the client then looks the name up again */
         error = ESTALE;
-    if (error == 0 && has_just_lost_access(o, outcome->vnode))
+    if (error == 0 && has_just_lost_access(o, v))
         error = EACCES;
     if (error == 0)
-        error = add_handle(o, outcome->vnode);
-    if (error != 0) {
-        operation_end(op, error);
-        return;
-    }
-    if (file_layout_decode(outcome->result->layout, 0, &layout) == 0)
-        vnode_keep_layout(op->mount, op->vnode, outcome->result->inodes[0]->version, outcome->result->feed, layout);
+        error = add_handle(o, v);
+    if (error != 0)
+        operation_end(&o->op, error);
+    return error == 0;
+}
+
+static void await_kernel(struct operation *op)
+{
     if (INJECTED(FS_BUG_NO_INVALIDATION))
         end_opened(op);
     else
         commits_await_size(op, await_pages);
+}
+
+static void on_opened(struct operation *op, const struct outcome *outcome)
+{
+    struct file_layout *layout;
+
+    if (!admit(CONTAINER_OF(op, struct opening, op), outcome->error, outcome->vnode))
+        return;
+    if (file_layout_decode(outcome->result->layout, 0, &layout) == 0)
+        vnode_keep_layout(op->mount, op->vnode, outcome->result->inodes[0]->version, outcome->result->feed, layout);
+    await_kernel(op);
 }
 
 static struct opening *begin_opening(struct mount *m, struct mount_request *r, int flags, bool creates)
@@ -237,12 +249,23 @@ static void open_from_cache(struct opening *o, struct vnode *v)
         await_pages(&o->op);
 }
 
+/* Only a result says to which collection the writes go, and brings the ACL for the check of permissions. */
+static bool may_open_under_lease(const struct opening *o, const struct vnode *v)
+{
+    const struct mount *m = o->op.mount;
+
+    if (v == NULL || writes(o->flags) || !vnode_is_covered(m, v))
+        return false;
+    return !v->has_access_acl || vnode_acl(m, v).n != 0;
+}
+
 void mount_open(struct mount *m, struct mount_request *r, uint64_t id, int flags)
 {
     struct opening *o = begin_opening(m, r, flags, false);
     Fs__GetInode *get =
         FS_MESSAGE(GetInode, get_inode, .inode = id, .extent_limit = (flags & O_ACCMODE) != O_WRONLY ? FIRST_EXTENTS : 0);
     Fs__Call *call = FS_CALL(GET_INODE, get_inode, get);
+    Fs__DirectoryRequest request;
 
     if (o == NULL)
         return;
@@ -252,6 +275,13 @@ void mount_open(struct mount *m, struct mount_request *r, uint64_t id, int flags
         open_from_cache(o, v);
         return;
     }
+    if (may_open_under_lease(o, v)) {
+        if (admit(o, 0, v))
+            await_kernel(&o->op);
+        return;
+    }
+    if (v != NULL && S_ISDIR(v->mode) && directory_cache_find(&m->directories, id) == NULL) /* a listing is likely to follow */
+        call->directory_request = directories_ask_for_names(m, id, &request);
     if (v != NULL && vnode_ref(m, v) == 0) /* so that a change of its permissions is noted */
         o->op.vnode = v;
     call->opens = needed_rights(flags);
@@ -322,6 +352,7 @@ static void on_created(struct operation *op, const struct outcome *outcome)
     struct opening *o = CONTAINER_OF(op, struct opening, op);
     bool is_taken = outcome->error == EEXIST && (o->flags & O_EXCL) == 0 && outcome->vnode != NULL;
 
+    directories_end_change(op);
     /* A directory that is gone may have been replaced. */
     if ((is_taken || outcome->error == ENOENT || outcome->error == ESTALE) && ask_for_repetition(o))
         return;
@@ -338,8 +369,8 @@ static void on_created(struct operation *op, const struct outcome *outcome)
         return;
     }
     op->handle->new_until_ms = mount_now_ms(op->mount) + NEW_FILE_MS;
-    op->request->entry = vnode_named_entry(op->mount, op->vnode, outcome->result->feed, o->name_hash);
-    leased_names_add(&op->mount->names, op->request->thread, &op->request->entry, o->name.directory, o->name.text);
+    op->request->entry =
+        vnode_named_entry(op->mount, op->vnode, outcome->result->feed, op->request->thread, o->name.directory, o->name.text);
     end_opened(op);
 }
 
@@ -355,6 +386,8 @@ void mount_create(struct mount *m, struct mount_request *r, uint64_t directory, 
 
     entry_name_set(&o->name, directory, name);
     o->name_hash = vnode_name_hash(directory, name);
+    o->change = (struct name_change){.kind = NAME_IS_ADDED, .directory = directory, .name = o->name.text};
+    (void)directories_begin_change(&o->op, &o->change, false);
     operation_call(&o->op, FS_CALL(CREATE, create, create), on_created);
 }
 

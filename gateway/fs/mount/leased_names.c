@@ -4,6 +4,8 @@
 #include <stdlib.h>
 
 #include "gateway/fs/base/lease_limits.h"
+#include "needle/array.h"
+#include "needle/err.h"
 #include "net/sys/clock.h"
 
 #define PROBES_MAX 32u /* a file may have thousands of links, and its older names are then stored repeatedly */
@@ -84,14 +86,36 @@ static void give_to_thread(struct leased_names *l, struct leased_name *name, uin
     TAILQ_INSERT_TAIL(&l->by_age, name, age_link);
 }
 
+static void mark_covered(struct leased_name *name, uint64_t until_ms)
+{
+    if (name == NULL || until_ms == 0)
+        return;
+    name->covered_serial = name->serial;
+    name->covered_until_ms = max_u64(name->covered_until_ms, until_ms);
+}
+
 void leased_names_add(struct leased_names *l, uint32_t thread, const struct mount_entry *entry, uint64_t directory,
-                      const char *text)
+                      const char *text, bool is_covered)
 {
     if (entry->name_timeout_ms == 0)
         return;
     struct leased_name *name = find_or_add(l, entry->id, directory, text);
+    uint64_t until_ms = clock_mono_ms() + entry->name_timeout_ms + FS_LEASE_MARGIN_MS;
 
-    give_to_thread(l, name, thread, clock_mono_ms() + entry->name_timeout_ms + FS_LEASE_MARGIN_MS);
+    give_to_thread(l, name, thread, until_ms);
+    if (is_covered)
+        mark_covered(name, until_ms);
+}
+
+void leased_names_add_attributes(struct leased_names *l, const struct mount_entry *entry, uint64_t parent)
+{
+    if (entry->timeout_ms == 0)
+        return;
+    struct leased_name *name = find_or_add(l, entry->id, parent, "");
+    uint64_t until_ms = clock_mono_ms() + entry->timeout_ms + FS_LEASE_MARGIN_MS;
+
+    give_to_thread(l, name, 0, until_ms);
+    mark_covered(name, until_ms);
 }
 
 void leased_names_rename(struct leased_names *l, uint32_t thread, uint64_t inode, const struct entry_name *from,
@@ -105,6 +129,7 @@ void leased_names_rename(struct leased_names *l, uint32_t thread, uint64_t inode
         struct leased_name *name = find_or_add(l, inode, to->directory, to->text);
 
         give_to_thread(l, name, thread, old->until_ms);
+        mark_covered(name, old->covered_until_ms);
         if (name != NULL)
             name->others_pending_until_ms = max_u64(name->others_pending_until_ms, leased_name_pending_until_ms(l, old));
     }
@@ -125,6 +150,36 @@ const struct leased_name *leased_names_next(const struct leased_names *l, uint64
         if (name->inode == inode && name->serial > after && (first == NULL || name->serial < first->serial))
             first = name;
     return first;
+}
+
+const struct leased_name *leased_names_next_covered(const struct leased_names *l, uint64_t inode, uint64_t after)
+{
+    const struct leased_name *first = NULL;
+    const struct leased_name *name;
+
+    HASH_FOREACH_MATCH (name, &l->by_inode, fs_inode_number(inode), inode_link)
+        if (name->inode == inode && name->covered_serial > after && (first == NULL || name->covered_serial < first->covered_serial))
+            first = name;
+    return first;
+}
+
+int leased_names_list_covered(const struct leased_names *l, uint64_t directory, uint64_t **out, uint32_t *count)
+{
+    uint64_t now_ms = clock_mono_ms();
+    const struct leased_name *name;
+    uint32_t cap = 0;
+
+    *out = NULL;
+    *count = 0;
+    TAILQ_FOREACH (name, &l->by_age, age_link) {
+        if (name->directory != directory || name->covered_until_ms <= now_ms)
+            continue;
+        if (!ARRAY_RESERVE(*out, cap, *count + 1))
+            return DFS_ENOMEM;
+        (*out)[*count] = name->inode;
+        (*count)++;
+    }
+    return 0;
 }
 
 uint64_t leased_name_pending_until_ms(const struct leased_names *l, const struct leased_name *name)

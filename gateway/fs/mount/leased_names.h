@@ -17,12 +17,13 @@ struct leased_name {
     uint64_t serial; /* rises each time that the kernel gets a name */
     uint64_t inode, directory;
     uint64_t until_ms;
-    uint64_t pending_until_ms;        /* for `thread`, which has got it last */
-    uint64_t others_pending_until_ms; /* for those before */
+    uint64_t covered_serial, covered_until_ms; /* these two from when it last relied on the lease of its directory; or 0 */
+    uint64_t pending_until_ms;                 /* for `thread`, which has got it last */
+    uint64_t others_pending_until_ms;          /* for those before */
     uint32_t thread;
     struct hash_link inode_link;
     TAILQ_ENTRY(leased_name) age_link;
-    char text[];
+    char text[]; /* empty if the kernel has got only the attributes of a subdirectory */
 };
 
 /* A thread has stored all names that it has got up to that serial number. */
@@ -53,9 +54,12 @@ void leased_names_init(struct leased_names *l);
 void leased_names_release(struct leased_names *l);
 /* Frees the names that have timed out by then. */
 void leased_names_trim(struct leased_names *l, uint64_t now_ms);
-/* Notes that the thread is about to get the entry under that name.  Does nothing if the name has no timeout. */
+/* Notes that the thread is about to get the entry under that name.  It `is_covered` if its timeout relies on the lease of the
+ * directory.  Does nothing if the name has no timeout. */
 void leased_names_add(struct leased_names *l, uint32_t thread, const struct mount_entry *entry, uint64_t directory,
-                      const char *text);
+                      const char *text, bool is_covered);
+/* Notes that the timeout of a subdirectory's attributes relies on the lease of its parent. */
+void leased_names_add_attributes(struct leased_names *l, const struct mount_entry *entry, uint64_t parent);
 /* Notes a rename by the thread, which keeps the timeout.  Does nothing unless the inode is cached as `from`.  That name stays too,
  * because the thread may have been killed. */
 void leased_names_rename(struct leased_names *l, uint32_t thread, uint64_t inode, const struct entry_name *from,
@@ -64,6 +68,11 @@ void leased_names_rename(struct leased_names *l, uint32_t thread, uint64_t inode
 void leased_names_note_request(struct leased_names *l, uint32_t thread);
 /* The inode's name with the least serial number above `after`, or NULL.  It is valid until the next trim. */
 const struct leased_name *leased_names_next(const struct leased_names *l, uint64_t inode, uint64_t after);
+/* The same by `covered_serial`. */
+const struct leased_name *leased_names_next_covered(const struct leased_names *l, uint64_t inode, uint64_t after);
+/* Lists the inodes that have a name which relies on the lease of the directory, some of them repeatedly.  The caller frees *out,
+ * also after an error.  DFS_ENOMEM. */
+int leased_names_list_covered(const struct leased_names *l, uint64_t directory, uint64_t **out, uint32_t *count);
 /* The time from which the name can be expired.  A further request may bring it forward. */
 uint64_t leased_name_pending_until_ms(const struct leased_names *l, const struct leased_name *name);
 

@@ -5,6 +5,7 @@
 
 #include <stdlib.h>
 
+#include "gateway/fs/mount/directories.h"
 #include "gateway/fs/mount/export.h"
 #include "gateway/fs/mount/name_log.h"
 #include "gateway/fs/mount/offset_cache.h"
@@ -133,42 +134,93 @@ static struct bytes name_of(const Fs__DirectoryEntry *e)
     return bytes_of(e->name.data, e->name.len);
 }
 
-static int add_to_page(struct list_operation *l, const Fs__DirectoryEntry *e)
+static int add_to_page(struct list_operation *l, struct bytes name, uint64_t id, uint32_t type)
 {
     struct directory_cursor *c = l->op.handle->cursor;
     uint64_t position;
 
-    if (e->name.len == 0 || e->name.len > FS_NAME_MAX || memchr(e->name.data, '\0', e->name.len) != NULL)
+    if (name.n == 0 || name.n > FS_NAME_MAX || memchr(name.p, '\0', name.n) != NULL)
         return DFS_EPROTO;
-    int rc = name_log_add(&c->log, name_of(e), &position);
+    int rc = name_log_add(&c->log, name, &position);
     if (rc != 0)
         return rc;
-    uint64_t offset = l->op.mount->export != NULL ? name_offset(l->op.vnode->id, name_of(e)) : OFFSET_LOG + position;
+    uint64_t offset = l->op.mount->export != NULL ? name_offset(l->op.vnode->id, name) : OFFSET_LOG + position;
 
-    c->entries[c->count++] = (struct listed_entry){.offset = offset, .position = position, .id = e->id, .type = e->type & S_IFMT};
+    c->entries[c->count++] = (struct listed_entry){.offset = offset, .position = position, .id = id, .type = type & S_IFMT};
     return 0;
 }
 
-static int take_page(struct list_operation *l, const Fs__Result *result)
+/* The page is empty, and is valid only once the caller sets `has_page`. */
+static void begin_page(struct list_operation *l, const Fs__Feed *feed, bool has_more)
 {
     struct directory_cursor *c = l->op.handle->cursor;
-    int rc = result->n_entries <= PAGE_ENTRIES && (result->n_entries > 0 || !result->has_more) ? 0 : DFS_EPROTO;
 
     name_log_trim(&c->log, l->op.mount->export != NULL ? 0 : LOG_BYTES_MAX); /* an export needs only the page's names */
     c->count = 0;
     c->response_end = 0;
-    for (size_t i = 0; rc == 0 && i < result->n_entries; i++) {
-        rc = add_to_page(l, result->entries[i]);
-        if (result->entries[i]->inode != NULL)
-            (void)vnode_learn(l->op.mount, result->entries[i]->inode, result->feed, l->op.sent_ms, false);
-    }
     c->page_offset = max_u64(l->offset, OFFSET_AFTER_DOTS);
     c->fetched_ms = mount_now_ms(l->op.mount);
-    c->feed = result->feed != NULL ? (Fs__Feed){.id = result->feed->id, .position = result->feed->position} : (Fs__Feed){0};
-    c->has_page = rc == 0;
-    c->has_more = result->has_more;
+    c->feed = feed != NULL ? (Fs__Feed){.id = feed->id, .position = feed->position} : (Fs__Feed){0};
+    c->has_page = false;
+    c->has_more = has_more;
     c->has_inodes = l->wants_attributes;
+}
+
+static int take_page(struct list_operation *l, const Fs__Result *result)
+{
+    int rc = result->n_entries <= PAGE_ENTRIES && (result->n_entries > 0 || !result->has_more) ? 0 : DFS_EPROTO;
+
+    begin_page(l, result->feed, result->has_more);
+    for (size_t i = 0; rc == 0 && i < result->n_entries; i++) {
+        const Fs__DirectoryEntry *e = result->entries[i];
+
+        rc = add_to_page(l, name_of(e), e->id, e->type);
+        if (e->inode != NULL)
+            (void)vnode_learn(l->op.mount, e->inode, result->feed, l->op.sent_ms, false);
+    }
+    l->op.handle->cursor->has_page = rc == 0;
+    if (rc == 0)
+        directories_learn_listing(l->op.mount, result);
     return rc;
+}
+
+/* Otherwise one List is cheaper than the lookups that would follow. */
+static bool has_current_inodes(struct mount *m, struct cached_name *const *names, uint32_t count)
+{
+    for (uint32_t i = 0; i < count; i++) {
+        const struct vnode *v = vnode_find(m, names[i]->id);
+
+        if (v == NULL || !v->is_current)
+            return false;
+    }
+    return true;
+}
+
+/* Returns whether a lease on the directory has given the page. */
+static bool take_cached_page(struct list_operation *l, struct bytes after)
+{
+    struct mount *m = l->op.mount;
+    const struct cached_directory *d = directories_find_listable(m, l->op.vnode->id);
+    bool is_found;
+    int rc = 0;
+
+    if (d == NULL)
+        return false;
+    uint32_t first = cached_directory_position(d, after, &is_found);
+
+    first += is_found;
+    uint32_t count = (uint32_t)min_u64(d->count - first, PAGE_ENTRIES);
+    const Fs__Feed feed = vnodes_present_feed(m);
+
+    if (count == 0 && !d->is_complete)
+        return false;
+    if (count != 0 && l->wants_attributes && !has_current_inodes(m, d->names + first, count))
+        return false;
+    begin_page(l, &feed, first + count < d->count || !d->is_complete);
+    for (uint32_t i = first; rc == 0 && i < first + count; i++)
+        rc = add_to_page(l, cached_name_text(d->names[i]), d->names[i]->id, d->names[i]->type);
+    l->op.handle->cursor->has_page = rc == 0;
+    return true;
 }
 
 /* Finds the index of the entry that follows the offset.  Returns false if the page cannot serve it. */
@@ -198,9 +250,8 @@ static bool add_listed(struct list_operation *l, const struct listed_entry *e)
         v = vnode_find(m, e->id);
     if (!vnode_is_fresh(m, v) || vnode_is_growing_in_kernel(v) || !vnode_is_as_in_result(m, v, &c->feed))
         return add_plain(l->op.request, name, e->offset, e->id, e->type);
-    struct mount_entry entry = vnode_named_entry(m, v, &c->feed, vnode_name_hash(l->op.vnode->id, name));
+    struct mount_entry entry = vnode_named_entry(m, v, &c->feed, l->op.request->thread, l->op.vnode->id, name);
 
-    leased_names_add(&m->names, l->op.request->thread, &entry, l->op.vnode->id, name);
     return l->op.request->add_entry(l->op.request, &(struct mount_dirent){name, e->offset, entry});
 }
 
@@ -260,8 +311,17 @@ static void fetch_page(struct list_operation *l, struct bytes after)
 {
     Fs__List *list = FS_MESSAGE(List, list, .directory = l->op.vnode->id, .after = binary_of(after), .limit = PAGE_ENTRIES,
                                 .wants_inodes = l->wants_attributes);
+    Fs__Call *call = FS_CALL(LIST, list, list);
+    Fs__DirectoryRequest request;
 
-    operation_call(&l->op, FS_CALL(LIST, list, list), on_page);
+    if (!take_cached_page(l, after)) {
+        call->directory_request = directories_ask_for_lease(l->op.mount, list->directory, after, &request);
+        operation_call(&l->op, call, on_page);
+    } else if (l->op.handle->cursor->has_page) {
+        respond(l, 0);
+    } else {
+        operation_end(&l->op, ENOMEM);
+    }
 }
 
 /* ---- scans for an offset that an exported mount has not cached ---- */

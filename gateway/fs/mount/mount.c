@@ -152,9 +152,25 @@ static void on_polled(struct operation *op, const struct outcome *outcome)
     operation_free(op);
 }
 
+static bool was_just_used(const struct mount *m)
+{
+    return mount_now_ms(m) - m->used_ms < IN_USE_MS;
+}
+
+/* Leases that nobody uses would only delay the changes of others, and keep a watch under way.  Returns whether the mount has
+ * stopped using them until its next call. */
+static bool let_leases_lapse(struct mount *m)
+{
+    if (was_just_used(m) && mount_now_ms(m) < m->directories.until_ms)
+        return false;
+    m->directories.until_ms = 0;
+    return true;
+}
+
 static void send_poll(struct mount *m, uint64_t *open_inodes, size_t count, uint64_t census)
 {
-    bool is_idle = LIST_EMPTY(&m->files) && LIST_EMPTY(&m->operations);
+    bool lets_leases_lapse = let_leases_lapse(m);
+    bool is_idle = lets_leases_lapse && LIST_EMPTY(&m->files) && LIST_EMPTY(&m->operations);
     Fs__Poll *poll =
         FS_MESSAGE(Poll, poll, .n_open_inodes = count, .open_inodes = open_inodes, .census = census, .has_no_open_files = is_idle);
     struct operation *op = operation_new(m, NULL, sizeof *op);
@@ -164,10 +180,12 @@ static void send_poll(struct mount *m, uint64_t *open_inodes, size_t count, uint
     if (m->routes != NULL)
         routes_report(m->routes, poll);
     poll->knows_collections = true;
+    poll->lets_leases_lapse = lets_leases_lapse;
     poll->read_bytes = m->read_bytes;
     poll->written_bytes = m->written_bytes;
     m->read_bytes = 0;
     m->written_bytes = 0;
+    m->has_said_idle = is_idle;
     m->polls++;
     m->polled_ms = mount_now_ms(m);
     operation_call(op, FS_CALL(POLL, poll, poll), on_polled);
@@ -198,11 +216,10 @@ static void report_open_files(struct mount *m)
 static void poll_holder(struct mount *m)
 {
     uint64_t now_ms = mount_now_ms(m);
-    bool is_in_use = now_ms - m->used_ms < IN_USE_MS || !LIST_EMPTY(&m->files);
 
     if (m->reported_ms == 0 || now_ms - m->reported_ms >= REPORT_MS)
         report_open_files(m);
-    if (m->polls == 0 && (is_in_use || now_ms - m->polled_ms >= IDLE_POLL_MS))
+    if (m->polls == 0 && (was_just_used(m) || !m->has_said_idle || now_ms - m->polled_ms >= IDLE_POLL_MS))
         send_poll(m, NULL, 0, 0);
 }
 

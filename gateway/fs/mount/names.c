@@ -1,9 +1,10 @@
-/* The operations on names.  None of them is served from the cache: the mount cannot tell the kernel's lookup for an O_EXCL or a
- * mkdir() from any other, and those must not find a name that another host has removed. */
+/* The operations on names.  Only a lease on the directory saves the call of a lookup: the mount cannot tell the kernel's lookup for
+ * an O_EXCL or a mkdir() from any other, and those must not find a name that another host has removed. */
 #include <stdio.h>
 #include <stdlib.h>
 
 #include "gateway/fs/mount/commits.h"
+#include "gateway/fs/mount/directories.h"
 #include "gateway/fs/mount/export.h"
 #include "gateway/fs/mount/handles.h"
 #include "gateway/fs/mount/vnodes.h"
@@ -14,6 +15,7 @@ struct naming {
     uint32_t name_hash;
     uint32_t old_name_hashes[2]; /* of a rename: the source, and in an exchange the target */
     struct entry_name name, old_name;
+    struct name_change change;
 };
 
 static struct naming *begin_naming(struct mount *m, struct mount_request *r, uint64_t directory, const char *name)
@@ -28,25 +30,31 @@ static struct naming *begin_naming(struct mount *m, struct mount_request *r, uin
         return NULL;
     n->name_hash = vnode_name_hash(directory, name);
     entry_name_set(&n->name, directory, name);
+    n->change = (struct name_change){.kind = NAME_IS_ADDED, .directory = directory, .name = n->name.text};
     leased_names_note_request(&m->names, r->thread);
     return n;
 }
 
-static void end_with_entry(struct operation *op, const struct outcome *outcome)
+static void respond_entry(struct naming *n, int error, struct vnode *v, const Fs__Feed *feed)
 {
-    const struct naming *n = CONTAINER_OF(op, struct naming, op);
+    struct operation *op = &n->op;
+    struct mount_request *r = op->request;
 
-    if (!op->changes && (outcome->error == 0 || outcome->error == ENOENT))
-        handles_note_lookup(op->mount, op->request->thread, n->name_hash, outcome->error != 0);
-    if (outcome->error != 0) {
-        operation_end(op, outcome->error);
+    if (!op->changes && (error == 0 || error == ENOENT))
+        handles_note_lookup(op->mount, r->thread, n->name_hash, error != 0);
+    if (error != 0) {
+        operation_end(op, error);
         return;
     }
-    op->request->new_parent = outcome->vnode->has_moved ? outcome->vnode->parent : 0;
-    outcome->vnode->has_moved = false;
-    op->request->entry = vnode_named_entry(op->mount, outcome->vnode, outcome->result->feed, n->name_hash);
-    leased_names_add(&op->mount->names, op->request->thread, &op->request->entry, n->name.directory, n->name.text);
-    operation_end_with_entry(op, outcome->vnode);
+    r->new_parent = v->has_moved ? v->parent : 0;
+    v->has_moved = false;
+    r->entry = vnode_named_entry(op->mount, v, feed, r->thread, n->name.directory, n->name.text);
+    operation_end_with_entry(op, v);
+}
+
+static void end_with_entry(struct operation *op, const struct outcome *outcome)
+{
+    respond_entry(CONTAINER_OF(op, struct naming, op), outcome->error, outcome->vnode, outcome->result->feed);
 }
 
 void mount_lookup(struct mount *m, struct mount_request *r, uint64_t directory, const char *name)
@@ -57,9 +65,20 @@ void mount_lookup(struct mount *m, struct mount_request *r, uint64_t directory, 
     }
     struct naming *n = begin_naming(m, r, directory, name);
     Fs__Lookup *lookup = FS_MESSAGE(Lookup, lookup, .directory = directory, .name = binary_of(bytes_str(name)));
+    Fs__Call *call = FS_CALL(LOOKUP, lookup, lookup);
+    Fs__DirectoryRequest request;
+    struct vnode *v;
 
-    if (n != NULL)
-        operation_call(&n->op, FS_CALL(LOOKUP, lookup, lookup), end_with_entry);
+    if (n == NULL)
+        return;
+    if (directories_look_up(m, directory, name, &v)) {
+        const Fs__Feed feed = vnodes_present_feed(m);
+
+        respond_entry(n, v != NULL ? 0 : ENOENT, v, &feed);
+        return;
+    }
+    call->directory_request = directories_ask_for_names(m, directory, &request);
+    operation_call(&n->op, call, end_with_entry);
 }
 
 void mount_make(struct mount *m, struct mount_request *r, uint64_t directory, const char *name, uint32_t mode, uint32_t device,
@@ -73,6 +92,7 @@ void mount_make(struct mount *m, struct mount_request *r, uint64_t directory, co
                                     .mode = mode & ~r->umask, .masked_bits = mode & r->umask, .uid = r->uid, .gid = r->gid,
                                     .device = device, .target = binary_of(target != NULL ? bytes_str(target) : BYTES_NONE));
 
+    (void)directories_begin_change(&n->op, &n->change, false);
     operation_call(&n->op, FS_CALL(CREATE, create, create), end_with_entry);
 }
 
@@ -95,9 +115,13 @@ void mount_unlink(struct mount *m, struct mount_request *r, uint64_t directory, 
     struct naming *n = begin_naming(m, r, directory, name);
     Fs__Unlink *unlink =
         FS_MESSAGE(Unlink, unlink, .directory = directory, .name = binary_of(bytes_str(name)), .is_directory = is_directory);
+    Fs__Call *call = FS_CALL(UNLINK, unlink, unlink);
 
-    if (n != NULL)
-        operation_call(&n->op, FS_CALL(UNLINK, unlink, unlink), end_removal);
+    if (n == NULL)
+        return;
+    n->change.kind = NAME_IS_REMOVED;
+    call->closed_inode = directories_begin_change(&n->op, &n->change, true);
+    operation_call(&n->op, call, end_removal);
 }
 
 /* ---- new names for a file ----
@@ -110,6 +134,8 @@ void mount_link(struct mount *m, struct mount_request *r, uint64_t id, uint64_t 
 
     if (n == NULL)
         return;
+    n->change.inode = id; /* it gets another home */
+    (void)directories_begin_change(&n->op, &n->change, false);
     operation_prepare(&n->op, FS_CALL(LINK, link, link), end_with_entry);
     commits_await_inode(&n->op, id, operation_send);
 }
@@ -177,6 +203,12 @@ void mount_rename(struct mount *m, struct mount_request *r, uint64_t directory, 
     entry_name_set(&n->old_name, directory, name);
     n->old_name_hashes[0] = vnode_name_hash(directory, name);
     n->old_name_hashes[1] = rename->exchanges ? n->name_hash : n->old_name_hashes[0];
-    operation_prepare(&n->op, FS_CALL(RENAME, rename, rename), on_renamed);
+    n->change.kind = rename->exchanges ? NAMES_ARE_EXCHANGED : NAME_IS_MOVED;
+    n->change.old_directory = directory;
+    n->change.old_name = n->old_name.text;
+    Fs__Call *call = FS_CALL(RENAME, rename, rename);
+
+    call->closed_inode = directories_begin_change(&n->op, &n->change, !rename->exchanges);
+    operation_prepare(&n->op, call, on_renamed);
     commit_next_source(&n->op);
 }

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "gateway/fs/mount/destinations.h"
+#include "gateway/fs/mount/directories.h"
 #include "gateway/fs/mount/lock_owners.h"
 #include "gateway/fs/mount/permissions.h"
 #include "gateway/fs/mount/vnodes.h"
@@ -14,7 +15,7 @@
 #include "net/sys/log.h"
 
 /* The fields of a Call other than its op change with each sending, and are encoded in front of it. */
-#define HEADER_BYTES_MAX    (96u + 6u * MOUNT_GROUPS_MAX)
+#define HEADER_BYTES_MAX    (100u + 6u * MOUNT_GROUPS_MAX)
 #define TROUBLE_INTERVAL_MS 10000u
 #define NO_ROOM_PAUSE_MS    500u
 
@@ -104,6 +105,7 @@ static void end_abandoned_change(struct mount *m)
 
 void operation_free(struct operation *op)
 {
+    directories_end_change(op);
     partition_cancel(&op->call);
     loop_timer_release(&op->pause);
     leave_queue(op);
@@ -403,13 +405,24 @@ static int learn_usage(struct mount *m, const Fs__Result *result)
     return destinations_learn(m, result->subvolume_usage);
 }
 
+/* After a reset, a late result may have taken the mount back to an earlier position than that from which this one lists the feed.
+ */
+static void follow_feed(const struct operation *op, const Fs__Feed *feed)
+{
+    struct mount *m = op->mount;
+
+    if (feed != NULL && feed->id == m->feed_id && op->sent_feed.id == m->feed_id && op->sent_feed.position > m->feed_position)
+        vnodes_reset(m);
+    vnodes_follow_feed(m, feed, op->sent_ms);
+}
+
 static int learn(struct operation *op, const Fs__Result *result, struct vnode **first)
 {
     struct mount *m = op->mount;
     bool has_changed = op->changes && result->error == 0;
 
     if (!op->changes || (op->is_registration && m->feed_id == 0))
-        vnodes_follow_feed(m, result->feed, op->sent_ms);
+        follow_feed(op, result->feed);
     if (learn_usage(m, result) != 0)
         return DFS_ENOMEM;
     for (size_t i = result->n_inodes; i > 0; i--) {
@@ -417,6 +430,7 @@ static int learn(struct operation *op, const Fs__Result *result, struct vnode **
         if (*first == NULL)
             return DFS_ENOMEM;
     }
+    directories_learn(op, result);
     if (result->n_inodes != 0 && S_ISREG(result->inodes[0]->mode)) {
         struct destination *d = destination_get(m, result->collection);
 
@@ -454,6 +468,7 @@ static void take_expiry(struct operation *op)
     if (op->client == m->client) {
         log_warning("the holder no longer knows this mount, which registers again");
         m->client = 0;
+        directory_cache_clear(&m->directories);
         loop_timer_set(&m->tick, 0);
     }
     operation_send(op);
@@ -573,6 +588,7 @@ static struct bytes add_header(struct operation *op)
                                   .time_s = op->time.tv_sec, .time_ns = (uint32_t)op->time.tv_nsec, .feed_id = m->feed_id,
                                   .feed_position = m->feed_position, .uses_leases = true, .is_by_user = !is_squashed);
 
+    header->uses_directory_leases = mount_leases_directories(m);
     if (op->request != NULL && op->handle == NULL && permissions_describe_caller(m, op->request, caller))
         header->caller = caller;
     size_t bytes = fs__call__get_packed_size(header);
@@ -626,6 +642,7 @@ void operation_send(struct operation *op)
     op->lease_returns = m->lease_returns;
     op->may_precede_report = m->unnamed.count > 0 && !op->has_awaited_report;
     op->sent_ms = mount_now_ms(m);
+    op->sent_feed = (struct feed_mark){.id = m->feed_id, .position = m->feed_position};
     op->call = (struct partition_call){
         .index = m->options.partition,
         .request = add_header(op),

@@ -27,15 +27,16 @@ typedef void operation_result(struct operation *op, const struct outcome *outcom
 /* It is the first member of a struct with the operation's own state. */
 struct operation {
     struct mount *mount;
-    struct mount_request *request; /* NULL for background work */
-    struct vnode *vnode;           /* referenced, or NULL */
-    struct mount_handle *handle;   /* the same */
-    struct timespec time;          /* for the inodes that its calls change */
-    uint64_t client;               /* that its last call has named */
-    bool resumes_in_outage;        /* from its wait in a queue */
-    operation_need *needs;         /* for the waits that cover the whole mount */
-    operation_step *settled;       /* what follows held_writes_settle() */
-    operation_step *release;       /* frees its own state; may be NULL */
+    struct mount_request *request;   /* NULL for background work */
+    struct vnode *vnode;             /* referenced, or NULL */
+    struct mount_handle *handle;     /* the same */
+    struct timespec time;            /* for the inodes that its calls change */
+    uint64_t client;                 /* that its last call has named */
+    bool resumes_in_outage;          /* from its wait in a queue */
+    operation_need *needs;           /* for the waits that cover the whole mount */
+    operation_step *settled;         /* what follows held_writes_settle() */
+    struct name_change *name_change; /* see directories_begin_change() */
+    operation_step *release;         /* frees its own state; may be NULL */
 
     /* private */
     LIST_ENTRY(operation) link;
@@ -57,6 +58,7 @@ struct operation {
     uint64_t lease_returns;                      /* of the mount, when the call was sent */
     struct loop_timer pause;
     uint64_t sent_ms;
+    struct feed_mark sent_feed; /* of the mount, when the call was sent */
     struct partition_call call;
     struct map_call snapshot_call;
 };

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "gateway/fs/mount/commits.h"
+#include "gateway/fs/mount/directories.h"
 #include "gateway/fs/mount/needle_read.h"
 #include "gateway/fs/mount/scan_reports.h"
 #include "gateway/fs/mount/vnodes.h"
@@ -239,7 +240,7 @@ static void locate(struct file_read *r)
     uint64_t end = r->assembly.offset + r->length;
 
     while (r->position < end && r->attempts == 0 && vnode_is_fresh(m, v)) {
-        const struct file_layout *l = layout_cache_find(&v->file->layouts, r->position);
+        const struct file_layout *l = layout_cache_find(&v->layouts, r->position);
 
         if (l == NULL)
             break;
@@ -249,13 +250,17 @@ static void locate(struct file_read *r)
     if (r->running.is_locating) {
         Fs__GetInode *get =
             FS_MESSAGE(GetInode, get_inode, .inode = v->id, .offset = r->position, .extent_limit = EXTENTS_PER_CALL);
+        Fs__Call *call = FS_CALL(GET_INODE, get_inode, get);
+        Fs__DirectoryRequest request;
 
-        operation_call(&r->op, FS_CALL(GET_INODE, get_inode, get), on_located);
+        if (r->position == 0 && r->attempts == 0)
+            call->directory_request = directories_ask_for_layouts(m, v, &request);
+        operation_call(&r->op, call, on_located);
         return;
     }
     vnode_start_invalidation(m, v);
     if (!r->op.handle->is_released)
-        read_ahead_extend(m, &r->op.handle->read_ahead, &v->file->layouts);
+        read_ahead_extend(m, &r->op.handle->read_ahead, &v->layouts);
     if (LIST_EMPTY(&r->assembly.pieces))
         on_assembled(&r->assembly);
 }

@@ -2,6 +2,8 @@
  * is no operation, because it neither keeps the mount busy nor shows an outage. */
 #include "gateway/fs/mount/recalls.h"
 
+#include <stdlib.h>
+
 #include "gateway/fs/base/lease_limits.h"
 #include "gateway/fs/mount/operation.h"
 #include "gateway/fs/mount/vnodes.h"
@@ -12,30 +14,69 @@
 
 struct mount_recall {
     struct operation op;
-    uint64_t feed_id, number, inode; /* of the notice */
-    uint64_t until_ms;               /* by then the lease has ended anyway */
-    uint64_t serial;                 /* of the last name that was expired */
+    uint64_t feed_id, number, directory; /* of the notice */
+    uint64_t until_ms;                   /* by then the lease has ended anyway */
+    uint64_t inode;                      /* whose names are being expired, or 0 */
+    uint64_t serial;                     /* of the last name that was expired */
+    uint64_t *next_inodes;               /* of a directory */
+    uint32_t next_count;
 };
 
 /* ---- one recall ---- */
 
-/* The attributes of a file need no lease, because each lookup of its name brings them. */
 static void return_lease(struct mount_recall *r)
+{
+    Fs__ReturnLease *returned =
+        FS_MESSAGE(ReturnLease, return_lease, .feed_id = r->feed_id, .number = r->number, .directory = r->directory);
+
+    operation_call(&r->op, FS_CALL(RETURN_LEASE, return_lease, returned), operation_end_with_error);
+}
+
+/* The attributes of a file need no lease, because each lookup of its name brings them. */
+static void finish_inode(struct mount_recall *r)
 {
     struct mount *m = r->op.mount;
     const struct vnode *v = vnode_find(m, r->inode);
-    Fs__ReturnLease *returned = FS_MESSAGE(ReturnLease, return_lease, .feed_id = r->feed_id, .number = r->number);
 
     if (v == NULL || S_ISDIR(v->mode))
         m->options.drop_attributes(m->options.arg, r->inode);
-    operation_call(&r->op, FS_CALL(RETURN_LEASE, return_lease, returned), operation_end_with_error);
+    r->inode = 0;
+    r->serial = 0;
+    if (r->next_count == 0)
+        return;
+    r->next_count--;
+    r->inode = r->next_inodes[r->next_count];
+}
+
+static void pass_name(struct mount_recall *r, const struct leased_name *name)
+{
+    r->serial = r->directory != 0 ? name->covered_serial : name->serial;
+}
+
+/* NULL: none is left. */
+static const struct leased_name *next_name(struct mount_recall *r)
+{
+    const struct leased_names *names = &r->op.mount->names;
+
+    while (r->inode != 0) {
+        const struct leased_name *name = r->directory != 0 ? leased_names_next_covered(names, r->inode, r->serial)
+                                                           : leased_names_next(names, r->inode, r->serial);
+
+        if (name == NULL)
+            finish_inode(r);
+        else if (name->text[0] == '\0')
+            pass_name(r, name);
+        else
+            return name;
+    }
+    return NULL;
 }
 
 static void expire_next_name(struct operation *op)
 {
     struct mount_recall *r = CONTAINER_OF(op, struct mount_recall, op);
     struct mount *m = op->mount;
-    const struct leased_name *name = leased_names_next(&m->names, r->inode, r->serial);
+    const struct leased_name *name = next_name(r);
     uint64_t now_ms = clock_mono_ms();
 
     if (m->is_stopping || now_ms >= r->until_ms || now_ms < m->names.incomplete_until_ms) {
@@ -45,7 +86,7 @@ static void expire_next_name(struct operation *op)
     } else if (now_ms < leased_name_pending_until_ms(&m->names, name)) {
         operation_pause(op, PENDING_POLL_MS, expire_next_name);
     } else {
-        r->serial = name->serial;
+        pass_name(r, name);
         if (!m->options.expire_name(m->options.arg, name->directory, name->text, r))
             operation_free(op);
     }
@@ -62,6 +103,29 @@ void mount_name_expired(struct mount_recall *recall, bool has_succeeded)
 static void release_recall(struct operation *op)
 {
     op->mount->recalls--;
+    free(CONTAINER_OF(op, struct mount_recall, op)->next_inodes);
+}
+
+/* The directory's own attributes go in any case, because a change of its permissions does not ask for the names in it. */
+static void start_directory_recall(struct mount_recall *r, bool needs_names)
+{
+    struct mount *m = r->op.mount;
+
+    vnodes_give_up_directory(m, r->directory);
+    m->options.drop_attributes(m->options.arg, r->directory);
+    if (!needs_names) {
+        return_lease(r);
+        return;
+    }
+    if (leased_names_list_covered(&m->names, r->directory, &r->next_inodes, &r->next_count) != 0) {
+        operation_free(&r->op);
+        return;
+    }
+    if (r->next_count != 0) {
+        r->next_count--;
+        r->inode = r->next_inodes[r->next_count];
+    }
+    expire_next_name(&r->op);
 }
 
 static void start_recall(struct mount *m, const Fs__LeaseNotice *notice)
@@ -76,8 +140,13 @@ static void start_recall(struct mount *m, const Fs__LeaseNotice *notice)
     r->op.release = release_recall;
     r->feed_id = notice->feed_id;
     r->number = notice->number;
-    r->inode = notice->inode;
+    r->directory = notice->directory;
     r->until_ms = clock_mono_ms() + FS_LEASE_MS;
+    if (r->directory != 0) {
+        start_directory_recall(r, notice->needs_names);
+        return;
+    }
+    r->inode = notice->inode;
     vnodes_give_up_lease(m, r->inode);
     expire_next_name(&r->op);
 }
@@ -89,9 +158,10 @@ static void take_notices(struct mount *m, const Fs__Result *result)
     for (size_t i = 0; i < result->n_lease_notices; i++) {
         const Fs__LeaseNotice *notice = result->lease_notices[i];
 
+        if (notice->feed_id != m->watch.feed_id || notice->number > m->watch.number) /* they come in no order */
+            m->watch.number = notice->number;
         m->watch.feed_id = notice->feed_id;
-        m->watch.number = notice->number;
-        if (notice->inode != 0)
+        if (notice->inode != 0 || notice->directory != 0)
             start_recall(m, notice);
         else
             operations_repeat_leased(m);

@@ -9,6 +9,7 @@
 #include "gateway/fs/base/id_source.h"
 #include "gateway/fs/base/task.h"
 #include "gateway/fs/mount/acl_cache.h"
+#include "gateway/fs/mount/directory_cache.h"
 #include "gateway/fs/mount/layout.h"
 #include "gateway/fs/mount/leased_names.h"
 #include "gateway/fs/mount/lost_writes.h"
@@ -76,6 +77,11 @@ struct vnode {
     bool is_current;          /* as of the mount's position in the feed */
     bool is_from_old_feed;    /* a restore may have taken the version back since */
     uint64_t leased_until_ms; /* until then, no other mount takes a name from it or changes its mode or owner */
+    uint64_t home;            /* see Inode in fs.proto; valid while it is current */
+    uint64_t next_request_ms; /* of a directory: no call asks for its lease or a page before then */
+
+    struct layout_cache layouts;
+    TAILQ_ENTRY(vnode) layout_link; /* while it has any */
 
     /* What the kernel has. */
     bool has_known_pages;        /* a read or write has shown that an open has dropped those from before this vnode */
@@ -132,7 +138,6 @@ struct open_file {
     uint32_t cached_io_handles; /* those whose reads and writes use these pages too */
     uint64_t access_changed_ms; /* when the mount has learned of other permissions, or 0 */
     bool may_be_unnamed;        /* and it has open handles; the holder is told */
-    struct layout_cache layouts;
 
     /* Invalidations are numbered.  One runs at a time, and covers all that were wanted before it began. */
     uint64_t wanted_invalidation, running_invalidation, done_invalidation;
@@ -265,6 +270,7 @@ struct mount {
     bool has_exclusion;  /* it has registered with one, and has not noticed an expiry since */
     bool can_store_acls; /* a result has shown format 2 */
     uint32_t polls;      /* under way */
+    bool has_said_idle;  /* its last Poll had has_no_open_files */
     uint64_t polled_ms, reported_ms, used_ms;
     uint64_t read_bytes, written_bytes; /* that no Poll has reported yet */
     uint64_t census;                    /* the last for which the holder has asked */
@@ -298,12 +304,14 @@ struct mount {
     uint32_t unused_count;
     LIST_HEAD(, open_file) files;
     struct loop_timer eviction;
+    TAILQ_HEAD(, vnode) with_layouts; /* the one that has got none for longest first */
     size_t layout_bytes;
     struct acl_cache acls;
     struct retrying_thread *retrying;
     uint32_t retrying_count, retrying_cap;
 
     /* Leases. */
+    struct directory_cache directories;
     struct leased_names names;
     struct lease_watch watch;
     uint64_t recalled_ms[RECALL_SLOTS]; /* by the hash of an id: a call that was sent until then brings no lease */
@@ -342,6 +350,12 @@ struct mount {
 static inline uint64_t mount_now_ms(const struct mount *m)
 {
     return loop_now_ms(m->loop);
+}
+
+/* With a key that squashes, the holder checks each call. */
+static inline bool mount_leases_directories(const struct mount *m)
+{
+    return m->options.leases_directories && !m->options.squashes_root && !m->is_snapshot;
 }
 
 /* Has the mount ask for notices about leases for at least so long. */

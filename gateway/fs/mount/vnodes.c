@@ -11,8 +11,10 @@
 
 #define UNUSED_MAX         131072u
 #define EVICTION_RETRY_MS  100u
-#define LAYOUT_BYTES_MAX   (16u << 20)
-#define OPEN_DELAY_MS      1000u /* an open is assumed to arrive within this time after the kernel has used a name */
+#define LAYOUT_BYTES_MAX   (64u << 20)
+#define KEPT_LAYOUT_BYTES  (80u << 10) /* of a file that is not open; enough for one batch that was deferred */
+#define LAYOUT_EXTRA_BYTES 160u        /* for the array of a file's layouts */
+#define OPEN_DELAY_MS      1000u       /* an open is assumed to arrive within this time after the kernel has used a name */
 #define PREFERRED_IO_BYTES (128u << 10)
 
 static uint32_t hash_of(uint64_t id)
@@ -65,6 +67,7 @@ static void forget_losses_if_gone(struct mount *m, const struct vnode *v)
 
 static void free_unused(struct mount *m, struct vnode *v)
 {
+    vnode_drop_layouts(m, v);
     remove_unused(m, v);
     hash_table_remove(&m->vnodes, &v->table_link);
     free(v);
@@ -126,7 +129,8 @@ void vnode_unref(struct mount *m, struct vnode *v)
     if (v->references > 0)
         return;
     CHECK(LIST_EMPTY(&v->file->handles) && TAILQ_EMPTY(&v->file->batches) && LIST_EMPTY(&v->file->lock_owners));
-    vnode_drop_layouts(m, v);
+    if (!mount_leases_directories(m) || v->layouts.memory_bytes > KEPT_LAYOUT_BYTES) /* the next open brings or needs others */
+        vnode_drop_layouts(m, v);
     LIST_REMOVE(v->file, link);
     free(v->file);
     v->file = NULL;
@@ -137,6 +141,8 @@ void vnode_unref(struct mount *m, struct vnode *v)
 void vnodes_init(struct mount *m)
 {
     TAILQ_INIT(&m->unused);
+    TAILQ_INIT(&m->with_layouts);
+    directory_cache_init(&m->directories);
     loop_timer_init(&m->eviction, m->loop, evict, m);
 }
 
@@ -151,6 +157,7 @@ void vnodes_release(struct mount *m)
     while (!TAILQ_EMPTY(&m->unused))
         free_unused(m, TAILQ_FIRST(&m->unused));
     hash_table_release(&m->vnodes);
+    directory_cache_clear(&m->directories);
     acl_cache_clear(&m->acls);
     loop_timer_release(&m->eviction);
 }
@@ -237,12 +244,18 @@ void vnode_invalidated(struct mount *m, struct vnode *v)
     vnode_start_invalidation(m, v);
 }
 
+static void uncount_layouts(struct mount *m, struct vnode *v)
+{
+    if (v->layouts.count == 0)
+        return;
+    m->layout_bytes -= v->layouts.memory_bytes + LAYOUT_EXTRA_BYTES;
+    TAILQ_REMOVE(&m->with_layouts, v, layout_link);
+}
+
 void vnode_drop_layouts(struct mount *m, struct vnode *v)
 {
-    if (v->file == NULL)
-        return;
-    m->layout_bytes -= v->file->layouts.memory_bytes;
-    layout_cache_release(&v->file->layouts);
+    uncount_layouts(m, v);
+    layout_cache_release(&v->layouts);
 }
 
 /* The extents go first, or a read could fill a dropped page from them again. */
@@ -340,6 +353,14 @@ static void apply_entries(struct mount *m, const uint64_t *ids, size_t count, bo
     }
 }
 
+static void apply_recalls(struct mount *m, const Fs__Feed *feed)
+{
+    for (size_t i = 0; i < feed->n_recalled; i++) {
+        note_change(m, feed->recalled[i], m->feed_position);
+        directory_cache_drop(&m->directories, feed->recalled[i]);
+    }
+}
+
 /* A file that is not open keeps its pages if the next result shows the same version. */
 void vnodes_reset(struct mount *m)
 {
@@ -352,7 +373,11 @@ void vnodes_reset(struct mount *m)
         m->outdated_until_ms = max_u64(m->outdated_until_ms, v->named_until_ms);
         if (v->file != NULL)
             vnode_outdate_content(m, v);
+        else
+            vnode_drop_layouts(m, v);
     }
+    directory_cache_clear(&m->directories);
+    m->directories.epoch = 0;
     acl_cache_clear(&m->acls); /* a restore may use a version again */
     memset(m->changed_at, 0, sizeof m->changed_at);
     m->feed_id = 0;
@@ -389,6 +414,7 @@ void vnodes_follow_feed(struct mount *m, const Fs__Feed *feed, uint64_t sent_ms)
         begin_feed(m, feed);
     } else if (feed != NULL && feed->position > m->feed_position) {
         m->feed_position = feed->position;
+        apply_recalls(m, feed);
         apply_entries(m, feed->changed, feed->n_changed, false);
         apply_entries(m, feed->unnamed, feed->n_unnamed, true);
     }
@@ -413,11 +439,65 @@ static uint32_t freshness_ms(const struct mount *m)
     return (uint32_t)(m->fresh_until_ms - min_u64(m->fresh_until_ms, mount_now_ms(m)));
 }
 
-uint32_t vnode_lease_ms(const struct mount *m, const struct vnode *v)
+Fs__Feed vnodes_present_feed(const struct mount *m)
+{
+    uint64_t position = max_u64(m->feed_position, m->reset_position);
+
+    if (m->own_changes[1].id == m->feed_id)
+        position = max_u64(position, m->own_changes[1].position);
+    return *FS_MESSAGE(Feed, feed, .id = m->feed_id, .position = position);
+}
+
+/* ---- leases ---- */
+
+static uint32_t inode_lease_ms(const struct mount *m, const struct vnode *v)
 {
     if (m->is_snapshot || INJECTED(FS_BUG_OPENS_OLD_NAME))
         return CACHE_LEASE_MS;
     return (uint32_t)(v->leased_until_ms - min_u64(v->leased_until_ms, clock_mono_ms()));
+}
+
+/* It reads the clock, because the process may have been stopped since the loop has. */
+uint32_t vnode_home_lease_ms(const struct mount *m, const struct vnode *v)
+{
+    if (!v->is_current || v->links == 0 || v->home == 0)
+        return 0;
+    return directory_cache_lease_ms(&m->directories, v->home, v->id, clock_mono_ms());
+}
+
+static uint32_t own_directory_lease_ms(const struct mount *m, const struct vnode *v)
+{
+    if (!v->is_current || !S_ISDIR(v->mode))
+        return 0;
+    return directory_cache_lease_ms(&m->directories, v->id, 0, clock_mono_ms());
+}
+
+/* Of the leases whose recall names the inode itself. */
+static uint32_t direct_lease_ms(const struct mount *m, const struct vnode *v)
+{
+    return (uint32_t)max_u64(inode_lease_ms(m, v), own_directory_lease_ms(m, v));
+}
+
+uint32_t vnode_lease_ms(const struct mount *m, const struct vnode *v)
+{
+    return (uint32_t)max_u64(direct_lease_ms(m, v), vnode_home_lease_ms(m, v));
+}
+
+bool vnode_is_covered(const struct mount *m, const struct vnode *v)
+{
+    if (S_ISDIR(v->mode))
+        return own_directory_lease_ms(m, v) > 0 && !directory_cache_is_removing(&m->directories, v->id);
+    return vnode_home_lease_ms(m, v) > 0;
+}
+
+static bool follows_recalls(const struct mount *m, uint64_t id, uint64_t sent_ms)
+{
+    return sent_ms > m->recalled_ms[hash_of(id) % RECALL_SLOTS];
+}
+
+bool vnode_may_take_lease(const struct mount *m, const struct vnode *v, const Fs__Feed *feed, uint64_t sent_ms)
+{
+    return v->is_current && vnode_is_as_in_result(m, v, feed) && follows_recalls(m, v->id, sent_ms);
 }
 
 void vnodes_give_up_lease(struct mount *m, uint64_t id)
@@ -427,6 +507,12 @@ void vnodes_give_up_lease(struct mount *m, uint64_t id)
     m->recalled_ms[hash_of(id) % RECALL_SLOTS] = mount_now_ms(m);
     if (v != NULL)
         v->leased_until_ms = 0;
+}
+
+void vnodes_give_up_directory(struct mount *m, uint64_t id)
+{
+    m->recalled_ms[hash_of(id) % RECALL_SLOTS] = mount_now_ms(m);
+    directory_cache_drop(&m->directories, id);
 }
 
 /* The lookup of a file's name brings its permissions, but a path may begin at a directory without any lookup. */
@@ -538,7 +624,8 @@ struct vnode *vnode_learn(struct mount *m, const Fs__Inode *inode, const Fs__Fee
     if (is_latest && inode->version == v->version) {
         v->is_current = true;
         v->is_from_old_feed = false;
-        if (sent_ms > m->recalled_ms[hash_of(v->id) % RECALL_SLOTS])
+        v->home = inode->home;
+        if (follows_recalls(m, v->id, sent_ms))
             v->leased_until_ms = max_u64(v->leased_until_ms, sent_ms + inode->lease_ms);
     }
     if (inode->lease_ms > 0)
@@ -548,18 +635,20 @@ struct vnode *vnode_learn(struct mount *m, const Fs__Inode *inode, const Fs__Fee
 
 void vnode_keep_layout(struct mount *m, struct vnode *v, uint64_t version, const Fs__Feed *feed, struct file_layout *layout)
 {
-    struct open_file *f;
+    bool is_wanted = v->file != NULL || (mount_leases_directories(m) && layout->memory_bytes <= KEPT_LAYOUT_BYTES);
 
-    if (v->file == NULL || version != v->version || !v->is_current || !vnode_is_as_in_result(m, v, feed)) {
+    if (!is_wanted || version != v->version || !v->is_current || !vnode_is_as_in_result(m, v, feed)) {
         free(layout);
         return;
     }
-    if (m->layout_bytes > LAYOUT_BYTES_MAX)
-        LIST_FOREACH (f, &m->files, link)
-            vnode_drop_layouts(m, f->vnode);
-    m->layout_bytes -= v->file->layouts.memory_bytes;
-    layout_cache_add(&v->file->layouts, layout);
-    m->layout_bytes += v->file->layouts.memory_bytes;
+    while (m->layout_bytes > LAYOUT_BYTES_MAX)
+        vnode_drop_layouts(m, TAILQ_FIRST(&m->with_layouts));
+    uncount_layouts(m, v);
+    layout_cache_add(&v->layouts, layout);
+    if (v->layouts.count == 0)
+        return;
+    m->layout_bytes += v->layouts.memory_bytes + LAYOUT_EXTRA_BYTES;
+    TAILQ_INSERT_TAIL(&m->with_layouts, v, layout_link);
 }
 
 /* ---- what the kernel gets ---- */
@@ -611,7 +700,7 @@ struct mount_entry vnode_entry(const struct mount *m, const struct vnode *v)
                                 .is_subvolume = v->subvolume == v->id};
 }
 
-struct mount_entry vnode_shown_entry(const struct mount *m, struct vnode *v)
+static struct mount_entry show(const struct mount *m, struct vnode *v)
 {
     struct mount_entry entry = vnode_entry(m, v);
 
@@ -623,19 +712,39 @@ struct mount_entry vnode_shown_entry(const struct mount *m, struct vnode *v)
     return entry;
 }
 
-struct mount_entry vnode_named_entry(struct mount *m, struct vnode *v, const Fs__Feed *feed, uint32_t name_hash)
+/* The recall of the lease on its parent must find a directory whose permissions the kernel has without a name. */
+struct mount_entry vnode_shown_entry(struct mount *m, struct vnode *v)
 {
-    struct mount_entry entry = vnode_shown_entry(m, v);
+    uint32_t direct_ms = direct_lease_ms(m, v);
+    uint32_t home_ms = vnode_home_lease_ms(m, v);
+    struct mount_entry entry = show(m, v);
+
+    if (S_ISDIR(v->mode) && home_ms > direct_ms)
+        leased_names_add_attributes(&m->names, &entry, v->home);
+    return entry;
+}
+
+/* The kernel ignores the invalidation of an inode that it is about to create, and only the recall of a name waits for that.  So the
+ * permissions of a directory last no longer than its name. */
+struct mount_entry vnode_named_entry(struct mount *m, struct vnode *v, const Fs__Feed *feed, uint32_t thread, uint64_t directory,
+                                     const char *name)
+{
+    uint32_t inode_ms = inode_lease_ms(m, v);
+    uint32_t directory_ms = v->home == directory ? vnode_home_lease_ms(m, v) : 0;
+    struct mount_entry entry = show(m, v);
 
     if (v->must_drop_acls)
         m->options.drop_attributes(m->options.arg, v->id);
     v->must_drop_acls = false;
     if (!vnode_is_as_in_result(m, v, feed))
         entry.timeout_ms = 0;
-    entry.name_timeout_ms = (uint32_t)min_u64(entry.timeout_ms, vnode_lease_ms(m, v));
+    entry.name_timeout_ms = (uint32_t)min_u64(entry.timeout_ms, max_u64(inode_ms, directory_ms));
+    if (S_ISDIR(v->mode))
+        entry.timeout_ms = entry.name_timeout_ms;
     if (entry.name_timeout_ms > 0)
         v->named_until_ms = max_u64(v->named_until_ms, mount_now_ms(m) + entry.name_timeout_ms + OPEN_DELAY_MS);
-    v->name_hash = name_hash;
+    v->name_hash = vnode_name_hash(directory, name);
+    leased_names_add(&m->names, thread, &entry, directory, name, entry.name_timeout_ms > inode_ms);
     return entry;
 }
 

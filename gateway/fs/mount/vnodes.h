@@ -30,8 +30,18 @@ bool vnode_is_as_in_result(const struct mount *m, const struct vnode *v, const F
 bool vnode_is_fresh(const struct mount *m, const struct vnode *v);
 /* For how long no other mount can change the inode's names, mode and owner; 0 if it has no lease. */
 uint32_t vnode_lease_ms(const struct mount *m, const struct vnode *v);
+/* For how long the lease on its home lets the mount use the cached inode; 0 if it does not. */
+uint32_t vnode_home_lease_ms(const struct mount *m, const struct vnode *v);
+/* Whether a lease shows that the cached inode is the newest.  A directory needs its own for that. */
+bool vnode_is_covered(const struct mount *m, const struct vnode *v);
+/* Whether neither a recall nor a change has overtaken the result with this feed, whose call was sent at that time. */
+bool vnode_may_take_lease(const struct mount *m, const struct vnode *v, const Fs__Feed *feed, uint64_t sent_ms);
+/* The feed of a result that is as new as the cache. */
+Fs__Feed vnodes_present_feed(const struct mount *m);
 /* Stops using the lease on an inode, also one that a call which is under way may bring. */
 void vnodes_give_up_lease(struct mount *m, uint64_t id);
+/* The same for the lease on a directory. */
+void vnodes_give_up_directory(struct mount *m, uint64_t id);
 /* The access ACL; no bytes if there is none, or if it is not cached.  Valid until the next result. */
 struct bytes vnode_acl(const struct mount *m, const struct vnode *v);
 
@@ -60,9 +70,10 @@ void vnode_invalidated(struct mount *m, struct vnode *v);
 /* The attributes, with the changes that are not committed yet, and for how long the kernel may keep them. */
 struct mount_entry vnode_entry(const struct mount *m, const struct vnode *v);
 /* The same for the kernel to keep. */
-struct mount_entry vnode_shown_entry(const struct mount *m, struct vnode *v);
-/* The same for the kernel to keep under a name that the result with this feed has shown. */
-struct mount_entry vnode_named_entry(struct mount *m, struct vnode *v, const Fs__Feed *feed, uint32_t name_hash);
+struct mount_entry vnode_shown_entry(struct mount *m, struct vnode *v);
+/* The same for that thread to keep under a name that the result with this feed has shown. */
+struct mount_entry vnode_named_entry(struct mount *m, struct vnode *v, const Fs__Feed *feed, uint32_t thread, uint64_t directory,
+                                     const char *name);
 /* The value for vnode.name_hash. */
 uint32_t vnode_name_hash(uint64_t directory, const char *name);
 

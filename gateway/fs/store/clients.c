@@ -126,6 +126,7 @@ int fs_client_enter(struct fs_txn *t, Fs__Client **out)
         heard->subvolume = (*out)->subvolume;
     }
     t->client = t->call->client;
+    t->client_subvolume = (*out)->subvolume;
     return 0;
 }
 
@@ -174,6 +175,7 @@ int fs_client_remove(struct fs_txn *t, uint64_t id)
     if (rc != 0)
         return rc;
     t->counters->clients--;
+    fs_directory_leases_revoke_client(t, id);
     fs_unnamed_expire(&t->holder->unnamed, id, 0);
     map_delete(t->rows.map, row_of_number(&k, FS_ROW_CLIENT, id));
     return fs_txn_queue(t, 0, FS_MESSAGE(Garbage, garbage, .kind = FS__GARBAGE__KIND__LOCKS, .client = id), NULL);
@@ -288,6 +290,7 @@ int fs_clients_sweep(struct fs_txn *t, struct sweep_step *step)
     wake_up(&t->holder->hearing);
     fs_unnamed_expire(&t->holder->unnamed, 0, clock_mono_ms() - min_u64(clock_mono_ms(), FS_UNNAMED_EXPIRY_MS));
     fs_leases_trim(&t->holder->leases, clock_mono_ms());
+    fs_directory_leases_trim(t->holder);
     report->is_counted = true;
     if (rc != 0 || t->system == NULL || t->system->state == FS__STATE__SWEPT)
         return rc;
@@ -618,6 +621,7 @@ int fs_serve_unregister(struct fs_txn *t)
         return EINVAL;
     if (heard != NULL)
         ARRAY_REMOVE(h->clients, h->count, (size_t)(heard - h->clients));
+    fs_directory_leases_forget(t);
     return fs_client_remove(t, t->client);
 }
 

@@ -6,9 +6,11 @@
 #include "needle/err.h"
 #include "net/sys/rand.h"
 
+enum entry_kind { CHANGED, UNNAMED, RECALLED, ENTRY_KINDS };
+
 struct fs_feed_entry {
-    uint64_t inode, subvolume;
-    uint64_t client : 63, has_lost_name : 1;
+    uint64_t inode, subvolume, client;
+    enum entry_kind kind;
 };
 
 int fs_feed_init(struct fs_feed *f)
@@ -23,34 +25,45 @@ void fs_feed_release(struct fs_feed *f)
     f->ring = NULL;
 }
 
-void fs_feed_add(struct fs_feed *f, uint64_t inode, uint64_t subvolume, uint64_t client, bool has_lost_name)
+static void add(struct fs_feed *f, struct fs_feed_entry entry)
 {
-    f->ring[f->position % FS_FEED_ENTRIES] = (struct fs_feed_entry){
-        .inode = inode, .subvolume = subvolume, .client = client & INT64_MAX, .has_lost_name = has_lost_name};
+    f->ring[f->position % FS_FEED_ENTRIES] = entry;
     f->position++;
 }
 
-/* NULL if the reader has made that change itself, or is confined to another subvolume. */
-static const struct fs_feed_entry *entry_for(const struct fs_feed *f, uint64_t position, uint64_t reader, uint64_t subvolume)
+void fs_feed_add(struct fs_feed *f, uint64_t inode, uint64_t subvolume, uint64_t client, bool has_lost_name)
+{
+    add(f, (struct fs_feed_entry){
+               .inode = inode, .subvolume = subvolume, .client = client, .kind = has_lost_name ? UNNAMED : CHANGED});
+}
+
+void fs_feed_add_recall(struct fs_feed *f, uint64_t directory, uint64_t subvolume, uint64_t client)
+{
+    add(f, (struct fs_feed_entry){.inode = directory, .subvolume = subvolume, .client = client, .kind = RECALLED});
+}
+
+/* NULL if the reader has made that change itself, is confined to another subvolume, or has no use for it. */
+static const struct fs_feed_entry *entry_for(const struct fs_feed *f, uint64_t position, const Fs__Call *call, uint64_t subvolume)
 {
     const struct fs_feed_entry *e = &f->ring[position % FS_FEED_ENTRIES];
 
-    if (subvolume != 0 && e->subvolume != subvolume)
+    if ((subvolume != 0 && e->subvolume != subvolume) || (e->kind == RECALLED && !call->uses_directory_leases))
         return NULL;
-    return reader == 0 || e->client != reader ? e : NULL;
+    return call->client == 0 || e->client != call->client ? e : NULL;
 }
 
 int fs_feed_read(const struct fs_feed *f, const Fs__Call *call, uint64_t subvolume, struct arena *a, Fs__Feed *out)
 {
     const struct fs_feed_entry *e;
-    size_t count = 0, unnamed = 0;
+    size_t count = 0;
+    size_t counts[ENTRY_KINDS] = {0};
 
     out->is_reset =
         call->feed_id != f->id || call->feed_position > f->position || f->position - call->feed_position > FS_FEED_ENTRIES;
     for (uint64_t i = call->feed_position; i < f->position && !out->is_reset; i++) {
-        e = entry_for(f, i, call->client, subvolume);
+        e = entry_for(f, i, call, subvolume);
         if (e != NULL) {
-            unnamed += e->has_lost_name;
+            counts[e->kind]++;
             count++;
             out->is_reset = count > FS_FEED_RESULT_MAX;
         }
@@ -60,15 +73,18 @@ int fs_feed_read(const struct fs_feed *f, const Fs__Call *call, uint64_t subvolu
     out->unnamed = arena_array(a, count, sizeof *out->unnamed);
     if (out->unnamed == NULL)
         return DFS_ENOMEM;
-    out->changed = out->unnamed + unnamed;
+    out->changed = out->unnamed + counts[UNNAMED];
+    out->recalled = out->changed + counts[CHANGED];
     for (uint64_t i = call->feed_position; i < f->position; i++) {
-        e = entry_for(f, i, call->client, subvolume);
+        e = entry_for(f, i, call, subvolume);
         if (e == NULL)
             continue;
-        if (e->has_lost_name)
+        if (e->kind == UNNAMED)
             out->unnamed[out->n_unnamed++] = e->inode;
-        else
+        else if (e->kind == CHANGED)
             out->changed[out->n_changed++] = e->inode;
+        else
+            out->recalled[out->n_recalled++] = e->inode;
     }
     return 0;
 }

@@ -19,6 +19,8 @@ int fs_feed_init(struct fs_feed *f);
 void fs_feed_release(struct fs_feed *f);
 /* The client is 0 for a change that every mount must learn of. */
 void fs_feed_add(struct fs_feed *f, uint64_t inode, uint64_t subvolume, uint64_t client, bool has_lost_name);
+/* Tells the other clients that their leases on the directory are recalled. */
+void fs_feed_add_recall(struct fs_feed *f, uint64_t directory, uint64_t subvolume, uint64_t client);
 /* Sets `is_reset`, or lists the entries that the sender of the call has not seen: those of the subvolume, unless that is 0.
  * DFS_ENOMEM. */
 int fs_feed_read(const struct fs_feed *f, const Fs__Call *call, uint64_t subvolume, struct arena *a, Fs__Feed *out);

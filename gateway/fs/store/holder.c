@@ -18,6 +18,8 @@ int fs_holder_init(struct fs_holder *h, struct fs_store *store, uint32_t index)
     if (index == 0)
         return 0;
     int rc = fs_leases_init(&h->leases);
+    if (rc == 0)
+        rc = fs_directory_leases_init(&h->directories);
     if (rc != 0)
         return rc;
     return fs_feed_init(&h->feed);
@@ -28,6 +30,7 @@ void fs_holder_release(struct fs_holder *h)
     h->store->deferred_bytes -= h->deferred_bytes;
     sweep_free(h->sweep);
     fs_collections_clear(&h->base);
+    fs_directory_leases_release(h);
     fs_open_files_release(&h->open_files);
     fs_unnamed_release(&h->unnamed);
     fs_feed_release(&h->feed);

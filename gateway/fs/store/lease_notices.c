@@ -1,4 +1,4 @@
-/* Delivers the notices of leases.h.  The event for which a call waits is the id of its client. */
+/* Delivers the notices of leases.h and directory_leases.h.  The event for which a call waits is the id of its client. */
 #include "gateway/fs/store/lease_notices.h"
 
 #include "gateway/fs/store/clients.h"
@@ -43,6 +43,8 @@ int fs_serve_watch_leases(struct fs_txn *t)
         if (notice->client == t->call->client && notice->number > after && now_ms < notice->until_ms)
             rc = respond_notice(t, notice);
     }
+    if (rc == 0)
+        rc = fs_directory_respond_notices(t, t->call->client, after);
     if (rc == 0 && t->result.n_lease_notices == 0)
         map_await(t->rows.map, t->call->client, FS_WATCH_MS);
     return rc;
@@ -52,7 +54,11 @@ int fs_serve_return_lease(struct fs_txn *t)
 {
     const Fs__ReturnLease *returned = t->call->return_lease;
 
-    if (returned->feed_id == t->holder->feed.id)
+    if (returned->feed_id != t->holder->feed.id || t->holder->is_snapshot)
+        return 0;
+    if (returned->directory != 0)
+        fs_directory_return(t, returned->directory, returned->number);
+    else
         fs_leases_return(&t->holder->leases, t->client, returned->number, clock_mono_ms());
     return 0;
 }

@@ -16,7 +16,7 @@
 
 /* It stays for RECENT_USE_MS after its end.  One of length 0 only records a use. */
 struct fs_lease {
-    uint64_t inode, client, until_ms;
+    uint64_t inode, client, subvolume, until_ms;
     struct hash_link inode_link;
     TAILQ_ENTRY(fs_lease) age_link;
 };
@@ -25,6 +25,8 @@ struct fs_lease_slot {
     uint64_t recalled_until_ms;  /* no lease is granted before then */
     uint64_t contended_until_ms; /* of a directory */
     uint64_t creator, created_ms;
+    uint64_t forced_until_ms;  /* the end of a lease for which the table had no room */
+    uint32_t subvolume_leases; /* those of the clients of a subvolume */
 };
 
 int fs_leases_init(struct fs_leases *l)
@@ -58,6 +60,7 @@ void fs_leases_trim(struct fs_leases *l, uint64_t now_ms)
         next = TAILQ_NEXT(lease, age_link);
         TAILQ_REMOVE(&l->by_age, lease, age_link);
         hash_table_remove(&l->by_inode, &lease->inode_link);
+        slot_of(l, lease->subvolume)->subvolume_leases -= lease->subvolume != 0;
         free(lease);
     }
 }
@@ -80,11 +83,14 @@ static bool extend_lease(struct fs_leases *l, const struct fs_lease_request *r, 
     if (lease != NULL) {
         TAILQ_REMOVE(&l->by_age, lease, age_link);
     } else {
-        if (l->by_inode.count < FS_LEASES_MAX)
+        uint32_t *subvolume_leases = &slot_of(l, r->subvolume)->subvolume_leases;
+
+        if (l->by_inode.count < FS_LEASES_MAX && (r->subvolume == 0 || *subvolume_leases < FS_SUBVOLUME_LEASES_MAX))
             lease = malloc(sizeof *lease);
         if (lease == NULL)
             return false;
-        *lease = (struct fs_lease){.inode = r->inode, .client = r->client};
+        *lease = (struct fs_lease){.inode = r->inode, .client = r->client, .subvolume = r->subvolume};
+        *subvolume_leases += r->subvolume != 0;
         hash_table_insert(&l->by_inode, &lease->inode_link, fs_inode_number(r->inode));
     }
     lease->until_ms = max_u64(lease->until_ms, until_ms);
@@ -124,14 +130,54 @@ static void drop_ended_notices(struct fs_leases *l, uint64_t now_ms)
     l->notice_count = kept;
 }
 
+uint64_t fs_leases_next_notice(struct fs_leases *l)
+{
+    l->last_notice++;
+    return l->last_notice;
+}
+
 /* Without room for it, a change waits for the end of the lease. */
 static void add_notice(struct fs_leases *l, struct fs_lease_notice notice)
 {
     if (l->notice_count == FS_LEASE_NOTICES_MAX || !ARRAY_RESERVE(l->notices, l->notice_cap, l->notice_count + 1))
         return;
-    l->last_notice++;
-    notice.number = l->last_notice;
+    notice.number = fs_leases_next_notice(l);
     l->notices[l->notice_count++] = notice;
+}
+
+/* It takes the place of the client's earlier ones. */
+void fs_leases_wake(struct fs_leases *l, uint64_t client, uint64_t now_ms)
+{
+    for (uint32_t i = 0; i < l->notice_count; i++)
+        if (l->notices[i].client == client && l->notices[i].inode == 0)
+            l->notices[i].until_ms = now_ms;
+    drop_ended_notices(l, now_ms);
+    add_notice(l, (struct fs_lease_notice){.client = client, .until_ms = now_ms + FS_LEASE_MS});
+}
+
+/* The return for an earlier notice must not end this lease. */
+void fs_leases_force(struct fs_leases *l, const struct fs_lease_request *r)
+{
+    uint64_t until_ms = r->now_ms + FS_LEASE_MS + FS_LEASE_MARGIN_MS;
+
+    for (uint32_t i = 0; i < l->notice_count; i++)
+        if (l->notices[i].client == r->client && l->notices[i].inode == r->inode)
+            l->notices[i].until_ms = r->now_ms;
+    fs_leases_trim(l, r->now_ms);
+    if (!extend_lease(l, r, until_ms))
+        slot_of(l, r->inode)->forced_until_ms = until_ms;
+}
+
+/* How many notices the changes of the clients of a subvolume may still cause. */
+static uint32_t room_for_notices(const struct fs_leases *l, uint64_t subvolume)
+{
+    uint32_t count = 0;
+
+    if (subvolume == 0)
+        return FS_LEASE_NOTICES_MAX;
+    for (uint32_t i = 0; i < l->notice_count; i++)
+        count += l->notices[i].subvolume == subvolume;
+    return FS_SUBVOLUME_NOTICES_MAX - (uint32_t)min_u64(count, FS_SUBVOLUME_NOTICES_MAX);
 }
 
 static bool is_recalled_for(const struct fs_leases *l, uint64_t inode, uint64_t waiter, uint64_t now_ms)
@@ -149,12 +195,19 @@ static void announce_recall(struct fs_leases *l, const struct fs_lease_request *
     drop_ended_notices(l, r->now_ms);
     if (is_recalled_for(l, r->inode, r->client, r->now_ms))
         return;
-    HASH_FOREACH_MATCH (lease, &l->by_inode, fs_inode_number(r->inode), inode_link) {
-        const struct fs_lease_notice notice = {
-            .client = lease->client, .inode = r->inode, .waiter = r->client, .until_ms = lease->until_ms};
+    uint32_t room = room_for_notices(l, r->subvolume);
 
-        if (lease->inode == r->inode && lease->client != r->client && r->now_ms < lease->until_ms)
-            add_notice(l, notice);
+    HASH_FOREACH_MATCH (lease, &l->by_inode, fs_inode_number(r->inode), inode_link) {
+        const struct fs_lease_notice notice = {.client = lease->client,
+                                               .inode = r->inode,
+                                               .waiter = r->client,
+                                               .subvolume = r->subvolume,
+                                               .until_ms = lease->until_ms};
+
+        if (room == 0 || lease->inode != r->inode || lease->client == r->client || lease->until_ms <= r->now_ms)
+            continue;
+        add_notice(l, notice);
+        room--;
     }
 }
 
@@ -182,7 +235,8 @@ void fs_leases_return(struct fs_leases *l, uint64_t client, uint64_t number, uin
             continue;
         l->notices[i].until_ms = now_ms;
         if (recall.waiter != 0 && !is_recalled_for(l, recall.inode, recall.waiter, now_ms))
-            add_notice(l, (struct fs_lease_notice){.client = recall.waiter, .until_ms = recall.until_ms});
+            add_notice(
+                l, (struct fs_lease_notice){.client = recall.waiter, .subvolume = recall.subvolume, .until_ms = recall.until_ms});
     }
 }
 
@@ -212,7 +266,7 @@ uint32_t fs_leases_recall(struct fs_leases *l, const struct fs_lease_request *r)
 {
     struct fs_lease_slot *slot = slot_of(l, r->inode);
     const struct fs_lease *lease;
-    uint64_t until_ms = 0;
+    uint64_t until_ms = r->now_ms < slot->forced_until_ms ? slot->forced_until_ms : 0;
 
     HASH_FOREACH_MATCH (lease, &l->by_inode, fs_inode_number(r->inode), inode_link)
         if (lease->inode == r->inode && lease->client != r->client)

@@ -14,8 +14,9 @@
 /* See LeaseNotice in fs.proto. */
 struct fs_lease_notice {
     uint64_t number, client, inode;
-    uint64_t waiter;   /* the client whose change has caused a recall */
-    uint64_t until_ms; /* the end of the lease, and so of the notice */
+    uint64_t waiter;    /* the client whose change has caused a recall */
+    uint64_t subvolume; /* of that client */
+    uint64_t until_ms;  /* the end of the lease, and so of the notice */
 };
 
 struct fs_leases {
@@ -35,6 +36,7 @@ struct fs_lease_request {
     uint64_t inode;
     uint64_t directory; /* in which the inode got its last name */
     uint64_t client;    /* 0 for a command */
+    uint64_t subvolume; /* in which the client stays, or 0 */
     uint64_t now_ms;
     bool is_new; /* the client is creating it */
 };
@@ -45,12 +47,18 @@ int fs_leases_init(struct fs_leases *l);
 void fs_leases_release(struct fs_leases *l);
 /* Grants a lease, and returns its length in milliseconds, which may be 0.  In a contended directory it is `contended_ms`. */
 uint32_t fs_leases_grant(struct fs_leases *l, const struct fs_lease_request *r, uint32_t contended_ms);
+/* Grants a whole lease in any case, because the client's kernel has a name of the inode already. */
+void fs_leases_force(struct fs_leases *l, const struct fs_lease_request *r);
 /* Returns for how many milliseconds a change must wait for the leases that this holder has granted to other clients, or 0.  While
  * it waits, the inode gets no further lease.  Adds a notice for each of those clients. */
 uint32_t fs_leases_recall(struct fs_leases *l, const struct fs_lease_request *r);
 /* Ends the lease that the client's notice with that number has recalled, if it still lasts.  Adds a notice for each client that now
  * waits for no other lease on the inode. */
 void fs_leases_return(struct fs_leases *l, uint64_t client, uint64_t number, uint64_t now_ms);
+/* The number for a notice that is kept elsewhere. */
+uint64_t fs_leases_next_notice(struct fs_leases *l);
+/* Adds a notice that has the client repeat the changes that wait for leases. */
+void fs_leases_wake(struct fs_leases *l, uint64_t client, uint64_t now_ms);
 /* Frees the leases that have no effect any longer. */
 void fs_leases_trim(struct fs_leases *l, uint64_t now_ms);
 

@@ -1,4 +1,4 @@
-/* Serves the calls on names.  None of them scans a directory, except List. */
+/* Serves the calls on names.  None of them scans a directory. */
 #include "gateway/fs/store/names.h"
 
 #include "gateway/fs/store/acls.h"
@@ -158,70 +158,6 @@ int fs_serve_lookup(struct fs_txn *t)
     if (n == NULL)
         return ENOENT;
     return fs_node_respond(t, n);
-}
-
-#define LIST_TARGET_BYTES (128u << 10) /* a page ends once its symbolic links have so many */
-
-static int list_entry(struct fs_txn *t, struct bytes key, struct bytes value, size_t *target_bytes)
-{
-    Fs__DirectoryEntry *entry = FS_NEW(t, directory_entry);
-    struct fs_name name;
-    struct fs_node *n;
-
-    if (entry == NULL)
-        return DFS_ENOMEM;
-    int rc = fs_name_decode(key, value, &name);
-    if (rc != 0)
-        return rc;
-    entry->name = fs_binary(name.name);
-    entry->id = name.id;
-    entry->type = name.type;
-    if (t->call->list->wants_inodes) {
-        rc = fs_node_follow(t, name.id, &n);
-        if (rc == 0) {
-            entry->inode = fs_node_export(t, n);
-            if (entry->inode == NULL)
-                return DFS_ENOMEM;
-            *target_bytes += entry->inode->target.len;
-        }
-    }
-    rc = fs_txn_defer(t, rc);
-    if (rc != 0)
-        return rc;
-    return txn_append(&t->rows, &t->result.entries, &t->result.n_entries, entry);
-}
-
-int fs_serve_list(struct fs_txn *t)
-{
-    const Fs__List *list = t->call->list;
-    uint64_t limit = list->limit != 0 ? min_u64(list->limit, FS_LIST_MAX) : FS_LIST_MAX;
-    struct row_key from, prefix, to;
-    struct fs_node *directory;
-    struct map_cursor *cursor;
-    struct bytes key, value;
-    size_t target_bytes = 0;
-
-    if (list->after.len > FS_NAME_MAX)
-        return ENAMETOOLONG;
-    int rc = load_directory(t, list->directory, &directory);
-    if (rc == 0)
-        rc = fs_node_respond(t, directory);
-    rc = fs_txn_defer(t, rc);
-    if (rc != 0)
-        return rc;
-    row_of_key(&from, FS_ROW_NAME, list->directory, fs_bytes(list->after));
-    rc = map_scan(t->rows.map, row_add_byte(&from, 0), row_after(&to, row_of_number(&prefix, FS_ROW_NAME, list->directory)),
-                  &cursor);
-    while (rc == 0) {
-        rc = map_next(cursor, &key, &value);
-        if (rc != 0)
-            break;
-        t->result.has_more = t->result.n_entries == limit || target_bytes >= LIST_TARGET_BYTES;
-        if (t->result.has_more)
-            break;
-        rc = list_entry(t, key, value, &target_bytes);
-    }
-    return rc == DFS_ENOTFOUND ? 0 : rc;
 }
 
 /* ---- adding and removing ---- */

@@ -1,4 +1,4 @@
-/* The tree of directories: looks names up, lists, adds, removes and moves them. */
+/* The tree of directories: looks names up, adds, removes and moves them. */
 #ifndef DFS_GATEWAY_FS_STORE_NAMES_H
 #define DFS_GATEWAY_FS_STORE_NAMES_H
 
@@ -22,7 +22,6 @@ int fs_name_new_inode(struct fs_txn *t, uint32_t mode, struct fs_node **out);
 
 /* The calls of net/pb/fs.proto. */
 int fs_serve_lookup(struct fs_txn *t);
-int fs_serve_list(struct fs_txn *t);
 int fs_serve_create(struct fs_txn *t);
 int fs_serve_link(struct fs_txn *t);
 int fs_serve_unlink(struct fs_txn *t);

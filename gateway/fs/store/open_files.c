@@ -13,8 +13,9 @@
 #define PAUSE_MS_PER_FILE 1u  /* of a report, before the next one is asked for */
 
 struct filter {
-    uint64_t multiplier;  /* of the hash; it is random, so that a false positive does not last */
-    uint64_t all_through; /* the inodes up to this number count as members */
+    uint64_t multiplier;    /* of the hash; it is random, so that a false positive does not last */
+    uint64_t all_through;   /* the inodes up to this number count as members */
+    uint64_t homes_through; /* the same for those whose home_key() is a member */
     bool has_members;
     uint8_t bits[(1u << FILTER_ORDER) / 8];
 };
@@ -52,7 +53,26 @@ static bool filter_has(const struct filter *f, uint64_t inode)
     return fs_inode_number(inode) <= f->all_through || (f->bits[bit / 8] >> bit % 8 & 1) != 0;
 }
 
+/* It differs from the directory's id, which says that the directory itself may be open. */
+static uint64_t home_key(uint64_t directory)
+{
+    return ~directory;
+}
+
+static bool filter_has_home(const struct filter *f, uint64_t inode, uint64_t directory)
+{
+    return fs_inode_number(inode) <= f->homes_through && filter_has(f, home_key(directory));
+}
+
 /* ---- the table ---- */
+
+/* NULL if the table has not loaded the client yet. */
+static struct fs_opener *find_opener(const struct fs_open_files *o, uint64_t client)
+{
+    uint32_t i = lower_bound_u64(o->clients, sizeof *o->clients, o->count, client);
+
+    return i < o->count && o->clients[i].client == client ? &o->clients[i] : NULL;
+}
 
 void fs_open_files_release(struct fs_open_files *o)
 {
@@ -97,21 +117,17 @@ static void drop_unlisted(struct fs_open_files *o)
     o->count = kept;
 }
 
-int fs_open_files_load(struct fs_txn *t)
+int fs_open_files_scan(struct fs_txn *t)
 {
     struct fs_open_files *o = &t->holder->open_files;
     struct row_key k;
     struct map_cursor *cursor;
     struct bytes key, value;
 
-    if (t->has_open_files)
-        return 0;
-    int rc = fs_txn_load_counters(t);
-    if (rc != 0)
-        return rc;
+    o->last_number = max_u64(o->last_number, t->counters->last_number);
     for (uint32_t i = 0; i < o->count; i++)
         o->clients[i].has_row = false;
-    rc = txn_scan(&t->rows, row_begin(&k, FS_ROW_CLIENT), &cursor);
+    int rc = txn_scan(&t->rows, row_begin(&k, FS_ROW_CLIENT), &cursor);
     while (rc == 0) {
         rc = map_next(cursor, &key, &value);
         if (rc == 0 && key.n == ROW_HEAD_BYTES)
@@ -122,6 +138,19 @@ int fs_open_files_load(struct fs_txn *t)
     drop_unlisted(o);
     t->has_open_files = true;
     return 0;
+}
+
+static bool had_lease_on_home(const struct fs_opener *c, uint64_t inode, uint64_t directory)
+{
+    return filter_has_home(&c->filters[CURRENT], inode, directory) || filter_has_home(&c->filters[PREVIOUS], inode, directory);
+}
+
+/* For an inode that is losing its last name in this transaction. */
+static bool has_lease_on_home(const struct fs_txn *t, const struct fs_opener *c, const struct fs_node *n)
+{
+    if (n->stored_links == 0 || (c->client == t->client && t->call != NULL && t->call->closed_inode == n->id))
+        return false;
+    return fs_directory_is_leased_to(&t->holder->directories, n->stored_directory, c->client);
 }
 
 bool fs_may_be_open(const struct fs_txn *t, const struct fs_node *n)
@@ -136,8 +165,37 @@ bool fs_may_be_open(const struct fs_txn *t, const struct fs_node *n)
             continue;
         if (filter_has(&filters[CURRENT], n->id) || filter_has(&filters[PREVIOUS], n->id))
             return true;
+        if (had_lease_on_home(&o->clients[i], n->id, n->stored_directory) || has_lease_on_home(t, &o->clients[i], n))
+            return true;
     }
     return false;
+}
+
+/* ---- opens without a call ---- */
+
+void fs_open_files_note_inode(struct fs_open_files *o, uint64_t client, uint64_t inode)
+{
+    struct fs_opener *c = find_opener(o, client);
+
+    if (c != NULL)
+        filter_add(&c->filters[CURRENT], inode);
+}
+
+void fs_open_files_note_directory(struct fs_open_files *o, uint64_t client, uint64_t directory)
+{
+    struct fs_opener *c = find_opener(o, client);
+
+    if (c == NULL)
+        return;
+    filter_add(&c->filters[CURRENT], home_key(directory));
+    c->filters[CURRENT].homes_through = o->last_number;
+}
+
+void fs_open_files_note_move(struct fs_open_files *o, uint64_t inode, uint64_t directory)
+{
+    for (struct fs_opener *c = o->clients; c < o->clients + o->count; c++)
+        if (had_lease_on_home(c, inode, directory))
+            filter_add(&c->filters[CURRENT], inode);
 }
 
 /* ---- calls ---- */
@@ -172,13 +230,13 @@ static void ask_for_report(struct fs_opener *c, uint64_t purge_census)
 void fs_open_files_note_call(struct fs_txn *t)
 {
     struct fs_open_files *o = &t->holder->open_files;
-    uint32_t i = lower_bound_u64(o->clients, sizeof *o->clients, o->count, t->client);
+    struct fs_opener *c = find_opener(o, t->client);
     Fs__Call__OpCase op = t->call->op_case;
 
-    if (i == o->count || o->clients[i].client != t->client)
+    if (t->counters != NULL)
+        o->last_number = max_u64(o->last_number, t->counters->last_number);
+    if (c == NULL)
         return;
-    struct fs_opener *c = &o->clients[i];
-
     if ((op == FS__CALL__OP_GET_INODE || op == FS__CALL__OP_CREATE) && t->result.n_inodes != 0)
         filter_add(&c->filters[CURRENT], t->result.inodes[0]->id);
     if (op == FS__CALL__OP_POLL && t->result.error == 0) {

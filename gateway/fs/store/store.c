@@ -12,6 +12,7 @@
 #include "gateway/fs/store/keys.h"
 #include "gateway/fs/store/lease_notices.h"
 #include "gateway/fs/store/limits.h"
+#include "gateway/fs/store/listing.h"
 #include "gateway/fs/store/locks.h"
 #include "gateway/fs/store/names.h"
 #include "gateway/fs/store/placement_rows.h"
@@ -183,6 +184,7 @@ static void reject(struct fs_txn *t, int error)
     map_discard(t->rows.map);
     result.error = (uint32_t)error;
     result.lease_wait_ms = t->result.lease_wait_ms;
+    result.directory_lease = t->result.directory_lease;
     result.awaits_room = t->result.awaits_room;
     if (error == ENOSPC && map_is_full(t->rows.map))
         result.awaits_room |= fs_space_is_expected(t, fs_collection_of(t, fs_placement_peek(t, 0)));
@@ -209,9 +211,13 @@ static int complete_result(struct fs_txn *t, enum scope scope)
     t->result.feed = feed;
     feed->id = t->holder->feed.id;
     feed->position = t->holder->feed.position;
+    int rc = changes ? fs_lease_new_directory(t) : 0;
+    if (rc != 0)
+        return rc;
+    fs_directory_leases_renew(t, feed);
     if (!changes)
         return fs_feed_read(&t->holder->feed, t->call, fs_confinement(t), &t->arena, feed);
-    int rc = fs_txn_respond_usage(t);
+    rc = fs_txn_respond_usage(t);
     if (rc == 0 && scope == TREE)
         rc = fs_txn_respond_changed(t);
     return rc;
@@ -224,6 +230,8 @@ static int dispatch(struct fs_txn *t, const struct call_type *type)
     int rc = enter(t, type->scope);
     if (rc == 0 && t->key != NULL && t->key->squash != FS__SQUASH__SQUASH_NONE)
         rc = fs_squash_check_call(t);
+    if (rc == 0)
+        rc = fs_serve_directory_request(t);
     if (rc != 0)
         return rc;
     return type->serve(t);

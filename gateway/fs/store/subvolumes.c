@@ -163,6 +163,7 @@ static int detach(struct fs_txn *t, struct fs_subvolume *s, bool is_forced)
     if (rc != 0)
         return rc;
     fs_name_detach(t, top, bytes_str(s->row->name), root);
+    fs_directory_leases_revoke_subvolume(t, s->row->id);
     s->row->state = FS__STATE__REMOVED;
     s->row->removed_ms = t->rows.date_ms;
     return 0;

@@ -200,8 +200,10 @@ int fs_serve_remove_file_system(struct fs_txn *t)
         return rc;
     if (mounts != 0)
         return EBUSY;
-    if (state == FS__STATE__ACTIVE)
+    if (state == FS__STATE__ACTIVE) {
         s->removed_ms = t->rows.date_ms;
+        fs_directory_leases_revoke_subvolume(t, 0);
+    }
     s->state = remove->purges ? FS__STATE__SWEEPING : FS__STATE__REMOVED;
     s->entry->generation = remove->entry->generation;
     sweep_wake(t->holder->sweep, FS_JOB_REMOVAL, 0);

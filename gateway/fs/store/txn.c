@@ -1,6 +1,7 @@
 /* Keeps the inodes and counters that a transaction has read, and writes those that it has changed. */
 #include "gateway/fs/store/txn.h"
 
+#include "gateway/fs/store/lease_checks.h"
 #include "gateway/fs/store/placement.h"
 #include "gateway/fs/store/quotas.h"
 #include "gateway/fs/store/subvolume_rows.h"
@@ -104,6 +105,15 @@ int fs_txn_load_counters(struct fs_txn *t)
     fs_counters_adopt(t->counters);
     t->stored_counters = *t->counters;
     return 0;
+}
+
+int fs_open_files_load(struct fs_txn *t)
+{
+    if (t->has_open_files)
+        return 0;
+    int rc = fs_txn_load_counters(t);
+
+    return rc != 0 ? rc : fs_open_files_scan(t);
 }
 
 bool fs_txn_has_system(const struct fs_txn *t)
@@ -418,24 +428,7 @@ void fs_node_remove(struct fs_txn *t, struct fs_node *n)
     fs_node_change(t, n);
 }
 
-/* A mount needs a lease for a name that it is given, and for the permissions of a directory. */
-static uint32_t grant_lease(struct fs_txn *t, const struct fs_node *n)
-{
-    Fs__Call__OpCase op = t->call->op_case;
-    bool gives_name = op == FS__CALL__OP_LOOKUP || op == FS__CALL__OP_LIST || op == FS__CALL__OP_CREATE || op == FS__CALL__OP_LINK;
-    bool is_directory = S_ISDIR(n->inode->mode);
-
-    if (!t->call->uses_leases || t->client == 0 || (!gives_name && !is_directory))
-        return 0;
-    const struct fs_lease_request request = {
-        .inode = n->id, .directory = n->row->directory, .client = t->client, .now_ms = clock_mono_ms(), .is_new = n->is_new};
-    /* An empty directory that is only looked up may serve as a lock, whose removal should not wait. */
-    bool is_on_paths = is_directory && (!gives_name || n->row->entries > 0);
-
-    return fs_leases_grant(&t->holder->leases, &request, is_on_paths ? FS_SHORT_LEASE_MS : 0);
-}
-
-Fs__Inode *fs_node_export(struct fs_txn *t, const struct fs_node *n)
+Fs__Inode *fs_node_describe(struct fs_txn *t, const struct fs_node *n)
 {
     Fs__Inode *inode = arena_alloc(&t->arena, sizeof *inode);
 
@@ -443,11 +436,21 @@ Fs__Inode *fs_node_export(struct fs_txn *t, const struct fs_node *n)
         return NULL;
     *inode = *n->inode;
     inode->id = n->id;
-    inode->lease_ms = grant_lease(t, n);
     inode->previous_version = fs_call_changes(t->call) ? n->stored_version : 0;
     inode->parent = S_ISDIR(inode->mode) ? n->row->directory : 0;
     if (n->id == fs_confinement(t))
         inode->parent = n->id;
+    else if (t->call->uses_directory_leases)
+        inode->home = n->row->directory;
+    return inode;
+}
+
+Fs__Inode *fs_node_export(struct fs_txn *t, const struct fs_node *n)
+{
+    Fs__Inode *inode = fs_node_describe(t, n);
+
+    if (inode != NULL)
+        inode->lease_ms = fs_lease_grant_inode(t, n);
     return inode;
 }
 
@@ -543,42 +546,6 @@ static int write_node(struct fs_txn *t, const struct fs_node *n)
     return 0;
 }
 
-static bool would_break_lease(const struct fs_node *n)
-{
-    const Fs__Inode *inode = n->inode;
-
-    if (n->is_new)
-        return false;
-    if (n->has_lost_name || n->has_changed_acl)
-        return true;
-    return inode->mode != n->stored_mode || inode->uid != n->stored_uid || inode->gid != n->stored_gid;
-}
-
-/* FS_LEASED.  A sender that does not know that error gets DFS_ESTALE, after which it repeats all its calls with a backoff. */
-static int recall_leases(struct fs_txn *t)
-{
-    struct fs_leases *leases = &t->holder->leases;
-    uint64_t now_ms = clock_mono_ms();
-    uint64_t wait_ms = 0;
-
-    if (t->stored_counters.clients == 0) /* no mount is left of those that an earlier holder has served */
-        leases->inherited_until_ms = 0;
-    for (const struct fs_node *n = t->first_changed; n != NULL; n = n->next_changed) {
-        const struct fs_lease_request request = {
-            .inode = n->id, .directory = n->stored_directory, .client = t->client, .now_ms = now_ms};
-
-        if (!would_break_lease(n))
-            continue;
-        wait_ms = max_u64(wait_ms, fs_leases_recall(leases, &request));
-        if (now_ms < leases->inherited_until_ms)
-            wait_ms = max_u64(wait_ms, leases->inherited_until_ms - now_ms);
-    }
-    if (wait_ms == 0)
-        return 0;
-    t->result.lease_wait_ms = (uint32_t)wait_ms;
-    return t->call->uses_leases ? FS_LEASED : DFS_ESTALE;
-}
-
 /* A call that frees space changes only one subvolume. */
 static void account_space(const struct fs_txn *t)
 {
@@ -614,7 +581,7 @@ int fs_txn_finish(struct fs_txn *t, int rc)
     if (rc == 0 && t->counters != NULL)
         rc = save_counters(t);
     if (rc == 0 && t->counters != NULL && t->call != NULL && fs_call_changes(t->call))
-        rc = recall_leases(t);
+        rc = fs_leases_admit_change(t);
     if (rc != 0)
         return rc;
     for (const struct fs_node *n = t->first_changed; n != NULL; n = n->next_changed)

@@ -9,6 +9,7 @@
 #include <sys/stat.h>
 
 #include "gateway/fs/store/collections.h"
+#include "gateway/fs/store/directory_leases.h"
 #include "gateway/fs/store/feed.h"
 #include "gateway/fs/store/leases.h"
 #include "gateway/fs/store/lock_queue.h"
@@ -63,6 +64,7 @@ struct fs_holder {
     struct fs_feed feed;
     struct fs_lock_queue lock_queue;
     struct fs_leases leases;
+    struct fs_directory_leases directories;
     struct fs_hearing hearing;
     struct fs_tenants tenants;
     uint64_t reserve_bytes;                       /* of the rows that deletions have added since the store became full */
@@ -78,7 +80,7 @@ struct fs_node {
     Fs__Inode *inode; /* that of the row */
     bool has_lost_name, has_changed_acl;
 
-    /* private */
+    /* Only for txn.c, and for the checks of leases and open files. */
     bool is_new, is_changed, is_removed;
     uint64_t stored_version, stored_live_bytes, stored_cost;
     uint32_t stored_links, stored_bytes;
@@ -101,13 +103,14 @@ struct fs_txn {
     const Fs__Call *call; /* NULL in a step of the sweep */
     const Fs__Key *key;   /* with which the call was sent, or NULL */
     Fs__Result result;
-    Fs__FileSystem *system; /* after fs_txn_load_system(); NULL if the partition has never had one */
-    Fs__Counters *counters; /* after fs_txn_load_counters() */
-    uint64_t client;        /* whose change this is, for the feed */
-    uint64_t subvolume;     /* that a mount's call is about, or 0 */
-    uint64_t reserve_bytes; /* what this transaction adds to the holder's */
-    uint64_t dead_bytes;    /* of needles, that it has taken from their extents */
-    uint64_t emptied_bytes; /* the sizes of the needles that have lost their last extent in this way */
+    Fs__FileSystem *system;    /* after fs_txn_load_system(); NULL if the partition has never had one */
+    Fs__Counters *counters;    /* after fs_txn_load_counters() */
+    uint64_t client;           /* whose change this is, for the feed */
+    uint64_t client_subvolume; /* in which that client stays, or 0 */
+    uint64_t subvolume;        /* that a mount's call is about, or 0 */
+    uint64_t reserve_bytes;    /* what this transaction adds to the holder's */
+    uint64_t dead_bytes;       /* of needles, that it has taken from their extents */
+    uint64_t emptied_bytes;    /* the sizes of the needles that have lost their last extent in this way */
     struct fs_purged purged;
     bool has_open_files; /* after fs_open_files_load() */
     uint32_t node_count;
@@ -177,6 +180,8 @@ int fs_txn_respond_usage(struct fs_txn *t);
 void fs_txn_describe_room(const struct fs_txn *t, const char *collection, Fs__Usage *usage);
 /* Changes to the counters are written when the transaction ends.  Those for inodes are made then. */
 int fs_txn_load_counters(struct fs_txn *t);
+/* Brings the table of open_files.h up to date with the clients, once in a transaction. */
+int fs_open_files_load(struct fs_txn *t);
 /* The counters that a subvolume would have if the transaction ended now.  It takes time for each changed inode. */
 Fs__Counters fs_txn_count_subvolume(const struct fs_txn *t, const struct fs_subvolume *s);
 /* A copy for a result of the counters of that subvolume, or for 0 of the file system.  NULL: memory has run out. */
@@ -207,7 +212,9 @@ void fs_node_remove(struct fs_txn *t, struct fs_node *n);
 int fs_node_respond(struct fs_txn *t, const struct fs_node *n);
 /* The same for all that were saved, in the order in which that happened first. */
 int fs_txn_respond_changed(struct fs_txn *t);
-/* The inode as a result has it, with a lease if the caller can use one; NULL if memory has run out. */
+/* The inode as a result has it; NULL if memory has run out. */
+Fs__Inode *fs_node_describe(struct fs_txn *t, const struct fs_node *n);
+/* The same with a lease, if the caller can use one. */
 Fs__Inode *fs_node_export(struct fs_txn *t, const struct fs_node *n);
 
 #endif

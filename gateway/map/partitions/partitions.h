@@ -140,6 +140,9 @@ struct partitions_view partitions_view(const struct partitions *p);
 /* For the holder of partition 0: whether every running gateway has at least this revision.  It is also false for a few seconds
  * after a takeover of that partition, and after an older gateway has stopped. */
 bool partitions_all_have_revision(const struct partitions *p, uint8_t revision);
+/* For any gateway: the lowest revision of the running ones, as the holder of partition 0 has last reported it.  It is about a
+ * second old, and 0 while it is unknown or if that holder is of release 0.6.0 or earlier. */
+uint8_t partitions_common_revision(const struct partitions *p);
 
 #define PARTITIONS_KEY_BYTES 32u
 struct partitions_keys {

@@ -57,7 +57,8 @@ static void on_call_done(struct map_call *call, int rc, struct bytes response)
 {
     struct served_call *c = CONTAINER_OF(call, struct served_call, call);
 
-    count_use(c, rc);
+    if (call->ticket.session != 0 || response.n != 0) /* a read without a response has only waited for an event */
+        count_use(c, rc);
     c->request->part->key_transactions -= has_key(c->request);
     note_secret(c->request, rc);
     count_result(c, rc);

@@ -154,6 +154,20 @@ bool partitions_all_have_revision(const struct partitions *p, uint8_t revision)
     return p->options.revision >= revision && loop_now_ms(p->loop) >= s->complete_ms;
 }
 
+/* A new holder of partition 0 keeps to what it was told, until it has heard from all. */
+uint8_t partitions_common_revision(const struct partitions *p)
+{
+    const struct placement *s = &p->placement;
+
+    if (!has_tenure(p, 0, TENURE_HELD) || loop_now_ms(p->loop) < s->complete_ms)
+        return s->common_revision;
+    uint8_t revision = p->options.revision;
+
+    for (uint32_t i = 0; i < s->member_count; i++)
+        revision = (uint8_t)min_u64(revision, s->members[i].report.revision);
+    return revision;
+}
+
 /* ---- offers ---- */
 
 static void plan_offer(struct partitions *p, uint64_t delay_ms)
@@ -452,7 +466,10 @@ int placement_serve_heartbeat(struct partitions *p, struct bytes request, struct
     bool has_site = request.n > REPORT_BYTES;
     struct bytes site = has_site ? bytes_of(request.p + REPORT_BYTES, request.n - REPORT_BYTES) : BYTES_NONE;
 
-    record_member(p, &sender, decode_report(request), gateway_site_decode(&site));
+    struct member_report report = decode_report(request);
+
+    record_member(p, &sender, report, gateway_site_decode(&site));
+    s->common_revision = (uint8_t)min_u64(partitions_common_revision(p), report.revision);
     plan_offer(p, 0);
     text_release(&s->member_list);
     if (has_site) /* release 0.4.0 sends none, and could not read the table */
@@ -461,6 +478,7 @@ int placement_serve_heartbeat(struct partitions *p, struct bytes request, struct
     for (uint32_t i = 0; i < s->member_count; i++)
         member_encode(&s->members[i].member, &s->member_list);
     encode_report(p, &s->member_list);
+    text_append(&s->member_list, bytes_of(&s->common_revision, sizeof s->common_revision));
     if (s->member_list.failed)
         return DFS_ENOMEM;
     *response = bytes_of(s->member_list.data, s->member_list.len);
@@ -479,6 +497,7 @@ static void on_heartbeat_response(struct partition_call *call, int rc, struct by
     p->placement.member_count = 0;
     while (member_decode(&response, &m))
         record_member(p, &m, (struct member_report){0}, sites_find(sites, m.id));
+    p->placement.common_revision = response.n > REPORT_BYTES ? (uint8_t)response.p[REPORT_BYTES] : 0;
     if (decode_report(response).step != p->keyring.secrets.step)
         peer_keyring_refresh(p);
     plan_offer(p, 0);

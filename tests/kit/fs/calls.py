@@ -11,7 +11,7 @@ import subprocess
 import sys
 
 (OPEN, READ, WRITE, LOCK, CLOSE, RENAME, TRUNCATE, LOCK_RANGE, UNLINK, MKDIR, RMDIR, FSYNC, SET_ATTRIBUTES, GET_ACL, SET_ACL,
- READ_DIRECT) = range(16)
+ READ_DIRECT, LIST, LINK) = range(18)
 ACL_NAMES = 'system.posix_acl_access', 'system.posix_acl_default'
 HEADER = struct.Struct('III')  # the call, its argument and the length of its data; in a response the argument is the errno
 FILE_BYTES_MAX = 512 << 10
@@ -112,6 +112,14 @@ class Calls:
         with self.opened(name, os.O_CREAT | os.O_WRONLY):
             self.write(content)
 
+    def list(self, name: str) -> list:
+        """The sorted names of a directory."""
+        with self.opened(name, os.O_RDONLY):
+            return sorted(x for x in self.call(LIST).decode().split('\0') if x not in ('', '.', '..'))
+
+    def link(self, name, new_name):
+        self.call(LINK, 0, f'{name}\0{new_name}'.encode())
+
     def unlink(self, name):
         self.call(UNLINK, 0, name.encode())
 
@@ -145,6 +153,8 @@ def serve(mount_point):
                     content += more
             elif kind == READ_DIRECT:
                 content = os.pread(fd, DIRECT_READ_BYTES, argument)
+            elif kind == LIST:
+                content = '\0'.join(os.listdir(fd)).encode()
             elif kind == WRITE:
                 while data:
                     written = os.pwrite(fd, data, argument)
@@ -168,7 +178,7 @@ def serve(mount_point):
             elif kind == SET_ACL:
                 os.setxattr(fd, ACL_NAMES[argument], data)
             else:
-                {RENAME: os.rename, UNLINK: os.unlink, MKDIR: os.mkdir, RMDIR: os.rmdir}[kind](*data.split(b'\0'))
+                {RENAME: os.rename, LINK: os.link, UNLINK: os.unlink, MKDIR: os.mkdir, RMDIR: os.rmdir}[kind](*data.split(b'\0'))
         except OSError as e:
             error = e.errno
         send(connection, 0, error, content)

@@ -131,7 +131,9 @@ def judge_counter(changes, reads):
             yield ONE_OWNER if read.changes else KEPT if read.is_last else FRESH, f'{read} misses\n        {higher}'
 
 
-JUDGES = {'slots': judge_slots, 'published': judge_published, 'log': judge_log, 'counter': judge_counter, 'rewritten': judge_rewritten}
+SHELF = {'shelf/shelved': judge_published, 'shelf/stamped': judge_slots}  # in a directory that is seldom changed
+JUDGES = {'slots': judge_slots, 'published': judge_published, 'log': judge_log, 'counter': judge_counter, 'rewritten': judge_rewritten,
+          **SHELF}
 
 
 class FsChecker:

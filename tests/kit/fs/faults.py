@@ -27,6 +27,7 @@ SILENT_SHARE = 0.3  # of the chances for that in a search
 BURST_S = pace.paced(0.3, 0.04)
 DRAINS_S = 4  # a drain begins every second
 DRAIN_DELAY_MS = 20
+QUIET_S = 2.1  # after which a directory that was changed once gets leases
 
 
 def test_program(dfs, name):
@@ -160,6 +161,27 @@ class FsNemesis(ServiceNemesis):
             while time.monotonic() < until:
                 writer.overwrite([SLOTS - 1])
                 reader.read('slots')
+
+    @fault('all')
+    def change_what_a_mount_has_leased(self):
+        """It reads again as soon as the change has returned.  Meanwhile it runs, or is stopped."""
+        reading, writing = self.rng.sample(self.rig.mounts, 2)
+        with Actor(reading, self.checker, self.group) as reader, Actor(writing, self.checker, self.group) as writer:
+            for change in writer.stamp_shelf, writer.shelve:
+                change()
+            time.sleep(QUIET_S)
+            for change, pause_s in zip(self.rng.sample([writer.stamp_shelf, writer.shelve], 2), (QUIET_S, 0)):
+                reader.look_at_shelf()
+                reader.look_at_shelf()
+                is_frozen = self.rng.random() < 0.5
+                if is_frozen:
+                    reading.freeze()
+                change()
+                if is_frozen:
+                    reading.thaw()
+                reader.look_at_shelf()
+                reader.look_at_shelf()
+                time.sleep(pause_s)
 
     def kill_clients(self):
         for mount in self.rig.mounts:

@@ -8,7 +8,7 @@ import random
 import threading
 import time
 
-from kit.fs.checker import JUDGES, NO_ERROR, SLOT_BYTES, SLOTS, STAMP_BYTES, Request, stamp
+from kit.fs.checker import JUDGES, NO_ERROR, SHELF, SLOT_BYTES, SLOTS, STAMP_BYTES, Request, stamp
 from kit.pace import mean_pause_s, paced
 
 FILE_STAMPS, FILE_WEIGHTS = (3, 300, 1300, 20000), (20, 10, 10, 1)
@@ -51,7 +51,7 @@ class Actor:
         self.checker.record(r, action)
 
     def make_directories(self):
-        for path in () if self.has_directories else (self.group, f'{self.group}/new'):
+        for path in () if self.has_directories else (self.group, f'{self.group}/new', f'{self.group}/shelf'):
             with contextlib.suppress(FileExistsError):
                 self.calls.mkdir(path)
         self.has_directories = True
@@ -70,14 +70,14 @@ class Actor:
                 r.data = self.calls.read()
                 r.is_locked &= not self.mount.is_evicted
 
-    def overwrite(self, slots=None):
+    def overwrite(self, slots=None, kind='slots'):
         data, slot = stamp(next(_serial)) * (SLOT_BYTES // STAMP_BYTES), self.rng.choice(slots or range(SLOTS))
-        with self.request('slots', 'overwrites', data=data, slot=slot) as r, self.opened(r.file, WRITING):
+        with self.request(kind, 'overwrites', data=data, slot=slot) as r, self.opened(r.file, WRITING):
             self.calls.write(data, slot * SLOT_BYTES)
 
-    def publish(self):
+    def publish(self, kind='published'):
         data = stamp(serial := next(_serial)) * self.rng.choices(FILE_STAMPS, self.file_weights)[0]
-        with self.request('published', 'renames', data=data) as r:
+        with self.request(kind, 'renames', data=data) as r:
             with self.opened(new := f'{self.group}/new/{serial}', WRITING | os.O_EXCL):
                 self.calls.write(data)
             self.calls.rename(new, r.file)
@@ -109,6 +109,22 @@ class Actor:
             r.owned = r.owned[0], time.monotonic()
             self.calls.rmdir(r.file)
 
+    def look_at_shelf(self):
+        for kind in SHELF:
+            self.read(kind)
+
+    def shelve(self):
+        """Changes a file in a directory that is quiet otherwise, so that the other mounts have leases on it."""
+        if self.rng.random() < 0.2:
+            with self.request('shelf/shelved', 'unlinks') as r, contextlib.suppress(FileNotFoundError):
+                self.calls.unlink(r.file)
+            return
+        self.publish('shelf/shelved')
+
+    def stamp_shelf(self):
+        """Overwrites a file in that directory in place, which takes no name from any mount."""
+        self.overwrite(kind='shelf/stamped')
+
     def append(self):
         if sum(r.changes for r in self.checker.files[f'{self.group}/log']) < APPENDS_MAX:
             data = stamp(next(_serial)) * self.rng.choices(APPEND_STAMPS, APPEND_WEIGHTS)[0]
@@ -129,7 +145,7 @@ class Actor:
 
 
 ACTIONS = {Actor.read: 8, Actor.overwrite: 2, Actor.publish: 2, Actor.append: 3, Actor.increment: 2, Actor.unlink: 0.5, Actor.rewrite: 2,
-           Actor.claim: 1}
+           Actor.claim: 1, Actor.look_at_shelf: 2, Actor.shelve: 0.05, Actor.stamp_shelf: 0.05}
 
 
 class Load:

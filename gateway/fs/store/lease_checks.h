@@ -1,0 +1,13 @@
+/* Decides which leases a result grants, and which ones a change must wait for.  The conventions of txn.h apply. */
+#ifndef DFS_GATEWAY_FS_STORE_LEASE_CHECKS_H
+#define DFS_GATEWAY_FS_STORE_LEASE_CHECKS_H
+
+#include "gateway/fs/store/txn.h"
+
+/* Grants a lease on an inode of the result if the caller needs one, and returns its length in milliseconds, or 0. */
+uint32_t fs_lease_grant_inode(struct fs_txn *t, const struct fs_node *n);
+/* For a change that has written all its rows: recalls the leases that are in its way.  FS_LEASED.  A sender that does not know that
+ * error gets DFS_ESTALE, after which it repeats all its calls with a backoff. */
+int fs_leases_admit_change(struct fs_txn *t);
+
+#endif
