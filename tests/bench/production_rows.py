@@ -17,7 +17,7 @@ JOURNAL_ROWS = 's3-put-4k-1', 'mount-tar', 'mount-rm', 'mount-fsync', 'disk-flus
 
 Setup = collections.namedtuple('Setup', 'name title rows')  # without `rows`, all run by default
 PLAIN = Setup('plain', 'Plain disks', ())
-CONTROLLER = Setup('controller', 'Behind a controller', (*LARGE_ROWS, 'blob-read-new', 'mount-tar', 'mount-random'))
+CONTROLLER = Setup('controller', 'Behind a controller', (*LARGE_ROWS, 'blob-read-new', 'mount-tar', 'mount-read-tree', 'mount-random'))
 SYSTEM_OPENSSL = Setup('system-openssl', "Plain disks, with the system's library", LARGE_ROWS)
 SETUPS = PLAIN, CONTROLLER, SYSTEM_OPENSSL
 
@@ -79,7 +79,8 @@ ROWS = [
     put_row('s3-put-4k-64', 'S3 PUT 4 KiB, 64 clients', 4 * KIB, 64, Target(DEPLOYED, 6, 'minio')),
     put_row('s3-put-4m', 'S3 PUT 4 MiB, 8 clients', 4 * MIB, 8, Target(DEPLOYED, 1.3, 'minio')),
     Row('mount-tar', 'mount, `tar x`, files', loads.untar, targets=[Target(DEPLOYED, 1, 'moosefs')]),
-    Row('mount-read-tree', 'mount, read that tree on another mount, files', loads.read_tree, is_optional=True),
+    Row('mount-read-tree', 'mount, read that tree on another mount, files', loads.read_tree,
+        targets=[Target(DEPLOYED, None, 'moosefs')]),
     Row('mount-rm', 'mount, `rm -r`, files', loads.remove_tree, targets=[Target(DEPLOYED, 0.8, 'dfs-fast')]),
     Row('mount-write', 'mount, write 1 MiB', loads.file_write, targets=[Target(DEPLOYED, 1, 'moosefs')],
         limit='write', size=MIB, hops=WRITE_HOPS),

@@ -70,6 +70,21 @@ def contents_take_the_nodes_that_store_them(c):
         c.equal('the gateways stop', [g.end() for g in s.gateways], [0] * 5)
 
 
+def small_reads_stay_with_one_relay(c):
+    def read_first(count):
+        return s.shares('read', lambda: [reader.calls.read_direct(0) for _ in range(count)])
+
+    with Nodes('a a a', '002').up() as s:
+        writer, reader = s.keyed_mount(), s.keyed_mount()
+        files = {f'small{i}': rng.randbytes(30000) for i in range(30)}
+        write_all(writer, files)
+        shares = s.shares('read', lambda: read_all(reader, files))
+        c.equal('a tree is read at the holder alone', [g for g, share in zip(s.gateways, shares) if share > 0], [s.holder()])
+        with reader.calls.opened('small0', os.O_RDONLY | os.O_DIRECT):
+            shares = read_first(600)
+        c.equal('a long run moves on', sum(share > 0 for share in shares), 2)
+
+
 def write_blocks(mount, name, size):
     block = rng.randbytes(DIRECT_READ_BYTES)
     with mount.calls.opened(name, os.O_WRONLY | os.O_CREAT | os.O_DIRECT):
@@ -325,7 +340,7 @@ def gateways_of_an_earlier_release_do_not_relay(c):
 checks = Checks()
 if not simulation.ACTIVE:
     checks.skip_all('it needs the hosts of the simulation')
-run_cases(checks, [contents_take_the_nodes_that_store_them, contents_stay_in_the_site,
+run_cases(checks, [contents_take_the_nodes_that_store_them, small_reads_stay_with_one_relay, contents_stay_in_the_site,
                    (a_replica_without_a_gateway_is_read_within_its_site, 'a'), (a_replica_without_a_gateway_is_read_within_its_site, 'b'),
                    streams_that_begin_together_take_different_relays, a_relay_prepares_while_a_needle_arrives,
                    saturated_writers_send_everything_once, tasks_leave_a_relay_that_fails, a_slow_relay_gets_fewer_writes,

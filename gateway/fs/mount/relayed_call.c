@@ -112,8 +112,10 @@ void relayed_call_start(struct mount *m, struct relayed_call *c, const Fs__Task 
         awaits_route = routes_prepare(m->routes, task->needle, is_large ? &c->wait : NULL);
     if (awaits_route)
         continue_after(c, ROUTE_WAIT_MS, send_to_next);
-    else if (is_read || is_large)
+    else if (is_large)
         send_to_next(c);
+    else if (is_read)
+        send_to(c, routes_choose_for_small_read(m->routes, c->volume_id, task->needle->key));
     else
         send_to_holder(c);
 }

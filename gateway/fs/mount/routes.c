@@ -16,6 +16,7 @@
 #define BEGIN_MS 1000u /* at least, between two requests that begin a stream */
 
 #define TICKS_PER_SWEEP 256u
+#define READS_PER_RUN   512u /* small ones; then the next relay has its turn, so that many mounts still use all disks */
 
 struct route {
     struct routes *all;
@@ -43,6 +44,11 @@ struct routes {
     uint64_t membership; /* of the latest response */
     uint64_t used_ms, next_stream_ms;
     uint64_t old_holder_epoch; /* of a holder that knows no routes, or 0 */
+
+    /* The present run of small reads. */
+    struct relay *run_relay; /* a reference; NULL before the first */
+    uint32_t run_reads;
+    uint64_t run_key; /* of the last needle */
 };
 
 static uint64_t age_ms(const struct route *r)
@@ -234,6 +240,33 @@ struct relay *routes_choose(struct routes *all, uint32_t volume_id, const struct
     return relay;
 }
 
+/* The first run is the holder's, which has its connections and needs no permit.  A read beside another one takes any relay. */
+struct relay *routes_choose_for_small_read(struct routes *all, uint32_t volume_id, uint64_t key)
+{
+    const struct route *r = find_route(all, volume_id);
+
+    if (r == NULL || r->near_count == 0)
+        r = &all->general;
+    struct relay *relay = all->run_relay != NULL ? all->run_relay : relay_find_holder(r->relays, r->near_count);
+
+    if (all->run_reads == READS_PER_RUN || !relay_is_candidate(relay, r->relays, r->near_count)) {
+        relay = routes_choose(all, volume_id, NULL);
+        all->run_reads = 0;
+    } else if (!relay_is_idle(relay) && key != all->run_key) {
+        return routes_choose(all, volume_id, NULL);
+    }
+    if (relay == NULL)
+        return NULL;
+    struct relay *earlier = all->run_relay;
+
+    all->run_relay = relay_ref(relay);
+    relay_unref(earlier);
+    all->run_reads++;
+    all->run_key = key;
+    all->used_ms = loop_now_ms(all->loop);
+    return relay;
+}
+
 void routes_report(struct routes *all, Fs__Poll *poll)
 {
     poll->relays = all->general.count;
@@ -270,5 +303,6 @@ void routes_free(struct routes *all)
     sweep(all, true);
     hash_table_release(&all->by_volume);
     release_route(&all->general);
+    relay_unref(all->run_relay);
     free(all);
 }

@@ -35,6 +35,9 @@ void route_wait_cancel(struct route_wait *w);
 void routes_begin_stream(struct routes *all);
 /* The best relay other than `except` for a read of that volume, or with 0 for a write.  NULL: none is usable. */
 struct relay *routes_choose(struct routes *all, uint32_t volume_id, const struct relay *except);
+/* The same for the first attempt of a small read of that needle.  Reads that follow one another stay with one relay for a while,
+ * because files that were written together are neighbours on its disk, and so share its seeks. */
+struct relay *routes_choose_for_small_read(struct routes *all, uint32_t volume_id, uint64_t key);
 /* Sets the numbers of relays in a poll. */
 void routes_report(struct routes *all, Fs__Poll *poll);
 

@@ -186,6 +186,12 @@ struct relay *relay_get(struct partitions *p, uint64_t id, const char *address)
     return add_relay(p, address);
 }
 
+struct relay *relay_ref(struct relay *r)
+{
+    r->references++;
+    return r;
+}
+
 void relay_unref(struct relay *r)
 {
     if (r == NULL)
@@ -240,6 +246,31 @@ static void take_turn(struct relay *r)
 {
     r->set->relays.turns++;
     r->turn = r->set->relays.turns;
+}
+
+bool relay_is_candidate(struct relay *r, struct relay *const *relays, uint32_t count)
+{
+    for (uint32_t i = 0; i < count; i++)
+        if (relays[i] == r)
+            return relay_check(r) && !is_slower_than_most(r, relays, count, false);
+    return false;
+}
+
+bool relay_is_idle(const struct relay *r)
+{
+    return r->outstanding_bytes == 0;
+}
+
+struct relay *relay_find_holder(struct relay *const *relays, uint32_t count)
+{
+    for (uint32_t i = 0; i < count; i++) {
+        const struct partitions *p = relays[i]->set;
+        const struct partition *part = p->all[p->options.key->index];
+
+        if (part != NULL && strcmp(relays[i]->address, part->address) == 0)
+            return relays[i];
+    }
+    return NULL;
 }
 
 void relays_order_turns(struct relay *const *relays, uint32_t count)

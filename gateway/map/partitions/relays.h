@@ -43,6 +43,14 @@ bool relay_check(struct relay *r);
 /* The usable one with the fewest bytes outstanding, other than `except`; equals take turns.  One that is much slower
  * than most others is left out.  NULL: there is none. */
 struct relay *relay_choose(struct relay *const *relays, uint32_t count, bool is_write, const struct relay *except);
+/* Whether relay_choose() could return this one for a read, if it had the fewest bytes outstanding.  NULL is allowed. */
+bool relay_is_candidate(struct relay *r, struct relay *const *relays, uint32_t count);
+/* Whether it has no task of this tool. */
+bool relay_is_idle(const struct relay *r);
+/* The one that is the holder, or NULL. */
+struct relay *relay_find_holder(struct relay *const *relays, uint32_t count);
+/* Takes a further reference, and returns the relay. */
+struct relay *relay_ref(struct relay *r);
 /* Lets them take their next turns in this order. */
 void relays_order_turns(struct relay *const *relays, uint32_t count);
 /* A number that changes when the tool learns of another holder. */
