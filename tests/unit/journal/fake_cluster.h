@@ -434,6 +434,19 @@ void master_assign_cancel(struct master_assign *a)
     fake_cancel(a);
 }
 
+/* The masters of this cluster respond only to assigns and to calls about registers. */
+int master_call_start(struct master_client *m, struct master_call *c)
+{
+    (void)m;
+    (void)c;
+    return DFS_EUNAVAILABLE;
+}
+
+void master_call_cancel(struct master_call *c)
+{
+    (void)c;
+}
+
 uint32_t master_client_places(struct master_client *m, uint32_t volume_id, const struct addr *out[MASTER_PLACES_MAX])
 {
     (void)m, (void)volume_id, (void)out;
