@@ -1,4 +1,5 @@
-/* Goes back through the saved states, and keeps each one that is the newest whole state of a damaged tenant. */
+/* Goes back through the saved states, and keeps each one in which a damaged tenant lacks less than in all later ones.  That is
+ * its last whole state, unless it has also lost data permanently. */
 #include "cli/backup/earlier_states.h"
 
 #include <stdio.h>
@@ -16,7 +17,7 @@
 
 struct search {
     const struct state_choice *choice;
-    struct tenants lacking; /* those that are still marked as damaged have no whole state yet */
+    struct tenants lacking; /* each with its least damage so far */
     size_t named;
 };
 
@@ -72,17 +73,20 @@ static void name_tenant(struct search *s, const struct tenant *t, const struct j
                       phrase_time(whole->created_s).text);
 }
 
-/* Returns whether any tenant that still lacks a whole state has one here. */
+/* Returns whether any tenant is less damaged here than in the later states. */
 static bool settle_tenants(struct search *s, const struct tenants *earlier, const struct journal_pin *pin)
 {
     bool is_needed = false;
 
     for (struct tenant *t = s->lacking.v; t < s->lacking.v + s->lacking.count; t++) {
-        if (!t->is_damaged || !tenants_have_whole(earlier, t->id))
+        uint64_t damage = tenants_damage_of(earlier, t->id);
+
+        if (damage >= t->damage)
             continue;
-        t->is_damaged = false;
+        t->damage = damage;
         is_needed = true;
-        name_tenant(s, t, pin);
+        if (damage == 0)
+            name_tenant(s, t, pin);
     }
     return is_needed;
 }
@@ -151,7 +155,7 @@ bool earlier_states_advance(const struct state_choice *c)
     if (rc == 0)
         rc = find_whole_states(&s);
     for (const struct tenant *t = s.lacking.v; rc == 0 && t < s.lacking.v + s.lacking.count; t++)
-        if (t->is_damaged)
+        if (t->damage != 0)
             name_tenant(&s, t, NULL);
     if (s.named > TENANTS_SHOWN_MAX)
         console_error(c->console, "%s not up to date",

@@ -25,11 +25,11 @@ static struct tenant *tenants_find(const struct tenants *list, uint64_t id)
     return list->count > 0 ? bsearch(&id, list->v, list->count, sizeof *list->v, order_by_u64) : NULL;
 }
 
-bool tenants_have_whole(const struct tenants *list, uint64_t id)
+uint64_t tenants_damage_of(const struct tenants *list, uint64_t id)
 {
     const struct tenant *t = tenants_find(list, id);
 
-    return t != NULL && !t->is_damaged;
+    return t != NULL ? t->damage : UINT64_MAX;
 }
 
 size_t tenants_count_damaged(const struct tenants *list)
@@ -37,7 +37,7 @@ size_t tenants_count_damaged(const struct tenants *list)
     size_t count = 0;
 
     for (size_t i = 0; i < list->count; i++)
-        count += list->v[i].is_damaged;
+        count += list->v[i].damage != 0;
     return count;
 }
 
@@ -75,12 +75,14 @@ static int take_s3_content(void *survey, struct bytes key, struct bytes value)
     struct tenant *t = key.n >= ROW_HEAD_BYTES ? tenants_find(s->tenants, be64_get(key.p + 1)) : NULL;
     struct needle_visitor find = s->source->find;
 
-    if (t == NULL || t->is_damaged)
+    if (t == NULL)
         return 0;
     int rc = visit_s3_row(&find, key, value);
 
-    t->is_damaged = rc == DFS_ENOTFOUND;
-    return t->is_damaged ? 0 : rc;
+    if (rc != DFS_ENOTFOUND)
+        return rc;
+    t->damage++;
+    return 0;
 }
 
 /* ---- file systems ---- */
@@ -152,7 +154,7 @@ static int take_inode(void *survey, struct bytes key, struct bytes value)
     if (rc == 0 && lacks_content(s, row))
         t = tenants_find(s->tenants, row->inode->subvolume);
     if (t != NULL)
-        t->is_damaged = true;
+        t->damage++;
     arena_release(&arena);
     return rc == DFS_ENOMEM ? rc : 0;
 }

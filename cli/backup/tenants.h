@@ -11,7 +11,7 @@
 struct tenant {
     uint64_t id;                      /* of its bucket or subvolume; 0 for the rest of a file system */
     char address[TENANT_ADDRESS_MAX]; /* as `dfs restore` takes it */
-    bool is_damaged;                  /* the backup lacks content of it */
+    uint64_t damage;                  /* of how many of its objects, parts or files the backup lacks content */
 };
 
 /* In the order of the ids.  Zeroed, it is empty.  The owner frees `v`. */
@@ -34,8 +34,8 @@ struct tenant_source {
 
 /* Fills an empty list.  The errors are DFS_ENOMEM and those of the source. */
 int tenants_survey(const struct tenant_source *source, struct tenants *out);
-/* Whether the list has that tenant, and it is not damaged. */
-bool tenants_have_whole(const struct tenants *list, uint64_t id);
+/* The damage of that tenant, or UINT64_MAX if the list lacks it. */
+uint64_t tenants_damage_of(const struct tenants *list, uint64_t id);
 /* How many of them are damaged. */
 size_t tenants_count_damaged(const struct tenants *list);
 

@@ -70,21 +70,25 @@ static const struct tenant *tenant_of(const struct tenants *list, const char *ad
     return NULL;
 }
 
-static const struct journal_pin *find_whole_pin(struct backup_reader *reader, const struct journal_root *root, uint64_t tenant_id)
+static const struct journal_pin *find_best_pin(struct backup_reader *reader, const struct journal_root *root,
+                                               const struct tenant *t)
 {
-    for (uint32_t i = root->pins.count; i-- > 0;) {
+    const struct journal_pin *best = NULL;
+    uint64_t least_damage = t->damage;
+
+    for (uint32_t i = root->pins.count; i-- > 0 && least_damage != 0;) {
         const struct journal_pin *pin = &root->pins.v[i];
         struct tenants earlier = {0};
 
         if (backup_pin_owner(pin) == NULL || pin->checkpoint == root->checkpoint)
             continue;
-        bool is_whole = survey_state(reader, root, &pin->manifest, &earlier) == 0 && tenants_have_whole(&earlier, tenant_id);
-
+        if (survey_state(reader, root, &pin->manifest, &earlier) == 0 && tenants_damage_of(&earlier, t->id) < least_damage) {
+            least_damage = tenants_damage_of(&earlier, t->id);
+            best = pin;
+        }
         free(earlier.v);
-        if (is_whole)
-            return pin;
     }
-    return NULL;
+    return best;
 }
 
 static const struct journal_pin *find_in_partition(struct backup_reader *reader, const struct journal_root *root,
@@ -96,8 +100,8 @@ static const struct journal_pin *find_in_partition(struct backup_reader *reader,
 
     if (survey_state(reader, root, &root->manifest, &newest) == 0)
         t = tenant_of(&newest, address);
-    if (t != NULL && t->is_damaged)
-        pin = find_whole_pin(reader, root, t->id);
+    if (t != NULL)
+        pin = find_best_pin(reader, root, t);
     free(newest.v);
     return pin;
 }

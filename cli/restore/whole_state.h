@@ -10,8 +10,8 @@ struct whole_state {
     const struct journal_pin *pin; /* of that root */
 };
 
-/* If the tenant of the address is damaged in the newest state, finds its last whole one.  A state that cannot be read is skipped.
- * The result points into `journals`. */
+/* If the tenant of the address is damaged in the newest state, finds its last whole one, or else the last in which it is least
+ * damaged.  A state that cannot be read is skipped.  The result points into `journals`. */
 struct whole_state whole_state_find(struct backup_reader *reader, const struct saved_journals *journals, const char *address);
 
 #endif

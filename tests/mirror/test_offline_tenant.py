@@ -151,6 +151,25 @@ def each_tenant_keeps_its_last_whole_state(c):
         c.equal('and the cluster keeps no earlier state', s.backup_pins(), pins)
 
 
+def a_tenant_with_a_permanent_loss_keeps_its_best_state(c):
+    with Tenants() as s, PartSource(o.dfs, s.masters, 'plain') as backup:
+        s3 = s.begin().s3.client()
+        s.must('s3', 'bucket', 'one', '-collection=s3@two')
+        time.sleep(2)
+        s3.put('one', 'lost', marked('lost', BYTES)).must()
+        s.must('s3', 'bucket', 'one', '-collection=s3@one')
+        time.sleep(2)
+        s3.put('one', 'data', marked('monday', BYTES)).must()
+        s.stop('two')
+        failing_run(c, backup, 's3://one ')
+        s3.put('one', 'data', marked('tuesday', BYTES)).must()
+        s.stop('one')
+        s.wait('both outages', lambda: "'s3@one'" in backup.command()[1])
+        status, text = backup.restore('s3://one', '-to=s3://copy', '-collection=none')
+        c.ok('the restore names the lost object alone', status == 1 and 'copy/lost' in text and 'copy/data' not in text, text)
+        c.ok('and has the other one', s3.get('copy', 'data').body == marked('monday', BYTES))
+
+
 def a_point_waits_ten_minutes_for_new_data_that_is_offline(c):
     with saved_on_monday('points') as (s, backup):
         whole = backup.points()[-1]
@@ -170,5 +189,6 @@ def a_point_waits_ten_minutes_for_new_data_that_is_offline(c):
 
 checks = Checks()
 run_cases(checks, [*((the_others_advance_at_once_if_the_offline_tenant_is_unchanged, mode) for mode in ('plain', 'points')),
-                   each_tenant_keeps_its_last_whole_state, a_point_waits_ten_minutes_for_new_data_that_is_offline])
+                   each_tenant_keeps_its_last_whole_state, a_tenant_with_a_permanent_loss_keeps_its_best_state,
+                   a_point_waits_ten_minutes_for_new_data_that_is_offline])
 checks.done()
