@@ -176,6 +176,27 @@ def a_stale_replica_does_not_replace_destroyed_records(c):
         c.ok('then every server returns every write', all(map(v.is_whole_at, s.volume_nodes)))
 
 
+def a_destroyed_tombstone_still_deletes(c):
+    with cluster(3).requires('majority') as s:
+        damaged, _, stale = s.volume_nodes
+        v = Volume(s, 'deleted', '002')
+        s.converge()
+        stale.kill()
+        path = damaged.dats()[v.id]
+        deleted = next(iter(v.files))
+        s.wait('a delete', lambda: damaged.delete(deleted) == 202)
+        v.files[deleted] = 404
+        v.overwrite(damaged, 1)
+        stop_all(s)
+        data = path.read_bytes()
+        tombstone_at = data.rindex(data[8:20])
+        path.write_bytes(data[:tombstone_at] + bytes(32) + data[tombstone_at + 32:])
+        for node in s.nodes[0], damaged, stale:
+            node.start()
+        s.wait('the backfill', lambda: stale in s.full(v.id) and stale.read(v.last + '?proxied=true') == v.files[v.last])
+        c.equal('the stale replica does not bring the blob back', [server.read(deleted) for server in (damaged, stale)], [404, 404])
+
+
 def the_peer_of_an_unusable_replica_is_named(c):
     faults = {'truncated': FAULTS['truncated'], 'missing': lambda path, older: path.unlink()}
     with cluster(3).requires('majority') as s:
@@ -288,7 +309,8 @@ def a_power_cut_is_no_loss(c):
 
 
 run_cases(checks, [index_entries_prove_a_loss, a_checkpoint_proves_a_loss, a_stale_replica_does_not_replace_destroyed_records,
-                   a_record_beyond_the_index_has_another_key, the_peer_of_an_unusable_replica_is_named, an_operator_accepts_the_loss,
+                   a_destroyed_tombstone_still_deletes, a_record_beyond_the_index_has_another_key,
+                   the_peer_of_an_unusable_replica_is_named, an_operator_accepts_the_loss,
                    a_stale_replica_supplies_what_the_last_member_has_lost, the_only_replica_has_lost_writes,
                    all_replicas_have_lost_the_same_writes, a_power_cut_is_no_loss])
 checks.done()

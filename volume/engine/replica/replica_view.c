@@ -6,6 +6,7 @@
 
 #include "needle/err.h"
 #include "needle/order.h"
+#include "net/sys/clock.h"
 #include "volume/engine/append/writer_inbox.h"
 #include "volume/engine/replica/digest_state.h"
 
@@ -127,6 +128,48 @@ int replica_view_find(struct replica_view *view, uint64_t key, struct idx_row *o
     return 0;
 }
 
+/* A timestamp that damage has made up would lie beyond every watermark, so no comparison would ever replace its record. */
+static bool is_possible_time(const struct volume *v, uint64_t time_ns)
+{
+    struct replica_facts facts;
+
+    if (append_time_is_plausible(time_ns, clock_wall_ns()))
+        return true;
+    digest_state_facts(v->digest_state, &facts);
+    return time_ns <= facts.newest_ns;
+}
+
+uint64_t replica_earliest_delete_ns(const struct volume_gen *g, struct epoch_slot *epoch, uint64_t key)
+{
+    struct version_reader reader = {.gen = g};
+    struct needle_value deleted;
+    struct version_id id;
+
+    if (g->version != NEEDLE_V3)
+        return 0;
+    epoch_online(epoch);
+    int rc = volume_gen_find(g, key, &deleted);
+    epoch_offline(epoch);
+    if (rc != 0 || !deleted.deleted)
+        return 0;
+    rc = version_read(&reader, &(struct idx_row){key, deleted.offset, deleted.size}, &id);
+    version_reader_release(&reader);
+    return rc == 0 && id.time_ns != 0 && is_possible_time(g->volume, id.time_ns) ? id.time_ns + 1 : 0;
+}
+
+int replica_view_version(struct replica_view *view, const struct idx_row *row, struct version_id *out)
+{
+    int rc = version_read(&view->reader, row, out);
+
+    if (rc != 0)
+        return rc;
+    if (!is_possible_time(view->volume, out->time_ns))
+        out->time_ns = 0;
+    if (out->time_ns == 0 && idx_row_deletes(row))
+        out->time_ns = replica_earliest_delete_ns(view->gen, view->epoch, row->key);
+    return 0;
+}
+
 struct tombstone_search {
     struct replica_view *view;
     uint64_t after_ns;
@@ -144,7 +187,7 @@ static int note_tombstone(void *arg, const struct idx_row *row)
 
     if (asked == NULL)
         return 0;
-    rc = version_read(&s->view->reader, row, &id);
+    rc = replica_view_version(s->view, row, &id);
     asked->time_ns = id.time_ns > s->after_ns ? id.time_ns : 0;
     return rc;
 }

@@ -45,6 +45,11 @@ int replica_view_each_entry(struct replica_view *view, uint64_t from, uint64_t t
                             void *arg);
 /* Returns the current entry of the key's live record. DFS_ENOTFOUND, DFS_ELOADING. */
 int replica_view_find(struct replica_view *view, uint64_t key, struct idx_row *out);
+/* Like version_read(), but an impossible time becomes 0, and a tombstone without a time gets replica_earliest_delete_ns(). */
+int replica_view_version(struct replica_view *view, const struct idx_row *row, struct version_id *out);
+/* Returns the earliest time that the tombstone of a deleted key can have had, which wins against the deleted record and against no
+ * later one. 0 if the key is live, or if that record or its time is gone. `epoch` is the caller's, and is offline. Blocks. */
+uint64_t replica_earliest_delete_ns(const struct volume_gen *g, struct epoch_slot *epoch, uint64_t key);
 
 struct key_time {
     uint64_t key, time_ns; /* key is first, for order_by_u64() */

@@ -4,11 +4,9 @@
 #include <stdlib.h>
 
 #include "needle/err.h"
-#include "net/sys/clock.h"
 #include "net/sys/rand.h"
 #include "volume/engine/coded/content.h"
 #include "volume/engine/read/gen_read.h"
-#include "volume/engine/replica/digest_state.h"
 #include "volume/engine/replica/replica_view.h"
 #include "volume/engine/volume_vif.h"
 
@@ -25,17 +23,6 @@ static void close_view(struct replica_view *view, struct entry_page *page)
     replica_view_close(view);
 }
 
-/* A timestamp that damage has made up would lie beyond every watermark, so no comparison would ever replace its record. */
-static bool is_possible_time(const struct replica_view *view, uint64_t time_ns)
-{
-    struct replica_facts facts;
-
-    if (append_time_is_plausible(time_ns, clock_wall_ns()))
-        return true;
-    digest_state_facts(view->volume->digest_state, &facts);
-    return time_ns <= facts.newest_ns;
-}
-
 /* An unreadable record must not keep the others from being compared. */
 static int describe(struct replica_view *view, const struct idx_row *row, bool keys_only, struct replica_entry *out)
 {
@@ -46,10 +33,10 @@ static int describe(struct replica_view *view, const struct idx_row *row, bool k
         (struct replica_entry){.key = row->key, .size = deletes ? 0 : row->size, .kind = deletes ? ENTRY_TOMBSTONE : ENTRY_UNREAD};
     if (keys_only && !deletes)
         return 0;
-    int rc = version_read(&view->reader, row, &id);
+    int rc = replica_view_version(view, row, &id);
     if (rc != 0)
         return rc == DFS_ENOMEM ? rc : 0;
-    out->time_ns = is_possible_time(view, id.time_ns) ? id.time_ns : 0;
+    out->time_ns = id.time_ns;
     if (!deletes) {
         out->kind = ENTRY_LIVE;
         out->checksum = id.checksum;

@@ -9,6 +9,8 @@
 #include "needle/err.h"
 #include "net/sys/memory.h"
 #include "volume/engine/append/direct.h"
+#include "volume/engine/replica/replica_rules.h"
+#include "volume/engine/replica/replica_view.h"
 #include "volume/engine/scrub/scrub_run.h"
 
 static int may_write(const struct scrub_run *r)
@@ -121,10 +123,14 @@ int scrub_write(struct scrub_run *r, uint64_t pos, const uint8_t *bytes, uint64_
 
 /* ---- records that are repaired without a peer ---- */
 
-/* A lost time becomes the oldest possible one, so that it cannot win over any version on a peer. */
+/* A lost time becomes the oldest possible one, so that it cannot win over a later version on a peer. */
 static uint64_t time_for(const struct scrub_run *r, const struct inspection *seen)
 {
-    return scrub_time_is_possible(r, seen->id.time_ns) ? seen->id.time_ns : 1;
+    if (scrub_time_is_possible(r, seen->id.time_ns))
+        return seen->id.time_ns;
+    uint64_t earliest_ns = idx_row_deletes(&seen->row) ? replica_earliest_delete_ns(r->gen, r->epoch, seen->row.key) : 0;
+
+    return max_u64(earliest_ns, TOMBSTONE_TIME_MIN_NS);
 }
 
 static int write_bodiless(struct scrub_run *r, const struct inspection *seen)
