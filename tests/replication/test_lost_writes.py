@@ -182,6 +182,7 @@ def a_destroyed_tombstone_still_deletes(c):
         v = Volume(s, 'deleted', '002')
         s.converge()
         stale.kill()
+        v.overwrite(damaged, 1)
         path = damaged.dats()[v.id]
         deleted = next(iter(v.files))
         s.wait('a delete', lambda: damaged.delete(deleted) == 202)
@@ -194,7 +195,7 @@ def a_destroyed_tombstone_still_deletes(c):
         for node in s.nodes[0], damaged, stale:
             node.start()
         s.wait('the backfill', lambda: stale in s.full(v.id) and stale.read(v.last + '?proxied=true') == v.files[v.last])
-        c.equal('the stale replica does not bring the blob back', [server.read(deleted) for server in (damaged, stale)], [404, 404])
+        c.equal('the stale replica does not bring the blob back', [server.read(deleted) == 404 for server in (damaged, stale)], [True] * 2)
 
 
 def the_peer_of_an_unusable_replica_is_named(c):
@@ -244,6 +245,27 @@ def a_stale_replica_supplies_what_the_last_member_has_lost(c):
         c.equal('and until those have given their writes', misled, [])
         becomes_healthy(s.converge())
         c.ok('nothing is lost', all(map(v.is_whole_at, s.volume_nodes)))
+
+
+def the_last_member_is_truncated(c):
+    with cluster(2, min_replicas='1').requires('1') as s:
+        damaged, intact = s.volume_nodes
+        v = Volume(s, 'half', '001')
+        s.converge()
+        intact.kill()
+        deleted = next(iter(v.files))
+        s.wait('a delete', lambda: damaged.delete(deleted) == 202)
+        v.files[deleted] = 404
+        damaged.end()
+        path = damaged.dats()[v.id]
+        os.truncate(path, path.stat().st_size // 2)
+        damaged.start()
+        intact.start()
+        misled = []
+        s.wait('every write', lambda: misled.extend(filter(v.misleads_at, s.volume_nodes)) or all(map(v.is_whole_at, s.volume_nodes)))
+        c.equal('no read gets a 404 or old bytes meanwhile', misled, [])
+        becomes_healthy(s.converge())
+        s.wait('a write', lambda: damaged.write(v.last, b'new') == 201)
 
 
 def is_served_and_reported(c, s, replication):
@@ -311,6 +333,6 @@ def a_power_cut_is_no_loss(c):
 run_cases(checks, [index_entries_prove_a_loss, a_checkpoint_proves_a_loss, a_stale_replica_does_not_replace_destroyed_records,
                    a_destroyed_tombstone_still_deletes, a_record_beyond_the_index_has_another_key,
                    the_peer_of_an_unusable_replica_is_named, an_operator_accepts_the_loss,
-                   a_stale_replica_supplies_what_the_last_member_has_lost, the_only_replica_has_lost_writes,
+                   a_stale_replica_supplies_what_the_last_member_has_lost, the_last_member_is_truncated, the_only_replica_has_lost_writes,
                    all_replicas_have_lost_the_same_writes, a_power_cut_is_no_loss])
 checks.done()

@@ -71,8 +71,10 @@ static int rebuild(struct volume *v, char why[256])
         needle_map_abandon(c.gen->map);
         volume_gen_unref(c.gen);
     }
+    bool is_truncated = atomic_load(&v->dat_bytes) < atomic_load(&v->ckp_dat_bytes);
+    bool lacked_room = atomic_load(&v->reopen_free_bytes) != 0 && !is_truncated;
     /* The volume rejects the vacuum that the reserve is kept for, until it is repaired. */
-    bool has_ballast = atomic_load(&v->reopen_free_bytes) != 0 && location_ballast_lend(v->location, LOCATION_BALLAST_BYTES);
+    bool has_ballast = lacked_room && location_ballast_lend(v->location, LOCATION_BALLAST_BYTES);
     int rc = volume_load_again(v, times > LEVELDB_REBUILDS_MAX, why);
 
     if (has_ballast)
@@ -181,7 +183,7 @@ void volume_map_retry(struct volume *v)
     if (atomic_exchange(&v->rebuild_again, false)) {
         submit(v);
     } else if (has_room_for_repair(v) && !atomic_load(&v->in_move) && begin_loading(v)) {
-        log_info("volume %" PRIu32 " is reopened: its disk may now have the space for its repair", v->id);
+        log_info("volume %" PRIu32 " is reopened: its repair may be possible now", v->id);
         shared_changed(v->shared);
         submit(v);
     }

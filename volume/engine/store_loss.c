@@ -52,6 +52,20 @@ void store_loss_accept(struct store *s, uint32_t volume_id)
     volume_unref(v);
 }
 
+bool store_loss_concede_truncation(struct store *s, uint32_t volume_id)
+{
+    struct volume *v = store_get(s, volume_id);
+    bool is_truncated = v != NULL && (atomic_load(&v->no_write) & (VOLUME_DAMAGED | VOLUME_LOADING)) == VOLUME_DAMAGED &&
+                        atomic_load(&v->dat_bytes) < atomic_load(&v->ckp_dat_bytes);
+
+    if (is_truncated) {
+        atomic_store(&v->loss, LOSS_PROVEN);
+        atomic_store(&v->reopen_free_bytes, VOLUME_REOPEN_AT_ONCE);
+    }
+    volume_unref(v);
+    return is_truncated;
+}
+
 static int change_on_writer(struct volume *v, void *arg)
 {
     const enum loss *loss = arg;

@@ -238,6 +238,17 @@ static void note_loss(struct replica_table *t, struct local_replica *c)
     t->changed(t);
 }
 
+/* No backfill from a truncated replica can end.  So the last in-sync member becomes one with a loss, which its peers can supply. */
+static void concede_truncation(struct replica_table *t, struct local_replica *c)
+{
+    bool is_only_source = is_managed_member(c->set) && is_full(c->set) && c->set->full == 1 && c->set->count > 1;
+
+    if (!is_only_source || !c->confirmed_by_leader || !c->open || !c->broken || loss_is_open(c->loss))
+        return;
+    if (store_loss_concede_truncation(t->store, c->id))
+        note_loss(t, c);
+}
+
 /* A member of a managed set steps down only once, because the leader reinstates it when no peer is any better.  Any other replica
  * has no peer that it could be backfilled from. */
 static void settle_loss(struct replica_table *t, struct local_replica *c)
@@ -260,6 +271,7 @@ static void settle_loss(struct replica_table *t, struct local_replica *c)
 static void settle(struct replica_table *t, struct local_replica *c, bool again)
 {
     settle_move(t, c);
+    concede_truncation(t, c);
     settle_loss(t, c);
     if (is_managed_member(c->set) && c->set_task != SET_TASK_CREATE && (!is_at_home(c, c->set) || is_of_no_use(c)))
         c->stepped_down = true;

@@ -147,6 +147,8 @@ static void find_digest_state(struct load *l, const struct volume_gen *g, uint64
     struct volume_checkpoint c;
     uint32_t end_crc;
     bool stored = volume_checkpoint_read_digest(l->v->base, &c, f) == 0;
+    bool has_only_lost_records = stored && c.revision == l->sb.compact_revision && l->found_ckp.loss == LOSS_PROVEN;
+    uint64_t forgot_at_most_ns = has_only_lost_records ? f->kept.forgot_ns : UINT64_MAX;
     bool fits = load_has_ckp(l) && l->idx_fd >= 0 && l->idx_bytes >= l->ckp.idx_bytes;
 
     if (fits && !stored && l->ckp.idx_bytes == 0 && l->ckp.revision == 0) /* the checkpoint of a new volume */
@@ -157,6 +159,8 @@ static void find_digest_state(struct load *l, const struct volume_gen *g, uint64
         begin_unknown(l, f);
     else if (!fits || (l->idx_bytes > l->ckp.idx_bytes && replay(l, g, live_count, f) != 0))
         keep_watermarks_only(l, &f->kept);
+    /* With a later guess, a peer would take the lost records for deleted ones, and discard them too. */
+    f->kept.forgot_ns = min_u64(f->kept.forgot_ns, forgot_at_most_ns);
     f->kept.summed &= f->live_count == live_count;
 }
 

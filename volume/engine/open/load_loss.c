@@ -156,6 +156,7 @@ int load_find_loss(struct load *l, bool straight)
         return 0;
     if (dat_has_gone_back(l)) {
         log_warning("volume %" PRIu32 ": '%s.dat' is older than its checkpoint", l->v->id, l->v->base);
+        l->lost_end = l->found_ckp.revision == l->sb.compact_revision ? l->found_ckp.dat_bytes : 0;
         mark(l, straight ? LOSS_SUSPECTED : LOSS_PROVEN); /* with its own index, it may have been restored on purpose */
         return 0;
     }

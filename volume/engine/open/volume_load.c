@@ -361,7 +361,7 @@ static int publish(struct load *l)
     v->appends.synced_pos = load_has_ckp(l) ? l->ckp.dat_bytes : 0;
     v->last_append_ns = l->last_append_ns;
     atomic_store(&v->dat_bytes, v->append_pos);
-    atomic_store(&v->ckp_dat_bytes, v->ckp.dat_bytes);
+    atomic_store(&v->ckp_dat_bytes, l->ckp_state != CKP_MISSING ? v->ckp.dat_bytes : 0);
     atomic_store(&v->last_append_seen_ns, v->last_append_ns);
     atomic_store(&v->last_modified_s, l->modified_s);
     atomic_store(&v->last_put_s, last_put_s(l));

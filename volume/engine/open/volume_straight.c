@@ -190,6 +190,12 @@ static void discard_index_of_gateway(struct load *l)
     l->all_rows = false;
 }
 
+/* Whether the missing end of the .dat has been given up (store_loss.h).  The mark on the disk continues an interrupted repair. */
+static bool end_is_given_up(const struct load *l, const struct volume_checkpoint *c)
+{
+    return c->dat_bytes > align8_up(l->dat_bytes) && (c->loss == LOSS_PROVEN || atomic_load(&l->v->loss) == LOSS_PROVEN);
+}
+
 /* A checkpoint counts only when the files are those that it speaks of. */
 static int read_checkpoint(struct load *l)
 {
@@ -207,7 +213,7 @@ static int read_checkpoint(struct load *l)
         set_unsynced_from(l, &c);
     }
     /* One that was left with an odd end counts as long as it was then. */
-    if (rc == 0 && c.version == l->sb.version && c.revision == l->sb.compact_revision) {
+    if (rc == 0 && c.version == l->sb.version && c.revision == l->sb.compact_revision && !end_is_given_up(l, &c)) {
         if (c.dat_bytes > (c.damaged ? align8_up(l->dat_bytes) : l->dat_bytes))
             l->lost = c;
         l->synced_to = c.dat_bytes;
