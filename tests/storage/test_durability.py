@@ -3,6 +3,7 @@
 scale: full
 tier: quick"""
 import os
+import pathlib
 import random
 import re
 import sys
@@ -120,6 +121,14 @@ c.ok('none with ?fsync=true: each after a flush', kinds(events).count('201') == 
 events = traced(s, lambda: some('?fsync=false'))
 c.equal('none with ?fsync=false: no flush', kinds(events).count('flush'), 0)
 c.equal('none: SIGTERM', s.end(), 0)
+
+s = Server(o.dfs, options=[*one, '-volume.durability=none'])
+some('?fsync=true')
+obstacle = next(pathlib.Path(s.data).glob('*.dat')).with_suffix('.ckp.tmp')
+obstacle.mkdir()
+c.equal('none: puts are flushed while the checkpoint says so and cannot be replaced', unflushed(traced(s, some)), [])
+obstacle.rmdir()
+s.end()
 
 s = Server(o.dfs, options=one)
 s.put(b'first')

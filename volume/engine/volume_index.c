@@ -238,9 +238,8 @@ int volume_checkpoint_amend(const char *base, bool entries_follow_flushes, enum 
     return rc;
 }
 
-/* The claim changes at most twice while the volume is open.  If it cannot be made now, the next checkpoint makes it.  If it cannot
- * be withdrawn, the write goes on all the same, and a power cut may then be taken for a loss. */
-void volume_index_note_puts(struct volume *v, bool are_flushed)
+/* The claim changes at most twice while the volume is open.  If that fails, the next checkpoint changes it. */
+static void update_claim(struct volume *v, bool are_flushed)
 {
     enum put_history puts = are_flushed && v->puts != PUTS_SOME_UNFLUSHED ? PUTS_ALL_FLUSHED : PUTS_SOME_UNFLUSHED;
     bool claims = puts == PUTS_ALL_FLUSHED;
@@ -254,6 +253,14 @@ void volume_index_note_puts(struct volume *v, bool are_flushed)
 
     if (disk_call_end(call, volume_checkpoint_amend(v->base, claims, v->ckp.loss)) == 0)
         v->ckp.entries_follow_flushes = claims;
+}
+
+/* A full disk may keep the claim from being withdrawn.  It must stay true until then, or a power cut would be taken for a loss. */
+void volume_index_note_puts(struct volume *v, bool are_flushed)
+{
+    update_claim(v, are_flushed);
+    if (!are_flushed && v->ckp.entries_follow_flushes)
+        (void)volume_gen_sync_or_mark(volume_gen_peek(v));
 }
 
 int volume_end_crc_of_file(int fd, uint64_t dat_bytes, uint32_t *out)
