@@ -95,6 +95,15 @@ static void open_store(struct scene *s)
     engine_open(&s->e, &o, 1);
 }
 
+/* Margins are shares of what dfs stores plus what is free. */
+static void pretend_that_volumes_fill_the_disk(struct scene *s)
+{
+    struct space_share *share = &s->e.store->locations[0]->share;
+
+    share->stored_bytes = DISK_BYTES;
+    share->capacity_bytes = DISK_BYTES;
+}
+
 static struct volume_info info_of(struct scene *s)
 {
     struct volume_info info;
@@ -149,6 +158,7 @@ static void stop_halfway(struct scene *s)
     write_volume(s);
     open_store(s);
     fill_disk(disk_system_ops());
+    pretend_that_volumes_fill_the_disk(s);
     fault_add(&(struct fault_rule){.calls = FAULT(FAULT_FTRUNCATE), .first = 2, .every = 1, .err = EIO});
     assert_int_equal(vacuum(s), DFS_EIO);
     fault_remove();
@@ -396,6 +406,7 @@ static void undo_is_endangered_only_before_writes_need_the_space(void **state)
     write_volume(&s);
     open_store(&s);
     fill_disk(disk_system_ops());
+    pretend_that_volumes_fill_the_disk(&s);
     assert_false(store_vacuum_endangers_undo(s.e.store, VOLUME));
     free_bytes = evicting_below + info_of(&s).deleted_bytes / 2;
     assert_true(store_vacuum_endangers_undo(s.e.store, VOLUME));
