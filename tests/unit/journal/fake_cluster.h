@@ -447,6 +447,13 @@ void master_call_cancel(struct master_call *c)
     (void)c;
 }
 
+const char *master_wrong_port_text(int status, struct bytes body)
+{
+    (void)status;
+    (void)body;
+    return NULL;
+}
+
 uint32_t master_client_places(struct master_client *m, uint32_t volume_id, const struct addr *out[MASTER_PLACES_MAX])
 {
     (void)m, (void)volume_id, (void)out;
