@@ -1,0 +1,169 @@
+{{- /* The specification of a StatefulSet.  It takes a dict with `root`, and `component`, which is "server" or "volume". */}}
+{{- define "dfs.statefulSetSpec" -}}
+{{- $ := .root -}}
+{{- $values := $.Values -}}
+{{- $isServer := eq .component "server" -}}
+{{- $hasClaims := and $values.persistence.enabled (not $values.persistence.existingClaim) -}}
+serviceName: {{ include "dfs.peerService" $ }}
+replicas: {{ int (ternary $values.replicas $values.volumeServers $isServer) }}
+# A new cluster waits for all its masters, so the first pod cannot become ready alone.
+podManagementPolicy: Parallel
+selector:
+  matchLabels:
+    {{- include "dfs.selector" $ | nindent 4 }}
+    app.kubernetes.io/component: {{ .component }}
+template:
+  metadata:
+    labels:
+      {{- $own := merge (include "dfs.selector" $ | fromYaml) (dict "app.kubernetes.io/component" .component) }}
+      {{- merge $own ($values.podLabels | default dict) | toYaml | nindent 6 }}
+    annotations:
+      {{- $own := dict "checksum/secrets" (include (print $.Template.BasePath "/secrets.yaml") $ | sha256sum) }}
+      {{- merge $own ($values.podAnnotations | default dict) | toYaml | nindent 6 }}
+  spec:
+    automountServiceAccountToken: false
+    enableServiceLinks: false
+    terminationGracePeriodSeconds: 120
+    {{- if $values.affinity }}
+    affinity: {{ toJson $values.affinity }}
+    {{- else if $values.spreadOverNodes }}
+    affinity:
+      podAntiAffinity:
+        requiredDuringSchedulingIgnoredDuringExecution:
+          - topologyKey: kubernetes.io/hostname
+            labelSelector:
+              matchLabels:
+                {{- include "dfs.selector" $ | nindent 16 }}
+    {{- end }}
+    {{- range $field := list "imagePullSecrets" "nodeSelector" "tolerations" "priorityClassName" }}
+    {{- with get $values $field }}
+    {{ $field }}: {{ toJson . }}
+    {{- end }}
+    {{- end }}
+    {{- with $values.podSecurityContext }}
+    securityContext: {{ toJson . }}
+    {{- end }}
+    containers:
+      - name: dfs
+        image: {{ printf "%s:%s" $values.image.repository ($values.image.tag | default $.Chart.AppVersion) | quote }}
+        imagePullPolicy: {{ $values.image.pullPolicy }}
+        {{- if not $isServer }}
+        args: [server, -master=false, -fs] # the gateway relays the contents that this pod stores
+        {{- end }}
+        envFrom:
+          - secretRef: {name: {{ $values.cluster.existingSecret | default (printf "%s-cluster" (include "dfs.name" $)) | quote }}}
+        env:
+          - name: POD
+            valueFrom: {fieldRef: {fieldPath: metadata.name}}
+          - {name: DFS_IP, value: "$(POD).{{ include "dfs.peerService" $ }}.{{ $.Release.Namespace }}.svc"}
+          - {name: DFS_IP_BIND, value: 0.0.0.0}
+          - {name: DFS_WHITELIST, value: 127.0.0.1}
+          - {name: DFS_METRICSPORT, value: "9327"}
+          {{- with $values.watch.secretKeyRef }}
+          - name: DFS_WATCH_TOKEN
+            valueFrom: {secretKeyRef: {{ toJson . }}}
+          {{- end }}
+          {{- if $isServer }}
+          {{- include "dfs.serverEnv" $ | nindent 10 }}
+          {{- else }}
+          - {name: DFS_MASTER, value: {{ include "dfs.masters" $ | quote }}}
+          {{- end }}
+          {{- range $values.extraEnv }}
+          - {{ toJson . }}
+          {{- end }}
+        ports:
+          - {name: volume, containerPort: 8080}
+          - {name: fs, containerPort: 18332}
+          - {name: metrics, containerPort: 9327}
+          {{- if $isServer }}
+          - {name: master, containerPort: 9333}
+          - {name: s3, containerPort: 8333}
+          {{- end }}
+        # These two ask about this process alone, so a lost quorum restarts no pod.
+        startupProbe:
+          exec: {command: [dfs, probe]}
+          periodSeconds: 2
+          timeoutSeconds: 10
+          failureThreshold: 300
+        livenessProbe:
+          exec: {command: [dfs, probe]}
+          timeoutSeconds: 10
+          failureThreshold: 6
+        # The pod serves S3, and its replicas have caught up, so an update or an eviction may stop the next pod.
+        readinessProbe:
+          httpGet: {path: /servingz, port: volume}
+          periodSeconds: 2
+          timeoutSeconds: 3
+        # The service goes on sending S3 clients to a terminating pod for a moment.
+        lifecycle:
+          preStop:
+            exec: {command: [sleep, "5"]}
+        {{- range $field := list "resources" "securityContext" }}
+        {{- with get $values $field }}
+        {{ $field }}: {{ toJson . }}
+        {{- end }}
+        {{- end }}
+        volumeMounts:
+          - {name: data, mountPath: /data}
+          {{- if and $isServer $values.tls.existingSecret }}
+          - {name: tls, mountPath: /tls, readOnly: true}
+          {{- end }}
+          {{- range $values.extraVolumeMounts }}
+          - {{ toJson . }}
+          {{- end }}
+    {{- $volumes := $values.extraVolumes }}
+    {{- if not $values.persistence.enabled }}
+    {{- $volumes = append $volumes (dict "name" "data" "emptyDir" dict) }}
+    {{- else if not $hasClaims }}
+    {{- $volumes = append $volumes (dict "name" "data" "persistentVolumeClaim" (dict "claimName" $values.persistence.existingClaim)) }}
+    {{- end }}
+    {{- if and $isServer $values.tls.existingSecret }}
+    {{- $volumes = append $volumes (dict "name" "tls" "secret" (dict "secretName" $values.tls.existingSecret)) }}
+    {{- end }}
+    {{- with $volumes }}
+    volumes: {{ toJson . }}
+    {{- end }}
+{{- if $hasClaims }}
+volumeClaimTemplates:
+  - metadata:
+      name: data
+    spec:
+      accessModes: [ReadWriteOnce]
+      {{- with $values.persistence.storageClass }}
+      storageClassName: {{ quote . }}
+      {{- end }}
+      resources:
+        requests: {storage: {{ $values.persistence.size }}}
+{{- end }}
+{{- end }}
+
+{{- define "dfs.serverEnv" -}}
+{{- $secret := .Values.existingSecret | default (include "dfs.name" .) -}}
+- {name: DFS_S3, value: "true"}
+- {name: DFS_FS, value: "true"}
+- {name: DFS_NBD, value: "true"}
+- {name: DFS_MASTER_PEERS, value: {{ include "dfs.masters" . | quote }}}
+- {name: DFS_MASTER_DEFAULTREPLICATION, value: {{ ternary "000" "002" (eq (int .Values.replicas) 1) | quote }}}
+- {name: DFS_MASTER_VOLUMESIZELIMITMB, value: "1024"}
+- name: AWS_ACCESS_KEY_ID
+  valueFrom: {secretKeyRef: {name: {{ quote $secret }}, key: {{ quote .Values.existingSecretKeys.rootUser }}}}
+- name: AWS_SECRET_ACCESS_KEY
+  valueFrom: {secretKeyRef: {name: {{ quote $secret }}, key: {{ quote .Values.existingSecretKeys.rootPassword }}}}
+{{- with .Values.domain }}
+- {name: DFS_S3_DOMAIN, value: {{ quote . }}}
+{{- end }}
+{{- with .Values.trustedProxies }}
+- {name: DFS_S3_TRUSTEDPROXIES, value: {{ join "," . | quote }}}
+{{- end }}
+{{- if .Values.tls.existingSecret }}
+- {name: DFS_S3_CERT_FILE, value: /tls/tls.crt}
+- {name: DFS_S3_KEY_FILE, value: /tls/tls.key}
+{{- end }}
+{{- range $index, $user := .Values.users }}
+- name: USER_SECRET_{{ $index }}
+  valueFrom: {secretKeyRef: {{ toJson $user.secretKeyRef }}}
+{{- end }}
+{{- with include "dfs.provisioning" . | trim }}
+- {name: DFS_S3_PROVISION_TEXT, value: {{ quote . }}}
+{{- end }}
+{{- end }}

@@ -1,0 +1,82 @@
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ include "dfs.peerService" . }}
+  labels: {{- include "dfs.labels" . | nindent 4 }}
+spec:
+  clusterIP: None
+  # A pod becomes ready only after it has found its peers by these names.
+  publishNotReadyAddresses: true
+  selector: {{- include "dfs.selector" . | nindent 4 }}
+  ports:
+    - {name: master, port: 9333, targetPort: master}
+    - {name: volume, port: 8080}
+    - {name: fs, port: 18332}
+    - {name: metrics, port: 9327}
+---
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ include "dfs.name" . }}
+  labels: {{- include "dfs.labels" . | nindent 4 }}
+  {{- with .Values.service.annotations }}
+  annotations: {{ toJson . }}
+  {{- end }}
+spec:
+  type: {{ .Values.service.type }}
+  selector:
+    {{- include "dfs.selector" . | nindent 4 }}
+    app.kubernetes.io/component: server
+  ports:
+    - {name: s3, port: {{ int .Values.service.port }}, targetPort: s3}
+{{- if .Values.ingress.enabled }}
+{{- $hosts := list .Values.ingress.host }}
+{{- with .Values.domain }}
+{{- $hosts = append $hosts (printf "*.%s" .) }}
+{{- end }}
+---
+apiVersion: networking.k8s.io/v1
+kind: Ingress
+metadata:
+  name: {{ include "dfs.name" . }}
+  labels: {{- include "dfs.labels" . | nindent 4 }}
+  {{- with .Values.ingress.annotations }}
+  annotations: {{ toJson . }}
+  {{- end }}
+spec:
+  {{- with .Values.ingress.className }}
+  ingressClassName: {{ quote . }}
+  {{- end }}
+  {{- with .Values.ingress.tlsSecret }}
+  tls:
+    - {secretName: {{ quote . }}, hosts: {{ toJson $hosts }}}
+  {{- end }}
+  rules:
+    {{- range $hosts }}
+    - host: {{ quote . }}
+      http:
+        paths:
+          - path: /
+            pathType: Prefix
+            backend:
+              service: {name: {{ include "dfs.name" $ }}, port: {name: s3}}
+    {{- end }}
+{{- end }}
+{{- if .Values.networkPolicy.enabled }}
+---
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: {{ include "dfs.name" . }}
+  labels: {{- include "dfs.labels" . | nindent 4 }}
+spec:
+  podSelector:
+    matchLabels: {{- include "dfs.selector" . | nindent 6 }}
+  policyTypes: [Ingress]
+  ingress:
+    # Each of these checks a key or a token of its own.
+    - ports: [{port: s3}, {port: fs}, {port: metrics}]
+    - from:
+        - podSelector:
+            matchLabels: {{- include "dfs.selector" . | nindent 14 }}
+{{- end }}

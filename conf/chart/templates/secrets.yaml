@@ -1,0 +1,22 @@
+{{- if .Values.rootPassword }}
+apiVersion: v1
+kind: Secret
+metadata:
+  name: {{ include "dfs.name" . }}
+  labels: {{- include "dfs.selector" . | nindent 4 }}
+stringData:
+  {{ quote .Values.existingSecretKeys.rootUser }}: {{ quote .Values.rootUser }}
+  {{ quote .Values.existingSecretKeys.rootPassword }}: {{ quote .Values.rootPassword }}
+{{- end }}
+{{- with .Values.cluster.secret }}
+---
+apiVersion: v1
+kind: Secret
+metadata:
+  name: {{ include "dfs.name" $ }}-cluster
+  labels: {{- include "dfs.selector" $ | nindent 4 }}
+stringData:
+  {{- range $name := list "DFS_CLUSTER_KEY" "DFS_JWT_SIGNING_KEY" "DFS_JWT_SIGNING_READ_KEY" }}
+  {{ $name }}: {{ printf "%s:%s" $name $.Values.cluster.secret | sha256sum | quote }}
+  {{- end }}
+{{- end }}
