@@ -71,6 +71,7 @@ def attributes_join_the_close(c):
             changes = cost(lambda name, size=size: unpack(a, name, bytes(size)), names_in(top))[1]
             c.ok(f'a file of {size} bytes takes a create and a commit', changes < 2.1, changes)
         with a.opened('alive', os.O_CREAT | os.O_WRONLY):
+            a.set_attributes(0o644)
             time.sleep(2)
             changes = cost(lambda _: a.set_attributes(0o644), ['alive'])[1]
             c.ok('the times of an empty file that stays open do not wait', changes >= 1, changes)

@@ -193,13 +193,28 @@ static uint32_t differences(const struct vnode *v, const struct mount_attributes
     return mask & a->mask;
 }
 
+/* Whether a program has just created the file, and its close() will commit.  One that keeps an empty file open for longer may show
+ * by its times that it is alive, so those must not wait. */
+static bool is_being_created(const struct mount *m, const struct vnode *v)
+{
+    const struct mount_handle *h;
+
+    if (v == NULL || v->file == NULL)
+        return false;
+    LIST_FOREACH (h, &v->file->handles, link)
+        if (mount_now_ms(m) < h->new_until_ms && h->is_writable && !h->is_shared && !h->was_closed && !h->is_released &&
+            h->error == 0)
+            return true;
+    return false;
+}
+
 /* Programs such as tar set the times and the owner of each new file before they close it, which should not cost further commits.
  * The times of an empty file count as part of its first content.  Under a lease, an equal mode or owner is no change. */
 static bool may_stay_buffered(const struct mount *m, const struct vnode *v, const struct mount_attributes *a)
 {
     uint32_t uncommitted = v->file->unsent.mask | v->file->sending.mask;
 
-    if (v->size != 0)
+    if (v->size != 0 || (v->file->dirty_size == 0 && !is_being_created(m, v)))
         return false;
     if ((a->mask & SETS_ACCESS) == 0)
         return true;
@@ -235,21 +250,6 @@ static void join_commit(struct attribute_change *c, struct vnode *v)
         end_with_cached(op, v);
     else
         commits_await(op, on_joined_commit);
-}
-
-/* Whether a program has just created the file, and its close() will commit.  One that keeps an empty file open for longer may show
- * by its times that it is alive, so those must not wait. */
-static bool is_being_created(const struct mount *m, const struct vnode *v)
-{
-    const struct mount_handle *h;
-
-    if (v == NULL || v->file == NULL)
-        return false;
-    LIST_FOREACH (h, &v->file->handles, link)
-        if (mount_now_ms(m) < h->new_until_ms && h->is_writable && !h->is_shared && !h->was_closed && !h->is_released &&
-            h->error == 0)
-            return true;
-    return false;
 }
 
 static bool has_next_commit(const struct mount *m, const struct vnode *v, const struct mount_attributes *a)
