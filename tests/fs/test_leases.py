@@ -16,12 +16,14 @@ from kit.fs.faults import FsRig
 from kit.fs.mounts import error_of, isolate
 from kit.network import make_network
 from kit.security.deployment import secured
+from kit.wait import eventually
 
 o = arguments(__doc__)
 checks = Checks()
 LEASE_S, MARGIN_S = 1, 0.1
 CALLS_S = 0.09  # for a few calls, in virtual time
 CONTENTION_S = 3.1  # after which a new directory gets whole leases again
+SLOW_RESPONSE_MS = 300
 
 
 def check_duration(c, what, change, least_s, most_s):
@@ -79,6 +81,25 @@ def a_frozen_mount_keeps_its_lease(c, a, b, third, mount):
     c.equal('it does not use the old name', error_of(third.mkdir, 'frozen/d/new'), errno.ENOENT)
 
 
+def a_rename_takes_a_link_from_its_home(c, a, b, rig):
+    """The file gets another home before the mount that renames it has the result."""
+    prepare('linked', a)
+    a.mkdir('linked/home')
+    a.link('linked/d/f', 'linked/home/f')
+    time.sleep(CONTENTION_S)
+    a.write_file('linked/d/busy', b'')  # so that this directory gets no lease
+    b.read_file('linked/home/f')
+    with concurrent.futures.ThreadPoolExecutor() as pool, contextlib.closing(rig.mounts[1].connect()) as renamer:
+        for gateway in rig.gateways:
+            network.delay(gateway, rig.mounts[1], SLOW_RESPONSE_MS)
+        renamed = pool.submit(renamer.rename, 'linked/d/f', 'linked/d/g')
+        eventually(lambda: error_of(a.read_file, 'linked/d/g') == 0)
+        a.write_file('linked/d/g', b'new')
+        c.equal('an open of the other link sees the close', b.read_file('linked/home/f'), b'new')
+        network.heal()
+        renamed.result()
+
+
 def leases(c):
     with FsRig(o.dfs, network, '002') as rig, contextlib.ExitStack() as stack:
         a, b, third = (stack.enter_context(contextlib.closing(mount.connect())) for mount in rig.mounts)
@@ -86,6 +107,8 @@ def leases(c):
         living_mounts_return_their_leases(c, a, b, third)
         a_lease_follows_a_rename(c, a, b)
         two_mounts_wait_for_each_other(c, a, b)
+        if simulation.ACTIVE:
+            a_rename_takes_a_link_from_its_home(c, a, b, rig)
         a_frozen_mount_keeps_its_lease(c, a, b, third, rig.mounts[2])
 
 

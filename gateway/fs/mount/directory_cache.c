@@ -208,6 +208,16 @@ bool directory_cache_is_removing(const struct directory_cache *c, uint64_t inode
     return false;
 }
 
+bool directory_cache_is_renaming(const struct directory_cache *c, uint32_t links, uint32_t name_hash)
+{
+    const struct name_change *change;
+
+    LIST_FOREACH (change, &c->changes, link)
+        if (change->old_name != NULL && name_change_may_rename(change, links, name_hash))
+            return true;
+    return false;
+}
+
 /* Once the holder has moved an inode out of the directory, other mounts change it without a recall. */
 static bool may_move_inode_out(const struct name_change *change, uint64_t directory)
 {

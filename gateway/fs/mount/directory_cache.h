@@ -40,6 +40,7 @@ struct name_change {
     enum { NAME_IS_ADDED, NAME_IS_REMOVED, NAME_IS_MOVED, NAMES_ARE_EXCHANGED } kind;
     uint64_t directory, old_directory; /* the second only if the name is moved or exchanged */
     const char *name, *old_name;       /* borrowed */
+    uint32_t old_name_hashes[2];       /* of a rename: the source, and in an exchange the target */
     uint64_t inode;                    /* that must not be used without a call meanwhile, or 0 */
 
     /* private */
@@ -90,8 +91,17 @@ void directory_cache_end_change(struct name_change *change);
 bool directory_cache_is_changing(const struct directory_cache *c, uint64_t directory, const char *name);
 /* Whether a running change has this `inode`. */
 bool directory_cache_is_removing(const struct directory_cache *c, uint64_t inode);
+/* Whether a running rename may concern an inode with so many links, which was last found under the name with that hash. */
+bool directory_cache_is_renaming(const struct directory_cache *c, uint32_t links, uint32_t name_hash);
 /* For how long the lease on the directory may be used, also for that inode unless it is 0.  Returns 0 if there is none. */
 uint32_t directory_cache_lease_ms(const struct directory_cache *c, uint64_t directory, uint64_t inode, uint64_t now_ms);
+
+/* Whether this rename may concern such an inode as directory_cache_is_renaming() takes.
+ * A file with several links may have been found under another of them last. */
+static inline bool name_change_may_rename(const struct name_change *change, uint32_t links, uint32_t name_hash)
+{
+    return links > 1 || name_hash == change->old_name_hashes[0] || name_hash == change->old_name_hashes[1];
+}
 
 static inline struct bytes cached_name_text(const struct cached_name *name)
 {

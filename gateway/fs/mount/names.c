@@ -13,7 +13,6 @@
 struct naming {
     struct operation op;
     uint32_t name_hash;
-    uint32_t old_name_hashes[2]; /* of a rename: the source, and in an exchange the target */
     struct entry_name name, old_name;
     struct name_change change;
 };
@@ -140,10 +139,9 @@ void mount_link(struct mount *m, struct mount_request *r, uint64_t id, uint64_t 
     commits_await_inode(&n->op, id, operation_send);
 }
 
-/* A file with several links may have been found under another of them last. */
 static bool may_be_renamed(const struct naming *n, const struct vnode *v)
 {
-    return v->links > 1 || v->name_hash == n->old_name_hashes[0] || v->name_hash == n->old_name_hashes[1];
+    return name_change_may_rename(&n->change, v->links, v->name_hash);
 }
 
 static void on_renamed(struct operation *op, const struct outcome *outcome)
@@ -161,7 +159,7 @@ static void on_renamed(struct operation *op, const struct outcome *outcome)
             v->name_hash = n->name_hash;
             v->has_moved = false;
         } else if (v->name_hash == n->name_hash) {
-            v->name_hash = n->old_name_hashes[0];
+            v->name_hash = n->change.old_name_hashes[0];
         }
     }
     end_removal(op, outcome);
@@ -201,8 +199,8 @@ void mount_rename(struct mount *m, struct mount_request *r, uint64_t directory, 
     if (n == NULL)
         return;
     entry_name_set(&n->old_name, directory, name);
-    n->old_name_hashes[0] = vnode_name_hash(directory, name);
-    n->old_name_hashes[1] = rename->exchanges ? n->name_hash : n->old_name_hashes[0];
+    n->change.old_name_hashes[0] = vnode_name_hash(directory, name);
+    n->change.old_name_hashes[1] = rename->exchanges ? n->name_hash : n->change.old_name_hashes[0];
     n->change.kind = rename->exchanges ? NAMES_ARE_EXCHANGED : NAME_IS_MOVED;
     n->change.old_directory = directory;
     n->change.old_name = n->old_name.text;

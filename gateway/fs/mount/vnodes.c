@@ -457,10 +457,13 @@ static uint32_t inode_lease_ms(const struct mount *m, const struct vnode *v)
     return (uint32_t)(v->leased_until_ms - min_u64(v->leased_until_ms, clock_mono_ms()));
 }
 
-/* It reads the clock, because the process may have been stopped since the loop has. */
+/* It reads the clock, because the process may have been stopped since the loop has.  The rename of a link takes a file from its
+ * home even if that is neither of the call's directories. */
 uint32_t vnode_home_lease_ms(const struct mount *m, const struct vnode *v)
 {
     if (!v->is_current || v->links == 0 || v->home == 0)
+        return 0;
+    if (!S_ISDIR(v->mode) && directory_cache_is_renaming(&m->directories, v->links, v->name_hash))
         return 0;
     return directory_cache_lease_ms(&m->directories, v->home, v->id, clock_mono_ms());
 }
