@@ -105,8 +105,12 @@ def pod_spec(documents, name):
     return Spec(name, environment, int(container['resources']['limits']['memory'].removesuffix('Mi')) << 20, user='54321:54321')
 
 
+def describe(pods):
+    return '\n'.join(x.process.log_text()[-2000:] for x in pods if x.process.p)
+
+
 def wait(what, test, pods):
-    return wait_for(what, test, explain=lambda: '\n'.join(x.process.log_text()[-2000:] for x in pods if x.process.p))
+    return wait_for(what, test, explain=lambda: describe(pods))
 
 
 def wait_ready(*pods):
