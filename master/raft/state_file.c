@@ -8,6 +8,8 @@
 
 #include "needle/crc.h"
 
+#define FORMAT_MARK "{\"format\": "
+#define FORMAT_AT (sizeof FORMAT_MARK - 1)
 /* The last member.  Its value covers the text before the member. */
 #define CHECKSUM_MARK ", \"crc32c\": "
 #define CHECKSUM_TEXT_MAX 32u
@@ -17,8 +19,7 @@ static void format_checksum(const char *text, size_t n, char out[CHECKSUM_TEXT_M
     snprintf(out, CHECKSUM_TEXT_MAX, CHECKSUM_MARK "%" PRIu32 "}\n", crc32c(0, text, n));
 }
 
-/* Releases up to 0.6.0 write no checksum. */
-static bool fails_checksum(const char *text)
+static bool has_right_checksum(const char *text)
 {
     const char *found = strstr(text, CHECKSUM_MARK);
     char right[CHECKSUM_TEXT_MAX];
@@ -26,7 +27,25 @@ static bool fails_checksum(const char *text)
     if (found == NULL)
         return false;
     format_checksum(text, (size_t)(found - text), right);
-    return strcmp(found, right) != 0;
+    return strcmp(found, right) == 0;
+}
+
+static bool names_newer_format(const char *text)
+{
+    return strncmp(text, FORMAT_MARK, FORMAT_AT) == 0 && strtoul(text + FORMAT_AT, NULL, 10) > 1;
+}
+
+/* Releases up to 0.6.0 write no checksum.  A newer format may define it differently, so such a text is damaged only if its checksum
+ * is right for format 1. */
+static bool fails_checksum(const char *text)
+{
+    char as_format_1[STATE_TEXT_MAX];
+
+    if (!names_newer_format(text))
+        return strstr(text, CHECKSUM_MARK) != NULL && !has_right_checksum(text);
+    snprintf(as_format_1, sizeof as_format_1, "%s", text);
+    as_format_1[FORMAT_AT] = '1';
+    return has_right_checksum(as_format_1);
 }
 
 /* A newer version would change more than one byte of that text. */
@@ -88,7 +107,7 @@ enum state_found state_file_parse(const char *text, struct fsm_ids *ids)
 void state_file_format(const struct fsm_ids *ids, char out[STATE_TEXT_MAX])
 {
     snprintf(out, STATE_TEXT_MAX - CHECKSUM_TEXT_MAX,
-             "{\"format\": 1, \"cluster_id\": \"%s\", \"key_ceiling\": \"%" PRIu64 "\", \"max_volume_id\": %" PRIu32
+             FORMAT_MARK "1, \"cluster_id\": \"%s\", \"key_ceiling\": \"%" PRIu64 "\", \"max_volume_id\": %" PRIu32
              ", \"servers\": %" PRIu32 ", \"cluster_key\": \"%s\"%s%s",
              ids->cluster_id, ids->key_high_water, ids->max_volume_id, ids->servers, ids->cluster_key,
              ids->unconfirmed ? ", \"unsure\": true" : "", ids->open ? ", \"open\": true" : "");

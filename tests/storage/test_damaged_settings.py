@@ -166,10 +166,12 @@ def a_single_master_verifies_its_state(c):
         state = pathlib.Path(s[0].mdir, 'state')
         s[0].end()
         before = json.loads(state.read_text())['cluster_id']
-        flip(state, state.read_text().index(before) + 14, 1)
-        s.up(0)[0].end()
-        c.equal('the cluster keeps its id', json.loads(state.read_text())['cluster_id'], before)
-        c.ok('the damaged file is kept', state.with_suffix('.damaged').exists())
+        for field, text, skip, mask in (('id', before, 14, 1), ('format', '1,', 0, 2)):
+            flip(state, state.read_text().index(text) + skip, mask)
+            damaged = state.read_bytes()
+            s.up(0)[0].end()
+            c.equal(f'a bit of the {field}: the cluster keeps its id', json.loads(state.read_text())['cluster_id'], before)
+            c.equal(f'a bit of the {field}: the damaged file is kept', state.with_suffix('.damaged').read_bytes(), damaged)
 
 
 checks = Checks()
