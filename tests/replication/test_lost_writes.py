@@ -330,9 +330,34 @@ def a_power_cut_is_no_loss(c):
         c.ok('but the same damage to flushed writes is one', is_taken_for_a_loss(v))
 
 
+def torn_metadata_is_no_loss(c):
+    """The power cut leaves one sector of a record unwritten.  It has metadata, but no checksum, and no data other than zeros."""
+    distances = {'flags': 0, 'pairs': 1024}
+    with cluster(2, min_replicas='1').requires('1') as s:
+        server, peer = s.volume_nodes
+        volumes = {name: Volume(s, name, '001') for name in distances}
+        s.converge()
+        peer.kill()
+        older, new = {}, bytes(1000)
+        for name, v in volumes.items():
+            v.overwrite(server, 1)
+            older[name] = v.copy_files(server)
+            s.wait('a write', lambda v=v: ask(server.volume, '/' + v.last, 'PUT', new, {'Seaweed-Note': 'n' * 2000})[0] == 201)
+        server.kill()
+        for name, v in volumes.items():
+            path = server.dats()[v.id]
+            flags_at = list(dat.records(path))[-1].offset + dat.HEADER.size + 4 + len(new)
+            data, at = path.read_bytes(), (flags_at + distances[name]) // 512 * 512
+            path.write_bytes(data[:at] + bytes(512) + data[at + 512:])
+            put_back(path, older[name], '.idx')
+        server.start().wait_loaded()
+        c.ok('no record is called damaged', 'damaged record' not in server.last_log_text())
+        s.wait('reads without the peer', lambda: all(server.read(v.last) in (v.files[v.last], new) for v in volumes.values()))
+
+
 run_cases(checks, [index_entries_prove_a_loss, a_checkpoint_proves_a_loss, a_stale_replica_does_not_replace_destroyed_records,
                    a_destroyed_tombstone_still_deletes, a_record_beyond_the_index_has_another_key,
                    the_peer_of_an_unusable_replica_is_named, an_operator_accepts_the_loss,
                    a_stale_replica_supplies_what_the_last_member_has_lost, the_last_member_is_truncated, the_only_replica_has_lost_writes,
-                   all_replicas_have_lost_the_same_writes, a_power_cut_is_no_loss])
+                   all_replicas_have_lost_the_same_writes, a_power_cut_is_no_loss, torn_metadata_is_no_loss])
 checks.done()

@@ -101,16 +101,47 @@ static int bad_run_holds(struct gap *g, uint64_t pos, bool *holds)
     return 0;
 }
 
+/* Whether a sector that begins in [from, to) is all zeros, as one that was never written is. */
+static int has_hole(struct gap *g, uint64_t from, uint64_t to, bool *hole)
+{
+    uint64_t pos = (from + SECTOR_BYTES - 1) / SECTOR_BYTES * SECTOR_BYTES, zeros_end;
+    int rc = 0;
+
+    for (*hole = false; rc == 0 && !*hole && pos < to && pos + SECTOR_BYTES <= g->to; pos += SECTOR_BYTES) {
+        rc = dat_scan_zeros(&g->load->scan, pos, pos + SECTOR_BYTES, &zeros_end);
+        *hole = rc == 0 && zeros_end == pos + SECTOR_BYTES;
+    }
+    return rc;
+}
+
+/* A power cut may leave a sector with metadata unwritten while the data verify, if the pairs are long or the data end in zeros.
+ * Metadata of one byte are just flags of 0, which that would not change. */
+static int has_torn_metadata(struct gap *g, uint64_t pos, const struct needle_scan_item *item, bool *torn)
+{
+    *torn = false;
+    if (!item->needle.sum_differs)
+        return 0;
+    uint64_t from = pos + needle_trail_offset(g->load->sb.version, item->header.size, item->needle.data_bytes);
+    uint64_t to = pos + NEEDLE_HEADER_BYTES + item->header.size;
+
+    return to > from + 1 ? has_hole(g, from - from % SECTOR_BYTES, to, torn) : 0;
+}
+
 static int cover(struct gap *g, uint64_t from, uint64_t to, bool must_keep);
 
 static int emit_record(struct gap *g, enum gap_find find, uint64_t pos, const struct needle_scan_item *item)
 {
     bool recent = is_recent(g, pos);
-    int rc;
+    bool is_torn = recent && find == GAP_BAD;
+    int rc = 0;
 
     if (!g->emit)
         return 0;
-    if (recent && find == GAP_BAD)
+    if (recent && !is_torn)
+        rc = has_torn_metadata(g, pos, item, &is_torn);
+    if (rc != 0)
+        return rc;
+    if (is_torn)
         return cover(g, pos, pos + item->record_bytes, false);
     if (item->kind == NEEDLE_SCAN_RECORD && item->needle.append_at_ns > g->load->last_append_ns)
         g->load->last_append_ns = item->needle.append_at_ns;
@@ -452,19 +483,6 @@ static int on_torn(struct gap *g, uint64_t pos)
     if (rc == DFS_ENOTFOUND)
         return cut_tail(g, pos, backed);
     return rc == 0 ? leave_damage(g, pos, g->to, listed) : rc;
-}
-
-/* Whether a sector that begins in [from, to) is all zeros, as one that was never written is. */
-static int has_hole(struct gap *g, uint64_t from, uint64_t to, bool *hole)
-{
-    uint64_t pos = (from + SECTOR_BYTES - 1) / SECTOR_BYTES * SECTOR_BYTES, zeros_end;
-    int rc = 0;
-
-    for (*hole = false; rc == 0 && !*hole && pos < to && pos + SECTOR_BYTES <= g->to; pos += SECTOR_BYTES) {
-        rc = dat_scan_zeros(&g->load->scan, pos, pos + SECTOR_BYTES, &zeros_end);
-        *hole = rc == 0 && zeros_end == pos + SECTOR_BYTES;
-    }
-    return rc;
 }
 
 /* No record is believed behind recent damage.  The file may end anywhere inside a blob whose header has not landed, and the records
