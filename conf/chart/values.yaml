@@ -14,7 +14,7 @@ fullnameOverride: ""
 
 # The admin key of S3.  Give either the password, or a Secret with both.
 rootUser: admin
-rootPassword: ""
+rootPassword: "" # 8 to 128 characters, without spaces
 existingSecret: ""
 existingSecretKeys:
   rootUser: rootUser
@@ -55,7 +55,7 @@ ingress:
 domain: "" # for requests that name their bucket as BUCKET.domain
 trustedProxies: []
 tls:
-  existingSecret: "" # with tls.crt and tls.key; the S3 port then serves only HTTPS
+  existingSecret: "" # with tls.crt and tls.key; the S3 port then serves only HTTPS, which an ingress other than nginx must be told
 
 # A token that can read the metrics and the status page, and do nothing else.
 watch:
@@ -70,7 +70,8 @@ networkPolicy:
 resources:
   requests: {cpu: 100m, memory: 512Mi}
   limits: {memory: 512Mi}
-# For OpenShift, set runAsUser, runAsGroup and fsGroup to null.
+# For OpenShift: this omits runAsUser, runAsGroup and fsGroup.  A parent chart's values cannot remove them with null.
+platformAssignsUser: false
 podSecurityContext:
   runAsNonRoot: true
   runAsUser: 10001

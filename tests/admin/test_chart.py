@@ -28,7 +28,7 @@ USUAL = {**LEAST, 'buckets': [{'name': 'photos', 'quota': '1g', 'versioning': Tr
 MOST = {**USUAL, 'replicas': 5, 'volumeServers': 2, 'domain': 's3.example.org', 'trustedProxies': ['10.0.0.0/8'],
         'ingress': {'enabled': True, 'host': 's3.example.org', 'tlsSecret': 'web', 'className': 'nginx'}, 'networkPolicy': {'enabled': True},
         'tls': {'existingSecret': 'tls'}, 'persistence': {'storageClass': 'fast'}, 'podLabels': {'team': 'a'},
-        'podSecurityContext': {'runAsUser': None, 'runAsGroup': None, 'fsGroup': None}, 'extraEnv': [{'name': 'TZ', 'value': 'UTC'}]}
+        'platformAssignsUser': True, 'extraEnv': [{'name': 'TZ', 'value': 'UTC'}]}
 
 o = arguments(__doc__)
 checks = Checks()
@@ -68,7 +68,11 @@ def it_renders_valid_manifests(c):
         c.ok(f'{name}: the schemas of Kubernetes', status == 0 and 'WARN' not in text, text)
     monitor = rendered({**USUAL, 'serviceMonitor': {'enabled': True}})[1]['ServiceMonitor', 'dfs']
     c.equal('Prometheus gets the token', monitor['spec']['endpoints'][0]['authorization']['credentials'], USUAL['watch']['secretKeyRef'])
-    pod = rendered(MOST)[1]['StatefulSet', 'dfs']['spec']['template']['spec']
+    most = rendered(MOST)[1]
+    pod = most['StatefulSet', 'dfs']['spec']['template']['spec']
+    annotations = most['Ingress', 'dfs']['metadata']['annotations']
+    c.equal('the ingress speaks TLS to a port that has it', annotations.get('nginx.ingress.kubernetes.io/backend-protocol'), 'HTTPS')
+    c.equal('other users cannot read the key', [x['secret'].get('defaultMode') for x in pod['volumes']], [0o440])
     c.equal('the user can be left to the platform', pod['securityContext'].keys() & {'runAsUser', 'fsGroup'}, set())
     release = run([o.dfs, 'version'])[1].split()[1]
     c.ok('the chart has the version of the program', f'appVersion: "{release}"' in (CHART / 'Chart.yaml').read_text())

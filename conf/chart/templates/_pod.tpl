@@ -41,7 +41,7 @@ template:
     {{- end }}
     {{- end }}
     {{- with $values.podSecurityContext }}
-    securityContext: {{ toJson . }}
+    securityContext: {{ ternary (omit . "runAsUser" "runAsGroup" "fsGroup") . $values.platformAssignsUser | toJson }}
     {{- end }}
     containers:
       - name: dfs
@@ -118,7 +118,10 @@ template:
     {{- $volumes = append $volumes (dict "name" "data" "persistentVolumeClaim" (dict "claimName" $values.persistence.existingClaim)) }}
     {{- end }}
     {{- if and $isServer $values.tls.existingSecret }}
-    {{- $volumes = append $volumes (dict "name" "tls" "secret" (dict "secretName" $values.tls.existingSecret)) }}
+    {{- /* dfs warns of a key that everyone can read.  The pod reads it through its fsGroup. */}}
+    {{- $hasGroup := or $values.platformAssignsUser (get ($values.podSecurityContext | default dict) "fsGroup") }}
+    {{- $secret := dict "secretName" $values.tls.existingSecret "defaultMode" (ternary 0444 0440 (empty $hasGroup)) }}
+    {{- $volumes = append $volumes (dict "name" "tls" "secret" $secret) }}
     {{- end }}
     {{- with $volumes }}
     volumes: {{ toJson . }}

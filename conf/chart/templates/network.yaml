@@ -40,7 +40,8 @@ kind: Ingress
 metadata:
   name: {{ include "dfs.name" . }}
   labels: {{- include "dfs.labels" . | nindent 4 }}
-  {{- with .Values.ingress.annotations }}
+  {{- $own := ternary dict (dict "nginx.ingress.kubernetes.io/backend-protocol" "HTTPS") (empty .Values.tls.existingSecret) }}
+  {{- with merge dict (.Values.ingress.annotations | default dict) $own }}
   annotations: {{ toJson . }}
   {{- end }}
 spec:
