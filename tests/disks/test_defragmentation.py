@@ -25,6 +25,7 @@ class AgedDisk:
 
     def __init__(self, s, gateway):
         self.server, self.disks, self.rng = s.volume_nodes[0], Disks(o.dfs, s.masters), random.Random(1)
+        self.cluster = s
         self.disks.create('vm', f'{SIZE // MIB}m')
         self.data = bytearray(self.rng.randbytes(SIZE))
         self.client = gateway.attach('vm')
@@ -81,8 +82,8 @@ def the_second_scan_is_sequential(c):
 def a_snapshot_in_a_tight_store_prevents_it(c):
     with small_disk('256m') as directory, aged_disk(directory) as (disk, _):
         disk.disks.snapshot('vm@kept')
-        with open(os.path.join(directory, 'other'), 'wb') as f:
-            os.posix_fallocate(f.fileno(), 0, 140 * MIB)
+        for _ in range(35):
+            disk.cluster.put(disk.rng.randbytes(4 * MIB), '000')
         time.sleep(2 * SETTLE_S)
         scans = [disk.scan(), disk.scan()]
         c.ok('the disk stays as it is', min(scans) > 4, scans)
