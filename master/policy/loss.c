@@ -216,7 +216,7 @@ int loss_assess(struct loss_model *model, const struct loss *loss, struct loss_e
 
     for (const struct write_need *need = model->needs; need < model->needs + model->count; need++) {
         uint32_t required = required_for(model->master, need->placement);
-        struct fits fits;
+        struct fits fits = {0};
         int rc =
             loss->includes != NULL ? fit_without_servers(model, loss, need, &fits) : fit_without_domain(model, loss, need, &fits);
 
