@@ -76,9 +76,11 @@ static void set_low(struct disk_location *loc, const struct disk_space *space, b
 
 static void check_space(struct disk_location *loc)
 {
-    uint64_t coming_bytes = CHECKS_AHEAD * atomic_exchange(&loc->grown_bytes, 0), trimmed_to = 0;
+    uint64_t grown_bytes = atomic_exchange(&loc->grown_bytes, 0);
+    uint64_t coming_bytes = CHECKS_AHEAD * grown_bytes, trimmed_to = 0;
     struct disk_space space;
 
+    atomic_fetch_add(&loc->share.stored_bytes, grown_bytes); /* so that the capacity does not dip until it is measured again */
     if (disk_space(loc->dir, &space) != 0)
         return;
     uint64_t wanted = low_below_bytes(loc, space.total_bytes) + coming_bytes;
