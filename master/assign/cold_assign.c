@@ -1,4 +1,4 @@
-/* Others may keep the hot type short for good.  Each new volume there would then move while it is still tiny, and take a
+/* Others may keep the hot type short permanently.  Each new volume there would then move while it is still tiny, and take a
  * slot of the cold type.  So a collection first fills the volumes that have moved. */
 #include "master/assign/cold_assign.h"
 
