@@ -16,9 +16,11 @@
 
 #define CLONE_MARK_XATTR "trusted.dfs.cloning" /* on the root of a clone until its copy is complete */
 
-/* Release 0.3.0 can hold only the first.  The highest that a gateway can hold is its partitions_options.revision. */
+/* Release 0.3.0 can hold only the first, and release 0.6.0 not the third.  A gateway can hold the second from the same
+ * partitions_options.revision on, and the third from FS_REVISION_BUFFERING on. */
 #define FS_FORMAT_1 1u
 #define FS_FORMAT_2 2u
+#define FS_FORMAT_3 3u
 
 /* The errors of a Result that concern the sender, and never reach an application. */
 #define FS_CLIENT_EXPIRED ENOTCONN    /* of any call but those about grants, if it names a client that is not registered */
@@ -51,6 +53,7 @@ static inline bool fs_call_changes(const Fs__Call *call)
     case FS__CALL__OP_LIST_ENTRIES:
     case FS__CALL__OP_GET_FILE_SYSTEM:
     case FS__CALL__OP_AWAIT_PINS:
+    case FS__CALL__OP_RECALL_PERIODS:
     case FS__CALL__OP_LIST_CLIENTS:
     case FS__CALL__OP_LIST_KEYS:
     case FS__CALL__OP_CHECK_GATEWAYS:
