@@ -62,6 +62,7 @@ DIFFERENCES = [
     (r'master page /delete', '202', 'the same'),
     (r'(master|volume) page /(vol/lookup|stats/|metrics)', '200', '4.48 does not have them at this port; for the white list'),
     (r'public page /(healthz|readyz)', '200', 'a load balancer has no token'),
+    (r'(volume|public) page /servingz', '200', 'a probe has no token; SeaweedFS takes the path for a file id'),
     (r'volume page /(query|admin/)', '501', 'not built; SeaweedFS takes them for file ids'),
     (r'master page /vol/(sets|emptied)', '200', 'SeaweedFS has no replica sets, and no record of emptied volumes'),
     (r'master page /((node|disk|vol|col)/ls|cluster/top)', '200', 'the lists of dfs; for the white list, as /vol/status is'),
