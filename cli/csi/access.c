@@ -55,6 +55,20 @@ static enum grpc_status add_options(struct csi_call *call, struct bytes list, st
     return status;
 }
 
+static enum grpc_status check_options(struct csi_call *call, const struct csi_access *access)
+{
+    struct bytes list = bytes_str(access->options);
+    unsigned flags = 0;
+
+    for (struct bytes word; mount_flags_next(&list, &word);)
+        (void)mount_flags_apply(&flags, word);
+    const char *objection = mount_flags_writeback_objection(flags);
+
+    if (objection != NULL)
+        return csi_fail(call, GRPC_INVALID_ARGUMENT, "cannot use the mount option writeback: %s", objection);
+    return GRPC_OK;
+}
+
 static bool parse_group(const char *text, struct csi_access *out)
 {
     uint64_t number;
@@ -103,6 +117,8 @@ enum grpc_status csi_access_parse(struct csi_call *call, const Csi__VolumeCapabi
         if (status != GRPC_OK)
             return status;
     }
+    if (check_options(call, out) != GRPC_OK)
+        return GRPC_INVALID_ARGUMENT;
     if (!parse_group(mount->volume_mount_group, out))
         return csi_fail(call, GRPC_INVALID_ARGUMENT, "the fsGroup '%.100s' is not a group id", mount->volume_mount_group);
     out->sharing = sharing_of(mode);

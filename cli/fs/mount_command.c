@@ -137,8 +137,11 @@ static int parse(struct mount_command *c, int argc, char **argv)
     int status = parse_flags(o->mount_options, &c->flags);
     if (status != 0)
         return status;
-    const char *objection = (c->flags & MOUNT_EXPORT) != 0 ? export_guard_objection(c->flags) : NULL;
+    const char *objection = mount_flags_writeback_objection(c->flags);
 
+    if (objection != NULL)
+        return tool_usagef(TOOL, "cannot use the mount option writeback: %s", objection);
+    objection = (c->flags & MOUNT_EXPORT) != 0 ? export_guard_objection(c->flags) : NULL;
     if (objection != NULL)
         return tool_complain(TOOL, "cannot use the mount option export: %s", objection);
     if ((c->flags & MOUNT_REMOUNT) != 0) /* as for a disk, the source is ignored */
@@ -247,6 +250,7 @@ static int start_core(struct mount_command *c)
         .mount_point = c->mount_point,
         .is_read_only = (c->flags & MOUNT_READ_ONLY) != 0,
         .leases_directories = (c->flags & (MOUNT_EXPORT | MOUNT_NO_NAME_CACHE)) == 0,
+        .writes_back = (c->flags & MOUNT_WRITEBACK) != 0,
         .buffer_bytes = o->buffer_bytes,
         .exclusive_directory = hash_of(c->source.directory),
         .exclusive_owner = exclusive_owner(o->mount_options),
@@ -271,6 +275,10 @@ static int start_core(struct mount_command *c)
     if (options.squashes_root && (c->flags & MOUNT_EXPORT) != 0)
         return journal_admin_fail(a, DFS_EINVAL,
                                   "cannot use the mount option export with a key that squashes; let the NFS server squash");
+    if (options.squashes_root && options.writes_back)
+        return journal_admin_fail(a, DFS_EINVAL,
+                                  "cannot use the mount option writeback with a key that squashes, because the gateway must "
+                                  "check each of its changes");
     c->can_write = !options.rejects_changes && c->source.snapshot[0] == '\0';
     if (options.rejects_changes)
         fuse_server_reject_changes(c->server);

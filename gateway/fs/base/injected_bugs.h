@@ -13,6 +13,7 @@ enum fs_bug_kind {
     FS_BUG_DRAIN_REPLACES_NEWER, /* a drain also replaces what was written after its plan */
     FS_BUG_NO_DRAIN,             /* deferred writes stay in their rows */
     FS_BUG_NO_DIRECTORY_RECALL,  /* a change does not recall the leases on its directory */
+    FS_BUG_FSYNC_SKIPS_BACKLOG,  /* fsync() and an unlock do not wait for the buffered changes */
 };
 
 #endif

@@ -20,8 +20,13 @@ static const struct {
     {MOUNT_NO_NAME_CACHE, "lookupcache=none", "lookupcache=positive lookupcache=pos lookupcache=all"},
     {MOUNT_IDMAP, "idmap", "noidmap"},
     {MOUNT_EXPORT, "export", ""},
+    {MOUNT_WRITEBACK, "writeback", "nowriteback"},
+    {MOUNT_DIRSYNC, "dirsync", ""},
     {MOUNT_REMOUNT, "remount", ""},
 };
+
+/* libfuse does not get these. */
+#define OWN_FLAGS ((unsigned)(MOUNT_NO_NAME_CACHE | MOUNT_IDMAP | MOUNT_EXPORT | MOUNT_WRITEBACK | MOUNT_DIRSYNC))
 
 #define CONTEXT_WORDS "context=* fscontext=* defcontext=* rootcontext=*"
 
@@ -31,8 +36,8 @@ static const char *const ignored_words[] = {
     "exclusive=*",
     /* For mount(8) and systemd. */
     "defaults auto noauto _netdev nofail user users nouser owner group silent loud x-* X-* comment=* user=* helper=* uhelper=*",
-    /* Reads never change the atime, and changes of directories are always synchronous. */
-    "atime noatime relatime norelatime strictatime nostrictatime diratime nodiratime lazytime nolazytime dirsync",
+    /* Reads never change the atime. */
+    "atime noatime relatime norelatime strictatime nostrictatime diratime nodiratime lazytime nolazytime",
     "iversion noiversion nomand",
     /* mount(8) copies these from the table of mounts for a remount. */
     "default_permissions user_id=* group_id=* seclabel",
@@ -118,11 +123,22 @@ bool mount_flags_apply(unsigned *flags, struct bytes word)
     return word.n == 0;
 }
 
+const char *mount_flags_writeback_objection(unsigned flags)
+{
+    if ((flags & MOUNT_WRITEBACK) == 0)
+        return NULL;
+    if ((flags & MOUNT_EXPORT) != 0)
+        return "NFS clients rely on changes that are durable when they return, so leave out export";
+    if ((flags & MOUNT_SYNC) != 0)
+        return "it delays commits, so leave out sync";
+    return (flags & MOUNT_DIRSYNC) != 0 ? "it delays commits, so leave out dirsync" : NULL;
+}
+
 /* The defaults of libfuse are those of the set without flags. */
 void mount_flags_format(unsigned flags, char out[MOUNT_FLAGS_TEXT_MAX])
 {
     snprintf(out, MOUNT_FLAGS_TEXT_MAX, "subtype=dfs,%snoatime", (flags & MOUNT_ONE_USER) != 0 ? "" : "default_permissions,");
     for (size_t i = 0; i < ARRAY_LEN(switches); i++)
-        if ((flags & switches[i].flag & ~(unsigned)(MOUNT_NO_NAME_CACHE | MOUNT_IDMAP | MOUNT_EXPORT)) != 0)
+        if ((flags & switches[i].flag & ~OWN_FLAGS) != 0)
             snprintf(out + strlen(out), MOUNT_FLAGS_TEXT_MAX - strlen(out), ",%s", switches[i].on);
 }

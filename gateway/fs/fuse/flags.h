@@ -19,6 +19,8 @@ enum mount_flag {
     MOUNT_ONE_USER = 256, /* no word sets it: the key squashes all users, so the holder checks permissions instead of the kernel */
     MOUNT_IDMAP = 512,    /* the kernel allows id mappings, and in return names the caller only when an inode is created */
     MOUNT_EXPORT = 1024,  /* an NFS server may export the mount */
+    MOUNT_WRITEBACK = 2048,
+    MOUNT_DIRSYNC = 4096, /* it only excludes MOUNT_WRITEBACK, without which changes of directories are synchronous anyway */
 };
 
 #define MOUNT_FLAGS_TEXT_MAX   128u
@@ -37,6 +39,8 @@ bool mount_flags_is_context(struct bytes word);
 bool mount_flags_apply(unsigned *flags, struct bytes word);
 /* For an unknown word that NFS has: why it cannot be ignored.  Otherwise NULL. */
 const char *mount_flags_objection(struct bytes word);
+/* Why the set cannot have MOUNT_WRITEBACK beside its other flags.  NULL if it can, or does not have it. */
+const char *mount_flags_writeback_objection(unsigned flags);
 /* Writes the options that libfuse needs for these flags, separated by commas. */
 void mount_flags_format(unsigned flags, char out[MOUNT_FLAGS_TEXT_MAX]);
 

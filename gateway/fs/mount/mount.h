@@ -77,6 +77,7 @@ struct mount_options {
     bool is_read_only;                             /* for the status; the caller enforces it, and may lift it */
     bool rejects_changes;                          /* the key is read-only */
     bool leases_directories;                       /* lookups, listings and opens may need no call; not for an export */
+    bool writes_back;                              /* changes may return before they are durable; needs leases_directories */
     const struct mount_callers *callers;           /* NULL: they map no files, and have no sessions */
     uint64_t buffer_bytes;                         /* of the writes that are not committed yet; further ones wait */
     /* The caller must drop the attributes and pages that it has of this inode, and then call mount_invalidated(), but not inside
