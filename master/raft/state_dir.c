@@ -9,6 +9,7 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/cluster/master_reserve.h"
 #include "net/health/file_error.h"
 #include "net/marker_files.h"
 #include "net/sys/clock.h"
@@ -257,7 +258,7 @@ static void make_reserve(struct state_dir *f)
     char path[PATH_MAX];
     int fd = -1;
 
-    if (!has_room_for_reserve(f) || disk_open(path_of(f, "raft/reserve", path), O_WRONLY | O_CREAT, &fd) != 0)
+    if (!has_room_for_reserve(f) || disk_open(path_of(f, MASTER_RESERVE_NAME, path), O_WRONLY | O_CREAT, &fd) != 0)
         return;
     f->reserved = file_reserve_blocks(fd, STATE_DIR_RESERVE_BYTES) != DFS_ENOSPC;
     disk_close(&fd);
@@ -269,7 +270,7 @@ bool state_dir_release_reserve(struct state_dir *f)
     struct stat st;
 
     f->reserved = false;
-    if (disk_stat(path_of(f, "raft/reserve", path), &st) != 0 || disk_unlink(path) != 0)
+    if (disk_stat(path_of(f, MASTER_RESERVE_NAME, path), &st) != 0 || disk_unlink(path) != 0)
         return false;
     if (has_room_for_reserve(f)) /* a quota is exhausted, so the free space does not tell when there is room again */
         f->reserve_ms = clock_mono_ms() + RESERVE_PAUSE_MS;

@@ -23,8 +23,8 @@ def punched_bytes(node):
 
 
 with SmallStore(o.dfs, 'tmpfs', '96m').up() as s, Usage(s, [ObjectData], 0.3, seed_of('holes')) as usage:
-    for _ in range(40):
-        usage.day(0.25)  # so that the scarce room lasts longer than a heartbeat
+    for _ in range(20):
+        usage.day(0.5)
         if punched_bytes(s[0]) > 0:
             break
     c.ok('there are holes', punched_bytes(s[0]) > 0)

@@ -7,10 +7,12 @@
 #include <unistd.h>
 
 #include "needle/check.h"
+#include "net/cluster/master_reserve.h"
 #include "net/sys/mounts.h"
 #include "tests/unit/engine/unit.h"
 #include "volume/engine/location/disk_location.h"
 #include "volume/engine/store_health.h"
+#include "volume/engine/store_internal.h"
 #include "volume/engine/store_space.h"
 #include "volume/heartbeat/heartbeat_capacity.h"
 
@@ -145,6 +147,42 @@ static void the_capacity_leaves_out_other_programs(void **state)
     assert_int_equal(store_capacity_bytes(engine.store, 1) / MIB, empty_bytes / MIB - 500);
 }
 
+static void the_capacity_includes_the_reserve_of_a_master(void **state)
+{
+    static const char reserve[MIB] = {1};
+    char path[VOLUME_PATH_MAX];
+
+    (void)state;
+    open_store();
+    uint64_t empty_bytes = store_capacity_bytes(engine.store, 0);
+
+    snprintf(path, sizeof path, "%s/raft", dirs[0]);
+    assert_int_equal(disk_mkdir(path), 0);
+    snprintf(path, sizeof path, "%s/" MASTER_RESERVE_NAME, dirs[0]);
+    assert_int_equal(disk_replace_file(path, reserve, sizeof reserve), 0);
+    whole.free_mib -= 1;
+    store_maintain(engine.store);
+    assert_int_equal(store_capacity_bytes(engine.store, 0), empty_bytes);
+}
+
+/* A check of the free space may come early, without the measurement that follows it in the maintenance. */
+static void the_capacity_stays_the_same_after_a_check(void **state)
+{
+    static const char data[MIB];
+
+    (void)state;
+    open_store();
+    uint64_t empty_bytes = store_capacity_bytes(engine.store, 0);
+
+    assert_int_equal(engine_allocate(&engine, VOLUME), 0);
+    for (uint64_t key = 1; key <= 3; key++)
+        assert_int_equal(engine_put(&engine, fid_of(key), data, sizeof data), 0);
+    whole.free_mib -= 3;
+    for (uint32_t i = 0; i < DIRS; i++)
+        disk_location_check(engine.store->locations[i]);
+    assert_int_equal(store_capacity_bytes(engine.store, 0), empty_bytes);
+}
+
 static void projects_without_quotas_count_once(void **state)
 {
     (void)state;
@@ -231,6 +269,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(the_capacity_leaves_out_other_programs, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(the_capacity_includes_the_reserve_of_a_master, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(the_capacity_stays_the_same_after_a_check, set_up, tear_down),
         cmocka_unit_test_setup_teardown(projects_without_quotas_count_once, set_up, tear_down),
         cmocka_unit_test_setup_teardown(directories_of_one_project_count_once, set_up, tear_down),
         cmocka_unit_test_setup_teardown(equal_quotas_give_room_each, set_up, tear_down),

@@ -2,6 +2,7 @@
 #include "volume/engine/location/location_space.h"
 
 #include "needle/idx.h"
+#include "net/cluster/master_reserve.h"
 #include "net/sys/file_system.h"
 #include "net/sys/mounts.h"
 #include "volume/engine/shards/shard_dir.h"
@@ -153,9 +154,20 @@ static uint64_t volume_stored_bytes(struct volume *v)
     return info.dat_bytes - min_u64(info.dat_bytes, hole_bytes) + index_bytes;
 }
 
+/* By default `dfs server` keeps the master's state in its first data directory. */
+static uint64_t master_reserve_bytes(const struct disk_location *loc)
+{
+    char path[VOLUME_PATH_MAX];
+    struct stat st;
+
+    if (disk_location_path(loc, MASTER_RESERVE_NAME, path) != 0 || disk_stat(path, &st) != 0 || st.st_dev != loc->dev)
+        return 0;
+    return (uint64_t)st.st_blocks * S_BLKSIZE;
+}
+
 static uint64_t stored_bytes(struct disk_location *loc, struct volume *const *volumes, uint32_t count)
 {
-    uint64_t bytes = shard_dir_stored_bytes(loc->shards) + location_ballast_bytes(loc);
+    uint64_t bytes = shard_dir_stored_bytes(loc->shards) + location_ballast_bytes(loc) + master_reserve_bytes(loc);
 
     bytes += atomic_load(&loc->trash_bytes) + atomic_load(&loc->quarantine_bytes);
     for (uint32_t i = 0; i < count; i++)
