@@ -6,6 +6,7 @@
 
 #include "master/master.h"
 #include "master/policy/redundancy.h"
+#include "master/policy/tiers.h"
 #include "master/topology/collection_totals.h"
 #include "master/topology/volume_layout.h"
 #include "needle/array.h"
@@ -46,17 +47,22 @@ static int add_need(struct loss_model *model, struct write_need need)
     return 0;
 }
 
-/* As in an assign, the policy replaces what the clients ask for. */
+/* As in an assign, the policy replaces what the clients ask for, and its cold type takes the volumes that the hot one cannot. */
 static int add_collection(struct loss_model *model, const char *collection, struct replica_placement rp, uint8_t disk_type)
 {
-    const struct master_server *m = model->master;
+    struct master_server *m = model->master;
     const struct collection_policy *p = policy_find(m, collection);
 
     if (policy_sets(p, POLICY_REPLICATION))
         rp = p->replication;
     if (policy_sets(p, POLICY_DISK) && !disk_types_find(&m->topology.disk_types, bytes_str(p->disk), &disk_type))
         disk_type = DISK_TYPE_ANY;
-    return add_need(model, (struct write_need){rp, disk_type, collection, redundancy_is_shared_journal(m, collection)});
+    struct write_need need = {rp, disk_type, collection, redundancy_is_shared_journal(m, collection)};
+    int rc = add_need(model, need);
+
+    if (rc != 0 || !cold_disk_type(p, &m->topology.disk_types, &need.disk_type))
+        return rc;
+    return volume_growth_check(&m->grower, rp, disk_type) == DFS_ENOSPC ? add_need(model, need) : 0;
 }
 
 /* The type that the layout's clients ask for, or DISK_TYPE_ANY.  They may have asked only an earlier leader, so volumes on

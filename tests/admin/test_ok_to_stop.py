@@ -103,6 +103,19 @@ def disk_types(c):
         becomes(s.converge(), {'writes'}, fast.volume)
 
 
+def a_cold_type_counts_while_the_hot_one_is_full(c):
+    with MixedDisks.of(o.dfs, 'hdd hdd ssd ssd ssd', server_options=['-max=4']).up() as s:
+        cold = s.volume_nodes[0]
+        s.set_policy('tiered', '-disk=ssd', '-coldDisk=hdd', '-coldAfter=30d')
+        becomes(s.converge(), set(), cold.volume)
+        while ask(s[0].master, '/vol/grow?collection=other&disk=ssd&count=1')[0] == 200:
+            pass
+        s.put(b'x', '001', 'collection=tiered')
+        c.equal('a server of the cold type', obstacles(s.converge(), cold.volume), {'writes'})
+        cold.end()
+        s.wait('the failure of assigns', lambda: ask(s[0].master, '/dir/assign?collection=tiered')[0] != 200)
+
+
 def shards(c):
     with CodedCluster(o.dfs, 1, 5, ['-repairDelay=2s', '-minReplicas=1']).up() as s:
         s.coded_volume(random.Random(seed_of('shards')), '2+1')
@@ -239,8 +252,8 @@ def planned_stops_of_separate_daemons_count(c):
 o = arguments(__doc__)
 checks = Checks()
 pace.economize()
-run_cases(checks, [replicas_and_racks, two_replicas_are_no_obstacle_while_new_volumes_fit, disk_types, shards,
-                   processes_with_masters_and_gateways, separate_gateways, a_drain_gives_the_same_answer,
-                   a_planned_stop_suspends_one_repair, a_planned_stop_counts_until_the_node_has_been_back,
+run_cases(checks, [replicas_and_racks, two_replicas_are_no_obstacle_while_new_volumes_fit, disk_types,
+                   a_cold_type_counts_while_the_hot_one_is_full, shards, processes_with_masters_and_gateways, separate_gateways,
+                   a_drain_gives_the_same_answer, a_planned_stop_suspends_one_repair, a_planned_stop_counts_until_the_node_has_been_back,
                    planned_stops_of_separate_daemons_count])
 checks.done()
