@@ -159,7 +159,8 @@ static int try_to_create(struct fs_admin *a, const char *name, Fs__CreateFileSys
     return rc;
 }
 
-/* Checks that all gateways can hold the format, and replaces 0 by the highest that they can. */
+/* Checks that all gateways can hold the format, and replaces 0 by the highest that they can.  An upgraded cluster
+ * must be able to go back to release 0.6.0, and so gets format 3 only on request. */
 static int choose_format(struct fs_admin *a, uint32_t *format)
 {
     Fs__Result *gateways;
@@ -167,13 +168,13 @@ static int choose_format(struct fs_admin *a, uint32_t *format)
 
     if (rc != 0)
         return rc;
-    uint32_t highest = (uint32_t)min_u64(gateways->format, FS_FORMAT_2);
+    uint32_t highest = (uint32_t)min_u64(gateways->format, FS_FORMAT_3);
 
     if (*format > highest)
         return fs_admin_fail(a, ENOSYS,
                              "a gateway of an older release is running: upgrade all of them before using format %" PRIu32, *format);
     if (*format == 0)
-        *format = highest;
+        *format = gateways->is_new_cluster ? highest : (uint32_t)min_u64(highest, FS_FORMAT_2);
     return 0;
 }
 
@@ -192,12 +193,6 @@ int fs_create(struct fs_admin *a, const char *name, Fs__CreateFileSystem *create
     return rc;
 }
 
-/* 0: any. */
-static uint32_t wanted_format(const struct tool_options *o)
-{
-    return o->enables_acls ? FS_FORMAT_2 : o->fs_format;
-}
-
 static int enable_acls(struct command_run *run)
 {
     int rc = call_named(run, FS_CALL(ENABLE_ACLS, enable_acls, FS_MESSAGE(EnableAcls, enable_acls)), NULL);
@@ -214,13 +209,15 @@ static int create_file_system(struct command_run *run)
 {
     Fs__CreateFileSystem *create =
         FS_MESSAGE(CreateFileSystem, create_file_system, .uid = run->uid, .gid = run->gid, .quota_bytes = run->options->quota_bytes,
-                   .quota_files = run->options->quota_files, .format = wanted_format(run->options));
+                   .quota_files = run->options->quota_files, .format = run->options->fs_format);
 
     run->admin.client.admin.first_contact_ms = run->options->timeout_ms; /* the cluster may have been started just now */
     run->admin.first_start_ms = (uint32_t)min_u64(run->options->timeout_ms, FIRST_START_MS);
     create->collection = fs_collection_for_call(run->options->collection);
     int rc = fs_placement_check(&run->admin, create->collection);
 
+    if (rc == 0 && run->options->enables_acls)
+        rc = choose_format(&run->admin, &(uint32_t){FS_FORMAT_2});
     if (rc == 0)
         rc = fs_create(&run->admin, run->name, create);
     if (rc == 0 && run->options->enables_acls)
@@ -312,13 +309,17 @@ static int list_file_systems(struct command_run *run)
 
 /* ---- dfs fs set and rm ---- */
 
+/* Without -format, it is the one that ACLs need, unless the file system has a later one. */
 static int set_format(struct command_run *run)
 {
-    Fs__SetFormat *set = FS_MESSAGE(SetFormat, set_format, .format = wanted_format(run->options));
+    uint32_t given = run->options->fs_format;
+    Fs__SetFormat *set = FS_MESSAGE(SetFormat, set_format, .format = given != 0 ? given : FS_FORMAT_2);
     int rc = choose_format(&run->admin, &set->format);
 
     if (rc == 0)
         rc = call_named(run, FS_CALL(SET_FORMAT, set_format, set), NULL);
+    if (rc == EINVAL && given == 0)
+        return 0;
     if (rc == EINVAL)
         return fs_admin_fail(&run->admin, rc, "the format of '%s' cannot be lowered", run->name);
     return rc;
@@ -349,7 +350,7 @@ static int change_file_system(struct command_run *run)
                                    .sets_files = o->sets_files, .files = o->quota_files);
     int rc = fs_placement_check(&run->admin, o->collection);
 
-    if (rc == 0 && wanted_format(o) != 0)
+    if (rc == 0 && (o->fs_format != 0 || o->enables_acls))
         rc = set_format(run);
     if (rc == 0 && o->enables_acls)
         rc = enable_acls(run);
@@ -414,6 +415,12 @@ static void put_client(struct jsonw *w, const Fs__Client *c)
     if (c->key != 0)
         jsonw_put_printf(w, "Key", FS_KEY_ID_FORMAT, c->key);
     jsonw_put_bool(w, "HasLocks", c->has_locks);
+    jsonw_put_bool(w, "Writeback", c->buffers);
+    if (c->buffers) {
+        jsonw_put_bool(w, "Buffering", c->is_in_period);
+        jsonw_put_u64(w, "Conflicts", c->conflicts);
+        jsonw_put_u64(w, "DroppedChanges", c->dropped_changes);
+    }
     jsonw_put_u64(w, "Registered", c->registered_ms / 1000);
     jsonw_put_u64(w, "SilentSeconds", c->silent_ms / 1000);
     if (c->key != 0) {
@@ -436,6 +443,17 @@ static void add_client_row(struct table *t, const Fs__Client *c)
         table_printf(t, "%" PRIu32 "/%" PRIu32, c->reachable_relays, c->relays);
     else
         table_text(t, "-");
+}
+
+/* They follow the table on the standard error, so that its columns stay the same for scripts. */
+static void explain_late_failures(const Fs__Client *c)
+{
+    if (c->conflicts != 0)
+        fprintf(stderr, "The client %" PRIu64 " has sent %s too late, after changes by another host. Its log names the files.\n",
+                c->id, phrase_count(c->conflicts, "conflicting change", "conflicting changes").text);
+    if (c->dropped_changes != 0)
+        fprintf(stderr, "The client %" PRIu64 " has lost %s. Its log says why.\n", c->id,
+                phrase_count(c->dropped_changes, "buffered change", "buffered changes").text);
 }
 
 static int list_clients(struct command_run *run)
@@ -468,7 +486,12 @@ static int list_clients(struct command_run *run)
         fprintf(stderr, "The subvolume '%s/%s' is not mounted.\n", run->name, run->subvolume);
     else if (result->n_clients == 0 && !run->options->json)
         fprintf(stderr, "The file system '%s' is not mounted.\n", run->name);
-    return table_end(&table) != 0 ? out_of_memory(run) : 0;
+    if (table_end(&table) != 0)
+        return out_of_memory(run);
+    fflush(stdout);
+    for (size_t i = 0; i < result->n_clients && !run->options->json; i++)
+        explain_late_failures(result->clients[i]);
+    return 0;
 }
 
 static int evict_client(struct command_run *run)
@@ -574,14 +597,15 @@ int fs_command(enum command_id cmd, const struct tool_options *o, int argc, char
     if (limit_is_given(o) && run.subvolume[0] == '\0')
         return tool_usage(tool, "-rate and -iops apply only to a subvolume, such as home/alice");
     bool sets_amount = o->sets_quota || o->sets_files || limit_is_given(o);
+    bool sets_format = o->fs_format != 0 || o->enables_acls;
 
-    if (cmd == CMD_FS_SET && !sets_amount && o->owner[0] == '\0' && o->collection[0] == '\0' && wanted_format(o) == 0)
+    if (cmd == CMD_FS_SET && !sets_amount && o->owner[0] == '\0' && o->collection[0] == '\0' && !sets_format)
         return tool_usage(tool, "there is nothing to set: give -quota, -files, -rate, -iops, -owner, -collection, -format or -acl");
     if (o->enables_acls && o->fs_format == FS_FORMAT_1)
         return tool_usage(tool, "-acl needs format 2");
     if (run.subvolume[0] == '\0' && argc == sub->words)
         return run_step(tool, &run, sub->step);
-    if (sub->subvolume_step == NULL || wanted_format(o) != 0)
+    if (sub->subvolume_step == NULL || sets_format)
         return tool_usage(tool, "this applies only to a whole file system");
     return run_step(tool, &run, sub->subvolume_step);
 }

@@ -5,8 +5,8 @@
 #include <stdlib.h>
 
 #include "gateway/core/gateway_core.h"
+#include "gateway/fs/base/buffering.h"
 #include "gateway/fs/base/call.h"
-#include "gateway/fs/base/lease_limits.h"
 #include "gateway/fs/fs_cleaner.h"
 #include "gateway/fs/fs_drainer.h"
 #include "gateway/fs/relay/relay.h"
@@ -178,7 +178,7 @@ static int create_partitions(struct fs_server *s, const struct fs_server_options
         .peer_port = o->peer_port,
         .cache_bytes = o->cache_bytes,
         .holder_site = o->core.holder_site,
-        .revision = FS_REVISION_DIRECTORY_LEASES,
+        .revision = FS_REVISION_BUFFERING,
         .start_task = fs_relay_start_task,
         .expect_data = fs_relay_expect_data,
         .task_arg = s->relay,

@@ -62,6 +62,8 @@ struct journal_ops {
     void (*progress)(void *arg);
     /* JOURNAL_REQUEST_RESIZE or JOURNAL_REQUEST_RELEASE has arrived; the journal handles the other requests itself. */
     void (*request)(void *arg, const struct journal_request *request);
+    /* Whether a new pin of that name may be taken now.  Otherwise its request is dropped, and its tool repeats it.  May be NULL. */
+    bool (*admits_pin)(void *arg, const char *name);
     /* Fills in clients, size_bytes, live_bytes and stored_bytes, and `waiting` if the user has a reason of its own. */
     void (*report)(void *arg, struct journal_report *report);
     /* The last callback; the journal is freed afterwards, and operations that have not ended get no done().  0: after

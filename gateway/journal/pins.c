@@ -73,12 +73,22 @@ static uint32_t place_in_queue(const struct pin_requests *queue, const struct jo
     return at;
 }
 
+/* A request is still repeated while its pin is being committed. */
+static bool is_admitted(const struct journal *j, const struct journal_request *request)
+{
+    if (request->kind != JOURNAL_REQUEST_PIN || j->ops->admits_pin == NULL)
+        return true;
+    if (journal_pins_find(j->commit.has_pins ? &j->commit.pins : &j->root.pins, request->name) != NULL)
+        return true;
+    return j->ops->admits_pin(j->arg, request->name);
+}
+
 void pins_request(struct journal *j, const struct journal_request *request)
 {
     struct pin_requests *queue = &j->pin_requests;
 
     if (!is_name(request->name) || (request->kind == JOURNAL_REQUEST_COPY_PIN && !is_name(request->source)) ||
-        queue->count == REQUESTS_MAX || j->rollback.request != NULL || is_repeated(queue, request))
+        queue->count == REQUESTS_MAX || j->rollback.request != NULL || is_repeated(queue, request) || !is_admitted(j, request))
         return;
     if (!journal_allocated(j, ARRAY_RESERVE(queue->v, queue->cap, queue->count + 1ull) ? 0 : DFS_ENOMEM))
         return;

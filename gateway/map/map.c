@@ -82,6 +82,13 @@ static void on_request(void *arg, const struct journal_request *request)
         map_close(arg);
 }
 
+static bool admits_pin(void *arg, const char *name)
+{
+    const struct map *m = arg;
+
+    return !m->has_opened || m->events->admits_pin == NULL || m->events->admits_pin(m->arg, name);
+}
+
 static void on_report(void *arg, struct journal_report *report)
 {
     struct map *m = arg;
@@ -160,7 +167,7 @@ int map_open(const struct journal_client *client, const struct journal_open_opti
 {
     static const struct journal_ops ops = {.load = on_load, .replay = on_replay, .opened = on_opened, .checkpoint = on_checkpoint,
                                            .committed = on_committed, .progress = run_steps, .request = on_request,
-                                           .report = on_report, .closed = on_closed};
+                                           .admits_pin = admits_pin, .report = on_report, .closed = on_closed};
     struct map *m = new_map(client, cache);
     int rc = m != NULL ? journal_open(client, options, &ops, m, &m->journal) : DFS_ENOMEM;
 

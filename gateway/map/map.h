@@ -21,7 +21,7 @@
 #define MAP_RESPONSE_MAX (16u << 20)
 #define MAP_SESSION_SLOTS 256u
 #define MAP_LABEL_MAX 256u
-#define MAP_VERSION_MAX      2u
+#define MAP_VERSION_MAX      3u
 /* The holder drops a pin whose name begins like this after a day, so that a command that was killed does not keep space forever. */
 #define MAP_CHECK_PIN_PREFIX "check:"
 
@@ -142,6 +142,8 @@ struct map_events {
     void (*closed)(void *arg, int rc, const char *error);
     /* Lets the user fill in the usage and clients of the journal's report.  May be NULL. */
     void (*report)(void *arg, struct journal_report *report);
+    /* See journal_ops.admits_pin().  May be NULL. */
+    bool (*admits_pin)(void *arg, const char *name);
 };
 
 /* Takes the map's journal and recovers it.  Returns 0 if closed() will be called in the end; DFS_ENOMEM, DFS_EINVAL. */

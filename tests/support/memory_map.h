@@ -266,6 +266,17 @@ int map_unique_skip(struct map_txn *t, uint64_t number)
     return 0;
 }
 
+int map_get_mark(struct map_txn *t, uint16_t number)
+{
+    (void)t, (void)number;
+    return DFS_ENOTFOUND;
+}
+
+void map_set_mark(struct map_txn *t, uint16_t number)
+{
+    (void)t, (void)number;
+}
+
 void map_raise_version(struct map_txn *t, uint8_t version)
 {
     (void)t;

@@ -53,7 +53,6 @@ static inline bool fs_call_changes(const Fs__Call *call)
     case FS__CALL__OP_LIST_ENTRIES:
     case FS__CALL__OP_GET_FILE_SYSTEM:
     case FS__CALL__OP_AWAIT_PINS:
-    case FS__CALL__OP_RECALL_PERIODS:
     case FS__CALL__OP_LIST_CLIENTS:
     case FS__CALL__OP_LIST_KEYS:
     case FS__CALL__OP_CHECK_GATEWAYS:

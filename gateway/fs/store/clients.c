@@ -4,6 +4,7 @@
 #include <stdio.h>
 
 #include "gateway/fs/base/fs_collection.h"
+#include "gateway/fs/store/buffering.h"
 #include "gateway/fs/store/subvolume_rows.h"
 #include "needle/array.h"
 #include "needle/order.h"
@@ -23,7 +24,8 @@ struct fs_heard {
     uint64_t locks;         /* the ranges that it has got from this holder */
     uint32_t relays;        /* these two as its last Poll has said */
     uint32_t reachable_relays;
-    bool knows_collections; /* as its Polls say */
+    bool knows_collections;   /* as its Polls say */
+    uint64_t dropped_changes; /* the most that one of them has said */
 };
 
 /* ---- hearing ---- */
@@ -127,15 +129,21 @@ int fs_client_enter(struct fs_txn *t, Fs__Client **out)
     }
     t->client = t->call->client;
     t->client_subvolume = (*out)->subvolume;
-    return 0;
+    t->client_row = *out;
+    return fs_period_enter(t);
+}
+
+int fs_client_save(struct fs_txn *t, uint64_t id, const Fs__Client *client)
+{
+    struct row_key k;
+
+    return txn_put(&t->rows, row_of_number(&k, FS_ROW_CLIENT, id), &client->base);
 }
 
 int fs_client_mark_writable(struct fs_txn *t, Fs__Client *client)
 {
-    struct row_key k;
-
     client->is_read_only = false;
-    return txn_put(&t->rows, row_of_number(&k, FS_ROW_CLIENT, t->client), &client->base);
+    return fs_client_save(t, t->client, client);
 }
 
 int fs_client_find(struct fs_txn *t, uint64_t id)
@@ -176,6 +184,7 @@ int fs_client_remove(struct fs_txn *t, uint64_t id)
         return rc;
     t->counters->clients--;
     fs_directory_leases_revoke_client(t, id);
+    fs_period_note_end(&t->holder->periods, id);
     fs_unnamed_expire(&t->holder->unnamed, id, 0);
     map_delete(t->rows.map, row_of_number(&k, FS_ROW_CLIENT, id));
     return fs_txn_queue(t, 0, FS_MESSAGE(Garbage, garbage, .kind = FS__GARBAGE__KIND__LOCKS, .client = id), NULL);
@@ -278,6 +287,10 @@ static int expire_or_count(struct fs_txn *t, uint64_t id, struct bytes value, vo
 {
     if (silent_ms(&t->holder->hearing, id) >= FS_CLIENT_EXPIRY_MS && may_remove_more(t) && fs_txn_has_room(t))
         return fs_client_remove(t, id);
+    int rc = fs_buffering_store_lapse(t, id, value);
+
+    if (rc != 0)
+        return rc;
     return count_mount(t, id, value, mounts);
 }
 
@@ -457,6 +470,7 @@ static int take_report(struct fs_txn *t, const Fs__Poll *poll)
     if (heard != NULL) {
         heard->has_no_open_files = poll->has_no_open_files;
         heard->knows_collections |= poll->knows_collections;
+        heard->dropped_changes = max_u64(heard->dropped_changes, poll->dropped_changes);
         heard->relays = poll->relays;
         heard->reachable_relays = poll->reachable_relays;
     }
@@ -572,12 +586,13 @@ static int exclude_rivals(struct fs_txn *t, uint64_t subvolume, const Fs__Exclus
 int fs_serve_register(struct fs_txn *t)
 {
     const Fs__Register *r = t->call->register_client;
-    struct row_key k;
     uint64_t root_id = fs_confinement(t) != 0 ? fs_confinement(t) : FS_ROOT_ID;
     uint64_t subvolume;
     struct fs_node *root;
 
     if (strlen(r->host) > HOST_MAX || strlen(r->mount_point) > FS_TARGET_MAX)
+        return EINVAL;
+    if (r->buffers && t->key != NULL && t->key->squash != FS__SQUASH__SQUASH_NONE)
         return EINVAL;
     int rc = fs_both(fs_txn_load_counters(t), fs_node_follow(t, root_id, &root));
     if (rc != 0)
@@ -589,7 +604,7 @@ int fs_serve_register(struct fs_txn *t)
         rc = count_client(t, subvolume);
     if (rc != 0)
         return rc;
-    t->result.format = fs_has_format_2(t) ? FS_FORMAT_2 : FS_FORMAT_1;
+    t->result.format = (uint32_t)max_u64(t->system->format, FS_FORMAT_1);
     t->subvolume = subvolume; /* its usage in the result tells the mount that it is in one */
     t->result.client = map_unique(t->rows.map);
     hear(&t->holder->hearing, t->result.client);
@@ -600,12 +615,13 @@ int fs_serve_register(struct fs_txn *t)
     Fs__Exclusion exclusion = FS__EXCLUSION__INIT; /* a copy without the unknown fields of the call */
 
     client->knows_collections = r->knows_collections;
+    client->buffers = r->buffers;
     if (r->exclusion != NULL) {
         exclusion.directory = r->exclusion->directory;
         exclusion.owner = r->exclusion->owner;
         client->exclusion = &exclusion;
     }
-    rc = txn_put(&t->rows, row_of_number(&k, FS_ROW_CLIENT, t->result.client), &client->base);
+    rc = fs_client_save(t, t->result.client, client);
     if (rc != 0)
         return rc;
     return fs_node_respond(t, root);
@@ -655,7 +671,7 @@ int fs_serve_poll(struct fs_txn *t)
     if (rc != 0)
         return rc;
     t->result.census = t->holder->hearing.census;
-    t->result.format = fs_has_format_2(t) ? FS_FORMAT_2 : FS_FORMAT_1;
+    t->result.format = (uint32_t)max_u64(t->system->format, FS_FORMAT_1);
     return fs_txn_respond_usage(t);
 }
 
@@ -683,6 +699,7 @@ static int list_client(struct fs_txn *t, uint64_t id, struct bytes value, void *
 
     if (heard != NULL) {
         client->knows_collections |= heard->knows_collections;
+        client->dropped_changes = heard->dropped_changes;
         client->relays = heard->relays;
         client->reachable_relays = heard->reachable_relays;
     }

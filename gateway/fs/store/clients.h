@@ -22,6 +22,8 @@ void fs_hearing_release(struct fs_hearing *h);
 int fs_client_load(struct fs_txn *t, Fs__Client **out);
 /* The same, and notes that it was heard. */
 int fs_client_enter(struct fs_txn *t, Fs__Client **out);
+/* Writes the row of a client. */
+int fs_client_save(struct fs_txn *t, uint64_t id, const Fs__Client *client);
 /* Notes in that row that a read-only mount has sent a change, and so was remounted.  Only a key restricts a client. */
 int fs_client_mark_writable(struct fs_txn *t, Fs__Client *client);
 /* 0, or FS_CLIENT_EXPIRED if it has no row. */

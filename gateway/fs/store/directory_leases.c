@@ -1,7 +1,8 @@
 /* Grants, renews and recalls the leases on directories, and bounds their number.
  *
  * A mount uses a lease for at most a second after it has sent a call that renews it.  So a lease that is recalled ends a term after
- * the last renewal, because every later one tells the mount of the recall. */
+ * the last renewal, because every later one tells the mount of the recall.  An exclusive one lasts beyond that, until it is
+ * returned or its period is no longer in force.  It is the only lease on its directory. */
 #include "gateway/fs/store/directory_leases.h"
 
 #include <stdlib.h>
@@ -34,6 +35,7 @@ struct fs_directory_history {
         uint64_t client, time_ms;
     } changes[2]; /* the last, and the last of any other client */
     struct pause pause;
+    struct pause reads; /* raised when a read recalls an exclusive lease */
 };
 
 /* What the lessees of one subvolume have together. */
@@ -49,7 +51,8 @@ struct lessee {
     uint64_t epoch; /* 0: its leases are not renewed, and it gets no further one before they have ended */
     uint64_t renewed_ms, granted_ms;
     struct lease_list standing, recalled; /* the second in the order of their ends */
-    uint32_t count, notices;              /* of both lists; of the notices that wait for a return */
+    struct lease_list draining;           /* those that were exclusive when they were recalled */
+    uint32_t count, notices;              /* of all lists; of the notices that wait for a return */
     struct pause pause;                   /* after a notice that it has not answered */
     struct share *share;
     struct hash_link link;
@@ -58,11 +61,13 @@ struct lessee {
 struct lease {
     uint64_t directory, subvolume;
     struct lessee *lessee;
-    bool is_recalled;
+    bool is_recalled, is_draining;
     bool is_returned; /* except for the names that the kernel has */
     bool needs_names, has_ample_notice;
-    uint64_t notice;   /* the number of the one that waits for a return, or 0 */
-    uint64_t until_ms; /* once it is recalled */
+    uint64_t notice;     /* the number of the one that waits for a return, or 0 */
+    uint64_t until_ms;   /* once it is recalled */
+    uint64_t period;     /* of its client in which it is exclusive, or 0 */
+    uint64_t awaited_ms; /* when another client first waited for its backlog, or 0 */
     struct hash_link directory_link, pair_link;
     TAILQ_ENTRY(lease) link;
 };
@@ -128,6 +133,7 @@ static struct lessee *add_lessee(struct fs_directory_leases *l, uint64_t client,
     *lessee = (struct lessee){.client = client, .share = share};
     TAILQ_INIT(&lessee->standing);
     TAILQ_INIT(&lessee->recalled);
+    TAILQ_INIT(&lessee->draining);
     share->lessees++;
     hash_table_insert(&l->lessees, &lessee->link, client_hash(client));
     return lessee;
@@ -154,10 +160,17 @@ static void clear_notice(struct lease *lease)
     lease->notice = 0;
 }
 
+static struct lease_list *list_of(const struct lease *lease)
+{
+    if (lease->is_draining)
+        return &lease->lessee->draining;
+    return lease->is_recalled ? &lease->lessee->recalled : &lease->lessee->standing;
+}
+
 static void free_lease(struct fs_holder *h, struct lease *lease)
 {
     struct lessee *lessee = lease->lessee;
-    struct lease_list *list = lease->is_recalled ? &lessee->recalled : &lessee->standing;
+    struct lease_list *list = list_of(lease);
 
     fs_open_files_note_directory(&h->open_files, lessee->client, lease->directory);
     clear_notice(lease);
@@ -181,6 +194,7 @@ static void free_lessee(struct fs_holder *h, struct lessee *lessee)
 {
     free_list(h, &lessee->standing);
     free_list(h, &lessee->recalled);
+    free_list(h, &lessee->draining);
     lessee->share->lessees--;
     if (lessee->share->lessees == 0)
         free(lessee->share);
@@ -224,12 +238,42 @@ static uint64_t end_of_term_ms(const struct lessee *lessee)
     return lessee->renewed_ms != 0 ? lessee->renewed_ms + TERM_MS : 0;
 }
 
+/* NULL unless the client has one that is in force. */
+static struct fs_period *period_of(const struct fs_holder *h, const struct lessee *lessee)
+{
+    struct fs_period *p = fs_period_find(&h->periods, lessee->client);
+
+    return p != NULL && fs_period_is_in_force(&h->periods, p) ? p : NULL;
+}
+
+static bool is_exclusive(const struct fs_holder *h, const struct lease *lease)
+{
+    const struct fs_period *p = lease->period != 0 ? period_of(h, lease->lessee) : NULL;
+
+    return p != NULL && p->number == lease->period;
+}
+
+/* From now on it ends like a shared one, and may be freed at once. */
+static void end_draining(struct fs_holder *h, struct lease *lease, uint64_t now_ms)
+{
+    TAILQ_REMOVE(&lease->lessee->draining, lease, link);
+    TAILQ_INSERT_TAIL(&lease->lessee->recalled, lease, link);
+    lease->is_draining = false;
+    lease->period = 0;
+    if (lease->until_ms <= now_ms)
+        free_lease(h, lease);
+}
+
 /* Frees what has ended by time.  A mount that has left a notice unanswered would delay a change in each of its directories, so it
  * loses them all.  They have ended by then, because nothing is renewed while a notice waits. */
 static void expire(struct fs_holder *h, struct lessee *lessee, uint64_t now_ms)
 {
     bool has_ignored_notice = false;
 
+    for (struct lease *lease = TAILQ_FIRST(&lessee->draining), *next; lease != NULL && !is_exclusive(h, lease); lease = next) {
+        next = TAILQ_NEXT(lease, link);
+        end_draining(h, lease, now_ms);
+    }
     for (struct lease *lease = TAILQ_FIRST(&lessee->recalled), *next; lease != NULL && lease->until_ms <= now_ms; lease = next) {
         next = TAILQ_NEXT(lease, link);
         has_ignored_notice |= lease->notice != 0 && lease->has_ample_notice;
@@ -239,7 +283,13 @@ static void expire(struct fs_holder *h, struct lessee *lessee, uint64_t now_ms)
         lessee->epoch = 0;
         raise_pause(&lessee->pause, now_ms);
     }
-    if (lessee->epoch == 0 && end_of_term_ms(lessee) <= now_ms)
+    if (lessee->epoch != 0 || TAILQ_EMPTY(&lessee->standing))
+        return;
+    struct fs_period *p = period_of(h, lessee);
+
+    if (p != NULL) /* the exclusive ones must stay until the backlog is committed */
+        fs_period_recall(p);
+    else if (end_of_term_ms(lessee) <= now_ms)
         free_list(h, &lessee->standing);
 }
 
@@ -332,6 +382,14 @@ static struct fs_directory_history *history_of(const struct fs_directory_leases 
     return &l->histories[fs_inode_number(directory) % HISTORIES];
 }
 
+/* The first of the leases on the directory, or NULL. */
+static struct lease *first_lease(const struct fs_directory_leases *l, uint64_t directory)
+{
+    struct hash_link *link = hash_table_find(&l->by_directory, directory_hash(directory));
+
+    return link != NULL ? CONTAINER_OF(link, struct lease, directory_link) : NULL;
+}
+
 bool fs_directory_is_quiet(const struct fs_txn *t, uint64_t directory)
 {
     const struct fs_directory_history *history = history_of(&t->holder->directories, directory);
@@ -400,6 +458,10 @@ bool fs_directory_grant(struct fs_txn *t, uint64_t directory, uint64_t subvolume
     expire(t->holder, lessee, now_ms);
     if (fs_directory_is_leased_to(l, directory, t->client))
         return fs_directory_is_held(t, directory);
+    const struct lease *other = first_lease(l, directory);
+
+    if (other != NULL && is_exclusive(t->holder, other))
+        return false;
     if (!fs_directory_is_quiet(t, directory) || (lessee->epoch == 0 && !may_begin_epoch(lessee, now_ms)))
         return false;
     if (!has_room(l, lessee))
@@ -437,14 +499,67 @@ void fs_directory_leases_renew(struct fs_txn *t, Fs__Feed *feed)
     feed->renews_leases = true;
 }
 
+/* ---- exclusive leases ---- */
+
+/* A single read costs no pause, so that a directory can be removed just after another host has looked at it. */
+static bool is_read_by_others(const struct fs_txn *t, uint64_t directory, uint64_t now_ms)
+{
+    const struct fs_directory_history *history = history_of(&t->holder->directories, directory);
+
+    return history->directory == directory && now_ms + PAUSE_MIN_MS < history->reads.raised_ms + history->reads.length_ms;
+}
+
+/* All but the leases on the directory itself.  A buffered change could not wait for a lease on an inode. */
+static bool is_unshared(const struct fs_txn *t, uint64_t directory)
+{
+    const struct fs_leases *inodes = &t->holder->leases;
+    const struct fs_lease_request request = {.inode = directory, .client = t->client, .now_ms = clock_mono_ms()};
+    bool is_only_client = t->counters != NULL && t->stored_counters.clients == 1;
+
+    if (request.now_ms < inodes->inherited_until_ms && !is_only_client)
+        return false;
+    if (!fs_directory_is_held(t, directory) || !fs_directory_is_quiet(t, directory))
+        return false;
+    return !is_read_by_others(t, directory, request.now_ms) && !fs_leases_are_within(inodes, &request);
+}
+
+bool fs_directory_may_be_exclusive(const struct fs_txn *t, uint64_t directory)
+{
+    struct lease *lease = first_lease(&t->holder->directories, directory);
+
+    return lease != NULL && hash_table_find_next(&lease->directory_link) == NULL && is_unshared(t, directory);
+}
+
+bool fs_directory_make_exclusive(struct fs_txn *t, uint64_t directory, uint64_t period)
+{
+    if (!fs_directory_is_held(t, directory))
+        return false;
+    find_lease(&t->holder->directories, directory, t->client)->period = period;
+    return true;
+}
+
+uint32_t fs_directory_clear(struct fs_txn *t, uint64_t directory, uint64_t subvolume)
+{
+    if (fs_directory_may_be_exclusive(t, directory) || !is_unshared(t, directory))
+        return 0;
+    return fs_directory_recall(t, directory, subvolume, true);
+}
+
 /* ---- recalling ---- */
 
-static struct fs_directory_history *note_change(const struct fs_txn *t, uint64_t directory, uint64_t now_ms)
+static struct fs_directory_history *claim_history(const struct fs_txn *t, uint64_t directory)
 {
     struct fs_directory_history *history = history_of(&t->holder->directories, directory);
 
     if (history->directory != directory)
         *history = (struct fs_directory_history){.directory = directory};
+    return history;
+}
+
+static struct fs_directory_history *note_change(const struct fs_txn *t, uint64_t directory, uint64_t now_ms)
+{
+    struct fs_directory_history *history = claim_history(t, directory);
+
     if (history->changes[0].client != t->client)
         history->changes[1] = history->changes[0];
     history->changes[0].client = t->client;
@@ -453,14 +568,17 @@ static struct fs_directory_history *note_change(const struct fs_txn *t, uint64_t
 }
 
 /* The caller adds the entry to the feed. */
-static void mark_recalled(struct lease *lease)
+static void mark_recalled(const struct fs_holder *h, struct lease *lease)
 {
     struct lessee *lessee = lease->lessee;
 
     TAILQ_REMOVE(&lessee->standing, lease, link);
-    TAILQ_INSERT_TAIL(&lessee->recalled, lease, link);
     lease->is_recalled = true;
+    lease->is_draining = is_exclusive(h, lease);
     lease->until_ms = end_of_term_ms(lessee);
+    struct lease_list *list = list_of(lease);
+
+    TAILQ_INSERT_TAIL(list, lease, link);
 }
 
 /* Without room for a notice, the lease ends by time. */
@@ -474,8 +592,41 @@ static void notify(struct fs_txn *t, struct lease *lease, bool needs_names, uint
     lease->lessee->notices++;
     lease->notice = fs_leases_next_notice(&t->holder->leases);
     lease->needs_names = needs_names;
-    lease->has_ample_notice = lease->until_ms - now_ms >= AMPLE_NOTICE_MS;
+    lease->has_ample_notice = !lease->is_draining && lease->until_ms - now_ms >= AMPLE_NOTICE_MS;
     map_signal(t->rows.map, lease->lessee->client);
+}
+
+/* For a lease that is recalled.  Returns the time after which to try again, or 0 if it is not exclusive any longer.  No wait
+ * outlasts the limit, because the whole period lapses then. */
+static uint32_t await_backlog(struct fs_txn *t, struct lease *lease, bool needs_names, uint64_t now_ms)
+{
+    if (!is_exclusive(t->holder, lease))
+        return 0;
+    if (lease->awaited_ms == 0)
+        lease->awaited_ms = now_ms;
+    if (now_ms - lease->awaited_ms >= FS_BUFFERING_RECALL_MS) {
+        fs_period_lapse(period_of(t->holder, lease->lessee));
+        return 0;
+    }
+    notify(t, lease, needs_names, now_ms);
+    return fs_period_retry_ms(lease->awaited_ms);
+}
+
+uint32_t fs_directory_recall_exclusive(struct fs_txn *t, uint64_t directory, uint64_t subvolume)
+{
+    struct fs_holder *h = t->holder;
+    struct lease *lease = first_lease(&h->directories, directory);
+
+    if (lease == NULL || lease->lessee->client == t->client || !is_exclusive(h, lease))
+        return 0;
+    uint64_t now_ms = clock_mono_ms();
+
+    if (!lease->is_recalled) {
+        mark_recalled(h, lease);
+        fs_feed_add_recall(&h->feed, directory, subvolume, t->client);
+        raise_pause(&claim_history(t, directory)->reads, now_ms);
+    }
+    return await_backlog(t, lease, false, now_ms);
 }
 
 uint32_t fs_directory_recall(struct fs_txn *t, uint64_t directory, uint64_t subvolume, bool needs_names)
@@ -494,10 +645,14 @@ uint32_t fs_directory_recall(struct fs_txn *t, uint64_t directory, uint64_t subv
         if (lease->lessee->client == t->client)
             continue;
         if (!lease->is_recalled) {
-            mark_recalled(lease);
+            mark_recalled(h, lease);
             has_recalled = true;
         }
-        if (lease->until_ms <= now_ms) {
+        uint32_t backlog_ms = await_backlog(t, lease, needs_names, now_ms);
+
+        if (backlog_ms != 0) {
+            wait_ms = backlog_ms;
+        } else if (lease->until_ms <= now_ms) {
             expire(h, lease->lessee, now_ms);
         } else if (needs_names || !lease->is_returned) {
             notify(t, lease, needs_names, now_ms);
@@ -517,18 +672,15 @@ void fs_directory_retire(struct fs_txn *t, uint64_t directory, uint64_t subvolum
 
     if (lease == NULL || lease->is_recalled)
         return;
-    mark_recalled(lease);
+    mark_recalled(t->holder, lease);
     fs_feed_add_recall(&t->holder->feed, directory, subvolume, 0);
 }
 
-int fs_directory_respond_notices(struct fs_txn *t, uint64_t client, uint64_t after)
+static int respond_notices(struct fs_txn *t, const struct lease_list *list, uint64_t after)
 {
-    const struct lessee *lessee = find_lessee(&t->holder->directories, client);
     const struct lease *lease;
 
-    if (lessee == NULL || lessee->notices == 0)
-        return 0;
-    TAILQ_FOREACH (lease, &lessee->recalled, link) {
+    TAILQ_FOREACH (lease, list, link) {
         if (lease->notice <= after)
             continue;
         Fs__LeaseNotice *notice = FS_NEW(t, lease_notice);
@@ -545,6 +697,19 @@ int fs_directory_respond_notices(struct fs_txn *t, uint64_t client, uint64_t aft
             return rc;
     }
     return 0;
+}
+
+int fs_directory_respond_notices(struct fs_txn *t, uint64_t client, uint64_t after)
+{
+    const struct lessee *lessee = find_lessee(&t->holder->directories, client);
+
+    if (lessee == NULL || lessee->notices == 0)
+        return 0;
+    int rc = respond_notices(t, &lessee->recalled, after);
+
+    if (rc != 0)
+        return rc;
+    return respond_notices(t, &lessee->draining, after);
 }
 
 static bool awaits_return(const struct fs_directory_leases *l, uint64_t directory)
@@ -569,6 +734,8 @@ void fs_directory_return(struct fs_txn *t, uint64_t directory, uint64_t number)
     lease->is_returned = true;
     if (lease->needs_names)
         free_lease(h, lease);
+    else if (lease->is_draining)
+        end_draining(h, lease, clock_mono_ms());
     if (history->directory != directory || awaits_return(&h->directories, directory))
         return;
     for (size_t i = 0; i < ARRAY_LEN(history->changes); i++)

@@ -41,9 +41,19 @@ bool fs_directory_grant(struct fs_txn *t, uint64_t directory, uint64_t subvolume
 /* Sets the epoch in the feed of a result, and renews the leases if that feed lists the recalls. */
 void fs_directory_leases_renew(struct fs_txn *t, Fs__Feed *feed);
 
+/* Whether the call's client has the only lease on the directory, and nobody else caches or has lately used what is in it. */
+bool fs_directory_may_be_exclusive(const struct fs_txn *t, uint64_t directory);
+/* For such a directory, or a new one: makes the lease exclusive for as long as that period of the client is in force.  Returns
+ * false if the client has none. */
+bool fs_directory_make_exclusive(struct fs_txn *t, uint64_t directory, uint64_t period);
+/* Recalls the leases of other clients if only those keep the caller's from being exclusive.  Returns as the next function does. */
+uint32_t fs_directory_clear(struct fs_txn *t, uint64_t directory, uint64_t subvolume);
+
 /* Recalls the leases of other clients for a change, and returns the milliseconds after which to try it again, or 0 if it may go on.
  * With `needs_names`, it also waits for the names and permissions that their kernels have got under those leases. */
 uint32_t fs_directory_recall(struct fs_txn *t, uint64_t directory, uint64_t subvolume, bool needs_names);
+/* The same for a read, which waits only for an exclusive lease. */
+uint32_t fs_directory_recall_exclusive(struct fs_txn *t, uint64_t directory, uint64_t subvolume);
 /* Recalls the lease of the call's own client on a directory that it removes, and does not wait. */
 void fs_directory_retire(struct fs_txn *t, uint64_t directory, uint64_t subvolume);
 /* Adds the client's notices with a number above `after` to the result.  DFS_ENOMEM. */

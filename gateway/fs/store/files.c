@@ -136,7 +136,7 @@ static int admit_batch(struct fs_txn *t, const struct batch *b)
     struct grant_use ids[FS_COMMIT_NEEDLES_MAX];
     int rc = check_batch(t, b);
 
-    if (rc == 0 && b->defers)
+    if (rc == 0 && b->defers && !t->is_backlog)
         rc = fs_limit_check_deferral(t);
     if (rc != 0)
         return rc;
@@ -147,6 +147,8 @@ static int admit_batch(struct fs_txn *t, const struct batch *b)
         return FS_GRANT_CLOSED;
     if (rc != 0)
         return rc == DFS_EINVAL ? EINVAL : rc;
+    if (t->is_backlog)
+        return 0;
     if (b->defers && fs_space_deferrable_bytes(t, collection_of(t)) == 0)
         return FS_NOT_DEFERRED;
     return map_is_full(t->rows.map) && !may_use_reserve(t, b) ? ENOSPC : 0;
@@ -238,9 +240,8 @@ static int check_quota_in_trash(struct fs_txn *t, const Fs__Inode *inode, uint64
     return fs_exceeds(s->row->quota_bytes, 0, s->counters->bytes + inode->live_bytes) ? EDQUOT : 0;
 }
 
-int fs_serve_commit(struct fs_txn *t)
+int fs_file_commit(struct fs_txn *t, const Fs__Commit *commit, uint64_t inode)
 {
-    const Fs__Commit *commit = t->call->commit;
     struct batch b = {.needles = commit->needles,
                       .extents = commit->extents,
                       .needle_count = commit->n_needles,
@@ -250,11 +251,11 @@ int fs_serve_commit(struct fs_txn *t)
     int rc;
 
     if (b.needle_count + b.extent_count != 0) {
-        rc = load_file(t, commit->inode, &c);
+        rc = load_file(t, inode, &c);
         rc = fs_both(rc, admit_batch(t, &b));
         c.defers = b.defers;
     } else {
-        rc = fs_node_load(t, commit->inode, &c.node);
+        rc = fs_node_load(t, inode, &c.node);
     }
     if (rc != 0)
         return rc;
@@ -281,6 +282,11 @@ int fs_serve_commit(struct fs_txn *t)
     fs_cleaning_note_use(t, c.node);
     fs_deferred_wake_drain(t, FS_DRAIN_DUE_BYTES);
     return rc;
+}
+
+int fs_serve_commit(struct fs_txn *t)
+{
+    return fs_file_commit(t, t->call->commit, t->call->commit->inode);
 }
 
 int fs_file_move(struct fs_content *c, const Fs__Move *move)

@@ -14,5 +14,7 @@ int fs_serve_punch(struct fs_txn *t);
 /* Validates a Move and applies it to that content, whatever inode it names.  Without a node it only retires the needle.  The caller
  * saves the content's owner. */
 int fs_file_move(struct fs_content *c, const Fs__Move *move);
+/* Applies a Commit to that inode, instead of the one that it names. */
+int fs_file_commit(struct fs_txn *t, const Fs__Commit *commit, uint64_t inode);
 
 #endif

@@ -31,6 +31,7 @@ void fs_holder_release(struct fs_holder *h)
     sweep_free(h->sweep);
     fs_collections_clear(&h->base);
     fs_directory_leases_release(h);
+    fs_periods_release(&h->periods);
     fs_open_files_release(&h->open_files);
     fs_unnamed_release(&h->unnamed);
     fs_feed_release(&h->feed);
@@ -46,6 +47,8 @@ static int run_job(struct fs_txn *t, enum fs_job job, struct sweep_step *step)
 
     if (rc != 0)
         return rc;
+    if (job == FS_JOB_REMOVAL && t->holder->index == 0)
+        fs_system_mark_new_cluster(t);
     if (job == FS_JOB_GRANTS) {
         uint64_t silence_ms = fs_space_is_low_anywhere(t) ? GRANT_SHORT_SILENCE_MS : SWEEP_SILENCE_MS;
 
@@ -82,6 +85,8 @@ static void on_pass_completed(void *holder, uint32_t job, const struct sweep_ste
 {
     if (job == FS_JOB_GARBAGE)
         fs_trash_note_pass(holder, step);
+    if (job == FS_JOB_SPACE)
+        fs_periods_note_commit(&((struct fs_holder *)holder)->periods);
     if (job == FS_JOB_CLIENTS)
         ((struct fs_holder *)holder)->report = *(const struct fs_report *)step->sums;
     if (job == FS_JOB_SUBVOLUME_SURVEY)

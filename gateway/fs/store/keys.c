@@ -80,6 +80,7 @@ static int check_op(const Fs__Key *key, const Fs__Call *call)
     case FS__CALL__OP_RESIZE:
     case FS__CALL__OP_PUNCH:
     case FS__CALL__OP_SET_XATTR:
+    case FS__CALL__OP_BATCH:
         return check_change(key, NULL, 0);
     case FS__CALL__OP_COMMIT:
         return check_change(key, call->commit->needles, call->commit->n_needles);

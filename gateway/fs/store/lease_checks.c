@@ -14,6 +14,59 @@ static struct fs_lease_request request_for(const struct fs_txn *t, const struct 
                                      .is_new = n->is_new};
 }
 
+int fs_leases_wait(struct fs_txn *t, uint32_t wait_ms)
+{
+    t->result.lease_wait_ms = wait_ms;
+    return t->call->uses_leases ? FS_LEASED : DFS_ESTALE;
+}
+
+/* ---- reads ---- */
+
+/* The other calls only move bytes, or concern no inode that a backlog can change.  An Undo waits for whole periods. */
+static bool must_see_backlogs(const Fs__Call *call)
+{
+    switch (call->op_case) {
+    case FS__CALL__OP_LOOKUP:
+    case FS__CALL__OP_GET_INODE:
+    case FS__CALL__OP_LIST:
+    case FS__CALL__OP_CREATE:
+    case FS__CALL__OP_LINK:
+    case FS__CALL__OP_UNLINK:
+    case FS__CALL__OP_RENAME:
+    case FS__CALL__OP_COMMIT:
+    case FS__CALL__OP_RESIZE:
+    case FS__CALL__OP_PUNCH:
+    case FS__CALL__OP_GET_XATTR:
+    case FS__CALL__OP_SET_XATTR:
+    case FS__CALL__OP_TEST_LOCK:
+    case FS__CALL__OP_SET_LOCK:
+    case FS__CALL__OP_CREATE_SUBVOLUME:
+    case FS__CALL__OP_RESTORE_SUBVOLUME:
+        return true;
+    default:
+        return false;
+    }
+}
+
+int fs_leases_admit_directory(struct fs_txn *t, uint64_t directory, uint64_t subvolume)
+{
+    if (t->holder->periods.count == 0 || t->call == NULL || !must_see_backlogs(t->call))
+        return 0;
+    if (directory == FS_ROOT_ID && t->system->has_subvolumes) /* it is never exclusive */
+        return 0;
+    uint32_t wait_ms = fs_periods_await_subvolume(t, subvolume);
+
+    if (wait_ms == 0)
+        wait_ms = fs_directory_recall_exclusive(t, directory, subvolume);
+    return wait_ms != 0 ? fs_leases_wait(t, wait_ms) : 0;
+}
+
+/* No change of a directory is buffered without a lease on the directory itself. */
+int fs_leases_admit_inode(struct fs_txn *t, const struct fs_node *n)
+{
+    return fs_leases_admit_directory(t, S_ISDIR(n->inode->mode) ? n->id : n->row->directory, n->inode->subvolume);
+}
+
 /* ---- results ---- */
 
 /* Whether a lease on a directory lets the caller cache all that a lease on the inode would.  A mount that asks for the attributes
@@ -43,7 +96,7 @@ uint32_t fs_lease_grant_inode(struct fs_txn *t, const struct fs_node *n)
     bool gives_name = op == FS__CALL__OP_LOOKUP || op == FS__CALL__OP_LIST || op == FS__CALL__OP_CREATE || op == FS__CALL__OP_LINK;
     bool is_directory = S_ISDIR(n->inode->mode);
 
-    if (!t->call->uses_leases || t->client == 0 || (!gives_name && !is_directory) || is_covered(t, n))
+    if (!t->call->uses_leases || t->client == 0 || op == FS__CALL__OP_BATCH || (!gives_name && !is_directory) || is_covered(t, n))
         return 0;
     const struct fs_lease_request request = request_for(t, n, n->row->directory);
     /* An empty directory that is only looked up may serve as a lock, whose removal should not wait. */
@@ -122,7 +175,7 @@ static void leave_own_lease(struct fs_txn *t, const struct fs_node *n)
 {
     if (!fs_directory_is_leased_to(&t->holder->directories, n->stored_directory, t->client))
         return;
-    if (n->id != t->call->closed_inode)
+    if (n->id != t->call->closed_inode && !n->is_closed)
         fs_open_files_note_inode(&t->holder->open_files, t->client, n->id);
     if (has_changed_home(n)) {
         const struct fs_lease_request request = request_for(t, n, n->row->directory);
@@ -150,10 +203,8 @@ int fs_leases_admit_change(struct fs_txn *t)
     for (const struct fs_node *n = t->first_changed; n != NULL; n = n->next_changed)
         if (has_changed(n))
             wait_ms = max_u64(wait_ms, recall(t, n));
-    if (wait_ms != 0) {
-        t->result.lease_wait_ms = (uint32_t)wait_ms;
-        return t->call->uses_leases ? FS_LEASED : DFS_ESTALE;
-    }
+    if (wait_ms != 0)
+        return fs_leases_wait(t, (uint32_t)wait_ms);
     for (const struct fs_node *n = t->first_changed; n != NULL; n = n->next_changed)
         if (has_changed(n))
             follow_change(t, n);

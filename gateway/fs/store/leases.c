@@ -27,6 +27,8 @@ struct fs_lease_slot {
     uint64_t creator, created_ms;
     uint64_t forced_until_ms;  /* the end of a lease for which the table had no room */
     uint32_t subvolume_leases; /* those of the clients of a subvolume */
+    /* Of the leases on the inodes in a directory: who got the last, the end of its own, and that of all others. */
+    uint64_t lessee, lessee_until_ms, others_until_ms;
 };
 
 int fs_leases_init(struct fs_leases *l)
@@ -75,11 +77,37 @@ static struct fs_lease *find_lease(const struct fs_leases *l, uint64_t inode, ui
     return lease;
 }
 
+static void note_in_directory(struct fs_lease_slot *directory, uint64_t client, uint64_t until_ms)
+{
+    if (directory->lessee != client) {
+        directory->others_until_ms = max_u64(directory->others_until_ms, directory->lessee_until_ms);
+        directory->lessee = client;
+        directory->lessee_until_ms = 0;
+    }
+    directory->lessee_until_ms = max_u64(directory->lessee_until_ms, until_ms);
+}
+
+bool fs_leases_are_within(const struct fs_leases *l, const struct fs_lease_request *r)
+{
+    const struct fs_lease_slot *slot = slot_of(l, r->inode);
+    const struct fs_lease *lease;
+
+    if (r->now_ms < max_u64(slot->others_until_ms, slot->forced_until_ms))
+        return true;
+    if (slot->lessee != r->client && r->now_ms < slot->lessee_until_ms)
+        return true;
+    HASH_FOREACH_MATCH (lease, &l->by_inode, fs_inode_number(r->inode), inode_link)
+        if (lease->inode == r->inode && lease->client != r->client && r->now_ms < lease->until_ms)
+            return true;
+    return false;
+}
+
 /* Returns false if there is no room. */
 static bool extend_lease(struct fs_leases *l, const struct fs_lease_request *r, uint64_t until_ms)
 {
     struct fs_lease *lease = find_lease(l, r->inode, r->client);
 
+    note_in_directory(slot_of(l, r->directory), r->client, until_ms);
     if (lease != NULL) {
         TAILQ_REMOVE(&l->by_age, lease, age_link);
     } else {

@@ -55,6 +55,8 @@ uint32_t fs_leases_recall(struct fs_leases *l, const struct fs_lease_request *r)
 /* Ends the lease that the client's notice with that number has recalled, if it still lasts.  Adds a notice for each client that now
  * waits for no other lease on the inode. */
 void fs_leases_return(struct fs_leases *l, uint64_t client, uint64_t number, uint64_t now_ms);
+/* Whether a client other than that of the request may have a lease on its inode, or on one whose home that inode is. */
+bool fs_leases_are_within(const struct fs_leases *l, const struct fs_lease_request *r);
 /* The number for a notice that is kept elsewhere. */
 uint64_t fs_leases_next_notice(struct fs_leases *l);
 /* Adds a notice that has the client repeat the changes that wait for leases. */

@@ -47,25 +47,37 @@ int fs_limit_add_to_permit(struct fs_txn *t, Fs__Key *permit)
     return 0;
 }
 
-int fs_limit_check_deferral(struct fs_txn *t)
+static bool is_limited(const struct fs_txn *t)
 {
-    struct throttles *throttles = t->holder->store->throttles;
-    char tenant[TENANT_NAME_MAX];
-    struct fs_subvolume *s;
-
-    if (throttles == NULL || t->key == NULL || t->key->subvolume == 0)
-        return 0;
-    int rc = load_and_apply(t, &s);
-
-    if (rc == 0 && throttles_is_in_debt(throttles, tenant_of(t, s->row->name, tenant), clock_mono_ms()))
-        return FS_NOT_DEFERRED;
-    return rc;
+    return t->holder->store->throttles != NULL && t->key != NULL && t->key->subvolume != 0;
 }
 
-void fs_limit_note_commit(const struct fs_txn *t)
+bool fs_limit_is_reached(const struct fs_txn *t, const Fs__Subvolume *row)
+{
+    char tenant[TENANT_NAME_MAX];
+
+    if (!is_limited(t))
+        return false;
+    fs_limit_apply(t, row);
+    return throttles_is_in_debt(t->holder->store->throttles, tenant_of(t, row->name, tenant), clock_mono_ms());
+}
+
+int fs_limit_check_deferral(struct fs_txn *t)
+{
+    struct fs_subvolume *s;
+
+    if (!is_limited(t))
+        return 0;
+    int rc = fs_subvolume_load(t, t->key->subvolume, &s);
+
+    if (rc != 0)
+        return rc == ENOENT ? DFS_ECORRUPT : rc;
+    return fs_limit_is_reached(t, s->row) ? FS_NOT_DEFERRED : 0;
+}
+
+void fs_limit_note_commit(const struct fs_txn *t, const Fs__Commit *commit)
 {
     const struct fs_store *store = t->holder->store;
-    const Fs__Commit *commit = t->call->commit;
     struct tenant_counts counts = {.writes = 1};
     char tenant[TENANT_NAME_MAX];
 

@@ -1,8 +1,10 @@
 /* Scans the names of a directory by pages. */
 #include "gateway/fs/store/listing.h"
 
+#include "gateway/fs/store/buffering.h"
 #include "gateway/fs/store/extents.h"
 #include "gateway/fs/store/keys.h"
+#include "gateway/fs/store/lease_checks.h"
 #include "gateway/fs/store/subvolume_rows.h"
 
 #define PAGE_DATA_BYTES    (128u << 10) /* a page ends once its symbolic links and contents have so many */
@@ -38,6 +40,8 @@ static int add_inode(struct fs_txn *t, struct page *p, Fs__DirectoryEntry *entry
     struct fs_node *n;
     int rc = fs_node_follow(t, entry->id, &n);
 
+    if (rc == 0 && n->row->directory != p->directory) /* it has or has had a further name */
+        rc = fs_leases_admit_inode(t, n);
     if (rc != 0)
         return rc;
     entry->inode = p->is_prefetch ? fs_node_describe(t, n) : fs_node_export(t, n);
@@ -200,5 +204,7 @@ int fs_serve_directory_request(struct fs_txn *t)
         rc = respond_lease(t, directory);
     if (rc == 0 && t->result.directory_lease != NULL)
         rc = prefetch(t, directory, t->result.directory_lease);
+    if (rc == 0 && t->result.directory_lease != NULL && request->wants_exclusive)
+        rc = fs_buffering_claim_directory(t, directory);
     return rc == ESTALE || rc == DFS_ECORRUPT ? 0 : fs_txn_defer(t, rc);
 }

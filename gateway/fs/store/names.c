@@ -2,6 +2,7 @@
 #include "gateway/fs/store/names.h"
 
 #include "gateway/fs/store/acls.h"
+#include "gateway/fs/store/lease_checks.h"
 #include "gateway/fs/store/space.h"
 #include "gateway/fs/store/trash.h"
 
@@ -61,6 +62,8 @@ static int find_place(struct fs_txn *t, uint64_t directory, ProtobufCBinaryData 
 
     out->name = fs_bytes(name);
     rc = fs_both(rc, fs_name_find(t, directory, out->name, &out->node));
+    if (rc == 0 && out->node != NULL && is_directory(out->node)) /* a backlog may fill or empty it */
+        rc = fs_leases_admit_inode(t, out->node);
     if (rc != 0)
         return rc;
     return out->directory->inode->links == 0 ? ENOENT : 0;
@@ -153,6 +156,8 @@ int fs_serve_lookup(struct fs_txn *t)
         rc = load_directory(t, lookup->directory, &directory);
     else
         rc = fs_node_admit(t, n);
+    if (rc == 0 && n != NULL)
+        rc = fs_leases_admit_directory(t, lookup->directory, n->inode->subvolume);
     if (rc != 0)
         return rc;
     if (n == NULL)
@@ -162,7 +167,7 @@ int fs_serve_lookup(struct fs_txn *t)
 
 /* ---- adding and removing ---- */
 
-static int check_create(const Fs__Create *create)
+int fs_check_create(const Fs__Create *create)
 {
     if (!fs_is_valid_mode(create->mode))
         return EINVAL;
@@ -175,14 +180,49 @@ static int check_create(const Fs__Create *create)
     return memchr(create->target.data, '\0', create->target.len) == NULL ? 0 : EINVAL;
 }
 
+uint64_t fs_name_reserve_ids(struct fs_txn *t, uint32_t count)
+{
+    uint64_t first = t->counters->last_number + 1;
+
+    t->counters->last_number += count;
+    return first << FS_TAG_BITS | (fs_txn_version(t) & TAG_MASK);
+}
+
+/* With the id 0 it takes the next number. */
+static int new_inode(struct fs_txn *t, uint64_t id, uint32_t mode, struct fs_node **out)
+{
+    if (fs_space_rejects_names(t) && !t->is_backlog)
+        return ENOSPC;
+    if (id == 0 && t->counters->last_number >= fs_inode_number(UINT64_MAX))
+        return ENOSPC;
+    return fs_node_create(t, id != 0 ? id : fs_name_reserve_ids(t, 1), mode, out);
+}
+
 int fs_name_new_inode(struct fs_txn *t, uint32_t mode, struct fs_node **out)
 {
-    if (fs_space_rejects_names(t) || t->counters->last_number >= fs_inode_number(UINT64_MAX))
-        return ENOSPC;
-    t->counters->last_number++;
-    uint64_t id = t->counters->last_number << FS_TAG_BITS | (fs_txn_version(t) & TAG_MASK);
+    return new_inode(t, 0, mode, out);
+}
 
-    return fs_node_create(t, id, mode, out);
+int fs_name_create_inode(struct fs_txn *t, const Fs__Create *create, const struct fs_node *directory, struct fs_node **out)
+{
+    bool inherits = (directory->inode->mode & S_ISGID) != 0;
+    uint32_t mode = create->mode;
+
+    if (inherits && S_ISDIR(mode))
+        mode |= S_ISGID;
+    int rc = new_inode(t, create->id, mode, out);
+
+    if (rc != 0)
+        return rc;
+    Fs__Inode *inode = (*out)->inode;
+
+    inode->subvolume = directory->inode->subvolume;
+    inode->uid = create->uid;
+    inode->gid = inherits ? directory->inode->gid : create->gid;
+    inode->device = S_ISCHR(create->mode) || S_ISBLK(create->mode) ? create->device : 0;
+    inode->target = create->target;
+    inode->size += create->target.len;
+    return fs_acl_inherit(t, directory, *out, create->masked_bits);
 }
 
 int fs_serve_create(struct fs_txn *t)
@@ -190,7 +230,7 @@ int fs_serve_create(struct fs_txn *t)
     const Fs__Create *create = t->call->create;
     struct place p;
     struct fs_node *n;
-    int rc = check_create(create);
+    int rc = create->id == 0 ? fs_check_create(create) : EINVAL;
 
     if (rc != 0)
         return rc;
@@ -201,21 +241,7 @@ int fs_serve_create(struct fs_txn *t)
         rc = fs_node_respond(t, p.node);
         return rc != 0 ? rc : EEXIST;
     }
-
-    bool inherits = (p.directory->inode->mode & S_ISGID) != 0;
-    uint32_t mode = create->mode;
-    if (inherits && S_ISDIR(mode))
-        mode |= S_ISGID;
-    rc = fs_name_new_inode(t, mode, &n);
-    if (rc != 0)
-        return rc;
-    n->inode->subvolume = p.directory->inode->subvolume;
-    n->inode->uid = create->uid;
-    n->inode->gid = inherits ? p.directory->inode->gid : create->gid;
-    n->inode->device = S_ISCHR(create->mode) || S_ISBLK(create->mode) ? create->device : 0;
-    n->inode->target = create->target;
-    n->inode->size += create->target.len;
-    rc = fs_acl_inherit(t, p.directory, n, create->masked_bits);
+    rc = fs_name_create_inode(t, create, p.directory, &n);
     if (rc != 0)
         return rc;
     return fs_name_add(t, p.directory, p.name, n);
@@ -284,6 +310,8 @@ static int check_not_above(struct fs_txn *t, const struct place *from, struct fs
         if (depth == FS_DEPTH_MAX)
             return ELOOP;
         rc = fs_node_follow(t, directory->row->directory, &directory);
+        if (rc == 0) /* a backlog may move it */
+            rc = fs_leases_admit_inode(t, directory);
     }
     return rc;
 }

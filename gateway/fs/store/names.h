@@ -17,8 +17,15 @@ int fs_name_remove(struct fs_txn *t, struct fs_node *directory, struct bytes nam
 /* These two only add and delete the entry.  They leave the links of `n` and the trash alone.  EMLINK. */
 int fs_name_attach(struct fs_txn *t, struct fs_node *directory, struct bytes name, struct fs_node *n);
 void fs_name_detach(struct fs_txn *t, struct fs_node *directory, struct bytes name, struct fs_node *n);
+/* Takes so many numbers of inodes, and returns the id with the first.  The others have the same tag.  That many are left. */
+uint64_t fs_name_reserve_ids(struct fs_txn *t, uint32_t count);
 /* Creates an inode with the next number, for a name that the caller adds.  ENOSPC. */
 int fs_name_new_inode(struct fs_txn *t, uint32_t mode, struct fs_node **out);
+/* Checks all of a Create but its place and its id.  EINVAL, ENOENT, ENAMETOOLONG. */
+int fs_check_create(const Fs__Create *create);
+/* Creates the inode of such a call, with what it inherits from the directory, for a name that the caller adds.  An id other than 0
+ * has been reserved and is unused.  ENOSPC. */
+int fs_name_create_inode(struct fs_txn *t, const Fs__Create *create, const struct fs_node *directory, struct fs_node **out);
 
 /* The calls of net/pb/fs.proto. */
 int fs_serve_lookup(struct fs_txn *t);

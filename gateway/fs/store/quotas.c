@@ -3,6 +3,7 @@
 #include "gateway/fs/store/quotas.h"
 
 #include "gateway/fs/base/metadata_limit.h"
+#include "gateway/fs/store/buffering.h"
 #include "gateway/fs/store/placement.h"
 #include "gateway/fs/store/subvolume_rows.h"
 #include "net/sys/rand.h"
@@ -120,7 +121,7 @@ static bool ignores_quotas(const struct fs_txn *t)
 }
 
 /* A mount can always remove and truncate.  A command restores what an older release may have stored without a limit. */
-static bool is_metadata_limited(const struct fs_txn *t)
+bool fs_metadata_is_limited(const struct fs_txn *t)
 {
     if (t->client == 0)
         return false;
@@ -156,7 +157,7 @@ static bool exceeds_quotas(const struct fs_txn *t, const struct fs_account *a)
            fs_exceeds(a->quota_files, a->before->files + before.files, a->now->files + now.files);
 }
 
-int fs_account_check(const struct fs_txn *t, const struct fs_account *a)
+int fs_account_check(struct fs_txn *t, const struct fs_account *a)
 {
     const Fs__Counters *now = a->now, *before = a->before;
     uint64_t limit = fs_metadata_limit(a->quota_bytes, a->quota_files);
@@ -165,9 +166,9 @@ int fs_account_check(const struct fs_txn *t, const struct fs_account *a)
         return 0;
     if (exceeds_quotas(t, a))
         return EDQUOT;
-    if (is_metadata_limited(t) && fs_exceeds(limit, not_negative(before->metadata_bytes), not_negative(now->metadata_bytes)))
+    if (fs_metadata_is_limited(t) && fs_exceeds(limit, not_negative(before->metadata_bytes), not_negative(now->metadata_bytes)))
         return EDQUOT;
-    return 0;
+    return fs_buffering_check_account(t, a);
 }
 
 static bool grows(const struct fs_txn *t, const struct fs_account *a)
@@ -176,7 +177,7 @@ static bool grows(const struct fs_txn *t, const struct fs_account *a)
 
     if (now->bytes + now->trash_bytes > before->bytes + before->trash_bytes)
         return true;
-    if (!is_metadata_limited(t) || now->trash_metadata_bytes <= (int64_t)FS_METADATA_BASE_BYTES)
+    if (!fs_metadata_is_limited(t) || now->trash_metadata_bytes <= (int64_t)FS_METADATA_BASE_BYTES)
         return false;
     return now->metadata_bytes > before->metadata_bytes || now->trash_metadata_bytes > before->trash_metadata_bytes;
 }
@@ -195,7 +196,7 @@ bool fs_account_overruns_trash(struct fs_txn *t, const struct fs_account *a)
         now->excess_since_ms = t->rows.now_ms;
         return false;
     }
-    if (!grows(t, a))
+    if (t->is_backlog || !grows(t, a))
         return false;
     if (t->rows.now_ms >= now->excess_since_ms + FS_EXCESS_GRACE_MS)
         return true;

@@ -73,12 +73,16 @@ int fs_space_sweep(struct fs_txn *t, struct sweep_step *step)
     struct fs_holder *h = t->holder;
 
     sample_all(t);
+    int rc = fs_periods_wake(t);
+
+    if (rc != 0)
+        return rc;
     if (!fs_txn_has_system(t)) {
         publish_deferred_bytes(h, 0);
         return 0;
     }
     step->wait_ms = PERIOD_MS;
-    int rc = fs_open_files_load(t);
+    rc = fs_open_files_load(t);
     if (rc != 0)
         return rc;
     FS_COLLECTIONS_EACH (h, c)

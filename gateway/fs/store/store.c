@@ -4,6 +4,8 @@
 #include <stdlib.h>
 
 #include "gateway/fs/store/acls.h"
+#include "gateway/fs/store/batch.h"
+#include "gateway/fs/store/buffering.h"
 #include "gateway/fs/store/clients.h"
 #include "gateway/fs/store/drain.h"
 #include "gateway/fs/store/entries.h"
@@ -89,6 +91,7 @@ static const struct call_type call_types[] = {
     [FS__CALL__OP_UNLINK] = {.serve = fs_serve_unlink, .scope = TREE},
     [FS__CALL__OP_RENAME] = {.serve = fs_serve_rename, .scope = TREE},
     [FS__CALL__OP_COMMIT] = {.serve = fs_serve_commit, .scope = TREE},
+    [FS__CALL__OP_BATCH] = {.serve = fs_serve_batch, .scope = TREE},
     [FS__CALL__OP_MOVE] = {.serve = fs_serve_move, .scope = TREE},
     [FS__CALL__OP_RESIZE] = {.serve = fs_serve_resize, .scope = TREE},
     [FS__CALL__OP_PUNCH] = {.serve = fs_serve_punch, .scope = TREE},
@@ -165,6 +168,8 @@ static int enter(struct fs_txn *t, enum scope scope)
     if (t->system == NULL || t->system->entry->id != call->file_system || t->system->state != FS__STATE__ACTIVE)
         return FS_REMOVED;
     rc = fs_acl_check_sender(t);
+    if (rc == 0 && !t->holder->is_snapshot)
+        rc = fs_periods_load(t);
     if (rc != 0)
         return rc;
     if (scope >= CLIENT && call->client != 0 && !t->holder->is_snapshot)
@@ -185,6 +190,7 @@ static void reject(struct fs_txn *t, int error)
     result.error = (uint32_t)error;
     result.lease_wait_ms = t->result.lease_wait_ms;
     result.directory_lease = t->result.directory_lease;
+    result.buffering = t->result.buffering;
     result.awaits_room = t->result.awaits_room;
     if (error == ENOSPC && map_is_full(t->rows.map))
         result.awaits_room |= fs_space_is_expected(t, fs_collection_of(t, fs_placement_peek(t, 0)));
@@ -212,6 +218,8 @@ static int complete_result(struct fs_txn *t, enum scope scope)
     feed->id = t->holder->feed.id;
     feed->position = t->holder->feed.position;
     int rc = changes ? fs_lease_new_directory(t) : 0;
+    if (rc == 0)
+        rc = fs_buffering_respond(t);
     if (rc != 0)
         return rc;
     fs_directory_leases_renew(t, feed);
@@ -234,13 +242,28 @@ static int dispatch(struct fs_txn *t, const struct call_type *type)
         rc = fs_serve_directory_request(t);
     if (rc != 0)
         return rc;
-    return type->serve(t);
+    rc = type->serve(t);
+    if (rc != 0 || type->scope != TREE)
+        return rc;
+    return fs_buffering_update_row(t);
+}
+
+/* Returns the outcome of the transaction, whose rows are then written. */
+static int transact(struct fs_txn *t, const struct call_type *type)
+{
+    for (;;) {
+        int rc = fs_txn_finish(t, dispatch(t, type));
+        uint32_t limit = fs_batch_next_limit(t, rc);
+
+        if (limit == 0)
+            return rc;
+        fs_txn_restart(t);
+        t->batch.limit = limit;
+    }
 }
 
 static void count_call(struct fs_store *store, const Fs__Call *call, const Fs__Result *result)
 {
-    if (call->op_case == FS__CALL__OP_COMMIT && call->commit->defers && result->error == 0)
-        store->deferred_commits++;
     if (call->op_case == FS__CALL__OP_POLL && result->error == 0)
         request_results_add_bytes(store->results, call->poll->read_bytes, call->poll->written_bytes);
     if (fs_call_changes(call))
@@ -257,25 +280,37 @@ static void settle_needles(const struct fs_txn *t, Fs__Needle *const *needles, s
         fs_tenant_settle_needle(tenant, needles[i]->size);
 }
 
-static void note_committed_needles(const struct fs_txn *t)
+/* For the call of a transaction that has succeeded, or for one of its batch. */
+static void note_stored_data(const struct fs_txn *t, const Fs__Call *call)
 {
-    const Fs__Call *call = t->call;
-
-    if (t->key == NULL || t->result.error != 0)
+    if (call->op_case == FS__CALL__OP_COMMIT && call->commit->defers)
+        t->holder->store->deferred_commits++;
+    if (t->key == NULL)
         return;
-    if (call->op_case == FS__CALL__OP_COMMIT)
+    if (call->op_case == FS__CALL__OP_COMMIT) {
         settle_needles(t, call->commit->needles, call->commit->n_needles);
+        fs_limit_note_commit(t, call->commit);
+    }
     if (call->op_case == FS__CALL__OP_MOVE)
         settle_needles(t, call->move->needles, call->move->n_needles);
+}
+
+static void note_success(const struct fs_txn *t)
+{
+    note_stored_data(t, t->call);
+    if (t->call->op_case != FS__CALL__OP_BATCH)
+        return;
+    for (uint32_t i = 0; i < t->result.applied; i++)
+        note_stored_data(t, t->batch.calls[i]);
+    fs_batch_note_success(t);
 }
 
 static int run_call(struct fs_txn *t)
 {
     const struct call_type *type = type_of(t->call);
     uint64_t last_notice = t->holder->leases.last_notice;
-    int rc = dispatch(t, type);
+    int rc = transact(t, type);
 
-    rc = fs_txn_finish(t, rc);
     fs_lease_notices_signal(t, last_notice);
     if (outcome_is_failure(rc))
         return rc;
@@ -292,9 +327,8 @@ static int run_call(struct fs_txn *t)
             return rc;
     }
     fs_open_files_note_call(t);
-    note_committed_needles(t);
-    if (t->key != NULL && t->call->op_case == FS__CALL__OP_COMMIT && t->result.error == 0)
-        fs_limit_note_commit(t);
+    if (t->result.error == 0)
+        note_success(t);
     if (t->key != NULL && t->result.layout != NULL)
         fs_key_prove_layout(t->key, t->result.layout);
     if (!t->holder->is_snapshot)
@@ -446,6 +480,11 @@ static void report(void *holder, struct journal_report *out)
     out->common.overdue_ms = max_u64(out->common.overdue_ms, sweep_overdue_ms(h->sweep, FS_JOB_GARBAGE));
 }
 
+static bool admits_pin(void *holder, const char *name)
+{
+    return fs_periods_admit_pin(holder, name);
+}
+
 static void releasing(void *holder)
 {
     sweep_stop(((struct fs_holder *)holder)->sweep);
@@ -460,6 +499,7 @@ const struct partition_service fs_store_service = {
     .removes_keys = fs_request_removes_keys,
     .session_limit = fs_key_session_limit,
     .report = report,
+    .admits_pin = admits_pin,
     .releasing = releasing,
     .released = released,
 };

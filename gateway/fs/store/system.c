@@ -14,8 +14,8 @@
 #include "gateway/journal/pin_barrier.h"
 #include "net/sys/clock.h"
 
-#define FORMAT_2_MAP_VERSION 2u
-#define ROOT_MODE            (S_IFDIR | 0755)
+#define ROOT_MODE        (S_IFDIR | 0755)
+#define NEW_CLUSTER_MARK PARTITIONS_MAX /* in partition 0, whose lower marks stand for the other partitions */
 
 /* The state of the file system that the call names.  FS_OCCUPIED. */
 static int find_state(struct fs_txn *t, Fs__State *out)
@@ -71,11 +71,12 @@ static int adopt(struct fs_txn *t, const Fs__Entry *entry, Fs__State state)
     return 0;
 }
 
-/* The record that has the new format is the first that an older holder rejects, so no crash can separate the two. */
-static void raise_format(struct fs_txn *t)
+/* The record that has the new format is the first that an older holder rejects, so no crash can separate the two.  The map gets the
+ * same number as its version. */
+static void raise_format(struct fs_txn *t, uint32_t format)
 {
-    t->system->format = FS_FORMAT_2;
-    map_raise_version(t->rows.map, FORMAT_2_MAP_VERSION);
+    t->system->format = format;
+    map_raise_version(t->rows.map, (uint8_t)format);
 }
 
 static int create(struct fs_txn *t, const Fs__CreateFileSystem *wanted)
@@ -85,7 +86,7 @@ static int create(struct fs_txn *t, const Fs__CreateFileSystem *wanted)
 
     if (rc != 0)
         return rc;
-    if (wanted->format > FS_FORMAT_2)
+    if (wanted->format > FS_FORMAT_3)
         return EINVAL;
     rc = adopt(t, wanted->entry, FS__STATE__ACTIVE);
     if (rc != 0)
@@ -100,8 +101,8 @@ static int create(struct fs_txn *t, const Fs__CreateFileSystem *wanted)
     t->counters->last_number = fs_inode_number(FS_ROOT_ID);
     t->system->quota_bytes = wanted->quota_bytes;
     t->system->quota_files = wanted->quota_files;
-    if (wanted->format == FS_FORMAT_2)
-        raise_format(t);
+    if (wanted->format > FS_FORMAT_1)
+        raise_format(t, wanted->format);
     rc = fs_placement_create(t, fs_normal_collection(wanted->collection), &t->system->placement);
     if (rc != 0)
         return rc;
@@ -210,6 +211,17 @@ int fs_serve_remove_file_system(struct fs_txn *t)
     return fs_txn_save_system(t);
 }
 
+static bool is_first_holder(const struct fs_holder *h)
+{
+    return h->map != NULL && map_epoch(h->map) == 1;
+}
+
+void fs_system_mark_new_cluster(struct fs_txn *t)
+{
+    if (is_first_holder(t->holder) && map_get_mark(t->rows.map, NEW_CLUSTER_MARK) == DFS_ENOTFOUND)
+        map_set_mark(t->rows.map, NEW_CLUSTER_MARK);
+}
+
 /* Every gateway has at least the revision 0, so that test fails only while the list of gateways is incomplete. */
 int fs_serve_check_gateways(struct fs_txn *t)
 {
@@ -219,9 +231,14 @@ int fs_serve_check_gateways(struct fs_txn *t)
 
     t->result.has_more = !partitions_all_have_revision(partitions, 0);
     t->result.format = partitions_all_have_revision(partitions, FS_FORMAT_2) ? FS_FORMAT_2 : FS_FORMAT_1;
+    if (partitions_all_have_revision(partitions, FS_REVISION_BUFFERING))
+        t->result.format = FS_FORMAT_3;
     t->result.all_enforce_limits = partitions_all_have_revision(partitions, FS_REVISION_LIMITS);
     t->result.all_know_collections = partitions_all_have_revision(partitions, FS_REVISION_COLLECTIONS);
-    return 0;
+    int rc = map_get_mark(t->rows.map, NEW_CLUSTER_MARK);
+
+    t->result.is_new_cluster = rc == 0 || is_first_holder(t->holder);
+    return rc == DFS_ENOTFOUND ? 0 : rc;
 }
 
 int fs_serve_set_format(struct fs_txn *t)
@@ -231,12 +248,12 @@ int fs_serve_set_format(struct fs_txn *t)
     t->result.file_system = t->system;
     if (wanted == max_u64(t->system->format, FS_FORMAT_1))
         return 0;
-    if (wanted != FS_FORMAT_2)
+    if (wanted < max_u64(t->system->format, FS_FORMAT_2) || wanted > FS_FORMAT_3)
         return EINVAL;
-    int rc = fs_keys_count(t, &t->counters->keys);
+    int rc = fs_has_format_2(t) ? 0 : fs_keys_count(t, &t->counters->keys);
     if (rc != 0)
         return rc;
-    raise_format(t);
+    raise_format(t, wanted);
     return fs_txn_save_system(t);
 }
 

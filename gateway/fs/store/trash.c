@@ -173,6 +173,14 @@ int fs_trash_bypass(struct fs_txn *t, struct fs_node *n, uint32_t *budget)
     return discard(t, n->inode->subvolume, n->id, n->row, budget);
 }
 
+int fs_trash_keep(struct fs_txn *t, struct fs_node *n, const Fs__Garbage *lost)
+{
+    n->row->directory = lost->directory;
+    n->row->name = lost->name;
+    n->row->trash_ms = time_of_deletion(t);
+    return add_entry(t, n->row->trash_ms, lost, &n->row->trash_number);
+}
+
 int fs_trash_name(struct fs_txn *t, struct fs_node *n, const Fs__Garbage *lost)
 {
     uint32_t budget = FS_REMOVED_EXTENTS_MAX;
@@ -184,10 +192,7 @@ int fs_trash_name(struct fs_txn *t, struct fs_node *n, const Fs__Garbage *lost)
         return add_entry(t, time_of_deletion(t), lost, NULL);
     if (bypasses)
         return fs_trash_bypass(t, n, &budget);
-    n->row->directory = lost->directory;
-    n->row->name = lost->name;
-    n->row->trash_ms = time_of_deletion(t);
-    return add_entry(t, n->row->trash_ms, lost, &n->row->trash_number);
+    return fs_trash_keep(t, n, lost);
 }
 
 int fs_trash_content(struct fs_txn *t, struct fs_node *n)

@@ -11,6 +11,8 @@
 /* Puts a name that the inode has just lost in the trash, and the inode too if it has no links left.  `lost` is of the kind INODE.
  */
 int fs_trash_name(struct fs_txn *t, struct fs_node *n, const Fs__Garbage *lost);
+/* The same for an inode without links, which never bypasses the trash. */
+int fs_trash_keep(struct fs_txn *t, struct fs_node *n, const Fs__Garbage *lost);
 /* Leaves a regular file empty.  Its content goes to the trash if it has any extent. */
 int fs_trash_content(struct fs_txn *t, struct fs_node *n);
 /* Deletes an entry of the trash from the queue, because what it has is about to be used again. */

@@ -25,6 +25,19 @@ void fs_txn_init(struct fs_txn *t, struct fs_holder *holder, struct map_txn *map
     t->rows.date_ms = times.latest_ns / NS_PER_MS;
 }
 
+void fs_txn_restart(struct fs_txn *t)
+{
+    const struct arena arena = t->arena;
+    const Fs__Call *call = t->call;
+    const Fs__Key *key = t->key;
+
+    map_discard(t->rows.map);
+    fs_txn_init(t, t->holder, t->rows.map);
+    t->arena = arena;
+    t->call = call;
+    t->key = key;
+}
+
 int fs_txn_defer(struct fs_txn *t, int rc)
 {
     t->has_missed |= rc == DFS_EAGAIN;
@@ -344,7 +357,7 @@ static int read_node(struct fs_txn *t, uint64_t id, struct fs_node **out)
     return 0;
 }
 
-int fs_node_admit(struct fs_txn *t, const struct fs_node *n)
+static int check_subvolume(struct fs_txn *t, const struct fs_node *n)
 {
     uint64_t id = n->inode->subvolume;
     struct fs_subvolume *s;
@@ -358,6 +371,15 @@ int fs_node_admit(struct fs_txn *t, const struct fs_node *n)
         return rc == ENOENT ? DFS_ECORRUPT : rc;
     t->subvolume = id;
     return s->row->state == FS__STATE__ACTIVE ? 0 : ESTALE;
+}
+
+int fs_node_admit(struct fs_txn *t, const struct fs_node *n)
+{
+    int rc = check_subvolume(t, n);
+
+    if (rc != 0)
+        return rc;
+    return fs_leases_admit_inode(t, n);
 }
 
 int fs_node_load(struct fs_txn *t, uint64_t id, struct fs_node **out)
@@ -411,9 +433,22 @@ void fs_node_save(struct fs_txn *t, struct fs_node *n)
     t->unwritten_bytes += n->is_removed ? ROW_HEAD_BYTES + MAP_WRITE_OVERHEAD : n->stored_bytes + NODE_GROWTH_BYTES;
 }
 
+/* So a buffered change can tell the later versions of its own client from those of others. */
+static void note_writer(const struct fs_txn *t, struct fs_node *n)
+{
+    bool buffers = t->client != 0 && t->client_row->buffers && t->system->format >= FS_FORMAT_3;
+    uint64_t writer = buffers ? t->client : 0;
+
+    if (n->row->writer == writer)
+        return;
+    n->row->writer = writer;
+    n->row->writer_since = buffers ? n->inode->version : 0;
+}
+
 void fs_node_change(struct fs_txn *t, struct fs_node *n)
 {
     fs_node_save(t, n);
+    note_writer(t, n);
     n->inode->version = fs_txn_version(t);
     if (t->call != NULL) {
         n->inode->ctime_s = t->call->time_s;

@@ -14,6 +14,7 @@
 #include "gateway/fs/store/leases.h"
 #include "gateway/fs/store/lock_queue.h"
 #include "gateway/fs/store/open_files.h"
+#include "gateway/fs/store/periods.h"
 #include "gateway/fs/store/rows.h"
 #include "gateway/fs/store/store.h"
 #include "gateway/fs/store/tenants.h"
@@ -65,6 +66,7 @@ struct fs_holder {
     struct fs_lock_queue lock_queue;
     struct fs_leases leases;
     struct fs_directory_leases directories;
+    struct fs_periods periods;
     struct fs_hearing hearing;
     struct fs_tenants tenants;
     uint64_t reserve_bytes;                       /* of the rows that deletions have added since the store became full */
@@ -79,6 +81,7 @@ struct fs_node {
     Fs__InodeRow *row;
     Fs__Inode *inode; /* that of the row */
     bool has_lost_name, has_changed_acl;
+    bool is_closed; /* as the `closed_inode` of a call in a Batch has said */
 
     /* Only for txn.c, and for the checks of leases and open files. */
     bool is_new, is_changed, is_removed;
@@ -96,6 +99,13 @@ struct fs_purged {
     uint64_t bytes, metadata_bytes;
 };
 
+/* Of a call that is a Batch. */
+struct fs_batch {
+    Fs__Call **calls; /* once they are decoded */
+    uint32_t limit;   /* of those to apply, or 0 */
+    bool has_stopped; /* the error of the transaction is that of the call after those that the result counts */
+};
+
 struct fs_txn {
     struct txn rows;
     struct fs_holder *holder;
@@ -107,10 +117,14 @@ struct fs_txn {
     Fs__Counters *counters;    /* after fs_txn_load_counters() */
     uint64_t client;           /* whose change this is, for the feed */
     uint64_t client_subvolume; /* in which that client stays, or 0 */
-    uint64_t subvolume;        /* that a mount's call is about, or 0 */
-    uint64_t reserve_bytes;    /* what this transaction adds to the holder's */
-    uint64_t dead_bytes;       /* of needles, that it has taken from their extents */
-    uint64_t emptied_bytes;    /* the sizes of the needles that have lost their last extent in this way */
+    Fs__Client *client_row;    /* of that client, or NULL */
+    bool has_changed_client;   /* fs_buffering_update_row() must write that row */
+    bool is_backlog;           /* its mount has confirmed the changes, so neither a lack of space nor a limit rejects them */
+    struct fs_batch batch;
+    uint64_t subvolume;     /* that a mount's call is about, or 0 */
+    uint64_t reserve_bytes; /* what this transaction adds to the holder's */
+    uint64_t dead_bytes;    /* of needles, that it has taken from their extents */
+    uint64_t emptied_bytes; /* the sizes of the needles that have lost their last extent in this way */
     struct fs_purged purged;
     bool has_open_files; /* after fs_open_files_load() */
     uint32_t node_count;
@@ -156,6 +170,8 @@ static inline bool fs_exceeds(uint64_t quota, uint64_t before, uint64_t after)
 
 /* Begins a run of a transaction, and reads the clock. */
 void fs_txn_init(struct fs_txn *t, struct fs_holder *holder, struct map_txn *map);
+/* Discards what the transaction has done, and begins it again with the same call and key.  The arena keeps its contents. */
+void fs_txn_restart(struct fs_txn *t);
 /* If rc is 0, writes the changed inodes and the counters, and adds to the feed.  Returns the outcome of the transaction so far,
  * which may be EDQUOT or FS_LEASED.  The caller releases the arena. */
 int fs_txn_finish(struct fs_txn *t, int rc);
@@ -193,7 +209,8 @@ uint64_t fs_txn_born(const struct fs_txn *t, uint64_t scope, const Fs__NeedleRow
 /* Adds an entry to the garbage queue, with a new number, and returns that number unless `number` is NULL. */
 int fs_txn_queue(struct fs_txn *t, uint64_t time_ms, const Fs__Garbage *garbage, uint64_t *number);
 
-/* Whether a mount may use the inode.  ESTALE: it is outside fs_confinement(), or in a subvolume that is removed. */
+/* Whether a mount may use the inode.  ESTALE: it is outside fs_confinement(), or in a subvolume that is removed.
+ * FS_LEASED: another client may have buffered a change of it. */
 int fs_node_admit(struct fs_txn *t, const struct fs_node *n);
 /* Every id that a call names must pass through this, which confines keys.  ESTALE: there is no such inode, or it is not admitted.
  */

@@ -4,6 +4,7 @@
 
 #include "gateway/fs/store/clients.h"
 #include "gateway/fs/store/extents.h"
+#include "gateway/fs/store/lease_checks.h"
 #include "gateway/fs/store/names.h"
 #include "gateway/fs/store/subvolume_rows.h"
 #include "gateway/fs/store/trash.h"
@@ -622,6 +623,27 @@ static int restore_choice(struct walk *w)
     return visit_if_wanted(w, &g);
 }
 
+/* The backlogs that can reach the path may still add to its trash.  FS_LEASED. */
+static int await_backlogs(struct fs_txn *t, struct bytes path)
+{
+    const char *slash = path.n != 0 ? memchr(path.p, '/', path.n) : NULL;
+    struct fs_node *top;
+    uint64_t scope = 0;
+
+    if (t->holder->periods.count == 0)
+        return 0;
+    if (path.n != 0) {
+        int rc = fs_name_find(t, FS_ROOT_ID, bytes_of(path.p, slash != NULL ? (size_t)(slash - path.p) : path.n), &top);
+
+        if (rc != 0)
+            return rc;
+        scope = fs_scope_of(top != NULL ? top->inode->subvolume : 0);
+    }
+    uint32_t wait_ms = fs_periods_recall_scope(&t->holder->periods, scope);
+
+    return wait_ms != 0 ? fs_leases_wait(t, wait_ms) : 0;
+}
+
 int fs_serve_undo(struct fs_txn *t)
 {
     const Fs__Undo *undo = t->call->undo;
@@ -633,6 +655,8 @@ int fs_serve_undo(struct fs_txn *t)
                      .overwrites = undo->overwrites};
     int rc = begin(&w, undo->position);
 
+    if (rc == 0 && undo->position == NULL)
+        rc = await_backlogs(t, w.path);
     t->client = 0;
     w.visit = w.is_single ? choose : restore;
     if (rc == 0)

@@ -199,9 +199,17 @@ static void on_report(void *arg, struct journal_report *report)
             report->fs.lost_partition = i;
 }
 
+static bool admits_pin(void *arg, const char *name)
+{
+    const struct partition *part = arg;
+    const struct partition_service *service = part->set->options.service;
+
+    return part->state == NULL || service->admits_pin == NULL || service->admits_pin(part->state, name);
+}
+
 static void take(struct partition *part, uint64_t id)
 {
-    static const struct map_events events = {.opened = on_opened, .closed = on_closed, .report = on_report};
+    static const struct map_events events = {.opened = on_opened, .closed = on_closed, .report = on_report, .admits_pin = admits_pin};
     struct partitions *p = part->set;
     int rc = map_open(p->options.client, &(struct journal_open_options){.id = id, .name = part->name}, p->cache, &events, part,
                       &part->map);

@@ -69,6 +69,8 @@ struct partition_service {
     uint32_t (*session_limit)(struct bytes permit);
     /* See map_events.report(). */
     void (*report)(void *state, struct journal_report *report);
+    /* See map_events.admits_pin().  May be NULL. */
+    bool (*admits_pin)(void *state, const char *name);
     /* The map is about to close or has closed, and the service must start no further transaction. */
     void (*releasing)(void *state);
     /* The map has closed, and all transactions have ended.  Frees the state. */

@@ -140,9 +140,9 @@ static void a_later_version_is_told_from_damage(void **state)
     (void)state;
     assert_int_equal(lsm_manifest_decode(bytes_of(whole.p, whole.n - 1), &m), DFS_ECORRUPT);
     assert_int_equal(lsm_manifest_decode(BYTES_LIT("dfsD\0\0\0\1\0\0"), &m), DFS_ECORRUPT);
-    assert_int_equal(lsm_manifest_decode(BYTES_LIT("dfsM\0\0\0\3"), &m), DFS_EVERSION);
+    assert_int_equal(lsm_manifest_decode(BYTES_LIT("dfsM\0\0\0\4"), &m), DFS_EVERSION);
     assert_int_equal(lsm_record_take_header(&(struct lsm_parser){.rest = BYTES_LIT("\1")}, &(uint8_t){0}, &unique), DFS_ECORRUPT);
-    assert_int_equal(lsm_record_take_header(&(struct lsm_parser){.rest = BYTES_LIT("\3")}, &(uint8_t){0}, &unique), DFS_EVERSION);
+    assert_int_equal(lsm_record_take_header(&(struct lsm_parser){.rest = BYTES_LIT("\4")}, &(uint8_t){0}, &unique), DFS_EVERSION);
 }
 
 int main(void)
