@@ -70,7 +70,7 @@ DEPS_TEST += btrfs-progs ca-certificates dpkg-dev lintian systemd procps tzdata 
 DEPS_TEST += fio fuse3 libnbd-bin qemu-system-x86 qemu-utils
 DEPS_SOAK := autoconf automake libtool awscli rclone s3cmd restic rsync s3fs
 DEPS_CONTAINER := debootstrap podman netavark aardvark-dns catatonit iptables containerd runc containernetworking-plugins
-DEPS_BENCH := wrk nginx-light strace fio nbdkit
+DEPS_BENCH := wrk nginx-light strace fio nbdkit rsync
 # The RAID10 benchmark needs mdadm, and runs only if the kernel supports RAID10.
 DEPS_MD = $(shell { modprobe -qn raid10 || test -e /proc/mdstat; } 2>/dev/null && echo mdadm)
 DEPS_CEPH := ceph-mon ceph-osd ceph-common
@@ -227,7 +227,7 @@ build/prometheus/usr/bin/prometheus: | deps
 	@mkdir -p $(@D) && ln -sf "$$(command -v prometheus)" $@
 endif
 
-deps-bench: deps ## also install what the benchmarks need: wrk, nginx and fio
+deps-bench: deps ## also install what the benchmarks need: wrk, nginx, fio and rsync
 	@missing=""; for p in $(DEPS_BENCH) $(DEPS_MD); do command -v $${p%-light} >/dev/null || test -x /usr/sbin/$${p%-light} || \
 		missing="$$missing $$p"; done; \
 	$(INSTALL_MISSING)

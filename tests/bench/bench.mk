@@ -43,6 +43,12 @@ bench-regions: ## compare clusters over several data centers, and write bench/RE
 	@$(SUBMAKE) dfs $(B)/tests/bench/wan
 	@python3 tests/bench/regions.py --build $(B) $(if $(ROWS),--rows $(ROWS),--page bench/REGIONS.md) $(OPTIONS)
 
+# With OPTIONS (see small_files.py -h), the page goes to build/bench instead.
+bench-small-files: deps-bench ## compare work with small files on mounts, and write bench/SMALL-FILES.md (25 minutes, as root)
+	@$(SUBMAKE) -s build/moosefs/usr/sbin/mfsmaster || echo "continuing without MooseFS" >&2
+	@$(SUBMAKE) dfs $(B)/tests/bench/wan
+	@python3 tests/bench/small_files.py --build $(B) $(or $(OPTIONS),--page bench/SMALL-FILES.md)
+
 # With OPTIONS (see scale.py -h), only scale.py runs, and its page goes to build/bench/scale.
 bench-scale: deps-bench ## measure throughput, rebuilds and balancing against the number of nodes, and write bench/SCALE.md (hours, as root)
 	@$(SUBMAKE) -s -k build/s3-servers/bin/minio build/moosefs/usr/sbin/mfsmaster || echo "continuing without MinIO or MooseFS" >&2

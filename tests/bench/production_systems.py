@@ -28,6 +28,7 @@ class System(contextlib.ExitStack):
     """A subclass provides start(), and mount_command() if it has a file system.  Leaving the context ends all its processes."""
     has_tls = False
     uses_arrays = True
+    mount_names = 'ab'
 
     def __init__(self, site, options):
         super().__init__()
@@ -88,9 +89,9 @@ class System(contextlib.ExitStack):
 
     @functools.cached_property
     def mounts(self):
-        """Two mount points of one file system."""
+        """The mount points of one file system."""
         argv = self.mount_command()
-        points = self.home / 'a', self.home / 'b'
+        points = [self.home / name for name in self.mount_names]
         for point in points:
             point.mkdir()
             self.callback(run, ['umount', '--lazy', point])
