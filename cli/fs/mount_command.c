@@ -378,6 +378,19 @@ static void warn_of_hidden_data(const struct mount_command *c)
                       c->mount_point);
 }
 
+static void warn_of_no_writeback(const struct mount_command *c)
+{
+    if ((c->flags & MOUNT_WRITEBACK) == 0 || !c->can_write || mount_buffers_changes(c->mount))
+        return;
+    if ((c->flags & MOUNT_NO_NAME_CACHE) != 0)
+        tool_complain(TOOL, "warning: the mount option writeback has no effect with lookupcache=none");
+    else
+        tool_complain(TOOL,
+                      "warning: the mount option writeback has no effect until all gateways are upgraded and the file system "
+                      "has format 3; see `dfs fs set %s -format 3`",
+                      c->source.name);
+}
+
 /* Another command may have mounted while this one has waited for the cluster. */
 static int mount_once(struct mount_command *c)
 {
@@ -386,6 +399,7 @@ static int mount_once(struct mount_command *c)
 
     if (rc == 0) {
         warn_of_hidden_data(c);
+        warn_of_no_writeback(c);
         rc = fuse_server_mount(c->server, c->mount, c->starting.request.entry.id, c->source.fs.client.admin.error);
     }
     mount_point_unlock(lock);

@@ -77,6 +77,16 @@ def a_class_limits_its_volumes(c):
     c.ok('`dfs fs info` shows the limit', '10.0 MiB/s, 500 IOPS' in server.must('info', volume))
 
 
+def a_class_may_write_back(c):
+    volume, names = controller.new_volume('buffered'), [str(i) for i in range(100)]
+    with node.published(volume, use=capability(options=['writeback'])) as path:
+        c.equal('the mount has the option', [x['Writeback'] for x in server.report('clients', volume)['Clients']], [True])
+        for name in names:
+            (path / name).mkdir()
+    with node.published(volume) as path:
+        c.equal('the next pod finds all changes', sorted(os.listdir(path)), sorted(names))
+
+
 def pods_share_a_volume_up_to_its_size(c):
     volume = controller.new_volume('shared', parameters={'files': '100'})
     with node.published(volume) as a, node.published(volume) as b, node.published(controller.new_volume('other')) as other:
@@ -215,7 +225,7 @@ def bad_input_changes_nothing(c):
     c.equal('a huge request', controller.create('x' * MB).code(), Code.RESOURCE_EXHAUSTED)
     c.equal('the subvolumes', server.subvolumes(), before)
 
-    for option in 'remount', 'soft', 'keyFile=k', 'bufferMB':
+    for option in 'remount', 'soft', 'keyFile=k', 'bufferMB', 'writeback,sync':
         invalid(option, node.publish(volume, path, use=capability(options=[option])))
     invalid('too long', node.publish(volume, path, use=capability(options=['ro'] * 1000)))
     for bad in '', 'relative', f'{path}/', f'{path}/..', f'{path}{"x" * 5000}':
@@ -409,5 +419,5 @@ with SecureServer(o.dfs).up() as server:
                            bad_input_changes_nothing, a_dead_mount_is_replaced_or_removed, a_mount_outlives_the_pod_of_the_driver,
                            the_fs_group_gets_access, a_full_state_directory_is_reported, calls_are_repeated_after_an_outage,
                            a_running_mount_gets_a_renewed_key, an_ended_mount_does_not_expose_the_node, a_large_log_is_emptied,
-                           mounts_propagate_from_the_container_of_the_driver, a_class_limits_its_volumes])
+                           mounts_propagate_from_the_container_of_the_driver, a_class_limits_its_volumes, a_class_may_write_back])
 checks.done()

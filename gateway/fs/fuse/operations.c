@@ -522,15 +522,6 @@ static void on_readdirplus(fuse_req_t req, fuse_ino_t node, size_t size, off_t o
     list(req, size, offset, file, true);
 }
 
-/* A change of a name is durable when it returns. */
-static void on_fsyncdir(fuse_req_t req, fuse_ino_t node, int only_data, struct fuse_file_info *file)
-{
-    (void)node;
-    (void)only_data;
-    (void)file;
-    libfuse.reply_err(req, 0);
-}
-
 /* ---- content ---- */
 
 static void on_read(fuse_req_t req, fuse_ino_t node, size_t size, off_t offset, struct fuse_file_info *file)
@@ -697,7 +688,7 @@ const struct fuse_lowlevel_ops fuse_server_operations = {
     .releasedir = on_release,
     .readdir = on_readdir,
     .readdirplus = on_readdirplus,
-    .fsyncdir = on_fsyncdir,
+    .fsyncdir = on_fsync,
     .read = on_read,
     .lseek = on_lseek,
     .write = on_write,

@@ -581,6 +581,14 @@ void commits_fail(struct mount *m, struct vnode *v, int error)
     finish_batches(m, v, UINT32_MAX);
 }
 
+void commits_fail_buffered(struct mount *m, struct vnode *v, int error)
+{
+    v->file->failures++;
+    v->file->last_failure = error;
+    report_loss(m, v, error);
+    commits_fail(m, v, error);
+}
+
 int commits_take_error(const struct mount *m, struct mount_handle *h)
 {
     int error = h->error;
@@ -747,6 +755,16 @@ static int prepare_retry(struct commit *c, int error)
     return 0;
 }
 
+/* A buffered commit has one needle at most. */
+static void hand_over_needle(const struct open_file *f, struct needle_write *to)
+{
+    struct batch *b = TAILQ_FIRST(&f->batches);
+
+    while (b->write.id.grant_id == 0)
+        b = TAILQ_NEXT(b, link);
+    needle_write_move(to, &b->write);
+}
+
 static void on_committed(struct operation *op, const struct outcome *outcome)
 {
     struct commit *c = CONTAINER_OF(op, struct commit, op);
@@ -755,6 +773,10 @@ static void on_committed(struct operation *op, const struct outcome *outcome)
     int error = 0;
 
     v->file->commit = NULL;
+    if (outcome->kept_needle != NULL && c->batch_count != 0)
+        hand_over_needle(v->file, outcome->kept_needle);
+    if (!outcome->is_predicted)
+        v->buffered_writes = 0;
     if (outcome->error == 0 && outcome->result->inodes[0]->version < v->version) /* reads have put the batches over newer bytes */
         vnode_outdate(m, v);
     if (has_appends(v->file)) /* they may end beyond the size that the kernel was given for them */

@@ -49,6 +49,8 @@ void commits_tick(struct mount *m);
 void commits_advance(struct mount *m, struct vnode *v);
 /* Drops the file's batches, and gives the error to its writable handles.  An export notes them as lost. */
 void commits_fail(struct mount *m, struct vnode *v, int error);
+/* The same if a commit that the mount has buffered fails late, also for a file without batches. */
+void commits_fail_buffered(struct mount *m, struct vnode *v, int error);
 /* Only drops them, after all operations were freed. */
 void commits_drop(struct mount *m, struct vnode *v);
 /* Stores and commits the batches of a file whose writes are held. */

@@ -48,17 +48,26 @@ struct destination *destination_get(struct mount *m, const char *collection)
     return added;
 }
 
-int destinations_learn(struct mount *m, const Fs__Usage *usage)
+struct destination *destinations_learn(struct mount *m, const Fs__Usage *usage)
 {
     struct destination *d = destination_get(m, usage->collection);
 
     if (d == NULL)
-        return DFS_ENOMEM;
+        return NULL;
     d->is_full = usage->is_full;
     d->expects_room = usage->expects_room;
     d->deferrable_bytes = usage->deferrable_bytes;
     d->learned_ms = mount_now_ms(m);
-    return 0;
+    return d;
+}
+
+struct destination *destination_of_subvolume(const struct mount *m, uint64_t subvolume)
+{
+    if (subvolume == m->usage.subvolume)
+        return m->usage_destination;
+    const struct subvolume_quota *q = subvolume_quotas_find(&m->subvolume_quotas, subvolume);
+
+    return q != NULL ? q->destination : NULL;
 }
 
 struct destination *destination_of(struct mount *m, const struct vnode *v)

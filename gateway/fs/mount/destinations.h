@@ -10,8 +10,10 @@ void destinations_init(struct mount *m);
 void destinations_release(struct mount *m);
 /* Finds or adds the one with a name from a result.  It stays as long as the mount.  NULL: memory has run out. */
 struct destination *destination_get(struct mount *m, const char *collection);
-/* Takes note of what a usage says about the space in its collection.  DFS_ENOMEM. */
-int destinations_learn(struct mount *m, const Fs__Usage *usage);
+/* Takes note of what a usage says about the space in its collection, and returns that.  NULL: memory has run out. */
+struct destination *destinations_learn(struct mount *m, const Fs__Usage *usage);
+/* The one that the last usage of a subvolume has named, or for 0 that of the file system.  NULL: there has been none. */
+struct destination *destination_of_subvolume(const struct mount *m, uint64_t subvolume);
 /* The one that gets the new data of a file. */
 struct destination *destination_of(struct mount *m, const struct vnode *v);
 

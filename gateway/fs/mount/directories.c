@@ -24,15 +24,6 @@ static struct cached_directory *find_usable(struct mount *m, uint64_t directory,
     return d;
 }
 
-/* 0: the name is absent, or is not cached. */
-static uint64_t id_of(const struct cached_directory *d, struct bytes name)
-{
-    bool is_found;
-    uint32_t at = cached_directory_position(d, name, &is_found);
-
-    return is_found ? d->names[at]->id : 0;
-}
-
 bool directories_look_up(struct mount *m, uint64_t directory, const char *name, struct vnode **out)
 {
     const struct cached_directory *d = find_usable(m, directory, name);
@@ -40,7 +31,7 @@ bool directories_look_up(struct mount *m, uint64_t directory, const char *name, 
     *out = NULL;
     if (d == NULL || !cached_directory_knows(d, bytes_str(name)))
         return false;
-    uint64_t id = id_of(d, bytes_str(name));
+    uint64_t id = cached_directory_id_of(d, bytes_str(name));
 
     if (id == 0)
         return true;
@@ -166,13 +157,16 @@ static void advance(const struct cached_directory *d, const struct page *p, uint
     *count = (uint32_t)max_u64(*count, count_through(d, bytes_of(last->data, last->len)));
 }
 
-/* NULL unless the cached names have the version of the result. */
-static struct cached_directory *directory_of(const struct mount *m, const Fs__DirectoryLease *lease)
+/* NULL unless the cached names have the version of the result, and no buffered change beyond it. */
+static struct cached_directory *directory_of(struct mount *m, const Fs__DirectoryLease *lease)
 {
     if (lease == NULL || lease->directory == NULL)
         return NULL;
     struct cached_directory *d = directory_cache_find(&m->directories, lease->directory->id);
+    const struct vnode *v = vnode_find(m, lease->directory->id);
 
+    if (v != NULL && vnode_is_ahead(m, v))
+        return NULL;
     return d != NULL && d->version == lease->directory->version ? d : NULL;
 }
 
@@ -286,7 +280,7 @@ uint64_t directories_begin_change(struct operation *op, struct name_change *chan
     directory_cache_begin_change(&m->directories, change);
     if (d == NULL || !may_remove)
         return 0;
-    uint64_t id = id_of(d, bytes_str(change->name));
+    uint64_t id = cached_directory_id_of(d, bytes_str(change->name));
     const struct vnode *v = vnode_find(m, id);
 
     if (v != NULL && v->file != NULL && !LIST_EMPTY(&v->file->handles))
@@ -310,15 +304,10 @@ static void change_names(struct mount *m, struct cached_directory *d, const stru
         directory_cache_remove(&m->directories, d, bytes_str(change->old_name));
     if (d->id != change->directory)
         return;
-    if (change->kind == NAME_IS_REMOVED) {
+    if (change->kind == NAME_IS_REMOVED)
         directory_cache_remove(&m->directories, d, name);
-    } else if (cached_directory_knows(d, name)) {
-        bool has_all_inodes = d->with_inodes == d->count;
-
-        directory_cache_set(&m->directories, d, name, subject->id, subject->mode & S_IFMT);
-        if (has_all_inodes)
-            d->with_inodes = d->count;
-    }
+    else if (cached_directory_knows(d, name))
+        directory_cache_add_own(&m->directories, d, name, subject->id, subject->mode & S_IFMT);
 }
 
 /* Results may arrive in any order, so the names follow a change only from the version before it. */

@@ -97,6 +97,7 @@ void directory_cache_clear(struct directory_cache *c)
     trim_to(c, 0);
     hash_table_release(&c->table);
     c->until_ms = 0;
+    c->clears++;
 }
 
 /* ---- names ---- */
@@ -122,6 +123,14 @@ uint32_t cached_directory_position(const struct cached_directory *d, struct byte
     }
     *is_found = low < d->count && compare(d->names[low], name) == 0;
     return low;
+}
+
+uint64_t cached_directory_id_of(const struct cached_directory *d, struct bytes name)
+{
+    bool is_found;
+    uint32_t at = cached_directory_position(d, name, &is_found);
+
+    return is_found ? d->names[at]->id : 0;
 }
 
 bool cached_directory_knows(const struct cached_directory *d, struct bytes name)
@@ -155,6 +164,15 @@ void directory_cache_set(struct directory_cache *c, struct cached_directory *d, 
     d->with_layouts += at < d->with_layouts;
     if (d->count > DIRECTORY_NAMES_MAX)
         keep_first_names(c, d, DIRECTORY_NAMES_MAX);
+}
+
+void directory_cache_add_own(struct directory_cache *c, struct cached_directory *d, struct bytes name, uint64_t id, uint32_t type)
+{
+    bool has_all_inodes = d->with_inodes == d->count;
+
+    directory_cache_set(c, d, name, id, type);
+    if (has_all_inodes)
+        d->with_inodes = d->count;
 }
 
 void directory_cache_remove(struct directory_cache *c, struct cached_directory *d, struct bytes name)

@@ -26,6 +26,8 @@ struct cached_directory {
     uint32_t count, cap;
     bool is_complete; /* no name follows those */
 
+    uint64_t exclusive_period, asked_period; /* in which the lease is exclusive, and in which the mount has asked for that; or 0 */
+
     /* For prefetching. */
     uint32_t with_inodes, with_layouts; /* of the first names, so many have had these fetched */
     bool has_missed_layout, wants_no_inodes, wants_no_layouts;
@@ -51,6 +53,7 @@ struct name_change {
 struct directory_cache {
     uint64_t epoch;    /* see Feed in fs.proto */
     uint64_t until_ms; /* the leases may be used until then */
+    uint64_t clears;   /* how often all of them have ended */
 
     /* private */
     struct hash_table table;
@@ -76,11 +79,15 @@ void directory_cache_trim(struct directory_cache *c);
 
 /* The number of names before this one.  *is_found says whether the next is that name. */
 uint32_t cached_directory_position(const struct cached_directory *d, struct bytes name, bool *is_found);
+/* 0: the name is absent, or is not cached. */
+uint64_t cached_directory_id_of(const struct cached_directory *d, struct bytes name);
 /* Whether the directory's names show if it has this one. */
 bool cached_directory_knows(const struct cached_directory *d, struct bytes name);
 /* Adds or replaces a name that cached_directory_knows(), or the one that follows the last.  A directory that is full loses its last
  * name.  If memory runs out, it loses all from this one on. */
 void directory_cache_set(struct directory_cache *c, struct cached_directory *d, struct bytes name, uint64_t id, uint32_t type);
+/* The same for a name that the mount has given to an inode, which therefore needs no fetching. */
+void directory_cache_add_own(struct directory_cache *c, struct cached_directory *d, struct bytes name, uint64_t id, uint32_t type);
 /* Does nothing if the name is not cached. */
 void directory_cache_remove(struct directory_cache *c, struct cached_directory *d, struct bytes name);
 

@@ -7,6 +7,7 @@
 
 #include "gateway/fs/base/injected_bugs.h"
 #include "gateway/fs/mount/commits.h"
+#include "gateway/fs/mount/destinations.h"
 #include "gateway/fs/mount/directories.h"
 #include "gateway/fs/mount/export.h"
 #include "gateway/fs/mount/held_writes.h"
@@ -15,6 +16,7 @@
 #include "gateway/fs/mount/locks.h"
 #include "gateway/fs/mount/needle_read.h"
 #include "gateway/fs/mount/permissions.h"
+#include "gateway/fs/mount/predictions.h"
 #include "gateway/fs/mount/vnodes.h"
 #include "needle/array.h"
 #include "needle/check.h"
@@ -249,12 +251,20 @@ static void open_from_cache(struct opening *o, struct vnode *v)
         await_pages(&o->op);
 }
 
-/* Only a result says to which collection the writes go, and brings the ACL for the check of permissions. */
-static bool may_open_under_lease(const struct opening *o, const struct vnode *v)
+static bool has_present_destination(const struct mount *m, const struct vnode *v)
+{
+    return v->destination != NULL && v->destination == destination_of_subvolume(m, v->subvolume);
+}
+
+/* Only a result says to which collection the writes go, and brings the ACL for the check of permissions.  Under an
+ * exclusive lease, the results of batches keep the collection up to date. */
+static bool may_open_under_lease(struct opening *o, const struct vnode *v)
 {
     const struct mount *m = o->op.mount;
 
-    if (v == NULL || writes(o->flags) || !vnode_is_covered(m, v))
+    if (v == NULL || !vnode_is_covered(m, v))
+        return false;
+    if (writes(o->flags) && (!has_present_destination(m, v) || !prediction_covers_file(&o->op, v)))
         return false;
     return !v->has_access_acl || vnode_acl(m, v).n != 0;
 }

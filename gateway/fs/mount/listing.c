@@ -31,7 +31,8 @@ struct directory_cursor {
 
     /* The last page. */
     uint64_t page_offset, fetched_ms;
-    Fs__Feed feed; /* only its id and position */
+    Fs__Feed feed;        /* only its id and position */
+    uint64_t seen_change; /* the last of the backlog that it includes */
     bool has_page, has_more, has_inodes;
     uint32_t count;
     struct listed_entry entries[PAGE_ENTRIES];
@@ -151,7 +152,7 @@ static int add_to_page(struct list_operation *l, struct bytes name, uint64_t id,
 }
 
 /* The page is empty, and is valid only once the caller sets `has_page`. */
-static void begin_page(struct list_operation *l, const Fs__Feed *feed, bool has_more)
+static void begin_page(struct list_operation *l, const Fs__Feed *feed, uint64_t seen_change, bool has_more)
 {
     struct directory_cursor *c = l->op.handle->cursor;
 
@@ -161,6 +162,7 @@ static void begin_page(struct list_operation *l, const Fs__Feed *feed, bool has_
     c->page_offset = max_u64(l->offset, OFFSET_AFTER_DOTS);
     c->fetched_ms = mount_now_ms(l->op.mount);
     c->feed = feed != NULL ? (Fs__Feed){.id = feed->id, .position = feed->position} : (Fs__Feed){0};
+    c->seen_change = seen_change;
     c->has_page = false;
     c->has_more = has_more;
     c->has_inodes = l->wants_attributes;
@@ -170,7 +172,7 @@ static int take_page(struct list_operation *l, const Fs__Result *result)
 {
     int rc = result->n_entries <= PAGE_ENTRIES && (result->n_entries > 0 || !result->has_more) ? 0 : DFS_EPROTO;
 
-    begin_page(l, result->feed, result->has_more);
+    begin_page(l, result->feed, l->op.seen_change, result->has_more);
     for (size_t i = 0; rc == 0 && i < result->n_entries; i++) {
         const Fs__DirectoryEntry *e = result->entries[i];
 
@@ -216,7 +218,7 @@ static bool take_cached_page(struct list_operation *l, struct bytes after)
         return false;
     if (count != 0 && l->wants_attributes && !has_current_inodes(m, d->names + first, count))
         return false;
-    begin_page(l, &feed, first + count < d->count || !d->is_complete);
+    begin_page(l, &feed, m->backlog.last, first + count < d->count || !d->is_complete);
     for (uint32_t i = first; rc == 0 && i < first + count; i++)
         rc = add_to_page(l, cached_name_text(d->names[i]), d->names[i]->id, d->names[i]->type);
     l->op.handle->cursor->has_page = rc == 0;
@@ -248,7 +250,8 @@ static bool add_listed(struct list_operation *l, const struct listed_entry *e)
 
     if (l->wants_attributes)
         v = vnode_find(m, e->id);
-    if (!vnode_is_fresh(m, v) || vnode_is_growing_in_kernel(v) || !vnode_is_as_in_result(m, v, &c->feed))
+    if (!vnode_is_fresh(m, v) || vnode_is_growing_in_kernel(v) || !vnode_is_as_in_result(m, v, &c->feed) ||
+        v->last_change > c->seen_change)
         return add_plain(l->op.request, name, e->offset, e->id, e->type);
     struct mount_entry entry = vnode_named_entry(m, v, &c->feed, l->op.request->thread, l->op.vnode->id, name);
 

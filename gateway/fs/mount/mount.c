@@ -5,6 +5,7 @@
 
 #include "gateway/fs/base/fs_tenant.h"
 #include "gateway/fs/base/injected_bugs.h"
+#include "gateway/fs/mount/backlog.h"
 #include "gateway/fs/mount/commits.h"
 #include "gateway/fs/mount/destinations.h"
 #include "gateway/fs/mount/export.h"
@@ -13,6 +14,7 @@
 #include "gateway/fs/mount/lock_owners.h"
 #include "gateway/fs/mount/needle_read.h"
 #include "gateway/fs/mount/needle_write.h"
+#include "gateway/fs/mount/periods.h"
 #include "gateway/fs/mount/recalls.h"
 #include "gateway/fs/mount/refresh.h"
 #include "gateway/fs/mount/routes.h"
@@ -32,24 +34,6 @@
 #define TAKEN_LOG_MS       600000u
 #define SPARE_BUFFER_BYTES (64u << 20)
 #define SPARE_BUFFER_MS    10000u /* writers pause between bursts, and page faults are most of the cost of a write */
-
-/* Calls visit() for each open file.  It may end other files' references. */
-static void visit_files(struct mount *m, void (*visit)(struct mount *m, struct vnode *v))
-{
-    struct open_file *f = LIST_FIRST(&m->files);
-
-    if (f != NULL)
-        f->vnode->references++;
-    while (f != NULL) {
-        struct vnode *v = f->vnode;
-
-        visit(m, v);
-        f = LIST_NEXT(f, link);
-        if (f != NULL)
-            f->vnode->references++;
-        vnode_unref(m, v);
-    }
-}
 
 /* ---- registering ---- */
 
@@ -94,6 +78,7 @@ static void register_client(struct mount *m, struct mount_request *r)
     Fs__Exclusion *exclusion =
         FS_MESSAGE(Exclusion, exclusion, .directory = m->options.exclusive_directory, .owner = m->options.exclusive_owner);
 
+    client->buffers = m->options.writes_back;
     client->top_directory = binary_of(m->options.top_directory);
     if (exclusion->owner != 0)
         client->exclusion = exclusion;
@@ -132,8 +117,8 @@ static void register_again(struct mount *m)
             "files that are locked or open for writing give EIO until they are closed, and so do all changes by the jobs that "
             "held the locks, until they release them");
         m->lock_losses++;
-        visit_files(m, fence_handles);
-        visit_files(m, drop_writes);
+        vnodes_visit_open(m, fence_handles);
+        vnodes_visit_open(m, drop_writes);
     }
     register_client(m, NULL);
 }
@@ -181,6 +166,7 @@ static void send_poll(struct mount *m, uint64_t *open_inodes, size_t count, uint
         routes_report(m->routes, poll);
     poll->knows_collections = true;
     poll->lets_leases_lapse = lets_leases_lapse;
+    poll->dropped_changes = m->backlog.dropped;
     poll->read_bytes = m->read_bytes;
     poll->written_bytes = m->written_bytes;
     m->read_bytes = 0;
@@ -245,10 +231,11 @@ static void on_tick(void *arg)
 
     loop_timer_set(&m->tick, TICK_MS);
     if (m->streams > 0)
-        visit_files(m, drop_idle_read_ahead);
+        vnodes_visit_open(m, drop_idle_read_ahead);
     operations_resume_stalled(m);
     operations_resume_exempt(m);
     refresh_tick(m);
+    period_check(m);
     if (m->routes != NULL)
         routes_tick(m->routes);
     leased_names_trim(&m->names, mount_now_ms(m));
@@ -279,12 +266,19 @@ void mount_start(struct mount *m, struct mount_request *r)
     mount_get_attributes(m, r, m->options.subvolume != 0 ? m->options.subvolume : FS_ROOT_ID);
 }
 
+bool mount_buffers_changes(const struct mount *m)
+{
+    return m->options.writes_back && m->period.is_possible;
+}
+
 /* ---- stopping ---- */
 
 static void on_unregistered(struct operation *op, const struct outcome *outcome)
 {
+    const struct mount *m = op->mount;
+
     (void)outcome;
-    operation_end(op, op->mount->last_commit_error);
+    operation_end(op, m->last_commit_error != 0 ? m->last_commit_error : m->backlog.last_error);
 }
 
 /* From now on the mount does not register again, although a poll may find that it is gone. */
@@ -300,6 +294,11 @@ static void unregister(void *arg)
         on_unregistered(op, NULL);
     else
         operation_call(op, FS_CALL(UNREGISTER_CLIENT, unregister_client, &(Fs__Unregister)FS__UNREGISTER__INIT), on_unregistered);
+}
+
+static void return_grants(struct operation *op)
+{
+    grant_pool_stop(&op->mount->ids.pool, unregister, op);
 }
 
 static void commit_next_file(struct operation *op)
@@ -320,14 +319,14 @@ static void commit_next_file(struct operation *op)
     } else if (m->is_snapshot) {
         operation_end(op, 0);
     } else {
-        grant_pool_stop(&m->ids.pool, unregister, op);
+        backlog_await(op, return_grants);
     }
 }
 
 static void commit_all_files(struct operation *op)
 {
     op->mount->refuses_writes = true;
-    visit_files(op->mount, commits_flush);
+    vnodes_visit_open(op->mount, commits_flush);
     commit_next_file(op);
 }
 
@@ -355,6 +354,7 @@ int mount_new(const struct mount_options *o, struct mount **out)
     m->options = *o;
     m->loop = o->objects->loop;
     m->is_snapshot = o->snapshot != NULL || o->snapshot_name != NULL;
+    m->options.writes_back = o->writes_back && mount_leases_directories(m) && !o->rejects_changes;
     if (o->snapshot_name != NULL)
         m->snapshot_task =
             fs_task_encode(FS_MESSAGE(Task, task, .kind = FS__TASK__KIND__SNAPSHOT_CALL,
@@ -374,6 +374,7 @@ int mount_new(const struct mount_options *o, struct mount **out)
     vnodes_init(m);
     refresh_init(m);
     recalls_init(m);
+    backlog_init(m);
     unnamed_reports_init(m);
     destinations_init(m);
     needle_writes_init(m);
@@ -398,8 +399,9 @@ void mount_free(struct mount *m)
         operation_free(LIST_FIRST(&m->operations));
     if (m->searchers != NULL)
         work_pool_free(m->searchers);
-    visit_files(m, commits_drop);
-    visit_files(m, free_handles);
+    vnodes_visit_open(m, commits_drop);
+    vnodes_visit_open(m, free_handles);
+    backlog_release(m);
     needle_writes_release(m);
     destinations_release(m);
     recalls_release(m);

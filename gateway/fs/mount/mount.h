@@ -176,7 +176,8 @@ void mount_start(struct mount *m, struct mount_request *r);
  * returned.  The caller must not cache the attributes of regular files.  DFS_ENOMEM. */
 int mount_export(struct mount *m, uint64_t root);
 /* Invalidates the files that may be mapped, so that the caller writes their dirty pages; it starts no other operation.  Then
- * commits all writes, returns the grants and unregisters.  The error is that of a commit that has failed meanwhile. */
+ * commits all writes, returns the grants and unregisters.  The error is that of a commit that has failed meanwhile, or of a
+ * buffered change that has failed at any time. */
 void mount_stop(struct mount *m, struct mount_request *r);
 /* Ends what is left as in a crash, and frees the handles; requests get no done().  Call it before the partitions are freed, and
  * after the map of a snapshot is.  Also allowed after the loop has ended.  NULL is allowed. */
@@ -202,7 +203,9 @@ bool mount_abandon(struct mount *m, struct mount_request *r);
 uint64_t mount_stalled_ms(const struct mount *m);
 /* The same for a running request, without the collections that it is known not to wait for. */
 uint64_t mount_request_stalled_ms(const struct mount *m, const struct mount_request *r);
-/* The bytes that were written and are not committed. */
+/* Whether the option `writes_back` has an effect, for which the file system must have format 3. */
+bool mount_buffers_changes(const struct mount *m);
+/* The bytes that were written and are not committed, with those of the calls that are buffered. */
 uint64_t mount_dirty_bytes(const struct mount *m);
 /* For an exported mount: whether it has dropped writes that an NFS client may still commit. */
 bool mount_has_lost_writes(const struct mount *m);
@@ -274,9 +277,11 @@ void mount_write(struct mount *m, struct mount_request *r, struct mount_handle *
 void mount_seek(struct mount *m, struct mount_request *r, struct mount_handle *h, uint64_t offset, bool wants_data);
 /* `mode` is that of fallocate(). */
 void mount_allocate(struct mount *m, struct mount_request *r, struct mount_handle *h, int mode, uint64_t offset, uint64_t length);
-/* For fsync(): ends when all earlier writes to the file are durable.  It also reports a failed commit that no fsync() has. */
+/* For fsync(): ends when all earlier writes to the file are durable.  It also reports a failed commit that no fsync() has.
+ * Both also hold for the buffered changes of the whole mount.  The handle may be that of a directory. */
 void mount_sync(struct mount *m, struct mount_request *r, struct mount_handle *h);
-/* For close(): the same, and then releases the fcntl() locks that the owner has on the file. */
+/* For close(): the same, except that the commit may be buffered.  It then releases the fcntl() locks that the owner has on the
+ * file. */
 void mount_close(struct mount *m, struct mount_request *r, struct mount_handle *h, uint64_t lock_owner);
 
 /* ---- locks ---- */

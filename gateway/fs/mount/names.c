@@ -53,7 +53,10 @@ static void respond_entry(struct naming *n, int error, struct vnode *v, const Fs
 
 static void end_with_entry(struct operation *op, const struct outcome *outcome)
 {
-    respond_entry(CONTAINER_OF(op, struct naming, op), outcome->error, outcome->vnode, outcome->result->feed);
+    struct vnode *v = outcome->vnode;
+    bool is_overtaken = v != NULL && v->last_change > op->seen_change; /* so the name may be gone */
+
+    respond_entry(CONTAINER_OF(op, struct naming, op), outcome->error, v, is_overtaken ? NULL : outcome->result->feed);
 }
 
 void mount_lookup(struct mount *m, struct mount_request *r, uint64_t directory, const char *name)

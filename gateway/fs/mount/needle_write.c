@@ -221,6 +221,16 @@ void needle_write_reset(struct needle_write *w)
     w->id.grant_id = 0;
 }
 
+void needle_write_move(struct needle_write *to, struct needle_write *from)
+{
+    CHECK(from->state == WRITE_IDLE && from->id.grant_id != 0);
+    to->data = from->data;
+    to->id = from->id;
+    to->proof = from->proof;
+    from->data = (struct dirty){.pool = to->data.pool};
+    from->id = (struct granted_id){0};
+}
+
 void needle_write_note_closed(const struct needle_write *w)
 {
     if (w->id.grant != NULL)

@@ -47,6 +47,8 @@ void needle_writes_prepare(struct mount *m);
 void needle_write_begin(struct mount *m, const struct vnode *v, struct needle_write *w);
 /* Cancels the write if it is running, and gives up its id.  The data stays. */
 void needle_write_reset(struct needle_write *w);
+/* Gives the data and the id of a stored needle to a write that is zeroed. */
+void needle_write_move(struct needle_write *to, struct needle_write *from);
 /* The holder has rejected the id, if there is one, because a grant was closed. */
 void needle_write_note_closed(const struct needle_write *w);
 /* Adds the ranges to the list, which must have room: as extents of the needle, or with their bytes if it was not stored.

@@ -6,8 +6,10 @@
 #include "gateway/fs/mount/destinations.h"
 #include "gateway/fs/mount/directories.h"
 #include "gateway/fs/mount/lock_owners.h"
+#include "gateway/fs/mount/periods.h"
 #include "gateway/fs/mount/permissions.h"
 #include "gateway/fs/mount/vnodes.h"
+#include "gateway/fs/mount/writeback.h"
 #include "gateway/fs/store/store.h"
 #include "gateway/service/arena.h"
 #include "needle/check.h"
@@ -15,7 +17,7 @@
 #include "net/sys/log.h"
 
 /* The fields of a Call other than its op change with each sending, and are encoded in front of it. */
-#define HEADER_BYTES_MAX    (100u + 6u * MOUNT_GROUPS_MAX)
+#define HEADER_BYTES_MAX    (112u + 6u * MOUNT_GROUPS_MAX)
 #define TROUBLE_INTERVAL_MS 10000u
 #define NO_ROOM_PAUSE_MS    500u
 
@@ -50,6 +52,7 @@ void *operation_new(struct mount *m, struct mount_request *r, size_t bytes)
     loop_timer_init(&op->pause, m->loop, end_pause, op);
     op->time = operation_clock();
     op->lock_losses = m->lock_losses;
+    op->dropped_changes = m->backlog.dropped;
     LIST_INSERT_HEAD(&m->operations, op, link);
     if (r != NULL)
         m->used_ms = mount_now_ms(m);
@@ -382,11 +385,17 @@ void operations_resume_stalled(struct mount *m)
 
 /* ---- results ---- */
 
+static void end_call(struct operation *op, const struct outcome *outcome)
+{
+    op->is_past_backlog = false;
+    op->on_result(op, outcome);
+}
+
 static void fail_call(struct operation *op, int error)
 {
     static const Fs__Result nothing = FS__RESULT__INIT;
 
-    op->on_result(op, &(struct outcome){.error = error, .result = &nothing});
+    end_call(op, &(struct outcome){.error = error, .result = &nothing});
 }
 
 /* DFS_ENOMEM. */
@@ -397,12 +406,15 @@ static int learn_usage(struct mount *m, const Fs__Result *result)
     m->usage = *result->usage;
     m->usage.base = (ProtobufCMessage)PROTOBUF_C_MESSAGE_INIT(&fs__usage__descriptor);
     m->usage.collection = NULL;
-    int rc = destinations_learn(m, result->usage);
+    m->usage_destination = destinations_learn(m, result->usage);
+    if (m->usage_destination == NULL)
+        return DFS_ENOMEM;
+    if (result->subvolume_usage == NULL)
+        return 0;
+    struct destination *d = destinations_learn(m, result->subvolume_usage);
 
-    if (rc != 0 || result->subvolume_usage == NULL)
-        return rc;
-    subvolume_quotas_learn(&m->subvolume_quotas, result->subvolume_usage, mount_now_ms(m));
-    return destinations_learn(m, result->subvolume_usage);
+    subvolume_quotas_learn(&m->subvolume_quotas, result->subvolume_usage, d, mount_now_ms(m));
+    return d != NULL ? 0 : DFS_ENOMEM;
 }
 
 /* After a reset, a late result may have taken the mount back to an earlier position than that from which this one lists the feed.
@@ -429,9 +441,12 @@ static int learn(struct operation *op, const Fs__Result *result, struct vnode **
         *first = vnode_learn(m, result->inodes[i - 1], result->feed, op->sent_ms, has_changed);
         if (*first == NULL)
             return DFS_ENOMEM;
+        if (has_changed && op != m->backlog.batch && vnode_is_ahead(m, *first)) /* as when a directory moves while it is filled */
+            (*first)->is_current = false;
     }
     directories_learn(op, result);
-    if (result->n_inodes != 0 && S_ISREG(result->inodes[0]->mode)) {
+    period_learn(op, result);
+    if (result->n_inodes != 0 && S_ISREG(result->inodes[0]->mode) && op != m->backlog.batch) {
         struct destination *d = destination_get(m, result->collection);
 
         if (d == NULL)
@@ -469,6 +484,7 @@ static void take_expiry(struct operation *op)
         log_warning("the holder no longer knows this mount, which registers again");
         m->client = 0;
         directory_cache_clear(&m->directories);
+        period_end(m);
         loop_timer_set(&m->tick, 0);
     }
     operation_send(op);
@@ -522,7 +538,7 @@ static void take_response(struct operation *op, int rc, struct bytes response, c
         operation_pause(op, NO_ROOM_PAUSE_MS, operation_send);
     } else {
         outcome.error = outcome.result->error == FS_REMOVED && !op->is_registration ? ESTALE : (int)outcome.result->error;
-        op->on_result(op, &outcome);
+        end_call(op, &outcome);
     }
     arena_release(&arena);
 }
@@ -553,6 +569,7 @@ static bool is_about_inode(const Fs__Call *call)
     case FS__CALL__OP_UNREGISTER_CLIENT:
     case FS__CALL__OP_POLL:
     case FS__CALL__OP_RETURN_LEASE:
+    case FS__CALL__OP_BATCH:
     case FS__CALL__OP_MOVE:
     case FS__CALL__OP_RENAME: /* of two links of one inode, which changes nothing */
     case FS__CALL__OP_TEST_LOCK:
@@ -576,6 +593,12 @@ void operation_prepare(struct operation *op, const Fs__Call *call, operation_res
     op->changes_files = op->changes && !op->is_registration && call->op_case != FS__CALL__OP_UNREGISTER_CLIENT &&
                         call->op_case != FS__CALL__OP_SET_LOCK;
     op->on_result = on_result;
+    writeback_prepare(op, call);
+}
+
+struct bytes operation_packed_call(const struct operation *op)
+{
+    return bytes_of(op->packed + HEADER_BYTES_MAX, op->packed_bytes);
 }
 
 static struct bytes add_header(struct operation *op)
@@ -589,6 +612,8 @@ static struct bytes add_header(struct operation *op)
                                   .feed_position = m->feed_position, .uses_leases = true, .is_by_user = !is_squashed);
 
     header->uses_directory_leases = mount_leases_directories(m);
+    if (op->backlog_rule == MAY_JOIN_BACKLOG)
+        header->period = period_wanted(m);
     if (op->request != NULL && op->handle == NULL && permissions_describe_caller(m, op->request, caller))
         header->caller = caller;
     size_t bytes = fs__call__get_packed_size(header);
@@ -621,6 +646,16 @@ static bool may_rely_on_lost_lock(const struct operation *op)
     return op->changes_files && op->request != NULL && lock_owners_fence(op->mount, op->request->thread);
 }
 
+/* A backlog belongs to the client that has buffered it.  A change that has waited for one may rely on it. */
+static bool has_lost_backlog(const struct operation *op)
+{
+    const struct mount *m = op->mount;
+
+    if (op == m->backlog.batch)
+        return m->client != m->period.client;
+    return op->changes_files && op->dropped_changes != m->backlog.dropped;
+}
+
 void operation_send(struct operation *op)
 {
     struct mount *m = op->mount;
@@ -630,7 +665,7 @@ void operation_send(struct operation *op)
         fail_call(op, ENOMEM);
         return;
     }
-    if (may_rely_on_lost_lock(op)) {
+    if (may_rely_on_lost_lock(op) || has_lost_backlog(op)) {
         fail_call(op, EIO);
         return;
     }
@@ -638,7 +673,10 @@ void operation_send(struct operation *op)
         operation_wait(op, &m->unregistered, 0, operation_send);
         return;
     }
+    if (m->options.writes_back && writeback_take(op))
+        return;
     op->client = m->client;
+    op->seen_change = m->backlog.done;
     op->lease_returns = m->lease_returns;
     op->may_precede_report = m->unnamed.count > 0 && !op->has_awaited_report;
     op->sent_ms = mount_now_ms(m);

@@ -9,9 +9,19 @@ struct operation;
 
 /* What a call has returned.  It is valid during the callback. */
 struct outcome {
-    int error;                /* an errno */
-    const Fs__Result *result; /* never NULL */
-    struct vnode *vnode;      /* of the result's first inode; all of them are in the cache.  NULL if there is none */
+    int error;                        /* an errno */
+    const Fs__Result *result;         /* never NULL */
+    struct vnode *vnode;              /* of the result's first inode; all of them are in the cache.  NULL if there is none */
+    bool is_predicted;                /* the change is only buffered, and the result has little more than the id of that inode */
+    struct needle_write *kept_needle; /* to which the callback must move the needle of such a Commit; otherwise NULL */
+};
+
+/* How a call relates to the changes that are buffered. */
+enum backlog_rule {
+    PASSES_BACKLOG,
+    FOLLOWS_SUBJECT, /* it waits for them if one concerns its inode */
+    FOLLOWS_BACKLOG,
+    MAY_JOIN_BACKLOG, /* and otherwise follows it */
 };
 
 /* Decodes the result's layout, which must cover the byte at `offset`.  The caller frees *out.  Returns 0 or an errno, which is that
@@ -38,9 +48,15 @@ struct operation {
     struct name_change *name_change; /* see directories_begin_change() */
     operation_step *release;         /* frees its own state; may be NULL */
 
+    /* For writeback.h. */
+    enum backlog_rule backlog_rule;
+    uint64_t subjects[2]; /* the inodes and directories that its call names, or 0 */
+    bool is_past_backlog; /* that call will not be buffered, and has no result yet */
+    uint64_t seen_change; /* the last of the backlog that its result includes for certain */
+
     /* private */
     LIST_ENTRY(operation) link;
-    uint64_t lock_losses; /* of the mount, when the operation began */
+    uint64_t lock_losses, dropped_changes; /* of the mount, when the operation began */
     struct operation_queue *queue;
     TAILQ_ENTRY(operation) queue_link;
     uint64_t awaited;
@@ -83,6 +99,8 @@ void handle_unref(struct mount *m, struct mount_handle *h);
 
 /* Encodes the operation's next call, of which only the op is set.  If that fails, so does sending it. */
 void operation_prepare(struct operation *op, const Fs__Call *call, operation_result *on_result);
+/* That call, without the fields that each sending adds. */
+struct bytes operation_packed_call(const struct operation *op);
 /* Sends that call, also again.  on_result() runs once, possibly inside this function.  It gets no error that concerns only the
  * session, and a vnode whenever the call has succeeded and is about an inode. */
 void operation_send(struct operation *op);

@@ -6,6 +6,7 @@
 
 #include "gateway/fs/base/lease_limits.h"
 #include "gateway/fs/mount/operation.h"
+#include "gateway/fs/mount/periods.h"
 #include "gateway/fs/mount/vnodes.h"
 #include "needle/check.h"
 #include "net/sys/clock.h"
@@ -24,12 +25,28 @@ struct mount_recall {
 
 /* ---- one recall ---- */
 
+/* The lease must end by time, which an exclusive one does only after its period. */
+static void give_up(struct mount_recall *r)
+{
+    if (r->directory != 0)
+        period_end(r->op.mount);
+    operation_free(&r->op);
+}
+
+static void on_returned(struct operation *op, const struct outcome *outcome)
+{
+    if (outcome->error != 0)
+        give_up(CONTAINER_OF(op, struct mount_recall, op));
+    else
+        operation_free(op);
+}
+
 static void return_lease(struct mount_recall *r)
 {
     Fs__ReturnLease *returned =
         FS_MESSAGE(ReturnLease, return_lease, .feed_id = r->feed_id, .number = r->number, .directory = r->directory);
 
-    operation_call(&r->op, FS_CALL(RETURN_LEASE, return_lease, returned), operation_end_with_error);
+    operation_call(&r->op, FS_CALL(RETURN_LEASE, return_lease, returned), on_returned);
 }
 
 /* The attributes of a file need no lease, because each lookup of its name brings them. */
@@ -80,7 +97,7 @@ static void expire_next_name(struct operation *op)
     uint64_t now_ms = clock_mono_ms();
 
     if (m->is_stopping || now_ms >= r->until_ms || now_ms < m->names.incomplete_until_ms) {
-        operation_free(op);
+        give_up(r);
     } else if (name == NULL) {
         return_lease(r);
     } else if (now_ms < leased_name_pending_until_ms(&m->names, name)) {
@@ -88,7 +105,7 @@ static void expire_next_name(struct operation *op)
     } else {
         pass_name(r, name);
         if (!m->options.expire_name(m->options.arg, name->directory, name->text, r))
-            operation_free(op);
+            give_up(r);
     }
 }
 
@@ -97,7 +114,7 @@ void mount_name_expired(struct mount_recall *recall, bool has_succeeded)
     if (has_succeeded)
         expire_next_name(&recall->op);
     else
-        operation_free(&recall->op);
+        give_up(recall);
 }
 
 static void release_recall(struct operation *op)
@@ -118,7 +135,7 @@ static void start_directory_recall(struct mount_recall *r, bool needs_names)
         return;
     }
     if (leased_names_list_covered(&m->names, r->directory, &r->next_inodes, &r->next_count) != 0) {
-        operation_free(&r->op);
+        give_up(r);
         return;
     }
     if (r->next_count != 0) {
@@ -130,12 +147,12 @@ static void start_directory_recall(struct mount_recall *r, bool needs_names)
 
 static void start_recall(struct mount *m, const Fs__LeaseNotice *notice)
 {
-    if (m->recalls == FS_LEASE_NOTICES_MAX)
-        return;
-    struct mount_recall *r = operation_new(m, NULL, sizeof *r);
+    struct mount_recall *r = m->recalls < FS_LEASE_NOTICES_MAX ? operation_new(m, NULL, sizeof *r) : NULL;
 
-    if (r == NULL)
+    if (r == NULL) {
+        period_end(m);
         return;
+    }
     m->recalls++;
     r->op.release = release_recall;
     r->feed_id = notice->feed_id;

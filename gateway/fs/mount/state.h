@@ -26,6 +26,7 @@
 #define RECALL_SLOTS            256u
 #define WATCH_BYTES_MAX         64u
 #define CHANGED_DIRECTORIES_MAX 256u
+#define ID_RANGES_MAX           4u
 
 TAILQ_HEAD(operation_queue, operation);
 
@@ -79,6 +80,11 @@ struct vnode {
     uint64_t leased_until_ms; /* until then, no other mount takes a name from it or changes its mode or owner */
     uint64_t home;            /* see Inode in fs.proto; valid while it is current */
     uint64_t next_request_ms; /* of a directory: no call asks for its lease or a page before then */
+
+    /* With `-o writeback`, the state above includes the backlog, except for `version`, which is 0 for a buffered Create. */
+    uint64_t last_change;     /* the number of its last one in the backlog */
+    bool is_predicted;        /* no result has shown that state yet */
+    uint32_t buffered_writes; /* commits with extents, since its last ordinary one */
 
     struct layout_cache layouts;
     TAILQ_ENTRY(vnode) layout_link; /* while it has any */
@@ -251,6 +257,38 @@ struct unnamed_reports {
     uint64_t renewed_ms, feed_id, client; /* of the last renewal */
 };
 
+/* See backlog.h.  Its changes are numbered from 1. */
+struct backlog {
+    STAILQ_HEAD(, buffered_change) changes;
+    uint64_t last, done; /* the numbers of the newest, and of the last that is committed or dropped */
+    uint64_t bytes;
+    struct operation *batch; /* that is under way, or NULL */
+    bool is_storing;         /* the needle of the first change */
+    struct loop_timer timer;
+    uint64_t next_batch_ms; /* after a failure */
+    struct operation_queue waiters, throttled;
+    uint64_t dropped;                 /* changes, since the mount has begun */
+    int last_error, unreported_error; /* of late failures; the second until an fsync() has returned it */
+};
+
+struct inode_range {
+    uint64_t first_id;
+    uint32_t count;
+};
+
+/* See periods.h. */
+struct period {
+    bool is_possible; /* a result has shown the format for it */
+    uint64_t number;
+    enum { PERIOD_CLOSED, PERIOD_OPEN, PERIOD_ENDING } state;
+    uint64_t client, cache_clears; /* of the mount and its directories, when it was opened */
+    uint64_t used_ms;
+    uint32_t max_changes, max_bytes; /* of the backlog */
+    struct inode_range ranges[ID_RANGES_MAX];
+    uint32_t range_count;
+    uint64_t last_id; /* that the mount has used */
+};
+
 struct mount {
     struct mount_options options;
     struct loop *loop;
@@ -277,7 +315,8 @@ struct mount {
     struct subvolume_quotas subvolume_quotas;
     char tenant[TENANT_NAME_MAX]; /* of a mount without a key; ids.writer.tenant points to it once it is known */
     struct unnamed_reports unnamed;
-    Fs__Usage usage; /* for its quotas; the destinations have the rest */
+    Fs__Usage usage;                       /* for its quotas; the destinations have the rest */
+    struct destination *usage_destination; /* the one that it has named */
 
     /* Locks. */
     LIST_HEAD(, lock_owner) lost_owners;
@@ -318,6 +357,10 @@ struct mount {
     uint32_t recalls;                   /* under way */
     uint64_t lease_returns;             /* how often the holder has reported those of other clients */
 
+    /* With `-o writeback`. */
+    struct backlog backlog;
+    struct period period;
+
     /* Writing. */
     struct buffer_pool buffers;
     struct fs_id_source ids;
@@ -356,6 +399,17 @@ static inline uint64_t mount_now_ms(const struct mount *m)
 static inline bool mount_leases_directories(const struct mount *m)
 {
     return m->options.leases_directories && !m->options.squashes_root && !m->is_snapshot;
+}
+
+static inline bool backlog_is_empty(const struct mount *m)
+{
+    return m->backlog.done == m->backlog.last;
+}
+
+/* Whether the backlog has a change of the inode.  Results about it are then older than the cache. */
+static inline bool vnode_is_ahead(const struct mount *m, const struct vnode *v)
+{
+    return v->last_change > m->backlog.done;
 }
 
 /* Has the mount ask for notices about leases for at least so long. */

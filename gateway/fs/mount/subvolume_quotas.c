@@ -12,7 +12,7 @@ uint64_t usage_left_bytes(const Fs__Usage *usage)
     return usage->quota_bytes - min_u64(usage->quota_bytes, usage->bytes);
 }
 
-void subvolume_quotas_learn(struct subvolume_quotas *q, const Fs__Usage *usage, uint64_t now_ms)
+void subvolume_quotas_learn(struct subvolume_quotas *q, const Fs__Usage *usage, struct destination *destination, uint64_t now_ms)
 {
     uint32_t i = lower_bound_u64(q->v, sizeof *q->v, q->count, usage->subvolume);
 
@@ -21,8 +21,11 @@ void subvolume_quotas_learn(struct subvolume_quotas *q, const Fs__Usage *usage, 
             return;
         ARRAY_INSERT(q->v, q->count, i, (struct subvolume_quota){0});
     }
-    q->v[i] = (struct subvolume_quota){
-        .subvolume = usage->subvolume, .left_bytes = usage_left_bytes(usage), .learned_ms = now_ms, .asked_ms = now_ms};
+    q->v[i] = (struct subvolume_quota){.subvolume = usage->subvolume,
+                                       .left_bytes = usage_left_bytes(usage),
+                                       .destination = destination,
+                                       .learned_ms = now_ms,
+                                       .asked_ms = now_ms};
 }
 
 struct subvolume_quota *subvolume_quotas_find(const struct subvolume_quotas *q, uint64_t subvolume)

@@ -6,10 +6,13 @@
 
 #include "net/pb/fs.pb-c.h"
 
+struct destination;
+
 struct subvolume_quota {
     uint64_t subvolume;
     uint64_t left_bytes;
-    uint64_t learned_ms, asked_ms; /* by the caller's clock */
+    struct destination *destination; /* of its new needles; may be NULL */
+    uint64_t learned_ms, asked_ms;   /* by the caller's clock */
 };
 
 /* The owner zeroes it, and frees `v`. */
@@ -21,7 +24,7 @@ struct subvolume_quotas {
 /* The bytes that the quota allows further; UINT64_MAX without one. */
 uint64_t usage_left_bytes(const Fs__Usage *usage);
 /* Without memory the subvolume stays unknown. */
-void subvolume_quotas_learn(struct subvolume_quotas *q, const Fs__Usage *usage, uint64_t now_ms);
+void subvolume_quotas_learn(struct subvolume_quotas *q, const Fs__Usage *usage, struct destination *destination, uint64_t now_ms);
 /* NULL: it is unknown.  Valid until the next result is learned. */
 struct subvolume_quota *subvolume_quotas_find(const struct subvolume_quotas *q, uint64_t subvolume);
 

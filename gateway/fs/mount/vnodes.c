@@ -73,18 +73,24 @@ static void free_unused(struct mount *m, struct vnode *v)
     free(v);
 }
 
-/* A vnode stays while the kernel may use its name, so that the loss of that name is noticed. */
+/* A vnode stays while the kernel may use its name, so that the loss of that name is noticed, and while the holder lacks its state.
+ */
+static bool may_evict(const struct mount *m, const struct vnode *v)
+{
+    return v->named_until_ms <= mount_now_ms(m) && !vnode_is_ahead(m, v);
+}
+
 static void evict(void *arg)
 {
     struct mount *m = arg;
 
-    while (m->unused_count > UNUSED_MAX && TAILQ_FIRST(&m->unused)->named_until_ms <= mount_now_ms(m))
+    while (m->unused_count > UNUSED_MAX && may_evict(m, TAILQ_FIRST(&m->unused)))
         free_unused(m, TAILQ_FIRST(&m->unused));
     if (m->unused_count > UNUSED_MAX)
         loop_timer_set(&m->eviction, EVICTION_RETRY_MS);
 }
 
-static struct vnode *find_or_add(struct mount *m, uint64_t id)
+struct vnode *vnode_find_or_add(struct mount *m, uint64_t id)
 {
     struct vnode *v = vnode_find(m, id);
 
@@ -136,6 +142,23 @@ void vnode_unref(struct mount *m, struct vnode *v)
     v->file = NULL;
     forget_losses_if_gone(m, v);
     add_unused(m, v);
+}
+
+void vnodes_visit_open(struct mount *m, void (*visit)(struct mount *m, struct vnode *v))
+{
+    struct open_file *f = LIST_FIRST(&m->files);
+
+    if (f != NULL)
+        f->vnode->references++;
+    while (f != NULL) {
+        struct vnode *v = f->vnode;
+
+        visit(m, v);
+        f = LIST_NEXT(f, link);
+        if (f != NULL)
+            f->vnode->references++;
+        vnode_unref(m, v);
+    }
 }
 
 void vnodes_init(struct mount *m)
@@ -500,7 +523,7 @@ static bool follows_recalls(const struct mount *m, uint64_t id, uint64_t sent_ms
 
 bool vnode_may_take_lease(const struct mount *m, const struct vnode *v, const Fs__Feed *feed, uint64_t sent_ms)
 {
-    return v->is_current && vnode_is_as_in_result(m, v, feed) && follows_recalls(m, v->id, sent_ms);
+    return v->is_current && !vnode_is_ahead(m, v) && vnode_is_as_in_result(m, v, feed) && follows_recalls(m, v->id, sent_ms);
 }
 
 void vnodes_give_up_lease(struct mount *m, uint64_t id)
@@ -556,6 +579,7 @@ static void copy_inode(struct mount *m, struct vnode *v, const Fs__Inode *in)
 {
     v->has_moved |= v->version != 0 && in->parent != v->parent;
     v->version = in->version;
+    v->is_predicted = false;
     v->size = min_u64(in->size, FS_FILE_BYTES_MAX);
     v->greatest_size = max_u64(v->greatest_size, v->size);
     v->subvolume = in->subvolume;
@@ -584,24 +608,34 @@ static bool is_later(struct timespec a, struct timespec b)
     return a.tv_sec != b.tv_sec ? a.tv_sec > b.tv_sec : a.tv_nsec > b.tv_nsec;
 }
 
+/* The next commit must not set the ctime back. */
+static void keep_ctime(struct vnode *v)
+{
+    if (v->file != NULL && is_later(v->ctime, v->file->changed))
+        v->file->changed = v->ctime;
+}
+
 struct vnode *vnode_learn(struct mount *m, const Fs__Inode *inode, const Fs__Feed *feed, uint64_t sent_ms, bool is_change)
 {
     if (is_change && feed != NULL)
         note_own_change(m, inode->id, feed);
-    struct vnode *v = find_or_add(m, inode->id);
+    struct vnode *v = vnode_find_or_add(m, inode->id);
 
-    if (v == NULL)
-        return NULL;
+    if (v == NULL || vnode_is_ahead(m, v))
+        return v;
     bool is_latest = vnode_is_as_in_result(m, v, feed);
     bool may_go_back = v->is_from_old_feed && is_latest;
+    bool corrects_prediction = v->is_predicted && inode->version == v->version;
 
-    if (v->version == 0 || inode->version > v->version || (may_go_back && inode->version != v->version)) {
+    if (v->version == 0 || inode->version > v->version || (may_go_back && inode->version != v->version) || corrects_prediction) {
         bool keeps_pages = v->version == 0 || (is_change && inode->previous_version == v->version);
         bool has_shrunk = inode->size < v->size;
 
         /* The feed has caused an invalidation already, and a second one could overtake a short read. */
         if (!is_change && is_latest && !v->is_from_old_feed && inode->size <= v->size)
             keeps_pages = true;
+        if (v->is_predicted) /* a change may have failed */
+            keeps_pages = false;
         if (!is_change || inode->previous_version != v->version)
             note_permissions(m, v, inode);
         if (v->links != 0 && inode->links == 0)
@@ -620,8 +654,8 @@ struct vnode *vnode_learn(struct mount *m, const Fs__Inode *inode, const Fs__Fee
         else
             vnode_outdate(m, v); /* only now, because the invalidation may start at once, and needs the new size */
         v->is_current = false;
-        if (is_change && v->file != NULL && is_later(v->ctime, v->file->changed)) /* the next commit must not set it back */
-            v->file->changed = v->ctime;
+        if (is_change)
+            keep_ctime(v);
     }
     v->learned_ms = mount_now_ms(m);
     if (is_latest && inode->version == v->version) {
@@ -636,14 +670,39 @@ struct vnode *vnode_learn(struct mount *m, const Fs__Inode *inode, const Fs__Fee
     return v;
 }
 
+void vnode_predict(struct mount *m, struct vnode *v, struct timespec time)
+{
+    v->last_change = m->backlog.last;
+    v->is_predicted = true;
+    v->ctime = time;
+    keep_ctime(v);
+}
+
+/* After any failure, no vnode is current. */
+void vnode_confirm(struct mount *m, const Fs__Inode *inode, const Fs__Feed *feed, uint64_t sent_ms)
+{
+    struct vnode *v = vnode_find(m, inode->id);
+    bool is_as_predicted = v != NULL && v->is_predicted && v->is_current && inode->previous_version == v->version;
+
+    if (is_as_predicted && vnode_is_ahead(m, v))
+        v->version = inode->version;
+    else if (is_as_predicted)
+        copy_inode(m, v, inode);
+    (void)vnode_learn(m, inode, feed, sent_ms, true);
+}
+
 void vnode_keep_layout(struct mount *m, struct vnode *v, uint64_t version, const Fs__Feed *feed, struct file_layout *layout)
 {
     bool is_wanted = v->file != NULL || (mount_leases_directories(m) && layout->memory_bytes <= KEPT_LAYOUT_BYTES);
 
-    if (!is_wanted || version != v->version || !v->is_current || !vnode_is_as_in_result(m, v, feed)) {
+    if (!is_wanted || version != v->version || !v->is_current || v->is_predicted || !vnode_is_as_in_result(m, v, feed))
         free(layout);
-        return;
-    }
+    else
+        vnode_add_layout(m, v, layout);
+}
+
+void vnode_add_layout(struct mount *m, struct vnode *v, struct file_layout *layout)
+{
     while (m->layout_bytes > LAYOUT_BYTES_MAX)
         vnode_drop_layouts(m, TAILQ_FIRST(&m->with_layouts));
     uncount_layouts(m, v);

@@ -12,6 +12,10 @@ void vnodes_release(struct mount *m);
 
 /* Returns NULL if the inode is not cached. */
 struct vnode *vnode_find(struct mount *m, uint64_t id);
+/* The same, but adds an empty vnode in that case.  NULL: out of memory. */
+struct vnode *vnode_find_or_add(struct mount *m, uint64_t id);
+/* Calls visit() for each vnode that has a reference.  It may end the references of others. */
+void vnodes_visit_open(struct mount *m, void (*visit)(struct mount *m, struct vnode *v));
 /* Takes a reference, which gives the vnode its `file`.  DFS_ENOMEM. */
 int vnode_ref(struct mount *m, struct vnode *v);
 void vnode_unref(struct mount *m, struct vnode *v);
@@ -24,6 +28,11 @@ void vnodes_follow_feed(struct mount *m, const Fs__Feed *feed, uint64_t sent_ms)
 void vnodes_reset(struct mount *m);
 /* Takes an inode of a result into the cache, after its feed was applied.  Its lease counts from `sent_ms`.  NULL: out of memory. */
 struct vnode *vnode_learn(struct mount *m, const Fs__Inode *inode, const Fs__Feed *feed, uint64_t sent_ms, bool is_change);
+/* Notes that the last change of the backlog concerns the inode, and gives it that ctime. */
+void vnode_predict(struct mount *m, struct vnode *v, struct timespec time);
+/* As vnode_learn() for the result of a Batch whose changes have left the backlog.  If the inode is as the mount has predicted, its
+ * pages and extents stay. */
+void vnode_confirm(struct mount *m, const Fs__Inode *inode, const Fs__Feed *feed, uint64_t sent_ms);
 /* Whether no change of the inode is known that is later than the result with this feed. */
 bool vnode_is_as_in_result(const struct mount *m, const struct vnode *v, const Fs__Feed *feed);
 /* Whether the cached attributes and layouts may be used without a call. */
@@ -47,6 +56,8 @@ struct bytes vnode_acl(const struct mount *m, const struct vnode *v);
 
 /* Takes a layout of the result that has shown the inode with that version, and caches it if that is still current. */
 void vnode_keep_layout(struct mount *m, struct vnode *v, uint64_t version, const Fs__Feed *feed, struct file_layout *layout);
+/* Takes a layout that is current, and caches it. */
+void vnode_add_layout(struct mount *m, struct vnode *v, struct file_layout *layout);
 /* Forgets the extents. */
 void vnode_drop_layouts(struct mount *m, struct vnode *v);
 /* Forgets the extents, and has the kernel drop its pages and raise its size: at once if the file is open, and otherwise at the next

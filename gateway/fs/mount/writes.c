@@ -3,6 +3,7 @@
 #include <inttypes.h>
 
 #include "gateway/fs/base/injected_bugs.h"
+#include "gateway/fs/mount/backlog.h"
 #include "gateway/fs/mount/commits.h"
 #include "gateway/fs/mount/destinations.h"
 #include "gateway/fs/mount/held_writes.h"
@@ -19,6 +20,7 @@
 struct file_write {
     struct operation op;
     uint64_t failures; /* of the file's commits, before this write */
+    operation_step *finish;
 };
 
 static void end_write(struct operation *op)
@@ -138,6 +140,11 @@ static void await_pages(struct operation *op)
         end_write(op);
 }
 
+static void await_backlog(struct operation *op)
+{
+    backlog_await(op, CONTAINER_OF(op, struct file_write, op)->finish);
+}
+
 static void write_admitted(struct mount *m, struct mount_request *r, struct mount_handle *h, uint64_t offset, struct bytes data,
                            int flags)
 {
@@ -159,8 +166,8 @@ static void write_admitted(struct mount *m, struct mount_request *r, struct moun
     bool may_hold_more = m->held_bytes < m->options.buffer_bytes;
     /* The kernel follows a write to its pages with an fsync(). */
     bool awaits_commit = ((flags & O_DSYNC) != 0 || !may_hold_more) && !may_continue;
-    operation_step *finish = bypasses_pages ? await_pages : end_write;
 
+    w->finish = bypasses_pages ? await_pages : end_write;
     if (may_continue)
         commits_make_room(m, h->vnode);
     int error = buffer_write(m, h, offset, data, appends);
@@ -175,11 +182,11 @@ static void write_admitted(struct mount *m, struct mount_request *r, struct moun
     if (error != 0)
         operation_end(op, error);
     else if (awaits_commit)
-        commits_await(op, finish);
+        commits_await(op, await_backlog);
     else if (is_mapped && may_end_mapping(h->vnode->file))
         operation_pause(op, MAPPED_PAUSE_MS, await_commit);
     else
-        await_buffer(op, finish);
+        await_buffer(op, w->finish);
 }
 
 void mount_write(struct mount *m, struct mount_request *r, struct mount_handle *h, uint64_t offset, struct bytes data, int flags)
@@ -196,10 +203,22 @@ static void end_sync(struct operation *op)
         log_error("fsync() fails for the inode %" PRIu64 ", because writes were lost: write the file again, or restart "
                   "the mount and the NFS server",
                   fs_inode_number(op->vnode->id));
-    if (op->request->is_abandoned) /* the error is left to the next one */
+    if (op->request->is_abandoned) { /* the error is left to the next one */
         operation_end(op, EINTR);
+        return;
+    }
+    int file_error = commits_take_error(op->mount, op->handle);
+    int late_error = backlog_take_error(op->mount);
+
+    operation_end(op, file_error != 0 ? file_error : late_error);
+}
+
+static void sync_backlog(struct operation *op)
+{
+    if (INJECTED(FS_BUG_FSYNC_SKIPS_BACKLOG))
+        end_sync(op);
     else
-        operation_end(op, commits_take_error(op->mount, op->handle));
+        backlog_await(op, end_sync);
 }
 
 void mount_sync(struct mount *m, struct mount_request *r, struct mount_handle *h)
@@ -207,7 +226,7 @@ void mount_sync(struct mount *m, struct mount_request *r, struct mount_handle *h
     struct operation *op = operation_on_handle(m, r, h, sizeof *op);
 
     if (op != NULL)
-        held_writes_settle(op, end_sync);
+        held_writes_settle(op, sync_backlog);
 }
 
 bool mount_has_lost_writes(const struct mount *m)
@@ -218,7 +237,7 @@ bool mount_has_lost_writes(const struct mount *m)
 uint64_t mount_dirty_bytes(const struct mount *m)
 {
     const struct open_file *f;
-    uint64_t bytes = 0;
+    uint64_t bytes = m->backlog.bytes;
 
     LIST_FOREACH (f, &m->files, link)
         bytes += f->dirty_bytes;

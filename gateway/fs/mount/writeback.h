@@ -1,0 +1,14 @@
+/* Decides what becomes of each call of a mount with `-o writeback`: it is buffered, it waits for the backlog, or it is sent at
+ * once.  DESIGN.md has the rules.  Private to this directory; the mount's loop. */
+#ifndef DFS_GATEWAY_FS_MOUNT_WRITEBACK_H
+#define DFS_GATEWAY_FS_MOUNT_WRITEBACK_H
+
+#include "gateway/fs/mount/operation.h"
+
+/* Notes in the operation what the next function must know of its call. */
+void writeback_prepare(struct operation *op, const Fs__Call *call);
+/* For an operation that is about to send its call.  Returns false if it should do so.  Otherwise it has got its result, or waits
+ * and will be sent again. */
+bool writeback_take(struct operation *op);
+
+#endif
