@@ -66,6 +66,8 @@ static int report_free_bytes(const char *path, struct statvfs *out)
 {
     int rc = real_disk->statvfs(path, out);
 
+    if (rc != 0)
+        return rc;
     out->f_bavail = free_bytes / out->f_frsize;
     return rc;
 }

@@ -669,6 +669,8 @@ static int fake_statvfs(const char *path, struct statvfs *out)
 {
     int rc = disk_system_ops()->statvfs(path, out);
 
+    if (rc != 0)
+        return rc;
     out->f_bavail = atomic_load(&fake_free_bytes) / out->f_frsize;
     return rc;
 }
