@@ -41,8 +41,11 @@ def many_parts_wait_for_memory(c):
         with gateway.client() as client, contextlib.ExitStack() as stack:
             connection = begin(stack, client.prepare('PUT', B, 'parts', b'', {**UNHASHED, 'content-length': len(data)},
                                                      {'uploadId': upload, 'partNumber': number}))
-            connection.sendall(data)
-            r = read_response(connection)
+            try:
+                connection.sendall(data)
+                r = read_response(connection)
+            except (BrokenPipeError, ConnectionResetError):  # the gateway has rejected it, and reads no more of the body
+                return 503, False
             return r.status, r.headers.get('etag') == etag_of(data)
 
     def put_part(number):
