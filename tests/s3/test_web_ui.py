@@ -250,6 +250,118 @@ def uploads(c):
     expect(c, 'tbody', 'empty\t3 B')
 
 
+def show(view):
+    return wait_for_list(lambda: enter(f'#views [data-view={view}]'))
+
+
+def restore(label):
+    """`label` is the start of the button's name after its verb."""
+    click(next(x for x in b.each('button', 'ariaLabel') if x and x.startswith('Restore ' + label)))
+    enter('#delete')
+
+
+def the_trash(c):
+    key = f'../{MARKUP}\x01'
+    s3.create_bucket('mistakes')
+    for name, content in ((key, b'first'), (key, b'second'), ('gone', b'x')):
+        s3.put('mistakes', name, content).must()
+    s3.delete('mistakes', 'gone').must()
+    sign_in(server.new_key('visitor', mistakes='read'))
+    go('mistakes')
+    c.equal('the trash has a directory and an object', show('trash'), ['../', 'gonedeleted'])
+    restore('gone')
+    expect(c, '#error', 'Cannot restore gone', 'does not have the right')
+    sign_in(server.new_key('writer', mistakes='write'))
+    go('mistakes')
+    show('trash')
+    b.look(c, 's3-trash')
+    restore('gone')
+    expect(c, '#done', 'Restored gone')
+    c.equal('it is back, and no longer listed', (s3.get('mistakes', 'gone').body, b.each(NAMES)), (b'x', ['../']))
+    c.equal('a directory of the trash', wait_for_list(lambda: enter('tbody a')), [MARKUP + 'U+0001overwritten'])
+    restore(key)
+    expect(c, '#done', 'Restored')
+    c.equal('an overwrite is reverted', (s3.get('mistakes', key).body, b.each('img')), (b'first', []))
+
+
+def versions(c):
+    key = '../a ?versionId=+%41\x01'
+    s3.set_versioning(s3.create_bucket('versioned'))
+    ids = [s3.put('versioned', key, str(n).encode()).must().version for n in range(101)]
+    s3.delete('versioned', key).must()
+    s3.put('versioned', 'report.pdf', b'old').must()
+    s3.put('versioned', 'report.pdf', b'newer').must()
+    sign_in()
+    go('versioned')
+    c.equal('a deleted directory has versions', show('versions'), ['../', 'report.pdfcurrent', 'report.pdfold version'])
+    b.look(c, 's3-versions')
+    c.equal('a full page', len(wait_for_list(lambda: enter('tbody a'))), 100)
+    expect(c, 'tbody tr', 'deleted')
+    c.equal('the rest', len(wait_for_list(lambda: b.value('document.querySelector("#next").click()'))), 2)
+    c.equal('an old version is downloaded', download(f'{key}, version {ids[1]}')[1], b'1')
+    restore(f'{key}, version {ids[0]}')
+    expect(c, '#done', 'Restored')
+    c.equal('and another is restored', s3.get('versioned', key).body, b'0')
+
+
+def share_links(c):
+    def link(key, lifetime_s):
+        click('Share ' + key)
+        pick('#share [name=lifetime]', str(lifetime_s))
+        enter('#share .primary')
+        expect(c, '#done', 'This link downloads')
+        return b.each('#done code', 'textContent')[0].removeprefix(f'http://{host}')
+
+    def follow(target):
+        return s3.follow('GET', target, headers={'host': host})
+
+    host = f'{HOST}:{server.s3_port}'
+    s3.put(s3.create_bucket('sharing'), 'page.html', b'<p>', {'content-type': 'text/html'}).must()
+    sign_in(server.new_key('sharer', sharing='read'))
+    go('sharing')
+    click('Share page.html')
+    b.look(c, 's3-share')
+    enter('#share [type=button]')
+    target = link('page.html', 604800)
+    b.look(c, 's3-link')
+    response = follow(target)
+    c.equal('anybody downloads it, as an attachment', (response.body, response.headers['content-type']), (b'<p>', 'application/octet-stream'))
+    c.equal('its life cannot be changed', follow(target.replace('Expires=604800', 'Expires=604799')).code, 'SignatureDoesNotMatch')
+    b.value('{ const iso = Date.prototype.toISOString; Date.prototype.toISOString = function() { return iso.call(new Date(this - 700e3)); }; }')
+    c.equal('a link that was created 700 s ago for an hour, and one for ten minutes',
+            [follow(link('page.html', x)).status for x in (3600, 600)], [200, 403])
+
+
+def deleting_a_directory(c):
+    odd = ['dir/', 'dir/\x01\r', 'dir/' + MARKUP, 'dir/../x', 'dir/ a&b ']
+    keys = sorted([*odd, *(f'dir/many/{n}' for n in range(1001))])
+    s3.create_bucket('tree')
+    for key in [*keys, 'dir', 'directory/a']:
+        s3.put('tree', key).must()
+    sign_in()
+    go('tree')
+    b.call('Fetch.enable', patterns=[{'urlPattern': '*?delete=*'}])
+    click('Delete the directory dir/')
+    enter('#delete')
+    paused, = server.wait('the first batch', lambda: b.value('true') and b.reported('Fetch.requestPaused'))
+    expect(c, '#removal', 'Deleted 0 of 1,006 objects')
+    b.look(c, 's3-removal')
+    enter('#removal button')
+    b.call('Fetch.continueRequest', requestId=paused['requestId'])
+    b.call('Fetch.disable')
+    expect(c, '#done', 'Stopped after deleting 1,000 objects of dir/')
+    c.equal('the rest is there', s3.keys('tree', 'dir/'), keys[1000:])
+    command = b.each('#done code', 'textContent')[0]
+    denial = {'Effect': 'Deny', 'Principal': '*', 'Action': 's3:DeleteObject', 'Resource': 'arn:aws:s3:::tree/' + keys[-1]}
+    s3.put('tree', '', json.dumps({'Statement': [denial]}).encode(), policy='').must()
+    click('Delete the directory dir/')
+    enter('#delete')
+    expect(c, 'main', 'Deleted 5 objects of dir/', '1 object could not be deleted', 'does not have the right')
+    c.equal('nothing else was deleted', s3.keys('tree'), ['dir', keys[-1], 'directory/a'])
+    status, output = run(['bash', '-ec', f'dfs() {{ "$0" "$@" -master={server.masters}; }}; {command}', o.dfs])
+    c.ok('the command that was shown restores them', status == 0 and s3.keys('tree', 'dir/') == keys, output[-500:])
+
+
 def pick(selector, value):
     b.value(f'document.querySelector({json.dumps(selector)}).value = {json.dumps(value)}')
     b.value(f'document.querySelector({json.dumps(selector)}).dispatchEvent(new Event("change"))')
@@ -358,7 +470,8 @@ server = S3Server(o.dfs, ['-s3.partitions=2', f'-s3.domain={HOST}'], {'AWS_ACCES
 with server.start(), server.client(ADMIN) as s3, Browser(RESOLVER) as b:
     server.wait('readiness', lambda: ask(server.s3, '/-/ready')[0] == 200)
     b.call('Browser.setDownloadBehavior', behavior='allowAndName', downloadPath=downloads)
-    run_cases(checks, [routes, signing_in, buckets, names, pages, uploads, keys, settings_of_a_bucket])
+    run_cases(checks, [routes, signing_in, buckets, names, pages, uploads, keys, settings_of_a_bucket, the_trash, versions,
+                       share_links, deleting_a_directory])
     complaints = [x['entry']['text'] for x in b.reported('Log.entryAdded') if 'Content Security Policy' in x['entry']['text']]
     checks.equal('the page breaks none of its own rules', complaints, [])
     run_cases(checks, [a_stored_page, the_gateway_is_down])

@@ -27,6 +27,12 @@ char *s3_new_text(struct s3_request *r, struct bytes text)
     return or_fail(r, arena_text(&r->arena, text));
 }
 
+char *s3_param_or_empty(const struct s3_request *r, const char *name)
+{
+    const char *value = s3_param(r, name);
+    return (char *)(value != NULL ? value : ""); /* protobuf-c wants char *, and only reads it */
+}
+
 bool s3_may(const struct s3_request *r, const char *action, S3__Right right, const char *key)
 {
     return s3_allows(r, &(struct s3_access){.action = action, .right = right, .bucket = r->bucket, .key = key});

@@ -10,6 +10,8 @@
 void *s3_new_state(struct s3_request *r, size_t bytes);
 void *s3_new_message(struct s3_request *r, const ProtobufCMessageDescriptor *type);
 char *s3_new_text(struct s3_request *r, struct bytes text);
+/* A parameter of the query, or "".  It is for the fields of a call, and must not be changed. */
+char *s3_param_or_empty(const struct s3_request *r, const char *name);
 
 /* Whether the signer may do something besides the request's own action to a key of the request's bucket. */
 bool s3_may(const struct s3_request *r, const char *action, S3__Right right, const char *key);

@@ -20,12 +20,6 @@ struct list {
 
 /* ---- what the lists share ---- */
 
-static char *param_or_empty(const struct s3_request *r, const char *name)
-{
-    const char *value = s3_param(r, name);
-    return (char *)(value != NULL ? value : ""); /* protobuf-c wants char *, and only reads it */
-}
-
 static struct list *new_list(struct s3_request *r, S3__Listing listing, const char *marker, const char *limit)
 {
     const char *encoding = s3_param(r, "encoding-type");
@@ -36,9 +30,9 @@ static struct list *new_list(struct s3_request *r, S3__Listing listing, const ch
     s3__list__init(&l->call);
     l->bucket = r->bucket;
     l->call.listing = listing;
-    l->call.prefix = param_or_empty(r, "prefix");
-    l->call.delimiter = param_or_empty(r, "delimiter");
-    l->call.after_key = param_or_empty(r, marker);
+    l->call.prefix = s3_param_or_empty(r, "prefix");
+    l->call.delimiter = s3_param_or_empty(r, "delimiter");
+    l->call.after_key = s3_param_or_empty(r, marker);
     l->encodes = encoding != NULL && encoding[0] != '\0';
     if (l->encodes && !bytes_ieq(bytes_str(encoding), BYTES_LIT("url"))) {
         s3_failf(r, S3_INVALID_ARGUMENT, "The only encoding type is url.");
@@ -212,8 +206,8 @@ static void send_objects(struct s3_request *r, const struct list_page *page)
 
 void s3_list_objects(struct s3_request *r)
 {
-    bool is_v2 = strcmp(param_or_empty(r, "list-type"), "2") == 0;
-    const char *token = param_or_empty(r, "continuation-token");
+    bool is_v2 = strcmp(s3_param_or_empty(r, "list-type"), "2") == 0;
+    const char *token = s3_param_or_empty(r, "continuation-token");
     struct list *l = new_list(r, S3__LISTING__OBJECTS, is_v2 ? "start-after" : "marker", "max-keys");
 
     if (l == NULL || (is_v2 && token[0] != '\0' && !parse_token(r, token, &l->call.after_key)))
@@ -249,7 +243,7 @@ static void send_versions(struct s3_request *r, const struct list_page *page)
     const S3__Item *last = begin_page(r, &w, "ListVersionsResult", page);
 
     write_key(&w, l, "KeyMarker", l->call.after_key);
-    xml_text(&w, "VersionIdMarker", param_or_empty(r, "version-id-marker"));
+    xml_text(&w, "VersionIdMarker", s3_param_or_empty(r, "version-id-marker"));
     if (last != NULL)
         write_key(&w, l, "NextKeyMarker", last->key);
     /* Among other versions, the null version is named by its number, which keeps its place even if the client deletes it. */
@@ -261,7 +255,7 @@ static void send_versions(struct s3_request *r, const struct list_page *page)
 
 void s3_list_versions(struct s3_request *r)
 {
-    const char *version = param_or_empty(r, "version-id-marker");
+    const char *version = s3_param_or_empty(r, "version-id-marker");
     struct list *l = new_list(r, S3__LISTING__VERSIONS, "key-marker", "max-keys");
 
     if (l == NULL)
@@ -297,7 +291,7 @@ static void send_uploads(struct s3_request *r, const struct list_page *page)
     const S3__Item *last = begin_page(r, &w, "ListMultipartUploadsResult", page);
 
     write_key(&w, l, "KeyMarker", l->call.after_key);
-    xml_text(&w, "UploadIdMarker", param_or_empty(r, "upload-id-marker"));
+    xml_text(&w, "UploadIdMarker", s3_param_or_empty(r, "upload-id-marker"));
     write_key(&w, l, "NextKeyMarker", last != NULL ? last->key : "");
     xml_text(&w, "NextUploadIdMarker", last != NULL && last->object != NULL ? s3_id_format(last->object->body, id) : "");
     end_page(r, &w, page, write_upload);
@@ -305,7 +299,7 @@ static void send_uploads(struct s3_request *r, const struct list_page *page)
 
 void s3_list_uploads(struct s3_request *r)
 {
-    const char *upload = param_or_empty(r, "upload-id-marker");
+    const char *upload = s3_param_or_empty(r, "upload-id-marker");
     struct list *l = new_list(r, S3__LISTING__UPLOADS, "key-marker", "max-uploads");
 
     if (l == NULL)

@@ -32,6 +32,7 @@ struct s3_access {
     const S3__Object *written; /* the ACL, tags and locks that the request sets, or the upload that it continues; or NULL */
     const char *prefix;        /* s3:prefix in a policy; NULL: that of the query */
     bool is_preliminary;       /* `object` and `written` are not known yet, so conditions on tags and locks favour the sender */
+    bool ignores_public;       /* what an ACL, a policy or -public grants to everybody does not count */
 };
 
 /* Judges by the signer's rights, the canned ACLs, and the policies of the bucket, the key and the session. */

@@ -130,10 +130,9 @@ static struct bytes value_of(struct policy_context *c, const struct s3_request *
     }
 }
 
-static bool continues_upload(const struct s3_request *r, const struct s3_access *a)
+static bool has_subresource(const struct s3_request *r, const char *name)
 {
-    const char *subresource = r->operation->subresource;
-    return subresource != NULL && strcmp(subresource, "uploadId") == 0 && strcmp(a->action, "s3:PutObject") == 0;
+    return r->operation->subresource != NULL && strcmp(r->operation->subresource, name) == 0;
 }
 
 /* Only CreateMultipartUpload has the headers that describe the object, and it was authorized with them.  The later requests are
@@ -151,6 +150,15 @@ static void describe_upload(struct policy_request *q, const struct s3_request *r
     if (cipher != NULL && !cipher->is_customers && a->bucket->encrypts)
         known &= ~KEY(SSE);
     q->unknown_keys |= ~known;
+}
+
+/* A restore ignores the request's headers too.  It is judged like an upload, and also by the ACL and the locks that it brings back.
+ */
+static void describe_restored(struct policy_request *q, const struct s3_request *r, const struct s3_access *a)
+{
+    describe_upload(q, r, a);
+    if (a->written != NULL)
+        q->unknown_keys &= ~(LOCK_KEYS | (a->written->acl != S3__ACL__PRIVATE ? KEY(ACL) : 0));
 }
 
 void policy_context_init(struct policy_context *c, const struct s3_request *r, const struct s3_access *a, uint64_t keys)
@@ -180,6 +188,8 @@ void policy_context_init(struct policy_context *c, const struct s3_request *r, c
     for (enum condition_key key = 0; key < CONDITION_KEYS; key++)
         if ((keys & KEY_BIT(key)) != 0)
             q->values[key] = value_of(c, r, a, key);
-    if (continues_upload(r, a))
+    if (has_subresource(r, "uploadId") && strcmp(a->action, "s3:PutObject") == 0)
         describe_upload(q, r, a);
+    else if (has_subresource(r, S3_TRASH_SUBRESOURCE) && strncmp(a->action, "s3:Put", strlen("s3:Put")) == 0)
+        describe_restored(q, r, a);
 }

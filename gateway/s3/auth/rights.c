@@ -137,8 +137,8 @@ static enum policy_effect effect_of_bucket(const struct s3_request *r, const str
         IS_ONE_OF(a->action, "s3:GetBucketPolicy", "s3:PutBucketPolicy", "s3:DeleteBucketPolicy"))
         return POLICY_ALLOW;
     const struct policy *policy = s3_auth_policy(r->gateway->auth, a->bucket);
-    return effect_of(policy, policy != NULL && s3_public_block(a->bucket).restricts_policy && policy_is_public(policy), r, a,
-                     actions);
+    bool is_restricted = a->ignores_public || s3_public_block(a->bucket).restricts_policy;
+    return effect_of(policy, policy != NULL && is_restricted && policy_is_public(policy), r, a, actions);
 }
 
 static bool has_key_policy(const struct s3_request *r)
@@ -162,7 +162,9 @@ static bool parent_allows(const struct s3_request *r, const struct s3_access *a,
 
     if (of_key == POLICY_DENY || of_bucket == POLICY_DENY)
         return false;
-    return of_key == POLICY_ALLOW || of_bucket == POLICY_ALLOW || key_allows(r->signer, a) || acl_allows(r, a, actions->v[0]);
+    if (of_key == POLICY_ALLOW || of_bucket == POLICY_ALLOW || key_allows(r->signer, a))
+        return true;
+    return !a->ignores_public && acl_allows(r, a, actions->v[0]);
 }
 
 bool s3_allows(const struct s3_request *r, const struct s3_access *access)

@@ -44,11 +44,14 @@ static inline bool s3_call_changes(const S3__Call *call)
     case S3__CALL__OP_GET_TARGET:
     case S3__CALL__OP_LIST_TARGETS:
     case S3__CALL__OP_LIST_QUEUES:
+    case S3__CALL__OP_LIST_TRASH:
         return false;
     case S3__CALL__OP_UNDO:
         return !call->undo->is_dry;
     case S3__CALL__OP_PURGE:
         return !call->purge->is_dry;
+    case S3__CALL__OP_RESTORE_TRASH:
+        return !call->restore_trash->is_dry;
     default:
         return true;
     }

@@ -23,6 +23,9 @@ typedef void s3_step(struct s3_request *r);
 
 enum s3_target { S3_ON_SERVICE, S3_ON_BUCKET, S3_ON_OBJECT };
 
+/* Selects the operations on the trash, which are not part of S3. */
+#define S3_TRASH_SUBRESOURCE "dfs-trash"
+
 enum s3_operation_flag {
     S3_TAKES_DOCUMENT = 1 << 0,  /* the body is received and verified before run(), into `document` */
     S3_TAKES_CONTENT = 1 << 1,   /* run() receives the body itself */

@@ -128,13 +128,17 @@ static bool starts_with(struct bytes text, struct bytes prefix)
     return text.n >= prefix.n && bytes_eq(bytes_of(text.p, prefix.n), prefix);
 }
 
-/* The common prefix that stands for a key which has the list's prefix, or nothing. */
+struct bytes common_prefix_of(struct bytes key, size_t prefix_bytes, struct bytes delimiter)
+{
+    if (delimiter.n == 0)
+        return BYTES_NONE;
+    const char *found = memmem(key.p + prefix_bytes, key.n - prefix_bytes, delimiter.p, delimiter.n);
+    return found != NULL ? bytes_of(key.p, (size_t)(found - key.p) + delimiter.n) : BYTES_NONE;
+}
+
 static struct bytes common_prefix(const struct listing *l, struct bytes key)
 {
-    if (l->delimiter.n == 0)
-        return BYTES_NONE;
-    const char *found = memmem(key.p + l->prefix.n, key.n - l->prefix.n, l->delimiter.p, l->delimiter.n);
-    return found != NULL ? bytes_of(key.p, (size_t)(found - key.p) + l->delimiter.n) : BYTES_NONE;
+    return common_prefix_of(key, l->prefix.n, l->delimiter);
 }
 
 static int advance(const struct listing *l, struct source *s)

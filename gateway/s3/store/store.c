@@ -83,6 +83,8 @@ static const struct call_type call_types[] = {
     [S3__CALL__OP_LOCATE] = {s3_serve_locate, BODIES, false},
     [S3__CALL__OP_UNDO] = {s3_serve_undo, BUCKET_ID, false},
     [S3__CALL__OP_PURGE] = {s3_serve_purge, BUCKET_ID, false},
+    [S3__CALL__OP_LIST_TRASH] = {s3_serve_list_trash, BUCKET, false},
+    [S3__CALL__OP_RESTORE_TRASH] = {s3_serve_restore_trash, BUCKET, false},
     [S3__CALL__OP_REPAIR] = {s3_serve_repair, BUCKET_ID, false},
     [S3__CALL__OP_RESTORE_OBJECT] = {s3_serve_restore_object, OBJECTS, true},
     [S3__CALL__OP_OPEN_GRANT] = {s3_serve_open_grant, ANY_PARTITION, false},
@@ -109,6 +111,7 @@ static bool is_read(const S3__Call *call)
     case S3__CALL__OP_GET_USAGE:
     case S3__CALL__OP_GET_OBJECT:
     case S3__CALL__OP_LIST:
+    case S3__CALL__OP_LIST_TRASH:
     case S3__CALL__OP_GET_UPLOAD:
     case S3__CALL__OP_LOCATE:
         return true;

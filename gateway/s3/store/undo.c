@@ -8,6 +8,7 @@
 
 #include "gateway/s3/store/bodies.h"
 #include "gateway/s3/store/garbage_queue.h"
+#include "gateway/s3/store/lists.h"
 #include "gateway/s3/store/versions.h"
 
 #define CALL_ROWS 256u /* that one call visits */
@@ -71,6 +72,12 @@ static bool has_room(const struct undo *u)
            map_room(t->map) >= 3 * (size_t)VERSION_STEP_BYTES + t->result.n_changes * CHANGE_BYTES;
 }
 
+static void stop_at(struct undo *u, struct bytes row)
+{
+    u->next->row = (ProtobufCBinaryData){row.n, (uint8_t *)row.p};
+    u->t->result.position = u->next;
+}
+
 /* If the call has done enough, it returns `row` as the position. */
 static bool stops_at(struct undo *u, struct bytes row)
 {
@@ -78,8 +85,7 @@ static bool stops_at(struct undo *u, struct bytes row)
         u->visited++;
         return false;
     }
-    u->next->row = (ProtobufCBinaryData){row.n, (uint8_t *)row.p};
-    u->t->result.position = u->next;
+    stop_at(u, row);
     return true;
 }
 
@@ -554,6 +560,95 @@ int s3_serve_undo(struct s3_txn *t, const S3__Call *call)
     if (u.since_s != 0)
         return undo_since(&u);
     return u.is_prefix ? S3_INVALID_ARGUMENT : undo_last_change(&u);
+}
+
+/* ---- single rows of the trash ---- */
+
+/* A delete marker is never restored, and a null version stays in the trash after it was. */
+static int is_restorable(struct s3_txn *t, struct bytes key, const S3__Object *object, bool *out)
+{
+    S3__Object *present = NULL;
+    int rc = object->is_null && !object->is_marker ? find_null_version(t, key, &present) : 0;
+
+    *out = !object->is_marker && !is_same_write(present, object);
+    return rc;
+}
+
+/* Adds the row or its common prefix to the result, and in the second case moves the cursor past that prefix. */
+static int list_row(struct undo *u, struct bytes delimiter, struct map_cursor *cursor, struct bytes row, struct bytes value)
+{
+    struct s3_txn *t = u->t;
+    struct row_key k, end;
+    struct row_fields fields;
+    S3__Trash *trash;
+    bool is_listed = false;
+    int rc = row_parse(row, &fields);
+
+    if (rc == 0)
+        rc = fields.key.n >= u->wanted.n ? trash_decode(t, value, &trash) : DFS_ECORRUPT;
+    if (rc == 0)
+        rc = is_restorable(t, fields.key, trash->object, &is_listed);
+    if (rc != 0 || !is_listed)
+        return rc;
+    struct bytes prefix = common_prefix_of(fields.key, u->wanted.n, delimiter);
+    S3__TrashItem *item = arena_message(&t->arena, &s3__trash_item__descriptor);
+    if (item == NULL || (item->key = arena_text(&t->arena, prefix.n != 0 ? prefix : fields.key)) == NULL)
+        return DFS_ENOMEM;
+    t->result.trash_items[t->result.n_trash_items++] = item;
+    item->is_prefix = prefix.n != 0;
+    if (item->is_prefix)
+        return map_seek(cursor, row_after(&end, row_of_key(&k, ROW_TRASH, t->bucket_id, prefix)));
+    item->time_ms = fields.stamp.time_ms;
+    item->number = fields.stamp.number;
+    item->size = trash->object->size;
+    item->was_replaced = trash->was_replaced;
+    return 0;
+}
+
+int s3_serve_list_trash(struct s3_txn *t, const S3__Call *call)
+{
+    const S3__ListTrash *list = call->list_trash;
+    struct undo u = {.t = t, .is_prefix = true};
+    struct map_cursor *cursor;
+    struct bytes row, value;
+    int rc = begin(&u, list->prefix, list->position);
+
+    if (rc != 0 || (rc = open_cursor(&u, ROW_TRASH, &cursor)) != 0)
+        return rc;
+    t->result.trash_items = arena_array(&t->arena, CALL_ROWS, sizeof(S3__TrashItem *));
+    if (t->result.trash_items == NULL)
+        return DFS_ENOMEM;
+    for (; rc == 0 && (rc = map_next(cursor, &row, &value)) == 0; u.visited++) {
+        if (t->result.n_trash_items == list->limit || u.visited == CALL_ROWS || t->arena.total >= CALL_ARENA_BYTES) {
+            stop_at(&u, row);
+            break;
+        }
+        rc = list_row(&u, bytes_str(list->delimiter), cursor, row, value);
+    }
+    return rc == DFS_ENOTFOUND ? 0 : rc;
+}
+
+int s3_serve_restore_trash(struct s3_txn *t, const S3__Call *call)
+{
+    const S3__TrashItem *item = call->restore_trash->item;
+    struct undo u = {.t = t, .is_dry = call->restore_trash->is_dry};
+    struct row_key k;
+    struct bytes value;
+    S3__Trash *trash;
+    int rc = item != NULL ? begin(&u, item->key, NULL) : S3_INVALID_ARGUMENT;
+
+    if (rc != 0)
+        return rc;
+    struct trash_stamp stamp = {item->time_ms, item->number};
+    rc = map_get(t->map, row_of_trash(&k, ROW_TRASH, t->bucket_id, u.wanted, stamp), &value);
+    if (rc == 0)
+        rc = trash_decode(t, value, &trash);
+    if (rc != 0)
+        return rc == DFS_ENOTFOUND ? S3_NO_SUCH_VERSION : rc;
+    if (trash->object->is_marker)
+        return S3_NO_SUCH_VERSION;
+    t->result.object = trash->object;
+    return restore_from_trash(&u, u.wanted, stamp, trash);
 }
 
 /* ---- purging ---- */

@@ -72,9 +72,14 @@ class Client {
     this.#secret = secret;
   }
 
+  // By the gateway's clock, and up to a second early.
+  now() {
+    return new Date(Date.now() + this.#clockOffsetMs);
+  }
+
   // The gateway accepts any region.
   #stamp() {
-    const date = new Date(Date.now() + this.#clockOffsetMs).toISOString().replace(/[-:]|\.\d+/g, '');
+    const date = this.now().toISOString().replace(/[-:]|\.\d+/g, '');
     return {date, scope: `${date.slice(0, 8)}/us-east-1/s3/aws4_request`};
   }
 
@@ -88,11 +93,13 @@ class Client {
 
   async #send(method, path, query, options) {
     const stamp = this.#stamp(), payload = options.body instanceof Blob ? UNSIGNED : hex(sha256(utf8(options.body ?? '')));
-    const own = {'x-amz-content-sha256': payload, 'x-amz-date': stamp.date}, signed = {host: location.host, ...own};
+    const own = {...options.headers, 'x-amz-content-sha256': payload, 'x-amz-date': stamp.date};
+    const names = Object.keys(own).filter(name => name.startsWith('x-amz-')).sort();
+    const signed = {host: location.host, ...Object.fromEntries(names.map(name => [name, own[name]]))};
     const authorization = `${ALGORITHM} Credential=${this.#id}/${stamp.scope}, SignedHeaders=${Object.keys(signed).join(';')}, ` +
                           `Signature=${this.#sign(stamp, method, path, query, signed, payload)}`;
     options.signal?.throwIfAborted();
-    const headers = {...options.headers, ...own, authorization, 'cache-control': 'no-cache'};
+    const headers = {...own, authorization, 'cache-control': 'no-cache'};
     const xhr = await exchange(method, location.origin + path + (query && '?' + query), headers, options);
     const header = name => xhr.getResponseHeader(name), gatewayMs = Date.parse(header('date'));
     if (gatewayMs)
@@ -110,12 +117,12 @@ class Client {
   }
 
   // A presigned URL that a browser saves and never displays.
-  downloadLink(bucket, key, filename) {
-    const stamp = this.#stamp(), path = pathOf(bucket, key);
+  downloadLink(bucket, key, {versionId, lifetimeS = LINK_LIFETIME_S} = {}) {
+    const stamp = this.#stamp(), path = pathOf(bucket, key), filename = key.split('/').pop() || 'download';
     const query = queryOf({
       'X-Amz-Algorithm': ALGORITHM, 'X-Amz-Credential': `${this.#id}/${stamp.scope}`, 'X-Amz-Date': stamp.date,
-      'X-Amz-Expires': LINK_LIFETIME_S, 'X-Amz-SignedHeaders': 'host', 'response-content-type': 'application/octet-stream',
-      'response-content-disposition': `attachment; filename*=UTF-8''${encode(filename)}`,
+      'X-Amz-Expires': lifetimeS, 'X-Amz-SignedHeaders': 'host', 'response-content-type': 'application/octet-stream',
+      'response-content-disposition': `attachment; filename*=UTF-8''${encode(filename)}`, versionId,
     });
     const signature = this.#sign(stamp, 'GET', path, query, {host: location.host}, UNSIGNED);
     return `${location.origin}${path}?${query}&X-Amz-Signature=${signature}`;

@@ -8,7 +8,7 @@
 EMBED(ui_style, EMBEDDED("net/page/page.css") UI_FILE("ui.css"));
 EMBED(ui_body, UI_FILE("body.html"));
 EMBED(ui_script, UI_FILE("sha256.js") UI_FILE("client.js") UI_FILE("elements.js") UI_FILE("uploads.js") UI_FILE("admin.js")
-                     UI_FILE("views.js"));
+                     UI_FILE("history.js") UI_FILE("objects.js") UI_FILE("views.js"));
 
 /* The script and the style are allowed by their hashes, because 'self' would include every stored object. */
 static void put_headers(struct http_req *req)

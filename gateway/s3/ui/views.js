@@ -1,6 +1,7 @@
 // Signing in, and the lists of buckets and objects.  The URL's fragment says which list is shown: #bucket=B&prefix=P&page=TOKEN,
-// or #keys= for the list of admin.js.
+// with view=versions or view=trash for the lists of history.js, or #keys= for the list of admin.js.
 const PAGE_ROWS = 100;
+const VIEWS = new Map([[undefined, listObjects], ['versions', listVersions], ['trash', listTrash]]); // of a bucket
 const uploads = new Uploads(() => showList());
 const previousPages = new Map(); // by the link of a page; S3 lists only forwards
 let client; // undefined until the user has signed in
@@ -12,11 +13,12 @@ function currentPlace() {
   const params = new URLSearchParams(location.hash.slice(1)), prefix = params.get('prefix') ?? '';
   const directory = prefix.slice(0, prefix.lastIndexOf('/') + 1);
   const keys = params.has('keys'), bucket = !keys && params.get('bucket') || undefined;
-  return {keys, bucket, prefix, directory, page : params.get('page') ?? undefined};
+  const view = bucket && VIEWS.has(params.get('view')) ? params.get('view') : undefined;
+  return {keys, bucket, prefix, directory, view, page : params.get('page') ?? undefined};
 }
 
-const linkTo = ({keys, bucket, prefix, page}) =>
-    '#' + queryOf({keys : keys ? '' : undefined, bucket, prefix : prefix || undefined, page});
+const linkTo = ({keys, bucket, prefix, view, page}) =>
+    '#' + queryOf({keys : keys ? '' : undefined, bucket, prefix : prefix || undefined, view, page});
 const placeElement = (name, place) => element('a', {href: linkTo(place)}, nameElement(name));
 
 // ---- messages ----
@@ -38,9 +40,10 @@ async function attempt(failure, action) {
 // ---- actions ----
 
 // Runs `action` if the user confirms with the button `verb`.
-function ask(question, remedy, verb, action)
+function ask(question, remedy, verb, action, isGrave = true)
 {
     clearMessages();
+    $('#delete').classList.toggle('grave', isGrave);
     $('#question').replaceChildren(...question);
     $('#remedy').replaceChildren(...remedy);
     $('#delete').textContent = verb;
@@ -66,11 +69,11 @@ function remove(bucket, key) {
 }
 
 // HEAD comes first, because the page does not learn why a download has failed.
-function download(bucket, key) {
+function download(bucket, key, versionId) {
   clearMessages();
   return attempt(['Cannot download ', nameElement(key)], async () => {
-    await client.request('HEAD', {bucket, key});
-    element('a', {href: client.downloadLink(bucket, key, key.split('/').pop() || 'download'), download: ''}).click();
+    await client.request('HEAD', {bucket, key, query: {versionId}});
+    element('a', {href: client.downloadLink(bucket, key, {versionId}), download: ''}).click();
   });
 }
 
@@ -129,37 +132,59 @@ async function listBuckets({page}, signal) {
   };
 }
 
-async function listObjects({bucket, prefix, directory, page}, signal) {
+// The rows of a list's common prefixes.  `actions` returns the buttons for a prefix.
+function directoryRows(xml, {bucket, directory, view}, actions = () => []) {
+  return Array.from(xml.querySelectorAll('CommonPrefixes > Prefix'), node => {
+    const path = decodeURIComponent(node.textContent);
+    return [[placeElement(path.slice(directory.length), {bucket, prefix: path, view})], [], [], actions(path)];
+  });
+}
+
+function keyElement(key, directory) {
+  const name = key.slice(directory.length);
+  return name ? nameElement(name) : element('span', {className: 'note'}, "The object that has this directory's name");
+}
+
+const emptyText = ({prefix, directory}, text) => prefix !== directory ? 'No name begins with that.' : text;
+
+async function listObjects(place, signal) {
+  const {bucket, prefix, directory, page} = place;
   const query = {'list-type': 2, 'encoding-type': 'url', 'max-keys': PAGE_ROWS, 'continuation-token': page, delimiter: '/', prefix};
   const {xml} = await client.request('GET', {bucket, query, signal});
-  const directories = Array.from(xml.querySelectorAll('CommonPrefixes > Prefix'), node => {
-    const path = decodeURIComponent(node.textContent);
-    return [[placeElement(path.slice(directory.length), {bucket, prefix: path})], [], [], []];
-  });
+  const directories = directoryRows(xml, place, path => [button('Delete', `the directory ${path}`, () => removeDirectory(bucket, path))]);
   const objects = Array.from(xml.querySelectorAll('Contents'), node => {
     const key = decodeURIComponent(textOf(node, 'Key'));
-    const name = key.slice(directory.length);
     return [
-      [name ? nameElement(name) : element('span', {className: 'note'}, "The object that has this directory's name")],
-      [sizeText(Number(textOf(node, 'Size')))], [timeText(textOf(node, 'LastModified'))],
-      [button('Download', key, () => download(bucket, key)), button('Delete', key, () => remove(bucket, key))],
+      [keyElement(key, directory)], [sizeText(Number(textOf(node, 'Size')))], [timeText(textOf(node, 'LastModified'))],
+      [
+        button('Download', key, () => download(bucket, key)), button('Share', key, () => share(bucket, key)),
+        button('Delete', key, () => remove(bucket, key)),
+      ],
     ];
   });
   return {
     columns: ['Name', 'Size', 'Modified', ''], rows: [...directories, ...objects], next: textOf(xml, 'NextContinuationToken'),
-    empty: prefix !== directory ? 'No name begins with that.' : `This ${directory ? 'directory' : 'bucket'} is empty.`,
+    empty: emptyText(place, `This ${directory ? 'directory' : 'bucket'} is empty.`),
     hint: 'Drop files or directories on this page to upload them here.',
   };
 }
 
-function showPath({keys, bucket, directory})
+function showViews({bucket, prefix, view}) {
+  $('#views').hidden = !bucket;
+  for (const link of $('#views').children) {
+    link.href = linkTo({bucket, prefix, view: link.dataset.view});
+    link.ariaCurrent = link.dataset.view === view ? 'page' : null;
+  }
+}
+
+function showPath({keys, bucket, directory, view})
 {
     const root = keys ? 'Keys' : 'Buckets', steps = [ placeElement(root, {}) ];
     let prefix = '';
     if (bucket)
-        steps.push(placeElement(bucket, {bucket}));
+        steps.push(placeElement(bucket, {bucket, view}));
     for (const name of directory.match(/[^/]*\//g) ?? [])
-        steps.push(placeElement(name, {bucket, prefix : prefix += name}));
+        steps.push(placeElement(name, {bucket, prefix : prefix += name, view}));
     steps.push(steps.pop().firstChild); // the last step is no link
     $('#path').replaceChildren(...steps);
     document.title = `${bucket ?? root} \u00b7 dfs S3 ${location.host}`;
@@ -191,14 +216,15 @@ async function showList() {
   listing.abort();
   const place = currentPlace(), {signal} = listing = new AbortController();
   $('#browser').ariaBusy = true;
-  const list = await (place.keys ? listKeys : place.bucket ? listObjects : listBuckets)(place, signal).catch(error => ({error}));
+  const read = place.keys ? listKeys : place.bucket ? VIEWS.get(place.view) : listBuckets;
+  const list = await read(place, signal).catch(error => ({error}));
   if (signal.aborted)
     return;
   showTable(place, list);
   if (list.error)
       $('#error').replaceChildren(`Cannot list the ${
           place.keys     ? 'keys'
-          : place.bucket ? 'objects'
+          : place.bucket ? place.view ?? 'objects'
                          : 'buckets'}. ${list.error.message}`);
   $('#browser').ariaBusy = false;
 }
@@ -212,7 +238,9 @@ function showPlace() {
   $('#new-key').hidden = !place.keys || !isAdmin;
   $('#find').hidden = !place.bucket;
   $('#find input').value = place.prefix.slice(place.directory.length);
+  $('#choose').hidden = Boolean(place.view);
   showPath(place);
+  showViews(place);
   showTable({}, {empty: 'Loading\u2026'});
   if (!$('#find').contains(document.activeElement))
     $('#path').focus();
@@ -248,7 +276,7 @@ function onSubmit(selector, action) {
   };
 }
 
-const takesFiles = event => client && currentPlace().bucket && event.dataTransfer.types.includes('Files');
+const takesFiles = event => client && currentPlace().bucket && !currentPlace().view && event.dataTransfer.types.includes('Files');
 
 // Without preventDefault() the browser would open a dropped file in place of this page.
 function onDrag(event) {
@@ -279,7 +307,7 @@ onSubmit('#sign-in form', signIn);
 onSubmit('#create', createBucket);
 onSubmit('#new-key', createKey);
 onSubmit('#find', field => {
-  const {bucket, directory} = currentPlace(), link = linkTo({bucket, prefix: directory + field.value});
+  const {bucket, directory, view} = currentPlace(), link = linkTo({bucket, prefix: directory + field.value, view});
   if (link === location.hash)
     showPlace();
   location.hash = link;
@@ -297,7 +325,7 @@ addEventListener('dragover', onDrag);
 addEventListener('dragleave', onDrag);
 addEventListener('drop', onDrop);
 addEventListener('hashchange', () => client && showPlace());
-addEventListener('beforeunload', event => uploads.remaining > 0 && event.preventDefault());
+addEventListener('beforeunload', event => (uploads.remaining > 0 || $('#removal').open) && event.preventDefault());
 addEventListener('pageshow', event => event.persisted && location.reload()); // the Back button must not restore a session
 $('#host').textContent = location.host;
 $('#sign-in').hidden = false;

@@ -1,0 +1,11 @@
+/* Listing a bucket's trash, and restoring one version from it.  gateway/s3/ui/DESIGN.md describes the requests and their rights. */
+#ifndef DFS_GATEWAY_S3_API_TRASH_H
+#define DFS_GATEWAY_S3_API_TRASH_H
+
+#include "gateway/s3/base/request.h"
+
+/* Handlers, by the conventions of request.h. */
+void s3_list_trash(struct s3_request *r);
+void s3_restore_trash(struct s3_request *r);
+
+#endif

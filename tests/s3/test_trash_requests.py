@@ -1,0 +1,131 @@
+"""The requests with which the web UI lists a bucket's trash and restores from it, and the rights that they need.
+sim: yes"""
+import json
+import os
+import sys
+import urllib.parse
+
+sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
+from kit.checks import Checks, arguments, run_cases
+from kit.s3.needles import check
+from kit.s3.servers import S3Server
+
+o = arguments(__doc__)
+DENIED, RESTORED = (403, 'AccessDenied'), (204, None)
+SSE = 'x-amz-server-side-encryption'
+
+
+def page(client, bucket, **query):
+    return client.get(bucket, **{'dfs-trash': '', **{name.replace('_', '-'): value for name, value in query.items()}})
+
+
+def trash(bucket, **query):
+    """The keys and ids of all pages.  A common prefix has no id."""
+    found, token = [], ''
+    while token is not None:
+        response = page(s3, bucket, continuation_token=token, **query).must()
+        found += zip(response.texts('Deleted/Key'), response.texts('Deleted/Id'))
+        found += [(prefix, None) for prefix in response.texts('CommonPrefixes/Prefix')]
+        token = response.text('NextContinuationToken')
+    return [(urllib.parse.unquote(key), entry) for key, entry in found]
+
+
+def restore(client, bucket, key, entry, headers=None):
+    return client.post(bucket, key, headers={'x-amz-dfs-value': entry, **(headers or {})}, **{'dfs-trash': ''}).outcome
+
+
+def discard(bucket, key, headers=None):
+    """Writes an object, deletes it, and returns its id in the trash."""
+    s3.put(bucket, key, key.encode(), headers).must()
+    s3.delete(bucket, key).must()
+    return trash(bucket, prefix=key)[0][1]
+
+
+def set_policy(bucket, *statements, principal='*'):
+    policy = [{'Effect': effect, 'Principal': principal, 'Action': 's3:' + action, 'Resource': f'arn:aws:s3:::{bucket}{rest}',
+               'Condition': condition} for effect, action, rest, condition in statements]
+    s3.put(bucket, '', json.dumps({'Version': '2012-10-17', 'Statement': policy}).encode(), policy='').must()
+
+
+def any_version_returns(c):
+    b, key = s3.create_bucket('history'), 'a <\x01> b'
+    for content in (b'1', b'2', b'3'):
+        s3.put(b, key, content, {'x-amz-meta-of': content.decode()}).must()
+    (_, second), (_, first) = trash(b)
+    c.equal('the oldest is restored', (restore(s3, b, key, first), s3.get(b, key).body, s3.head(b, key).headers['x-amz-meta-of']),
+            (RESTORED, b'1', '1'))
+    entries = [entry for _, entry in trash(b)]
+    c.equal('the list now has what it has replaced instead', (len(entries), entries[1]), (2, second))
+    c.equal('a repetition changes nothing', (restore(s3, b, key, first), [entry for _, entry in trash(b)]), (RESTORED, entries))
+    c.equal('the restore can be undone', (restore(s3, b, key, entries[0]), s3.get(b, key).body), (RESTORED, b'3'))
+    entry = discard(b, 'big')
+    server.must('s3', 'bucket', b, '-quota=1')
+    c.equal('a quota holds', restore(s3, b, 'big', entry)[1], 'QuotaExceeded')
+    c.equal('the counters are right', check(server)['Clean'], True)
+
+
+def pages_skip_what_cannot_be_restored(c):
+    b = s3.create_bucket('pages')
+    s3.set_versioning(b)
+    for key in ('a', 'b/1', 'b/2', 'c/1', 'd'):
+        s3.delete(b, key, versionId=s3.put(b, key).must().version).must()
+    for _ in range(300):
+        s3.delete(b, 'bb', versionId=s3.delete(b, 'bb').must().version).must()
+    for limit in (1, 2, 1000):
+        c.equal(f'pages of {limit}', sorted(key for key, _ in trash(b, delimiter='/', max_keys=limit)), ['a', 'b/', 'c/', 'd'])
+    listed = trash(b, prefix='b/')
+    c.equal('a prefix', [key for key, _ in listed], ['b/1', 'b/2'])
+    c.equal('a version returns, and leaves the trash', (restore(s3, b, *listed[0]), s3.keys(b), trash(b, prefix='b/')),
+            (RESTORED, ['b/1'], listed[1:]))
+
+
+def bad_input_is_rejected(c):
+    mine, other = s3.create_bucket('mine'), s3.create_bucket('other')
+    entry = discard(other, 'secret-1')
+    discard(other, 'secret-2')
+    token = page(s3, other, max_keys=1).text('NextContinuationToken')
+    for name, bucket, query in (('another bucket', mine, {}), ('another prefix', other, {'prefix': 'x'})):
+        c.equal(f'a token of {name}', page(s3, bucket, continuation_token=token, **query).code, 'InvalidArgument')
+    for bad in ('zz', 'a', token[:-2], token * 40):
+        c.equal(f'the token {bad:.20}', page(s3, other, continuation_token=bad).code, 'InvalidArgument')
+    c.equal('the id of another bucket or key', [restore(s3, mine, 'secret-1', entry)[1], restore(s3, other, 'secret-2', entry)[1]],
+            ['NoSuchVersion'] * 2)
+    c.equal('a malformed id', [restore(s3, other, 'secret-1', x)[1] for x in ('', 'g' * 32, entry + '0')], ['InvalidArgument'] * 3)
+
+
+def rights_apply(c):
+    b = s3.create_bucket('rights', {'x-amz-acl': 'public-read-write'})
+    entry = discard(b, 'k', {'x-amz-acl': 'public-read'})
+    reader, stranger, anonymous = (server.client(x) for x in (server.new_key('reader', rights='read'), server.new_key('stranger'), None))
+    set_policy(b, ('Allow', '*', '', {}), ('Allow', '*', '/*', {}))
+    for name, client in (('a stranger', stranger), ('an anonymous client', anonymous)):
+        c.equal(f'{name} may list the public bucket, but not use its trash',
+                (client.get(b).status, page(client, b).outcome, restore(client, b, 'k', entry)), (200, DENIED, DENIED))
+    s3.delete(b, policy='').must()
+    s3.put(b, '', b'', {'x-amz-acl': 'private'}, acl='').must()
+    c.equal('a reader lists, and cannot restore', (page(reader, b).status, restore(reader, b, 'k', entry)), (200, DENIED))
+    c.equal('nothing was restored', s3.keys(b), [])
+
+
+def policies_apply(c):
+    b = s3.create_bucket('policies')
+    app = server.client(server.new_key('app', policies='write'))
+    entries = {key: discard(b, key, headers) for key, headers in (
+        ('unread/k', None), ('unwritten/k', None), ('plain/k', None), ('tagged', {'x-amz-tagging': 'level=secret'}),
+        ('public', {'x-amz-acl': 'public-read'}), ('allowed', None))}
+    set_policy(b, ('Deny', 'GetObject', '/unread/*', {}), ('Deny', 'PutObject', '/unwritten/*', {}),
+               ('Deny', 'PutObject', '/plain/*', {'StringNotEquals': {'s3:' + SSE: 'AES256'}}),
+               ('Deny', 'GetObject', '/*', {'StringEquals': {'s3:ExistingObjectTag/level': 'secret'}}),
+               ('Deny', 'PutObject', '/*', {'StringEquals': {'s3:x-amz-acl': 'public-read'}}),
+               ('Deny', 'ListBucket', '', {'StringNotLike': {'s3:prefix': 'allowed*'}}), principal={'AWS': 'app'})
+    for key, entry in entries.items():
+        c.equal(f'{key}, whatever the headers claim', restore(app, b, key, entry, {SSE: 'AES256', 'x-amz-acl': 'private'}),
+                RESTORED if key == 'allowed' else DENIED)
+    c.equal('only that one is back', s3.keys(b), ['allowed'])
+    c.equal('a list is held to its prefix', (page(app, b).outcome, page(app, b, prefix='allowed').status), (DENIED, 200))
+
+
+checks = Checks()
+with S3Server(o.dfs, ['-s3.partitions=2']).up() as server, server.client() as s3:
+    run_cases(checks, [any_version_returns, pages_skip_what_cannot_be_restored, bad_input_is_rejected, rights_apply, policies_apply])
+checks.done()
