@@ -12,6 +12,7 @@ from kit import dat
 from kit.checks import Checks, arguments, run_cases
 from kit.client import ask
 from kit.cluster import ReplicaCluster
+from kit.damage.layouts import entries_in
 from kit.system import run
 
 o = arguments(__doc__)
@@ -298,13 +299,29 @@ def all_replicas_have_lost_the_same_writes(c):
         is_served_and_reported(c, s, '001')
 
 
+def append_as_another_program(path):
+    """Fills a block with copies of the last record, and indexes them.  A killed server has left zeros there."""
+    data, index = path.read_bytes(), path.with_suffix('.idx').read_bytes()
+    entry = entries_in(index)[-1]
+    unpadded = data[entry.offset:entry.offset + dat.HEADER.size + entry.size + dat.TRAILER.size]
+    record = unpadded + bytes(8 - len(unpadded) % 8)
+    data = data[:entry.offset + len(record)]
+    while len(data) < entry.offset + len(record) + BLOCK:
+        index += entry.key.to_bytes(8, 'big') + (len(data) // 8).to_bytes(4, 'big') + b'\0' + entry.size.to_bytes(4, 'big')
+        data += record
+    path.write_bytes(data)
+    path.with_suffix('.idx').write_bytes(index)
+
+
 def a_power_cut_is_no_loss(c):
     """The .dat loses its end while the .idx keeps its entries, which is what a power cut may do to writes that were not flushed."""
     with cluster(1) as s:
         server = s.volume_nodes[0]
 
         def is_taken_for_a_loss(v):
-            FAULTS['zeros'](server.kill().dats()[v.id], None)
+            if server.running:
+                server.kill()
+            FAULTS['zeros'](server.dats()[v.id], None)
             server.start().wait_loaded()
             return LOST in server.last_log_text()
 
@@ -314,20 +331,22 @@ def a_power_cut_is_no_loss(c):
             v.overwrite(server)
             c.ok(f'with -durability {mode}, between two runs with group', not is_taken_for_a_loss(v))
 
-        v = Volume(s, 'foreign', '000')
-        server.end()
-        checkpoint = server.dats()[v.id].with_suffix('.ckp')
-        left_by_the_stop = checkpoint.read_bytes()
-        v.overwrite(server.start())
-        server.kill()
-        checkpoint.write_bytes(left_by_the_stop)
-        c.ok('after writes by a program that ignores the checkpoint', not is_taken_for_a_loss(v))
+        for event, stop in ('stop', server.end), ('crash', server.kill):
+            v = Volume(s, event, '000')
+            stop()
+            append_as_another_program(server.dats()[v.id])
+            c.ok(f'after a {event}, and writes by another program', not is_taken_for_a_loss(v))
         becomes_healthy(s)
 
         v = Volume(s, 'flushed', '000')
         server.end()
         v.overwrite(server.start())
         c.ok('but the same damage to flushed writes is one', is_taken_for_a_loss(v))
+
+        v = Volume(s, 'mixed', '000')
+        v.overwrite(server.restart('-durability=none'))
+        s.wait('a flushed write', lambda: server.write(v.last + '?fsync=true', b'flushed') == 201)
+        c.ok('also after writes without a flush', is_taken_for_a_loss(v))
 
 
 def torn_metadata_is_no_loss(c):

@@ -199,13 +199,14 @@ class Trial:
 
     def exclude_loss_of_records_with_their_entries(self, indexes: dict[pathlib.Path, bytes]) -> None:
         """A power cut may take the newest index entries.  If their records are gone too, or fail their checksums, the files are as if the
-        power had failed during these writes.  So the entries of such a data file reach the disk in time."""
-        if self.name.endswith('.dat') and self.fault.looks_torn and (path := self.fault.path.with_suffix('.idx')) in indexes:
-            path.write_bytes(indexes[path])
+        power had failed during these writes.  So the entries of such a data file reach the disk in time, with the note of their length."""
+        if self.name.endswith('.dat') and self.fault.looks_torn:
+            for path in indexes.keys() & {self.fault.path.with_suffix('.idx'), self.fault.path.with_name('dfs.lock')}:
+                path.write_bytes(indexes[path])
 
     def only_current_member_boots(self) -> None:
         self.write_without_stale_node()
-        indexes = {path: path.read_bytes() for name, path in self.victim.files().items() if name.endswith('.idx')}
+        indexes = {path: path.read_bytes() for name, path in self.victim.files().items() if name.endswith(('.idx', 'dfs.lock'))}
         self.stop([self.victim, self.intact], is_orderly := self.rng.random() < 0.25)
         self.strike()
         if not is_orderly:

@@ -364,7 +364,7 @@ static void what_comes_during_a_sync_is_one_batch(void **state)
     for (int i = 0; i < CROWD; i++)
         assert_int_equal(engine_wait(&ops[i]), 0);
     assert_true(fault_count(FAULT_FDATASYNC) - syncs <= 3);
-    assert_true(fault_count(FAULT_WRITE) - writes <= 7); /* rows of the first, then data and rows of each */
+    assert_true(fault_count(FAULT_WRITE) - writes <= 11); /* rows and note of the first, then data, rows and note of each */
     free(ops);
 }
 

@@ -19,6 +19,7 @@
 #include "volume/engine/coded/stub_table.h"
 #include "volume/engine/file_check.h"
 #include "volume/engine/flush_mark.h"
+#include "volume/engine/flushed_entries.h"
 #include "volume/engine/lifetime_stamp.h"
 #include "volume/engine/preallocate.h"
 #include "volume/engine/read/gen_read.h"
@@ -646,6 +647,8 @@ void append_batch_publish(struct append_batch *b)
         volume_set_no_write(v, VOLUME_DAMAGED, "cannot write the needle map of '%s': %s", v->base, dfs_err_text(rc));
     digest_state_publish(v->digest_state);
     volume_index_flush(v);
+    if (b->sync)
+        flushed_entries_note(v);
 }
 
 /* The volume has reached its end: say so before the next put is refused for it.  On the last quarter of the way to the limit its

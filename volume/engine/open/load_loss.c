@@ -1,15 +1,17 @@
 /* Tells a loss from a crash.  A power cut tears only what was never flushed, so a replica has lost acknowledged writes if a record
- * is gone that its checkpoint covers, or that an index entry names which was written after the flush.  Only the checkpoint says
- * whether the entries were, so nothing is concluded for a volume without one, such as SeaweedFS's.
+ * is gone that its checkpoint covers, or that an index entry names which was written after the flush.  Only a note of this
+ * release says which entries were (flushed_entries.h), so nothing is concluded from those of SeaweedFS or an earlier release.
  *
  * A single flipped bit leaves a record recognizable.  Reading it fails and scrub repairs it, so that is no loss. */
 #include <inttypes.h>
 
+#include "needle/crc.h"
 #include "needle/err.h"
 #include "needle/fid.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
 #include "volume/engine/coded/stub_table.h"
+#include "volume/engine/flushed_entries.h"
 #include "volume/engine/open/volume_load.h"
 #include "volume/engine/replica/digest_state.h"
 
@@ -97,19 +99,34 @@ static int judge_checkpointed_end(struct load *l, struct search *s)
     return 0;
 }
 
+/* Sets *end to where the entries end that were written after their flushes.  It is the checkpoint's end if no more is known. */
+static int find_flushed_end(struct load *l, uint64_t *end)
+{
+    struct flushed_entries note = flushed_entries_read(l->v);
+    uint32_t crc = l->found_ckp.idx_crc;
+
+    *end = l->found_ckp.idx_bytes;
+    if (note.idx_bytes <= *end || note.idx_bytes > l->idx_bytes || note.idx_bytes % idx_row_bytes(l->width) != 0)
+        return 0;
+    int rc = load_crc_of_idx(l, *end, note.idx_bytes, &crc);
+
+    if (rc == 0 && crc == note.idx_crc)
+        *end = note.idx_bytes;
+    return rc;
+}
+
 /* The headers of a volume that was opened the straight way agree with their entries, so only the last record is left to look at. */
 static int judge_later_entries(struct load *l, bool straight, struct search *s)
 {
-    uint64_t entry_bytes = idx_row_bytes(l->width);
-    uint64_t count = l->idx_bytes / entry_bytes;
     struct idx_row last;
+    uint64_t end;
+    int rc = find_flushed_end(l, &end);
 
-    if (!l->found_ckp.entries_follow_flushes || count * entry_bytes == l->found_ckp.idx_bytes)
-        return 0;
+    if (rc != 0 || end == l->found_ckp.idx_bytes)
+        return rc;
     if (!straight)
-        return load_each_row(l, l->found_ckp.idx_bytes, count * entry_bytes, judge_entry, s);
-    int rc = load_row_at(l, l->width, count - 1, &last);
-
+        return load_each_row(l, l->found_ckp.idx_bytes, end, judge_entry, s);
+    rc = load_row_at(l, l->width, end / idx_row_bytes(l->width) - 1, &last);
     if (rc != 0)
         return rc;
     s->expected = needle_offset_bytes(last.offset);
@@ -207,8 +224,8 @@ size_t load_make_tombstone(struct load *l, const struct idx_row *entry, uint8_t 
     return needle_encode_tombstone(l->sb.version, &h, be32_get(checksum), time_ns + 1, out);
 }
 
-/* A tombstone has no field sum, but repeats the cookie and the checksum of the file that it deletes.  One that
- * recovery has written again follows an entry that has deleted the file already. */
+/* A tombstone has no field sum, but repeats the cookie and the checksum of the file that it deletes.  SeaweedFS may have
+ * unmasked that checksum.  One that recovery has written again follows an entry that has deleted the file already. */
 static bool tombstone_has_changed(struct load *l, const struct needle_scan_item *item, const struct needle_value *before)
 {
     uint8_t expected[NEEDLE_TOMBSTONE_MAX];
@@ -221,7 +238,10 @@ static bool tombstone_has_changed(struct load *l, const struct needle_scan_item 
     if (load_make_tombstone(l, &(struct idx_row){item->header.key, before->offset, before->size}, expected) == 0)
         return false;
     needle_header_decode(expected, &h);
-    return !cookie_eq(h.cookie, item->header.cookie) || be32_get(expected + NEEDLE_HEADER_BYTES) != item->needle.checksum;
+    uint32_t checksum = be32_get(expected + NEEDLE_HEADER_BYTES);
+    bool repeats_checksum = item->needle.checksum == checksum || item->needle.checksum == crc32c_unmask(checksum);
+
+    return !cookie_eq(h.cookie, item->header.cookie) || !repeats_checksum;
 }
 
 /* No entry confirms its key.  With a wrong one it would leave its own file as it was before, and would replace or delete another
