@@ -25,6 +25,7 @@
 #include "volume/engine/store_internal.h"
 
 #define CLUSTER_FILE_MAX  4096u
+#define CLUSTER_PATH_MAX  (VOLUME_PATH_MAX + sizeof LOCATION_CLUSTER_NAME)
 #define CHECKSUM_MARK     " crc32c="
 #define CHECKSUM_BYTES    9u /* the digits and the line feed */
 #define SECOND_LINE_BYTES (UUID_BYTES + sizeof CHECKSUM_MARK - 1 + CHECKSUM_BYTES)
@@ -67,15 +68,19 @@ static bool parse(const char *text, size_t n, struct cluster_mark *out)
     return true;
 }
 
+/* Sets `path` also if that fails. */
+static int read_file_in(const char *dir, char path[CLUSTER_PATH_MAX], char **text, size_t *n)
+{
+    (void)snprintf(path, CLUSTER_PATH_MAX, "%s/" LOCATION_CLUSTER_NAME, dir);
+    return disk_read_file(path, CLUSTER_FILE_MAX, text, n);
+}
+
 void location_cluster_read(struct disk_location *loc)
 {
-    char path[VOLUME_PATH_MAX];
-    char *text = NULL;
+    char path[CLUSTER_PATH_MAX], *text = NULL;
     size_t n = 0;
-    int rc = disk_location_path(loc, LOCATION_CLUSTER_NAME, path);
+    int rc = read_file_in(loc->dir, path, &text, &n);
 
-    if (rc == 0)
-        rc = disk_read_file(path, CLUSTER_FILE_MAX, &text, &n);
     if (rc == 0 && !parse(text, n, &loc->cluster))
         log_warning("'%s' is damaged, or does not contain a cluster id: the directory is treated as belonging to no cluster "
                     "until the masters have admitted it again",
@@ -86,19 +91,11 @@ void location_cluster_read(struct disk_location *loc)
     free(text);
 }
 
-static int read_file_in(const char *dir, char **text, size_t *n)
-{
-    char file[VOLUME_PATH_MAX + sizeof LOCATION_CLUSTER_NAME];
-
-    (void)snprintf(file, sizeof file, "%s/" LOCATION_CLUSTER_NAME, dir);
-    return disk_read_file(file, CLUSTER_FILE_MAX, text, n);
-}
-
 bool store_dir_read_cluster(const char *path, struct cluster_mark *out)
 {
-    char *text = NULL;
+    char file[CLUSTER_PATH_MAX], *text = NULL;
     size_t n = 0;
-    bool found = read_file_in(path, &text, &n) == 0 && parse(text, n, out);
+    bool found = read_file_in(path, file, &text, &n) == 0 && parse(text, n, out);
 
     free(text);
     return found;
@@ -106,9 +103,9 @@ bool store_dir_read_cluster(const char *path, struct cluster_mark *out)
 
 bool location_cluster_correct_uuid(const char *dir, char uuid[UUID_BYTES])
 {
-    char *text = NULL;
+    char path[CLUSTER_PATH_MAX], *text = NULL;
     size_t n = 0, differences = 0;
-    const char *copy = read_file_in(dir, &text, &n) == 0 && is_verified(text, n) ? text + n - SECOND_LINE_BYTES : NULL;
+    const char *copy = read_file_in(dir, path, &text, &n) == 0 && is_verified(text, n) ? text + n - SECOND_LINE_BYTES : NULL;
 
     for (size_t i = 0; copy != NULL && i < UUID_BYTES; i++)
         differences += copy[i] != uuid[i];
