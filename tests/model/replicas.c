@@ -8,8 +8,10 @@
  * that can do without it, waits for it. So servers may stop in any order, and every one that has missed no write still counts.
  * A put needs a complete set, or as many in-sync members as -minReplicas asks for. Further claims: an acknowledged put survives the
  * loss of fewer disks than that, and such a loss right after a degraded put leaves an in-sync member.
+ * A member whose files have lost acknowledged writes serves no read, is no source, and lets no other member go OUT in its favor.
  * Assumptions: OUT waits for the end of a lease; restoring a backup takes longer than a write, leaves the set unchanged, and
- * spares one in-sync member. Not modelled: buckets, TTL, equal timestamps, unmanaged sets, sets that the log does not know,
+ * spares one in-sync member, as does damage to files. Not modelled: the pooling of writes when no such member is left, buckets,
+ * TTL, equal timestamps, unmanaged sets, sets that the log does not know,
  * SET_MAY_DEGRADE (every member supports degraded writes), volumes that are created degraded, and `dfs volume accept`. */
 #include "tests/model/replicas.h"
 
@@ -23,7 +25,7 @@
 #define ONE      .setting = MIN_REPLICAS_ONE
 
 struct bounds {
-    uint8_t writes, restarts, restores, outs, backfills, stops, losses;
+    uint8_t writes, restarts, restores, outs, backfills, stops, losses, damages;
     enum min_replicas setting;
     bool switches;  /* the operator switches between that setting and `all`, at any time */
     bool three;     /* replicas, in place of two */
@@ -50,6 +52,7 @@ struct bounds {
     X(A_SECOND_STOP_AND_A_LOSS, 1, MAJORITY, .stops = 1, .losses = 1)                                                              \
     X(ONE_OF_TWO, 1, ONE, .stops = 2, .losses = 1, .backfills = 1, .returns = true, .retries = true)                               \
     X(A_NEW_SETTING, 1, ONE, .stops = 2, .switches = true, .retries = true)                                                        \
+    X(DAMAGED_FILES, 1, .stops = 2, .damages = 1, .outs = 1, .backfills = 1, .returns = true)                                      \
     X(A_STOP_AND_AN_OUT, 1, .stops = 1, .outs = 1, .backfills = 1, .returns = true, .compares = true)
 #define WIDE_SETTINGS(X)                                                                                                           \
     X(RETRIES_AND_SKEW, 2, .retries = true, .compares = true, .skew = true)                                                        \
@@ -114,6 +117,9 @@ struct bounds {
     X(BACKFILLING_COUNTS, 1, MAJORITY, .outs = 2, .backfills = 1, .returns = true, .losses = 1)                                    \
     X(EMPTY_DISK_STAYS_MEMBER, 1, ONE, .stops = 1, .losses = 1)                                                                    \
     X(LEADER_KEEPS_OLD_SETTING, 1, ONE, .stops = 1, .switches = true)                                                              \
+    X(DAMAGED_SERVES, 1, .stops = 1, .damages = 1)                                                                                 \
+    X(DAMAGED_IS_SOURCE, 1, .stops = 1, .damages = 1, .backfills = 1)                                                              \
+    X(DAMAGED_COUNTS_AS_LIVE, 1, .stops = 2, .damages = 1)                                                                         \
     X(OUTDATED_COUNTS_WHEN_ALONE, 2, .stops = 2)
 
 #define TRIALS(X)            SETTINGS(X) WIDE_SETTINGS(X) MISTAKES(X)
@@ -227,7 +233,7 @@ static bool send_round(struct state *z, struct write *w, bool behind)
 {
     struct server *s = &z->s[w->first];
 
-    if (!among(s->set.full, w->first) || s->restored || (w->bytes != 0 && !accepts_puts(s)))
+    if (!among(s->set.full, w->first) || s->restored || s->lacks_writes || (w->bytes != 0 && !accepts_puts(s)))
         return false;
     w->stored = 0;
     w->now.set = s->set;
@@ -396,10 +402,15 @@ static bool writes_run(const struct state *z)
     return false;
 }
 
+static bool is_outranked(const struct server *s)
+{
+    return s->lacks_writes && mistake != DAMAGED_COUNTS_AS_LIVE;
+}
+
 static bool has_another_intact_member(const struct state *z, int x)
 {
     for (int y = 0; y < SERVERS; y++)
-        if (y != x && among(z->log.full, y) && !z->s[y].restored && !z->s[y].lost)
+        if (y != x && among(z->log.full, y) && !z->s[y].restored && !z->s[y].lost && !is_outranked(&z->s[y]))
             return true;
     return false;
 }
@@ -459,6 +470,19 @@ static bool lose_disk(void *state, int x, int way)
     if (s->life > STOPPED) /* its verification may have taken members OUT */
         z->floor = 0;
     *s = (struct server){.life = STOPPED, .lost = true};
+    return true;
+}
+
+static bool damage_files(void *state, int x, int way)
+{
+    struct state *z = state;
+    struct server *s = &z->s[x];
+
+    (void)way;
+    if (z->damages++ == bounds.damages || s->life != STOPPED || s->has.time <= 1 || !has_another_intact_member(z, x))
+        return false;
+    keep(s, (struct version){1, FIRST_BYTES});
+    s->lacks_writes = true;
     return true;
 }
 
@@ -531,7 +555,7 @@ static bool put_takes_out(const struct state *z)
 static bool out_is_needed(const struct state *z)
 {
     for (int y = 0; y < SERVERS; y++) {
-        if (!among(z->log.full & ~stopped_servers(z), y))
+        if (!among(z->log.full & ~stopped_servers(z), y) || is_outranked(&z->s[y]))
             continue;
         if (runs_write(z, y, true) || (z->s[y].life == UNCHECKED && mistake != CHECK_TAKES_NOBODY_OUT) || z->log.backfilling != 0)
             return true;
@@ -605,7 +629,9 @@ static bool same_digest(const struct server *a, const struct server *b)
 /* A source has the filler's generation and a lease, and is checked. */
 static bool call_source(struct state *z, int x, int y)
 {
-    if (x == y || !among(z->s[x].set.backfilling, x) || z->s[x].life == STOPPED || z->s[y].life == UNCHECKED)
+    if (x == y || !among(z->s[x].set.backfilling, x) || z->s[x].life == STOPPED)
+        return false;
+    if (z->s[y].lacks_writes ? mistake != DAMAGED_IS_SOURCE : z->s[y].life == UNCHECKED)
         return false;
     if (mistake != SOURCE_NOT_TOLD && !meet(&z->s[y], z->s[x].set))
         return false;
@@ -695,6 +721,7 @@ static bool ask_for_in(void *state, int x, int way)
         return false;
     close_backfill_watermark(source, now(z, source));
     close_backfill_watermark(s, now(z, source));
+    s->lacks_writes = false;
     s->in_asked = s->set.generation == z->log.generation;
     return true;
 }
@@ -747,7 +774,7 @@ static bool check(void *state, int x, int way)
     struct server *s = &z->s[x];
 
     (void)way;
-    if (!s->restored && s->life != UNCHECKED)
+    if ((!s->restored && s->life != UNCHECKED) || s->lacks_writes)
         return false;
     if (!leased(z, x) || (s->set.generation != z->log.generation && mistake != CHECKED_IN_OLD_SET))
         return false;
@@ -837,7 +864,7 @@ static bool serves_reads(const struct state *z, int x)
         return s->has.time != 0;
     if (!among(s->set.full, x) || (s->restored && mistake != UNCHECKED_SERVES))
         return false;
-    if (s->life == STOPPED || s->life == UNCHECKED)
+    if (s->life == STOPPED || (s->lacks_writes ? mistake != DAMAGED_SERVES : s->life == UNCHECKED))
         return false;
     for (int y = 0; y < SERVERS && !leased(z, x); y++) {
         if (!among(asked, y) || (mistake == STOPPED_IS_NOT_ASKED && z->s[y].life != NEVER_STOPPED))
@@ -886,11 +913,12 @@ static bool a_put_is_stuck(const struct state *z)
     return false;
 }
 
-/* A member that has returned must not wait for one that may never do so. */
+/* A member that has returned must not wait for one that may never do so, unless it has lost writes. */
 static bool a_check_is_stuck(const struct state *z)
 {
     for (int x = 0; x < SERVERS; x++)
-        if (among(z->log.full, x) && z->s[x].life == UNCHECKED && (z->log.full & stopped_servers(z)) != 0)
+        if (among(z->log.full, x) && z->s[x].life == UNCHECKED && !z->s[x].lacks_writes &&
+            (z->log.full & stopped_servers(z)) != 0)
             return !out_is_needed(z);
     return false;
 }
@@ -903,7 +931,7 @@ static bool ends_well(const struct state *z)
     for (int x = 0; x < SERVERS; x++) {
         const struct version *v = &z->s[x].has;
 
-        if (!among(z->log.full, x) || z->s[x].restored || z->s[x].lost)
+        if (!among(z->log.full, x) || z->s[x].restored || z->s[x].lost || z->s[x].lacks_writes)
             continue;
         if (latest != NULL && !same_content(*v, *latest) && (v->time == latest->time || mistake == ROLLBACKS_FORGOTTEN))
             return false;
@@ -965,6 +993,7 @@ int main(int argc, char **argv)
         {"stops", 1, stop},
         {"starts after its stop", 1, start},
         {"loses its disk", 1, lose_disk},
+        {"loses the end of its files", 1, damage_files},
         {"starts from a backup", 1, restore},
         {"goes OUT in the log", 1, log_out},
         {"gets a FILL in the log", 1, log_backfill},

@@ -60,12 +60,13 @@ struct server {
     uint8_t unwritten; /* its tombstone is in memory only: a mistake */
     uint8_t life;      /* enum life */
     uint8_t lost;      /* its disk is gone, so it stays STOPPED */
+    uint8_t lacks_writes; /* its files have lost acknowledged writes, which its start reveals */
     uint8_t setting;   /* enum min_replicas, as it last heard it from the leader */
     struct job job;
 };
 
 struct state {
-    uint8_t clock, restarts, restores, outs, backfills, stops, losses;
+    uint8_t clock, restarts, restores, outs, backfills, stops, losses, damages;
     uint8_t setting; /* enum min_replicas, in the log */
     /* These two are only for the claims. */
     uint8_t floor;     /* stops and puts alone must leave this many in-sync members */
