@@ -9,6 +9,7 @@
 #include "net/text/reporter.h"
 #include "volume/engine/backup/backup_lookup.h"
 #include "volume/engine/backup/catalog.h"
+#include "volume/engine/backup/fingerprints.h"
 #include "volume/engine/backup/outcome.h"
 #include "volume/engine/backup/pruning.h"
 #include "volume/engine/backup/replica_copy.h"
@@ -257,6 +258,7 @@ static void back_up_all(struct backup *b, uint64_t began_s)
     if (c->status == 0)
         b->backup_dir.info.complete_s = began_s;
     b->backup_dir.info.failed_run = c->status != 0;
+    fingerprints_take(&b->backup_dir);
     write_info(b);
     console_say(c, "The backup is %s: %s up to date, with %s. This run fetched %" PRIu64 " bytes.",
                 c->status == 0 ? "complete" : "NOT complete", phrase_count(b->volumes, "volume is", "volumes are").text,

@@ -63,6 +63,9 @@ static const struct field info_fields[] = {
     NEW_FIELD("FailedRun", backup_info, failed_run),
     NEW_FIELD("LastPoint", backup_info, last_point),
     NEW_FIELD("LastPointSecond", backup_info, last_point_s),
+    NEW_FIELD("VolumesFingerprint", backup_info, volumes_fingerprint),
+    NEW_FIELD("JournalsFingerprint", backup_info, saved_fingerprints[SAVED_JOURNALS]),
+    NEW_FIELD("PoliciesFingerprint", backup_info, saved_fingerprints[SAVED_POLICIES]),
     {0},
 };
 
@@ -202,6 +205,8 @@ int backup_info_claim(struct backup_info *info, const struct backup_info *cluste
     memcpy(info->cluster_id, cluster->cluster_id, sizeof info->cluster_id);
     info->key_ceiling = max_u64(info->key_ceiling, cluster->key_ceiling);
     info->max_volume_id = max_u64(info->max_volume_id, cluster->max_volume_id);
+    info->volumes_fingerprint = 0;
+    memset(info->saved_fingerprints, 0, sizeof info->saved_fingerprints);
     return 0;
 }
 
@@ -347,10 +352,20 @@ static void explain_denied_volume(const struct backup_dir *s, struct console *c)
     }
 }
 
+int backup_dir_reread_volumes(struct backup_dir *s)
+{
+    s->count = 0;
+    int rc = disk_list(s->dir, take_name, s);
+
+    if (s->count > 0)
+        qsort(s->volumes, s->count, sizeof *s->volumes, backup_volume_compare);
+    return rc;
+}
+
 static int list_volumes(struct backup_dir *s, struct console *c)
 {
     char path[PATH_MAX];
-    int rc = disk_list(s->dir, take_name, s);
+    int rc = backup_dir_reread_volumes(s);
 
     if (rc != 0)
         return console_error(c, "cannot use '%s': %s", s->dir, rc == DFS_EEXIST ? "it is a data directory" : dfs_err_text(rc));
@@ -358,8 +373,6 @@ static int list_volumes(struct backup_dir *s, struct console *c)
         console_say(c, "'%s' is not empty and is not a backup. A new backup is created next to the existing files.", s->dir);
     if (s->info.restored_id[0] == '\0') /* the name of a new directory must be durable; the parent may not be readable */
         (void)disk_sync_folder(path_of(s, "..", path));
-    if (s->count > 0)
-        qsort(s->volumes, s->count, sizeof *s->volumes, backup_volume_compare);
     explain_denied_volume(s, c);
     return 0;
 }

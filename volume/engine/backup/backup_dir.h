@@ -47,6 +47,9 @@ struct backup_info {
     uint64_t failed_run;
     /* The number and the time of the last point that was added.  They are stored after it, and earlier releases drop them. */
     uint64_t last_point, last_point_s;
+    /* Without points: what the last run has left (fingerprints.h).  Zeros while a run is under way, or after an earlier release's.
+     */
+    uint64_t volumes_fingerprint, saved_fingerprints[SAVED_PARTS];
 };
 
 /* What a directory with points knows about a volume, whose files are then only appended to. */
@@ -120,11 +123,14 @@ void backup_dir_close(struct backup_dir *s);
 /* Reads or writes dfs.backup. Reading takes no lock. DFS_ENOTFOUND, DFS_ECORRUPT, DFS_EVERSION. */
 int backup_dir_read_info(const char *dir, struct backup_info *out);
 int backup_dir_write_info(const struct backup_dir *s);
-/* Takes over the id and the highest ids of the cluster. Returns 1 after printing an error if the backup is of another one. */
+/* Takes over the id and the highest ids of the cluster, and clears the fingerprints, because a run begins. Returns 1 after printing
+ * an error if the backup is of another cluster. */
 int backup_info_claim(struct backup_info *info, const struct backup_info *cluster, const char *dir, struct console *c);
 /* As restore_source_saved(). */
 int backup_dir_read_saved(const struct backup_dir *s, enum saved_part part, struct bytes *out);
 
+/* Reads `volumes` again.  DFS_ENOMEM, and the errors of disk_list(). */
+int backup_dir_reread_volumes(struct backup_dir *s);
 /* Adds the volumes of a sorted list that the directory lacks, without files. DFS_ENOMEM. */
 int backup_dir_add_missing(struct backup_dir *s, const struct backup_volume *listed, size_t count);
 /* The volume of a point's entry, or NULL. */

@@ -11,6 +11,7 @@
 #include "needle/order.h"
 #include "net/sys/disk.h"
 #include "net/text/reporter.h"
+#include "volume/engine/backup/fingerprints.h"
 #include "volume/engine/backup/restore_source.h"
 #include "volume/engine/tools/choice.h"
 
@@ -220,6 +221,7 @@ int restore_plan_make(struct restore_plan *p)
         return console_error(p->console, "out of memory");
     for (size_t i = 0; i < p->backup->count; i++)
         check_volume(p, &p->backup->volumes[i], &p->source.volumes[i]);
+    fingerprints_compare(p->backup, p->console);
     p->source.may_lack_needles = may_have_found_damage(p->backup) && !restore_plan_accepts(p, LOSS_INCOMPLETE);
     if (p->hooks->prepare(p->hooks->arg, &p->source, &p->changes) != 0) {
         p->console->status = 1;
