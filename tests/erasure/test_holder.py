@@ -154,13 +154,15 @@ def shards_are_served_without_a_master(c):
         replicas = list(s.replicas(volume_id))
         for node in (s.leader(), *s.volume_nodes):
             node.kill()
+        key_file = pathlib.Path(replicas[0].data, 'dfs.issued-key')
+        key_file.write_bytes((line := key_file.read_bytes())[:-2] + bytes([line[-2] ^ 1]) + b'\n')  # its checksum corrects that
         for v in s.volume_nodes:
             v.start()
         fid = max(files, key=lambda f: len(files[f]))
         for v in replicas:
             s.wait(f'a read from {v}', lambda v=v: v.read(fid) == files[fid], explain=lambda v=v: str(ask(v.volume, '/' + fid))[:500])
         c.equal('the routes still need the key', ask(replicas[0].volume, f'/shards/{s.shards()[0].path.name}/manifest')[0], 401)
-        c.equal('which only the owner may read', pathlib.Path(replicas[0].data, 'dfs.issued-key').stat().st_mode & 0o077, 0)
+        c.equal('which only the owner may read', key_file.stat().st_mode & 0o077, 0)
 
 
 def a_drain_moves_shards(c):

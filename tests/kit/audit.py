@@ -31,7 +31,8 @@ def stays_on_purpose(path, homes):
 def leftovers(server):
     homes = {volume_id: str(path.parent) for volume_id, path in server.dats().items()}
     return [f'{server}: {directory}/{name}' for directory in server.directories() for name in os.listdir(directory)
-            if name not in DIRECTORY_FILES and not ((m := VOLUME_FILE.fullmatch(name)) and homes.get(int(m[1])) == directory)
+            if name.removesuffix('.crc32c') not in DIRECTORY_FILES
+            and not ((m := VOLUME_FILE.fullmatch(name)) and homes.get(int(m[1])) == directory)
             and not stays_on_purpose(pathlib.Path(directory, name), homes)]
 
 

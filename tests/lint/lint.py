@@ -69,7 +69,7 @@ ENGINE_FACE = {f'volume/engine/{name}.h' for name in (
     'store_replica',
     'store_raw',
     'raw/store_legacy',
-    'volume_vif', 'json_trailer',
+    'volume_vif', 'json_trailer', 'checked_file',
     'store_entries',
     'replica/file_listing',
     'tools/tools',

@@ -11,8 +11,10 @@ sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases
 from kit.cluster import ReplicaCluster
 from kit.dat import volume_of
+from kit.grpc_client import VOLUME, Peer, message
 from kit.nbd import Registers
 from kit.system import run, temp_dir
+from kit.wait import eventually
 
 o = arguments(__doc__)
 DATA = b'acknowledged'
@@ -151,6 +153,31 @@ def a_directory_keeps_its_identity(c):
         c.ok('one that was removed stays replaced', uuid.read_text() != before)
 
 
+def small_files_are_corrected_unless_rewritten(c):
+    with ReplicaCluster(o.dfs, 1, 1).up(0) as s:
+        server, = s.volume_nodes
+        names, state = pathlib.Path(server.data, 'dfs.collections'), pathlib.Path(server.data, 'state.pb')
+
+        def call(method, request=b''):
+            with Peer(f'{server.host}:{server.grpc}') as peer:
+                return peer.unary(VOLUME + method, request)[1][0]
+        s.put(DATA, '000')
+        Registers(s).create('a1', 'vm1')
+        s.wait('the names, and the cluster id', lambda: names.exists() and names.with_name('dfs.cluster').exists())
+        in_maintenance, before = call('SetState', message({1: message({1: 1})})), names.read_text()
+        s.end()
+        flip(names, 0, 1)
+        flip(state, 1, 1)
+        server.start().wait_loaded()
+        c.equal('the server stays in maintenance', call('GetState'), in_maintenance)
+        c.ok('the names are repaired without a master', eventually(lambda: names.read_text() == before), names.read_text())
+        c.ok('the log names the files', all(f"'{path}' has a flipped bit" in server.log_text() for path in (names, state)))
+        server.end()
+        state.write_bytes(message({2: 2}))
+        server.start().wait_loaded()
+        c.equal('what another program has written counts', call('GetState'), state.read_bytes())
+
+
 def a_master_starts_with_a_damaged_state(c):
     with ReplicaCluster(o.dfs, 1, 2).up() as s:
         fid = s.put(DATA)
@@ -177,5 +204,6 @@ def a_single_master_verifies_its_state(c):
 checks = Checks()
 run_cases(checks, [the_vif_repairs_the_superblock, the_log_outvotes_an_unverified_superblock, two_replicas_outvote_an_unverified_ttl,
                    a_wrong_version_or_revision_is_healed, a_backup_corrects_its_files, a_directory_keeps_its_identity,
+                   small_files_are_corrected_unless_rewritten,
                    a_master_starts_with_a_damaged_state, a_single_master_verifies_its_state, the_scrub_protects_an_older_volume])
 checks.done()

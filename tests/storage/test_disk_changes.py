@@ -335,6 +335,8 @@ def a_replacement_survives_restarts(c, masters, servers):
         kill_at_exit(command)
         s.wait('the release', lambda: a.replacement(disk).startswith('released'))
         c.ok('the disk can be unmounted', eventually(disk.unmount))
+        record = pathlib.Path(a.node.data, 'dfs.replacing')
+        record.write_bytes((entry := record.read_bytes())[:-2] + bytes([entry[-2] ^ 2]) + b'\0')  # its checksum corrects that
         a.node.restart()
         s.leader().restart()
         s.wait('the missing mount', lambda: 'no disk is mounted' in a.replacement(disk))
@@ -344,7 +346,7 @@ def a_replacement_survives_restarts(c, masters, servers):
         c.equal('the command has followed', command.returncode, 0)
         new = s.put(b'new', '000', 'disk=ssd')
         s.wait('a healthy cluster', lambda: a.verdict() == 0)
-        c.equal('the record is gone', list(pathlib.Path(a.node.data).glob('dfs.replacing')), [])
+        c.equal('the record is gone', list(pathlib.Path(a.node.data).glob('dfs.replacing*')), [])
         a.node.restart()
         s.wait('both files', lambda: a.node.read(new) == b'new' and s.listed(volume_of(fid)))
         s.wait('a healthy cluster', lambda: a.verdict() == 0)

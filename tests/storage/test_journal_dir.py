@@ -559,6 +559,8 @@ def unmounted_with_a_damaged_record(c):
                 c.equal(f'the mount point is not used if the record is {name}', count_directories_of_a_start(site), 1)
         c.equal('the mounted SSD is used', count_directories_of_a_start(site), 2)
         c.equal('and the record is repaired', record.read_bytes(), intact)
+        record.write_bytes(intact[:-2] + bytes([intact[-2] ^ 2]) + b'\0')
+        c.equal('it is also used after a flipped bit in its mount point', count_directories_of_a_start(site), 2)
 
 
 def unmounted_and_given_up(c):

@@ -7,10 +7,10 @@
 
 #include "needle/err.h"
 #include "net/cluster/uuid.h"
-#include "net/sys/disk.h"
 #include "net/sys/log.h"
 #include "net/sys/mounts.h"
 #include "net/text/text_buffer.h"
+#include "volume/engine/checked_file.h"
 #include "volume/engine/store_health.h"
 #include "volume/engine/store_quarantine.h"
 
@@ -53,7 +53,7 @@ static bool is_recorded_in(const char *dir, const char *path, struct replacement
     size_t n = 0;
 
     (void)snprintf(name, sizeof name, "%s/" REPLACEMENTS_NAME, dir);
-    if (disk_read_file(name, FILE_BYTES_MAX, &file, &n) != 0)
+    if (checked_file_read(name, FILE_BYTES_MAX, &file, &n, NULL) != 0)
         return false;
     int rc = replacement_decode(bytes_of(file, n), path, out);
     if (rc == DFS_ECORRUPT)
@@ -110,7 +110,7 @@ static bool save_in(struct store *s, uint32_t index, const char *dir, struct rep
             text_printf(&file, "%s%c%s%c%s%c", list[i]->uuid, '\0', list[i]->mount_point, '\0', list[i]->path, '\0');
     (void)snprintf(path, sizeof path, "%s/" REPLACEMENTS_NAME, dir);
     if (!file.failed)
-        rc = store_replace_file(s, index, path, bytes_of(file.data, file.len));
+        rc = checked_file_store(s, index, path, bytes_of(file.data, file.len));
     text_release(&file);
     return rc == 0;
 }

@@ -10,6 +10,7 @@
 #include "net/sys/disk.h"
 #include "net/sys/log.h"
 #include "volume/base/node.h"
+#include "volume/engine/checked_file.h"
 #include "volume/engine/store_quarantine.h"
 
 #define FILE_BYTES_MAX 256u
@@ -44,7 +45,7 @@ static void load(struct volume_node *node, struct store *store, uint32_t index)
     size_t n = 0;
     if (file_path(node, store, index, path) == NULL)
         return;
-    int rc = disk_read_file(path, FILE_BYTES_MAX, &packed, &n);
+    int rc = checked_file_read(path, FILE_BYTES_MAX, &packed, &n, NULL);
     VolumeServerPb__VolumeServerState *m = rc == 0 ? volume_server_pb__volume_server_state__unpack(NULL, n, (void *)packed) : NULL;
     if (m != NULL && m->version >= atomic_load(&node->state_version))
         take(node, m->maintenance != 0, m->version);
@@ -78,7 +79,7 @@ static void save(struct volume_node *node, struct store *store, uint32_t index)
         return;
     int rc = node->o.dir_idx[0] != '\0' ? 0 : store_dir_writable(store, index); /* not below an empty mount point */
     if (rc == 0)
-        rc = disk_replace_file(path, packed, protobuf_c_message_pack(&m.base, packed));
+        rc = checked_file_write(path, bytes_of(packed, protobuf_c_message_pack(&m.base, packed)), disk_replace_file);
     if (rc != 0)
         log_warning("cannot write '%s', so the change may not survive a restart: %s", path, dfs_err_text(rc));
 }

@@ -11,6 +11,7 @@
 #include "net/sys/disk.h"
 #include "net/sys/log.h"
 #include "volume/base/fence.h"
+#include "volume/engine/checked_file.h"
 #include "volume/engine/store_health.h"
 #include "volume/holder/state.h"
 
@@ -44,7 +45,7 @@ void holder_load_key(struct holder *h)
         char *text;
         size_t n;
 
-        if (!describe(h, i, "", &dir, &f) || disk_read_file(f.path, LINE_BYTES, &text, &n) != 0)
+        if (!describe(h, i, "", &dir, &f) || checked_file_read(f.path, LINE_BYTES, &text, &n, NULL) != 0)
             continue;
         if (n == LINE_BYTES && memcmp(text, f.line, UUID_BYTES + 1) == 0) {
             text[n - 1] = '\0';
@@ -59,7 +60,7 @@ static void write_file(void *arg)
 {
     struct key_file *f = arg;
 
-    f->rc = disk_replace_private_file(f->path, f->line, strlen(f->line));
+    f->rc = checked_file_write(f->path, bytes_str(f->line), disk_replace_private_file);
 }
 
 static void save_locked(struct holder *h, uint32_t dir_index, const char key[CLUSTER_KEY_BYTES + 1])

@@ -9,6 +9,7 @@
 #include "net/cluster/uuid.h"
 #include "net/sys/log.h"
 #include "net/sys/mounts.h"
+#include "volume/engine/checked_file.h"
 #include "volume/engine/location/journal_serial.h"
 #include "volume/engine/location/location_names.h"
 #include "volume/engine/store_internal.h"
@@ -43,6 +44,7 @@ struct mount_file {
     char text[MOUNT_FILE_BYTES_MAX];
     size_t bytes; /* a write of 0 bytes removes the file */
     int read_rc;
+    bool is_intact;
 };
 
 static void run_mount_read(void *arg)
@@ -52,7 +54,7 @@ static void run_mount_read(void *arg)
 
     f->read_rc = disk_location_path(f->data_dir, MOUNT_FILE_NAME, path);
     if (f->read_rc == 0)
-        f->read_rc = disk_read_file(path, sizeof f->text, &text, &f->bytes);
+        f->read_rc = checked_file_read(path, sizeof f->text, &text, &f->bytes, &f->is_intact);
     if (f->read_rc == 0)
         memcpy(f->text, text, f->bytes);
     free(text);
@@ -70,7 +72,7 @@ static bool is_already_saved(const struct mount_file *wanted, const struct mount
 {
     if (wanted->bytes == 0)
         return saved->read_rc == DFS_ENOTFOUND;
-    return saved->read_rc == 0 && saved->bytes == wanted->bytes && memcmp(saved->text, wanted->text, saved->bytes) == 0;
+    return saved->is_intact && saved->bytes == wanted->bytes && memcmp(saved->text, wanted->text, saved->bytes) == 0;
 }
 
 static void write_mount_file(const struct mount_file *w, uint32_t dir_index)
@@ -82,7 +84,7 @@ static void write_mount_file(const struct mount_file *w, uint32_t dir_index)
         return;
     int rc = disk_location_path(w->data_dir, MOUNT_FILE_NAME, path);
     if (rc == 0)
-        rc = store_replace_file(w->data_dir->store, dir_index, path, bytes_of(w->text, w->bytes));
+        rc = checked_file_store(w->data_dir->store, dir_index, path, bytes_of(w->text, w->bytes));
     if (rc != 0)
         log_warning("cannot write '%s', which records the mount point of -journalDir: %s", path, dfs_err_text(rc));
 }

@@ -9,6 +9,7 @@
 #include "net/cluster/uuid.h"
 #include "net/http/http_util.h"
 #include "net/sys/log.h"
+#include "volume/engine/checked_file.h"
 #include "volume/engine/store_health.h"
 #include "volume/engine/store_internal.h"
 
@@ -137,19 +138,20 @@ static void load_names(struct disk_location *loc)
 {
     char path[VOLUME_PATH_MAX], *text = NULL, *rest = NULL;
     size_t n = 0;
+    bool is_intact = false;
     int rc = disk_location_path(loc, LOCATION_JOURNALS_NAME, path);
 
     /* No master accepts such a server, and the other cluster's directories must not learn and keep these names. */
     if (loc->cluster.id[0] != '\0' && is_among_other_clusters(loc))
         return;
     if (rc == 0)
-        rc = disk_read_file(path, FILE_BYTES_MAX, &text, &n);
+        rc = checked_file_read(path, FILE_BYTES_MAX, &text, &n, &is_intact);
     if (rc == DFS_ENOTFOUND)
         return;
     /* The operator has detached the directory from its cluster. In the next one, a user's collections may have these names. */
     if (is_detached(loc)) {
         if (!loc->read_only)
-            (void)disk_unlink(path);
+            checked_file_remove(path);
         free(text);
         return;
     }
@@ -168,8 +170,9 @@ static void load_names(struct disk_location *loc)
         store_set_gateway_collections(loc->store, names);
         set_name(loc->s3_collection, names.s3);
         set_name(loc->fs_collection, names.fs);
-        atomic_store(&loc->journal_names_saved,
-                     strcmp(loc->store->s3_collection, names.s3) == 0 && strcmp(loc->store->fs_collection, names.fs) == 0);
+        bool is_current = strcmp(loc->store->s3_collection, names.s3) == 0 && strcmp(loc->store->fs_collection, names.fs) == 0;
+
+        atomic_store(&loc->journal_names_saved, is_intact && is_current);
     } else {
         log_warning("'%s' is ignored, and the masters will name the gateway collections again: %s", path,
                     rc != 0 ? dfs_err_text(rc) : "it does not contain two to four collection names");
@@ -205,7 +208,7 @@ static void save_names_locked(struct disk_location *loc)
     if (rc == 0)
         rc = disk_location_verify(loc); /* do not write into an empty mount point */
     if (rc == 0)
-        rc = disk_replace_file(path, text, (size_t)n);
+        rc = checked_file_write(path, bytes_of(text, (size_t)n), disk_replace_file);
     if (rc == 0)
         return;
     atomic_store(&loc->journal_names_saved, false);
