@@ -185,6 +185,23 @@ def another_cluster_at_a_retired_address(c):
             c.ok('and forgets the old one', eventually(lambda: not pathlib.Path(server.data, 'dfs.masters').exists()))
 
 
+def a_mount_does_without_its_damaged_file(c):
+    with MovingCluster(1) as s:
+        first, key_file, home = s.keep(FsGateway(o.dfs, s.up(0).masters)).up(), pathlib.Path(temp_dir(), 'home.key'), temp_dir()
+        first.must('key', 'new', first.create('home'), f'-keyFile={key_file}')
+        s.keep(FsGateway(o.dfs, s.masters)).up()
+        env = {'MOUNT_KEY_FILE': str(key_file), 'XDG_STATE_HOME': home}
+        (mount := s.mount(env)).up()
+        path, = s.wait('the file', lambda: [x for x in pathlib.Path(home).rglob('gateways-*') if not x.suffix])
+        intact = path.read_bytes()
+        for fault, content in (('zeros', bytes(len(intact))), ('junk', b'\xa7,\xff:\n' * 8), ('a truncation', intact[:8]),
+                               ('another port', f'127.0.0.1:{free_port()}\n'.encode())):
+            mount.abort()
+            path.write_bytes(content)
+            (mount := s.mount(env)).up()
+            c.ok(fault, round_trip(mount, fault))
+
+
 def a_load_balancer_that_is_pointed_elsewhere(c):
     with MovingCluster() as s, MovingCluster(1) as restored:
         s.up(0).create_disk('vm')
@@ -223,5 +240,6 @@ def masters_behind_nat(c):
         c.ok('and fails over between the ports', serves(gateway.restart(), 'vm'))
 
 
-run_cases(checks, [everything_follows, another_cluster_at_a_retired_address, a_load_balancer_that_is_pointed_elsewhere, masters_behind_nat])
+run_cases(checks, [everything_follows, another_cluster_at_a_retired_address, a_load_balancer_that_is_pointed_elsewhere, masters_behind_nat,
+                   a_mount_does_without_its_damaged_file])
 checks.done()

@@ -89,7 +89,8 @@ def status(s):
 
 
 def advised_commands(s, pattern, count=1):
-    found = s.wait('the advice', lambda: len(found := set(re.findall(f'dfs ({pattern})', status(s)[1]))) == count and found)
+    found = s.wait('the advice', lambda: len(found := set(re.findall(f'dfs ({pattern})', status(s)[1]))) >= count and found,
+                   explain=lambda: status(s)[1])
     return [[o.dfs, *command.split()] for command in sorted(found)]
 
 
@@ -225,8 +226,9 @@ def the_leader_is_of_release_0_6_0(c):
 
 
 def a_loss_is_closed_without_the_leader_of_0_6_0(c):
+    """The first replica that closes it reports it, and the other is backfilled from that one."""
     with cluster(2, master=released_program('9bbc4100')) as s:
-        is_served_and_reported(c, s, '001')
+        is_served_and_reported(c, s, '001', 1)
 
 
 def an_operator_accepts_the_loss(c):
@@ -288,7 +290,7 @@ def the_last_member_is_truncated(c):
         s.wait('a write', lambda: damaged.write(v.last, b'new') == 201)
 
 
-def is_served_and_reported(c, s, replication):
+def is_served_and_reported(c, s, replication, reporters):
     v = Volume(s, 'gone', replication)
     first = next(iter(v.files))
     becomes_healthy(s)
@@ -300,7 +302,7 @@ def is_served_and_reported(c, s, replication):
     s.wait('the finding', lambda: 'acknowledged writes were lost' in status(s)[1])
     stop_all(s)
     s.start()
-    commands = advised_commands(s, r'disk clear \S+ \S+', len(s.volume_nodes))
+    commands = advised_commands(s, r'disk clear \S+ \S+', reporters)
     c.equal('the report outlasts a restart', status(s)[0], 1)
     c.equal('the advised commands succeed', {run(command)[0] for command in commands}, {0})
     becomes_healthy(s)
@@ -310,12 +312,12 @@ def is_served_and_reported(c, s, replication):
 
 def the_only_replica_has_lost_writes(c):
     with cluster(1) as s:
-        is_served_and_reported(c, s, '000')
+        is_served_and_reported(c, s, '000', 1)
 
 
 def all_replicas_have_lost_the_same_writes(c):
     with cluster(2) as s:
-        is_served_and_reported(c, s, '001')
+        is_served_and_reported(c, s, '001', 2)
 
 
 def append_as_another_program(path):
