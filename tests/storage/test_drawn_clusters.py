@@ -57,6 +57,8 @@ class Trial:
         if self.has_trash:
             self.remove_apart()
         self.has_outage = has_outage and kind is not Blobs
+        if self.has_outage or (self.has_trash and s.disk_type == 'ssd'):
+            self.other_tenant = Blobs(s, stack)  # the masters would reject its policy once the disks are full
         for name in ('kept', 'old') * self.has_outage:
             self.client.store_apart(name, self.client.collection)
         self.check('1: the empty store takes a third', self.client.append(0.33 * self.capacity - kept * UNIT_BYTES) == 0)
@@ -172,8 +174,7 @@ class Trial:
 
     def fill_up(self):
         """Another tenant takes the rest, and what is freed for it."""
-        blobs = Blobs(self.s, self.stack)
-        while blobs.append(self.capacity) == 0:
+        while self.other_tenant.append(self.capacity) == 0:
             pass
 
     def outlast_full_ssds(self):
