@@ -172,6 +172,23 @@ static void pin_wave(struct pin_set *s, bool is_last)
     pin_jobs_run(&s->admin, s->id, s->jobs, s->count);
 }
 
+/* The root of a journal that is offline is known only from the previous run. */
+static bool replications_differ(const struct pin_set *s)
+{
+    const struct journal_root *first = NULL;
+
+    for (uint32_t i = 0; i < s->count; i++) {
+        const struct pinned_journal *p = &s->journals[i];
+        const struct journal_root *root = p->is_pinned ? &p->root : saved_journals_find(&s->previous, s->jobs[i].reg.id);
+
+        if (first == NULL)
+            first = root;
+        else if (root != NULL && strcmp(root->replication, first->replication) != 0)
+            return true;
+    }
+    return false;
+}
+
 static int pin_all(struct pin_set *s)
 {
     struct journal_register *regs;
@@ -195,6 +212,7 @@ static int pin_all(struct pin_set *s)
     for (uint32_t i = 0; i < count; i++)
         take_root(s, i, &partition_runs);
     drop_unused_lists(s);
+    s->have_separate_volumes = replications_differ(s);
     return 0;
 }
 
@@ -225,7 +243,7 @@ enum journal_need pin_set_needs(const struct pin_set *s, const char *collection)
     if (s->count == 0)
         return NEED_NOTHING;
     if (strcmp(collection, s->collections.log) == 0 || strcmp(collection, s->collections.data) == 0)
-        return NEED_METADATA;
+        return s->have_separate_volumes ? NEED_CONTENT : NEED_METADATA;
     for (const struct pin_job *j = s->jobs; j < s->jobs + s->count; j++)
         if (journal_kind_is_map(j->reg.kind) &&
             collection_has_base(collection, JOURNAL_CONTENT_COLLECTION(s->collections, j->reg.kind)))

@@ -29,7 +29,8 @@ struct pin_set {
     struct pin_job *jobs;
     struct pinned_journal *journals; /* one for each job */
     uint32_t count;
-    struct cached_list *lists; /* dead lists, which never change, of this run and the last */
+    bool have_separate_volumes; /* the journals differ in their replication, so no volume has the metadata of all */
+    struct cached_list *lists;  /* dead lists, which never change, of this run and the last */
     uint32_t list_count, list_cap;
     uint64_t next_check_ms, next_recheck_ms; /* for the journals that were last found whole, and for the others */
     uint32_t next_checked;

@@ -26,8 +26,8 @@ class Tenants(TwoTypes):
     """Each interface has a tenant `good` on the HDDs, and tenants `one` and `two` with one replica on a server of their own.  All
     buckets share one partition, and all subvolumes one file system."""
 
-    def __init__(self):
-        super().__init__(o.dfs, ssds=0, hdds=2)
+    def __init__(self, hdds=2):
+        super().__init__(o.dfs, ssds=0, hdds=hdds)
         self.owners, self.copies = {name: self.add_server() for name in ('one', 'two')}, 0
         for name, node in self.owners.items():
             node.use_disks({node.data: name})
@@ -59,6 +59,9 @@ class Tenants(TwoTypes):
     def write(self, name, tag):
         self.s3.client().put(name, 'data', marked(tag, BYTES)).must()
         self.calls.write_file(f'{name}/data', marked(tag, BYTES))
+        self.write_disk(name, tag)
+
+    def write_disk(self, name, tag):
         with self.nbd.attach(name) as disk:
             disk.write(0, marked(tag, 4 * BYTES))
             disk.disconnect()
@@ -122,6 +125,23 @@ def the_others_advance_at_once_if_the_offline_tenant_is_unchanged(c, mode):
         failing_run(c, backup, "'s3@one'", "'fs@one'", "'dfs-data@one'")
         s.check(c, 'the others have their new data', backup, 'good', 'tuesday')
         s.check(c, 'the offline tenants are whole', backup, 'one', 'monday')
+
+
+def a_disk_with_one_replica_stops_no_other_tenant(c):
+    """It names no collection, so its volumes are in those that all journals share."""
+    with Tenants(hdds=3) as s, PartSource(o.dfs, s.masters, 'plain') as backup:
+        s.begin().write('good', 'monday')
+        s.must('nbd', 'create', 'single', '-size=1m', '-replication=000')
+        s.write_disk('single', 'monday')
+        backup.take()
+        s.write('good', 'tuesday')
+        singles = {number for number, x in s.sets().items() if len(x['Full']) == 1}
+        next(node for node in s.volume_nodes for number, path in node.dats().items()
+             if number in singles and path.name.startswith('dfs-data_') and path.stat().st_size > BYTES).kill()
+        s.wait('the outage', lambda: s.replica_status()['Unavailable'] > 0)
+        failing_run(c, backup, "'dfs-data'")
+        s.check(c, 'the others have their new data', backup, 'good', 'tuesday')
+        c.equal('the disk is whole', s.saved(backup, 'nbd', 'single', '-replication=001'), 'monday')
 
 
 def each_tenant_keeps_its_last_whole_state(c):
@@ -189,6 +209,7 @@ def a_point_waits_ten_minutes_for_new_data_that_is_offline(c):
 
 checks = Checks()
 run_cases(checks, [*((the_others_advance_at_once_if_the_offline_tenant_is_unchanged, mode) for mode in ('plain', 'points')),
+                   a_disk_with_one_replica_stops_no_other_tenant,
                    each_tenant_keeps_its_last_whole_state, a_tenant_with_a_permanent_loss_keeps_its_best_state,
                    a_point_waits_ten_minutes_for_new_data_that_is_offline])
 checks.done()
