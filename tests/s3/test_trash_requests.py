@@ -70,13 +70,23 @@ def pages_skip_what_cannot_be_restored(c):
     for key in ('a', 'b/1', 'b/2', 'c/1', 'd'):
         s3.delete(b, key, versionId=s3.put(b, key).must().version).must()
     for _ in range(300):
-        s3.delete(b, 'bb', versionId=s3.delete(b, 'bb').must().version).must()
+        s3.delete(b, 'b/0', versionId=s3.delete(b, 'b/0').must().version).must()
     for limit in (1, 2, 1000):
         c.equal(f'pages of {limit}', sorted(key for key, _ in trash(b, delimiter='/', max_keys=limit)), ['a', 'b/', 'c/', 'd'])
     listed = trash(b, prefix='b/')
     c.equal('a prefix', [key for key, _ in listed], ['b/1', 'b/2'])
     c.equal('a version returns, and leaves the trash', (restore(s3, b, *listed[0]), s3.keys(b), trash(b, prefix='b/')),
             (RESTORED, ['b/1'], listed[1:]))
+
+
+def tokens_hide_the_keys_below_a_prefix(c):
+    b = s3.create_bucket('tokens')
+    for key in ('a', 'home/secret'):
+        discard(b, key)
+    token = page(s3, b, delimiter='/', max_keys=1).text('NextContinuationToken')
+    c.equal('a token has only the prefix', [x in bytes.fromhex(token) for x in (b'home/', b'secret')], [True, False])
+    inside = page(s3, b, max_keys=1).text('NextContinuationToken')
+    c.equal('a token inside a prefix', page(s3, b, delimiter='/', continuation_token=inside).code, 'InvalidArgument')
 
 
 def bad_input_is_rejected(c):
@@ -112,11 +122,12 @@ def policies_apply(c):
     app = server.client(server.new_key('app', policies='write'))
     entries = {key: discard(b, key, headers) for key, headers in (
         ('unread/k', None), ('unwritten/k', None), ('plain/k', None), ('tagged', {'x-amz-tagging': 'level=secret'}),
-        ('public', {'x-amz-acl': 'public-read'}), ('allowed', None))}
+        ('public', {'x-amz-acl': 'public-read'}), ('copied/k', None), ('allowed', None))}
     set_policy(b, ('Deny', 'GetObject', '/unread/*', {}), ('Deny', 'PutObject', '/unwritten/*', {}),
                ('Deny', 'PutObject', '/plain/*', {'StringNotEquals': {'s3:' + SSE: 'AES256'}}),
                ('Deny', 'GetObject', '/*', {'StringEquals': {'s3:ExistingObjectTag/level': 'secret'}}),
                ('Deny', 'PutObject', '/*', {'StringEquals': {'s3:x-amz-acl': 'public-read'}}),
+               ('Deny', 'PutObject', '/copied/*', {'Null': {'s3:x-amz-copy-source': 'true'}}),
                ('Deny', 'ListBucket', '', {'StringNotLike': {'s3:prefix': 'allowed*'}}), principal={'AWS': 'app'})
     for key, entry in entries.items():
         c.equal(f'{key}, whatever the headers claim', restore(app, b, key, entry, {SSE: 'AES256', 'x-amz-acl': 'private'}),
@@ -125,7 +136,22 @@ def policies_apply(c):
     c.equal('a list is held to its prefix', (page(app, b).outcome, page(app, b, prefix='allowed').status), (DENIED, 200))
 
 
+def a_protected_version_stays(c):
+    b = s3.create_bucket('protected')
+    app = server.client(server.new_key('writer', protected='write'))
+    deleted, replaced = discard(b, 'deleted'), discard(b, 'replaced')
+    s3.put(b, 'replaced', b'kept').must()
+    s3.set_versioning(b)
+    set_policy(b, ('Deny', 'DeleteObjectVersion', '/*', {}), principal={'AWS': 'writer'})
+    c.equal('the null version is not replaced', (restore(app, b, 'replaced', replaced), s3.get(b, 'replaced').body),
+            (DENIED, b'kept'))
+    c.equal('a restore that replaces nothing, and its repetition', [restore(app, b, 'deleted', deleted) for _ in range(2)],
+            [RESTORED] * 2)
+    c.equal('a key that may delete versions replaces it', restore(s3, b, 'replaced', replaced), RESTORED)
+
+
 checks = Checks()
 with S3Server(o.dfs, ['-s3.partitions=2']).up() as server, server.client() as s3:
-    run_cases(checks, [any_version_returns, pages_skip_what_cannot_be_restored, bad_input_is_rejected, rights_apply, policies_apply])
+    run_cases(checks, [any_version_returns, pages_skip_what_cannot_be_restored, tokens_hide_the_keys_below_a_prefix,
+                       bad_input_is_rejected, rights_apply, policies_apply, a_protected_version_stays])
 checks.done()

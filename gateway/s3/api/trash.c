@@ -114,6 +114,15 @@ static void on_restored(struct s3_request *r, S3__Result *result)
         s3_fail(r, error);
 }
 
+/* While versioning is enabled no write removes a version, so the right to write is not enough to replace the null version. */
+static bool may_replace(const struct s3_request *r, const S3__Result *found)
+{
+    const struct s3_access access = {
+        .action = "s3:DeleteObject", .right = S3__RIGHT__WRITE, .bucket = r->bucket, .key = r->key, .version = "null"};
+
+    return !found->existed || found->versioning != S3__VERSIONING__ENABLED || s3_allows(r, &access);
+}
+
 static void on_found(struct s3_request *r, S3__Result *result)
 {
     struct restore *restore = r->state;
@@ -124,7 +133,7 @@ static void on_found(struct s3_request *r, S3__Result *result)
         s3_fail_with(r, result);
     } else if (result->object == NULL) {
         s3_fail(r, S3_INTERNAL_ERROR);
-    } else if (!may_read(r, "s3:GetObject", result->object)) {
+    } else if (!may_read(r, "s3:GetObject", result->object) || !may_replace(r, result)) {
         s3_fail(r, S3_ACCESS_DENIED);
     } else if (s3_authorize_new_object(r, result->object)) {
         restore->call.is_dry = false;

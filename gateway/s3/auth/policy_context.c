@@ -153,10 +153,12 @@ static void describe_upload(struct policy_request *q, const struct s3_request *r
 }
 
 /* A restore ignores the request's headers too.  It is judged like an upload, and also by the ACL and the locks that it brings back.
- */
+ * No earlier request has been judged for it, so it is known to have no source of a copy and no KMS key. */
 static void describe_restored(struct policy_request *q, const struct s3_request *r, const struct s3_access *a)
 {
     describe_upload(q, r, a);
+    q->values[CONDITION_SSE_KMS_KEY] = BYTES_NONE;
+    q->unknown_keys &= ~(KEY(COPY_SOURCE) | KEY(METADATA_DIRECTIVE) | KEY(SSE_KMS_KEY));
     if (a->written != NULL)
         q->unknown_keys &= ~(LOCK_KEYS | (a->written->acl != S3__ACL__PRIVATE ? KEY(ACL) : 0));
 }

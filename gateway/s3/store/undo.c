@@ -574,32 +574,43 @@ static int is_restorable(struct s3_txn *t, struct bytes key, const S3__Object *o
     return rc;
 }
 
-/* Adds the row or its common prefix to the result, and in the second case moves the cursor past that prefix. */
-static int list_row(struct undo *u, struct bytes delimiter, struct map_cursor *cursor, struct bytes row, struct bytes value)
+/* The client sees the position, and a policy may hide from it the keys below a common prefix.  So a position never lies inside one.
+ */
+static int stop_list_at(struct undo *u, struct bytes row, struct bytes prefix)
+{
+    const struct trash_stamp first = {UINT64_MAX, UINT64_MAX};
+    struct row_key *k = arena_alloc(&u->t->arena, sizeof *k);
+
+    if (k == NULL)
+        return DFS_ENOMEM;
+    stop_at(u, prefix.n != 0 ? row_of_trash(k, ROW_TRASH, u->t->bucket_id, prefix, first) : row);
+    return 0;
+}
+
+/* Adds the row or its common prefix to the result, and in the second case moves the cursor past that prefix.  A call cannot end
+ * inside a prefix, so it lists that of its last row in any case. */
+static int list_row(struct undo *u, struct map_cursor *cursor, const struct row_fields *row, struct bytes value,
+                    struct bytes prefix, bool is_last)
 {
     struct s3_txn *t = u->t;
     struct row_key k, end;
-    struct row_fields fields;
     S3__Trash *trash;
-    bool is_listed = false;
-    int rc = row_parse(row, &fields);
+    bool is_listed = is_last && prefix.n != 0;
+    int rc = trash_decode(t, value, &trash);
 
-    if (rc == 0)
-        rc = fields.key.n >= u->wanted.n ? trash_decode(t, value, &trash) : DFS_ECORRUPT;
-    if (rc == 0)
-        rc = is_restorable(t, fields.key, trash->object, &is_listed);
+    if (rc == 0 && !is_listed)
+        rc = is_restorable(t, row->key, trash->object, &is_listed);
     if (rc != 0 || !is_listed)
         return rc;
-    struct bytes prefix = common_prefix_of(fields.key, u->wanted.n, delimiter);
     S3__TrashItem *item = arena_message(&t->arena, &s3__trash_item__descriptor);
-    if (item == NULL || (item->key = arena_text(&t->arena, prefix.n != 0 ? prefix : fields.key)) == NULL)
+    if (item == NULL || (item->key = arena_text(&t->arena, prefix.n != 0 ? prefix : row->key)) == NULL)
         return DFS_ENOMEM;
     t->result.trash_items[t->result.n_trash_items++] = item;
     item->is_prefix = prefix.n != 0;
     if (item->is_prefix)
         return map_seek(cursor, row_after(&end, row_of_key(&k, ROW_TRASH, t->bucket_id, prefix)));
-    item->time_ms = fields.stamp.time_ms;
-    item->number = fields.stamp.number;
+    item->time_ms = row->stamp.time_ms;
+    item->number = row->stamp.number;
     item->size = trash->object->size;
     item->was_replaced = trash->was_replaced;
     return 0;
@@ -610,20 +621,28 @@ int s3_serve_list_trash(struct s3_txn *t, const S3__Call *call)
     const S3__ListTrash *list = call->list_trash;
     struct undo u = {.t = t, .is_prefix = true};
     struct map_cursor *cursor;
-    struct bytes row, value;
+    struct bytes row, value, delimiter = bytes_str(list->delimiter);
+    bool is_last = false;
     int rc = begin(&u, list->prefix, list->position);
 
     if (rc != 0 || (rc = open_cursor(&u, ROW_TRASH, &cursor)) != 0)
         return rc;
+    size_t prefix_bytes = u.key.n > u.wanted.n ? common_prefix_of(u.key, u.wanted.n, delimiter).n : 0;
+    if (prefix_bytes != 0 && prefix_bytes < u.key.n) /* a forged position could search for the keys below that prefix */
+        return S3_INVALID_ARGUMENT;
     t->result.trash_items = arena_array(&t->arena, CALL_ROWS, sizeof(S3__TrashItem *));
     if (t->result.trash_items == NULL)
         return DFS_ENOMEM;
     for (; rc == 0 && (rc = map_next(cursor, &row, &value)) == 0; u.visited++) {
-        if (t->result.n_trash_items == list->limit || u.visited == CALL_ROWS || t->arena.total >= CALL_ARENA_BYTES) {
-            stop_at(&u, row);
-            break;
-        }
-        rc = list_row(&u, bytes_str(list->delimiter), cursor, row, value);
+        struct row_fields fields;
+
+        if (row_parse(row, &fields) != 0 || fields.key.n < u.wanted.n)
+            return DFS_ECORRUPT;
+        struct bytes prefix = common_prefix_of(fields.key, u.wanted.n, delimiter);
+        if (is_last || t->result.n_trash_items == list->limit)
+            return stop_list_at(&u, row, prefix);
+        is_last = u.visited + 1 == CALL_ROWS || t->arena.total >= CALL_ARENA_BYTES;
+        rc = list_row(&u, cursor, &fields, value, prefix, is_last);
     }
     return rc == DFS_ENOTFOUND ? 0 : rc;
 }
@@ -647,6 +666,10 @@ int s3_serve_restore_trash(struct s3_txn *t, const S3__Call *call)
         return rc == DFS_ENOTFOUND ? S3_NO_SUCH_VERSION : rc;
     if (trash->object->is_marker)
         return S3_NO_SUCH_VERSION;
+    S3__Object *present = NULL;
+    if (trash->object->is_null && (rc = find_null_version(t, u.wanted, &present)) != 0)
+        return rc;
+    t->result.existed = present != NULL && !is_same_write(present, trash->object);
     t->result.object = trash->object;
     return restore_from_trash(&u, u.wanted, stamp, trash);
 }

@@ -9,6 +9,7 @@
 int s3_serve_undo(struct s3_txn *t, const S3__Call *call);
 int s3_serve_purge(struct s3_txn *t, const S3__Call *call);
 int s3_serve_list_trash(struct s3_txn *t, const S3__Call *call);
+/* It also sets `existed` if the row replaces a null version. */
 int s3_serve_restore_trash(struct s3_txn *t, const S3__Call *call);
 
 #endif

@@ -13,14 +13,23 @@ function restore(key, when, consequence, request) {
 
 // ---- versions ----
 
+// A copy is not encrypted just because its source is, so it has to ask for that.
+async function copyVersion(bucket, key, versionId) {
+  const {header} = await client.request('HEAD', {bucket, key, query: {versionId}});
+  const headers = {'x-amz-copy-source': `/${bucket}/${encode(key)}?versionId=${versionId}`};
+  const encryption = 'x-amz-server-side-encryption';
+  if (header(encryption))
+    headers[encryption] = header(encryption);
+  await client.request('PUT', {bucket, key, headers});
+}
+
 function versionRow(node, {bucket, directory}) {
   const key = decodeURIComponent(textOf(node, 'Key')), versionId = textOf(node, 'VersionId');
   const time = timeText(textOf(node, 'LastModified')), isLatest = textOf(node, 'IsLatest') === 'true';
   const name = [keyElement(key, directory), element('small', {}, isLatest ? 'current' : 'old version')];
   if (node.localName === 'DeleteMarker')
     return [name, ['deleted'], [time], []];
-  const headers = {'x-amz-copy-source': `/${bucket}/${encode(key)}?versionId=${versionId}`};
-  const copy = () => client.request('PUT', {bucket, key, headers});
+  const copy = () => copyVersion(bucket, key, versionId);
   const consequence = 'A copy of it becomes the current version.';
   const actions = [button('Download', `${key}, version ${versionId}`, () => download(bucket, key, versionId))];
   if (!isLatest)

@@ -439,6 +439,7 @@ static void a_full_store_still_deletes(void **state)
     assert_error(rig_put_part(bucket, "open", upload->id, rig_part(1, 1, 1)), S3_INSUFFICIENT_STORAGE);
     assert_error(rig_create_upload(bucket, "k", NULL), S3_INSUFFICIENT_STORAGE);
     assert_error(rig_add_entry("second", ""), S3_INSUFFICIENT_STORAGE);
+    assert_error(RIG_CALL(bucket, RESTORE_TRASH, RIG_NEW(restore_trash)), S3_INSUFFICIENT_STORAGE);
     assert_ok(rig_get(bucket, "k", NULL));
     assert_ok(RIG_CALL(bucket, ABORT_UPLOAD, upload));
     assert_ok(rig_delete(bucket, "k", NULL, false));
