@@ -31,7 +31,8 @@ if tier != 'quick':
 if tier not in steps.GATE_TIERS:
     for commit in COMMIT, BEFORE_SETS, '184e384', '0961982d', 'db243ccb', 'c2cc18f6':
         released_program(commit)
-    released_program_with_mount('89539989')
+    for commit in '89539989', '9bbc4100':
+        released_program_with_mount(commit)
     boto3_directory()
     schema_tools()
     if IS_POSSIBLE:

@@ -14,6 +14,8 @@ enum fs_bug_kind {
     FS_BUG_NO_DRAIN,             /* deferred writes stay in their rows */
     FS_BUG_NO_DIRECTORY_RECALL,  /* a change does not recall the leases on its directory */
     FS_BUG_FSYNC_SKIPS_BACKLOG,  /* fsync() and an unlock do not wait for the buffered changes */
+    FS_BUG_READS_DO_NOT_RECALL,  /* another client reads under an exclusive lease */
+    FS_BUG_READS_PASS_TAKEOVER,  /* a new holder does not wait for the backlogs of the mounts */
 };
 
 #endif

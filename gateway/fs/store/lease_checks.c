@@ -54,9 +54,9 @@ int fs_leases_admit_directory(struct fs_txn *t, uint64_t directory, uint64_t sub
         return 0;
     if (directory == FS_ROOT_ID && t->system->has_subvolumes) /* it is never exclusive */
         return 0;
-    uint32_t wait_ms = fs_periods_await_subvolume(t, subvolume);
+    uint32_t wait_ms = INJECTED(FS_BUG_READS_PASS_TAKEOVER) ? 0 : fs_periods_await_subvolume(t, subvolume);
 
-    if (wait_ms == 0)
+    if (wait_ms == 0 && !INJECTED(FS_BUG_READS_DO_NOT_RECALL))
         wait_ms = fs_directory_recall_exclusive(t, directory, subvolume);
     return wait_ms != 0 ? fs_leases_wait(t, wait_ms) : 0;
 }

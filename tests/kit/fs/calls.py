@@ -61,12 +61,17 @@ class Calls:
         self.call(OPEN, flags, name.encode())
 
     @contextlib.contextmanager
-    def opened(self, name, flags):
-        self.open(name, flags)
+    def closing_file(self):
         try:
             yield
         finally:
             self.call(CLOSE)
+
+    @contextlib.contextmanager
+    def opened(self, name, flags):
+        self.open(name, flags)
+        with self.closing_file():
+            yield
 
     def read(self):
         """Reads from the start until read() returns nothing."""

@@ -13,11 +13,13 @@ FRESH = 'every open sees the last close'
 APPENDS = 'no append is lost, doubled or mixed'
 ONE_OWNER = 'a lock has one owner'
 ONE_MKDIR = 'a directory is made only once until it is removed'
+PREFIX = 'a backlog loses only its latest changes'
+LATE = 'a late change destroys nothing of another mount, and is reported'
 NO_ERROR = 'an outage is never an error'
 CLEAN = '`dfs fs check` finds nothing'
 DRAINED = 'every deferred write reaches a needle'
 REVOKED = 'no read begins with a removed key or a dropped secret'  # only kit/fs/relay_faults.py checks it
-RULES = KEPT, FRESH, APPENDS, ONE_OWNER, ONE_MKDIR, NO_ERROR, CLEAN, DRAINED
+RULES = KEPT, FRESH, APPENDS, ONE_OWNER, ONE_MKDIR, PREFIX, LATE, NO_ERROR, CLEAN, DRAINED
 STAMP_BYTES = 16
 SLOTS, SLOT_BYTES = 4, 3200  # they share pages, and the last two are deferred
 
@@ -45,7 +47,9 @@ class Request:
     text: str
     changes: bool
     data: bytes = b''  # what it has written or read
+    mount: object = None
     slot: int = 0
+    unlocks: bool = False  # which makes the earlier changes of its mount durable
     is_locked: bool = False  # a read under a shared lock
     owned: tuple = ()  # from the return of a mkdir() until before its rmdir()
     is_last: bool = False  # a read after the faults and all changes
@@ -143,6 +147,7 @@ class FsChecker:
 
     def __init__(self):
         self.files, self.findings, self.counts = collections.defaultdict(list), collections.defaultdict(list), collections.Counter()
+        self.trees = collections.defaultdict(list)  # of builders.py, by group
         self.lock = threading.Lock()
         self.may_be_full = False  # whether a change may get ENOSPC
 
@@ -159,6 +164,14 @@ class FsChecker:
     def violate(self, rule, text):
         with self.lock:
             self.findings[rule].append(text)
+
+    def doubt_backlog(self, group, mount):
+        """The mount has died, was evicted or was silent for long.  What no unlock has confirmed now counts as failed."""
+        changes = [r for r in self.requests if r.mount is mount and r.changes and r.file.startswith(group + '/')]
+        confirmed = max((r.began for r in changes if r.unlocks and r.ended < math.inf), default=-math.inf)
+        for change in changes:
+            if change.ended > confirmed and not change.unlocks:
+                change.ended = math.inf
 
     def close(self, group):
         """Judges the files of a group, which have had their last reads."""

@@ -1,15 +1,20 @@
-"""The faults for file systems.  Three mounts share one file system, which one of two gateways holds."""
+"""The faults for file systems.  Three mounts share one file system, which one of two gateways holds.  One or two of them have
+`-o writeback`."""
+import concurrent.futures
 import contextlib
+import itertools
 import json
 import os
+import random
 import socket
 import time
 
 from kit import client, pace, simulation
+from kit.fs.builders import SILENCE_S, TERM_S
 from kit.fs.calls import Calls
-from kit.fs.checker import CLEAN, DRAINED, JUDGES, SLOTS, FsChecker
-from kit.fs.load import FILE_WEIGHTS, Actor, Load
-from kit.fs.mounts import Mount
+from kit.fs.checker import CLEAN, DRAINED, JUDGES, LATE, SLOTS, FsChecker
+from kit.fs.load import FILE_WEIGHTS, Actor, BuildingActor, Load
+from kit.fs.mounts import MODES, Mount, error_of
 from kit.fs.servers import FsGateway
 from kit.gateways.faults import LEASE_S, GatewayNemesis, GatewayRig
 from kit.gateways.service_faults import ServiceNemesis
@@ -28,6 +33,8 @@ BURST_S = pace.paced(0.3, 0.04)
 DRAINS_S = 4  # a drain begins every second
 DRAIN_DELAY_MS = 20
 QUIET_S = 2.1  # after which a directory that was changed once gets leases
+CONTESTED = 'a/created', 'a/written', 'a/removed', 'b/replaced'
+TAKEOVER_S = LEASE_S + 3  # by then another gateway serves, but still waits for a silent mount
 
 
 def test_program(dfs, name):
@@ -59,17 +66,18 @@ class DrivenMount(Process):
 
 
 class FsRig(GatewayRig):
-    """Gateways, an empty file system and its mounts."""
+    """Gateways, an empty file system and its mounts.  `buffering` has the numbers of those with `-o writeback`."""
     servers, mount_env = 3, SHORT_INTERVALS
 
-    def __init__(self, dfs, network, replication):
+    def __init__(self, dfs, network, replication, buffering=()):
         super().__init__(dfs, network, 3, self.servers, [f'-defaultReplication={replication}'])
         self.checker, self.mounts = FsChecker(), []
         with self.closed_on_error():
             self.add_gateways(self.new_gateways())
             self.gateways[0].wait_serving().create(NAME)
             for i in (1, 2, 3):
-                mount = self.new_mount()
+                mount = self.new_mount(i in buffering)
+                mount.buffers = i in buffering
                 mount.name, mount.host, mount.is_evicted = f'mount{i}', network.new_host(), False
                 self.mounts.append(mount)
                 self.s.extras.append(mount)
@@ -80,15 +88,16 @@ class FsRig(GatewayRig):
         options = [f'-lease={LEASE_S}s', '-undoDays=0']
         return [FsGateway(self.s.dfs, self.s.masters, options, SHORT_INTERVALS, f'g{i}', self.network.new_host()) for i in (1, 2)]
 
-    def new_mount(self):
+    def new_mount(self, buffers):
         """In a secured cluster it has a key of its own, so its contents pass through the gateways."""
-        if not client.cluster_key:
-            return (DrivenMount if simulation.ACTIVE else KernelMount)(self.s, NAME, env=SHORT_INTERVALS)
-        key_file = os.path.join(temp_dir(), 'mount.key')
-        self.gateways[0].must('key', 'new', NAME, f'-keyFile={key_file}')
-        if simulation.ACTIVE:
-            return DrivenMount(self.s, NAME, env={**self.mount_env, 'MOUNT_KEY_FILE': key_file})
-        return KernelMount(self.s, NAME, [f'-keyFile={key_file}'], SHORT_INTERVALS)
+        options, env = [], SHORT_INTERVALS
+        if client.cluster_key:
+            key_file = os.path.join(temp_dir(), 'mount.key')
+            self.gateways[0].must('key', 'new', NAME, f'-keyFile={key_file}')
+            options, env = [f'-keyFile={key_file}'], {**self.mount_env, 'MOUNT_KEY_FILE': key_file}
+        if buffers:
+            options, env = options + MODES['writeback'], {**env, 'MOUNT_WRITEBACK': '1'}
+        return DrivenMount(self.s, NAME, env) if simulation.ACTIVE else KernelMount(self.s, NAME, options, SHORT_INTERVALS)
 
     def everybody(self):
         return super().everybody() + self.mounts
@@ -141,7 +150,10 @@ class FsNemesis(ServiceNemesis):
     def take_lock_from_mount(self):
         """It sleeps with a write that relies on the lock, while another mount goes on."""
         def meanwhile():
+            for builder in self.load.builders:  # its next change would follow a gap
+                builder.halt()
             mount.freeze().is_evicted = True
+            self.lose_backlogs([mount])
             self.release_locks([mount])
             with Actor(self.any_mount(), self.checker, self.group) as other:
                 other.increment()
@@ -209,10 +221,17 @@ class FsNemesis(ServiceNemesis):
         else:
             self.wait('the evictions', are_evicted)
 
+    def lose_backlogs(self, mounts):
+        """They are about to be evicted, so other mounts need not wait for them any more."""
+        for tree in self.checker.trees[self.group]:
+            if tree.mount in mounts:
+                tree.lost_from = min(tree.lost_from, time.monotonic())
+
     def read_all(self, mount, group):
         with Actor(mount, self.checker, group) as actor:
             for kind in JUDGES:
                 actor.read(kind, is_last=True)
+            actor.read_trees()
 
     def recover(self):
         for gateway in self.rig.gateways:
@@ -226,15 +245,20 @@ class FsNemesis(ServiceNemesis):
         self.load = Load(self.rig.mounts, self.checker, self.group, f'{self.seed} {self.rounds}', self.file_weights)
         self.load.rush(BURST_S)
         time.sleep(BURST_S)
+        began = time.monotonic()
         yield
+        may_have_been_silent = time.monotonic() - began > SILENCE_S / 2  # TCP may pause for as long again
         self.load.rush(BURST_S)
         say('over')
         self.s.settled()
         if killed := [mount for mount in self.rig.mounts if not mount.running]:
+            self.lose_backlogs(killed)
             self.release_locks(killed)
         self.load.stop()
         self.wait('the calls to return', self.load.has_ended)
         for mount in self.rig.mounts:
+            if mount.buffers and (mount in killed or mount.is_evicted or may_have_been_silent):
+                self.checker.doubt_backlog(self.group, mount)
             if mount in killed:
                 mount.up()
             self.read_all(mount, self.group)
@@ -266,6 +290,97 @@ class FsNemesis(ServiceNemesis):
             self.checker.violate(CLEAN, output[:3000])
 
 
+class BufferingNemesis(FsNemesis):
+    """It adds the faults that need a mount with `-o writeback`, and one without."""
+
+    def opponents(self):
+        return [self.pick([mount for mount in self.rig.mounts if mount.buffers == buffers]) for buffers in (True, False)]
+
+    def building(self, mount):
+        actor = BuildingActor(mount, self.checker, self.group, self.rng.random())
+        actor.make_directories()
+        return actor
+
+    @fault('all')
+    def kill_mount_with_backlog(self):
+        """Another mount has just looked at an earlier backlog, and an fsync() or an unlock has just confirmed a later one."""
+        buffering, other = self.opponents()
+        with self.building(buffering) as actor, Actor(other, self.checker, self.group) as visitor:
+            builder = actor.builder
+            with actor.request('tree', 'changes of a builder'):
+                builder.buffer()
+                visitor.visit_all(builder.tree)
+                builder.buffer()
+                self.rng.choice([builder.sync, builder.change_under_lock])()
+                builder.change_file()
+                builder.change_file()
+            buffering.kill()
+
+    @fault('all')
+    def kill_holder_of_backlog(self):
+        """The mount is stopped, while another one reads what it has buffered."""
+        buffering, other = self.opponents()
+        with self.building(buffering) as actor, Actor(other, self.checker, self.group) as visitor:
+            with actor.request('tree', 'changes of a builder'):
+                actor.builder.buffer()
+            buffering.freeze()
+            for gateway in self.holders:
+                gateway.kill().start()
+            with concurrent.futures.ThreadPoolExecutor(1) as thread:
+                visits = thread.submit(visitor.visit_all, actor.builder.tree)
+                time.sleep(TAKEOVER_S)
+                buffering.thaw()
+                visits.result()
+
+    def isolate_with_backlog(self, mount, top):
+        """Returns whether the mount has buffered a change of each of CONTESTED.  It does not while space is low, for example."""
+        def change():
+            calls.write_file(created, b'late')
+            with writer.closing_file():
+                writer.write(b'late', len(b'old'))
+            calls.unlink(removed)
+            calls.rename(f'{top}/a/moved', replaced)
+
+        created, written, removed, replaced = (f'{top}/{name}' for name in CONTESTED)
+        with contextlib.closing(mount.connect()) as calls, contextlib.closing(mount.connect()) as writer:
+            for directory in top, f'{top}/a', f'{top}/b':
+                calls.mkdir(directory)
+            for path in written, removed, replaced, f'{top}/a/moved':
+                calls.write_file(path, b'old')
+            writer.open(written, os.O_WRONLY)
+            writer.fsync()
+            self.partition(mount, self.rig.everybody())
+            with concurrent.futures.ThreadPoolExecutor(1) as thread:
+                changes = thread.submit(change)
+                time.sleep(TERM_S / 2)
+                if not (is_buffered := changes.done()):
+                    self.network.heal()
+                changes.result()
+        return is_buffered
+
+    @fault('all', simulated=True)
+    def outwait_backlog(self):
+        """Another mount uses the names of an isolated one.  The load has stopped, so that no other fsync() gets the error."""
+        buffering, other = self.opponents()
+        self.load.stop()
+        self.wait('the calls to return', self.load.has_ended)
+        tops = (f'{self.group}/late{i}' for i in itertools.count())
+        top = self.wait('a backlog', lambda: self.isolate_with_backlog(buffering, top := next(tops)) and top)
+        with contextlib.closing(buffering.connect()) as late, contextlib.closing(other.connect()) as prompt:
+            for name in CONTESTED:
+                prompt.write_file(f'{top}/{name}', b'prompt')
+            self.network.heal()
+            with late.opened(top, os.O_RDONLY):
+                if error_of(late.fsync) == 0:
+                    self.checker.violate(LATE, f'fsync() on {buffering} succeeds after its conflicts in {top}')
+            for name, calls in itertools.product(CONTESTED, (prompt, late)):
+                if error_of(calls.read_file, f'{top}/{name}') or calls.read_file(f'{top}/{name}') != b'prompt':
+                    self.checker.violate(LATE, f'{buffering} has destroyed {top}/{name} of {other}')
+
+
 def run_fs_nemesis(c, dfs, network, seed, rounds, replication, faults=None, evidence=None):
-    with FsRig(dfs, network, replication) as rig:
-        FsNemesis(rig, seed).report(c, faults, rounds, evidence)
+    rng = random.Random(f'buffering {seed}')
+    buffering = rng.sample([1, 2, 3], rng.choice([1, 2]))
+    say(f'the mounts {sorted(buffering)} have -o writeback')
+    with FsRig(dfs, network, replication, buffering) as rig:
+        BufferingNemesis(rig, seed).report(c, faults, rounds, evidence)

@@ -8,6 +8,7 @@ import random
 import threading
 import time
 
+from kit.fs.builders import Builder, read_tree
 from kit.fs.checker import JUDGES, NO_ERROR, SHELF, SLOT_BYTES, SLOTS, STAMP_BYTES, Request, stamp
 from kit.pace import mean_pause_s, paced
 
@@ -34,7 +35,7 @@ class Actor:
 
     @contextlib.contextmanager
     def request(self, kind, action, changes=True, **fields):
-        r = Request(f'{self.group}/{kind}', f'{self.mount} {action}', changes, **fields)
+        r = Request(f'{self.group}/{kind}', f'{self.mount} {action}', changes, mount=self.mount, **fields)
         try:
             yield r
             r.ended = time.monotonic()
@@ -49,6 +50,9 @@ class Actor:
             else:
                 self.checker.violate(NO_ERROR, str(r))
         self.checker.record(r, action)
+
+    def act(self):
+        self.rng.choices(list(ACTIONS), ACTIONS.values())[0](self)
 
     def make_directories(self):
         for path in () if self.has_directories else (self.group, f'{self.group}/new', f'{self.group}/shelf'):
@@ -88,7 +92,7 @@ class Actor:
 
     def rewrite(self):
         data = stamp(next(_serial)) * self.rng.choices(FILE_STAMPS, self.file_weights)[0]
-        with self.request('rewritten', 'truncations', data=data) as r, self.opened(r.file, WRITING):
+        with self.request('rewritten', 'truncations', data=data, unlocks=True) as r, self.opened(r.file, WRITING):
             self.calls.lock_range(True)
             self.calls.truncate(self.rng.choice([0, STAMP_BYTES, len(data) + STAMP_BYTES]))
             self.calls.write(data)
@@ -133,7 +137,7 @@ class Actor:
 
     def increment(self, meanwhile=None):
         """meanwhile() runs while the new number is buffered.  The first read leaves pages that the lock must invalidate."""
-        with self.request('counter', 'increments') as r, self.opened(r.file, os.O_RDWR | os.O_CREAT):
+        with self.request('counter', 'increments', unlocks=True) as r, self.opened(r.file, os.O_RDWR | os.O_CREAT):
             self.calls.read()
             self.calls.lock(True)
             r.data = stamp(int(self.calls.read() or 0) + 1)
@@ -143,18 +147,71 @@ class Actor:
             if self.rng.random() < 0.5:  # otherwise the close releases it
                 self.calls.lock(False)
 
+    def visit(self, tree=None, path=None):
+        """Opens a file that a builder has changed lately."""
+        tree = tree or self.rng.choice(self.checker.trees[self.group] or [None])
+        if not tree or not tree.paths():
+            return
+        path, content = path or self.rng.choice(tree.paths()), None
+        with self.request('tree', 'visits', False) as r:
+            with contextlib.suppress(FileNotFoundError):
+                content = self.calls.read_file(path)
+            for finding in tree.judge_visit(self.mount, path, content, r.began, time.monotonic()):
+                self.checker.violate(*finding)
+
+    def visit_all(self, tree):
+        for path in tree.paths():
+            self.visit(tree, path)
+
+    def read_trees(self):
+        for tree in self.checker.trees[self.group]:
+            with self.request('tree', 'reads', False):
+                state = read_tree(self.calls, tree.top)
+                self.checker.counts['backlogs that were lost'] += tree.has_lost_steps(state)
+                for finding in tree.judge_whole(self.mount, state):
+                    self.checker.violate(*finding)
+
+
+class BuildingActor(Actor):
+    """It has a tree of its own, and does nothing else."""
+
+    def __init__(self, mount, checker, group, seed):
+        super().__init__(mount, checker, group, seed)
+        self.builder = Builder(mount, f'{group}/tree{next(_serial)}', seed)
+        self.is_halted, self.working = False, threading.Lock()
+        checker.trees[group].append(self.builder.tree)
+
+    def __exit__(self, *_):
+        self.builder.close()
+        super().__exit__()
+
+    def act(self):
+        with self.working:
+            if self.is_halted or self.builder.is_done:
+                return
+            with self.request('tree', 'changes of a builder') as r:
+                self.make_directories()
+                self.builder.act()
+            self.is_halted = r.ended == math.inf
+
+    def halt(self):
+        """Waits for the call that is under way."""
+        with self.working:
+            self.is_halted = True
+
 
 ACTIONS = {Actor.read: 8, Actor.overwrite: 2, Actor.publish: 2, Actor.append: 3, Actor.increment: 2, Actor.unlink: 0.5, Actor.rewrite: 2,
-           Actor.claim: 1, Actor.look_at_shelf: 2, Actor.shelve: 0.05, Actor.stamp_shelf: 0.05}
+           Actor.claim: 1, Actor.look_at_shelf: 2, Actor.shelve: 0.05, Actor.stamp_shelf: 0.05, Actor.visit: 0.7}
 
 
 class Load:
-    """Two actors for each mount, until stop()."""
+    """Two actors for each mount, and a builder for each that buffers, until stop()."""
 
     def __init__(self, mounts, checker, group, seed, file_weights=FILE_WEIGHTS):
         self.stopping, self.rush_until, self.errors, self.woken = False, 0, [], threading.Condition()
         actors = [Actor(mount, checker, group, f'{seed} {i}', file_weights) for i, mount in enumerate(mounts * 2)]
-        self.threads = [threading.Thread(target=self.run, args=[actor], daemon=True) for actor in actors]
+        self.builders = [BuildingActor(mount, checker, group, f'{seed} {mount}') for mount in mounts if mount.buffers]
+        self.threads = [threading.Thread(target=self.run, args=[actor], daemon=True) for actor in actors + self.builders]
         for thread in self.threads:
             thread.start()
 
@@ -162,7 +219,7 @@ class Load:
         try:
             with actor:
                 while not self.stopping and actor.mount.running:
-                    actor.rng.choices(list(ACTIONS), ACTIONS.values())[0](actor)
+                    actor.act()
                     pause_s = max(RUSH_PAUSE_S, mean_pause_s(PAUSE_S, self.rush_until))
                     with self.woken:
                         self.woken.wait(0 if self.stopping else actor.rng.uniform(0, 2 * pause_s))

@@ -30,6 +30,7 @@ from kit.wait import PATIENCE_S
 CLONE_NEWNS, MNT_FORCE, MNT_DETACH = 0x20000, 1, 2
 CLONE_NEWUTS = 0x4000000
 NOBODY = 65534
+MODES = {'default': [], 'writeback': ['-o', 'writeback']}  # the options of each
 libc = ctypes.CDLL(None, use_errno=True)
 _numbers = itertools.count(1)
 
