@@ -78,6 +78,8 @@ soak-disks soak-s3: soak-%: dfs
 
 soak-fs: dfs deps-soak
 	@python3 tests/fs/soak_programs.py
+	@python3 tests/fs/soak_killed_programs.py
+	@python3 tests/fs/soak_xfstests.py
 	@python3 tests/fs/soak_nfs.py
 	@DFS_TEST_WHOLE=1 python3 tests/fs/test_two_mounts.py
 	@DFS_TEST_WHOLE=1 ONLY=two_calls python3 tests/fs/test_export.py

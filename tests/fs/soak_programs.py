@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """Real programs on two mounts: rsync, tar, SQLite, git and a build of dfs.  SUITES names a directory with builds of pjdfstest, and of
-fsx and fsstress from xfstests, which then run too.  Needs root and FUSE."""
+fsx and fsstress from xfstests, which then run too.  Each case runs with and without `-o writeback`.  Needs root and FUSE."""
 import concurrent.futures
 import contextlib
 import os
@@ -14,7 +14,7 @@ import sys
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases, seed_of
 from kit.fs import trees
-from kit.fs.mounts import isolate, mounted
+from kit.fs.mounts import MODES, isolate, mounted
 from kit.fs.servers import FsServer
 from kit.system import ROOT, run, temp_dir
 
@@ -38,18 +38,18 @@ def shell(checks, what, command, directory):
 
 
 @contextlib.contextmanager
-def two_mounts(checks):
+def two_mounts(checks, mode):
     with FsServer(o.dfs).up() as server:
-        with mounted(server, server.create('home'), 2, ['-o', 'suid,dev']) as mounts:
+        with mounted(server, server.create('home'), 2, ['-o', 'suid,dev', *MODES[mode]]) as mounts:
             yield [m.path for m in mounts]
         status, output = server.fs('check')
         checks.ok('the check finds no damage and no orphan', status == 0, output)
 
 
-def copies_of_a_tree(checks):
+def copies_of_a_tree(checks, mode):
     local = pathlib.Path(temp_dir())
     trees.build(local / 'tree', random.Random(SEED))
-    with two_mounts(checks) as (a, b):
+    with two_mounts(checks, mode) as (a, b):
         rsync = 'rsync -aHX --modify-window=-1'  # otherwise it does not set a time that is right to the second
         shell(checks, 'rsync copies in and out', f'{rsync} tree/ {a}/tree/; {rsync} {b}/tree/ rsync/', local)
         checks.equal('the tree is the same', trees.differences(local / 'rsync', local / 'tree'), [])
@@ -60,8 +60,8 @@ def copies_of_a_tree(checks):
         checks.equal('the tree is the same', trees.differences(local / 'tar', local / 'tree'), [])
 
 
-def sqlite_from_both(checks):
-    with two_mounts(checks) as mounts, concurrent.futures.ThreadPoolExecutor(2) as threads:
+def sqlite_from_both(checks, mode):
+    with two_mounts(checks, mode) as mounts, concurrent.futures.ThreadPoolExecutor(2) as threads:
         with contextlib.closing(sqlite3.connect(mounts[0] / 'db')) as db:
             db.executescript('create table t (who, i, data, primary key (who, i)); create table total (n); insert into total values (0)')
         results = threads.map(lambda i: run([sys.executable, '-c', WRITER, mounts[i] / 'db', str(i)], 600), range(2))
@@ -71,8 +71,8 @@ def sqlite_from_both(checks):
                 'pragma integrity_check', 'select count(*) from t', 'select n from total')], [[('ok',)], [(400,)], [(400,)]])
 
 
-def build_of_dfs(checks):
-    with two_mounts(checks) as (a, b):
+def build_of_dfs(checks, mode):
+    with two_mounts(checks, mode) as (a, b):
         shell(checks, 'dfs is cloned and built on one mount',
               f'git clone -q --no-local {ROOT} dfs; make -s -C dfs -j{os.cpu_count()} OPT=-O0 dfs', a)
         shell(checks, 'git finds the clone unchanged on the other', 'git fsck --no-dangling; git diff --exit-code', b / 'dfs')
@@ -80,23 +80,24 @@ def build_of_dfs(checks):
             checks.equal('the program runs from there', server.fs('create', 'inner')[0], 0)
 
 
-def pjdfstest(checks):
-    with two_mounts(checks) as (a, _):
+def pjdfstest(checks, mode):
+    with two_mounts(checks, mode) as (a, _):
         print('#', *re.findall('Files=.*', shell(checks, 'pjdfstest passes', f'prove -r {SUITES}/pjdfstest/tests', a)))
 
 
-def fsx(checks):
-    with two_mounts(checks) as (a, _):
+def fsx(checks, mode):
+    with two_mounts(checks, mode) as (a, _):
         for options in ('-N 1000000', '-N 2000 -l 20000000 -o 2000000 -c 50', '-N 10000 -Z -A -R -W -r 4096 -w 4096 -t 4096'):
             shell(checks, f'fsx {options}', f'{SUITES}/fsx -S {SEED} {options} -P {temp_dir()} file', a)
 
 
-def fsstress(checks):
-    with two_mounts(checks) as (a, b):
+def fsstress(checks, mode):
+    with two_mounts(checks, mode) as (a, b):
         shell(checks, 'fsstress runs for ten minutes',
               f'{SUITES}/fsstress -d stress -p 4 -n 2000 -s {SEED} -f sync=0 --duration=600', a)
         shell(checks, 'the other mount reads and removes what is left', 'find stress -ls >/dev/null; rm -r stress', b)
 
 
-run_cases(script, [copies_of_a_tree, sqlite_from_both, build_of_dfs, *([pjdfstest, fsx, fsstress] if SUITES else [])])
+cases = [copies_of_a_tree, sqlite_from_both, build_of_dfs, *([pjdfstest, fsx, fsstress] if SUITES else [])]
+run_cases(script, [(case, mode) for case in cases for mode in MODES])
 script.done()
