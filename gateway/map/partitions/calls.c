@@ -424,6 +424,7 @@ static void on_batch_response(struct peer_call *peer, int rc, const struct peer_
         return;
     }
     partitions_note_company(part->set);
+    part->set->locator.has_reached_holder = true;
     part->calls.uses_aes = part->set->has_aes && peer->response.header.offers_aes;
     for (uint32_t i = 0; i < count; i++)
         is_from_holder &= entries[i].kind != PEER_NOT_HOLDER && entries[i].rc != DFS_ESTALE;

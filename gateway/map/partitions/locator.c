@@ -11,6 +11,8 @@
 #define REFRESH_MS          5000u /* so that a tool knows of new gateways before the others are gone */
 #define LOOKUPS_PER_GATEWAY 8u    /* while the holder does not respond */
 #define FRESH_MS            1000u /* a gateway names another as the holder only if it has read the register since */
+/* A holder that has died is replaced well within this time.  One that is named for longer lives, so the way to it is blocked. */
+#define BLOCKED_MS          25000u
 
 /* ---- at a gateway ---- */
 
@@ -94,10 +96,12 @@ static void take_failure(struct partition *part, int rc)
  * fail. */
 static void take_holder(struct partition *part, const struct peer_entry *result)
 {
-    const struct locator *l = &part->set->locator;
+    struct locator *l = &part->set->locator;
     uint64_t holder = result->ticket.session, epoch = result->ticket.counter;
     char first[ADDR_TEXT_MAX] = "";
 
+    if (holder == 0 || holder != part->holder)
+        l->named_ms = partition_now_ms(part);
     if (holder == 0)
         partition_set_trouble(part, "the gateway at %s knows no holder; see `dfs status`", l->asked);
     if (holder == 0 || (epoch <= part->epoch && part->holder != 0 && part->calls.failures == 0))
@@ -109,6 +113,19 @@ static void take_holder(struct partition *part, const struct peer_entry *result)
         partition_set_trouble(part, "its holder, %s, does not respond", address);
     part->epoch = epoch;
     calls_route(part, holder, address);
+}
+
+/* Only at the start.  Later, a tool waits for its holder as through any outage. */
+static void fail_if_blocked(struct partition *part)
+{
+    struct locator *l = &part->set->locator;
+
+    if (l->has_reached_holder || partition_now_ms(part) < l->named_ms + BLOCKED_MS)
+        return;
+    l->named_ms = partition_now_ms(part);
+    partition_set_trouble(part, "this host reaches the gateway at %s, but not the holder at %s; it must reach all gateways",
+                          l->asked, part->address);
+    calls_fail(part, DFS_EUNAVAILABLE);
 }
 
 static void on_located(struct peer_call *c, int rc, const struct peer_entry *entries, uint32_t count)
@@ -131,6 +148,7 @@ static void on_located(struct peer_call *c, int rc, const struct peer_entry *ent
         p->options.on_gateways(p->options.gateways_arg, l->learned, l->asked);
     take_holder(part, entries);
     end_lookup(part);
+    fail_if_blocked(part);
     if (part->lookups % LOOKUPS_PER_GATEWAY == 0)
         turn_to_next(p);
 }

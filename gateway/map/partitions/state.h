@@ -199,8 +199,10 @@ struct locator {
     char asked[ADDR_TEXT_MAX];
     char learned[PARTITION_GATEWAYS_MAX]; /* from the last response; empty before the first */
     uint64_t refresh_ms;                  /* from then on a call makes it ask again */
+    uint64_t named_ms;                    /* since when the gateways name the same holder */
     uint32_t turns;
     bool was_denied;
+    bool has_reached_holder; /* any holder, at any time */
 };
 
 struct peer_keyring {
