@@ -8,6 +8,7 @@
 #include "needle/err.h"
 #include "needle/order.h"
 #include "net/sys/disk.h"
+#include "net/sys/file_system.h"
 
 #define PAGE_BYTES         4096u
 #define SAMPLES_MAX        (1u << 18)
@@ -45,12 +46,28 @@ static uint64_t page_count(const struct paged_array *a)
     return (a->count + a->page_entries - 1) / a->page_entries;
 }
 
+/* A file in memory would save none.  In a container, the working directory is often the only disk that can be written. */
+static int open_file(int *fd)
+{
+    const char *const directories[] = {getenv("TMPDIR"), "/var/tmp", "."};
+
+    for (size_t i = 0; i < ARRAY_LEN(directories); i++) {
+        if (directories[i] == NULL || directories[i][0] == '\0')
+            continue;
+        int error = disk_open_unnamed(directories[i], fd);
+
+        if (error == 0 && !file_system_is_memory(*fd))
+            return 0;
+        if (error == 0)
+            disk_close(fd);
+    }
+    return DFS_ENOSPC;
+}
+
 static int write_back(struct paged_array *a, const struct paged_slot *slot)
 {
-    const char *dir = getenv("TMPDIR");
-
     if (!a->has_file) {
-        int rc = disk_open_unnamed(dir != NULL && dir[0] != '\0' ? dir : "/var/tmp", &a->fd);
+        int rc = open_file(&a->fd);
 
         if (rc != 0)
             return rc;

@@ -1,7 +1,8 @@
 /* An array of fixed-size entries that takes a bounded amount of memory, for lists that are as long as a store has names.
  *
- * Pages beyond a cache of PAGED_CACHE_BYTES go to a temporary file without a name, in $TMPDIR or else /var/tmp.  If that file
- * cannot be written, they stay in memory.  Each entry begins with its key, which is three uint64_t.
+ * Pages beyond a cache of PAGED_CACHE_BYTES go to a temporary file without a name, in the first of $TMPDIR, /var/tmp and the
+ * working directory that is on a disk.  If that file cannot be written, they stay in memory.  Each entry begins with its key, which
+ * is three uint64_t.
  *
  * An error is kept in `rc`, and entries then read as zeros, so check `rc` before acting on what was read.  A pointer to an entry is
  * valid until the next call for the same array.  The calls block.  One thread. */

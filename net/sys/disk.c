@@ -354,6 +354,13 @@ bool file_system_is_zfs(int fd)
     return ON_FILE(FILE_READ, fstatfs, fd, &fs) == 0 && (uint32_t)fs.f_type == ZFS_MAGIC;
 }
 
+bool file_system_is_memory(int fd)
+{
+    struct statfs fs;
+
+    return ON_FILE(FILE_READ, fstatfs, fd, &fs) == 0 && fs.f_type == TMPFS_MAGIC;
+}
+
 /* ZFS has a cache of its own, and overlayfs does not pass the call on. */
 bool disk_supports_writeback(int fd)
 {

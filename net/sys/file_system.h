@@ -12,6 +12,8 @@ struct file_range {
 
 /* Whether the descriptor, which may be an O_PATH, is on ZFS. */
 bool file_system_is_zfs(int fd);
+/* Whether it is on a tmpfs, whose files count toward the limit of memory. */
+bool file_system_is_memory(int fd);
 
 /* False if the file is known to have no hole.  Its count of blocks cannot tell, because some may lie beyond its end. */
 bool file_may_have_holes(int fd);

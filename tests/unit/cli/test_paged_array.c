@@ -3,8 +3,10 @@
 #include "cli/journal/paged_array.h"
 
 #include <errno.h>
+#include <stdlib.h>
 
 #include "needle/err.h"
+#include "net/sys/file_system.h"
 #include "tests/support/fault.h"
 #include "tests/unit/net/unit.h"
 
@@ -115,6 +117,18 @@ static void pages_stay_in_memory_if_the_file_cannot_be_written(void **state)
     }
 }
 
+static void the_file_avoids_a_directory_in_memory(void **state)
+{
+    (void)state;
+    assert_int_equal(setenv("TMPDIR", "/dev/shm", 1), 0);
+    struct paged_array a = scattered(64 * PAGE_ENTRIES);
+
+    assert_int_equal(unsetenv("TMPDIR"), 0);
+    assert_true(a.has_file);
+    assert_false(file_system_is_memory(a.fd));
+    paged_array_release(&a);
+}
+
 static void a_read_error_is_kept(void **state)
 {
     (void)state;
@@ -136,6 +150,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(work_follows_the_size_and_memory_does_not, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_search_reads_few_pages_and_changes_last, set_up, tear_down),
         cmocka_unit_test_setup_teardown(pages_stay_in_memory_if_the_file_cannot_be_written, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(the_file_avoids_a_directory_in_memory, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_read_error_is_kept, set_up, tear_down),
     };
 
