@@ -174,11 +174,11 @@ void frame_begin(const struct frame *f, struct text_buffer *out)
 {
     write_head(f, out);
     write_health(f->findings, f->caveat, f->now_s, out);
+    write_capacity(&f->findings->capacity, f->now_s, out);
+    table_write(f->locations, out);
     for (size_t i = 0; i < f->content_count; i++)
         if (f->contents[i].spec != NULL)
             table_write(&f->contents[i], out);
-    write_capacity(&f->findings->capacity, f->now_s, out);
-    table_write(f->locations, out);
     if (f->disks != NULL)
         table_write(f->disks, out);
     charts_write(f->timeline, f->hidden_charts, f->view, out);

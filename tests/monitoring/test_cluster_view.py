@@ -42,6 +42,8 @@ def status(s, *options):
 
 
 def check_traffic(s):
+    order = re.findall("<section id='([^']*)'", ask(s[0].master, '/', timeout=10)[2].decode())
+    c.equal('the page begins with the health, the capacity and the servers', order[:3], ['health', 'capacity', 'servers'])
     for number in range(32):
         time.sleep(2)
         for node in s.nodes[:2]:
