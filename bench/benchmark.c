@@ -343,6 +343,8 @@ static int run_all(struct bench *b)
     bench_around_end(&b->run);
     bench_around_print(stderr, &b->run);
     load_print_servers(stderr, b->load);
+    if (b->o.write && strcmp(b->o.collection, "benchmark") == 0)
+        fprintf(stderr, "the files stay for later reads; `dfs collection rm benchmark` removes them\n");
     status |= write_profile(b);
     return b->run.phase_count > 0 ? mode_run_finish(&b->run.mode, status == 0) : 1;
 }

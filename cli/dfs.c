@@ -27,6 +27,7 @@
 #include "needle/check.h"
 #include "net/health/advice.h"
 #include "net/site.h"
+#include "net/text/ascii.h"
 #include "net/text/json_print.h"
 #include "net/tls/renewal.h"
 #include "volume/read/image_worker.h"
@@ -119,6 +120,21 @@ static int no_command_or_group(int argc, char **argv, bool wants_help)
     return no_command("", argv[0]);
 }
 
+/* Whether the command's usage has this word among its arguments, as `dfs s3 key` has `import`. */
+static bool names_argument(enum command_id cmd, const char *word)
+{
+    struct bytes usage = bytes_str(command_table[cmd].args);
+
+    for (struct bytes argument; bytes_split(&usage, ' ', &argument);) {
+        char verb[OPTION_NAME_MAX + 1];
+
+        snprintf(verb, sizeof verb, "%.*s", (int)argument.n, argument.p);
+        if (command_is_verb(word, verb))
+            return true;
+    }
+    return false;
+}
+
 static int help_main(int argc, char **argv)
 {
     int words, skip = argc > 0 && argv[0][0] == '-' ? 1 : 0;
@@ -140,7 +156,7 @@ static int help_main(int argc, char **argv)
     }
     if (cmd < 0)
         return no_command_or_group(1, &argv[skip < argc ? skip : argc - 1], true);
-    if (words < argc - skip)
+    if (words < argc - skip && !names_argument((enum command_id)cmd, argv[skip + words]))
         return no_command(command_table[cmd].name, argv[skip + words]);
     if (strcmp(argv[0], "-man") == 0)
         help_man(stdout, (enum command_id)cmd);

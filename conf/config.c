@@ -745,6 +745,8 @@ int config_finish(struct config *c, int cmd)
         rc = finish_nbd(c, cmd);
     if (rc == 0 && config_runs_gateway(c, cmd, CMD_S3))
         rc = finish_s3(c, cmd);
+    else if (rc == 0 && cmd == CMD_SERVER && !c->again)
+        s3_environment_report_unused();
     if (rc == 0 && config_runs_gateway(c, cmd, CMD_FS))
         rc = finish_fs(c, cmd);
     return rc == 0 && c->common.service && !c->again ? check_service(c, cmd) : rc;

@@ -290,8 +290,8 @@ static int on_pair(void *user, const char *section, const char *name, const char
         return 1;
     }
     if (w->section < 0 && w->config != NULL) {
-        w->in.rc =
-            config_error(NULL, w->unknown, "the sections are [common], [master], [volume], [nbd], [s3], [fs] and [security]");
+        w->in.rc = config_error(NULL, w->unknown, "the sections are [common], [master], [volume], [nbd], [s3], [fs] and [security]%s",
+                                strcasestr(w->unknown, "[server]") != NULL ? "; options of `dfs server` belong in [common]" : "");
         w->section = w->meant;
     }
     if (w->section < 0)

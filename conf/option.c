@@ -678,8 +678,10 @@ static int check_rest(enum command_id cmd, int argc, char **argv, int rest)
         return config_error(command, NULL, "'%s' must come before the options: dfs %s [OPTION ...]", argv[rest], near);
     if (near != NULL)
         return config_error(command, NULL, "unknown mode '%s'; did you mean %s?", argv[rest], near);
-    if ((command_is_gateway(cmd) || cmd == CMD_VOLUME) && rest == 0)
+    if ((command_is_gateway(cmd) || cmd == CMD_VOLUME) && rest == 0 && strchr(argv[rest], '/') == NULL)
         return config_error(command, NULL, "unknown command '%s'; `dfs %s -h` lists the commands", argv[rest], command);
+    if ((cmd == CMD_SERVER || cmd == CMD_VOLUME) && strchr(argv[rest], '/') != NULL) /* as MinIO takes it */
+        return config_error(command, NULL, "'%s' is not an option; a data directory follows -dir", argv[rest]);
     after = argc - rest - 1;
     if (after == 0)
         return config_error(command, NULL, "'%s' is not an option", argv[rest]);

@@ -63,6 +63,12 @@ int s3_environment_read(struct s3_server_options *o, bool is_reload)
     return read_admin_key(o, "AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY");
 }
 
+void s3_environment_report_unused(void)
+{
+    if (variable(MINIO_USER) != NULL)
+        config_error(NULL, NULL, "the variable " MINIO_USER " is ignored, because S3 is off; -s3 or DFS_S3=true turns it on");
+}
+
 void s3_environment_defaults(const struct s3_server_options *o, struct s3_default out[S3_DEFAULTS])
 {
     out[0] = (struct s3_default){"port", o->service.acts_as_minio ? MINIO_PORT : NULL, MINIO_USER};

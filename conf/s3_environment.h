@@ -6,6 +6,8 @@
 
 /* Sets the admin key and `acts_as_minio`.  Returns 0, or -1 after printing an error that quotes no secret. */
 int s3_environment_read(struct s3_server_options *o, bool is_reload);
+/* For a server that runs no S3 gateway: prints a warning if MinIO's variables suggest that it should. */
+void s3_environment_report_unused(void);
 
 #define S3_DEFAULTS 3u
 struct s3_default {

@@ -64,32 +64,51 @@ static bool take_line(struct bytes line, struct partition_key *out, bool *has_se
     return true;
 }
 
-bool fs_key_file_parse(struct bytes text, struct partition_key *out)
+/* *bad_line counts from 1.  It is 0 if every line is valid, but one may be missing. */
+static bool parse(struct bytes text, struct partition_key *out, uint32_t *bad_line)
 {
     bool has_secret = false;
 
     *out = (struct partition_key){0};
-    for (struct bytes line; bytes_split(&text, '\n', &line);) {
+    *bad_line = 1;
+    for (struct bytes line; bytes_split(&text, '\n', &line); ++*bad_line) {
         line.n -= line.n != 0 && line.p[line.n - 1] == '\r';
         if (!take_line(bytes_trim(line), out, &has_secret))
             return false;
     }
+    *bad_line = 0;
     return has_secret && out->id != 0 && out->index != 0 && out->gateways[0] != '\0';
+}
+
+bool fs_key_file_parse(struct bytes text, struct partition_key *out)
+{
+    uint32_t bad_line;
+
+    return parse(text, out, &bad_line);
+}
+
+static void explain(const char *path, const struct partition_key *parsed, uint32_t bad_line, char why[KEY_FILE_WHY_MAX])
+{
+    bool has_key = parsed->id != 0 && parsed->index != 0 && !sodium_is_zero(parsed->secret, sizeof parsed->secret);
+    const char *fault = has_key && parsed->gateways[0] == '\0' ? "needs one line `gateways = HOST:PORT,HOST:PORT`"
+                                                               : "is damaged, or was not written by `dfs fs key new`";
+
+    if (bad_line == 0)
+        snprintf(why, KEY_FILE_WHY_MAX, "'%s' %s", path, fault);
+    else
+        snprintf(why, KEY_FILE_WHY_MAX, "'%s' %s: line %" PRIu32 " is invalid; a value is plain ASCII, without quotes or a comment",
+                 path, fault, bad_line);
 }
 
 static int read_key(const char *path, struct partition_key *out, char why[KEY_FILE_WHY_MAX])
 {
     char text[FILE_BYTES_MAX];
     size_t bytes;
+    uint32_t bad_line;
     int rc = key_file_load(path, text, sizeof text, &bytes, why);
 
-    if (rc == 0 && !fs_key_file_parse(bytes_skip_bom(bytes_of(text, bytes)), out)) {
-        bool has_key = out->id != 0 && out->index != 0 && !sodium_is_zero(out->secret, sizeof out->secret);
-
-        snprintf(why, KEY_FILE_WHY_MAX, "'%s' %s", path,
-                 has_key && out->gateways[0] == '\0'
-                     ? "needs one line `gateways = HOST:PORT,HOST:PORT`, without quotes or a comment"
-                     : "is damaged, or was not written by `dfs fs key new`");
+    if (rc == 0 && !parse(bytes_skip_bom(bytes_of(text, bytes)), out, &bad_line)) {
+        explain(path, out, bad_line, why);
         rc = DFS_EINVAL;
     }
     sodium_memzero(text, sizeof text);

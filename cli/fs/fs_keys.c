@@ -116,6 +116,22 @@ static bool may_write_in(const Fs__Key *key, const Fs__Inode *directory)
     return directory->uid == key->uid || (group_writes && directory->gid == key->gid);
 }
 
+static int reject_other_than_loopback(struct bytes address, void *arg)
+{
+    struct addr parsed;
+
+    (void)arg;
+    return addr_parse(address, &parsed) == 0 && addr_text_is_loopback(parsed.host) ? 0 : DFS_EINVAL;
+}
+
+static void note_if_only_local(const struct partition_key *key)
+{
+    if (addr_list_each(bytes_str(key->gateways), reject_other_than_loopback, NULL) == 0)
+        printf("It works only on this host, because it names the gateway %s. For other hosts, give the server an -ip that they "
+               "reach.\n",
+               key->gateways);
+}
+
 /* The key exists by now, so a failure of this check is none of the command. */
 static void warn_if_unwritable(struct key_run *run, const Fs__Key *key)
 {
@@ -165,6 +181,7 @@ static int create_key(struct key_run *run)
     if (run->options->json || prints_key(run->options))
         return 0;
     printf("wrote the key " FS_KEY_ID_FORMAT " to %s; `dfs mount -keyFile %s %s DIR` uses it\n", key.id, path, path, run->target);
+    note_if_only_local(&key);
     warn_if_unwritable(run, added);
     return 0;
 }

@@ -127,6 +127,8 @@ for words in (['server', '-h'], ['server', '-help'], ['help', 'server'], ['help'
 c.ok('server -h names both port options', all(w in run([o.dfs, 'server', '-h'])[1] for w in ('-master.port', '-volume.port')))
 ends('an unknown command', 2, ['serve'], 'did you mean server')
 ends('an unknown command like none', 2, ['xyzzyxyzzy'], '`dfs help` lists the commands')
+for words in ('s3 key import', 's3 role new', 'fs key create'):
+    ends(f'help for {words}', 0, ['help', *words.split()], 'usage: dfs ' + words.rpartition(' ')[0])
 ends('help for an unknown command', 2, ['help', 'downlaod'], 'did you mean download')
 ends('help for an unknown mode', 2, ['help', 'benchmark', 'objcts'], 'did you mean benchmark objects')
 ends('a mistyped command of a group', 2, ['journal', 'chek'], 'did you mean journal check')
@@ -143,6 +145,8 @@ for words, says in (
         (['ec', 'decode', '7'], '-code none'),
         (['ec', 'rebuild'], 'cluster repair -now'),
         (['benchmark', 'xyzzyxyzzy'], "'xyzzyxyzzy' is not an option"),
+        (['server', './data', '--console-address', ':9001'], 'a data directory follows -dir'),
+        (['volume', '/data'], 'a data directory follows -dir'),
         (['nbd', 'snap', 'create'], 'did you mean nbd snapshot'),
         (['disk', 'create'], 'did you mean nbd create'),
         (['nbd', 'xyzzy'], "unknown command 'xyzzy'; `dfs nbd -h` lists the commands"),
@@ -305,6 +309,7 @@ ends('dfs.ini: an unknown name', 2, ['server', '-conf', 'bad.ini', '-dir', 'data
 for text, says in (('[master]\nvolumeSizeLimtMB = 3\n', "typo.ini:2: unknown option '-volumeSizeLimtMB'; did you mean -volumeSizeLimitMB"),
                    ('[mastr]\nport = 3\n', 'typo.ini:1: unknown section [mastr]: the sections are [common], [master], [volume], [nbd], '
                                            '[s3], [fs] and [security]'),
+                   ('[server]\ns3 = true\n', 'options of `dfs server` belong in [common]'),
                    ('[volume]\n\nindex = leveldbb\n', "typo.ini:3: value 'leveldbb' of option '-index' must be one of memory|leveldb")):
     with open(f + '/typo.ini', 'w') as h:
         h.write(text)

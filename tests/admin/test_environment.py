@@ -56,6 +56,7 @@ def mistakes_are_named(c):
             (0, 'DFS_MASTER_DEFAULT_REPLICATION', '002', 'did you mean DFS_MASTER_DEFAULTREPLICATION?'),
             (0, 'DFS_PEERS', 'a:1', 'did you mean DFS_MASTER_PEERS?'),
             (0, 'DFS_CLUSTERKEY', KEY, 'did you mean DFS_CLUSTER_KEY?'),
+            (0, 'MINIO_ROOT_USER', 'admin', 'because S3 is off; -s3 or DFS_S3=true'),
             (0, 'DFS_SOMETHING_ELSE', 'x', 'is ignored; `man'),
             (2, 'DFS_MASTER_DEFAULTREPLICATION', 'two', 'is not a replica placement'),
             (2, 'DFS_VOLUME_POOLMB', '1g', 'without a unit'),

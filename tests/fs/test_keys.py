@@ -153,6 +153,8 @@ def a_wrong_key_fails_with_one_line(c):
                                 ('mine', edited(key, r'gateways = .*', 'gateways = 127.0.0.1:1'), 'cannot reach'),
                                 ('mine', edited(key, 'secret = ', 'secret = x'), 'damaged'), ('mine', f'{secrets}/cluster.key', 'damaged'),
                                 ('mine', edited(key, r'gateways = .*', 'gateways = 127.0.0.1:1,n2'), 'gateways = HOST:PORT'),
+                                ('mine', edited(key, r'(?s).*\nid = (\w+)', r'\nid = "\1"'), 'line 2 is invalid'),
+                                ('mine', edited(key, r'(?s).*\nid = ', '\n\nid =\u00a0'), 'line 3 is invalid'),
                                 ('mine', public, 'chmod 600'), ('mine', key + '.none', 'cannot open')):
         status, text = run([o.dfs, 'mount', '-keyFile=' + file, source, mount_point()], PATIENCE_S)
         c.ok(words, status == 1 and words in text and text.count('\n') == 1, text)
@@ -160,6 +162,7 @@ def a_wrong_key_fails_with_one_line(c):
                                                                    ['rm', 'yours', id_of(key)], ['new', 'mine', '-keyFile=' + key],
                                                                    ['new', 'mine', f'-keyFile={key}.none/key'])], [2, 2, 2, 1, 1, 1, 1])
     c.equal('leave no key', len(keys_of('mine')), 1)
+    c.ok('a key for loopback says so', 'only on this host' in site.admin.must('key', 'new', 'mine', f'-keyFile={key}.local'))
 
 
 def removing_a_key_evicts_its_mounts(c):
@@ -291,6 +294,22 @@ def a_mount_leaves_a_holder_that_is_cut_off_from_the_masters(c):
             c.ok('it goes on at the other gateway', (m / 'before').read_bytes() == (m / 'after').read_bytes() == data)
 
 
+def a_mount_that_reaches_only_other_gateways_fails(c):
+    with FsCluster().up() as s:
+        key = s.new_key(s.admin.create('home'))
+        s.admin.end()
+        s.extras.append(hidden := Gateway(o.dfs, s.masters, [SECURITY, '-ip=127.0.0.99', '-ip.bind=127.0.0.1'], name='hidden'))
+        hidden.start()
+        s.holder(1)
+        s.admin.start()
+        command = [o.dfs, 'mount', '-keyFile=' + key, 'home', mount_point()]
+        status, text = s.wait('the gateway to start', lambda: 'cannot reach the gateway' not in (r := run(command, PATIENCE_S))[1] and r)
+        c.ok('with the cause', status == 1 and 'but not the holder at 127.0.0.99' in text, text)
+        hidden.kill()
+        with s.mount('home', key) as m:
+            c.equal('but it waits for the successor of a holder that has died', os.listdir(m / ''), [])
+
+
 def mounts_follow_a_new_secret(c):
     with FsCluster(gateways=2).up() as s:
         key = s.new_key(s.admin.create('home'))
@@ -363,5 +382,6 @@ with FsCluster().up() as site:
     run_cases(checks, [a_key_is_enough_to_mount, a_read_only_key_and_a_snapshot, a_wrong_key_fails_with_one_line,
                        removing_a_key_evicts_its_mounts, a_key_reaches_nothing_else, few_calls_of_keys_wait_at_a_holder,
                        a_quota_applies_to_a_key, a_mount_follows_the_holder_and_the_volumes,
-                       a_mount_leaves_a_holder_that_is_cut_off_from_the_masters, mounts_follow_a_new_secret, keys_survive_a_restore])
+                       a_mount_leaves_a_holder_that_is_cut_off_from_the_masters, a_mount_that_reaches_only_other_gateways_fails,
+                       mounts_follow_a_new_secret, keys_survive_a_restore])
 checks.done()
