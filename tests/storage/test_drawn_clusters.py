@@ -184,6 +184,7 @@ class Trial:
 
     def delete_in_outage(self, fills_first):
         """Two replicas of each volume are needed for a write, and one for a read."""
+        self.client.connect_reader(self.stack)
         if fills_first:
             self.fill_up()
         self.leaving.kill()

@@ -27,6 +27,7 @@ def cluster(kind, sizes_mib, replication, master_options=(), server_options=()):
         client = kind(s.up(), stack)
         for name in ('kept', 'old', 'older'):
             client.store_apart(name, client.collection)
+        client.connect_reader(stack)
         yield s, client, Blobs(s, stack)
 
 

@@ -54,6 +54,10 @@ class Client(abc.ABC):
         """Puts such an item in the trash.  False if that has not succeeded within WAIT_S."""
         raise NotImplementedError
 
+    def connect_reader(self, stack: contextlib.ExitStack) -> None:
+        """Prepares read(), which must not be served from the writer's cache."""
+        return
+
     def read(self, name: str) -> bytes | None:
         """The beginning of such an item, or None if it has not arrived within WAIT_S."""
         raise NotImplementedError
@@ -191,10 +195,17 @@ class Files(Client):
     def connect(self, stack: contextlib.ExitStack) -> None:
         stack.enter_context(FsGateway(self.s.dfs, self.s.masters)).up()
         self.s.must('fs', 'create', 'data')
-        self.mount = DrivenMount(self.s, 'data', {})
-        stack.callback(self.mount.abort)
-        self.mount.up()
+        self.mount = self.new_mount(stack)
         self.calls = stack.enter_context(contextlib.closing(self.mount.connect()))
+
+    def connect_reader(self, stack: contextlib.ExitStack) -> None:
+        self.reader = self.new_mount(stack)
+
+    def new_mount(self, stack: contextlib.ExitStack) -> DrivenMount:
+        mount = DrivenMount(self.s, 'data', {})
+        stack.callback(mount.abort)
+        mount.up()
+        return mount
 
     def store_apart(self, name: str, collection: str) -> None:
         for step, file_name in ((self.collection, name + '.before'), (collection, name)):
@@ -204,19 +215,19 @@ class Files(Client):
         self.name_collection(self.collection)
 
     @contextlib.contextmanager
-    def impatient_calls(self) -> Iterator[Any]:
-        with contextlib.suppress(OSError), contextlib.closing(self.mount.connect()) as calls:
+    def impatient_calls(self, mount: DrivenMount) -> Iterator[Any]:
+        with contextlib.suppress(OSError), contextlib.closing(mount.connect()) as calls:
             calls.connection.settimeout(WAIT_S)
             yield calls
 
     def remove(self, name: str) -> bool:
-        with self.impatient_calls() as calls:
+        with self.impatient_calls(self.mount) as calls:
             calls.unlink(name)
             return True
         return False
 
     def read(self, name: str) -> bytes | None:
-        with self.impatient_calls() as calls:
+        with self.impatient_calls(self.reader) as calls:
             return bytes(calls.read_file(name)[:UNIT_BYTES])
         return None
 
