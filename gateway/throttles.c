@@ -205,16 +205,16 @@ void throttles_leave_seat(struct throttles *t, struct throttle_seat *seat)
     seat->serial = 0;
 }
 
-bool throttles_is_in_debt(struct throttles *t, const char *name, uint64_t now_ms)
+uint64_t throttles_debt_ms(struct throttles *t, const char *name, uint64_t now_ms)
 {
     if (!t->is_used)
-        return false;
+        return 0;
     pthread_mutex_lock(&t->lock);
     struct throttle *found = find_locked(t, name);
-    bool is_in_debt = found != NULL && token_bucket_debt_ms(&found->bucket, now_ms) != 0;
+    uint64_t debt_ms = found != NULL ? token_bucket_debt_ms(&found->bucket, now_ms) : 0;
 
     pthread_mutex_unlock(&t->lock);
-    return is_in_debt;
+    return debt_ms;
 }
 
 void throttles_refund(struct throttles *t, const struct throttle_claim *c)

@@ -38,7 +38,7 @@ bool throttles_are_unused(const struct throttles *t);
 void throttles_claim(struct throttles *t, struct throttle_claim *c, uint64_t now_ms);
 uint64_t throttles_wait_ms(struct throttles *t, const struct throttle_claim *c, uint64_t now_ms);
 uint64_t throttles_expected_wait_ms(struct throttles *t, const struct throttle_claim *c, uint64_t now_ms);
-bool throttles_is_in_debt(struct throttles *t, const char *name, uint64_t now_ms);
+uint64_t throttles_debt_ms(struct throttles *t, const char *name, uint64_t now_ms);
 void throttles_refund(struct throttles *t, const struct throttle_claim *c);
 /* Whether the name has a limit in bytes per second. */
 bool throttles_limit_bytes(struct throttles *t, const char *name);

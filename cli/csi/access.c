@@ -99,7 +99,7 @@ static enum csi_sharing sharing_of(Csi__Mode mode)
 enum grpc_status csi_access_parse(struct csi_call *call, const Csi__VolumeCapability *capability, bool is_read_only,
                                   struct csi_access *out)
 {
-    *out = (struct csi_access){.options = "allow_other", .buffer_mb = BUFFER_MB_DEFAULT};
+    *out = (struct csi_access){.options = "allow_other,limited", .buffer_mb = BUFFER_MB_DEFAULT};
     if (capability == NULL || capability->access_mode == NULL)
         return csi_fail(call, GRPC_INVALID_ARGUMENT, "the volume capability or its access mode is missing");
     const Csi__MountVolume *mount = capability->mount;

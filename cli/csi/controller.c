@@ -77,13 +77,25 @@ static enum grpc_status delete_volume(struct csi_call *call)
 
 /* ---- creating ---- */
 
-/* A read-only claim has the limit of its source. */
-static enum grpc_status set_limit(struct csi_op *op)
+static bool has_wanted_limit(const struct csi_op *op)
+{
+    return op->subvolume->rate_bytes == op->spec.rate_bytes && op->subvolume->iops == op->spec.iops;
+}
+
+static enum grpc_status reject_other_limit(struct csi_op *op)
+{
+    return csi_fail(op->call, GRPC_ALREADY_EXISTS, "'%s' exists with another rate or iops", op->spec.id);
+}
+
+/* A clone gets its limit only when it is complete. */
+static enum grpc_status set_limit_of_clone(struct csi_op *op)
 {
     const struct volume_spec *spec = &op->spec;
 
-    if (spec->is_pin || (spec->rate_bytes == 0 && spec->iops == 0))
+    if (has_wanted_limit(op))
         return GRPC_OK;
+    if (op->subvolume->rate_bytes != 0 || op->subvolume->iops != 0)
+        return reject_other_limit(op);
     Fs__SetQuota *set = FS_MESSAGE(SetQuota, set_quota, .subvolume = op->subvolume->id, .sets_rate = true,
                                    .rate_bytes = spec->rate_bytes, .sets_iops = true, .iops = spec->iops);
 
@@ -95,10 +107,7 @@ static enum grpc_status reply_with_volume(struct csi_op *op, char *id)
     const Csi__CreateRequest *request = op->call->request;
     Csi__Volume *volume = CSI_MESSAGE(Volume, volume, .capacity_bytes = (int64_t)capacity_of(op), .volume_id = id,
                                       .content_source = request->volume_content_source);
-    enum grpc_status status = set_limit(op);
 
-    if (status != GRPC_OK)
-        return status;
     log_info("provisioned '%s'", id);
     return csi_reply(op->call, CSI_MESSAGE(CreateResponse, create_response, .volume = volume));
 }
@@ -132,7 +141,8 @@ static enum grpc_status create_empty(struct csi_op *op)
     struct volume_spec *spec = &op->spec;
     Fs__CreateSubvolume *create =
         FS_MESSAGE(CreateSubvolume, create_subvolume, .name = spec->subvolume, .mode = spec->mode, .quota_bytes = spec->quota_bytes,
-                   .quota_files = spec->quota_files, .collection = fs_collection_for_call(spec->collection));
+                   .quota_files = spec->quota_files, .rate_bytes = spec->rate_bytes, .iops = spec->iops,
+                   .collection = fs_collection_for_call(spec->collection));
     enum grpc_status status = csi_op_call(op, FS_CALL(CREATE_SUBVOLUME, create_subvolume, create));
 
     if (status == GRPC_OK)
@@ -143,6 +153,8 @@ static enum grpc_status create_empty(struct csi_op *op)
         return csi_fail(op->call, GRPC_ALREADY_EXISTS, "'%s' exists, and is a clone", spec->id);
     if (strcmp(create->collection, fs_named_collection(op->subvolume->placement)) != 0)
         return reject_other_collection(op);
+    if (!has_wanted_limit(op))
+        return reject_other_limit(op);
     return reply_with_volume(op, spec->id);
 }
 
@@ -204,6 +216,9 @@ static enum grpc_status create_clone(struct csi_op *op)
         return discard_clone(op);
     if (rc != 0)
         return csi_op_status(op, rc);
+    status = set_limit_of_clone(op);
+    if (status != GRPC_OK)
+        return status;
     return reply_with_volume(op, spec->id);
 }
 

@@ -71,7 +71,8 @@ static int explain_limit(struct command_run *run, int rc)
         return fs_admin_fail(&run->admin, rc, "the gateway of '%s' is too old for -rate and -iops: upgrade it", run->name);
     if (rc != 0 || (run->options->rate_bytes == 0 && run->options->iops == 0))
         return rc;
-    tool_complain("fs", "note: the limit applies only to mounts with a key of '%s/%s'", run->name, run->subvolume);
+    tool_complain("fs", "note: the limit applies only to mounts with a key of '%s/%s', or with -o limited, as in Kubernetes",
+                  run->name, run->subvolume);
     if (fs_admin_call(&run->admin, NULL, check, &result) == 0 && !result->has_more && !result->all_enforce_limits)
         tool_complain("fs", "warning: a gateway of an earlier release is running, and would ignore the limit");
     return 0;

@@ -249,6 +249,7 @@ static int start_core(struct mount_command *c)
         .host = c->host,
         .mount_point = c->mount_point,
         .is_read_only = (c->flags & MOUNT_READ_ONLY) != 0,
+        .obeys_limit = (c->flags & MOUNT_LIMITED) != 0,
         .leases_directories = (c->flags & (MOUNT_EXPORT | MOUNT_NO_NAME_CACHE)) == 0,
         .writes_back = (c->flags & MOUNT_WRITEBACK) != 0,
         .buffer_bytes = o->buffer_bytes,
@@ -270,6 +271,8 @@ static int start_core(struct mount_command *c)
         mount_process_report_errno(ENOENT);
     if (rc != 0)
         return rc == DFS_EDENIED ? suggest_snapshot(c, rc) : rc;
+    if (options.obeys_limit && !options.has_key)
+        return journal_admin_fail(a, DFS_EINVAL, "the mount option limited needs a key; `dfs fs key new` creates one");
     if (options.squashes_root && (c->flags & MOUNT_IDMAP) != 0)
         return journal_admin_fail(a, DFS_EINVAL, "a key that squashes must know each caller, so leave out the mount option idmap");
     if (options.squashes_root && (c->flags & MOUNT_EXPORT) != 0)

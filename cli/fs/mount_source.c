@@ -148,6 +148,7 @@ static int attach(struct mount_source *s, struct mount_options *o)
         return fs_admin_fail(&s->fs, DFS_EDENIED, "the %s is only for the subvolume '%s/%s'", scope != 0 ? "snapshot" : "key",
                              key->name, key->subvolume_name);
     o->subvolume = key->subvolume;
+    o->mounted_subvolume = key->subvolume != 0 ? key->subvolume : key->mounted_subvolume;
     o->squashes_root = key->squash != FS__SQUASH__SQUASH_NONE;
     o->squashes_all = key->squash == FS__SQUASH__SQUASH_ALL;
     o->squash_uid = key->uid;

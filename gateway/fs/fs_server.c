@@ -7,12 +7,12 @@
 #include "gateway/core/gateway_core.h"
 #include "gateway/fs/base/buffering.h"
 #include "gateway/fs/base/call.h"
+#include "gateway/fs/base/reservations.h"
 #include "gateway/fs/fs_cleaner.h"
 #include "gateway/fs/fs_drainer.h"
 #include "gateway/fs/relay/relay.h"
 #include "gateway/fs/store/store.h"
 #include "gateway/map/partitions/relays.h"
-#include "gateway/throttles.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/health/process_metrics.h"
@@ -216,7 +216,7 @@ int fs_server_new(const struct fs_server_options *o, struct fs_server **out)
     loop_timer_set(&s->publish, 0);
     addr_join(bytes_str(o->ip), o->peer_port, s->core.journals.address);
     s->store.load = &s->core.load;
-    rc = throttles_new(&s->store.throttles);
+    rc = reservations_new(&s->store.reservations);
     if (rc == 0)
         rc = fs_relay_new(&s->core.journals, s->core.results, &s->core.load, &s->partitions, &s->store, &s->relay);
     if (rc == 0)
@@ -273,7 +273,7 @@ void fs_server_free(struct fs_server *s)
     free(s->relay_loops);
     loop_timer_release(&s->publish);
     loop_timer_release(&s->release_timeout);
-    throttles_free(s->store.throttles);
+    reservations_free(s->store.reservations);
     gateway_core_release(&s->core);
     free(s);
 }

@@ -18,13 +18,14 @@
 
 struct entry {
     uint64_t id, period;
-    struct tenant_counts current, previous;
+    struct tenant_counts current, previous, undrained;
     char name[TENANT_NAME_MAX];
 };
 
 struct shard {
     _Alignas(64) pthread_mutex_t lock;
-    struct entry *entries; /* NULL until it is used */
+    struct entry *entries;          /* NULL until it is used */
+    struct tenant_counts displaced; /* what replaced entries had not drained */
 };
 
 struct tenant_load {
@@ -40,6 +41,7 @@ int tenant_load_new(struct tenant_load **out)
     for (struct shard *s = load->shards; s < load->shards + SHARDS; s++) {
         pthread_mutex_init(&s->lock, NULL);
         s->entries = NULL;
+        s->displaced = (struct tenant_counts){0};
     }
     *out = load;
     return 0;
@@ -64,6 +66,7 @@ void tenant_counts_add(struct tenant_counts *sum, const struct tenant_counts *mo
     sum->written_bytes += more->written_bytes;
     sum->disk_cost += more->disk_cost;
     sum->wait_us += more->wait_us;
+    sum->calls += more->calls;
 }
 
 uint32_t tenant_load_span_ms(uint64_t now_ms)
@@ -75,7 +78,7 @@ uint32_t tenant_load_span_ms(uint64_t now_ms)
 
 static uint64_t weight_of(const struct tenant_counts *c)
 {
-    return (c->reads + c->writes) * OPERATION_BYTES + c->read_bytes + c->written_bytes + c->disk_cost;
+    return (c->reads + c->writes + c->calls) * OPERATION_BYTES + c->read_bytes + c->written_bytes + c->disk_cost;
 }
 
 static void advance(struct entry *e, uint64_t period)
@@ -93,10 +96,10 @@ static uint64_t recent_weight(struct entry *e, uint64_t period)
     return weight_of(&e->current) + weight_of(&e->previous);
 }
 
-static struct entry *find_or_replace(struct entry *entries, const char *name, uint64_t period)
+static struct entry *find_or_replace(struct shard *s, const char *name, uint64_t period)
 {
     uint64_t id = tenant_id(name);
-    struct entry *set = entries + id % SETS * WAYS;
+    struct entry *set = s->entries + id % SETS * WAYS;
     struct entry *lightest = set;
 
     for (struct entry *e = set; e < set + WAYS; e++)
@@ -105,6 +108,7 @@ static struct entry *find_or_replace(struct entry *entries, const char *name, ui
     for (struct entry *e = set + 1; e < set + WAYS; e++)
         if (recent_weight(e, period) < recent_weight(lightest, period))
             lightest = e;
+    tenant_counts_add(&s->displaced, &lightest->undrained);
     *lightest = (struct entry){.id = id};
     snprintf(lightest->name, sizeof lightest->name, "%s", name);
     return lightest;
@@ -129,15 +133,40 @@ void tenant_load_add(struct tenant_load *load, const char *name, const struct te
     if (s->entries == NULL)
         s->entries = calloc(ENTRIES, sizeof *s->entries);
     if (s->entries != NULL) {
-        struct entry *e = find_or_replace(s->entries, name, period);
+        struct entry *e = find_or_replace(s, name, period);
 
         advance(e, period);
         tenant_counts_add(&e->current, counts);
+        tenant_counts_add(&e->undrained, counts);
     }
     pthread_mutex_unlock(&s->lock);
 }
 
 /* ---- looking ---- */
+
+static bool is_zero(const struct tenant_counts *c)
+{
+    return weight_of(c) == 0 && c->wait_us == 0;
+}
+
+void tenant_load_drain(struct tenant_load *load, void (*take)(void *arg, const char *name, const struct tenant_counts *counts),
+                       void *arg)
+{
+    for (struct shard *s = load->shards; s < load->shards + SHARDS; s++) {
+        pthread_mutex_lock(&s->lock);
+        for (size_t i = 0; i < ENTRIES && s->entries != NULL; i++) {
+            struct entry *e = &s->entries[i];
+
+            if (!is_zero(&e->undrained))
+                take(arg, e->name, &e->undrained);
+            e->undrained = (struct tenant_counts){0};
+        }
+        if (!is_zero(&s->displaced))
+            take(arg, "", &s->displaced);
+        s->displaced = (struct tenant_counts){0};
+        pthread_mutex_unlock(&s->lock);
+    }
+}
 
 /* Adds one set of a shard to the `count` rows of that set, and returns their new number. */
 static size_t merge_set(struct shard *s, size_t set, uint64_t period, struct tenant_row *rows, size_t count)

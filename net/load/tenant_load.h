@@ -16,6 +16,7 @@ struct tenant_counts {
     uint64_t read_bytes, written_bytes;
     uint64_t disk_cost; /* what the disks did for it, in the unit of fair_queue.h */
     uint64_t wait_us;   /* in queues, summed over the operations */
+    uint64_t calls;     /* of mounts, to the metadata of a file system */
 };
 
 struct tenant_row {
@@ -31,6 +32,10 @@ void tenant_load_free(struct tenant_load *load);
 void tenant_load_add(struct tenant_load *load, const char *name, const struct tenant_counts *counts, uint64_t now_ms);
 /* Stores up to rows_max rows, the busiest first, and returns their number, which is 0 if memory is lacking. */
 uint32_t tenant_load_busiest(struct tenant_load *load, uint64_t now_ms, struct tenant_row *rows, uint32_t rows_max);
+/* Passes what was counted since the last such call to take(), possibly in several parts for one name.  The name is "" for
+ * the counts of those that have lost their place meanwhile.  take() runs under a lock, and must not use `load`. */
+void tenant_load_drain(struct tenant_load *load, void (*take)(void *arg, const char *name, const struct tenant_counts *counts),
+                       void *arg);
 /* The time that the rows of that moment cover. */
 uint32_t tenant_load_span_ms(uint64_t now_ms);
 /* Adds each count of `more` to that of `sum`. */

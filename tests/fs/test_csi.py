@@ -19,6 +19,7 @@ from kit.fs.csi import FILE_SYSTEM, MANY_READERS, MB, WRITABLE, Controller, Node
 from kit.fs.mounts import NOBODY, as_user, error_of, isolate, mount_point, opened, processes_of, table_entry
 from kit.grpc_client import fields_of, message
 from kit.grpcio import Code
+from kit.meters import seconds_of
 from kit.system import run, small_disk, temp_dir
 from kit.wait import PATIENCE_S, eventually, wait_for
 
@@ -75,6 +76,13 @@ def the_driver_describes_itself(c):
 def a_class_limits_its_volumes(c):
     volume = controller.new_volume('limited', parameters={'rate': '10m', 'iops': '500'})
     c.ok('`dfs fs info` shows the limit', '10.0 MiB/s, 500 IOPS' in server.must('info', volume))
+    volume = controller.new_volume('slow', parameters={'iops': '10'})
+    with node.published(volume) as pod:
+        took = seconds_of(lambda: [(pod / f'{i}').write_bytes(b'content') for i in range(25)])
+    c.ok('a pod is held to it, although its key is of the whole file system', took > 1.2, took)
+    c.equal('a repeated call', controller.new_volume('slow', parameters={'iops': '10'}), volume)
+    for other in {'iops': '20'}, {'iops': '10', 'rate': '1m'}, {}:
+        c.equal(f'a call with {other}', controller.create('slow', parameters=other).code(), Code.ALREADY_EXISTS)
 
 
 def a_class_may_write_back(c):

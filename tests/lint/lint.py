@@ -173,7 +173,7 @@ DIRECTORY_MAY_INCLUDE = {
     'gateway/s3/store': {*S3_BASE, 'gateway/s3/auth/policy.h'},
     'gateway/s3/ui': set(),
     'gateway/fs/fuse': {'gateway/fs/base/acl.h', 'gateway/fs/mount/mount.h'},
-    'gateway/fs/base': {'gateway/service'},
+    'gateway/fs/base': {'gateway/service', 'gateway/throttles.h'},
     'gateway/fs/relay': {'gateway/fs/base', 'gateway/fs/store/store.h', 'gateway/journal', 'gateway/map/partitions', 'gateway/service',
                          *TENANT_LOAD},
     'gateway/fs/store': {*TENANT_LOAD, 'gateway/fs/base', 'gateway/journal', 'gateway/map', 'gateway/map/partitions', 'gateway/service'},

@@ -5,7 +5,7 @@
  * MOUNT_KEY_FILE in the environment has the effect of -keyFile, MOUNT_LOOPS that of -loops, and DFS_DATACENTER that of -dataCenter.
  * MOUNT_NO_LEASES leaves out the leases on directories, as release 0.6.0 does, and MOUNT_OLD_KERNEL the expiry of names, as
  * Linux 6.1. MOUNT_BUFFER_BYTES sets the size of the write buffer.  A file of more than FILE_BYTES_MAX must be opened with
- * O_DIRECT.  MOUNT_WRITEBACK has the effect of `-o writeback`.
+ * O_DIRECT.  MOUNT_WRITEBACK has the effect of `-o writeback`, and MOUNT_LIMITED that of `-o limited`.
  *
  * Each connection to PORT is a thread of an application, with at most one open file.  It sends the system
  * calls of kit/fs/calls.py.  Like Linux, the driver caches names, sizes and pages for as long as the core allows.  The threads are
@@ -800,6 +800,7 @@ int main(int argc, char **argv)
     const struct tool_options tool = {.server = argv[1], .timeout_ms = REQUEST_TIMEOUT_MS};
     struct mount_options options = {.host = "driver",
                                     .mount_point = argv[3],
+                                    .obeys_limit = getenv("MOUNT_LIMITED") != NULL,
                                     .leases_directories = getenv("MOUNT_NO_LEASES") == NULL,
                                     .writes_back = getenv("MOUNT_WRITEBACK") != NULL,
                                     .buffer_bytes = BUFFER_BYTES,

@@ -11,6 +11,7 @@ import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases
+from kit.meters import seconds_of
 from kit.s3.client import MIB, UNSIGNED, read_response
 from kit.s3.servers import S3Server
 
@@ -40,12 +41,6 @@ def limited_bucket(name, *limits, size=4):
     s.must('s3', 'bucket', name, *limits)
     time.sleep(SETTLE_S)
     return name
-
-
-def seconds_of(action):
-    began = time.monotonic()
-    action()
-    return time.monotonic() - began
 
 
 def longest_silence(step):

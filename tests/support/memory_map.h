@@ -9,7 +9,7 @@
 #include "gateway/map/capacity.h"
 #include "gateway/map/events.h"
 #include "gateway/map/map.h"
-#include "gateway/map/partitions/partitions.h"
+#include "gateway/map/partitions/senders.h"
 #include "needle/check.h"
 #include "needle/err.h"
 
@@ -366,6 +366,12 @@ uint8_t partitions_common_revision(const struct partitions *p)
 {
     (void)p;
     return UINT8_MAX;
+}
+
+const char *partitions_sender(const struct partitions *p)
+{
+    (void)p;
+    return NULL;
 }
 
 /* Nor does another partition. */

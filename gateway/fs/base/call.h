@@ -28,7 +28,8 @@
 #define FS_NOT_DEFERRED   ENOBUFS     /* the data of a Commit that defers must be stored as needles */
 #define FS_REMOVED        ENODEV      /* the partition has no file system with the call's id */
 #define FS_LEASED         EINPROGRESS /* another client has a lease, so the call must be sent again after `lease_wait_ms` */
-#define FS_OCCUPIED       EADDRINUSE  /* only for commands: the partition has another file system than its entry says */
+#define FS_LIMITED        FS_LEASED  /* the same for a limit; no other error makes a mount of release 0.6.0 wait for a given time */
+#define FS_OCCUPIED       EADDRINUSE /* only for commands: the partition has another file system than its entry says */
 #define FS_OLD_FORMAT     EMEDIUMTYPE /* the call needs a later format than the file system has */
 
 /* A message that lives until the end of the block: FS_MESSAGE(Lookup, lookup, .directory = id). */
@@ -68,6 +69,16 @@ static inline bool fs_call_changes(const Fs__Call *call)
     default:
         return true;
     }
+}
+
+/* The bytes of a file that the extents carry themselves. */
+static inline uint64_t fs_inline_bytes(Fs__Extent *const *extents, size_t count)
+{
+    uint64_t bytes = 0;
+
+    for (size_t i = 0; i < count; i++)
+        bytes += extents[i]->data.len;
+    return bytes;
 }
 
 /* The name of a subvolume has 1 to FS_SUBVOLUME_NAME_MAX letters, digits, `.`, `_` and `-`, and begins with neither `.` nor `-`. */

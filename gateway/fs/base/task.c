@@ -68,6 +68,10 @@ static int check(const Fs__Key *key, const Fs__Task *task, struct bytes data)
         if (key->is_read_only)
             return DFS_EREADONLY;
         return task->length != 0 && task->length <= FS_NEEDLE_BYTES && data.n == fs_stored_bytes(task->length) ? 0 : DFS_EPROTO;
+    case FS__TASK__KIND__RESERVE:
+        if (key->is_read_only)
+            return DFS_EREADONLY;
+        return task->length != 0 && task->length <= FS_NEEDLE_BYTES && task->ticket != 0 ? 0 : DFS_EPROTO;
     case FS__TASK__KIND__SNAPSHOT_CALL:
         return task->snapshot[0] != '\0' ? 0 : DFS_EPROTO;
     case FS__TASK__KIND__ROUTE:

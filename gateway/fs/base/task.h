@@ -8,7 +8,7 @@
 #include "net/pb/fs.pb-c.h"
 
 #define FS_PROOF_SECRET_BYTES 16u
-#define FS_TASK_HEAD_BYTES    80u /* of a task that names no snapshot, without its data */
+#define FS_TASK_HEAD_BYTES    96u /* of a task that names no snapshot, without its data */
 #define FS_TASK_HEAD_MAX      (FS_TASK_HEAD_BYTES + JOURNAL_NAME_MAX)
 #define FS_ROUTE_RELAYS_MAX   16u
 

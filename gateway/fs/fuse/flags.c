@@ -22,11 +22,12 @@ static const struct {
     {MOUNT_EXPORT, "export", ""},
     {MOUNT_WRITEBACK, "writeback", "nowriteback"},
     {MOUNT_DIRSYNC, "dirsync", ""},
+    {MOUNT_LIMITED, "limited", ""},
     {MOUNT_REMOUNT, "remount", ""},
 };
 
 /* libfuse does not get these. */
-#define OWN_FLAGS ((unsigned)(MOUNT_NO_NAME_CACHE | MOUNT_IDMAP | MOUNT_EXPORT | MOUNT_WRITEBACK | MOUNT_DIRSYNC))
+#define OWN_FLAGS ((unsigned)(MOUNT_NO_NAME_CACHE | MOUNT_IDMAP | MOUNT_EXPORT | MOUNT_LIMITED | MOUNT_WRITEBACK | MOUNT_DIRSYNC))
 
 #define CONTEXT_WORDS "context=* fscontext=* defcontext=* rootcontext=*"
 

@@ -21,6 +21,7 @@ enum mount_flag {
     MOUNT_EXPORT = 1024,  /* an NFS server may export the mount */
     MOUNT_WRITEBACK = 2048,
     MOUNT_DIRSYNC = 4096, /* it only excludes MOUNT_WRITEBACK, without which changes of directories are synchronous anyway */
+    MOUNT_LIMITED = 8192, /* the limit of its subvolume applies also with a key of the whole file system */
 };
 
 #define MOUNT_FLAGS_TEXT_MAX   128u

@@ -7,6 +7,7 @@
 #include "gateway/fs/mount/cleaning.h"
 #include "gateway/fs/mount/destinations.h"
 #include "gateway/fs/mount/needle_write.h"
+#include "gateway/fs/mount/pace.h"
 #include "gateway/fs/mount/vnodes.h"
 #include "needle/check.h"
 #include "net/sys/log.h"
@@ -30,6 +31,7 @@ struct batch {
     int error;              /* of storing it */
     uint64_t opened_ms;
     uint32_t charged_bytes, counted_bytes; /* its shares of mount.buffered_bytes and open_file.dirty_bytes */
+    struct pace_share paced;
     struct needle_write write;
     TAILQ_ENTRY(batch) link, open_link, all_link;
 };
@@ -44,7 +46,9 @@ struct commit {
 static void account(struct mount *m, struct batch *b, uint32_t charged_bytes)
 {
     struct open_file *f = b->vnode->file;
+    uint32_t paced_bytes = charged_bytes != 0 && b->state != BATCH_HELD ? b->write.data.used : 0;
 
+    pace_count_batch(m, &b->paced, (struct pace_share){.bytes = paced_bytes, .is_open = b->state == BATCH_OPEN});
     if (b->state == BATCH_HELD) {
         m->held_bytes = m->held_bytes - b->charged_bytes + charged_bytes;
     } else {
@@ -187,6 +191,16 @@ static void flush_oldest(struct mount *m)
     v->references++;
     commits_flush(m, v);
     vnode_unref(m, v);
+}
+
+void commits_seal_for_limit(struct mount *m, struct vnode *v)
+{
+    const struct batch *b = open_batch_of(v);
+
+    if (b != NULL && b->write.data.used >= pace_batch_bytes(m))
+        commits_flush(m, v);
+    while (pace_has_too_much_open(m))
+        flush_oldest(m);
 }
 
 void commits_tick(struct mount *m)
@@ -349,11 +363,13 @@ static size_t add_to_batch(struct mount *m, struct batch *b, uint64_t offset, st
     uint64_t size = max_u64(b->vnode->size, f->dirty_size);
 
     data.n = min_u64(data.n, FS_NEEDLE_BYTES - d->used);
+    if (!appends)
+        data.n = min_u64(data.n, pace_batch_bytes(m));
     if (d->used == 0) {
         b->appends = appends;
         b->append_offset = appends ? size : 0;
         if (f->dirty_bytes >= FS_NEEDLE_BYTES) /* the batch will probably fill up, and growing would copy it */
-            (void)dirty_reserve(d, FS_NEEDLE_BYTES);
+            (void)dirty_reserve(d, pace_batch_bytes(m));
     }
     int rc = dirty_add(d, appends ? d->used : offset, data);
 
@@ -389,7 +405,7 @@ int commits_add_data(struct mount *m, struct vnode *v, uint64_t offset, struct b
             if (added == 0)
                 return DFS_ENOMEM;
         }
-        if (added == 0 || is_due(m, b))
+        if (added < data.n || is_due(m, b))
             commits_flush(m, v);
         offset += added;
         data = bytes_of(data.p + added, data.n - added);

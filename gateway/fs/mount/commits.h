@@ -29,6 +29,8 @@ Fs__Attributes commits_encode_attributes(const struct mount_attributes *a);
 void commits_flush(struct mount *m, struct vnode *v);
 /* The same only if it could otherwise be sealed for its age or size within the next write of MOUNT_IO_BYTES_MAX. */
 void commits_make_room(struct mount *m, struct vnode *v);
+/* After a write to the file: seals the batches that are too large for the mount's limit. */
+void commits_seal_for_limit(struct mount *m, struct vnode *v);
 /* Resumes the operation, possibly at once, when the batches that its vnode has now are committed, dropped or held. */
 void commits_await(struct operation *op, operation_step *resume);
 /* The same, but an outage ends the wait too. */

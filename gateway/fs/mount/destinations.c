@@ -4,6 +4,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "gateway/fs/mount/pace.h"
+
 static void init(struct destination *d, const char *collection)
 {
     *d = (struct destination){0};
@@ -80,6 +82,8 @@ bool destination_is_throttled(const struct mount *m, const struct destination *d
 {
     uint32_t in_use = 0;
 
+    if (pace_is_buffer_full(m))
+        return true;
     if (m->buffered_bytes <= m->options.buffer_bytes)
         return false;
     for (const struct destination *other = &m->base; other != NULL; other = other->next)

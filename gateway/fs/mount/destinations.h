@@ -17,7 +17,8 @@ struct destination *destination_of_subvolume(const struct mount *m, uint64_t sub
 /* The one that gets the new data of a file. */
 struct destination *destination_of(struct mount *m, const struct vnode *v);
 
-/* Whether a write must wait for the buffer.  A collection within its share of the buffer never waits for the others. */
+/* Whether a write must wait for the buffer.  A collection within its share of the buffer never waits for the others,
+ * except under a limit, which they share. */
 bool destination_is_throttled(const struct mount *m, const struct destination *d);
 /* Whether a needle is being written to it, or waits for that. */
 bool destination_has_writes(const struct destination *d);

@@ -15,6 +15,7 @@
 #include "gateway/fs/mount/lock_owners.h"
 #include "gateway/fs/mount/locks.h"
 #include "gateway/fs/mount/needle_read.h"
+#include "gateway/fs/mount/pace.h"
 #include "gateway/fs/mount/permissions.h"
 #include "gateway/fs/mount/predictions.h"
 #include "gateway/fs/mount/vnodes.h"
@@ -272,8 +273,8 @@ static bool may_open_under_lease(struct opening *o, const struct vnode *v)
 void mount_open(struct mount *m, struct mount_request *r, uint64_t id, int flags)
 {
     struct opening *o = begin_opening(m, r, flags, false);
-    Fs__GetInode *get =
-        FS_MESSAGE(GetInode, get_inode, .inode = id, .extent_limit = (flags & O_ACCMODE) != O_WRONLY ? FIRST_EXTENTS : 0);
+    bool wants_extents = (flags & O_ACCMODE) != O_WRONLY && !pace_is_limited(m); /* contents in them would be charged */
+    Fs__GetInode *get = FS_MESSAGE(GetInode, get_inode, .inode = id, .extent_limit = wants_extents ? FIRST_EXTENTS : 0);
     Fs__Call *call = FS_CALL(GET_INODE, get_inode, get);
     Fs__DirectoryRequest request;
 

@@ -62,6 +62,8 @@ static void on_registered(struct operation *op, const struct outcome *outcome)
     if (outcome->error == 0) {
         if (outcome->result->subvolume_usage == NULL) /* an ordinary directory can be renamed, and a subvolume take its name */
             m->options.top_directory = BYTES_NONE;
+        else
+            m->options.mounted_subvolume = outcome->result->subvolume_usage->subvolume;
         if (m->options.name != NULL)
             fs_tenant_name(m->options.name, m->options.top_directory, m->tenant);
         loop_timer_set(&m->tick, TICK_MS);
@@ -169,6 +171,8 @@ static void send_poll(struct mount *m, uint64_t *open_inodes, size_t count, uint
     poll->dropped_changes = m->backlog.dropped;
     poll->read_bytes = m->read_bytes;
     poll->written_bytes = m->written_bytes;
+    poll->reads = m->reads;
+    m->reads = 0;
     m->read_bytes = 0;
     m->written_bytes = 0;
     m->has_said_idle = is_idle;
@@ -356,10 +360,10 @@ int mount_new(const struct mount_options *o, struct mount **out)
     m->is_snapshot = o->snapshot != NULL || o->snapshot_name != NULL;
     m->options.writes_back = o->writes_back && mount_leases_directories(m) && !o->rejects_changes;
     if (o->snapshot_name != NULL)
-        m->snapshot_task =
-            fs_task_encode(FS_MESSAGE(Task, task, .kind = FS__TASK__KIND__SNAPSHOT_CALL,
-                                      .snapshot = (char *)(uintptr_t)o->snapshot_name, .snapshot_tag = o->snapshot_tag),
-                           m->snapshot_task_bytes, sizeof m->snapshot_task_bytes);
+        m->snapshot_task = fs_task_encode(
+            FS_MESSAGE(Task, task, .kind = FS__TASK__KIND__SNAPSHOT_CALL, .snapshot = (char *)(uintptr_t)o->snapshot_name,
+                       .snapshot_tag = o->snapshot_tag, .mounted_subvolume = o->mounted_subvolume, .obeys_limit = o->obeys_limit),
+            m->snapshot_task_bytes, sizeof m->snapshot_task_bytes);
     TAILQ_INIT(&m->unregistered);
     TAILQ_INIT(&m->open_batches);
     TAILQ_INIT(&m->all_batches);

@@ -64,6 +64,7 @@ struct mount_options {
     /* The partitions have a key, so the holder also moves the contents.  A snapshot is then given by its name and tag. */
     bool has_key;
     uint64_t subvolume;               /* to which the key or the snapshot is confined, or 0 */
+    uint64_t mounted_subvolume;       /* see Task in fs.proto; a mount that is no snapshot learns it when it registers */
     bool squashes_root, squashes_all; /* the key gives these callers the next two ids; the second implies the first */
     uint32_t squash_uid, squash_gid;
     const char *snapshot_name;
@@ -76,6 +77,7 @@ struct mount_options {
     uint64_t exclusive_directory, exclusive_owner; /* see Exclusion in fs.proto; the owner is 0 if there is none */
     bool is_read_only;                             /* for the status; the caller enforces it, and may lift it */
     bool rejects_changes;                          /* the key is read-only */
+    bool obeys_limit;                              /* of its subvolume, although its key is of the whole file system */
     bool leases_directories;                       /* lookups, listings and opens may need no call; not for an export */
     bool writes_back;                              /* changes may return before they are durable; needs leases_directories */
     const struct mount_callers *callers;           /* NULL: they map no files, and have no sessions */

@@ -4,6 +4,7 @@
 
 #include <stdlib.h>
 
+#include "gateway/fs/mount/pace.h"
 #include "gateway/fs/mount/relayed_call.h"
 #include "gateway/journal/fetch.h"
 #include "gateway/map/partitions/peer_buffer.h"
@@ -479,7 +480,8 @@ static bool add_ahead(struct mount *m, struct read_ahead *ahead, const struct fi
 void read_ahead_extend(struct mount *m, struct read_ahead *ahead, const struct layout_cache *layouts)
 {
     uint64_t share_bytes = min_u64(AHEAD_BYTES_MAX, AHEAD_TOTAL_BYTES_MAX / 2 / max_u64(m->streams, 1));
-    uint64_t window_bytes = min_u64(share_bytes, AHEAD_FACTOR * ahead->sequential_bytes);
+    uint64_t wanted_bytes = min_u64(share_bytes, AHEAD_FACTOR * ahead->sequential_bytes);
+    uint64_t window_bytes = pace_ahead_bytes(m, wanted_bytes, ahead->sequential_bytes);
     uint64_t end = ahead->next_offset + window_bytes;
 
     if (ahead->sequential_bytes < SEQUENTIAL_BYTES_MIN)

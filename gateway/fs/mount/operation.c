@@ -6,6 +6,7 @@
 #include "gateway/fs/mount/destinations.h"
 #include "gateway/fs/mount/directories.h"
 #include "gateway/fs/mount/lock_owners.h"
+#include "gateway/fs/mount/pace.h"
 #include "gateway/fs/mount/periods.h"
 #include "gateway/fs/mount/permissions.h"
 #include "gateway/fs/mount/vnodes.h"
@@ -435,6 +436,7 @@ static int learn(struct operation *op, const Fs__Result *result, struct vnode **
 
     if (!op->changes || (op->is_registration && m->feed_id == 0))
         follow_feed(op, result->feed);
+    pace_learn(m, result);
     if (learn_usage(m, result) != 0)
         return DFS_ENOMEM;
     for (size_t i = result->n_inodes; i > 0; i--) {
@@ -494,7 +496,8 @@ static void take_expiry(struct operation *op)
 static void await_leases(struct operation *op, uint32_t wait_ms)
 {
     op->awaits_leases = true;
-    mount_watch_leases(op->mount, wait_ms);
+    if (!op->mount->is_snapshot) /* there it waits for a limit */
+        mount_watch_leases(op->mount, wait_ms);
     operation_pause(op, op->lease_returns == op->mount->lease_returns ? wait_ms : 0, operation_send);
 }
 
@@ -611,6 +614,7 @@ static struct bytes add_header(struct operation *op)
                                   .time_s = op->time.tv_sec, .time_ns = (uint32_t)op->time.tv_nsec, .feed_id = m->feed_id,
                                   .feed_position = m->feed_position, .uses_leases = true, .is_by_user = !is_squashed);
 
+    header->obeys_limit = m->options.obeys_limit;
     header->uses_directory_leases = mount_leases_directories(m);
     if (op->backlog_rule == MAY_JOIN_BACKLOG)
         header->period = period_wanted(m);

@@ -168,6 +168,7 @@ static void respond(struct operation *op)
         if (r->is_dirty[i] != 0)
             r->assembly.buffer[i] = r->dirty[i];
     r->op.request->data = bytes_of(r->assembly.buffer, min_u64(r->length, size - min_u64(size, r->assembly.offset)));
+    op->mount->reads++;
     op->mount->read_bytes += r->op.request->data.n;
     scan_reports_send(op->mount, op->handle);
     if (hand_over(r))

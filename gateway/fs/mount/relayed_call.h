@@ -16,6 +16,12 @@ struct relayed_call {
     /* private */
     char head[FS_TASK_HEAD_BYTES];
     struct mount *mount;
+    void (*done)(struct partition_call *call, int rc, struct bytes response);
+    struct bytes request, data;
+    uint64_t ticket;
+    uint32_t length;
+    bool is_reserving;
+    char reservation[FS_TASK_HEAD_BYTES];
     uint32_t volume_id; /* 0 for a write */
     struct route_wait wait;
     struct relay_call attempt;
@@ -24,7 +30,8 @@ struct relayed_call {
     struct loop_timer timer;
 };
 
-/* `data` is borrowed until done(), which is called once, and never inside the start.  An outage is waited out. */
+/* `data` is borrowed until done(), which is called once, and never inside the start.  An outage is waited out, and so is
+ * the limit of the subvolume. */
 void relayed_call_start(struct mount *m, struct relayed_call *c, const Fs__Task *task, struct bytes data,
                         void (*done)(struct partition_call *call, int rc, struct bytes response));
 /* Ends it without done().  Does nothing if it is not running. */

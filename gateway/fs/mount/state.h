@@ -17,6 +17,7 @@
 #include "gateway/fs/mount/subvolume_quotas.h"
 #include "needle/err.h"
 #include "needle/hash_table.h"
+#include "net/load/rate_limit.h"
 #include "net/load/tenant.h"
 
 #define CACHE_LEASE_MS          1000u /* the cache may be used for this long after a reading call was sent */
@@ -289,6 +290,22 @@ struct period {
     uint64_t last_id; /* that the mount has used */
 };
 
+/* What one batch counts for in struct pace. */
+struct pace_share {
+    uint32_t bytes;
+    bool is_open;
+};
+
+/* See pace.h. */
+struct pace {
+    struct rate_limit limit;
+    uint64_t learned_ms;
+    uint64_t backlog_end_ms; /* when the holder's queue would be empty */
+    struct pace_load {
+        uint64_t bytes, batches; /* without those that are held, or have no data */
+    } open, sealed;
+};
+
 struct mount {
     struct mount_options options;
     struct loop *loop;
@@ -311,9 +328,11 @@ struct mount {
     bool has_said_idle;  /* its last Poll had has_no_open_files */
     uint64_t polled_ms, reported_ms, used_ms;
     uint64_t read_bytes, written_bytes; /* that no Poll has reported yet */
+    uint64_t reads;                     /* the same */
     uint64_t census;                    /* the last for which the holder has asked */
     struct subvolume_quotas subvolume_quotas;
     char tenant[TENANT_NAME_MAX]; /* of a mount without a key; ids.writer.tenant points to it once it is known */
+    struct pace pace;
     struct unnamed_reports unnamed;
     Fs__Usage usage;                       /* for its quotas; the destinations have the rest */
     struct destination *usage_destination; /* the one that it has named */

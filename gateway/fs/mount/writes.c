@@ -179,10 +179,14 @@ static void write_admitted(struct mount *m, struct mount_request *r, struct moun
         h->vnode->file->last_accepted_batch = h->vnode->file->last_batch;
     if (error == 0 && (appends || bypasses_pages))
         outdate_pages(m, h->vnode);
+    if (error == 0 && !may_continue)
+        commits_seal_for_limit(m, h->vnode);
     if (error != 0)
         operation_end(op, error);
     else if (awaits_commit)
         commits_await(op, await_backlog);
+    else if (may_continue) /* a wait for the buffer could outlast its batch */
+        w->finish(op);
     else if (is_mapped && may_end_mapping(h->vnode->file))
         operation_pause(op, MAPPED_PAUSE_MS, await_commit);
     else

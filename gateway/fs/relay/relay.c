@@ -13,6 +13,7 @@
 #include "gateway/fs/base/task.h"
 #include "gateway/fs/relay/route.h"
 #include "gateway/fs/relay/stall_watch.h"
+#include "gateway/fs/relay/subvolume_cache.h"
 #include "gateway/fs/relay/task_limit.h"
 #include "gateway/fs/store/store.h"
 #include "gateway/journal/fetch.h"
@@ -25,6 +26,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/health/request_results.h"
+#include "net/sys/clock.h"
 #include "net/sys/rand.h"
 
 #define PATIENCE_MS          30000u /* with an outage; then the mount sends the task again */
@@ -72,7 +74,7 @@ struct fs_relay {
     struct loop *loop;
     struct loop_timer tick;
     struct client_load *load;
-    struct task_limits limits;
+    struct subvolume_cache subvolumes;
     struct stall_watch stalls;
     bool has_collections; /* a write has named another one than the base */
     LIST_HEAD(, task) tasks;
@@ -90,9 +92,9 @@ struct task {
     Fs__Key *key;
     Fs__Task *message;
     struct bytes data;
-    char tenant[TENANT_NAME_MAX];
+    struct known_subvolume payer; /* whose limit is set only if the task is held to it */
     struct task_limit limit;
-    uint64_t arrived_ms, began_ms;
+    uint64_t waited_ms, began_ms;
     bool is_counted; /* it reads or writes a needle */
     enum request_class kind;
 
@@ -107,7 +109,7 @@ struct task {
     struct master_lookup replicas; /* of a ROUTE */
     bool awaits_replicas;
     char journal[JOURNAL_NAME_MAX];
-    struct partition_call lookup; /* of `subvolume` or `collection` */
+    struct partition_call lookup; /* of `subvolume`, `collection` or `payer` */
     uint64_t subvolume;           /* whose own snapshot an ATTACH prefers, or 0 */
     char pin[JOURNAL_NAME_MAX];
     struct root_read root;
@@ -120,9 +122,14 @@ static bool is_at_holder(const struct task *t)
     return t->relay->store != NULL;
 }
 
+static struct rate_limit limit_of_key(const struct task *t)
+{
+    return (struct rate_limit){.bytes_per_s = t->key->rate_bytes, .iops = t->key->iops};
+}
+
 static bool is_limited(const struct task *t)
 {
-    return t->key->rate_bytes != 0 || t->key->iops != 0;
+    return rate_limit_is_set(t->payer.limit);
 }
 
 /* Elsewhere the mount has other gateways to try. */
@@ -139,19 +146,19 @@ static void begin_counting(struct task *t, enum request_class kind)
     request_results_open(t->relay->results, kind);
 }
 
-static void count_load(const struct task *t)
+static void count_load(const struct task *t, struct tenant_counts counts)
 {
-    struct tenant_counts counts = {.wait_us = 1000 * (t->began_ms - t->arrived_ms)};
-    struct requester who = {.tenant = t->tenant, .address = partition_task_sender(t->peer)};
+    struct requester who = {.tenant = t->payer.tenant, .address = partition_task_sender(t->peer)};
 
-    if (t->kind == REQUEST_READ) {
-        counts.reads = 1;
-        counts.read_bytes = t->message->length;
-    } else {
-        counts.writes = 1;
-        counts.written_bytes = t->message->length;
-    }
+    counts.wait_us = 1000 * t->waited_ms;
     client_load_add(t->relay->load, who, &counts, loop_now_ms(t->relay->loop));
+}
+
+static struct tenant_counts counts_of_transfer(const struct task *t)
+{
+    if (t->kind == REQUEST_READ)
+        return (struct tenant_counts){.reads = 1, .read_bytes = t->message->length};
+    return (struct tenant_counts){.writes = 1, .written_bytes = t->message->length};
 }
 
 /* A needle that is not found may have been moved, and the mount then asks for the new one. */
@@ -163,7 +170,7 @@ static void count_result(const struct task *t, int rc)
     request_results_close(results, t->kind);
     if (rc == 0) {
         request_results_succeed(results, t->kind);
-        count_load(t);
+        count_load(t, counts_of_transfer(t));
     } else if (rc != DFS_ENOTFOUND && rc != DFS_ESTALE) {
         f.text = dfs_err_text(rc);
         f.took_ms = loop_now_ms(t->relay->loop) - t->began_ms;
@@ -173,10 +180,8 @@ static void count_result(const struct task *t, int rc)
     }
 }
 
-/* Frees the task. */
-static void respond(struct task *t, int rc, struct bytes response)
+static void free_task(struct task *t)
 {
-    partition_task_end(t->peer, rc, rc == 0 ? response : BYTES_NONE);
     journal_fetch_release(&t->fetch);
     if (t->put.done != NULL)
         chunk_put_cancel(&t->put);
@@ -192,6 +197,13 @@ static void respond(struct task *t, int rc, struct bytes response)
     arena_release(&t->arena);
     peer_buffer_unref(t->buffer);
     free(t);
+}
+
+/* Frees the task. */
+static void respond(struct task *t, int rc, struct bytes response)
+{
+    partition_task_end(t->peer, rc, rc == 0 ? response : BYTES_NONE);
+    free_task(t);
 }
 
 /* DFS_EDENIED would tell the mount that its key is removed. */
@@ -223,6 +235,17 @@ static uint64_t note_use(struct fs_relay *r)
     return loop_now_ms(r->loop);
 }
 
+/* Sends a call to the holder of the task's file system.  Returns 0 if done() will be called. */
+static int look_up(struct task *t, Fs__Call *call, void (*done)(struct partition_call *, int, struct bytes))
+{
+    call->file_system = t->key->file_system;
+    t->lookup = (struct partition_call){.index = t->peer->index, .timeout_ms = patience_ms(t), .done = done};
+    t->lookup.request = arena_pack(&t->arena, &call->base);
+    if (t->lookup.request.p == NULL)
+        return DFS_ENOMEM;
+    return partition_start(*t->relay->partitions, &t->lookup);
+}
+
 /* ---- reading ---- */
 
 static void on_fetched(struct fetch *f, int rc)
@@ -246,7 +269,7 @@ static int start_read(struct task *t)
     t->fetch.req = (struct fetch_request){
         .fid = {.volume_id = m->needle->volume, .cookie = m->needle->cookie, .key = m->needle->key},
         .buffer = t->buffer->data,
-        .tenant = t->tenant,
+        .tenant = t->payer.tenant,
         .offset = m->offset,
         .length = m->length,
         .is_unverified = m->is_unverified,
@@ -463,7 +486,7 @@ static void put_needle(struct task *t)
         .partition = t->peer->index,
         .collection = t->collection,
         .needle = t->data,
-        .tenant = t->tenant,
+        .tenant = t->payer.tenant,
         .date_s = FS_NEEDLE_DATE_S,
         .patience_ms = patience_ms(t),
         .prepare = seal,
@@ -498,12 +521,8 @@ static void choose_collection(struct task *t, const Fs__Key *permit)
         return;
     }
     Fs__GetCollection *get = FS_MESSAGE(GetCollection, get_collection, .subvolume = t->message->subvolume);
-    Fs__Call *call = FS_CALL(GET_COLLECTION, get_collection, get);
 
-    call->file_system = t->key->file_system;
-    t->lookup = (struct partition_call){.index = t->peer->index, .timeout_ms = patience_ms(t), .done = on_collection};
-    t->lookup.request = arena_pack(&t->arena, &call->base);
-    if (t->lookup.request.p == NULL || partition_start(*t->relay->partitions, &t->lookup) != 0)
+    if (look_up(t, FS_CALL(GET_COLLECTION, get_collection, get), on_collection) != 0)
         fail_write(t, DFS_ESTALE);
 }
 
@@ -571,7 +590,7 @@ static void start_route(struct task *t)
     struct master_client *masters = t->relay->client->objects->masters;
     const Fs__Needle *needle = t->message->needle;
 
-    if (is_limited(t)) { /* without relays, all its tasks come to the holder */
+    if (rate_limit_is_set(limit_of_key(t))) { /* without relays, all its tasks come to the holder */
         end_with_message(t, &FS_MESSAGE(Route, route)->base);
         return;
     }
@@ -646,10 +665,10 @@ static void free_snapshot(struct snapshot *s)
 
 static void end_attach(struct task *t, uint64_t snapshot_tag)
 {
-    const Fs__Key *key =
-        FS_MESSAGE(Key, key, .id = t->key->id, .file_system = t->key->file_system, .is_read_only = t->key->is_read_only,
-                   .name = t->key->name, .snapshot_tag = snapshot_tag, .subvolume = t->key->subvolume,
-                   .subvolume_name = t->key->subvolume_name, .squash = t->key->squash, .uid = t->key->uid, .gid = t->key->gid);
+    const Fs__Key *key = FS_MESSAGE(
+        Key, key, .id = t->key->id, .file_system = t->key->file_system, .is_read_only = t->key->is_read_only, .name = t->key->name,
+        .snapshot_tag = snapshot_tag, .subvolume = t->key->subvolume, .subvolume_name = t->key->subvolume_name,
+        .squash = t->key->squash, .uid = t->key->uid, .gid = t->key->gid, .mounted_subvolume = t->subvolume);
 
     end_with_message(t, &key->base);
 }
@@ -679,15 +698,54 @@ static int run_call(struct map_call *call, struct map_txn *txn)
     return scope != 0 ? confine_key(t, txn, scope) : 0;
 }
 
+/* Returns the pause after which a call must be sent again, or 0 once its transfer is charged. */
+static uint32_t charge_call(struct task *t, uint64_t bytes)
+{
+    struct reservations *reservations = t->relay->store->reservations;
+    struct limited_transfer transfer = {
+        .tenant = t->payer.tenant, .id = task_fingerprint(t->key->id, t->peer->request), .bytes = bytes, .operations = 1};
+    uint32_t wait_ms = reservations_ask(reservations, &transfer, clock_mono_ms());
+
+    if (wait_ms == 0)
+        t->waited_ms = reservations_charge(reservations, &transfer, clock_mono_ms());
+    return wait_ms;
+}
+
+/* The contents in a layout count as they do outside a snapshot.  A mount of release 0.4.0 does not know FS_LIMITED. */
+static void end_snapshot_call(struct task *t, struct bytes response)
+{
+    const Fs__Call *call = arena_unpack(&t->arena, &fs__call__descriptor, t->data);
+    const Fs__Result *result = NULL;
+    struct tenant_counts counts = {.calls = call != NULL && call->op_case != FS__CALL__OP_POLL};
+
+    if (call != NULL && call->op_case == FS__CALL__OP_GET_INODE)
+        result = arena_unpack(&t->arena, &fs__result__descriptor, response);
+    if (result != NULL && result->layout != NULL)
+        counts.read_bytes = fs_inline_bytes(result->layout->extents, result->layout->n_extents);
+    counts.reads = counts.read_bytes != 0;
+    uint32_t wait_ms = counts.reads != 0 && is_limited(t) ? charge_call(t, counts.read_bytes) : 0;
+
+    if (wait_ms == 0) {
+        count_load(t, counts);
+        end_task(t, 0, response);
+    } else if (call->uses_leases) {
+        end_with_message(t, &FS_MESSAGE(Result, result, .error = FS_LIMITED, .lease_wait_ms = wait_ms)->base);
+    } else {
+        end_task(t, DFS_ESTALE, BYTES_NONE);
+    }
+}
+
 static void on_call_done(struct map_call *call, int rc, struct bytes response)
 {
     struct task *t = CONTAINER_OF(call, struct task, call);
 
     t->snapshot->calls--;
-    if (rc == 0 && t->message->kind == FS__TASK__KIND__ATTACH)
+    if (rc != 0)
+        end_task(t, rc, BYTES_NONE);
+    else if (t->message->kind == FS__TASK__KIND__ATTACH)
         end_attach(t, t->snapshot->tag);
     else
-        end_task(t, rc, response);
+        end_snapshot_call(t, response);
 }
 
 static int start_call(struct task *t)
@@ -801,50 +859,133 @@ static int attach_to_snapshot(struct task *t)
     if (t->subvolume != 0 || t->data.n == 0 || t->data.n >= sizeof name)
         return read_pins(t);
     memcpy(name, t->data.p, t->data.n);
-    call->file_system = t->key->file_system;
-    t->lookup = (struct partition_call){.index = t->peer->index, .timeout_ms = PATIENCE_MS, .done = on_looked_up};
-    t->lookup.request = arena_pack(&t->arena, &call->base);
-    if (t->lookup.request.p == NULL)
-        return DFS_ENOMEM;
-    return partition_start(*t->relay->partitions, &t->lookup);
+    return look_up(t, call, on_looked_up);
 }
 
-/* ---- limits ---- */
+/* ---- transfers ---- */
 
 static int start_transfer(struct task *t)
 {
+    if (is_limited(t))
+        t->waited_ms = reservations_charge(t->relay->store->reservations, &t->limit.transfer, clock_mono_ms());
     return t->message->kind == FS__TASK__KIND__READ ? start_read(t) : start_write(t);
 }
 
-static void on_within_limit(struct task_limit *limit)
+static void on_limit_waited(struct task_limit *limit, int rc)
 {
     struct task *t = CONTAINER_OF(limit, struct task, limit);
-    int rc = start_transfer(t);
 
+    if (rc == 0)
+        rc = start_transfer(t);
     if (rc != 0)
         end_task(t, rc, BYTES_NONE);
 }
 
+static int send_away(struct task *t, uint32_t wait_ms)
+{
+    Fs__Limit limit = reservations_describe(t->relay->store->reservations, t->payer.tenant, t->payer.limit, clock_mono_ms());
+
+    limit.wait_ms = wait_ms;
+    struct bytes response = arena_pack(&t->arena, &limit.base);
+
+    if (response.p == NULL)
+        return DFS_ESTALE;
+    partition_task_end(t->peer, DFS_EBUSY, response);
+    free_task(t);
+    return 0;
+}
+
+static int start_reserved(struct task *t)
+{
+    if (t->message->kind != FS__TASK__KIND__RESERVE)
+        return start_transfer(t);
+    end_task(t, 0, BYTES_NONE);
+    return 0;
+}
+
+/* The length is a part of the id, because a reservation has paid for only one. */
 static int admit_transfer(struct task *t)
 {
-    fs_tenant_name(t->key->name, bytes_str(t->key->subvolume_name), t->tenant);
-    t->arrived_ms = loop_now_ms(t->relay->loop);
-    if (t->message->kind == FS__TASK__KIND__WRITE && !partition_task_is_new(t->peer))
-        return DFS_ESTALE;
+    const Fs__Task *m = t->message;
+
     if (!is_limited(t))
-        return start_transfer(t);
-    if (t->relay->limits.throttles == NULL) /* the holder has the only token bucket, and the mount turns to it */
+        return start_reserved(t);
+    if (!is_at_holder(t)) /* the holder has the only queue, and the mount turns to it */
         return DFS_EUNSUPPORTED;
     t->limit = (struct task_limit){
-        .claim = {.name = t->tenant, .tokens = {.bytes = t->message->length, .operations = 1}},
-        .held_bytes = TASK_BYTES + t->data.n,
-        .passed = on_within_limit,
+        .loop = t->relay->loop,
+        .reservations = t->relay->store->reservations,
+        .task = t->peer,
+        .transfer = {.tenant = t->payer.tenant, .id = m->ticket + m->length, .bytes = m->length, .operations = 1},
+        .done = on_limit_waited,
     };
-    int rc = task_limit_await(&t->relay->limits, &t->limit);
+    if (m->ticket == 0)
+        return task_limit_await(&t->limit, t->key->id) ? start_transfer(t) : 0;
+    uint32_t wait_ms = reservations_ask(t->limit.reservations, &t->limit.transfer, clock_mono_ms());
 
-    if (rc == 0)
-        return start_transfer(t);
-    return rc == DFS_EAGAIN ? 0 : rc;
+    return wait_ms == 0 ? start_reserved(t) : send_away(t, wait_ms);
+}
+
+/* ---- tenants ---- */
+
+static int start_for_tenant(struct task *t)
+{
+    if (t->key->subvolume == 0 && !t->message->obeys_limit)
+        t->payer.limit = (struct rate_limit){0};
+    if (t->message->kind != FS__TASK__KIND__SNAPSHOT_CALL)
+        return admit_transfer(t);
+    t->snapshot = find_snapshot(t);
+    return t->snapshot != NULL ? start_call(t) : read_pins(t);
+}
+
+static struct subvolume_id mounted_subvolume(const struct task *t)
+{
+    return (struct subvolume_id){.file_system = t->key->file_system, .subvolume = t->message->mounted_subvolume};
+}
+
+/* A snapshot may outlive its subvolume, and then counts for the file system. */
+static void learn_subvolume(struct task *t, const Fs__Result *result)
+{
+    struct fs_relay *r = t->relay;
+    const Fs__Subvolume *s = result->n_subvolumes == 1 ? result->subvolumes[0] : NULL;
+
+    if (s != NULL && s->state == FS__STATE__ACTIVE) {
+        fs_tenant_name(t->key->name, bytes_str(s->name), t->payer.tenant);
+        t->payer.limit = (struct rate_limit){.bytes_per_s = s->rate_bytes, .iops = s->iops};
+        if (is_at_holder(t))
+            reservations_set_limit(r->store->reservations, t->payer.tenant, t->payer.limit, clock_mono_ms());
+    }
+    subvolume_cache_put(&r->subvolumes, mounted_subvolume(t), &t->payer, note_use(r));
+}
+
+static void on_subvolume(struct partition_call *call, int rc, struct bytes response)
+{
+    struct task *t = CONTAINER_OF(call, struct task, lookup);
+    const Fs__Result *result = rc == 0 ? arena_unpack(&t->arena, &fs__result__descriptor, response) : NULL;
+
+    if (result == NULL) {
+        end_task(t, DFS_ESTALE, BYTES_NONE);
+        return;
+    }
+    learn_subvolume(t, result);
+    rc = start_for_tenant(t);
+    if (rc != 0)
+        end_task(t, rc, BYTES_NONE);
+}
+
+static int find_tenant(struct task *t)
+{
+    struct fs_relay *r = t->relay;
+    struct subvolume_id id = mounted_subvolume(t);
+
+    fs_tenant_name(t->key->name, bytes_str(t->key->subvolume_name), t->payer.tenant);
+    t->payer.limit = limit_of_key(t);
+    if (t->key->subvolume != 0 || id.subvolume == 0 ||
+        subvolume_cache_get(&r->subvolumes, id, t->message->obeys_limit, loop_now_ms(r->loop), &t->payer))
+        return start_for_tenant(t);
+    Fs__GetSubvolume *get = FS_MESSAGE(GetSubvolume, get_subvolume, .id = id.subvolume, .omits_counters = true);
+
+    return look_up(t, FS_CALL(GET_SUBVOLUME, get_subvolume, get), on_subvolume) == 0 ? 0 : DFS_ESTALE;
 }
 
 /* ---- the relay ---- */
@@ -861,18 +1002,18 @@ static int start(struct task *t, struct bytes permit)
         return rc;
     if (t->message->is_fallback)
         t->relay->totals.fallbacks++;
+    if (t->message->kind == FS__TASK__KIND__WRITE && !partition_task_is_new(t->peer))
+        return DFS_ESTALE;
     if (t->message->kind == FS__TASK__KIND__READ || t->message->kind == FS__TASK__KIND__WRITE)
-        return admit_transfer(t);
+        return find_tenant(t);
     if (!is_at_holder(t))
         return DFS_EUNSUPPORTED;
     if (t->message->kind == FS__TASK__KIND__ROUTE) {
         start_route(t);
         return 0;
     }
-    if (t->message->kind == FS__TASK__KIND__SNAPSHOT_CALL) {
-        t->snapshot = find_snapshot(t);
-        return t->snapshot != NULL ? start_call(t) : read_pins(t);
-    }
+    if (t->message->kind == FS__TASK__KIND__SNAPSHOT_CALL || t->message->kind == FS__TASK__KIND__RESERVE)
+        return find_tenant(t);
     if (t->message->snapshot[0] != '\0')
         return attach_to_snapshot(t);
     end_attach(t, 0);
@@ -923,6 +1064,8 @@ static void on_tick(void *arg)
         else
             note_use(r);
     }
+    if (subvolume_cache_sweep(&r->subvolumes, now_ms))
+        note_use(r);
 }
 
 int fs_relay_new(const struct journal_client *client, struct request_results *results, struct client_load *load,
@@ -939,8 +1082,6 @@ int fs_relay_new(const struct journal_client *client, struct request_results *re
     r->loop = client->objects->loop;
     r->load = load;
     (void)addr_parse(bytes_str(client->address), &r->address); /* partitions_new() reports an invalid one */
-    if (store != NULL)
-        r->limits = (struct task_limits){.loop = r->loop, .throttles = store->throttles};
     loop_timer_init(&r->tick, r->loop, on_tick, r);
     stall_watch_init(&r->stalls, r->loop);
     *out = r;
@@ -959,6 +1100,7 @@ void fs_relay_free(struct fs_relay *r)
         if (r->writers[i] != NULL)
             free_writer(r, i);
     map_cache_free(r->cache);
+    subvolume_cache_release(&r->subvolumes);
     stall_watch_release(&r->stalls);
     loop_timer_release(&r->tick);
     free(r);

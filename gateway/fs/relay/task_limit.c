@@ -1,44 +1,73 @@
-/* Each task that waits polls its claim. */
+/* While a task waits, its reservation has a random id, so that no similar task takes it.  It gets the task's fingerprint once it is
+ * due, so the task passes when it comes back. */
 #include "gateway/fs/relay/task_limit.h"
 
-#include "needle/bytes.h"
+#include "gateway/map/partitions/senders.h"
+#include "needle/crc.h"
 #include "needle/err.h"
+#include "net/sys/clock.h"
+#include "net/sys/rand.h"
 
-#define HELD_BYTES_MAX (96u << 20)
+/* A task that waits no longer keeps its data and its permit, so that a high limit does not double the traffic. */
+#define KEEP_MS           250u
+#define FINGERPRINT_BYTES 4096u
 
-static void poll_claim(void *arg)
+/* The reservation has paid for only one length. */
+uint64_t task_fingerprint(uint64_t key, struct bytes request)
 {
-    struct task_limit *l = arg;
-    uint64_t wait_ms = throttles_wait_ms(l->all->throttles, &l->claim, loop_now_ms(l->all->loop));
+    uint32_t crc = crc32c(0, request.p, min_u64(request.n, FINGERPRINT_BYTES));
 
-    if (wait_ms != 0) {
-        loop_timer_set(&l->timer, min_u64(wait_ms, THROTTLE_POLL_MS));
-        return;
-    }
-    l->all->held_bytes -= l->held_bytes;
-    l->passed(l);
+    return key ^ ((uint64_t)request.n << 32 | crc);
 }
 
-int task_limit_await(struct task_limits *all, struct task_limit *l)
+static void pause_task(struct task_limit *l, uint32_t wait_ms)
 {
-    uint64_t now_ms = loop_now_ms(all->loop);
-    bool may_wait = all->held_bytes + l->held_bytes <= HELD_BYTES_MAX;
+    if (!l->must_return && clock_mono_ms() + wait_ms > l->keep_until_ms) {
+        l->must_return = true;
+        partition_task_drop_request(l->task);
+    }
+    loop_timer_set(&l->timer, wait_ms);
+}
 
-    if (!may_wait && throttles_is_in_debt(all->throttles, l->claim.name, now_ms))
-        return DFS_ESTALE;
-    throttles_claim(all->throttles, &l->claim, now_ms);
-    if (throttles_wait_ms(all->throttles, &l->claim, now_ms) == 0)
-        return 0;
-    l->all = all;
-    all->held_bytes += l->held_bytes;
-    loop_timer_init(&l->timer, all->loop, poll_claim, l);
-    loop_timer_set(&l->timer, 0);
-    return DFS_EAGAIN;
+static void ask_again(void *arg)
+{
+    struct task_limit *l = arg;
+
+    if (partition_task_is_abandoned(l->task)) {
+        reservations_cancel(l->reservations, &l->transfer);
+        l->done(l, DFS_ESTALE);
+        return;
+    }
+    uint32_t wait_ms = reservations_ask(l->reservations, &l->transfer, clock_mono_ms());
+
+    if (wait_ms != 0) {
+        pause_task(l, wait_ms);
+        return;
+    }
+    reservations_rename(l->reservations, &l->transfer, l->fingerprint);
+    l->done(l, l->must_return ? DFS_ESTALE : 0);
+}
+
+bool task_limit_await(struct task_limit *l, uint64_t key)
+{
+    uint64_t now_ms = clock_mono_ms();
+
+    l->fingerprint = task_fingerprint(key, l->task->request);
+    l->transfer.id = l->fingerprint;
+    uint32_t wait_ms = reservations_ask(l->reservations, &l->transfer, now_ms);
+
+    if (wait_ms == 0)
+        return true;
+    reservations_rename(l->reservations, &l->transfer, rand_u64());
+    l->keep_until_ms = now_ms + KEEP_MS;
+    loop_timer_init(&l->timer, l->loop, ask_again, l);
+    pause_task(l, wait_ms);
+    return false;
 }
 
 void task_limit_cancel(struct task_limit *l)
 {
     if (loop_timer_pending(&l->timer))
-        l->all->held_bytes -= l->held_bytes;
+        reservations_cancel(l->reservations, &l->transfer);
     loop_timer_release(&l->timer);
 }

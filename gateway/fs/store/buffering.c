@@ -122,7 +122,7 @@ static int may_buffer(struct fs_txn *t, bool *out)
     const struct fs_account own = {
         .subvolume = s->row->id, .quota_bytes = s->row->quota_bytes, .quota_files = s->row->quota_files, .now = s->counters};
 
-    *out = has_room_for_backlog(t, &own) && !fs_limit_is_reached(t, s->row);
+    *out = has_room_for_backlog(t, &own) && !fs_limit_is_reached(t);
     return 0;
 }
 
@@ -290,21 +290,12 @@ static uint32_t within_limit(uint32_t most, uint64_t per_second)
 static int begin_response(struct fs_txn *t)
 {
     Fs__Buffering *b = FS_NEW(t, buffering);
-    struct fs_subvolume *s;
 
     if (b == NULL)
         return DFS_ENOMEM;
     b->period = t->call->period;
-    b->max_changes = FS_BACKLOG_CHANGES_MAX;
-    b->max_bytes = FS_BACKLOG_BYTES_MAX;
-    if (fs_confinement(t) != 0) {
-        int rc = fs_subvolume_load(t, fs_confinement(t), &s);
-
-        if (rc != 0)
-            return rc == ENOENT ? DFS_ECORRUPT : rc;
-        b->max_changes = within_limit(b->max_changes, s->row->iops);
-        b->max_bytes = within_limit(b->max_bytes, s->row->rate_bytes);
-    }
+    b->max_changes = within_limit(FS_BACKLOG_CHANGES_MAX, fs_limit_of(t).iops);
+    b->max_bytes = within_limit(FS_BACKLOG_BYTES_MAX, fs_limit_of(t).bytes_per_s);
     b->directories = arena_array(&t->arena, t->node_count, sizeof *b->directories);
     t->result.buffering = b;
     return b->directories != NULL ? 0 : DFS_ENOMEM;

@@ -131,13 +131,13 @@ static bool may_use_reserve(const struct fs_txn *t, const struct batch *b)
 }
 
 /* Validates the batch, and takes the needles from their grants. */
-static int admit_batch(struct fs_txn *t, const struct batch *b)
+static int admit_batch(struct fs_txn *t, uint64_t inode, const struct batch *b)
 {
     struct grant_use ids[FS_COMMIT_NEEDLES_MAX];
     int rc = check_batch(t, b);
 
-    if (rc == 0 && b->defers && !t->is_backlog)
-        rc = fs_limit_check_deferral(t);
+    if (rc == 0)
+        rc = fs_limit_admit_write(t, inode, b->extents, b->extent_count);
     if (rc != 0)
         return rc;
     for (size_t i = 0; i < b->needle_count; i++)
@@ -220,7 +220,10 @@ int fs_serve_get_inode(struct fs_txn *t)
     if (get->extent_limit == 0 || !S_ISREG(n->inode->mode))
         return 0;
     fs_cleaning_note_use(t, n);
-    return fs_content_layout(t, n, get->offset, (uint32_t)min_u64(get->extent_limit, FS_LAYOUT_EXTENTS_MAX), &t->result.layout);
+    rc = fs_content_layout(t, n, get->offset, (uint32_t)min_u64(get->extent_limit, FS_LAYOUT_EXTENTS_MAX), &t->result.layout);
+    if (rc != 0)
+        return rc;
+    return fs_limit_admit_read(t, n->id, t->result.layout);
 }
 
 /* Even a file that no mount has reported as unnamed cannot grow in the trash by more than it could with a name. */
@@ -252,7 +255,7 @@ int fs_file_commit(struct fs_txn *t, const Fs__Commit *commit, uint64_t inode)
 
     if (b.needle_count + b.extent_count != 0) {
         rc = load_file(t, inode, &c);
-        rc = fs_both(rc, admit_batch(t, &b));
+        rc = fs_both(rc, admit_batch(t, inode, &b));
         c.defers = b.defers;
     } else {
         rc = fs_node_load(t, inode, &c.node);
@@ -298,7 +301,7 @@ int fs_file_move(struct fs_content *c, const Fs__Move *move)
                       .extent_count = move->n_extents,
                       .is_move = true};
     uint32_t live_bytes = 0;
-    int rc = admit_batch(t, &b);
+    int rc = admit_batch(t, move->inode, &b);
 
     for (size_t i = 0; i < b.extent_count && c->node != NULL && rc == 0; i++) {
         const Fs__Extent *e = b.extents[i];

@@ -1,19 +1,28 @@
-/* The holder's part of -rate and -iops.  The relay delays the reads and writes of a subvolume's keys.  A deferred write
- * does not pass the relay, so it is charged here, and is sent there if it would have to wait.  The holder's loop. */
+/* The holder's part of -rate, -iops and `dfs top`.  It counts the calls of each mount for its tenant, and holds the contents that
+ * travel inside calls to the limit.  The relay does the same for needles.  The holder's loop. */
 #ifndef DFS_GATEWAY_FS_STORE_LIMITS_H
 #define DFS_GATEWAY_FS_STORE_LIMITS_H
 
 #include "gateway/fs/store/txn.h"
+#include "net/load/rate_limit.h"
 
-/* Passes the subvolume's limit to its token bucket. */
+/* Passes the subvolume's limit to its queue. */
 void fs_limit_apply(const struct fs_txn *t, const Fs__Subvolume *row);
 /* The same for the subvolume of a permit, if it has one, which also gets the limit. */
 int fs_limit_add_to_permit(struct fs_txn *t, Fs__Key *permit);
-/* Whether the call has a key of that subvolume, which has reached its limit. */
-bool fs_limit_is_reached(const struct fs_txn *t, const Fs__Subvolume *row);
-/* FS_NOT_DEFERRED: the subvolume of the call's key has reached its limit. */
-int fs_limit_check_deferral(struct fs_txn *t);
-/* Charges and counts the data in a Commit with a key that has succeeded. */
-void fs_limit_note_commit(const struct fs_txn *t, const Fs__Commit *commit);
+
+/* Finds the tenant and the limit of the call's client, which stays in that subvolume, or for 0 in none. */
+int fs_limit_enter(struct fs_txn *t, uint64_t subvolume);
+/* The limit to which the call's client is held; it is not set if there is none. */
+struct rate_limit fs_limit_of(const struct fs_txn *t);
+/* Whether a further transfer of that client would wait. */
+bool fs_limit_is_reached(const struct fs_txn *t);
+
+/* These note the contents that the call moves for an inode.  FS_LIMITED, but only for the first ones of a transaction, and
+ * never for a backlog, whose period is recalled instead. */
+int fs_limit_admit_read(struct fs_txn *t, uint64_t inode, const Fs__Layout *layout);
+int fs_limit_admit_write(struct fs_txn *t, uint64_t inode, Fs__Extent *const *extents, size_t count);
+/* For a call that has its result, to which it adds the limit.  Counts the call, and charges its contents if it has succeeded. */
+int fs_limit_settle(struct fs_txn *t);
 
 #endif

@@ -5,6 +5,7 @@
 #include "gateway/fs/store/extents.h"
 #include "gateway/fs/store/keys.h"
 #include "gateway/fs/store/lease_checks.h"
+#include "gateway/fs/store/limits.h"
 #include "gateway/fs/store/subvolume_rows.h"
 
 #define PAGE_DATA_BYTES    (128u << 10) /* a page ends once its symbolic links and contents have so many */
@@ -28,11 +29,10 @@ static int add_layout(struct fs_txn *t, struct page *p, const struct fs_node *n,
 
     if (rc != 0)
         return rc;
-    for (size_t i = 0; i < entry->layout->n_extents; i++)
-        p->data_bytes += entry->layout->extents[i]->data.len;
+    p->data_bytes += fs_inline_bytes(entry->layout->extents, entry->layout->n_extents);
     if (t->key != NULL)
         fs_key_prove_layout(t->key, entry->layout);
-    return 0;
+    return fs_limit_admit_read(t, n->id, entry->layout);
 }
 
 static int add_inode(struct fs_txn *t, struct page *p, Fs__DirectoryEntry *entry)
@@ -148,7 +148,7 @@ int fs_lease_new_directory(struct fs_txn *t)
     return rc;
 }
 
-/* Contents that nobody has asked for must not bypass the limits of a subvolume. */
+/* Contents that nobody has asked for must not use up the limit of a subvolume. */
 static int may_prefetch_contents(struct fs_txn *t, uint64_t subvolume, bool *out)
 {
     struct fs_subvolume *s;

@@ -51,6 +51,8 @@ static int serve_register(struct fs_txn *t)
 {
     int rc = fs_serve_register(t);
 
+    if (rc == 0)
+        rc = fs_limit_enter(t, t->subvolume);
     if (rc != 0)
         return rc;
     return fs_open_files_load(t);
@@ -174,6 +176,8 @@ static int enter(struct fs_txn *t, enum scope scope)
         return rc;
     if (scope >= CLIENT && call->client != 0 && !t->holder->is_snapshot)
         rc = fs_client_enter(t, &client);
+    if (rc == 0 && client != NULL)
+        rc = fs_limit_enter(t, client->subvolume);
     if (rc != 0)
         return rc;
     if (scope == TREE && client != NULL && client->is_read_only)
@@ -287,10 +291,8 @@ static void note_stored_data(const struct fs_txn *t, const Fs__Call *call)
         t->holder->store->deferred_commits++;
     if (t->key == NULL)
         return;
-    if (call->op_case == FS__CALL__OP_COMMIT) {
+    if (call->op_case == FS__CALL__OP_COMMIT)
         settle_needles(t, call->commit->needles, call->commit->n_needles);
-        fs_limit_note_commit(t, call->commit);
-    }
     if (call->op_case == FS__CALL__OP_MOVE)
         settle_needles(t, call->move->needles, call->move->n_needles);
 }
@@ -326,6 +328,9 @@ static int run_call(struct fs_txn *t)
         if (rc != 0)
             return rc;
     }
+    rc = fs_limit_settle(t);
+    if (rc != 0)
+        return rc;
     fs_open_files_note_call(t);
     if (t->result.error == 0)
         note_success(t);

@@ -24,7 +24,7 @@ struct fs_store {
     const struct partitions *partitions; /* which it serves */
     struct request_results *results;     /* gets the bytes that the mounts report; may be NULL */
     struct client_load *load;            /* gateway/client_load.h; may be NULL */
-    struct throttles *throttles;         /* gateway/throttles.h, for the subvolumes; may be NULL */
+    struct reservations *reservations;   /* gateway/fs/base/reservations.h; may be NULL */
 
     /* private */
     uint64_t room_expected_until_ms; /* by clock_mono_ms() */

@@ -17,20 +17,26 @@ static int add(struct fs_txn *t, Fs__Subvolume *row, struct fs_subvolume **out)
     return 0;
 }
 
-int fs_subvolume_load(struct fs_txn *t, uint64_t id, struct fs_subvolume **out)
+int fs_subvolume_read(struct fs_txn *t, uint64_t id, Fs__Subvolume **out)
 {
     struct row_key k;
     struct bytes value;
+    struct bytes key = row_of_number(&k, FS_ROW_SUBVOLUME, id);
+    int rc = map_get(t->rows.map, key, &value);
+
+    if (rc != 0)
+        return rc == DFS_ENOTFOUND ? ENOENT : rc;
+    return fs_subvolume_decode(&t->arena, key, value, out);
+}
+
+int fs_subvolume_load(struct fs_txn *t, uint64_t id, struct fs_subvolume **out)
+{
     Fs__Subvolume *row;
 
     for (*out = t->subvolumes; *out != NULL; *out = (*out)->next)
         if ((*out)->row->id == id)
             return 0;
-    struct bytes key = row_of_number(&k, FS_ROW_SUBVOLUME, id);
-    int rc = map_get(t->rows.map, key, &value);
-    if (rc != 0)
-        return rc == DFS_ENOTFOUND ? ENOENT : rc;
-    rc = fs_subvolume_decode(&t->arena, key, value, &row);
+    int rc = fs_subvolume_read(t, id, &row);
     if (rc != 0)
         return rc;
     return add(t, row, out);

@@ -15,6 +15,8 @@ struct fs_subvolume {
     struct fs_subvolume *next;
 };
 
+/* A copy of the stored row, which the transaction does not keep among its subvolumes.  ENOENT. */
+int fs_subvolume_read(struct fs_txn *t, uint64_t id, Fs__Subvolume **out);
 /* Reads no counters, and so does not wait for the last change of a file.  ENOENT. */
 int fs_subvolume_load(struct fs_txn *t, uint64_t id, struct fs_subvolume **out);
 /* Also reads the counters.  It is for an id that a row names, so its absence is DFS_ECORRUPT. */

@@ -103,6 +103,8 @@ int fs_serve_get_subvolume(struct fs_txn *t)
     int rc = fs_subvolume_load(t, get->id, &s);
     if (rc != 0)
         return rc;
+    if (get->omits_counters)
+        return txn_append(&t->rows, &t->result.subvolumes, &t->result.n_subvolumes, s->row);
     return fs_subvolume_respond(t, get->id);
 }
 

@@ -23,6 +23,8 @@
 #include "gateway/service/sweep.h"
 #include "gateway/service/txn.h"
 #include "needle/err.h"
+#include "net/load/rate_limit.h"
+#include "net/load/tenant_load.h"
 
 enum fs_job {
     FS_JOB_GRANTS,
@@ -106,6 +108,15 @@ struct fs_batch {
     bool has_stopped; /* the error of the transaction is that of the call after those that the result counts */
 };
 
+/* What a call costs its tenant; see limits.h. */
+struct fs_meter {
+    char tenant[TENANT_NAME_MAX]; /* "" unless the call is of a mount */
+    struct rate_limit limit;
+    struct tenant_counts counts;
+    uint64_t reservation; /* its id */
+    bool waits;
+};
+
 struct fs_txn {
     struct txn rows;
     struct fs_holder *holder;
@@ -126,6 +137,7 @@ struct fs_txn {
     uint64_t dead_bytes;    /* of needles, that it has taken from their extents */
     uint64_t emptied_bytes; /* the sizes of the needles that have lost their last extent in this way */
     struct fs_purged purged;
+    struct fs_meter meter;
     bool has_open_files; /* after fs_open_files_load() */
     uint32_t node_count;
 

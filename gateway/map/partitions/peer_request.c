@@ -4,6 +4,7 @@
 #include <stdatomic.h>
 
 #include "gateway/map/partitions/relays.h"
+#include "gateway/map/partitions/senders.h"
 #include "needle/check.h"
 #include "needle/err.h"
 
@@ -271,6 +272,11 @@ void partition_task_drop_request(struct partition_task *task)
 const char *partition_task_sender(struct partition_task *task)
 {
     return http_req_peer(CONTAINER_OF(task, struct served_call, task)->request->http);
+}
+
+bool partition_task_is_abandoned(struct partition_task *task)
+{
+    return http_req_is_lost(CONTAINER_OF(task, struct served_call, task)->request->http);
 }
 
 bool partition_task_is_new(struct partition_task *task)

@@ -1,5 +1,6 @@
 /* Listens at the peer port, and runs the entries of the requests that reach the main loop. */
 #include "gateway/map/partitions/peer_request.h"
+#include "gateway/map/partitions/senders.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/health/request_results.h"
@@ -14,9 +15,8 @@
 /* ---- running entries ---- */
 
 /* The sender counts as company from the moment of the read, because a local change may end before the rest of this request. */
-static int run_call(struct map_call *call, struct map_txn *t)
+static int serve_call(struct served_call *c, struct map_txn *t)
 {
-    struct served_call *c = CONTAINER_OF(call, struct served_call, call);
     struct served_request *q = c->request;
 
     if (has_key(q))
@@ -24,6 +24,23 @@ static int run_call(struct map_call *call, struct map_txn *t)
     if (q->reader.header.sender != 0)
         partitions_note_company(q->partitions);
     return partition_serve(q->part, t, c->kind, c->payload);
+}
+
+static int run_call(struct map_call *call, struct map_txn *t)
+{
+    struct served_call *c = CONTAINER_OF(call, struct served_call, call);
+    struct partitions *p = c->request->partitions;
+
+    p->sender = http_req_peer(c->request->http);
+    int rc = serve_call(c, t);
+
+    p->sender = NULL;
+    return rc;
+}
+
+const char *partitions_sender(const struct partitions *p)
+{
+    return p->sender;
 }
 
 static void note_secret(const struct served_request *q, int rc)

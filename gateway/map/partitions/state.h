@@ -298,6 +298,7 @@ struct partitions {
     struct partitions *relay_loops[PARTITION_RELAY_LOOPS_MAX]; /* their proxies */
     struct permits permits;
     LIST_HEAD(, served_request) delayed;
+    const char *sender; /* of the transaction that is running for the peer port, or NULL */
 
     /* The relay loops use these too. */
     _Atomic size_t request_bytes; /* of the requests that the peer port is receiving or running */

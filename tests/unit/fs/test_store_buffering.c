@@ -3,8 +3,8 @@
 
 #include <inttypes.h>
 
+#include "gateway/fs/base/reservations.h"
 #include "gateway/fs/store/buffering.h"
-#include "gateway/throttles.h"
 #include "tests/support/fs_batch_rig.h"
 
 #define TERM_MS  (FS_LEASE_MS + FS_LEASE_MARGIN_MS)
@@ -130,7 +130,7 @@ static int tear_down(void **state)
 {
     (void)state;
     rig_check();
-    throttles_free(rig.store.throttles);
+    reservations_free(rig.store.reservations);
     rig_stop();
     return 0;
 }
@@ -513,7 +513,7 @@ static void a_limited_mount_buffers_two_seconds_and_stops_at_its_limit(void **st
     uint64_t subvolume = add_tenant(&tenant, "t");
 
     (void)state;
-    assert_int_equal(throttles_new(&rig.store.throttles), 0);
+    assert_int_equal(reservations_new(&rig.store.reservations), 0);
     RIG_CALL(SET_QUOTA, SetQuota, set_quota, .subvolume = subvolume, .sets_rate = true, .rate_bytes = 100000, .sets_iops = true,
              .iops = 50);
     const Fs__Buffering *limits = rig_send_batch(&tenant, false)->buffering;

@@ -1,0 +1,12 @@
+/* What a service may know about the senders of the requests that it serves.  The loop that serves the request. */
+#ifndef DFS_GATEWAY_MAP_PARTITIONS_SENDERS_H
+#define DFS_GATEWAY_MAP_PARTITIONS_SENDERS_H
+
+#include "gateway/map/partitions/partitions.h"
+
+/* Inside serve() or serve_key(): the address of the sender, without the port.  NULL for a call of this process. */
+const char *partitions_sender(const struct partitions *p);
+/* Whether the sender has closed its connection, so that nobody waits for the task. */
+bool partition_task_is_abandoned(struct partition_task *task);
+
+#endif
