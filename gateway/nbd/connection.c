@@ -41,6 +41,7 @@ struct request {
     struct export_request io;
     enum nbd_error error;
     uint64_t start_ns;
+    uint64_t paused_ns; /* before it was taken from the input */
     char *data; /* NULL if the request has no data or was rejected */
     uint32_t capacity;
     uint32_t reply_header_bytes, reply_data_bytes;
@@ -51,7 +52,7 @@ TAILQ_HEAD(request_list, request);
 
 enum connection_state {
     CONNECTION_READING,
-    CONNECTION_PAUSED,    /* the next request is in the input, and waits for memory */
+    CONNECTION_PAUSED,    /* the next request is in the input, and waits for the limit of the disk or for memory */
     CONNECTION_FINISHING, /* no more requests are read */
     CONNECTION_LINGERING, /* all replies are in the socket */
     CONNECTION_CLOSED,    /* the disk may still have requests */
@@ -74,6 +75,7 @@ struct connection {
     char client[SOCK_ADDRESS_TEXT_MAX];
     char host[SOCK_ADDRESS_TEXT_MAX]; /* the same without the port */
 
+    uint64_t paused_since_ns; /* of the next request; 0: it has not waited */
     uint32_t request_count;
     struct payload_account memory;
     struct request *receiving; /* a write whose payload is incomplete */
@@ -128,10 +130,6 @@ static int request_new(struct connection *c, uint32_t capacity, struct request *
 
     if (c->request_count == REQUESTS_MAX || c->memory.bytes + capacity > (uint64_t)CONNECTION_BUFFER_MAX)
         return DFS_EAGAIN;
-    if (c->memory.bytes + capacity > PAYLOAD_GUARANTEED_BYTES && c->request_count > 0 && export_is_throttled(&c->export)) {
-        payload_stop_waiting(c->set->budget, &c->memory); /* it would hold memory that other disks can use */
-        return DFS_EAGAIN;
-    }
     int rc = payload_get(c->set->budget, &c->memory, capacity, &data);
     if (rc != 0)
         return rc;
@@ -335,7 +333,7 @@ static void connection_free(struct connection *c)
 
 static void count_success(struct nbd_metrics *m, const struct request *r)
 {
-    metric_observe_ns(&m->latency[r->wire.command], clock_mono_ns() - r->start_ns);
+    metric_observe_ns(&m->latency[r->wire.command], clock_mono_ns() - r->start_ns + r->paused_ns);
     if (r->wire.command == NBD_CMD_READ)
         metric_add(&m->read_bytes, r->wire.length);
     else if (r->wire.command == NBD_CMD_WRITE)
@@ -474,7 +472,7 @@ static void count_load(const struct request *r)
 {
     const struct connection *c = r->connection;
     struct requester who = {.tenant = export_tenant(&c->export), .address = c->host};
-    struct tenant_counts counts = {.wait_us = 1000 * r->io.waited_ms};
+    struct tenant_counts counts = {.wait_us = 1000 * r->io.waited_ms + r->paused_ns / 1000};
 
     if (r->wire.command == NBD_CMD_READ || r->wire.command == NBD_CMD_BLOCK_STATUS)
         counts.reads = 1;
@@ -582,6 +580,20 @@ static void take_payload(struct connection *c)
     add_payload(c, bytes);
 }
 
+/* A request waits for the limit before it gets its buffer, which other disks may need.  Returns false while it must. */
+static bool is_within_limit(struct connection *c, const struct nbd_request *wire)
+{
+    bool moves_data = wire->command == NBD_CMD_READ || wire->command == NBD_CMD_WRITE;
+
+    if (wire->command == NBD_CMD_FLUSH)
+        return true;
+    uint64_t wait_ms = export_await_limit(&c->export, moves_data ? wire->length : 0);
+
+    if (wait_ms != 0)
+        loop_timer_set(&c->watch, min_u64(wait_ms, WATCH_MS));
+    return wait_ms == 0;
+}
+
 static void take_request(struct connection *c)
 {
     struct nbd_request wire;
@@ -598,9 +610,14 @@ static void take_request(struct connection *c)
     }
     enum nbd_error error = nbd_request_check(&wire, &c->session);
     struct request *r;
-    int rc = request_new(c, error == NBD_OK ? capacity_for(&wire) : 0, &r);
+    int rc = DFS_EAGAIN;
+
+    if (error != NBD_OK || is_within_limit(c, &wire))
+        rc = request_new(c, error == NBD_OK ? capacity_for(&wire) : 0, &r);
     if (rc == DFS_EAGAIN) {
         c->state = CONNECTION_PAUSED;
+        if (c->paused_since_ns == 0)
+            c->paused_since_ns = clock_mono_ns();
         return;
     }
     if (rc != 0) {
@@ -609,6 +626,8 @@ static void take_request(struct connection *c)
     }
     r->wire = wire;
     r->error = error;
+    r->paused_ns = c->paused_since_ns != 0 ? r->start_ns - c->paused_since_ns : 0;
+    c->paused_since_ns = 0;
     c->input_start += NBD_REQUEST_BYTES;
     if (wire.command != NBD_CMD_WRITE) {
         execute(r);

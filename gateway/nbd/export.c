@@ -77,6 +77,9 @@ void export_leave(struct export_user *u)
         e->expects_client = !u->has_disconnected;
         e->takeover_serial = 0;
     }
+    if (token_bucket_wait_ms(&e->tokens, &u->claim, now_ms(e)) != 0)
+        token_bucket_refund(&e->tokens, &u->claim);
+    u->claim = (struct token_claim){0};
     u->export = NULL;
     u->disk = NULL;
     LIST_REMOVE(u, entry);
@@ -138,32 +141,23 @@ static bool may_submit(const struct export *e, const struct export_request *r)
     return e->state == EXPORT_OPEN && (e->role != ROLE_TARGET || !changes_data(r) || INJECTED(JOURNAL_BUG_WRITES_UNCLAIMED));
 }
 
-/* If not, the waiting requests are served again when it is.  A request that waited at the target of a migration would
- * claim the disk, and a gateway that stops has little time, so neither applies the limit. */
-static bool is_within_limit(struct export *e)
+/* A request that waited at the target of a migration would claim the disk, and a gateway that stops has little time, so neither
+ * applies the limit. */
+uint64_t export_await_limit(struct export_user *u, uint64_t bytes)
 {
-    uint64_t debt_ms = token_bucket_debt_ms(&e->tokens, now_ms(e));
+    struct export *e = u->export;
 
-    if (debt_ms == 0 || e->role == ROLE_TARGET || e->exports->stopping)
-        return true;
-    if (!loop_timer_pending(&e->refill))
-        loop_timer_set(&e->refill, min_u64(debt_ms, STEP_MS));
-    return false;
-}
-
-bool export_is_throttled(const struct export_user *u)
-{
-    return loop_timer_pending(&u->export->refill);
+    if (e->role == ROLE_TARGET || e->exports->stopping)
+        return 0;
+    if (u->claim.operations == 0) {
+        u->claim = (struct token_claim){.bytes = bytes, .operations = 1};
+        token_bucket_claim(&e->tokens, &u->claim, now_ms(e));
+    }
+    return token_bucket_wait_ms(&e->tokens, &u->claim, now_ms(e));
 }
 
 static void pass_to_disk(struct export *e, struct export_request *r)
 {
-    struct token_claim claim = {.operations = 1};
-
-    if (r->io.op == VDISK_READ || r->io.op == VDISK_WRITE)
-        claim.bytes = r->io.length;
-    if (e->role != ROLE_TARGET)
-        token_bucket_claim(&e->tokens, &claim, now_ms(e));
     r->waited_ms = now_ms(e) - r->arrived_ms;
     vdisk_submit(e->disk, &r->io);
 }
@@ -190,11 +184,12 @@ void export_submit(struct export_user *u, struct export_request *r)
     struct export *e = u->export;
 
     u->has_written |= changes_data(r);
+    u->claim = (struct token_claim){0};
     r->user = u;
     r->io.done = on_request_done;
     r->is_waiting = r->is_cancelled = false;
     e->active_ms = r->arrived_ms = now_ms(e);
-    if (may_submit(e, r) && TAILQ_EMPTY(&e->waiting) && is_within_limit(e)) {
+    if (may_submit(e, r) && TAILQ_EMPTY(&e->waiting)) {
         pass_to_disk(e, r);
     } else {
         enqueue(e, r);
@@ -218,7 +213,7 @@ static void serve_waiting(struct export *e, int rc)
 {
     for (struct export_request *r = TAILQ_FIRST(&e->waiting), *next; r != NULL; r = next) {
         next = TAILQ_NEXT(r, entry);
-        if (rc == 0 && !r->is_cancelled && (!may_submit(e, r) || !is_within_limit(e)))
+        if (rc == 0 && !r->is_cancelled && !may_submit(e, r))
             continue;
         TAILQ_REMOVE(&e->waiting, r, entry);
         r->is_waiting = false;
@@ -227,11 +222,6 @@ static void serve_waiting(struct export *e, int rc)
         else
             pass_to_disk(e, r);
     }
-}
-
-static void on_refill(void *arg)
-{
-    serve_waiting(arg, 0);
 }
 
 /* ---- the attachment ---- */
@@ -568,7 +558,6 @@ static void free_export(struct export *e)
     CHECK(e->disk == NULL && e->user_count == 0 && TAILQ_EMPTY(&e->waiting));
     register_call_cancel(&e->call);
     loop_timer_release(&e->step);
-    loop_timer_release(&e->refill);
     LIST_REMOVE(e, entry);
     if (e->is_deposed) {
         e->claim.disk_id = 0;
@@ -633,7 +622,6 @@ int export_open(struct exports *x, const struct export_name *name, const struct 
         return rc;
     }
     loop_timer_init(&e->step, x->loop, step, e);
-    loop_timer_init(&e->refill, x->loop, on_refill, e);
     LIST_INSERT_HEAD(&x->open, e, entry);
     x->metrics->exports++;
     *out = e;

@@ -6,7 +6,6 @@
 #include "gateway/nbd/exports.h"
 #include "net/cluster/attachment.h"
 #include "net/load/tenant.h"
-#include "net/load/token_bucket.h"
 
 enum export_state {
     EXPORT_OPENING,
@@ -33,8 +32,7 @@ struct export
     uint32_t user_count;
     TAILQ_HEAD(, export_request) waiting;
     struct loop_timer step;
-    struct token_bucket tokens; /* requests also wait while it is in debt */
-    struct loop_timer refill;
+    struct token_bucket tokens;
     uint64_t unused_ms, active_ms; /* when the last user left; when the last request came, or the disk was opened */
 
     struct attachment attachment; /* the latest that is known */

@@ -16,6 +16,7 @@
 #include "gateway/nbd/disk_loops.h"
 #include "gateway/nbd/nbd_metrics.h"
 #include "gateway/nbd/vdisk/vdisk.h"
+#include "net/load/token_bucket.h"
 
 #define EXPORT_IDLE_MS 10000u
 
@@ -55,6 +56,7 @@ struct export_user {
     LIST_ENTRY(export_user) entry;
     struct export_attempt *attempt; /* until attached() */
     bool is_connection, has_written;
+    struct token_claim claim; /* for its next request; zeroed if it has none */
 };
 
 /* The caller owns it, sets the operation in `io` and done(), and keeps it until done(). */
@@ -78,8 +80,10 @@ int export_attach(struct exports *x, struct export_user *u, const struct export_
 void export_share(struct export_user *u, const struct export_user *first);
 /* The tenant of an attached user (net/load/tenant.h).  Valid as long as the export. */
 const char *export_tenant(const struct export_user *u);
-/* Whether requests of its export are waiting for the limit of the disk. */
-bool export_is_throttled(const struct export_user *u);
+/* Charges the user's next request, which moves so many bytes, to the limit of the disk, and returns for how long it must wait
+ * before export_submit().  Asking again for the same request charges nothing.  A user that detaches meanwhile gives up
+ * its place. */
+uint64_t export_await_limit(struct export_user *u, uint64_t bytes);
 /* Whether two users have the same export. */
 bool export_is_same(const struct export_user *a, const struct export_user *b);
 /* As vdisk_submit() and vdisk_cancel(), but a request also waits while another process has borrowed the disk. */

@@ -2,6 +2,7 @@
 """-rate and -iops hold buckets, keys, disks and subvolumes to their limits, and `dfs top` shows them.
 sim: yes"""
 import concurrent.futures
+import contextlib
 import json
 import os
 import sys
@@ -12,6 +13,7 @@ from kit import nbd
 from kit.checks import Checks, arguments, run_cases
 from kit.client import ask
 from kit.fs.faults import DrivenMount
+from kit.meters import seconds_of
 from kit.s3.client import MIB, read_response
 from kit.s3.servers import S3Server
 from kit.system import free_port, temp_dir
@@ -101,6 +103,21 @@ def a_disk(c):
     c.ok('top names the gateway that has died', 'no report from NBD gateway' in s.must('top'))
 
 
+def limited_disks_leave_the_memory(c):
+    names = [f'slow{i}' for i in range(3)]
+    for name in 'free', *names:
+        s.must('nbd', 'create', name, '-size=64m', '-rate=0' if name == 'free' else '-rate=32k')
+    with nbd.Gateway(o.dfs, s.masters, ['-bufferMB=64']).start() as gateway, contextlib.ExitStack() as stack:
+        free, *slow = (stack.enter_context(gateway.attach(name)) for name in ['free', *names])
+        for disk in slow:
+            disk.read(0, MIB)
+            disk.submit(nbd.READ, 0, 32 * MIB)
+        takes(c, 'a large write to another disk', 0, lambda: free.write(0, bytes(MIB)))
+        slow[0].close()
+        with gateway.attach(names[0]) as again:
+            c.ok('a request leaves the queue with its client', seconds_of(lambda: again.read(0, 4096)) < 40)
+
+
 def concurrent_changes(c):
     s.must('nbd', 'create', 'shared', '-size=1m')
     for number in range(1, 6):
@@ -154,5 +171,5 @@ checks = Checks()
 OPTIONS = ['-fs', f'-fs.port.peer={free_port()}', '-s3.loops=2', '-s3.partitions=1', f'-volume.journalDir={temp_dir()}']
 with S3Server(o.dfs, OPTIONS).up() as s, s.client() as s3, concurrent.futures.ThreadPoolExecutor() as pool:
     s3.put(s3.create_bucket('free'), 'k', b'content').must()
-    run_cases(checks, [a_bucket, a_key, a_disk, concurrent_changes, a_subvolume, bad_input, a_restart])
+    run_cases(checks, [a_bucket, a_key, a_disk, limited_disks_leave_the_memory, concurrent_changes, a_subvolume, bad_input, a_restart])
 checks.done()

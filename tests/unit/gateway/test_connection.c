@@ -36,10 +36,11 @@ const char *export_tenant(const struct export_user *u)
     return "";
 }
 
-bool export_is_throttled(const struct export_user *u)
+uint64_t export_await_limit(struct export_user *u, uint64_t bytes)
 {
     (void)u;
-    return false;
+    (void)bytes;
+    return 0;
 }
 
 bool export_is_same(const struct export_user *a, const struct export_user *b)
