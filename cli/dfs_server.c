@@ -18,6 +18,7 @@
 #include "cli/state_watch.h"
 #include "cli/version.h"
 #include "cli/waiting_master.h"
+#include "gateway/client_load.h"
 #include "gateway/fs/fs_server.h"
 #include "gateway/journal/tail_volumes.h"
 #include "gateway/nbd/client_hints.h"
@@ -56,6 +57,7 @@ struct process {
     struct volume_server *shown;  /* the volume server while its metrics may be asked for */
     struct s3_server *shown_s3;   /* likewise */
     struct fs_server *shown_fs;
+    struct nbd_server *shown_nbd;
     struct nbd_server *nbd;
     struct s3_server *s3;
     struct fs_server *fs;
@@ -204,6 +206,21 @@ static void on_change_dirs(struct dir_reload *r, void *arg)
     volume_server_reload_dirs(((struct process *)arg)->volume, r);
 }
 
+/* An NBD gateway with a port of its own has its tenants there, and a scraper of both ports must not count them twice. */
+static void show_tenants_locked(const struct process *p, struct text_buffer *out)
+{
+    struct client_load *loads[CLIENT_LOADS_MAX];
+    size_t count = 0;
+
+    if (p->shown_s3 != NULL)
+        loads[count++] = s3_server_load(p->shown_s3);
+    if (p->shown_fs != NULL)
+        loads[count++] = fs_server_load(p->shown_fs);
+    if (p->shown_nbd != NULL && p->config->nbd.core.metrics_port == 0)
+        loads[count++] = nbd_server_load(p->shown_nbd);
+    client_load_metrics(loads, count, out);
+}
+
 static void show_gateway_metrics(struct text_buffer *out, void *arg)
 {
     struct process *p = arg;
@@ -213,6 +230,7 @@ static void show_gateway_metrics(struct text_buffer *out, void *arg)
         s3_server_metrics(p->shown_s3, out);
     if (p->shown_fs != NULL)
         fs_server_metrics(p->shown_fs, out);
+    show_tenants_locked(p, out);
     pthread_mutex_unlock(&p->metrics_lock);
 }
 
@@ -251,6 +269,7 @@ static void show_metrics(struct process *p, bool are_shown)
     pthread_mutex_lock(&p->metrics_lock);
     p->shown = are_shown ? p->volume : NULL;
     p->shown_s3 = are_shown ? p->s3 : NULL;
+    p->shown_nbd = are_shown ? p->nbd : NULL;
     p->shown_fs = are_shown ? p->fs : NULL;
     pthread_mutex_unlock(&p->metrics_lock);
 }

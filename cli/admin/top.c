@@ -31,6 +31,7 @@ static void add_row(struct table *t, const json_t *row)
     else
         table_text(t, "");
     table_printf(t, "%" PRIu64 "ms", survey_number(row, "WaitMs"));
+    table_printf(t, "%.1f", json_number_value(json_object_get(row, "MetadataCallsPerSecond")));
 }
 
 static size_t rows_that_fit(size_t missing_count)
@@ -46,7 +47,7 @@ static int print_table(const json_t *top)
 {
     static const struct table_column columns[] = {
         {"NAME", TABLE_LEFT},       {"READS/S", TABLE_RIGHT}, {"WRITES/S", TABLE_RIGHT}, {"READ/S", TABLE_RIGHT},
-        {"WRITTEN/S", TABLE_RIGHT}, {"DISKS", TABLE_RIGHT},   {"WAIT", TABLE_RIGHT},
+        {"WRITTEN/S", TABLE_RIGHT}, {"DISKS", TABLE_RIGHT},   {"WAIT", TABLE_RIGHT},     {"METADATA/S", TABLE_RIGHT},
     };
     const json_t *rows = json_object_get(top, "Rows");
     const json_t *missing = json_object_get(top, "Missing");

@@ -69,10 +69,16 @@ groups:
         labels: {severity: warning}
         annotations: {summary: "The sweep of the trash is behind in {{ $value }} S3 partitions."}
       - alert: DfsS3QuotaFull
-        expr: max by (job) (dfs_cluster_s3_buckets_full) > 0
+        # The masters only count them.  They have a name if the gateways are scraped too.
+        expr: >
+          max by (job, tenant) (dfs_tenant_size_bytes{tenant=~"bucket:.*"} / dfs_tenant_quota_bytes) >= 0.95
+          or on (job) max by (job) (dfs_cluster_s3_buckets_full) > 0
         for: 5m
         labels: {severity: warning}
-        annotations: {summary: "{{ $value }} buckets have used nearly all of their quota."}
+        annotations:
+          summary: >-
+            {{ if $labels.tenant }}{{ $labels.tenant }} has used {{ $value | humanizePercentage }} of its quota.
+            {{- else }}{{ $value }} buckets have used nearly all of their quota.{{ end }}
       - alert: DfsS3EventsLate
         expr: max by (job) (dfs_cluster_s3_events_lag_seconds) > 300 or max by (job) (dfs_cluster_s3_events_rejected) > 0
         for: 5m
@@ -98,10 +104,16 @@ groups:
         labels: {severity: warning}
         annotations: {summary: "The sweep of the trash is behind in {{ $value }} file systems."}
       - alert: DfsFileSystemQuotaFull
-        expr: max by (job) (dfs_cluster_file_systems_full) > 0
+        expr: >
+          max by (job, tenant) (dfs_tenant_size_bytes{tenant=~"(fs|subvolume):.*"} / dfs_tenant_quota_bytes) >= 0.95
+          or max by (job, tenant) (dfs_tenant_files / dfs_tenant_quota_files) >= 0.95
+          or on (job) max by (job) (dfs_cluster_file_systems_full) > 0
         for: 5m
         labels: {severity: warning}
-        annotations: {summary: "{{ $value }} file systems have used nearly all of a quota."}
+        annotations:
+          summary: >-
+            {{ if $labels.tenant }}{{ $labels.tenant }} has used {{ $value | humanizePercentage }} of a quota.
+            {{- else }}{{ $value }} file systems have used nearly all of a quota.{{ end }}
       - alert: DfsNotScraped
         expr: up{job="dfs"} < 1
         for: 5m

@@ -107,6 +107,7 @@ void gateway_core_open_before(struct gateway_core *core, struct gateway_core *fi
 static void serve_metrics(struct http_req *r)
 {
     struct gateway_core *core = r->server_arg;
+    struct client_load *load = &core->load;
     struct text_buffer text = {0};
 
     if (!bytes_eq(r->head.path, BYTES_LIT("/metrics"))) {
@@ -114,6 +115,7 @@ static void serve_metrics(struct http_req *r)
         return;
     }
     core->kind->write_metrics(core, &text);
+    client_load_metrics(&load, 1, &text);
     tls_metrics(&text);
     http_reply_begin(r, text.failed ? 500 : 200);
     http_reply_header(r, "Content-Type", BYTES_LIT("text/plain; version=0.0.4"));

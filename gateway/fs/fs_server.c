@@ -95,6 +95,11 @@ void fs_server_metrics(struct fs_server *s, struct text_buffer *out)
                      s->held_partitions);
 }
 
+struct client_load *fs_server_load(struct fs_server *s)
+{
+    return &s->core.load;
+}
+
 static void write_metrics(struct gateway_core *core, struct text_buffer *out)
 {
     struct fs_server *s = CONTAINER_OF(core, struct fs_server, core);

@@ -22,5 +22,7 @@ void fs_server_stop(struct fs_server *s, struct loop *loop, struct loop_msg *sto
 void fs_server_free(struct fs_server *s);
 /* Appends the gateway's metrics.  Any thread. */
 void fs_server_metrics(struct fs_server *s, struct text_buffer *out);
+/* Its counts of tenants (gateway/client_load.h), which live as long as it does.  Any thread. */
+struct client_load *fs_server_load(struct fs_server *s);
 
 #endif

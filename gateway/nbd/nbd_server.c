@@ -234,6 +234,11 @@ static int listen_on_unix_socket(struct nbd_server *s)
     return rc;
 }
 
+struct client_load *nbd_server_load(struct nbd_server *s)
+{
+    return &s->loops[0].core.load;
+}
+
 static void write_metrics(struct gateway_core *core, struct text_buffer *out)
 {
     nbd_metrics_write(&CONTAINER_OF(core, struct nbd_loop, core)->server->metrics, out);

@@ -18,5 +18,7 @@ int nbd_server_start(struct nbd_server *s);
 void nbd_server_stop(struct nbd_server *s, struct loop *loop, struct loop_msg *stopped);
 /* The server must have stopped, or never have started.  NULL is allowed. */
 void nbd_server_free(struct nbd_server *s);
+/* Its counts of tenants (gateway/client_load.h), which live as long as it does.  Any thread. */
+struct client_load *nbd_server_load(struct nbd_server *s);
 
 #endif

@@ -91,6 +91,11 @@ void s3_server_metrics(struct s3_server *s, struct text_buffer *out)
     s3_metrics_write(s->gateway.metrics, out);
 }
 
+struct client_load *s3_server_load(struct s3_server *s)
+{
+    return &s->core.load;
+}
+
 static void write_metrics(struct gateway_core *core, struct text_buffer *out)
 {
     struct s3_server *s = CONTAINER_OF(core, struct s3_server, core);

@@ -23,5 +23,7 @@ void s3_server_free(struct s3_server *s);
 bool s3_server_is_ready(struct s3_server *s);
 /* Appends the gateway's metrics.  Any thread. */
 void s3_server_metrics(struct s3_server *s, struct text_buffer *out);
+/* Its counts of tenants (gateway/client_load.h), which live as long as it does.  Any thread. */
+struct client_load *s3_server_load(struct s3_server *s);
 
 #endif

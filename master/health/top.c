@@ -15,7 +15,7 @@
 struct top_row {
     char name[TENANT_NAME_MAX];
     struct tenant_counts at_gateways, at_servers;
-    bool has_gateway;
+    bool has_gateway; /* that has served reads or writes */
 };
 
 struct top {
@@ -51,7 +51,8 @@ static uint64_t weight_of(const struct top_row *row)
 {
     const struct tenant_counts *c = requests_of(row);
 
-    return row->at_servers.disk_cost + c->read_bytes + c->written_bytes + (c->reads + c->writes) * OPERATION_BYTES;
+    return row->at_servers.disk_cost + c->read_bytes + c->written_bytes +
+           (c->reads + c->writes + row->at_gateways.calls) * OPERATION_BYTES;
 }
 
 /* ---- merging ---- */
@@ -95,8 +96,9 @@ static int add_line(struct top *top, const struct tenant_row *line, bool is_of_g
         memcpy(top->rows[at].name, line->name, sizeof line->name);
     }
     struct top_row *row = &top->rows[at];
+    const struct tenant_counts *c = &line->counts;
 
-    row->has_gateway |= is_of_gateway;
+    row->has_gateway |= is_of_gateway && c->reads + c->writes + c->read_bytes + c->written_bytes != 0;
     tenant_counts_add(is_of_gateway ? &row->at_gateways : &row->at_servers, &line->counts);
     top->disk_cost += line->counts.disk_cost;
     return 0;
@@ -141,6 +143,7 @@ static void put_row(const struct top *top, const struct top_row *row, struct jso
     if (load_view_of(row->name) == LOAD_BY_TENANT)
         jsonw_put_u64(w, "DiskPercent", disk_percent(top, row));
     jsonw_put_u64(w, "WaitMs", wait_ms(row));
+    jsonw_put_double(w, "MetadataCallsPerSecond", (double)row->at_gateways.calls / LOAD_REPORT_SPAN_S);
     jsonw_object_end(w);
 }
 
@@ -194,7 +197,8 @@ static const struct table_spec tenants_spec = {
                 {"Read/s", COLUMN_BYTES},
                 {"Written/s", COLUMN_BYTES},
                 {"Disks", COLUMN_PERCENT},
-                {"Wait, ms", COLUMN_COUNT}},
+                {"Wait, ms", COLUMN_COUNT},
+                {"Metadata/s", COLUMN_COUNT}},
 };
 
 void page_table_of_tenants(const struct master_server *m, const struct load_sources *sources, const struct view *view,
@@ -209,14 +213,16 @@ void page_table_of_tenants(const struct master_server *m, const struct load_sour
         out->caveat = "Only the leader has the reports of the gateways.";
     for (uint32_t i = 0; i < top.count; i++) {
         const struct tenant_counts *c = requests_of(&top.rows[i]);
-        struct table_row row = {.cells = {{.number = i + 1},
-                                          {.text = top.rows[i].name},
-                                          {.number = (c->reads + LOAD_REPORT_SPAN_S / 2) / LOAD_REPORT_SPAN_S},
-                                          {.number = (c->writes + LOAD_REPORT_SPAN_S / 2) / LOAD_REPORT_SPAN_S},
-                                          {.number = c->read_bytes / LOAD_REPORT_SPAN_S},
-                                          {.number = c->written_bytes / LOAD_REPORT_SPAN_S},
-                                          {.number = disk_percent(&top, &top.rows[i])},
-                                          {.number = wait_ms(&top.rows[i])}}};
+        struct table_row row = {
+            .cells = {{.number = i + 1},
+                      {.text = top.rows[i].name},
+                      {.number = (c->reads + LOAD_REPORT_SPAN_S / 2) / LOAD_REPORT_SPAN_S},
+                      {.number = (c->writes + LOAD_REPORT_SPAN_S / 2) / LOAD_REPORT_SPAN_S},
+                      {.number = c->read_bytes / LOAD_REPORT_SPAN_S},
+                      {.number = c->written_bytes / LOAD_REPORT_SPAN_S},
+                      {.number = disk_percent(&top, &top.rows[i])},
+                      {.number = wait_ms(&top.rows[i])},
+                      {.number = (top.rows[i].at_gateways.calls + LOAD_REPORT_SPAN_S / 2) / LOAD_REPORT_SPAN_S}}};
 
         table_offer(out, &row);
     }

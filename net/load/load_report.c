@@ -35,7 +35,7 @@ void load_report_append(struct text_buffer *out, struct tenant_load *load, uint6
 
     for (const struct tenant_row *row = rows; row < rows + count; row++) {
         const struct tenant_counts *c = &row->counts;
-        const uint64_t columns[] = {c->reads, c->writes, c->read_bytes, c->written_bytes, c->disk_cost, c->wait_us};
+        const uint64_t columns[] = {c->reads, c->writes, c->read_bytes, c->written_bytes, c->disk_cost, c->wait_us, c->calls};
 
         if (out->len + TENANT_NAME_MAX + ARRAY_LEN(columns) * sizeof "18446744073709551615" > end)
             return;
@@ -60,5 +60,8 @@ bool load_report_next(struct bytes *report, struct tenant_row *out)
             return false;
         *columns[i] = min_u64(*columns[i], COUNT_MAX);
     }
+    if (!bytes_split(&line, ' ', &word) || !bytes_u64(word, &c->calls))
+        c->calls = 0;
+    c->calls = min_u64(c->calls, COUNT_MAX);
     return true;
 }

@@ -87,7 +87,7 @@ ENGINE_FACE = {f'volume/engine/{name}.h' for name in (
 # Plain values, which those headers include.
 ENGINE_VALUES = {f'volume/engine/{name}.h' for name in ('cluster_mark', 'needle_value', 'volume_info', 'writer_cmd')}
 # What a folder may include of its own module, folders or single headers; a folder always may include from itself.
-TENANT_LOAD = {'gateway/client_load.h', 'gateway/throttles.h'}
+TENANT_LOAD = {'gateway/client_load.h', 'gateway/tenant_sizes.h', 'gateway/throttles.h'}
 S3_BASE = {*TENANT_LOAD, 'gateway/journal', 'gateway/map', 'gateway/map/partitions', 'gateway/s3/base', 'gateway/service'}
 DIRECTORY_MAY_INCLUDE = {
     'needle': set(),

@@ -34,7 +34,7 @@ def prometheus_responds(c):
         s3.wait('a recovery point', lambda: run([o.dfs, 'backup', '-keep=1h', '-master=' + s3.full, site.path('backup')])[0] == 0)
         targets = [s3.master, f'127.0.0.1:{s3_port}', f'127.0.0.1:{fs_port}']
         s3_job = {'job_name': 's3', 'static_configs': [{'targets': targets, 'labels': {'job': 'dfs'}}],
-                  'metric_relabel_configs': [{'source_labels': ['__name__'], 'regex': 'dfs_(cluster_)?(s3|fs|file|backup)_.*',
+                  'metric_relabel_configs': [{'source_labels': ['__name__'], 'regex': 'dfs_(cluster_)?(s3|fs|file|backup|tenant)_.*',
                                               'action': 'keep'}]}
         pathlib.Path(site.path('prometheus.yml')).write_text(json.dumps({
             'global': {'scrape_interval': '1s', 'evaluation_interval': '1s'}, 'rule_files': [str(CONF / 'dfs-alerts.yml')],
@@ -63,6 +63,9 @@ def prometheus_responds(c):
         s.wait('no other alert', lambda: alerts() - {'DfsSpaceRunsOut'} == baseline)
         victim.kill()
         s.wait('the alerts', lambda: alerts() >= baseline | {'DfsUnreadable', 'DfsServerDown', 'DfsTooFewCopies', 'DfsNotScraped'})
+        s3.must('s3', 'bucket', 'new', 'photos', '-quota=1k')
+        s3.client().put('photos', 'k', bytes(1000)).must()
+        s.wait('the name of what is full', lambda: 'bucket:photos has used 97.66% of its quota.' in str(api('alerts')))
         c.ok(f'{len(queries)} queries have results, and the alerts have their texts', 'error' not in str(api('alerts')), api('alerts'))
 
 

@@ -11,9 +11,9 @@ import time
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit import nbd
 from kit.checks import Checks, arguments, run_cases
-from kit.client import ask
+from kit.client import ask, metric
 from kit.fs.faults import DrivenMount
-from kit.meters import seconds_of
+from kit.meters import Meter, seconds_of
 from kit.s3.client import MIB, read_response
 from kit.s3.servers import S3Server
 from kit.system import free_port, temp_dir
@@ -149,6 +149,50 @@ def a_subvolume(c):
         mount.abort()
 
 
+def of_tenant(name, tenant, **labels):
+    return metric(f'127.0.0.1:{METRICS_PORT}', f'dfs_tenant_{name}', {'tenant': tenant, **labels})
+
+
+def metadata_is_shown_and_never_charged(c):
+    mount = new_mount()
+    calls = mount.connect()
+    before = of_tenant('metadata_calls_total', 'subvolume:home/alice')
+    with Meter([lambda: time.sleep(0.05) or calls.mkdir('d') or calls.rmdir('d') or 0]) as meter:
+        _, rounds = meter.measure(16)
+        rows, clients = top(), top('client')
+    c.ok('-iops 5 does not slow it', rounds > 10, rounds)
+    c.ok('top names the subvolume', rows['subvolume:home/alice']['MetadataCallsPerSecond'] > 1.6 * rounds, rows)
+    c.ok('and the host', clients['client:127.0.0.1']['MetadataCallsPerSecond'] > 1.6 * rounds, clients)
+    c.ok('the metrics have the calls', of_tenant('metadata_calls_total', 'subvolume:home/alice') - before >= 2 * len(meter.done))
+    mount.abort()
+
+
+def sizes_and_quotas(c):
+    def shows(tenant, *wanted):
+        def shown():
+            return tuple(of_tenant(x, tenant) for x in ('size_bytes', 'files', 'quota_bytes', 'quota_files'))
+        c.ok(f'{tenant} has {wanted}', eventually(lambda: time.sleep(1) or shown() == wanted, 20), shown())
+    s.must('s3', 'bucket', 'new', 'copies', '-quota=2m')
+    s3.put('free', 'original', bytes(MIB)).must()
+    s3.copy('copies', 'k', 'free', 'original').must()
+    c.equal('a copy counts for its target', of_tenant('bytes_total', 'bucket:copies', kind='write'), MIB)
+    shows('bucket:copies', MIB, 1, 2 * MIB, None)
+    s3.delete('copies', 'k').must()
+    s3.delete('copies').must()
+    shows('bucket:copies', None, None, None, None)
+    s.must('fs', 'create', 'team', '-quota=1g')
+    s.must('fs', 'create', 'team/bob', '-quota=1m', '-files=10')
+    mount = DrivenMount(s, 'team/bob', {})
+    mount.up()
+    mount.connect().write_file('bob/f', bytes(5000))
+    mount.abort()
+    shows('subvolume:team/bob', 5000, 1, MIB, 10)
+    shows('fs:team', 5000, 2, 1 << 30, None)
+    s.must('fs', 'rm', 'team', '-force')
+    for tenant in 'fs:team', 'subvolume:team/bob':
+        shows(tenant, None, None, None, None)
+
+
 def bad_input(c):
     for words in ('s3 bucket free -rate=-1', 's3 bucket free -iops=1.5', 's3 bucket free -rate=fast', 's3 bucket -rate=1m',
                   's3 key set job', 's3 key list -iops=1', 'nbd set vm', 'fs set home -rate=1m', 'top -by=moon'):
@@ -167,9 +211,11 @@ def a_restart(c):
     c.equal('and its rights', row[head.index('RIGHTS'):], 'free:write')
 
 
-checks = Checks()
-OPTIONS = ['-fs', f'-fs.port.peer={free_port()}', '-s3.loops=2', '-s3.partitions=1', f'-volume.journalDir={temp_dir()}']
+checks, METRICS_PORT = Checks(), free_port()
+OPTIONS = [f'-metricsPort={METRICS_PORT}',
+           '-fs', f'-fs.port.peer={free_port()}', '-s3.loops=2', '-s3.partitions=1', f'-volume.journalDir={temp_dir()}']
 with S3Server(o.dfs, OPTIONS).up() as s, s.client() as s3, concurrent.futures.ThreadPoolExecutor() as pool:
     s3.put(s3.create_bucket('free'), 'k', b'content').must()
-    run_cases(checks, [a_bucket, a_key, a_disk, limited_disks_leave_the_memory, concurrent_changes, a_subvolume, bad_input, a_restart])
+    run_cases(checks, [a_bucket, a_key, a_disk, limited_disks_leave_the_memory, concurrent_changes, a_subvolume,
+                       metadata_is_shown_and_never_charged, sizes_and_quotas, bad_input, a_restart])
 checks.done()

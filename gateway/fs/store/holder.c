@@ -29,6 +29,7 @@ void fs_holder_release(struct fs_holder *h)
 {
     h->store->deferred_bytes -= h->deferred_bytes;
     sweep_free(h->sweep);
+    fs_sizes_drop(h);
     fs_collections_clear(&h->base);
     fs_directory_leases_release(h);
     fs_periods_release(&h->periods);
@@ -81,6 +82,15 @@ int fs_holder_step(void *holder, uint32_t job, struct map_txn *map, struct sweep
     return outcome_is_rejection(rc) ? DFS_ECORRUPT : rc;
 }
 
+/* The subvolumes go and return with their file system. */
+static void take_report(struct fs_holder *h, const struct fs_report *report)
+{
+    if (report->is_removed != h->report.is_removed)
+        sweep_wake(h->sweep, FS_JOB_SUBVOLUME_SURVEY, 0);
+    h->report = *report;
+    fs_sizes_publish_system(h);
+}
+
 static void on_pass_completed(void *holder, uint32_t job, const struct sweep_step *step)
 {
     if (job == FS_JOB_GARBAGE)
@@ -88,9 +98,11 @@ static void on_pass_completed(void *holder, uint32_t job, const struct sweep_ste
     if (job == FS_JOB_SPACE)
         fs_periods_note_commit(&((struct fs_holder *)holder)->periods);
     if (job == FS_JOB_CLIENTS)
-        ((struct fs_holder *)holder)->report = *(const struct fs_report *)step->sums;
-    if (job == FS_JOB_SUBVOLUME_SURVEY)
+        take_report(holder, step->sums);
+    if (job == FS_JOB_SUBVOLUME_SURVEY) {
         ((struct fs_holder *)holder)->subvolumes = *(const struct fullest_subvolumes *)step->sums;
+        fs_sizes_publish_subvolumes(holder);
+    }
 }
 
 int fs_holder_start(struct fs_holder *h, struct map *map)

@@ -3,7 +3,10 @@
 
 #include <stdio.h>
 
+#include "gateway/client_load.h"
 #include "gateway/fs/base/fs_collection.h"
+#include "gateway/fs/base/fs_tenant.h"
+#include "gateway/tenant_sizes.h"
 #include "net/health/fs_summary.h"
 
 #define STEP_SUBVOLUMES        128u
@@ -17,6 +20,48 @@ void fs_subvolume_survey_wake(const struct fs_txn *t)
 {
     sweep_wake(t->holder->sweep, FS_JOB_SUBVOLUME_SURVEY, PAUSE_MS + PAUSE_PER_SUBVOLUME_MS * t->counters->subvolumes);
 }
+
+/* ---- the metrics ---- */
+
+/* The survey of a partition's subvolumes has its index, and that of the file system itself comes after all of those. */
+_Static_assert(2 * PARTITIONS_MAX <= TENANT_SURVEYS_MAX, "each partition has two surveys");
+
+static struct tenant_sizes *sizes_of(const struct fs_holder *h)
+{
+    return client_load_sizes(h->store->load);
+}
+
+static void note_size(const struct fs_txn *t, const struct subvolume_usage *u)
+{
+    struct tenant_size size = {.bytes = u->bytes, .files = u->files, .quota_bytes = u->quota_bytes, .quota_files = u->quota_files};
+
+    fs_tenant_name(t->system->entry->name, bytes_str(u->name), size.name);
+    tenant_sizes_note(sizes_of(t->holder), t->holder->index, &size);
+}
+
+void fs_sizes_publish_subvolumes(const struct fs_holder *h)
+{
+    tenant_sizes_publish(sizes_of(h), h->index);
+}
+
+void fs_sizes_publish_system(const struct fs_holder *h)
+{
+    const struct fs_report *r = &h->report;
+    struct tenant_size size = {.bytes = r->bytes, .files = r->files, .quota_bytes = r->quota_bytes, .quota_files = r->quota_files};
+
+    fs_tenant_name(r->name, BYTES_NONE, size.name);
+    if (r->name[0] != '\0' && !r->is_removed)
+        tenant_sizes_note(sizes_of(h), PARTITIONS_MAX + h->index, &size);
+    tenant_sizes_publish(sizes_of(h), PARTITIONS_MAX + h->index);
+}
+
+void fs_sizes_drop(const struct fs_holder *h)
+{
+    tenant_sizes_drop(sizes_of(h), h->index);
+    tenant_sizes_drop(sizes_of(h), PARTITIONS_MAX + h->index);
+}
+
+/* ---- the survey ---- */
 
 static int visit(struct fs_txn *t, struct bytes key, struct bytes value, struct fullest_subvolumes *out)
 {
@@ -41,6 +86,8 @@ static int visit(struct fs_txn *t, struct bytes key, struct bytes value, struct 
     snprintf(usage.name, sizeof usage.name, "%s", row->name);
     snprintf(usage.collection, sizeof usage.collection, "%s", fs_current_collection(t->system, row));
     fullest_subvolumes_add(out, &usage);
+    if (t->system->state == FS__STATE__ACTIVE)
+        note_size(t, &usage);
     return 0;
 }
 

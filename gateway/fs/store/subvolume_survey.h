@@ -9,4 +9,10 @@ void fs_subvolume_survey_wake(const struct fs_txn *t);
 /* A job of the sweep: fills in step->sums, which is a struct fullest_subvolumes. */
 int fs_subvolume_survey(struct fs_txn *t, struct sweep_step *step);
 
+/* These pass sizes to the gateway's metrics: those of a survey that has ended, and that in h->report. */
+void fs_sizes_publish_subvolumes(const struct fs_holder *h);
+void fs_sizes_publish_system(const struct fs_holder *h);
+/* Takes all of them out again. */
+void fs_sizes_drop(const struct fs_holder *h);
+
 #endif

@@ -13,6 +13,7 @@
 #include "gateway/s3/data/body_reader.h"
 #include "gateway/s3/data/context.h"
 #include "gateway/s3/data/data.h"
+#include "gateway/s3/load/counts.h"
 #include "gateway/s3/load/limits.h"
 #include "gateway/s3/load/waits.h"
 #include "gateway/service/chunk_put.h"
@@ -443,6 +444,8 @@ static void add_to_chunk(struct slot *s, uint32_t n)
     s->filled += n;
     u->bytes += n;
     s3_limits_spend(u->request, n);
+    if (u->source != NULL)
+        s3_count_copied(u->request, n);
     set_deadline(s);
     if (s->filled == s->capacity && u->bytes < u->bytes_max) {
         u->is_slow = false;

@@ -7,5 +7,7 @@
 /* Counts what the request has done since the last call, so that a long transfer is visible while it runs.
  * queued_ms: all its waiting so far. */
 void s3_count_load(struct s3_request *r, uint64_t queued_ms);
+/* Counts bytes that a copy has written, and that are thus in no body. */
+void s3_count_copied(struct s3_request *r, uint64_t bytes);
 
 #endif

@@ -2,6 +2,7 @@
 
 #include <stdlib.h>
 
+#include "gateway/client_load.h"
 #include "gateway/journal/generation.h"
 #include "gateway/map/capacity.h"
 #include "gateway/s3/store/bodies.h"
@@ -23,6 +24,7 @@
 #include "gateway/s3/store/totals.h"
 #include "gateway/s3/store/undo.h"
 #include "gateway/s3/store/uploads.h"
+#include "gateway/tenant_sizes.h"
 
 enum scope {
     ANY_PARTITION,
@@ -233,6 +235,7 @@ static void released(void *state)
     struct s3_holder *h = state;
 
     sweep_free(h->sweep);
+    tenant_sizes_drop(client_load_sizes(h->gateway->load), h->index);
     event_sender_free(h->sender);
     collections_release(h);
     free(h);

@@ -4,9 +4,11 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
+#include "gateway/client_load.h"
 #include "gateway/s3/base/lifecycle.h"
 #include "gateway/s3/store/collections.h"
 #include "gateway/s3/store/expiry.h"
+#include "gateway/tenant_sizes.h"
 #include "needle/injected.h"
 #include "net/sys/log.h"
 
@@ -47,6 +49,7 @@ static void on_pass_completed(void *arg, uint32_t job, const struct sweep_step *
         h->sums.totals = sums->totals;
         h->sums.largest = sums->largest;
         h->has_totals = true;
+        tenant_sizes_publish(client_load_sizes(h->gateway->load), h->index);
     } else if (job == SWEEP_POLICIES) {
         h->sums.invalid_policies = sums->invalid_policies;
     } else if (job == SWEEP_GARBAGE && sums->skipped.until_ms != 0) {

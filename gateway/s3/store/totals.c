@@ -4,10 +4,12 @@
 
 #include <stdio.h>
 
+#include "gateway/client_load.h"
 #include "gateway/s3/auth/policy.h"
 #include "gateway/s3/base/bucket_collections.h"
 #include "gateway/s3/store/collections.h"
 #include "gateway/s3/store/versions.h"
+#include "gateway/tenant_sizes.h"
 
 #define STEP_SETTINGS_BYTES 4096u /* a step ends once it has read this much, because parsing policies is slow */
 
@@ -34,6 +36,18 @@ static void list_if_large(struct s3_largest_buckets *largest, const S3__Bucket *
         *smallest = entry;
 }
 
+static void note_size(const struct s3_holder *h, const S3__Bucket *bucket, const S3__Usage *usage)
+{
+    struct tenant_size size = {.quota_bytes = bucket->quota_bytes};
+
+    tenant_name(TENANT_BUCKET, bytes_str(bucket->entry->name), size.name);
+    if (usage != NULL) {
+        size.bytes = usage_bytes(usage);
+        size.files = usage->objects + usage->old_objects;
+    }
+    tenant_sizes_note(client_load_sizes(h->gateway->load), h->index, &size);
+}
+
 static int add_bucket(struct s3_txn *t, struct bytes row, struct bytes value, struct s3_sums *sums)
 {
     struct s3_totals *totals = &sums->totals;
@@ -50,8 +64,10 @@ static int add_bucket(struct s3_txn *t, struct bytes row, struct bytes value, st
 
     rc = s3_txn_get(t, row_of_number(&k, ROW_USAGE, be64_get(row.p + 1)), &s3__usage__descriptor, &usage);
     totals->buckets++;
-    if (rc == 0 && bucket->entry != NULL)
+    if (rc == 0 && bucket->entry != NULL) {
         list_if_large(&sums->largest, bucket, usage);
+        note_size(t->holder, bucket, usage);
+    }
     if (usage == NULL)
         return rc;
     if (bucket->lock_enabled)
