@@ -20,6 +20,7 @@ from kit.fs.calls import Calls
 from kit.fs.faults import SHORT_INTERVALS, DrivenMount
 from kit.fs.mounts import error_of
 from kit.fs.servers import FsServer
+from kit.release import released_program
 from kit.system import free_port, temp_dir
 from kit.wait import eventually
 
@@ -151,6 +152,18 @@ def changes_share_their_calls(c):
         c.equal('it is gone there', b.list(top), [])
         calls = changing_calls(lambda: [b.mkdir(f'{top}/{name}') for name in files])
         c.ok('without the option, each change has its call', calls >= FILES, calls)
+
+
+def a_steady_stream_fills_its_batches(c):
+    def fill():
+        for i in range(FILES):
+            a.mkdir(f'{top}/{i}')
+            time.sleep(0.01)
+
+    with buffering() as a:
+        top = new_directory(a)
+        calls = changing_calls(fill)
+        c.ok('about ten a second', 5 <= calls <= 15, calls)
 
 
 def another_host_sees_each_change(c):
@@ -418,6 +431,16 @@ def an_older_format_buffers_nothing(c):
         c.ok('until the format is raised', calls_for_each() <= 0.1)
 
 
+def an_older_gateway_buffers_nothing(c):
+    with FsServer(released_program('9bbc4100'), name='older').up() as older:
+        older.create('home')
+        with buffering(holder=older) as a, mounted(holder=older) as b:
+            top = new_directory(a)
+            a.write_file(f'{top}/f', b'f')
+            a.mount.kill()
+            c.equal('a change is durable when it returns', contents(b, top), {'f': b'f'})
+
+
 metrics_address = f'127.0.0.1:{free_port()}'
 with FsServer(o.dfs, ['-fs.metricsPort=' + metrics_address.split(':')[1]]).up() as server:
     server.create('home')
@@ -426,5 +449,5 @@ with FsServer(o.dfs, ['-fs.metricsPort=' + metrics_address.split(':')[1]]).up() 
                        a_default_acl_is_left_to_the_holder, a_late_conflict_destroys_nothing, an_eviction_drops_the_backlog,
                        a_quota_fails_late_only_if_it_is_lowered, a_removed_key_drops_the_backlog, a_new_holder_gets_the_backlog,
                        a_needle_is_stored_again_if_its_grant_closes, a_snapshot_has_the_backlog, a_late_directory_has_no_lease,
-                       an_older_format_buffers_nothing])
+                       an_older_format_buffers_nothing, an_older_gateway_buffers_nothing, a_steady_stream_fills_its_batches])
 checks.done()

@@ -12,7 +12,10 @@
 #include "needle/check.h"
 #include "net/sys/log.h"
 
-#define DELAY_MS         20u          /* a change waits so long for others to share its flush, unless somebody waits for it */
+/* Unless somebody waits, changes collect to share a flush: until none has come for the first time, and at most for the second. */
+#define QUIET_MS     20u
+#define DELAY_MAX_MS 100u
+
 #define BATCH_BYTES      (200u << 10) /* so that the rows of a Batch are a small record of the journal, which goes to SSDs */
 #define RETRY_MS         500u         /* without memory, or if the end of a period has failed */
 #define SUBJECT_TEXT_MAX (FS_NAME_MAX + 100u)
@@ -82,17 +85,27 @@ static bool is_urgent(const struct mount *m)
     return b->bytes >= BATCH_BYTES || b->last - b->done >= FS_BATCH_CALLS_MAX;
 }
 
+static bool may_send(const struct mount *m)
+{
+    return m->backlog.batch == NULL && !m->backlog.is_storing && (!backlog_is_empty(m) || m->period.state == PERIOD_ENDING);
+}
+
+/* The time until the next Batch is due, if may_send(). */
+static uint64_t delay_ms(const struct mount *m)
+{
+    const struct backlog *b = &m->backlog;
+    uint64_t due_ms = b->next_batch_ms;
+
+    if (!is_urgent(m))
+        due_ms = min_u64(m->period.used_ms + QUIET_MS, STAILQ_FIRST(&b->changes)->buffered_ms + DELAY_MAX_MS);
+    return due_ms - min_u64(due_ms, mount_now_ms(m));
+}
+
+/* A timer that is pending may be too early, and is then set again. */
 static void schedule(struct mount *m)
 {
-    struct backlog *b = &m->backlog;
-    const struct buffered_change *oldest = STAILQ_FIRST(&b->changes);
-
-    if (b->batch != NULL || b->is_storing)
-        return;
-    if (is_urgent(m))
-        loop_timer_set(&b->timer, b->next_batch_ms - min_u64(b->next_batch_ms, mount_now_ms(m)));
-    else if (oldest != NULL && !loop_timer_pending(&b->timer))
-        loop_timer_set(&b->timer, DELAY_MS - min_u64(DELAY_MS, mount_now_ms(m) - oldest->buffered_ms));
+    if (may_send(m) && (is_urgent(m) || !loop_timer_pending(&m->backlog.timer)))
+        loop_timer_set(&m->backlog.timer, delay_ms(m));
 }
 
 static bool has_needle(const Fs__Call *call)
@@ -424,8 +437,10 @@ static void send_batch(void *arg)
     bool is_ending = m->period.state == PERIOD_ENDING;
     ProtobufCBinaryData calls[FS_BATCH_CALLS_MAX];
 
-    if (b->batch != NULL || b->is_storing || (backlog_is_empty(m) && !is_ending))
+    if (!may_send(m) || delay_ms(m) != 0) {
+        schedule(m);
         return;
+    }
     struct batch_call *batch = operation_new(m, NULL, sizeof *batch);
 
     if (batch == NULL) {
