@@ -24,7 +24,7 @@ sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases, seed_of
 from kit.full_store import MIB
 from kit.room.clients import NOISE, UNIT_BYTES, Blobs, Disk, Files, KeptObjects, Objects, Snapshots
-from kit.room.layout import REPAIR_DELAY_S, VOLUME_BYTES, ShapedCluster, draw_shape, free_bytes
+from kit.room.layout import REPAIR_DELAY_S, VOLUME_BYTES, Shape, ShapedCluster, draw_shape, free_bytes
 from kit.simulation import DEFAULT_SEED
 
 o = arguments(__doc__)
@@ -33,6 +33,8 @@ GATE_SEEDS = 46, 60, 89, 100, 104, 126
 PERIOD_S, SETTLE_S, REPAIR_S = 12, 4, 180
 DERIVED_SHARE = 0.4  # of the seeds
 CLIENTS_SHARE = 0.1  # of each disk, which repair leaves
+AWAITED_SHARE = 0.15  # of the seeds, which also fill a cluster while the masters expect a server back
+AWAITED_S = 600  # the default -repairDelay
 SHORTAGE_S = 30  # by then every trash has reacted
 
 
@@ -219,6 +221,26 @@ def the_properties_hold(c, seed):
             trial.delete_in_outage(fills_first)
 
 
-checks = Checks()
-run_cases(checks, [(the_properties_hold, seed) for seed in (GATE_SEEDS if SEED == int(DEFAULT_SEED) else [SEED])])
+def a_store_fills_while_a_server_is_awaited(c, seed):
+    """Every volume needs the missing server, and there is no trash or garbage that could make room."""
+    rng = random.Random(f'awaited store {seed}')
+    replication = rng.choice(['002', '020'])
+    servers = [(f'r{n * int(replication[1])}', rng.choice([48, 64, 96])) for n in range(3)]
+    shape = Shape(servers, replication, foreign_share=rng.choice([0, 0.2]), repair_delay_s=AWAITED_S)
+    with ShapedCluster(o.dfs, shape) as s, contextlib.ExitStack() as stack:
+        client = Objects(s.up(), stack, rng.random() < DERIVED_SHARE)
+        for name in ('kept', 'old'):
+            client.store_apart(name, client.collection)
+        rng.choice(s.volume_nodes).kill()
+        time.sleep(2 * SETTLE_S)
+        c.ok('6: the store fills', client.append(100 * MIB) > 0)
+        c.ok('6: a delete succeeds in the outage', client.remove('old'))
+        time.sleep(SETTLE_S)
+        c.ok('6: another item is still readable', client.read('kept') == NOISE[:UNIT_BYTES])
+
+
+checks, seeds = Checks(), GATE_SEEDS if SEED == int(DEFAULT_SEED) else [SEED]
+run_cases(checks, [*((the_properties_hold, seed) for seed in seeds),
+                   *((a_store_fills_while_a_server_is_awaited, seed) for seed in seeds
+                     if random.Random(f'awaited {seed}').random() < AWAITED_SHARE)])
 checks.done()

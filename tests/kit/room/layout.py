@@ -16,7 +16,7 @@ VOLUME_BYTES = 4 * MIB
 TOTAL_MIB, SMALLEST_MIB, OTHER_TYPE_MIB = 96, 24, 256
 RESERVE_DIVISOR = 8  # of disks as small as these
 REPAIR_DELAY_S = 5
-MASTER_OPTIONS = [f'-volumeSizeLimitMB={VOLUME_BYTES // MIB}', '-pulseSeconds=1', f'-repairDelay={REPAIR_DELAY_S}s']
+MASTER_OPTIONS = [f'-volumeSizeLimitMB={VOLUME_BYTES // MIB}', '-pulseSeconds=1']
 SERVER_OPTIONS = ['-max=200', '-pulseSeconds=1', '-loops=1', '-zeroAheadMB=0']
 
 
@@ -38,6 +38,7 @@ class Shape(NamedTuple):
     disk_type: str = 'hdd'
     has_hot_type: bool = False  # each hdd has an ssd of a third of its size beside it
     foreign_share: float = 0  # each disk is so much larger, and another program's file takes that
+    repair_delay_s: int = REPAIR_DELAY_S  # for so long, the masters expect a server back
 
 
 def copies_of(replication: str) -> int:
@@ -61,9 +62,9 @@ class ShapedCluster(Cluster):
     ssd, it also has a larger hdd."""
 
     def __init__(self, dfs: str, shape: Shape) -> None:
-        self.shape, self.replication, self.disk_type, self.has_hot_type, foreign_share = shape
+        self.shape, self.replication, self.disk_type, self.has_hot_type, foreign_share, repair_delay_s = shape
         self.copies = copies_of(self.replication)
-        options = [*MASTER_OPTIONS, f'-defaultReplication={self.replication}']
+        options = [*MASTER_OPTIONS, f'-defaultReplication={self.replication}', f'-repairDelay={repair_delay_s}s']
         super().__init__(dfs, 1, 'master', options, None, SERVER_OPTIONS)
         self.mounts = contextlib.ExitStack()
         self.capacities: dict[str, int] = {}
