@@ -20,6 +20,7 @@
 #include "gateway/fs/mount/routes.h"
 #include "gateway/fs/mount/unnamed_reports.h"
 #include "gateway/fs/mount/vnodes.h"
+#include "gateway/fs/mount/writeback.h"
 #include "needle/array.h"
 #include "needle/check.h"
 #include "net/sys/log.h"
@@ -272,7 +273,7 @@ void mount_start(struct mount *m, struct mount_request *r)
 
 bool mount_buffers_changes(const struct mount *m)
 {
-    return m->options.writes_back && m->period.is_possible;
+    return m->period.is_possible;
 }
 
 /* ---- stopping ---- */
@@ -379,6 +380,8 @@ int mount_new(const struct mount_options *o, struct mount **out)
     refresh_init(m);
     recalls_init(m);
     backlog_init(m);
+    if (m->options.writes_back)
+        m->take_call = writeback_take;
     unnamed_reports_init(m);
     destinations_init(m);
     needle_writes_init(m);

@@ -3,6 +3,7 @@
 
 #include <stdlib.h>
 
+#include "gateway/fs/mount/backlog_rules.h"
 #include "gateway/fs/mount/destinations.h"
 #include "gateway/fs/mount/directories.h"
 #include "gateway/fs/mount/lock_owners.h"
@@ -10,7 +11,6 @@
 #include "gateway/fs/mount/periods.h"
 #include "gateway/fs/mount/permissions.h"
 #include "gateway/fs/mount/vnodes.h"
-#include "gateway/fs/mount/writeback.h"
 #include "gateway/fs/store/store.h"
 #include "gateway/service/arena.h"
 #include "needle/check.h"
@@ -596,7 +596,7 @@ void operation_prepare(struct operation *op, const Fs__Call *call, operation_res
     op->changes_files = op->changes && !op->is_registration && call->op_case != FS__CALL__OP_UNREGISTER_CLIENT &&
                         call->op_case != FS__CALL__OP_SET_LOCK;
     op->on_result = on_result;
-    writeback_prepare(op, call);
+    backlog_rules_classify(op, call);
 }
 
 struct bytes operation_packed_call(const struct operation *op)
@@ -677,7 +677,7 @@ void operation_send(struct operation *op)
         operation_wait(op, &m->unregistered, 0, operation_send);
         return;
     }
-    if (m->options.writes_back && writeback_take(op))
+    if (m->take_call != NULL && m->take_call(op))
         return;
     op->client = m->client;
     op->seen_change = m->backlog.done;

@@ -279,7 +279,7 @@ struct inode_range {
 
 /* See periods.h. */
 struct period {
-    bool is_possible; /* a result has shown the format for it */
+    bool is_possible; /* the mount has the option, and a result has shown the format for it */
     uint64_t number;
     enum { PERIOD_CLOSED, PERIOD_OPEN, PERIOD_ENDING } state;
     uint64_t client, cache_clears; /* of the mount and its directories, when it was opened */
@@ -377,6 +377,7 @@ struct mount {
     uint64_t lease_returns;             /* how often the holder has reported those of other clients */
 
     /* With `-o writeback`. */
+    bool (*take_call)(struct operation *op); /* see writeback.h, which is built on operations; otherwise NULL */
     struct backlog backlog;
     struct period period;
 

@@ -5,8 +5,6 @@
 
 #include "gateway/fs/mount/operation.h"
 
-/* Notes in the operation what the next function must know of its call. */
-void writeback_prepare(struct operation *op, const Fs__Call *call);
 /* For an operation that is about to send its call.  Returns false if it should do so.  Otherwise it has got its result, or waits
  * and will be sent again. */
 bool writeback_take(struct operation *op);
