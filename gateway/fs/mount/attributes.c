@@ -2,6 +2,7 @@
 #include <fcntl.h>
 #include <sys/xattr.h>
 
+#include "gateway/fs/mount/claims.h"
 #include "gateway/fs/mount/commits.h"
 #include "gateway/fs/mount/export.h"
 #include "gateway/fs/mount/held_writes.h"
@@ -297,6 +298,8 @@ static void change_if_permitted(struct operation *op, struct vnode *v)
 
 void mount_set_attributes(struct mount *m, struct mount_request *r, uint64_t id, const struct mount_attributes *wanted)
 {
+    if (claims_defer_resize(m, r, wanted))
+        return;
     struct attribute_change *c = operation_new(m, r, sizeof *c);
     struct vnode *v = vnode_find(m, id);
 

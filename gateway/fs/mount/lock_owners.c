@@ -4,6 +4,7 @@
 #include <fcntl.h>
 #include <stdlib.h>
 
+#include "gateway/fs/mount/claims.h"
 #include "gateway/fs/mount/operation.h"
 #include "needle/check.h"
 
@@ -37,7 +38,11 @@ void lock_owner_remove(struct mount *m, struct lock_owner *o)
 {
     if (o == NULL)
         return;
+    struct open_file *f = o->handle->vnode->file;
+
     LIST_REMOVE(o, link);
+    if (LIST_EMPTY(&f->lock_owners))
+        claims_forget(f);
     if (o->is_lost)
         LIST_REMOVE(o, lost_link);
     if (o->is_lost && LIST_EMPTY(&m->lost_owners))

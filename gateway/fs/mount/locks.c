@@ -7,6 +7,7 @@
 
 #include "gateway/fs/base/injected_bugs.h"
 #include "gateway/fs/mount/barrier.h"
+#include "gateway/fs/mount/claims.h"
 #include "gateway/fs/mount/commits.h"
 #include "gateway/fs/mount/held_writes.h"
 #include "gateway/fs/mount/lock_owners.h"
@@ -260,7 +261,7 @@ static void on_locked(struct operation *op, const struct outcome *outcome)
         send_lock(op);
     } else if (outcome->error == 0) {
         lock_owner_add(op->mount, a->spare, op->handle, &a->lock, a->thread);
-        op->vnode->file->is_for_one_mount |= outcome->result->is_for_one_mount;
+        claims_note_lock(op->mount, op->vnode->file, outcome->result);
         a->spare = NULL;
         a->waiter_id = 0;
         operation_call(op, FS_CALL(GET_INODE, get_inode, FS_MESSAGE(GetInode, get_inode, .inode = op->vnode->id)), on_refreshed);

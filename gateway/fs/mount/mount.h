@@ -119,7 +119,7 @@ struct mount_attributes {
     struct timespec atime, mtime; /* UTIME_NOW is allowed */
     bool sets_size;
     uint64_t size;
-    const struct mount_handle *handle; /* of an ftruncate(), or NULL */
+    struct mount_handle *handle; /* of an ftruncate(), or NULL */
 };
 
 struct mount_lock {

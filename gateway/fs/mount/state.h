@@ -181,6 +181,8 @@ struct open_file {
     LIST_HEAD(, lock_attempt) lock_attempts;
     bool was_contended;                  /* the last lock had to wait */
     bool is_for_one_mount;               /* see Result in fs.proto */
+    uint64_t unclaimed_database;         /* of which this is the lock file, or 0; see claims.h */
+    LIST_ENTRY(open_file) unclaimed_link;
     uint32_t releasing_locks;            /* unlocks of closed handles, which a new lock must not overtake */
     struct operation_queue lock_waiters; /* for those, or for a call of their own owner */
 };
@@ -339,6 +341,7 @@ struct mount {
 
     /* Locks. */
     LIST_HEAD(, lock_owner) lost_owners;
+    LIST_HEAD(, open_file) unclaimed; /* those with an unclaimed_database */
     uint64_t last_waiter_id;
     uint32_t abandoned_changes; /* see mount_abandon() */
     struct operation_queue abandoned_waiters;

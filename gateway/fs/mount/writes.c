@@ -4,6 +4,7 @@
 
 #include "gateway/fs/base/injected_bugs.h"
 #include "gateway/fs/mount/backlog.h"
+#include "gateway/fs/mount/claims.h"
 #include "gateway/fs/mount/commits.h"
 #include "gateway/fs/mount/destinations.h"
 #include "gateway/fs/mount/held_writes.h"
@@ -195,7 +196,8 @@ static void write_admitted(struct mount *m, struct mount_request *r, struct moun
 
 void mount_write(struct mount *m, struct mount_request *r, struct mount_handle *h, uint64_t offset, struct bytes data, int flags)
 {
-    quota_admit(m, r, h, offset, data, flags, write_admitted);
+    if (!claims_defer_write(m, r, h, offset, data, flags))
+        quota_admit(m, r, h, offset, data, flags, write_admitted);
 }
 
 static void end_sync(struct operation *op)

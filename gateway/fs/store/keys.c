@@ -70,7 +70,7 @@ static int check_op(const Fs__Key *key, const Fs__Call *call)
     case FS__CALL__OP_TEST_LOCK:
         return 0;
     case FS__CALL__OP_SET_LOCK:
-        if (call->set_lock->lock != NULL && call->set_lock->lock->type == FS__LOCK_TYPE__EXCLUSIVE)
+        if (call->set_lock->claims || (call->set_lock->lock != NULL && call->set_lock->lock->type == FS__LOCK_TYPE__EXCLUSIVE))
             return check_change(key, NULL, 0);
         return 0;
     case FS__CALL__OP_CREATE:

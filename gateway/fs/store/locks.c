@@ -2,9 +2,8 @@
 #include "gateway/fs/store/locks.h"
 
 #include "gateway/fs/store/clients.h"
+#include "gateway/fs/store/databases.h"
 #include "net/sys/clock.h"
-
-#define SQLITE_WAL_USER_BYTE 128u
 
 struct client_locks {
     struct fs_locks locks;
@@ -17,6 +16,7 @@ struct survey {
     struct client_locks *clients;
     Fs__LockRow *own; /* the row of the call's client, or NULL */
     size_t count;     /* of all ranges */
+    bool claims;      /* the call does */
 };
 
 /* ---- conflicts ---- */
@@ -39,15 +39,8 @@ static bool has_owner(const Fs__LockRow *row, const Fs__Lock *lock)
     return false;
 }
 
-/* Each user of a database in WAL mode holds a shared lock on one byte of the file that they all map.  That mapping is not coherent
- * between mounts, so they must exclude each other. */
-static bool is_for_one_mount(const struct fs_node *n, const Fs__Lock *lock)
-{
-    return lock->first == SQLITE_WAL_USER_BYTE && lock->last == SQLITE_WAL_USER_BYTE &&
-           fs_name_ends_with(fs_bytes(n->row->name), "-shm");
-}
-
-static bool conflicts(const struct survey *s, const Fs__Lock *wanted, const Fs__Lock *other, bool is_same_client)
+/* `is_claimed`: one of the two clients writes the database, if the file belongs to one. */
+static bool conflicts(const struct survey *s, const Fs__Lock *wanted, const Fs__Lock *other, bool is_same_client, bool is_claimed)
 {
     if (wanted->type == FS__LOCK_TYPE__UNLOCKED || wanted->is_flock != other->is_flock || !overlap(wanted, other))
         return false;
@@ -55,13 +48,15 @@ static bool conflicts(const struct survey *s, const Fs__Lock *wanted, const Fs__
         return false;
     if (wanted->type == FS__LOCK_TYPE__EXCLUSIVE || other->type == FS__LOCK_TYPE__EXCLUSIVE)
         return true;
-    return !is_same_client && is_for_one_mount(s->node, wanted);
+    enum fs_marker marker = fs_marker_of(s->node, wanted);
+
+    return !is_same_client && (marker == FS_MARKER_OF_WRITER || (marker == FS_MARKER_OF_USER && is_claimed));
 }
 
 static Fs__Lock *conflict_in_row(const struct survey *s, const struct fs_locks *locks, uint64_t client, const Fs__Lock *wanted)
 {
     for (size_t i = 0; i < locks->row->n_locks; i++)
-        if (conflicts(s, wanted, locks->row->locks[i], locks->client == client))
+        if (conflicts(s, wanted, locks->row->locks[i], locks->client == client, s->claims || locks->row->has_claim))
             return locks->row->locks[i];
     return NULL;
 }
@@ -138,9 +133,19 @@ static int survey(struct fs_txn *t, uint64_t inode, Fs__Lock *wanted, struct sur
     return find_conflict(t, out, t->client, wanted, fs_call_changes(t->call), &t->result.conflict);
 }
 
+/* Such a request must not wait.  If the writer's host died, LMDB would go on from the outdated lock file that it has left, whereas a
+ * later attempt finds the file unused, and initializes it. */
+static bool has_met_claim(const struct fs_txn *t, const struct survey *s, const Fs__Lock *wanted)
+{
+    const Fs__Lock *conflict = t->result.conflict;
+
+    return conflict != NULL && conflict->type == FS__LOCK_TYPE__SHARED && wanted->type == FS__LOCK_TYPE__SHARED &&
+           fs_marker_of(s->node, wanted) == FS_MARKER_OF_USER;
+}
+
 /* ---- the order of waiters ---- */
 
-/* Queues the call's waiter, if it has one, and sets the result's conflict if it is the turn of an earlier one. */
+/* Queues the call's waiter, if it has one, and sets the result's conflict if it is the turn of an earlier one.  EBUSY. */
 static int check_turn(struct fs_txn *t, const struct survey *s, const Fs__Lock *wanted, const Fs__Waiter *waiter)
 {
     struct fs_lock_queue *q = &t->holder->lock_queue;
@@ -149,6 +154,8 @@ static int check_turn(struct fs_txn *t, const struct survey *s, const Fs__Lock *
 
     if (wanted->type == FS__LOCK_TYPE__UNLOCKED)
         return 0;
+    if (waiter != NULL && has_met_claim(t, s, wanted))
+        return EBUSY;
     fs_lock_queue_expire(q);
     if (waiter != NULL)
         own = fs_lock_queue_enter(q, t->client, waiter, s->node->id, wanted);
@@ -156,7 +163,7 @@ static int check_turn(struct fs_txn *t, const struct survey *s, const Fs__Lock *
         struct fs_waiter *earlier = &q->waiters[i];
         Fs__Lock *obstacle;
 
-        if (earlier->inode != s->node->id || !conflicts(s, wanted, &earlier->lock, earlier->client == t->client))
+        if (earlier->inode != s->node->id || !conflicts(s, wanted, &earlier->lock, earlier->client == t->client, false))
             continue;
         t->result.remaining++;
         if (t->result.conflict != NULL)
@@ -236,6 +243,33 @@ static int apply(struct fs_txn *t, const Fs__LockRow *old, const Fs__Lock *wante
     return keep(t, row, wanted, first, last);
 }
 
+static int claim(struct fs_txn *t, uint64_t inode)
+{
+    Fs__Lock marker = fs_database_marker();
+    struct survey s = {.claims = true};
+    struct row_key k;
+    int rc = survey(t, inode, &marker, &s);
+
+    if (rc != 0 || s.own == NULL)
+        return rc;
+    if (t->result.conflict != NULL)
+        return EBUSY;
+    s.own->has_claim = true;
+    t->result.is_for_one_mount = true;
+    return txn_put(&t->rows, row_of_pair(&k, FS_ROW_LOCKS, inode, t->client), &s.own->base);
+}
+
+/* Tells the mount what a lock that it has got means for a database. */
+static int describe_marker(struct fs_txn *t, const struct fs_node *n, const Fs__Lock *lock, const Fs__LockRow *row)
+{
+    enum fs_marker marker = fs_marker_of(n, lock);
+
+    t->result.is_for_one_mount = marker == FS_MARKER_OF_WRITER || row->has_claim;
+    if (marker != FS_MARKER_OF_USER || lock->type != FS__LOCK_TYPE__SHARED)
+        return 0;
+    return fs_database_find(t, n, &t->result.database);
+}
+
 int fs_serve_set_lock(struct fs_txn *t)
 {
     const Fs__SetLock *set = t->call->set_lock;
@@ -245,6 +279,8 @@ int fs_serve_set_lock(struct fs_txn *t)
 
     if (t->client == 0)
         return EINVAL;
+    if (set->claims)
+        return claim(t, set->inode);
     int rc = survey(t, set->inode, set->lock, &s);
     if (rc == 0)
         rc = check_turn(t, &s, set->lock, set->waiter);
@@ -254,7 +290,10 @@ int fs_serve_set_lock(struct fs_txn *t)
         return EAGAIN;
     if (set->waiter != NULL)
         fs_lock_queue_leave(&t->holder->lock_queue, t->client, set->waiter->id);
+    row.has_claim = s.own != NULL && s.own->has_claim;
     rc = apply(t, s.own, set->lock, &row);
+    if (rc == 0)
+        rc = describe_marker(t, s.node, set->lock, &row);
     if (rc != 0)
         return rc;
     size_t before = s.own != NULL ? s.own->n_locks : 0;
@@ -264,7 +303,6 @@ int fs_serve_set_lock(struct fs_txn *t)
     if (rc != 0)
         return rc;
     t->result.has_more = has_owner(&row, set->lock);
-    t->result.is_for_one_mount = is_for_one_mount(s.node, set->lock);
 
     struct bytes key = row_of_pair(&k, FS_ROW_LOCKS, set->inode, t->client);
     struct bytes index_key = row_of_pair(&index, FS_ROW_LOCK_INDEX, t->client, set->inode);

@@ -328,7 +328,7 @@ int fs_squash_check_call(struct fs_txn *t)
             return 0;
         return check_reading(t, call->test_lock->inode, W_OK);
     case FS__CALL__OP_SET_LOCK:
-        if (call->set_lock->lock != NULL && call->set_lock->lock->type == FS__LOCK_TYPE__UNLOCKED)
+        if (!call->set_lock->claims && call->set_lock->lock != NULL && call->set_lock->lock->type == FS__LOCK_TYPE__UNLOCKED)
             return 0;
         return check_reading(t, call->set_lock->inode, W_OK);
     default:

@@ -1,0 +1,139 @@
+/* Keeps a list of the lock files whose databases are in use and not claimed.  With MDB_WRITEMAP, LMDB sets the size of a database when
+ * it opens it, so the claim also precedes the writes through that mapping, whose errors might reach nobody. */
+#include "gateway/fs/mount/claims.h"
+
+#include <inttypes.h>
+
+#include "gateway/fs/mount/operation.h"
+#include "gateway/fs/mount/vnodes.h"
+#include "needle/check.h"
+#include "net/sys/log.h"
+
+#define REJECTION_LOG_MS 60000u
+
+struct claim {
+    struct operation op;
+    uint64_t lock_file;
+    struct mount_attributes resize; /* if it sets the size; otherwise the rest describes a write */
+    uint64_t offset;
+    int flags;
+    size_t length;
+    char data[];
+};
+
+static void unlist(struct open_file *f)
+{
+    if (f->unclaimed_database != 0)
+        LIST_REMOVE(f, unclaimed_link);
+    f->unclaimed_database = 0;
+}
+
+void claims_note_lock(struct mount *m, struct open_file *f, const Fs__Result *result)
+{
+    if (result->database == 0) {
+        f->is_for_one_mount |= result->is_for_one_mount;
+        return;
+    }
+    unlist(f);
+    f->is_for_one_mount = result->is_for_one_mount;
+    if (f->is_for_one_mount)
+        return;
+    f->unclaimed_database = result->database;
+    LIST_INSERT_HEAD(&m->unclaimed, f, unclaimed_link);
+}
+
+void claims_forget(struct open_file *f)
+{
+    unlist(f);
+    f->is_for_one_mount = false;
+}
+
+/* The lock file through which the handle's file must be claimed, or 0. */
+static uint64_t lock_file_of(const struct mount *m, const struct mount_handle *h)
+{
+    const struct open_file *f;
+
+    LIST_FOREACH (f, &m->unclaimed, unclaimed_link)
+        if (f->unclaimed_database == h->vnode->id)
+            return f->vnode->id;
+    return 0;
+}
+
+static void log_rejection(const struct vnode *database)
+{
+    static struct log_gate gate;
+    uint64_t suppressed;
+
+    if (log_every(&gate, REJECTION_LOG_MS, &suppressed))
+        log_warning("cannot write the LMDB database with the inode %" PRIu64 " while another mount has it open",
+                    fs_inode_number(database->id));
+}
+
+/* EINVAL comes from a holder of release 0.6.0, which has taken over since the lock, and protects nothing. */
+static void on_claimed(struct operation *op, const struct outcome *outcome)
+{
+    const struct claim *c = CONTAINER_OF(op, struct claim, op);
+    const struct vnode *lock_file = vnode_find(op->mount, c->lock_file);
+
+    if (outcome->error == EBUSY)
+        log_rejection(op->vnode);
+    if (outcome->error != 0 && outcome->error != EINVAL) {
+        operation_end(op, outcome->error);
+        return;
+    }
+    if (lock_file != NULL && lock_file->file != NULL) {
+        unlist(lock_file->file);
+        lock_file->file->is_for_one_mount = outcome->result->is_for_one_mount;
+    }
+    if (op->request->is_abandoned) {
+        operation_end(op, EINTR);
+        return;
+    }
+    if (c->resize.sets_size)
+        mount_set_attributes(op->mount, op->request, op->vnode->id, &c->resize);
+    else
+        mount_write(op->mount, op->request, op->handle, c->offset, bytes_of(c->data, c->length), c->flags);
+    operation_free(op);
+}
+
+static void send_claim(struct claim *c, uint64_t lock_file)
+{
+    Fs__SetLock *set = FS_MESSAGE(SetLock, set_lock, .inode = lock_file, .claims = true);
+
+    c->lock_file = lock_file;
+    operation_call(&c->op, FS_CALL(SET_LOCK, set_lock, set), on_claimed);
+}
+
+bool claims_defer_write(struct mount *m, struct mount_request *r, struct mount_handle *h, uint64_t offset, struct bytes data,
+                        int flags)
+{
+    uint64_t lock_file = lock_file_of(m, h);
+
+    if (lock_file == 0)
+        return false;
+    struct claim *c = operation_on_handle(m, r, h, sizeof *c + data.n);
+
+    if (c == NULL)
+        return true;
+    c->offset = offset;
+    c->flags = flags;
+    c->length = data.n;
+    memcpy(c->data, data.p, data.n);
+    send_claim(c, lock_file);
+    return true;
+}
+
+bool claims_defer_resize(struct mount *m, struct mount_request *r, const struct mount_attributes *attributes)
+{
+    uint64_t lock_file = attributes->sets_size && attributes->handle != NULL ? lock_file_of(m, attributes->handle) : 0;
+
+    if (lock_file == 0)
+        return false;
+    struct claim *c = operation_on_handle(m, r, attributes->handle, sizeof *c);
+
+    if (c == NULL)
+        return true;
+    c->resize = *attributes;
+    send_claim(c, lock_file);
+    return true;
+}

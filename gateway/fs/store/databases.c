@@ -1,0 +1,69 @@
+/* Knows the names and the locked bytes of SQLite and LMDB. */
+#include "gateway/fs/store/databases.h"
+
+#include "gateway/fs/store/extents.h"
+#include "gateway/fs/store/names.h"
+
+#define SQLITE_WAL_USER_BYTE 128u
+#define LMDB_USER_BYTE       0u
+#define LMDB_LOCK_SUFFIX     "-lock"     /* with MDB_NOSUBDIR */
+#define LMDB_MAGIC           0xbeefc0deu /* begins the lock file, in the byte order of its host */
+
+/* Empty if no lock file of LMDB has that name. */
+static struct bytes database_name(struct bytes lock_name)
+{
+    if (bytes_eq(lock_name, bytes_str("lock.mdb")))
+        return bytes_str("data.mdb");
+    if (fs_name_ends_with(lock_name, LMDB_LOCK_SUFFIX))
+        return bytes_of(lock_name.p, lock_name.n - strlen(LMDB_LOCK_SUFFIX));
+    return BYTES_NONE;
+}
+
+enum fs_marker fs_marker_of(const struct fs_node *file, const Fs__Lock *lock)
+{
+    struct bytes name = fs_bytes(file->row->name);
+
+    if (lock->first != lock->last)
+        return FS_MARKER_NONE;
+    if (lock->first == SQLITE_WAL_USER_BYTE && fs_name_ends_with(name, "-shm"))
+        return FS_MARKER_OF_WRITER;
+    if (lock->first == LMDB_USER_BYTE && database_name(name).n != 0)
+        return FS_MARKER_OF_USER;
+    return FS_MARKER_NONE;
+}
+
+/* Other programs may use the same name.  The holder reads no needle, so a beginning that has moved into one counts as a match. */
+static bool may_begin_with_magic(const Fs__Layout *layout)
+{
+    const Fs__Extent *first = layout->n_extents != 0 ? layout->extents[0] : NULL;
+
+    if (first == NULL || first->offset != 0 || first->length < sizeof(uint32_t))
+        return false;
+    if (first->needle != 0)
+        return true;
+    uint32_t magic = be32_get((const char *)first->data.data);
+
+    return magic == LMDB_MAGIC || magic == __builtin_bswap32(LMDB_MAGIC);
+}
+
+int fs_database_find(struct fs_txn *t, const struct fs_node *file, uint64_t *out)
+{
+    struct bytes name = database_name(fs_bytes(file->row->name));
+    struct fs_node *database;
+    Fs__Layout *layout;
+
+    *out = 0;
+    if (!S_ISREG(file->inode->mode) || fs_check_name(name) != 0)
+        return 0;
+    int rc = fs_content_layout(t, file, 0, 1, &layout);
+
+    rc = fs_both(rc, fs_name_find(t, file->row->directory, name, &database));
+    if (rc == 0 && database != NULL && S_ISREG(database->inode->mode) && may_begin_with_magic(layout))
+        *out = database->id;
+    return rc;
+}
+
+Fs__Lock fs_database_marker(void)
+{
+    return *FS_MESSAGE(Lock, lock, .type = FS__LOCK_TYPE__SHARED, .first = LMDB_USER_BYTE, .last = LMDB_USER_BYTE);
+}
