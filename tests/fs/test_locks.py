@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """What a lock protects, with and without a key: the writes before its release, a job that has lost it, and the order of its waiters."""
+import concurrent.futures
 import errno
 import fcntl
 import json
@@ -52,6 +53,29 @@ def a_release_commits_other_files(c, host, kind):
             user = job(hosts[host], kind, f'{write_code}; {release_code}; stop()')
             c.equal(f'{write}, {release}', read_under_lock(kind), b'new')
             user.kill()
+
+
+def a_request_waits_for_the_release_after_a_close(c, host, kind):
+    """The release waits for the commit of another file, and that for a volume server."""
+    code = 'os.write(os.open("data", os.O_WRONLY), bytes(3 << 20)); stop(); os.close(lock); stop()'
+    user = job(hosts[host], kind, code)
+    with opened(other / 'lock') as fd, concurrent.futures.ThreadPoolExecutor(1) as pool:
+        with frozen(volume_server):
+            user.thaw().wait_stopped()
+            attempt = pool.submit(error_of, RIVALS[kind], fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            c.ok('it neither fails nor passes the writes', cluster.holds(lambda: not attempt.done(), 1.5))
+        c.equal('it gets the lock', attempt.result(), 0)
+        c.equal('and sees the writes', (other / 'data').stat().st_size, 3 << 20)
+    user.kill()
+
+
+def closing_duplicates_keeps_a_lock_and_no_request_waiting(c, kind):
+    user = job(hosts['plain'], kind, 'os.close(os.dup(lock)); stop()\nwhile True: os.close(os.dup(lock))')
+    with opened(other / 'lock') as fd:
+        c.equal('after one close', error_of(RIVALS[kind], fd, fcntl.LOCK_SH | fcntl.LOCK_NB), errno.EAGAIN)
+        user.thaw()
+        c.equal('during many', {error_of(RIVALS[kind], fd, fcntl.LOCK_SH | fcntl.LOCK_NB) for _ in range(5)}, {errno.EAGAIN})
+    user.kill()
 
 
 def a_mapping_outlives_the_thread_that_closes_the_lock(c):
@@ -139,6 +163,8 @@ with ReplicaCluster(o.dfs, servers=1).up(0) as cluster, FsGateway(o.dfs, cluster
         of_jobs = (a_release_commits_other_files, a_killed_job_keeps_its_lock_until_its_changes_have_ended,
                    a_job_that_has_lost_its_lock_changes_nothing)
         run_cases(checks, [*((case, host, kind) for case in of_jobs for host in hosts for kind in RIVALS),
+                           *((a_request_waits_for_the_release_after_a_close, host, kind) for host in hosts for kind in ('flock', 'ofd')),
+                           *((closing_duplicates_keeps_a_lock_and_no_request_waiting, kind) for kind in ('flock', 'ofd')),
                            a_mapping_outlives_the_thread_that_closes_the_lock,
                            a_lost_lock_that_was_passed_on_fences_every_process, *((waiters_are_served_in_order, kind) for kind in RIVALS)])
 checks.done()

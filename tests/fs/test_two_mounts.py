@@ -450,7 +450,7 @@ def a_close_releases_a_lock(c, kind):
         with opened(a / 'f') as first:
             lock(first, fcntl.LOCK_EX)
             c.equal('while it is held', error_of(lock, second, fcntl.LOCK_SH | fcntl.LOCK_NB), errno.EAGAIN)
-        c.ok('afterwards', eventually(lambda: error_of(lock, second, fcntl.LOCK_EX | fcntl.LOCK_NB) == 0))
+        c.equal('afterwards', error_of(lock, second, fcntl.LOCK_EX | fcntl.LOCK_NB), 0)
 
 
 metrics_address = f'127.0.0.1:{free_port()}'

@@ -30,6 +30,7 @@
 #define FS_POLL_UNNAMED_MAX   128u
 #define FS_UNNAMED_EXPIRY_MS  60000u
 #define FS_DRAINS_MAX         64u
+#define FS_CLOSING_OWNERS_MAX 16u
 
 /* An extent that ends within so many bytes is stored in its row.  So is a short append that was expected to. */
 #define FS_INLINE_BYTES 8192u

@@ -8,6 +8,7 @@
 #include "gateway/fs/base/injected_bugs.h"
 #include "gateway/fs/mount/barrier.h"
 #include "gateway/fs/mount/claims.h"
+#include "gateway/fs/mount/closes.h"
 #include "gateway/fs/mount/commits.h"
 #include "gateway/fs/mount/held_writes.h"
 #include "gateway/fs/mount/lock_owners.h"
@@ -37,6 +38,7 @@ struct lock_attempt {
     uint64_t waiter_id; /* 0: it has none */
     uint64_t waiters_ahead;
     uint64_t began_ms, advanced_ms;
+    uint64_t awaited_close; /* if it does not wait; see closes_are_pending() */
     struct loop_timer timer;
 };
 
@@ -150,16 +152,27 @@ static void begin_sending(struct operation *op)
 
 /* ---- waiting ---- */
 
+static uint32_t pause_ms(const struct mount *m, uint64_t waiters_ahead, uint64_t advanced_ms)
+{
+    return (uint32_t)min_u64(1 + waiters_ahead + (mount_now_ms(m) - advanced_ms) / POLL_SHARE, POLL_MAX_MS);
+}
+
 static void pause_or_end(struct lock_attempt *a)
 {
-    uint64_t unchanged_ms = mount_now_ms(a->op.mount) - a->advanced_ms;
-
     a->op.vnode->file->was_contended = true;
     a->is_interruptible = true;
     if (a->is_interrupted || a->op.handle->is_released)
         operation_end(&a->op, EINTR);
     else
-        loop_timer_set(&a->timer, (uint32_t)min_u64(1 + a->waiters_ahead + unchanged_ms / POLL_SHARE, POLL_MAX_MS));
+        loop_timer_set(&a->timer, pause_ms(a->op.mount, a->waiters_ahead, a->advanced_ms));
+}
+
+static void await_close(struct lock_attempt *a, const Fs__Result *result)
+{
+    if (a->op.request->is_abandoned || !closes_are_pending(result, &a->awaited_close))
+        operation_end(&a->op, EAGAIN);
+    else
+        loop_timer_set(&a->timer, pause_ms(a->op.mount, 0, a->began_ms));
 }
 
 static void on_polled(struct operation *op, const struct outcome *outcome)
@@ -172,10 +185,12 @@ static void on_polled(struct operation *op, const struct outcome *outcome)
     }
     if (outcome->error != 0)
         operation_end(op, outcome->error);
-    else if (outcome->result->conflict != NULL)
+    else if (outcome->result->conflict == NULL)
+        begin_sending(op);
+    else if (a->waits)
         pause_or_end(a);
     else
-        begin_sending(op);
+        await_close(a, outcome->result);
 }
 
 /* A waiter only reads, because the holder would store the result of every attempt that fails. */
@@ -188,7 +203,7 @@ static void poll_lock(void *arg)
         operation_end(&a->op, EINTR);
         return;
     }
-    prepare_test(&a->op, &a->lock, &waiter, on_polled);
+    prepare_test(&a->op, &a->lock, a->waits ? &waiter : NULL, on_polled);
     operation_send(&a->op);
 }
 
@@ -265,8 +280,10 @@ static void on_locked(struct operation *op, const struct outcome *outcome)
         a->spare = NULL;
         a->waiter_id = 0;
         operation_call(op, FS_CALL(GET_INODE, get_inode, FS_MESSAGE(GetInode, get_inode, .inode = op->vnode->id)), on_refreshed);
-    } else if (outcome->error != EAGAIN || !a->waits) {
+    } else if (outcome->error != EAGAIN) {
         operation_end(op, outcome->error);
+    } else if (!a->waits) {
+        await_close(a, outcome->result);
     } else if (a->lock.is_flock && owner_of(a) != NULL) {
         call_set(a, F_UNLCK, on_given_up);
     } else {
@@ -277,12 +294,19 @@ static void on_locked(struct operation *op, const struct outcome *outcome)
 /* The lock is released even if the writes under it have failed. */
 static void end_unlocked(struct lock_attempt *a, int error)
 {
-    const struct mount_handle *h = a->op.handle;
+    struct mount_handle *h = a->op.handle;
+    struct mount_request *r = a->op.request;
 
     if (h->error != 0)
         error = h->error;
     if (error == 0 && h->is_writable)
         error = held_writes_error(h->vnode);
+    if (r != NULL && r->is_close) {
+        a->op.request = NULL;
+        r->attempt = NULL;
+        closes_announce(a->op.mount, r, h, error);
+    }
+    closes_note_unlock(h);
     operation_end(&a->op, error);
 }
 
@@ -405,11 +429,11 @@ void mount_set_lock(struct mount *m, struct mount_request *r, struct mount_handl
         operation_end(&a->op, ENOLCK);
         return;
     }
+    a->began_ms = mount_now_ms(m);
     if (waits && lock->type != F_UNLCK) {
         a->waits = true;
         m->last_waiter_id++;
         a->waiter_id = m->last_waiter_id;
-        a->began_ms = mount_now_ms(m);
         a->advanced_ms = a->began_ms;
     }
     /* An attempt that fails costs a flush, behind which the next waiter's attempt would queue. */
@@ -444,7 +468,7 @@ void mount_close(struct mount *m, struct mount_request *r, struct mount_handle *
         h->closing_session = m->options.callers->session_of(r->thread);
     }
     if (!may_have_locks && (!h->is_writable || INJECTED(FS_BUG_CLOSE_DOES_NOT_WAIT))) {
-        r->done(r, 0);
+        closes_announce(m, r, h, 0);
         return;
     }
     struct lock_attempt *a = new_attempt(m, r, h, &all);
@@ -473,15 +497,26 @@ void locks_end_handle(struct mount *m, struct mount_handle *h)
         mark_closing(a);
         operation_wait(&a->op, &unlocks, 0, begin_sending);
     }
+    closes_announce_release(m, h);
     operations_resume(&unlocks, 0);
 }
 
 /* ---- testing ---- */
 
+struct lock_test {
+    struct operation op;
+    uint64_t began_ms, awaited_close;
+};
+
 static void on_tested(struct operation *op, const struct outcome *outcome)
 {
+    struct lock_test *t = CONTAINER_OF(op, struct lock_test, op);
     const Fs__Lock *lock = outcome->result->conflict;
 
+    if (!op->request->is_abandoned && closes_are_pending(outcome->result, &t->awaited_close)) {
+        operation_pause(op, pause_ms(op->mount, 0, t->began_ms), operation_send);
+        return;
+    }
     op->request->conflict = (struct mount_lock){.type = F_UNLCK};
     if (lock != NULL)
         op->request->conflict = (struct mount_lock){
@@ -505,10 +540,11 @@ static void send_test(struct operation *op)
 
 void mount_test_lock(struct mount *m, struct mount_request *r, struct mount_handle *h, const struct mount_lock *lock)
 {
-    struct operation *op = operation_on_handle(m, r, h, sizeof *op);
+    struct lock_test *t = operation_on_handle(m, r, h, sizeof *t);
 
-    if (op == NULL)
+    if (t == NULL)
         return;
-    prepare_test(op, lock, NULL, on_tested);
-    send_test(op);
+    t->began_ms = mount_now_ms(m);
+    prepare_test(&t->op, lock, NULL, on_tested);
+    send_test(&t->op);
 }

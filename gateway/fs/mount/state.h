@@ -222,6 +222,7 @@ struct mount_handle {
     uint32_t closing_process; /* of the last close() while the file had locks; its thread may end before the release */
     uint32_t closing_session; /* that process's, at the close */
     bool was_closed;          /* one of its descriptors; a mapping may be all that is left */
+    struct operation *release_announcement; /* see closes.h */
     struct read_ahead read_ahead;
     struct scanned_part scanned[2]; /* of neighbouring parts, because reads may overtake one another */
     struct directory_cursor *cursor;

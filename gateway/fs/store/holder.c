@@ -37,6 +37,7 @@ void fs_holder_release(struct fs_holder *h)
     fs_unnamed_release(&h->unnamed);
     fs_feed_release(&h->feed);
     fs_lock_queue_release(&h->lock_queue);
+    fs_closing_locks_release(&h->closing_locks);
     fs_leases_release(&h->leases);
     fs_hearing_release(&h->hearing);
     fs_tenants_release(&h->tenants);

@@ -86,6 +86,27 @@ static int find_conflict(struct fs_txn *t, const struct survey *s, uint64_t clie
     return 0;
 }
 
+/* See Result.last_close. */
+static uint64_t last_close(const struct fs_txn *t, const struct survey *s, const Fs__Lock *wanted)
+{
+    uint64_t last = 0;
+
+    for (const struct client_locks *c = s->clients; c != NULL; c = c->next) {
+        const Fs__LockRow *row = c->locks.row;
+
+        for (size_t i = 0; i < row->n_locks; i++) {
+            if (!conflicts(s, wanted, row->locks[i], c->locks.client == t->client, row->has_claim))
+                continue;
+            uint64_t number = fs_closing_locks_number(&t->holder->closing_locks, c->locks.client, s->node->id, row->locks[i]);
+
+            if (number == 0)
+                return 0;
+            last = max_u64(last, number);
+        }
+    }
+    return last;
+}
+
 static int load_locks(struct fs_txn *t, uint64_t inode, struct survey *s)
 {
     struct client_locks **end = &s->clients;
@@ -115,7 +136,7 @@ static int load_locks(struct fs_txn *t, uint64_t inode, struct survey *s)
     }
 }
 
-/* Validates the wanted lock, reads the inode's locks, and sets the result's conflict. */
+/* Validates the wanted lock, reads the inode's locks, and sets the result's conflict and last_close. */
 static int survey(struct fs_txn *t, uint64_t inode, Fs__Lock *wanted, struct survey *out)
 {
     if (wanted != NULL && wanted->is_flock) {
@@ -130,7 +151,10 @@ static int survey(struct fs_txn *t, uint64_t inode, Fs__Lock *wanted, struct sur
     rc = fs_both(rc, load_locks(t, inode, out));
     if (rc != 0)
         return rc;
-    return find_conflict(t, out, t->client, wanted, fs_call_changes(t->call), &t->result.conflict);
+    rc = find_conflict(t, out, t->client, wanted, fs_call_changes(t->call), &t->result.conflict);
+    if (rc == 0 && t->result.conflict != NULL)
+        t->result.last_close = last_close(t, out, wanted);
+    return rc;
 }
 
 /* Such a request must not wait.  If the writer's host died, LMDB would go on from the outdated lock file that it has left, whereas a
@@ -188,6 +212,21 @@ static int check_turn(struct fs_txn *t, const struct survey *s, const Fs__Lock *
 
 /* ---- calls ---- */
 
+static int note_closing(struct fs_txn *t, uint64_t inode, const Fs__Closing *closing)
+{
+    struct survey s = {0};
+
+    if (t->holder->is_snapshot || closing->n_owners > FS_CLOSING_OWNERS_MAX)
+        return EINVAL;
+    int rc = fs_node_load(t, inode, &s.node);
+
+    rc = fs_both(rc, load_locks(t, inode, &s));
+    for (size_t i = 0; i < closing->n_owners && rc == 0; i++)
+        if (has_owner(s.own, closing->owners[i]))
+            fs_closing_locks_add(&t->holder->closing_locks, t->client, inode, closing->owners[i], closing->is_last);
+    return rc;
+}
+
 int fs_serve_test_lock(struct fs_txn *t)
 {
     const Fs__TestLock *test = t->call->test_lock;
@@ -197,6 +236,8 @@ int fs_serve_test_lock(struct fs_txn *t)
         fs_lock_queue_leave(&t->holder->lock_queue, t->client, test->waiter->id);
         return 0;
     }
+    if (test->closing != NULL)
+        return note_closing(t, test->inode, test->closing);
     int rc = survey(t, test->inode, test->lock, &s);
     if (rc != 0 || test->waiter == NULL || t->client == 0)
         return rc;
@@ -303,6 +344,7 @@ int fs_serve_set_lock(struct fs_txn *t)
     if (rc != 0)
         return rc;
     t->result.has_more = has_owner(&row, set->lock);
+    fs_closing_locks_remove(&t->holder->closing_locks, t->client, set->inode, set->lock);
 
     struct bytes key = row_of_pair(&k, FS_ROW_LOCKS, set->inode, t->client);
     struct bytes index_key = row_of_pair(&index, FS_ROW_LOCK_INDEX, t->client, set->inode);

@@ -199,6 +199,7 @@ static void reject(struct fs_txn *t, int error)
     if (error == ENOSPC && map_is_full(t->rows.map))
         result.awaits_room |= fs_space_is_expected(t, fs_collection_of(t, fs_placement_peek(t, 0)));
     result.conflict = t->result.conflict;
+    result.last_close = t->result.last_close;
     result.entry = t->result.entry;
     result.file_system = t->result.file_system;
     if (error == EEXIST || error == ENODATA) {

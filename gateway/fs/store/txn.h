@@ -8,6 +8,7 @@
 
 #include <sys/stat.h>
 
+#include "gateway/fs/store/closing_locks.h"
 #include "gateway/fs/store/collections.h"
 #include "gateway/fs/store/directory_leases.h"
 #include "gateway/fs/store/feed.h"
@@ -66,6 +67,7 @@ struct fs_holder {
     struct fs_cleaning_plan cleaning;
     struct fs_feed feed;
     struct fs_lock_queue lock_queue;
+    struct fs_closing_locks closing_locks;
     struct fs_leases leases;
     struct fs_directory_leases directories;
     struct fs_periods periods;
