@@ -414,6 +414,7 @@ void handle_end(struct mount *m, struct mount_handle *h)
     h->vnode->file->paged_handles -= uses_pages(h);
     h->vnode->file->cached_io_handles -= caches_io(h);
     read_ahead_clear(m, &h->read_ahead);
+    read_window_end(&h->read_ahead.window, &m->read_account);
     directory_cursor_free(m, h->cursor);
     h->cursor = NULL;
     handle_unref(m, h);

@@ -16,11 +16,8 @@
 #define GAP_BYTES_MAX         (16u << 10) /* that a range reads in vain, to include a further extent of its needle */
 #define AHEAD_BYTES_MAX       (32u << 20) /* of one handle */
 #define AHEAD_TOTAL_BYTES_MAX (48u << 20) /* of all */
-#define AHEAD_RANGE_BYTES     (2u << 20)  /* half as many seeks on an array as with 1 MiB */
 #define AHEAD_RANGES_MAX      64u
 #define AHEAD_FACTOR          4u          /* times what was read in sequence */
-#define SEQUENTIAL_BYTES_MIN  (64u << 10) /* before anything is read ahead */
-#define REORDER_BYTES         (1u << 20)  /* the kernel's own reads ahead may overtake each other */
 #define DEFERRED_BYTES_MIN    (32u << 10) /* of a copy; each keeps its range in memory */
 
 struct needle_range {
@@ -426,44 +423,42 @@ static void drop_first(struct mount *m, struct read_ahead *ahead)
     unref_range(r);
 }
 
-void read_ahead_clear(struct mount *m, struct read_ahead *ahead)
+static void drop_all(struct mount *m, struct read_ahead *ahead)
 {
     while (ahead->range_count > 0)
         drop_first(m, ahead);
-    ahead->ahead_offset = 0;
-    ahead->sequential_bytes = 0;
 }
 
-void read_ahead_note(struct mount *m, struct read_ahead *ahead, uint64_t offset, uint32_t length)
+void read_ahead_clear(struct mount *m, struct read_ahead *ahead)
 {
-    bool is_near = ahead->range_count > 0 && offset + REORDER_BYTES >= ahead->next_offset && offset < ahead->ahead_offset;
+    drop_all(m, ahead);
+    read_window_drop(&ahead->window);
+}
 
-    if (offset == ahead->next_offset || is_near) {
-        ahead->sequential_bytes += length;
-        ahead->next_offset = max_u64(ahead->next_offset, offset + length);
-    } else {
-        read_ahead_clear(m, ahead);
-        ahead->next_offset = offset + length;
-    }
-    while (ahead->range_count > 0 && TAILQ_FIRST(&ahead->ranges)->file_end + length <= offset)
+void read_ahead_note(struct mount *m, struct read_ahead *ahead, const struct noted_read *r)
+{
+    if (!read_window_note(&ahead->window, &m->read_account, r))
+        drop_all(m, ahead);
+    while (ahead->range_count > 0 && TAILQ_FIRST(&ahead->ranges)->file_end + r->length <= r->offset)
         drop_first(m, ahead);
 }
 
-/* Reads the extent from `ahead_offset` on, or a part of it, unless an earlier range has that. */
+/* Reads the extent from `ahead_offset` on, or so many bytes of it, unless an earlier range has that. */
 static bool add_ahead(struct mount *m, struct read_ahead *ahead, const struct file_layout *l, const struct file_extent *e,
-                      uint64_t window_bytes)
+                      uint32_t step_bytes)
 {
-    uint64_t from = max_u64(ahead->ahead_offset, e->offset);
+    uint64_t from = ahead->window.ahead_offset;
     uint64_t end = e->offset + e->length;
-    uint32_t needle_offset = e->needle_offset + (uint32_t)(from - e->offset);
 
-    if (e->data != NULL) {
-        ahead->ahead_offset = end;
+    if (from < e->offset || e->data != NULL) {
+        read_window_advance(&ahead->window, min_u64(from < e->offset ? e->offset : end, from + step_bytes));
         return true;
     }
+    uint32_t needle_offset = e->needle_offset + (uint32_t)(from - e->offset);
     struct needle_range *r = find_range(NULL, ahead, &e->fid, needle_offset);
+
     if (r == NULL) {
-        r = read_extents(m, l, e, from, from + min_u64(window_bytes, AHEAD_RANGE_BYTES));
+        r = read_extents(m, l, e, from, from + step_bytes);
         if (r == NULL)
             return false;
         TAILQ_INSERT_TAIL(&ahead->ranges, r, ahead_link);
@@ -472,30 +467,24 @@ static bool add_ahead(struct mount *m, struct read_ahead *ahead, const struct fi
         ahead->range_count++;
         m->read_ahead_bytes += r->bytes;
     }
-    ahead->ahead_offset = min_u64(end, from + (r->start + r->bytes - needle_offset));
-    r->file_end = max_u64(r->file_end, ahead->ahead_offset);
+    read_window_advance(&ahead->window, min_u64(end, from + (r->start + r->bytes - needle_offset)));
+    r->file_end = max_u64(r->file_end, ahead->window.ahead_offset);
     return true;
 }
 
 void read_ahead_extend(struct mount *m, struct read_ahead *ahead, const struct layout_cache *layouts)
 {
+    const struct read_window *w = &ahead->window;
     uint64_t share_bytes = min_u64(AHEAD_BYTES_MAX, AHEAD_TOTAL_BYTES_MAX / 2 / max_u64(m->streams, 1));
-    uint64_t wanted_bytes = min_u64(share_bytes, AHEAD_FACTOR * ahead->sequential_bytes);
-    uint64_t window_bytes = pace_ahead_bytes(m, wanted_bytes, ahead->sequential_bytes);
-    uint64_t end = ahead->next_offset + window_bytes;
+    uint64_t wanted_bytes = min_u64(share_bytes, AHEAD_FACTOR * w->sequential_bytes);
+    uint64_t window_bytes = pace_ahead_bytes(m, wanted_bytes, w->sequential_bytes);
 
-    if (ahead->sequential_bytes < SEQUENTIAL_BYTES_MIN)
-        return;
-    ahead->ahead_offset = max_u64(ahead->ahead_offset, ahead->next_offset);
-    while (ahead->ahead_offset < end && ahead->range_count < AHEAD_RANGES_MAX && m->read_ahead_bytes < AHEAD_TOTAL_BYTES_MAX) {
-        const struct file_layout *l = layout_cache_find(layouts, ahead->ahead_offset);
+    while (ahead->range_count < AHEAD_RANGES_MAX && m->read_ahead_bytes < AHEAD_TOTAL_BYTES_MAX) {
+        uint32_t step_bytes = read_window_step(w, window_bytes);
+        const struct file_layout *l = step_bytes != 0 ? layout_cache_find(layouts, w->ahead_offset) : NULL;
+        const struct file_extent *e = l != NULL ? file_layout_find(l, w->ahead_offset) : NULL;
 
-        if (l == NULL)
-            return;
-        const struct file_extent *e = file_layout_find(l, ahead->ahead_offset);
-        if (e == NULL || e->offset >= end)
-            return;
-        if (!add_ahead(m, ahead, l, e, window_bytes))
+        if (e == NULL || !add_ahead(m, ahead, l, e, step_bytes))
             return;
     }
 }

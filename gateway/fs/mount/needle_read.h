@@ -29,8 +29,8 @@ void assembly_copy(const struct assembly *a);
 void assembly_reset(struct assembly *a);
 
 /* Notes a read that is about to begin.  One that is not sequential drops what was read ahead. */
-void read_ahead_note(struct mount *m, struct read_ahead *ahead, uint64_t offset, uint32_t length);
-/* Reads further ahead, as far as the cache has the extents. */
+void read_ahead_note(struct mount *m, struct read_ahead *ahead, const struct noted_read *r);
+/* Reads further ahead, as far as the window allows and the cache has the extents. */
 void read_ahead_extend(struct mount *m, struct read_ahead *ahead, const struct layout_cache *layouts);
 /* Drops what was read ahead. */
 void read_ahead_clear(struct mount *m, struct read_ahead *ahead);

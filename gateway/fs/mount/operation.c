@@ -548,7 +548,11 @@ static void take_response(struct operation *op, int rc, struct bytes response, c
 
 static void on_holder_response(struct partition_call *call, int rc, struct bytes response)
 {
-    take_response(CONTAINER_OF(call, struct operation, call), rc, response, rc != 0 ? call->error : NULL);
+    struct operation *op = CONTAINER_OF(call, struct operation, call);
+
+    if (rc == 0)
+        read_account_note_call(&op->mount->read_account, mount_now_ms(op->mount) - op->sent_ms);
+    take_response(op, rc, response, rc != 0 ? call->error : NULL);
 }
 
 static int run_on_snapshot(struct map_call *call, struct map_txn *t)

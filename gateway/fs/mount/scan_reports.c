@@ -13,7 +13,7 @@ void scan_reports_count(struct mount_handle *h, const struct file_layout *l, uin
     uint64_t index = from / FS_NEEDLE_BYTES;
     struct scanned_part *part = &h->scanned[index % ARRAY_LEN(h->scanned)];
 
-    if (h->read_ahead.sequential_bytes < SEQUENTIAL_BYTES_MIN)
+    if (h->read_ahead.window.sequential_bytes < SEQUENTIAL_BYTES_MIN)
         return;
     if (part->offset != index * FS_NEEDLE_BYTES)
         *part = (struct scanned_part){.offset = index * FS_NEEDLE_BYTES};

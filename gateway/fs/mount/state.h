@@ -14,6 +14,7 @@
 #include "gateway/fs/mount/leased_names.h"
 #include "gateway/fs/mount/lost_writes.h"
 #include "gateway/fs/mount/mount.h"
+#include "gateway/fs/mount/read_window.h"
 #include "gateway/fs/mount/subvolume_quotas.h"
 #include "needle/err.h"
 #include "needle/hash_table.h"
@@ -196,8 +197,7 @@ struct read_ahead {
     uint32_t running_reads;            /* of the handle, which is not idle however long they take */
     TAILQ_HEAD(, needle_range) ranges; /* in the order of the file */
     uint32_t range_count;
-    uint64_t next_offset, sequential_bytes; /* of the reads so far */
-    uint64_t ahead_offset;                  /* up to which the ranges were chosen */
+    struct read_window window;
     uint64_t used_ms;
 };
 
@@ -412,6 +412,7 @@ struct mount {
     struct read_queue read_queues[READ_QUEUES]; /* by the volume's id, so that one that is unavailable does not stall all reads */
     uint32_t streams;                           /* handles that have read ahead */
     uint64_t read_ahead_bytes;
+    struct read_account read_account;
 };
 
 static inline uint64_t mount_now_ms(const struct mount *m)
