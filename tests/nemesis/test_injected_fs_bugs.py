@@ -43,6 +43,10 @@ def no_directory_recall(c):
     c.ok('an open misses a change', FRESH in broken_rules('no_directory_recall', FsNemesis.change_what_a_mount_has_leased))
 
 
+def keeps_data_version(c):
+    c.ok('an open reads kept pages', FRESH in broken_rules('keeps_data_version', FsNemesis.change_what_a_mount_has_leased))
+
+
 def reads_do_not_recall(c):
     c.ok('an open misses a change', FRESH in broken_rules('reads_do_not_recall', BufferingNemesis.kill_mount_with_backlog, [1]))
 
@@ -56,5 +60,5 @@ def fsync_skips_backlog(c):
 
 
 run_cases(checks, [without_a_bug, drain_replaces_newer, no_drain, no_directory_recall, reads_do_not_recall, reads_pass_takeover,
-                   fsync_skips_backlog])
+                   fsync_skips_backlog, keeps_data_version])
 checks.done()

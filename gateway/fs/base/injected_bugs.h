@@ -16,6 +16,7 @@ enum fs_bug_kind {
     FS_BUG_FSYNC_SKIPS_BACKLOG,  /* fsync() and an unlock do not wait for the buffered changes */
     FS_BUG_READS_DO_NOT_RECALL,  /* another client reads under an exclusive lease */
     FS_BUG_READS_PASS_TAKEOVER,  /* a new holder does not wait for the backlogs of the mounts */
+    FS_BUG_KEEPS_DATA_VERSION,   /* an overwrite counts as a change of attributes, so other mounts keep their pages */
 };
 
 #endif

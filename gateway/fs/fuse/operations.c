@@ -147,6 +147,17 @@ static void on_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
     mount_lookup(r->channel->mount, &r->core, id_of(r, parent), name);
 }
 
+/* libfuse also calls this for each inode of a batch. */
+static void on_forget(fuse_req_t req, fuse_ino_t node, uint64_t lookups)
+{
+    struct fuse_channel *c = libfuse.req_userdata(req);
+
+    (void)lookups;
+    if (!c->is_stopping)
+        mount_forget(c->mount, channel_id(c, node));
+    libfuse.reply_none(req);
+}
+
 static void make(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode, dev_t device, const char *target)
 {
     struct fuse_request *r = request_new(req, respond_entry, 0);
@@ -665,6 +676,7 @@ static void on_flock(fuse_req_t req, fuse_ino_t node, struct fuse_file_info *fil
 const struct fuse_lowlevel_ops fuse_server_operations = {
     .init = on_init,
     .lookup = on_lookup,
+    .forget = on_forget,
     .mknod = on_mknod,
     .mkdir = on_mkdir,
     .symlink = on_symlink,

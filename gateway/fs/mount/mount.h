@@ -190,6 +190,8 @@ void mount_free(struct mount *m);
 const _Atomic uint64_t *mount_least_size(struct mount *m, uint64_t id);
 /* Says that the caller has missed a change of this inode, which is therefore invalidated by its next open or lock. */
 void mount_outdate(struct mount *m, uint64_t id);
+/* Says that the caller may have dropped the inode and its pages, so that the mount need not remember their version. */
+void mount_forget(struct mount *m, uint64_t id);
 /* See mount_options.invalidate(). */
 void mount_invalidated(struct mount *m, uint64_t id);
 /* See mount_options.expire_name(). */

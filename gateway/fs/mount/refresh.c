@@ -39,10 +39,19 @@ static void end_refresh(struct operation *op)
     operations_resume(&m->refresh_waiters, oldest != NULL ? oldest->number - 1 : m->last_refresh);
 }
 
+static void drop_unconfirmed_pages(struct mount *m, struct open_file *f)
+{
+    if (f->unconfirmed_ms == 0)
+        return;
+    f->unconfirmed_ms = 0;
+    vnode_outdate_content(m, f->vnode);
+}
+
 /* After an error the inode stays outdated, so the next read meets that error itself. */
 static void on_fetched(struct operation *op, const struct outcome *outcome)
 {
     (void)outcome;
+    drop_unconfirmed_pages(op->mount, op->vnode->file);
     operation_await_invalidation(op, end_refresh);
 }
 
@@ -161,8 +170,11 @@ void refresh_tick(struct mount *m)
 
     if (m->is_snapshot)
         return;
-    LIST_FOREACH (f, &m->files, link) /* in case the kernel has not repeated a read that was refused */
-        vnode_start_invalidation(m, f->vnode);
+    LIST_FOREACH (f, &m->files, link) {
+        if (f->paged_handles > 0 && mount_now_ms(m) >= f->unconfirmed_ms + PAGE_GRACE_MS)
+            drop_unconfirmed_pages(m, f);
+        vnode_start_invalidation(m, f->vnode); /* in case the kernel has not repeated a read that was refused */
+    }
     if (has_expired && !m->have_pages_expired) {
         LIST_FOREACH (f, &m->files, link)
             if (f->paged_handles > 0)

@@ -12,7 +12,8 @@ void refresh_init(struct mount *m);
 void refresh_await_all(struct operation *op, operation_step *resume);
 /* Resumes it, possibly at once, when the kernel has written the dirty pages of all mappings. */
 void refresh_await_mapped_writes(struct operation *op, operation_step *resume);
-/* Fetches the sizes of open files that have changed, or drops their pages if the holder has been silent for too long. */
+/* Fetches the sizes of open files that have changed, or drops their pages if the holder has been silent for too long, or has not
+ * confirmed them soon after a reset of the feed. */
 void refresh_tick(struct mount *m);
 
 #endif

@@ -10,6 +10,7 @@
 #include "gateway/fs/base/task.h"
 #include "gateway/fs/mount/acl_cache.h"
 #include "gateway/fs/mount/directory_cache.h"
+#include "gateway/fs/mount/kept_pages.h"
 #include "gateway/fs/mount/layout.h"
 #include "gateway/fs/mount/leased_names.h"
 #include "gateway/fs/mount/lost_writes.h"
@@ -65,7 +66,7 @@ struct vnode {
 
     /* The newest committed state that a result has shown. */
     uint64_t version; /* 0: none */
-    uint64_t emptied_version;
+    uint64_t data_version, emptied_version;
     uint64_t subvolume;
     struct destination *destination; /* of a regular file; NULL until a result has had it as its first inode */
     bool has_changed_destination;    /* its buffered writes may wait for an earlier one */
@@ -152,6 +153,7 @@ struct open_file {
     struct operation_queue invalidation_waiters;
     _Atomic uint64_t least_size; /* that has been committed since the running one began */
     uint64_t raised_size;        /* the first value of that */
+    uint64_t unconfirmed_ms;     /* since when no result has shown that its pages have survived a reset of the feed, or 0 */
 
     LIST_HEAD(, running_read) reads;
     struct operation_queue short_reads;  /* that wait for one at a lower offset */
@@ -364,6 +366,7 @@ struct mount {
     struct hash_table vnodes;
     TAILQ_HEAD(, vnode) unused; /* the least recently used first */
     uint32_t unused_count;
+    struct kept_pages kept_pages;
     LIST_HEAD(, open_file) files;
     struct loop_timer eviction;
     TAILQ_HEAD(, vnode) with_layouts; /* the one that has got none for longest first */

@@ -30,13 +30,20 @@ static uint64_t table_hash(uint64_t id)
     return fs_inode_number(id);
 }
 
-struct vnode *vnode_find(struct mount *m, uint64_t id)
+static struct vnode *peek(const struct mount *m, uint64_t id)
 {
     struct vnode *v;
 
     HASH_FOREACH_MATCH (v, &m->vnodes, table_hash(id), table_link)
         if (v->id == id)
             break;
+    return v;
+}
+
+struct vnode *vnode_find(struct mount *m, uint64_t id)
+{
+    struct vnode *v = peek(m, id);
+
     if (v != NULL && v->references == 0) {
         TAILQ_REMOVE(&m->unused, v, unused_link);
         TAILQ_INSERT_TAIL(&m->unused, v, unused_link);
@@ -80,12 +87,21 @@ static bool may_evict(const struct mount *m, const struct vnode *v)
     return v->named_until_ms <= mount_now_ms(m) && !vnode_is_ahead(m, v);
 }
 
+static void evict_oldest(struct mount *m)
+{
+    struct vnode *v = TAILQ_FIRST(&m->unused);
+
+    if (v->has_known_pages && !v->is_stale_in_kernel && !v->is_predicted && v->links != 0)
+        kept_pages_add(&m->kept_pages, v->id, v->data_version);
+    free_unused(m, v);
+}
+
 static void evict(void *arg)
 {
     struct mount *m = arg;
 
     while (m->unused_count > UNUSED_MAX && may_evict(m, TAILQ_FIRST(&m->unused)))
-        free_unused(m, TAILQ_FIRST(&m->unused));
+        evict_oldest(m);
     if (m->unused_count > UNUSED_MAX)
         loop_timer_set(&m->eviction, EVICTION_RETRY_MS);
 }
@@ -103,6 +119,16 @@ struct vnode *vnode_find_or_add(struct mount *m, uint64_t id)
     hash_table_insert(&m->vnodes, &v->table_link, table_hash(id));
     add_unused(m, v);
     return v;
+}
+
+void mount_forget(struct mount *m, uint64_t id)
+{
+    struct vnode *v = peek(m, id);
+
+    if (v == NULL)
+        (void)kept_pages_take(&m->kept_pages, id);
+    else if (v->file == NULL || v->file->open_handles == 0)
+        v->has_known_pages = false;
 }
 
 int vnode_ref(struct mount *m, struct vnode *v)
@@ -180,6 +206,7 @@ void vnodes_release(struct mount *m)
     while (!TAILQ_EMPTY(&m->unused))
         free_unused(m, TAILQ_FIRST(&m->unused));
     hash_table_release(&m->vnodes);
+    kept_pages_release(&m->kept_pages);
     directory_cache_clear(&m->directories);
     acl_cache_clear(&m->acls);
     loop_timer_release(&m->eviction);
@@ -281,12 +308,17 @@ void vnode_drop_layouts(struct mount *m, struct vnode *v)
     layout_cache_release(&v->layouts);
 }
 
+static bool has_paged_handles(const struct vnode *v)
+{
+    return v->file != NULL && v->file->paged_handles > 0;
+}
+
 /* The extents go first, or a read could fill a dropped page from them again. */
 void vnode_outdate_content(struct mount *m, struct vnode *v)
 {
     vnode_drop_layouts(m, v);
     v->is_stale_in_kernel = true;
-    if (v->file != NULL && v->file->paged_handles > 0)
+    if (has_paged_handles(v))
         vnode_refresh_kernel(m, v);
 }
 
@@ -333,13 +365,13 @@ void vnodes_drop_changed_directories(struct mount *m)
 }
 
 /* A directory keeps its attributes until the next lock.  Otherwise each path through a busy one would cost a call. */
-static void outdate_attributes(struct mount *m, struct vnode *v)
+static void outdate_attributes(struct mount *m, struct vnode *v, bool keeps_pages)
 {
     bool is_in_kernel = v->shown_until_ms > mount_now_ms(m);
 
     v->is_current = false;
     v->shown_until_ms = 0;
-    if (!is_in_kernel || (v->file != NULL && v->file->paged_handles > 0)) /* they are dropped with the pages */
+    if (!is_in_kernel || (!keeps_pages && has_paged_handles(v))) /* they are dropped with the pages */
         return;
     if (!S_ISDIR(v->mode)) {
         m->options.drop_attributes(m->options.arg, v->id);
@@ -348,6 +380,17 @@ static void outdate_attributes(struct mount *m, struct vnode *v)
     if (m->changed_directory_count == CHANGED_DIRECTORIES_MAX)
         vnodes_drop_changed_directories(m);
     m->changed_directories[m->changed_directory_count++] = v->id;
+}
+
+/* For a change that may have left the content alone.  Dropping the attributes at once could overtake a short read, whereas an
+ * invalidation waits for it.  Predicted content has no data version yet. */
+static void outdate_all_but_pages(struct mount *m, struct vnode *v)
+{
+    bool keeps_pages = !has_paged_handles(v) || !(v->is_predicted || may_overtake_short_read(v));
+
+    outdate_attributes(m, v, keeps_pages);
+    if (!keeps_pages)
+        vnode_outdate_content(m, v);
 }
 
 /* ---- the feed ---- */
@@ -359,7 +402,7 @@ static void note_change(struct mount *m, uint64_t id, uint64_t position)
     *slot = max_u64(*slot, position);
 }
 
-static void apply_entries(struct mount *m, const uint64_t *ids, size_t count, bool have_lost_names)
+static void apply_entries(struct mount *m, const uint64_t *ids, size_t count, size_t same_data_count, bool have_lost_names)
 {
     for (size_t i = 0; i < count; i++) {
         struct vnode *v = vnode_find(m, ids[i]);
@@ -367,8 +410,12 @@ static void apply_entries(struct mount *m, const uint64_t *ids, size_t count, bo
         note_change(m, ids[i], m->feed_position);
         if (v == NULL)
             continue;
-        outdate_attributes(m, v);
-        vnode_outdate_content(m, v); /* the feed has no sizes, and the file may have shrunk */
+        if (i < same_data_count) {
+            outdate_all_but_pages(m, v);
+        } else {
+            outdate_attributes(m, v, false);
+            vnode_outdate_content(m, v); /* the feed has no sizes, and the file may have shrunk */
+        }
         if (have_lost_names) {
             m->outdated_until_ms = max_u64(m->outdated_until_ms, v->named_until_ms);
             note_lost_name(m, v);
@@ -384,20 +431,19 @@ static void apply_recalls(struct mount *m, const Fs__Feed *feed)
     }
 }
 
-/* A file that is not open keeps its pages if the next result shows the same version. */
+/* A file keeps its pages if the next result shows the same content.  For an open one, refresh_tick() asks for that. */
 void vnodes_reset(struct mount *m)
 {
     struct vnode *v;
 
     HASH_FOREACH (v, &m->vnodes, table_link) {
-        outdate_attributes(m, v);
+        outdate_all_but_pages(m, v);
         v->is_from_old_feed = true;
         v->leased_until_ms = 0;
         m->outdated_until_ms = max_u64(m->outdated_until_ms, v->named_until_ms);
-        if (v->file != NULL)
-            vnode_outdate_content(m, v);
-        else
-            vnode_drop_layouts(m, v);
+        vnode_drop_layouts(m, v);
+        if (v->file != NULL && v->file->unconfirmed_ms == 0)
+            v->file->unconfirmed_ms = mount_now_ms(m);
     }
     directory_cache_clear(&m->directories);
     m->directories.epoch = 0;
@@ -423,6 +469,8 @@ static void begin_feed(struct mount *m, const Fs__Feed *feed)
 {
     vnodes_reset(m);
     m->reported_ms = 0; /* a new holder does not know which files are open */
+    if (!LIST_EMPTY(&m->files) && loop_timer_pending(&m->tick))
+        loop_timer_set(&m->tick, 0); /* for refresh_tick() */
     m->feed_id = feed->id;
     m->feed_position = feed->position;
     m->reset_position = feed->position;
@@ -438,8 +486,8 @@ void vnodes_follow_feed(struct mount *m, const Fs__Feed *feed, uint64_t sent_ms)
     } else if (feed != NULL && feed->position > m->feed_position) {
         m->feed_position = feed->position;
         apply_recalls(m, feed);
-        apply_entries(m, feed->changed, feed->n_changed, false);
-        apply_entries(m, feed->unnamed, feed->n_unnamed, true);
+        apply_entries(m, feed->changed, feed->n_changed, feed->changed_with_same_data, false);
+        apply_entries(m, feed->unnamed, feed->n_unnamed, feed->unnamed_with_same_data, true);
     }
     if (feed != NULL)
         m->fresh_until_ms = max_u64(m->fresh_until_ms, sent_ms + CACHE_LEASE_MS);
@@ -575,10 +623,33 @@ static void note_permissions(const struct mount *m, struct vnode *v, const Fs__I
     v->must_repeat_attributes |= has_other_acls && v->version != 0;
 }
 
+static uint64_t data_version_of(const Fs__Inode *in)
+{
+    return in->data_version != 0 ? in->data_version : in->version;
+}
+
+/* Whether the content is that of the vnode, apart from the mount's own change, which the kernel has made to its pages too. */
+static bool has_same_data(const struct vnode *v, const Fs__Inode *in, bool is_change)
+{
+    if (is_change && (in->previous_version == v->version || in->previous_data_version == v->data_version))
+        return true;
+    return data_version_of(in) == v->data_version;
+}
+
+/* The feed was not applied to the inode while it had no vnode, and may have overtaken this result. */
+static void adopt_kept_pages(struct mount *m, struct vnode *v, const Fs__Inode *in)
+{
+    if (kept_pages_take(&m->kept_pages, v->id) != data_version_of(in))
+        return;
+    v->has_known_pages = true;
+    v->is_from_old_feed = true;
+}
+
 static void copy_inode(struct mount *m, struct vnode *v, const Fs__Inode *in)
 {
     v->has_moved |= v->version != 0 && in->parent != v->parent;
     v->version = in->version;
+    v->data_version = data_version_of(in);
     v->is_predicted = false;
     v->size = min_u64(in->size, FS_FILE_BYTES_MAX);
     v->greatest_size = max_u64(v->greatest_size, v->size);
@@ -623,12 +694,14 @@ struct vnode *vnode_learn(struct mount *m, const Fs__Inode *inode, const Fs__Fee
 
     if (v == NULL || vnode_is_ahead(m, v))
         return v;
+    if (v->version == 0 && inode->version != 0)
+        adopt_kept_pages(m, v, inode);
     bool is_latest = vnode_is_as_in_result(m, v, feed);
     bool may_go_back = v->is_from_old_feed && is_latest;
     bool corrects_prediction = v->is_predicted && inode->version == v->version;
 
     if (v->version == 0 || inode->version > v->version || (may_go_back && inode->version != v->version) || corrects_prediction) {
-        bool keeps_pages = v->version == 0 || (is_change && inode->previous_version == v->version);
+        bool keeps_pages = v->version == 0 || has_same_data(v, inode, is_change);
         bool has_shrunk = inode->size < v->size;
 
         /* The feed has caused an invalidation already, and a second one could overtake a short read. */
@@ -661,6 +734,8 @@ struct vnode *vnode_learn(struct mount *m, const Fs__Inode *inode, const Fs__Fee
     if (is_latest && inode->version == v->version) {
         v->is_current = true;
         v->is_from_old_feed = false;
+        if (v->file != NULL)
+            v->file->unconfirmed_ms = 0;
         v->home = inode->home;
         if (follows_recalls(m, v->id, sent_ms))
             v->leased_until_ms = max_u64(v->leased_until_ms, sent_ms + inode->lease_ms);
@@ -684,10 +759,12 @@ void vnode_confirm(struct mount *m, const Fs__Inode *inode, const Fs__Feed *feed
     struct vnode *v = vnode_find(m, inode->id);
     bool is_as_predicted = v != NULL && v->is_predicted && v->is_current && inode->previous_version == v->version;
 
-    if (is_as_predicted && vnode_is_ahead(m, v))
+    if (is_as_predicted && vnode_is_ahead(m, v)) {
         v->version = inode->version;
-    else if (is_as_predicted)
+        v->data_version = data_version_of(inode);
+    } else if (is_as_predicted) {
         copy_inode(m, v, inode);
+    }
     (void)vnode_learn(m, inode, feed, sent_ms, true);
 }
 

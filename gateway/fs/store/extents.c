@@ -2,6 +2,7 @@
  * a cursor is open, only keys up to its last one are written. */
 #include "gateway/fs/store/extents.h"
 
+#include "gateway/fs/base/injected_bugs.h"
 #include "gateway/fs/store/deferred.h"
 #include "gateway/fs/store/quotas.h"
 #include "needle/check.h"
@@ -202,6 +203,7 @@ int fs_content_write(struct fs_content *c, uint64_t offset, const Fs__Extent *ex
     int rc = clear(c, offset, end, true);
     if (rc != 0)
         return rc;
+    c->node->has_changed_data = !INJECTED(FS_BUG_KEEPS_DATA_VERSION);
     c->node->row->new_extents++;
     c->node->inode->size = max_u64(c->node->inode->size, end);
     return put_new(c, extent, needle, offset, fs_txn_version(c->txn), offset, end);
@@ -270,6 +272,7 @@ int fs_content_punch(struct fs_content *c, uint64_t start, uint64_t end, uint64_
     *reached = start;
     if (start >= end || c->node->row->content == 0)
         return 0;
+    c->node->has_changed_data = true;
     int rc = count_extents(c, start, end, &count);
     while (rc == 0 && (count == FS_REMOVED_EXTENTS_MAX || (*reached != start && count < FS_REMOVED_EXTENTS_MAX / 2))) {
         if (count == FS_REMOVED_EXTENTS_MAX)

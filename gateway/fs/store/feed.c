@@ -6,7 +6,8 @@
 #include "needle/err.h"
 #include "net/sys/rand.h"
 
-enum entry_kind { CHANGED, UNNAMED, RECALLED, ENTRY_KINDS };
+/* In the order of the lists of a result. */
+enum entry_kind { UNNAMED_WITH_SAME_DATA, UNNAMED, CHANGED_WITH_SAME_DATA, CHANGED, RECALLED, ENTRY_KINDS };
 
 struct fs_feed_entry {
     uint64_t inode, subvolume, client;
@@ -31,10 +32,13 @@ static void add(struct fs_feed *f, struct fs_feed_entry entry)
     f->position++;
 }
 
-void fs_feed_add(struct fs_feed *f, uint64_t inode, uint64_t subvolume, uint64_t client, bool has_lost_name)
+void fs_feed_add(struct fs_feed *f, uint64_t inode, uint64_t subvolume, uint64_t client, bool has_lost_name, bool has_same_data)
 {
-    add(f, (struct fs_feed_entry){
-               .inode = inode, .subvolume = subvolume, .client = client, .kind = has_lost_name ? UNNAMED : CHANGED});
+    enum entry_kind kind = has_lost_name ? UNNAMED : CHANGED;
+
+    if (has_same_data)
+        kind = has_lost_name ? UNNAMED_WITH_SAME_DATA : CHANGED_WITH_SAME_DATA;
+    add(f, (struct fs_feed_entry){.inode = inode, .subvolume = subvolume, .client = client, .kind = kind});
 }
 
 void fs_feed_add_recall(struct fs_feed *f, uint64_t directory, uint64_t subvolume, uint64_t client)
@@ -70,21 +74,24 @@ int fs_feed_read(const struct fs_feed *f, const Fs__Call *call, uint64_t subvolu
     }
     if (out->is_reset || count == 0)
         return 0;
-    out->unnamed = arena_array(a, count, sizeof *out->unnamed);
-    if (out->unnamed == NULL)
+    uint64_t *ends[ENTRY_KINDS] = {arena_array(a, count, sizeof(uint64_t))};
+
+    if (ends[0] == NULL)
         return DFS_ENOMEM;
-    out->changed = out->unnamed + counts[UNNAMED];
-    out->recalled = out->changed + counts[CHANGED];
+    for (size_t kind = 1; kind < ENTRY_KINDS; kind++)
+        ends[kind] = ends[kind - 1] + counts[kind - 1];
+    out->unnamed = ends[UNNAMED_WITH_SAME_DATA];
+    out->unnamed_with_same_data = (uint32_t)counts[UNNAMED_WITH_SAME_DATA];
+    out->n_unnamed = counts[UNNAMED_WITH_SAME_DATA] + counts[UNNAMED];
+    out->changed = ends[CHANGED_WITH_SAME_DATA];
+    out->changed_with_same_data = (uint32_t)counts[CHANGED_WITH_SAME_DATA];
+    out->n_changed = counts[CHANGED_WITH_SAME_DATA] + counts[CHANGED];
+    out->recalled = ends[RECALLED];
+    out->n_recalled = counts[RECALLED];
     for (uint64_t i = call->feed_position; i < f->position; i++) {
         e = entry_for(f, i, call, subvolume);
-        if (e == NULL)
-            continue;
-        if (e->kind == UNNAMED)
-            out->unnamed[out->n_unnamed++] = e->inode;
-        else if (e->kind == CHANGED)
-            out->changed[out->n_changed++] = e->inode;
-        else
-            out->recalled[out->n_recalled++] = e->inode;
+        if (e != NULL)
+            *ends[e->kind]++ = e->inode;
     }
     return 0;
 }

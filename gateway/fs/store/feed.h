@@ -18,7 +18,7 @@ struct fs_feed {
 int fs_feed_init(struct fs_feed *f);
 void fs_feed_release(struct fs_feed *f);
 /* The client is 0 for a change that every mount must learn of. */
-void fs_feed_add(struct fs_feed *f, uint64_t inode, uint64_t subvolume, uint64_t client, bool has_lost_name);
+void fs_feed_add(struct fs_feed *f, uint64_t inode, uint64_t subvolume, uint64_t client, bool has_lost_name, bool has_same_data);
 /* Tells the other clients that their leases on the directory are recalled. */
 void fs_feed_add_recall(struct fs_feed *f, uint64_t directory, uint64_t subvolume, uint64_t client);
 /* Sets `is_reset`, or lists the entries that the sender of the call has not seen: those of the subvolume, unless that is 0.

@@ -329,6 +329,9 @@ static int add_node(struct fs_txn *t, uint64_t id, Fs__InodeRow *row, struct fs_
     n->stored_uid = n->inode->uid;
     n->stored_gid = n->inode->gid;
     n->stored_directory = row->directory;
+    n->stored_size = n->inode->size;
+    n->stored_content = row->content;
+    n->stored_data_version = row->data_version_as_of == n->inode->version ? row->data_version : n->inode->version;
     *bucket_of(t, id) = n;
     t->node_count++;
     *out = n;
@@ -463,6 +466,30 @@ void fs_node_remove(struct fs_txn *t, struct fs_node *n)
     fs_node_change(t, n);
 }
 
+/* Only a regular file has pages that are worth keeping. */
+static bool has_same_data(const struct fs_node *n)
+{
+    if (n->inode->version == n->stored_version)
+        return true;
+    if (!S_ISREG(n->inode->mode) || n->is_new || n->is_removed || n->has_changed_data)
+        return false;
+    return n->inode->size == n->stored_size && n->row->content == n->stored_content;
+}
+
+static uint64_t data_version_of(const struct fs_node *n)
+{
+    return has_same_data(n) ? n->stored_data_version : n->inode->version;
+}
+
+/* Most rows need neither field. */
+static void store_data_version(const struct fs_node *n)
+{
+    bool differs = data_version_of(n) != n->inode->version;
+
+    n->row->data_version = differs ? data_version_of(n) : 0;
+    n->row->data_version_as_of = differs ? n->inode->version : 0;
+}
+
 Fs__Inode *fs_node_describe(struct fs_txn *t, const struct fs_node *n)
 {
     Fs__Inode *inode = arena_alloc(&t->arena, sizeof *inode);
@@ -472,6 +499,10 @@ Fs__Inode *fs_node_describe(struct fs_txn *t, const struct fs_node *n)
     *inode = *n->inode;
     inode->id = n->id;
     inode->previous_version = fs_call_changes(t->call) ? n->stored_version : 0;
+    if (S_ISREG(inode->mode)) {
+        inode->data_version = data_version_of(n);
+        inode->previous_data_version = fs_call_changes(t->call) ? n->stored_data_version : 0;
+    }
     inode->parent = S_ISDIR(inode->mode) ? n->row->directory : 0;
     if (n->id == fs_confinement(t))
         inode->parent = n->id;
@@ -575,6 +606,7 @@ static int write_node(struct fs_txn *t, const struct fs_node *n)
             return rc;
         count_node(s->counters, n, s->row->id);
     }
+    store_data_version(n);
     if (!n->is_removed)
         return txn_put(&t->rows, key, &n->row->base);
     map_delete(t->rows.map, key);
@@ -621,7 +653,7 @@ int fs_txn_finish(struct fs_txn *t, int rc)
         return rc;
     for (const struct fs_node *n = t->first_changed; n != NULL; n = n->next_changed)
         if (!n->is_new && n->inode->version != n->stored_version) /* no mount has cached a new inode */
-            fs_feed_add(&t->holder->feed, n->id, n->inode->subvolume, t->client, n->has_lost_name);
+            fs_feed_add(&t->holder->feed, n->id, n->inode->subvolume, t->client, n->has_lost_name, has_same_data(n));
     account_space(t);
     update_unnamed(t);
     t->holder->reserve_bytes = map_is_full(t->rows.map) ? t->holder->reserve_bytes + t->reserve_bytes : 0;

@@ -86,6 +86,7 @@ struct fs_node {
     Fs__Inode *inode; /* that of the row */
     bool has_lost_name, has_changed_acl;
     bool is_closed; /* as the `closed_inode` of a call in a Batch has said */
+    bool has_changed_data; /* within the same size and content number */
 
     /* Only for txn.c, and for the checks of leases and open files. */
     bool is_new, is_changed, is_removed;
@@ -93,6 +94,7 @@ struct fs_node {
     uint32_t stored_links, stored_bytes;
     uint32_t stored_mode, stored_uid, stored_gid;
     uint64_t stored_directory;
+    uint64_t stored_size, stored_content, stored_data_version;
     struct fs_node *next_in_bucket, *next_changed;
 };
 

@@ -222,17 +222,84 @@ static void a_reader_that_is_far_behind_is_reset(void **state)
     (void)state;
     follow(first);
     for (uint32_t i = 0; i < FS_FEED_RESULT_MAX; i++)
-        fs_feed_add(&rig.holder.feed, file, 0, first, false);
+        fs_feed_add(&rig.holder.feed, file, 0, first, false, false);
     assert_int_equal(poll_as(second)->feed->n_changed, FS_FEED_RESULT_MAX);
-    fs_feed_add(&rig.holder.feed, file, 0, first, false);
+    fs_feed_add(&rig.holder.feed, file, 0, first, false, false);
     assert_true(poll_as(second)->feed->is_reset);
     while (rig.holder.feed.position < rig.feed_position + FS_FEED_ENTRIES)
-        fs_feed_add(&rig.holder.feed, file, 0, first, false);
+        fs_feed_add(&rig.holder.feed, file, 0, first, false, false);
     assert_false(poll_as(first)->feed->is_reset);
-    fs_feed_add(&rig.holder.feed, file, 0, first, false);
+    fs_feed_add(&rig.holder.feed, file, 0, first, false, false);
     assert_true(poll_as(first)->feed->is_reset);
     rig.feed_position = UINT64_MAX;
     assert_true(poll_as(first)->feed->is_reset);
+}
+
+/* ---- data versions ---- */
+
+static void assert_data_version(bool is_kept, uint64_t *version)
+{
+    const Fs__Feed *feed = follow(second);
+    size_t same_data_count = feed->changed_with_same_data + feed->unnamed_with_same_data;
+    uint64_t earlier = *version;
+
+    *version = rig_inode(file)->data_version;
+    assert_int_equal(*version == earlier, is_kept);
+    assert_int_equal(same_data_count, is_kept);
+    rig.client = first;
+}
+
+static void only_the_content_changes_the_data_version(void **state)
+{
+    Fs__Attributes *attributes = FS_MESSAGE(Attributes, attributes, .mask = FS_SET_MODE | FS_SET_MTIME, .mode = 0600);
+    uint64_t version = 0;
+
+    (void)state;
+    follow(second);
+    rig.client = first;
+    rig_write(file, 0, 100000, 1, 0);
+    assert_data_version(false, &version);
+    RIG_CALL(COMMIT, Commit, commit, .inode = file, .attributes = attributes);
+    assert_data_version(true, &version);
+    RIG_CALL(LINK, Link, link, .inode = file, .directory = FS_ROOT_ID, .name = rig_text("link"));
+    assert_data_version(true, &version);
+    rig_unlink(FS_ROOT_ID, "link", false);
+    assert_data_version(true, &version);
+    rig_rename(FS_ROOT_ID, "file", FS_ROOT_ID, "moved");
+    assert_data_version(true, &version);
+    assert_int_equal(rig_write(file, 50000, 10000, 1, 0)->inodes[0]->previous_data_version, version);
+    assert_data_version(false, &version);
+    RIG_CALL(PUNCH, Punch, punch, .inode = file, .offset = 10, .length = 10);
+    assert_data_version(false, &version);
+    RIG_CALL(RESIZE, Resize, resize, .inode = file, .size = 200000);
+    assert_data_version(false, &version);
+    RIG_CALL(RESIZE, Resize, resize, .inode = file, .size = 0);
+    RIG_CALL(RESIZE, Resize, resize, .inode = file, .size = 200000);
+    assert_data_version(false, &version);
+    assert_int_equal(rig_undo("moved", 0, false)->n_changes, 1); /* to the same size */
+    assert_data_version(false, &version);
+    rig_rename(FS_ROOT_ID, "moved", FS_ROOT_ID, "file");
+    assert_data_version(true, &version);
+    rig_take_over();
+    assert_int_equal(rig_inode(file)->data_version, version);
+}
+
+/* That release raises the version, and keeps the fields that it does not know. */
+static void a_change_by_an_older_holder_voids_the_data_version(void **state)
+{
+    struct row_key k;
+    struct bytes key = row_of_number(&k, FS_ROW_INODE, file);
+    Fs__InodeRow *row;
+
+    (void)state;
+    rig_rename(FS_ROOT_ID, "file", FS_ROOT_ID, "moved");
+    assert_int_equal(fs_inode_decode(&rig.arena, (*rig_rows_of(FS_ROW_INODE, file).first)->value, &row), 0);
+    assert_true(row->data_version != 0 && row->data_version < row->inode->version);
+    row->inode->version++;
+    free(memory_map_swap(key, memory_row_new(key, arena_pack(&rig.arena, &row->base))));
+    assert_int_equal(rig_inode(file)->data_version, row->inode->version);
+    rig_rename(FS_ROOT_ID, "moved", FS_ROOT_ID, "file");
+    assert_int_equal(rig_inode(file)->data_version, row->inode->version);
 }
 
 /* ---- the order of waiters ----
@@ -313,6 +380,116 @@ static void the_number_of_queued_waiters_is_limited(void **state)
     assert_int_equal(rig.holder.lock_queue.count, FS_WAITERS_MAX);
 }
 
+/* ---- closes ---- */
+
+static void close_flock(uint64_t owner, bool is_last)
+{
+    Fs__Lock *lock = FS_MESSAGE(Lock, lock, .is_flock = true, .owner = owner);
+    Fs__Closing *closing = FS_MESSAGE(Closing, closing, .n_owners = 1, .owners = &lock, .is_last = is_last);
+
+    rig.client = owner % 2 != 0 ? first : second;
+    assert_int_equal(RIG_CALL(TEST_LOCK, TestLock, test_lock, .inode = file, .closing = closing)->error, 0);
+}
+
+static uint64_t awaited_close(void)
+{
+    Fs__Lock *lock = FS_MESSAGE(Lock, lock, .type = EXCLUSIVE, .is_flock = true, .owner = 100);
+
+    rig.client = second;
+    const Fs__Result *r = RIG_CALL(SET_LOCK, SetLock, set_lock, .inode = file, .lock = lock);
+
+    assert_int_equal(r->error, EAGAIN);
+    return r->last_close;
+}
+
+static void a_close_ends_no_lock_and_counts_only_for_a_while(void **state)
+{
+    (void)state;
+    close_flock(1, false); /* it has no lock */
+    assert_int_equal(rig.holder.closing_locks.count, 0);
+    assert_int_equal(set_flock(1, SHARED, NULL), 0);
+    assert_int_equal(set_flock(3, SHARED, NULL), 0);
+    close_flock(1, false);
+    assert_int_equal(awaited_close(), 0); /* the other lock is held */
+    close_flock(3, false);
+    assert_int_equal(awaited_close(), 2);
+    close_flock(1, true);
+    close_flock(3, true);
+    pass_time(FS_RELEASE_SILENT_MS - 1);
+    assert_int_equal(awaited_close(), 2);
+    pass_time(1);
+    assert_int_equal(awaited_close(), 0);
+
+    assert_int_equal(set_flock(3, UNLOCKED, NULL), 0);
+    close_flock(1, false);
+    close_flock(1, false);
+    pass_time(FS_CLOSE_GRACE_MS - 1);
+    assert_int_equal(awaited_close(), 4);
+    pass_time(1);
+    assert_int_equal(awaited_close(), 0);
+    close_flock(1, false);
+    assert_int_equal(set_flock(1, SHARED, NULL), 0);
+    assert_int_equal(awaited_close(), 0);
+}
+
+/* ---- databases ---- */
+
+static void make_lock_file(const char *name, const char *beginning)
+{
+    Fs__Extent *extent = FS_MESSAGE(Extent, extent, .length = (uint32_t)strlen(beginning), .data = rig_text(beginning));
+
+    file = rig_make(FS_ROOT_ID, name, S_IFREG);
+    assert_int_equal(RIG_CALL(COMMIT, Commit, commit, .inode = file, .n_extents = 1, .extents = &extent)->error, 0);
+}
+
+static const Fs__Result *use_database(uint64_t client)
+{
+    rig.client = client;
+    return RIG_CALL(SET_LOCK, SetLock, set_lock, .inode = file, .lock = FS_MESSAGE(Lock, lock, .type = SHARED),
+                    .waiter = FS_MESSAGE(Waiter, waiter, .id = 1));
+}
+
+static uint32_t claim_as(uint64_t client)
+{
+    rig.client = client;
+    return RIG_CALL(SET_LOCK, SetLock, set_lock, .inode = file, .claims = true)->error;
+}
+
+static void check_claims(const char *database_name, const char *lock_name)
+{
+    uint64_t database = rig_make(FS_ROOT_ID, database_name, S_IFREG);
+
+    make_lock_file(lock_name, "\xde\xc0\xef\xbe");
+    assert_int_equal(use_database(first)->database, database);
+    assert_int_equal(use_database(second)->database, database);
+    assert_int_equal(claim_as(first), EBUSY);
+    assert_int_equal(lock_as(second, UNLOCKED, 0, INT64_MAX), 0);
+    assert_int_equal(claim_as(first), 0);
+    assert_int_equal(lock_as(first, EXCLUSIVE, 77, 77), 0); /* as a reader does for its pid */
+    rig_take_over();
+    assert_int_equal(use_database(second)->error, EBUSY);
+    assert_true(use_database(first)->is_for_one_mount);
+    assert_int_equal(lock_as(first, UNLOCKED, 0, INT64_MAX), 0);
+    assert_int_equal(use_database(first)->error, 0);
+    assert_int_equal(use_database(second)->error, 0);
+}
+
+static void lmdb_has_many_readers_or_one_writer(void **state)
+{
+    (void)state;
+    check_claims("data.mdb", "lock.mdb");
+    check_claims("samples", "samples-lock");
+}
+
+static void a_lock_file_of_another_program_needs_no_claim(void **state)
+{
+    (void)state;
+    make_lock_file("file-lock", "12345\n");
+    assert_int_equal(use_database(first)->database, 0);
+    make_lock_file("..-lock", "\xde\xc0\xef\xbe");
+    assert_int_equal(use_database(first)->error, 0);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 int main(void)
@@ -332,6 +509,11 @@ int main(void)
         TEST(a_client_that_has_left_takes_no_memory),
         TEST(the_feed_has_the_changes_of_others),
         TEST(a_reader_that_is_far_behind_is_reset),
+        TEST(only_the_content_changes_the_data_version),
+        TEST(a_change_by_an_older_holder_voids_the_data_version),
+        TEST(a_close_ends_no_lock_and_counts_only_for_a_while),
+        TEST(lmdb_has_many_readers_or_one_writer),
+        TEST(a_lock_file_of_another_program_needs_no_claim),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
