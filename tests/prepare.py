@@ -6,6 +6,7 @@ import os
 import subprocess
 
 import steps
+from kit.fs.data_programs import data_python, mpich_files
 from kit.fs.ganesha import ganesha_files
 from kit.release import BEFORE_SETS, COMMIT, released_program, released_program_with_mount
 from kit.s3.programs import boto3_directory
@@ -34,6 +35,8 @@ if tier not in steps.GATE_TIERS:
     for commit in '89539989', '9bbc4100':
         released_program_with_mount(commit)
     boto3_directory()
+    data_python()
+    mpich_files()
     schema_tools()
     if IS_POSSIBLE:
         guest_files()

@@ -29,15 +29,20 @@ NFS_KRB5 {{ Active_krb5 = false; }}
 
 def ganesha_files():
     """The directory below build/ with the packages, and the libraries that this machine lacks.  They are fetched if they are missing."""
-    directory = pathlib.Path(ROOT, 'build', 'ganesha')
+    return debian_files('ganesha', PACKAGES)
+
+
+def debian_files(name, packages):
+    """The same for any packages, in build/NAME."""
+    directory = pathlib.Path(ROOT, 'build', name)
     directory.parent.mkdir(exist_ok=True)
     with open(f'{directory}.lock', 'w') as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         if not (directory / 'root').exists():
             shutil.rmtree(directory, ignore_errors=True)
             directory.mkdir()
-            plan = output('apt-get', 'install', '--simulate', '--no-install-recommends', *PACKAGES)
-            output('apt-get', 'download', '-qq', *{*PACKAGES, *re.findall(r'^Inst (lib\S+)', plan, re.M)}, cwd=directory)
+            plan = output('apt-get', 'install', '--simulate', '--no-install-recommends', *packages)
+            output('apt-get', 'download', '-qq', *{*packages, *re.findall(r'^Inst (lib\S+)', plan, re.M)}, cwd=directory)
             output('sh', '-ec', 'for package in *.deb; do dpkg-deb -x $package new; rm $package; done; mv new root', cwd=directory)
     return directory / 'root'
 

@@ -1,0 +1,47 @@
+"""Counts the bytes that mounts fetch.  The script gets a network namespace of its own, which has no other traffic."""
+import os
+import pathlib
+import re
+import time
+
+from kit.fs.mounts import c_call, opened
+from kit.network import CLONE_NEWNET, sh
+
+MIB = 1 << 20
+QUIET_BYTES, QUIET_S = 50000, 0.25
+
+
+def isolate_network():
+    """Call it after isolate()."""
+    c_call('unshare', CLONE_NEWNET)
+    sh('ip', 'link', 'set', 'lo', 'up')
+
+
+def _total_bytes():
+    return int(re.search(r'lo: *(\d+)', pathlib.Path('/proc/self/net/dev').read_text())[1])
+
+
+def _settled_bytes():
+    for _ in range(100):
+        last = _total_bytes()
+        time.sleep(QUIET_S)
+        if _total_bytes() - last < QUIET_BYTES:
+            break
+    return _total_bytes()
+
+
+def fetched_mib(function, *arguments):
+    """What crosses the network for the call, also after it has returned."""
+    before = _settled_bytes()
+    function(*arguments)
+    return (_settled_bytes() - before) / MIB
+
+
+def written_mib(mount):
+    """All that its process has written, which is mostly the responses to the kernel's reads."""
+    return int(re.search(r'wchar: (\d+)', pathlib.Path(f'/proc/{mount.pid}/io').read_text())[1]) / MIB
+
+
+def drop_pages(path):
+    with opened(path, os.O_RDONLY) as fd:
+        os.posix_fadvise(fd, 0, 0, os.POSIX_FADV_DONTNEED)
