@@ -17,7 +17,7 @@ import sys
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases, seed_of
 from kit.fs import trees
-from kit.fs.mounts import NOBODY, Mount, as_user, c_call, error_of, isolate, opened, table_entry
+from kit.fs.mounts import NOBODY, Mount, as_user, c_call, error_of, isolate, mount_point, opened, table_entry
 from kit.fs.servers import FsServer
 from kit.system import run, temp_dir
 
@@ -70,6 +70,26 @@ def names_fail_with_the_right_errors(c):
     c.equal('an exchange', (os.listdir(d / 'file'), (d / 'full').is_file(), d.stat().st_nlink), (['x'], True, 4))
     os.symlink('t' * 4095, d / 'link')
     c.equal('the longest target', os.readlink(d / 'link'), 't' * 4095)
+
+
+def an_overlay_has_its_upper_directory_here(c):
+    d, merged = directory(c), mount_point()
+    for name in 'lower', 'upper', 'work':
+        (d / name).mkdir()
+    for name in 'moved', 'removed', 'replaced':
+        (d / 'lower' / name).write_text(name)
+    c_call('mount', 'none', merged, 'overlay', ctypes.c_ulong(0), f'lowerdir={d}/lower,upperdir={d}/upper,workdir={d}/work')
+    try:
+        os.unlink(merged / 'removed')
+        os.rename(merged / 'moved', merged / 'new')
+        os.rename(merged / 'new', merged / 'replaced')
+        c.equal('its files', {x.name: x.read_text() for x in merged.iterdir()}, {'replaced': 'moved'})
+    finally:
+        c_call('umount2', merged, 0)
+    whiteout = (d / 'upper/moved').stat()
+    c.equal('a rename leaves a whiteout', (whiteout.st_mode, whiteout.st_rdev), (stat.S_IFCHR, 0))
+    c.equal('which is listed', sorted(os.listdir(d / 'upper')), ['moved', 'removed', 'replaced'])
+    c.equal('O_TMPFILE is rejected', error_of(os.open, d, os.O_TMPFILE | os.O_RDWR), errno.EOPNOTSUPP)
 
 
 def every_byte_is_allowed_in_a_name(c):
@@ -290,7 +310,8 @@ with FsServer(o.dfs).up() as server, Mount(server, server.create('home')) as mou
         the_mount_has_safe_defaults, a_copy_of_a_tree_is_identical, names_fail_with_the_right_errors, every_byte_is_allowed_in_a_name,
         offsets_end_at_16_tib, random_changes_match_a_model, a_removed_file_stays_usable, times_follow_changes,
         xattrs_have_sizes_and_namespaces, permissions_are_checked, a_shared_mapping_is_written, a_program_runs, locks_exclude_each_other,
-        a_directory_can_be_flushed, holes_are_found, changes_drop_privileges, directory_offsets_stay_valid])
+        a_directory_can_be_flushed, holes_are_found, changes_drop_privileges, directory_offsets_stay_valid,
+        an_overlay_has_its_upper_directory_here])
     checks.equal('the mount logs no warning, except of slow calls',
                  [x for x in mount.warnings() if ' is unavailable: ' not in x and not re.search('a write of .*: timed out$', x)], [])
 checks.done()

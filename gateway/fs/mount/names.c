@@ -190,7 +190,7 @@ static void commit_next_source(struct operation *op)
 void mount_rename(struct mount *m, struct mount_request *r, uint64_t directory, const char *name, uint64_t new_directory,
                   const char *new_name, unsigned flags)
 {
-    if ((flags & ~(unsigned)(RENAME_NOREPLACE | RENAME_EXCHANGE)) != 0) {
+    if ((flags & ~(unsigned)(RENAME_NOREPLACE | RENAME_EXCHANGE | RENAME_WHITEOUT)) != 0) {
         r->done(r, EINVAL);
         return;
     }
@@ -198,18 +198,24 @@ void mount_rename(struct mount *m, struct mount_request *r, uint64_t directory, 
     Fs__Rename *rename = FS_MESSAGE(Rename, rename, .directory = directory, .name = binary_of(bytes_str(name)),
                                     .new_directory = new_directory, .new_name = binary_of(bytes_str(new_name)),
                                     .no_replace = (flags & RENAME_NOREPLACE) != 0, .exchanges = (flags & RENAME_EXCHANGE) != 0);
+    Fs__Whiteout *whiteout = FS_MESSAGE(Whiteout, whiteout, .name = rename->name, .uid = r->uid, .gid = r->gid);
+    bool keeps_old_name = (flags & (RENAME_EXCHANGE | RENAME_WHITEOUT)) != 0; /* for another inode */
 
     if (n == NULL)
         return;
+    if ((flags & RENAME_WHITEOUT) != 0) {
+        rename->whiteout = whiteout;
+        rename->name = binary_of(BYTES_NONE);
+    }
     entry_name_set(&n->old_name, directory, name);
     n->change.old_name_hashes[0] = vnode_name_hash(directory, name);
-    n->change.old_name_hashes[1] = rename->exchanges ? n->name_hash : n->change.old_name_hashes[0];
-    n->change.kind = rename->exchanges ? NAMES_ARE_EXCHANGED : NAME_IS_MOVED;
+    n->change.old_name_hashes[1] = keeps_old_name ? n->name_hash : n->change.old_name_hashes[0];
+    n->change.kind = keeps_old_name ? NAMES_ARE_EXCHANGED : NAME_IS_MOVED;
     n->change.old_directory = directory;
     n->change.old_name = n->old_name.text;
     Fs__Call *call = FS_CALL(RENAME, rename, rename);
 
-    call->closed_inode = directories_begin_change(&n->op, &n->change, !rename->exchanges);
+    call->closed_inode = directories_begin_change(&n->op, &n->change, !keeps_old_name);
     operation_prepare(&n->op, call, on_renamed);
     commit_next_source(&n->op);
 }

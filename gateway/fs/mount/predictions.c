@@ -317,7 +317,7 @@ static bool check_replaced(struct prediction *p, const Fs__Rename *rename)
 /* Only the holder knows whether a directory would move below itself. */
 static bool check_rename(struct prediction *p, const Fs__Rename *rename)
 {
-    if (rename->exchanges)
+    if (rename->exchanges || rename->whiteout != NULL)
         return false;
     p->directory = own_directory(p, rename->directory);
     if (p->directory != NULL)

@@ -26,7 +26,7 @@ static bool is_well_formed(const Fs__Call *call)
     case FS__CALL__OP_UNLINK:
         return call->expected != NULL;
     case FS__CALL__OP_RENAME:
-        return call->expected != NULL && !call->rename->exchanges;
+        return call->expected != NULL && !call->rename->exchanges && call->rename->whiteout == NULL;
     default:
         return false;
     }

@@ -338,14 +338,28 @@ static int check_rename(struct fs_txn *t, const struct place *from, const struct
     return check_removal(to->node, is_directory(from->node));
 }
 
+static int leave_whiteout(struct fs_txn *t, const struct place *p, const Fs__Whiteout *whiteout)
+{
+    const Fs__Create *create = FS_MESSAGE(Create, create, .mode = S_IFCHR, .uid = whiteout->uid, .gid = whiteout->gid);
+    struct fs_node *n;
+    int rc = fs_name_create_inode(t, create, p->directory, &n);
+
+    if (rc != 0)
+        return rc;
+    return fs_name_add(t, p->directory, p->name, n);
+}
+
 int fs_serve_rename(struct fs_txn *t)
 {
     const Fs__Rename *rename = t->call->rename;
+    const Fs__Whiteout *whiteout = rename->whiteout;
     struct place from, to;
 
-    if (rename->no_replace && rename->exchanges)
+    if (rename->exchanges && (rename->no_replace || whiteout != NULL))
         return EINVAL;
-    int rc = find_place(t, rename->directory, rename->name, &from);
+    if (whiteout != NULL && rename->name.len != 0)
+        return EINVAL;
+    int rc = find_place(t, rename->directory, whiteout != NULL ? whiteout->name : rename->name, &from);
     rc = fs_both(rc, find_place(t, rename->new_directory, rename->new_name, &to));
     if (rc != 0)
         return rc;
@@ -361,6 +375,8 @@ int fs_serve_rename(struct fs_txn *t)
     } else if (to.node != NULL) {
         rc = fs_name_remove(t, to.directory, to.name, to.node, true);
     }
+    if (rc == 0 && whiteout != NULL)
+        rc = leave_whiteout(t, &from, whiteout);
     if (rc != 0)
         return rc;
     return fs_name_attach(t, to.directory, to.name, from.node);

@@ -127,7 +127,9 @@ bool fs_metadata_is_limited(const struct fs_txn *t)
         return false;
     Fs__Call__OpCase op = t->call->op_case;
 
-    return op != FS__CALL__OP_UNLINK && op != FS__CALL__OP_RENAME && op != FS__CALL__OP_RESIZE;
+    if (op == FS__CALL__OP_RENAME)
+        return t->call->rename->whiteout != NULL;
+    return op != FS__CALL__OP_UNLINK && op != FS__CALL__OP_RESIZE;
 }
 
 struct fs_unnamed_usage fs_txn_count_unnamed(const struct fs_txn *t, uint64_t subvolume)

@@ -186,6 +186,9 @@ static int check_removal(struct fs_txn *t, uint64_t id, ProtobufCBinaryData name
 static int check_rename(struct fs_txn *t, const Fs__Rename *rename)
 {
     bool changes_parent = rename->directory != rename->new_directory;
+
+    if (rename->whiteout != NULL) /* it is a device */
+        return EPERM;
     int rc = check_removal(t, rename->directory, rename->name, changes_parent);
 
     if (rc != 0)
