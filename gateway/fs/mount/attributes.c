@@ -298,7 +298,7 @@ static void change_if_permitted(struct operation *op, struct vnode *v)
 
 void mount_set_attributes(struct mount *m, struct mount_request *r, uint64_t id, const struct mount_attributes *wanted)
 {
-    if (claims_defer_resize(m, r, wanted))
+    if (claims_defer_resize(m, r, wanted, mount_set_attributes))
         return;
     struct attribute_change *c = operation_new(m, r, sizeof *c);
     struct vnode *v = vnode_find(m, id);

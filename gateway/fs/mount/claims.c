@@ -1,5 +1,5 @@
-/* Keeps a list of the lock files whose databases are in use and not claimed.  With MDB_WRITEMAP, LMDB sets the size of a database when
- * it opens it, so the claim also precedes the writes through that mapping, whose errors might reach nobody. */
+/* Keeps a list of the lock files whose databases are in use and not claimed.  With MDB_WRITEMAP, LMDB sets the size of a database
+ * when it opens it, so the claim also precedes the writes through that mapping, whose errors might reach nobody. */
 #include "gateway/fs/mount/claims.h"
 
 #include <inttypes.h>
@@ -14,19 +14,14 @@
 struct claim {
     struct operation op;
     uint64_t lock_file;
-    struct mount_attributes resize; /* if it sets the size; otherwise the rest describes a write */
+    claim_resizer *retry_resize; /* one of these two is set */
+    quota_writer *retry_write;
+    struct mount_attributes resize;
     uint64_t offset;
     int flags;
     size_t length;
     char data[];
 };
-
-static void unlist(struct open_file *f)
-{
-    if (f->unclaimed_database != 0)
-        LIST_REMOVE(f, unclaimed_link);
-    f->unclaimed_database = 0;
-}
 
 void claims_note_lock(struct mount *m, struct open_file *f, const Fs__Result *result)
 {
@@ -34,18 +29,12 @@ void claims_note_lock(struct mount *m, struct open_file *f, const Fs__Result *re
         f->is_for_one_mount |= result->is_for_one_mount;
         return;
     }
-    unlist(f);
+    claims_forget(f);
     f->is_for_one_mount = result->is_for_one_mount;
     if (f->is_for_one_mount)
         return;
     f->unclaimed_database = result->database;
     LIST_INSERT_HEAD(&m->unclaimed, f, unclaimed_link);
-}
-
-void claims_forget(struct open_file *f)
-{
-    unlist(f);
-    f->is_for_one_mount = false;
 }
 
 /* The lock file through which the handle's file must be claimed, or 0. */
@@ -82,17 +71,17 @@ static void on_claimed(struct operation *op, const struct outcome *outcome)
         return;
     }
     if (lock_file != NULL && lock_file->file != NULL) {
-        unlist(lock_file->file);
+        claims_forget(lock_file->file);
         lock_file->file->is_for_one_mount = outcome->result->is_for_one_mount;
     }
     if (op->request->is_abandoned) {
         operation_end(op, EINTR);
         return;
     }
-    if (c->resize.sets_size)
-        mount_set_attributes(op->mount, op->request, op->vnode->id, &c->resize);
+    if (c->retry_resize != NULL)
+        c->retry_resize(op->mount, op->request, op->vnode->id, &c->resize);
     else
-        mount_write(op->mount, op->request, op->handle, c->offset, bytes_of(c->data, c->length), c->flags);
+        c->retry_write(op->mount, op->request, op->handle, c->offset, bytes_of(c->data, c->length), c->flags);
     operation_free(op);
 }
 
@@ -105,7 +94,7 @@ static void send_claim(struct claim *c, uint64_t lock_file)
 }
 
 bool claims_defer_write(struct mount *m, struct mount_request *r, struct mount_handle *h, uint64_t offset, struct bytes data,
-                        int flags)
+                        int flags, quota_writer *retry)
 {
     uint64_t lock_file = lock_file_of(m, h);
 
@@ -115,6 +104,7 @@ bool claims_defer_write(struct mount *m, struct mount_request *r, struct mount_h
 
     if (c == NULL)
         return true;
+    c->retry_write = retry;
     c->offset = offset;
     c->flags = flags;
     c->length = data.n;
@@ -123,7 +113,7 @@ bool claims_defer_write(struct mount *m, struct mount_request *r, struct mount_h
     return true;
 }
 
-bool claims_defer_resize(struct mount *m, struct mount_request *r, const struct mount_attributes *attributes)
+bool claims_defer_resize(struct mount *m, struct mount_request *r, const struct mount_attributes *attributes, claim_resizer *retry)
 {
     uint64_t lock_file = attributes->sets_size && attributes->handle != NULL ? lock_file_of(m, attributes->handle) : 0;
 
@@ -133,6 +123,7 @@ bool claims_defer_resize(struct mount *m, struct mount_request *r, const struct 
 
     if (c == NULL)
         return true;
+    c->retry_resize = retry;
     c->resize = *attributes;
     send_claim(c, lock_file);
     return true;

@@ -133,7 +133,8 @@ static bool is_streaming(const struct mount *m, const struct vnode *v)
     LIST_FOREACH (h, &v->file->handles, link) {
         const struct read_ahead *a = &h->read_ahead;
 
-        if (a->window.sequential_bytes >= STREAM_BYTES && a->window.next_offset < v->size && mount_now_ms(m) - a->used_ms < STREAM_MS)
+        if (a->window.sequential_bytes >= STREAM_BYTES && a->window.next_offset < v->size &&
+            mount_now_ms(m) - a->used_ms < STREAM_MS)
             return true;
     }
     return false;

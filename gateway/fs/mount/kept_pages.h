@@ -1,5 +1,5 @@
-/* Remembers which content the kernel has cached of the files whose vnodes have left the mount's cache, in some 50 bytes for each.  An
- * entry ends when the kernel forgets the inode, so the host's memory limits their number.  One thread. */
+/* Remembers which content the kernel has cached of the files whose vnodes have left the mount's cache, in some 50 bytes for each.
+ * An entry ends when the kernel forgets the inode, so the host's memory limits their number.  One thread. */
 #ifndef DFS_GATEWAY_FS_MOUNT_KEPT_PAGES_H
 #define DFS_GATEWAY_FS_MOUNT_KEPT_PAGES_H
 

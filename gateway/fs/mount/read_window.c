@@ -1,5 +1,6 @@
-/* A window that only grows with its credit needs some 90 MiB of reads to reach its full size.  Two rules spare streams that time, and
- * neither creates credit: a thread that reads whole files takes its credit from one to the next, and a distant mount lends some. */
+/* A window that only grows with its credit needs some 90 MiB of reads to reach its full size.  Two rules spare streams that time,
+ * and neither creates credit: a thread that reads whole files takes its credit from one to the next, and a distant mount lends
+ * some. */
 #include "gateway/fs/mount/read_window.h"
 
 #include <string.h>

@@ -1,6 +1,6 @@
-/* Decides how far a handle reads ahead.  Reads in sequence earn *credit*, a fixed share of their bytes.  Reading ahead spends it, and
- * gets back what is then used.  So whatever the pattern, a mount fetches at most 1.3 times what it is asked for, plus one loan if it is
- * far from the cluster.  Pure; one thread. */
+/* Decides how far a handle reads ahead.  Reads in sequence earn *credit*, a fixed share of their bytes.  Reading ahead spends it,
+ * and gets back what is then used.  So whatever the pattern, a mount fetches at most 1.3 times what it is asked for, plus one loan
+ * if it is far from the cluster.  Pure; one thread. */
 #ifndef DFS_GATEWAY_FS_MOUNT_READ_WINDOW_H
 #define DFS_GATEWAY_FS_MOUNT_READ_WINDOW_H
 

@@ -283,8 +283,11 @@ static void begin_read(struct operation *op)
     r->assembly.defers_copies = op->request->hand_over != NULL && r->length >= HAND_OVER_BYTES && !has_dirty;
     r->position = offset;
     r->dirty_end = commits_end(op->vnode);
-    const struct noted_read noted = {
-        .offset = offset, .length = r->length, .thread = op->request->thread, .inode = op->vnode->id, .file_bytes = op->vnode->size};
+    const struct noted_read noted = {.offset = offset,
+                                     .length = r->length,
+                                     .thread = op->request->thread,
+                                     .inode = op->vnode->id,
+                                     .file_bytes = op->vnode->size};
 
     read_ahead_note(op->mount, &op->handle->read_ahead, &noted);
     if (has_dirty) {

@@ -182,9 +182,9 @@ struct open_file {
 
     LIST_HEAD(, lock_owner) lock_owners;
     LIST_HEAD(, lock_attempt) lock_attempts;
-    bool was_contended;                  /* the last lock had to wait */
-    bool is_for_one_mount;               /* see Result in fs.proto */
-    uint64_t unclaimed_database;         /* of which this is the lock file, or 0; see claims.h */
+    bool was_contended;          /* the last lock had to wait */
+    bool is_for_one_mount;       /* see Result in fs.proto */
+    uint64_t unclaimed_database; /* of which this is the lock file, or 0; see claims.h */
     LIST_ENTRY(open_file) unclaimed_link;
     uint32_t releasing_locks;            /* unlocks of closed handles, which a new lock must not overtake */
     struct operation_queue lock_waiters; /* for those, or for a call of their own owner */

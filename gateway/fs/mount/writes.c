@@ -196,7 +196,7 @@ static void write_admitted(struct mount *m, struct mount_request *r, struct moun
 
 void mount_write(struct mount *m, struct mount_request *r, struct mount_handle *h, uint64_t offset, struct bytes data, int flags)
 {
-    if (!claims_defer_write(m, r, h, offset, data, flags))
+    if (!claims_defer_write(m, r, h, offset, data, flags, mount_write))
         quota_admit(m, r, h, offset, data, flags, write_admitted);
 }
 

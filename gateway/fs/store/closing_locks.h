@@ -1,6 +1,6 @@
 /* The locks whose descriptors were just closed.  A kernel tells its mount of the last close() only after that has returned, so a
- * request that such a lock is in the way of waits, and does not fail.  The table is in memory, and mutual exclusion does not rest on
- * it.  Times are those of clock_mono_ms().  The gateway's loop. */
+ * request that such a lock is in the way of waits, and does not fail.  The table is in memory, and mutual exclusion does not rest
+ * on it.  Times are those of clock_mono_ms().  The gateway's loop. */
 #ifndef DFS_GATEWAY_FS_STORE_CLOSING_LOCKS_H
 #define DFS_GATEWAY_FS_STORE_CLOSING_LOCKS_H
 

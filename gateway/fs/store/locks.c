@@ -157,8 +157,8 @@ static int survey(struct fs_txn *t, uint64_t inode, Fs__Lock *wanted, struct sur
     return rc;
 }
 
-/* Such a request must not wait.  If the writer's host died, LMDB would go on from the outdated lock file that it has left, whereas a
- * later attempt finds the file unused, and initializes it. */
+/* Such a request must not wait.  If the writer's host died, LMDB would go on from the outdated lock file that it has left, whereas
+ * a later attempt finds the file unused, and initializes it. */
 static bool has_met_claim(const struct fs_txn *t, const struct survey *s, const Fs__Lock *wanted)
 {
     const Fs__Lock *conflict = t->result.conflict;

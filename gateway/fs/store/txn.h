@@ -85,7 +85,7 @@ struct fs_node {
     Fs__InodeRow *row;
     Fs__Inode *inode; /* that of the row */
     bool has_lost_name, has_changed_acl;
-    bool is_closed; /* as the `closed_inode` of a call in a Batch has said */
+    bool is_closed;        /* as the `closed_inode` of a call in a Batch has said */
     bool has_changed_data; /* within the same size and content number */
 
     /* Only for txn.c, and for the checks of leases and open files. */
