@@ -309,7 +309,7 @@ static int list_file_systems(struct command_run *run)
 
 /* ---- dfs fs set and rm ---- */
 
-/* Without -format, it is the one that ACLs need, unless the file system has a later one. */
+/* Without -format, it is the one that ACLs need. */
 static int set_format(struct command_run *run)
 {
     uint32_t given = run->options->fs_format;
@@ -318,8 +318,6 @@ static int set_format(struct command_run *run)
 
     if (rc == 0)
         rc = call_named(run, FS_CALL(SET_FORMAT, set_format, set), NULL);
-    if (rc == EINVAL && given == 0)
-        return 0;
     if (rc == EINVAL)
         return fs_admin_fail(&run->admin, rc, "the format of '%s' cannot be lowered", run->name);
     return rc;

@@ -85,6 +85,10 @@ void fs_server_metrics(struct fs_server *s, struct text_buffer *out)
 
     metric_put(calls, LABELS("kind", "change"), s->store.changes);
     metric_put(calls, LABELS("kind", "read"), s->store.reads);
+    metric_put_counter(out, "dfs_fs_buffered_changes_total", "Changes that mounts have buffered and then committed in batches.",
+                       s->store.buffered_changes);
+    metric_put_counter(out, "dfs_fs_conflicts_total", "Buffered changes that came late and met the change of another host.",
+                       s->store.conflicts);
     metric_put_counter(out, "dfs_fs_deferred_commits_total", "Commits with deferred writes.", s->store.deferred_commits);
     metric_put_gauge(out, "dfs_fs_deferred_bytes", "Bytes of deferred writes that are not in needles yet.",
                      s->store.deferred_bytes);

@@ -193,7 +193,7 @@ def an_older_gateway_stops_the_leases(c):
 
 metrics_address = f'127.0.0.1:{free_port()}'
 with FsServer(o.dfs, ['-fs.metricsPort=' + metrics_address.split(':')[1], '-dataCenter=a', '-fs.holderDataCenter=a']).up() as server:
-    server.create('home')
+    server.create('home', '-format=2')  # which the older gateway can hold
     run_cases(checks, [attributes_join_the_close, unchanged_files_need_no_call, a_lease_hides_no_change,
                        a_removal_recalls_each_directory_once, an_old_kernel_delays_one_removal, a_removed_key_opens_nothing,
                        an_older_gateway_stops_the_leases])

@@ -31,9 +31,9 @@ PROMPT_S = 3
 
 
 @contextlib.contextmanager
-def team(**shape):
+def team(*options, **shape):
     with TwoTypes(o.dfs, **shape).up() as s:
-        s.gateway.create('team')
+        s.gateway.create('team', *options)
         s.gateway.create('team/db', f'-collection={FAST}')
         s.gateway.create('team/web')
         yield s
@@ -296,7 +296,7 @@ def commands_check_and_show_the_collection(c):
 
 def an_older_gateway_prevents_the_first_use(c):
     old = FsGateway(released_program('89539989'), '', name='old')
-    with team(ssds=2, hdds=2) as s:
+    with team('-format=2', ssds=2, hdds=2) as s:
         calls = mount(s, 'team').connect()
         write(calls, 'db/before', 'before')
         old.masters = s.masters

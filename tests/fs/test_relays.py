@@ -319,7 +319,7 @@ def bad_input_is_rejected(c):
 
 def gateways_of_an_earlier_release_do_not_relay(c):
     released = released_program('89539989')
-    with Nodes('a a a', '002').up() as s:
+    with Nodes('a a a', '002').up('-format=2') as s:
         writer, reader = s.keyed_mount(), s.keyed_mount()
         for gateway in s.relay(), *s.gateways:
             gateway.end()

@@ -37,9 +37,10 @@ ROOT = 1
 
 
 @contextlib.contextmanager
-def team():
+def team(*options):
     with ReplicaCluster(o.dfs, servers=1).up(0) as s, FsGateway(o.dfs, s.masters).up() as gateway:
-        for name in ('team', 'team/web', 'team/db'):
+        gateway.create('team', *options)
+        for name in ('team/web', 'team/db'):
             gateway.create(name)
         yield s, gateway
 
@@ -277,7 +278,7 @@ def a_backup_has_the_snapshot(c, mode):
 
 def a_holder_of_0_4_0_keeps_the_snapshot(c):
     old = released_program('c2cc18f6')
-    with team() as (s, gateway), mounted(gateway, 'team') as calls:
+    with team('-format=2') as (s, gateway), mounted(gateway, 'team') as calls:
         files, key = fill(s, calls, 'web')[0], new_key(gateway, 'team')
         with mounted(gateway, 'team', key):  # it leaves a session with an owner
             gateway.must('snapshot', 'team/web@monday')

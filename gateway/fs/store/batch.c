@@ -170,6 +170,8 @@ void fs_batch_note_success(const struct fs_txn *t)
 {
     struct fs_period *p = fs_period_find(&t->holder->periods, t->client);
 
+    t->holder->store->buffered_changes += t->result.applied;
+    t->holder->store->conflicts += t->result.n_conflicts;
     if (p == NULL || p->recalled_ms == 0)
         return;
     for (uint32_t i = 0; i < t->result.applied; i++)

@@ -27,9 +27,8 @@ static uint64_t backlogs_within(uint64_t quota, uint64_t used, uint64_t margin, 
 }
 
 /* How many full backlogs the account can take.  With `keeps_margin`, one of them must leave the margins free. */
-static uint64_t room_for_backlogs(const struct fs_txn *t, const struct fs_account *a, bool keeps_margin)
+static uint64_t room_for_backlogs(const struct fs_account *a, struct fs_unnamed_usage unnamed, bool keeps_margin)
 {
-    struct fs_unnamed_usage unnamed = fs_unnamed_usage_of(&t->holder->unnamed, a->subvolume);
     uint64_t metadata_bytes = a->now->metadata_bytes > 0 ? (uint64_t)a->now->metadata_bytes : 0;
     uint64_t by_bytes = backlogs_within(a->quota_bytes, a->now->bytes + unnamed.bytes,
                                         keeps_margin ? FS_BUFFERING_MARGIN_BYTES - FS_BACKLOG_BYTES_MAX : 0, FS_BACKLOG_BYTES_MAX);
@@ -52,7 +51,7 @@ static bool counts_toward(const struct fs_period *p, const struct fs_account *a)
 static bool has_room_for_backlog(const struct fs_txn *t, const struct fs_account *a)
 {
     const struct fs_periods *all = &t->holder->periods;
-    uint64_t room = room_for_backlogs(t, a, true);
+    uint64_t room = room_for_backlogs(a, fs_unnamed_usage_of(&t->holder->unnamed, a->subvolume), true);
     uint64_t others = 0;
 
     if (a->now->excess_since_ms != 0)
@@ -62,9 +61,12 @@ static bool has_room_for_backlog(const struct fs_txn *t, const struct fs_account
     return room > others;
 }
 
-static bool has_grown(const struct fs_txn *t, const struct fs_account *a)
+/* An open file without a name grows in the trash. */
+static bool has_grown(const struct fs_txn *t, const struct fs_account *a, struct fs_unnamed_usage unnamed)
 {
     if (a->now->bytes > a->before->bytes || a->now->files > a->before->files)
+        return true;
+    if (unnamed.bytes > fs_unnamed_usage_of(&t->holder->unnamed, a->subvolume).bytes)
         return true;
     return fs_metadata_is_limited(t) && a->now->metadata_bytes > a->before->metadata_bytes;
 }
@@ -75,9 +77,10 @@ int fs_buffering_check_account(struct fs_txn *t, const struct fs_account *a)
     uint64_t backlogs = 0;
     uint32_t wait_ms = 0;
 
-    if (all->count == 0 || t->call == NULL || t->is_backlog || !has_grown(t, a))
+    if (all->count == 0 || t->call == NULL || t->is_backlog)
         return 0;
-    uint64_t room = room_for_backlogs(t, a, false);
+    struct fs_unnamed_usage unnamed = fs_txn_count_unnamed(t, a->subvolume);
+    uint64_t room = has_grown(t, a, unnamed) ? room_for_backlogs(a, unnamed, false) : UINT64_MAX;
 
     for (uint32_t i = 0; i < all->count && room < all->count; i++)
         backlogs += counts_toward(&all->v[i], a);
@@ -377,7 +380,7 @@ int fs_buffering_respond(struct fs_txn *t)
     struct fs_period *p = fs_period_find(&t->holder->periods, t->client);
     int rc = 0;
 
-    if (t->client_row == NULL || !t->client_row->is_in_period) {
+    if (t->client == 0 || !t->client_row->is_in_period) {
         t->result.feed->recalled_period = is_batch && !ends_period(t) ? t->call->period : 0;
         return 0;
     }

@@ -21,6 +21,8 @@ struct fs_store {
     void *drain_arg;
     _Atomic uint64_t deferred_commits;   /* any thread may read these two */
     _Atomic uint64_t deferred_bytes;     /* of all partitions, as of their last fs_space_sweep() */
+    _Atomic uint64_t buffered_changes;   /* that batches have applied; any thread may read these two */
+    _Atomic uint64_t conflicts;          /* among them */
     const struct partitions *partitions; /* which it serves */
     struct request_results *results;     /* gets the bytes that the mounts report; may be NULL */
     struct client_load *load;            /* gateway/client_load.h; may be NULL */

@@ -246,9 +246,9 @@ int fs_serve_set_format(struct fs_txn *t)
     uint32_t wanted = t->call->set_format->format;
 
     t->result.file_system = t->system;
-    if (wanted == max_u64(t->system->format, FS_FORMAT_1))
+    if (wanted == max_u64(t->system->format, FS_FORMAT_1) || (wanted == FS_FORMAT_2 && fs_has_format_2(t)))
         return 0;
-    if (wanted < max_u64(t->system->format, FS_FORMAT_2) || wanted > FS_FORMAT_3)
+    if (wanted < FS_FORMAT_2 || wanted > FS_FORMAT_3)
         return EINVAL;
     int rc = fs_has_format_2(t) ? 0 : fs_keys_count(t, &t->counters->keys);
     if (rc != 0)

@@ -3,7 +3,7 @@
  * invariant of the rows.  All are sent without a key, with one, with one that only reads, with one that squashes, and with one to a
  * snapshot. */
 #include "gateway/fs/base/task.h"
-#include "tests/support/fs_subvolume_rig.h"
+#include "tests/support/fs_batch_rig.h"
 
 #define CALLS_MAX 32u
 
@@ -57,7 +57,7 @@ static void send_calls(const uint8_t *data, size_t size, enum sender sender)
 {
     bool has_own_grants = true;
 
-    rig_start_format_2();
+    rig_start_format_3();
     populate();
     if (sender != ADMINISTRATOR)
         bind_client(sender);
@@ -70,11 +70,11 @@ static void send_calls(const uint8_t *data, size_t size, enum sender sender)
         rig.holder.index = op >= FS__CALL__OP_GET_ENTRY && op <= FS__CALL__OP_CHECK_GATEWAYS ? 0 : 1; /* their rows differ */
         memory_map.miss_at = (uint32_t)(size % 16);
         int rc = rig_send(sender == SNAPSHOT_KEY ? serve_snapshot : rig_serve, request, &result);
-        bool awaits_lease = rc == DFS_ESTALE && call != NULL && fs_call_changes(call) && !call->uses_leases;
+        bool awaits_lease = rc == DFS_ESTALE && call != NULL && !call->uses_leases;
 
         CHECK(awaits_lease || rc == (call != NULL ? 0 : DFS_EPROTO));
         CHECK(memory_map.writes == 0 || (fs_call_changes(call) && sender != SNAPSHOT_KEY));
-        CHECK(memory_map.writes == 0 || sender == ADMINISTRATOR || op <= FS__CALL__OP_SET_LOCK);
+        CHECK(memory_map.writes == 0 || sender == ADMINISTRATOR || op <= FS__CALL__OP_SET_LOCK || op == FS__CALL__OP_BATCH);
         CHECK(memory_map.writes == 0 || sender != READ_ONLY_KEY || op <= FS__CALL__OP_UNREGISTER_CLIENT ||
               op == FS__CALL__OP_SET_LOCK);
         has_own_grants = has_own_grants && op != FS__CALL__OP_OPEN_GRANT && op != FS__CALL__OP_UPDATE_GRANTS;

@@ -110,11 +110,13 @@ class FixedSite(FixedCluster):
         return Mount(self, source, [f'-keyFile={self.root}/{key}.key'])
 
     @contextlib.contextmanager
-    def driven_mount(self, source: str, key: str = 'fs') -> Iterator[Calls]:
-        """The same in the simulation.  The mount is killed at the end."""
-        mount = DrivenMount(self, source, {'MOUNT_KEY_FILE': f'{self.root}/{key}.key'})
+    def driven_mount(self, source: str, key: str = 'fs', **env: str) -> Iterator[Calls]:
+        """The same in the simulation.  The mount, which is the `mount` of the calls, is killed at the end."""
+        mount = DrivenMount(self, source, {'MOUNT_KEY_FILE': f'{self.root}/{key}.key', **env})
         try:
             mount.up()
-            yield mount.connect()
+            calls = mount.connect()
+            calls.mount = mount
+            yield calls
         finally:
             mount.abort()

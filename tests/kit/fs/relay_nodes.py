@@ -26,12 +26,13 @@ class RelayNodes(Sites):
         self.gateways.append(self.adopt(RelayGateway(self.dfs, self.masters, options, name=f'g-{node}', host=node.host)))
         return self.gateways[-1]
 
-    def up(self):
+    def up(self, *options):
+        """The options are those of the file system."""
         super().up()
         for gateway in self.gateways:
             gateway.up()
         self.admin = self.gateways[0]
-        self.key = self.admin.new_key(self.admin.create('home'))
+        self.key = self.admin.new_key(self.admin.create('home', *options))
         time.sleep(SETTLE_S)
         return self
 

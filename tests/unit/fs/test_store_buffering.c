@@ -159,7 +159,8 @@ static void an_older_format_gets_none(void **state)
     assert_null(create_as(&a, FS_ROOT_ID, "d", S_IFDIR)->buffering);
     assert_int_equal(rig_send_batch(&a, false)->error, FS_OLD_FORMAT);
     assert_int_equal(RIG_CALL(SET_FORMAT, SetFormat, set_format, .format = FS_FORMAT_3)->error, 0);
-    assert_int_equal(RIG_CALL(SET_FORMAT, SetFormat, set_format, .format = FS_FORMAT_2)->error, EINVAL);
+    assert_int_equal(RIG_CALL(SET_FORMAT, SetFormat, set_format, .format = FS_FORMAT_1)->error, EINVAL);
+    assert_int_equal(RIG_CALL(SET_FORMAT, SetFormat, set_format, .format = FS_FORMAT_2)->file_system->format, FS_FORMAT_3);
     assert_non_null(create_as(&a, FS_ROOT_ID, "e", S_IFDIR)->buffering);
 }
 
@@ -467,6 +468,16 @@ static void the_backlog_of_a_silent_mount_keeps_its_room(void **state)
     assert_int_equal(write_as(&b, large, 100 * MIB, 1), 0);
 }
 
+static void an_open_file_without_a_name_does_not_take_that_room(void **state)
+{
+    uint64_t large = fill_quota();
+
+    (void)state;
+    assert_int_equal(RIG_CALL_AS(&b, UNLINK, Unlink, unlink, .directory = other_directory, .name = rig_text("large"))->error, 0);
+    assert_int_equal(RIG_CALL_AS(&b, POLL, Poll, poll, .unnamed_inodes = &large, .n_unnamed_inodes = 1)->error, 0);
+    assert_int_equal(write_as(&b, large, 100 * MIB, 1), FS_LEASED);
+}
+
 static void the_quota_of_a_subvolume_concerns_only_its_mounts(void **state)
 {
     struct rig_mount tenant;
@@ -640,6 +651,7 @@ int main(void)
         TEST(no_lease_is_exclusive_near_a_quota),
         TEST(others_wait_for_a_backlog_before_they_reach_the_exact_quota),
         TEST(the_backlog_of_a_silent_mount_keeps_its_room),
+        TEST(an_open_file_without_a_name_does_not_take_that_room),
         TEST(the_quota_of_a_subvolume_concerns_only_its_mounts),
         TEST(a_backlog_may_use_the_reserve_but_not_for_ever),
         TEST(a_limited_mount_buffers_two_seconds_and_stops_at_its_limit),
