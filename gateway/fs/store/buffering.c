@@ -2,7 +2,7 @@
  * and the leases follow only when nothing can reject the change any longer. */
 #include "gateway/fs/store/buffering.h"
 
-#include "gateway/fs/base/metadata_limit.h"
+#include "gateway/fs/store/backlog_room.h"
 #include "gateway/fs/store/clients.h"
 #include "gateway/fs/store/lease_checks.h"
 #include "gateway/fs/store/limits.h"
@@ -10,90 +10,9 @@
 #include "gateway/fs/store/placement_rows.h"
 #include "gateway/fs/store/subvolume_rows.h"
 
-#define RANGE_IDS              (2 * FS_BACKLOG_CHANGES_MAX) /* a client with fewer gets a further range */
-#define ID_STEP                (UINT64_C(1) << FS_TAG_BITS)
-#define BACKLOG_METADATA_BYTES (UINT64_C(2) * FS_BACKLOG_BYTES_MAX) /* its inodes, names, link targets and extents */
-#define LIMIT_S                2u                                   /* a limited mount buffers so many seconds of its limit */
-
-/* ---- quotas ---- */
-
-static uint64_t backlogs_within(uint64_t quota, uint64_t used, uint64_t margin, uint64_t backlog)
-{
-    if (quota == 0)
-        return UINT64_MAX;
-    uint64_t left = quota - min_u64(used, quota);
-
-    return (left - min_u64(margin, left)) / backlog;
-}
-
-/* How many full backlogs the account can take.  With `keeps_margin`, one of them must leave the margins free. */
-static uint64_t room_for_backlogs(const struct fs_account *a, struct fs_unnamed_usage unnamed, bool keeps_margin)
-{
-    uint64_t metadata_bytes = a->now->metadata_bytes > 0 ? (uint64_t)a->now->metadata_bytes : 0;
-    uint64_t by_bytes = backlogs_within(a->quota_bytes, a->now->bytes + unnamed.bytes,
-                                        keeps_margin ? FS_BUFFERING_MARGIN_BYTES - FS_BACKLOG_BYTES_MAX : 0, FS_BACKLOG_BYTES_MAX);
-    uint64_t by_files =
-        backlogs_within(a->quota_files, a->now->files + unnamed.files,
-                        keeps_margin ? FS_BUFFERING_MARGIN_FILES - FS_BACKLOG_CHANGES_MAX : 0, FS_BACKLOG_CHANGES_MAX);
-    uint64_t by_metadata =
-        backlogs_within(fs_metadata_limit(a->quota_bytes, a->quota_files), metadata_bytes,
-                        keeps_margin ? FS_BUFFERING_MARGIN_BYTES - BACKLOG_METADATA_BYTES : 0, BACKLOG_METADATA_BYTES);
-
-    return min_u64(min_u64(by_bytes, by_files), by_metadata);
-}
-
-static bool counts_toward(const struct fs_period *p, const struct fs_account *a)
-{
-    return a->subvolume == 0 || p->subvolume == a->subvolume;
-}
-
-/* Whether the account has room for the backlogs of the other clients, and for one more. */
-static bool has_room_for_backlog(const struct fs_txn *t, const struct fs_account *a)
-{
-    const struct fs_periods *all = &t->holder->periods;
-    uint64_t room = room_for_backlogs(a, fs_unnamed_usage_of(&t->holder->unnamed, a->subvolume), true);
-    uint64_t others = 0;
-
-    if (a->now->excess_since_ms != 0)
-        return false;
-    for (uint32_t i = 0; i < all->count && room <= all->count; i++)
-        others += all->v[i].client != t->client && counts_toward(&all->v[i], a);
-    return room > others;
-}
-
-/* An open file without a name grows in the trash. */
-static bool has_grown(const struct fs_txn *t, const struct fs_account *a, struct fs_unnamed_usage unnamed)
-{
-    if (a->now->bytes > a->before->bytes || a->now->files > a->before->files)
-        return true;
-    if (unnamed.bytes > fs_unnamed_usage_of(&t->holder->unnamed, a->subvolume).bytes)
-        return true;
-    return fs_metadata_is_limited(t) && a->now->metadata_bytes > a->before->metadata_bytes;
-}
-
-int fs_buffering_check_account(struct fs_txn *t, const struct fs_account *a)
-{
-    struct fs_periods *all = &t->holder->periods;
-    uint64_t backlogs = 0;
-    uint32_t wait_ms = 0;
-
-    if (all->count == 0 || t->call == NULL || t->is_backlog)
-        return 0;
-    struct fs_unnamed_usage unnamed = fs_txn_count_unnamed(t, a->subvolume);
-    uint64_t room = has_grown(t, a, unnamed) ? room_for_backlogs(a, unnamed, false) : UINT64_MAX;
-
-    for (uint32_t i = 0; i < all->count && room < all->count; i++)
-        backlogs += counts_toward(&all->v[i], a);
-    if (backlogs <= room)
-        return 0;
-    for (struct fs_period *p = all->v; p < all->v + all->count; p++) {
-        if (!counts_toward(p, a) || !fs_period_is_in_force(all, p))
-            continue;
-        fs_period_recall(p);
-        wait_ms = (uint32_t)max_u64(wait_ms, fs_period_retry_ms(p->recalled_ms));
-    }
-    return wait_ms != 0 ? fs_leases_wait(t, wait_ms) : EDQUOT;
-}
+#define RANGE_IDS (2 * FS_BACKLOG_CHANGES_MAX) /* a client with fewer gets a further range */
+#define ID_STEP   (UINT64_C(1) << FS_TAG_BITS)
+#define LIMIT_S   2u /* a limited mount buffers so many seconds of its limit */
 
 /* ---- the conditions ---- */
 
@@ -116,7 +35,7 @@ static int may_buffer(struct fs_txn *t, bool *out)
     const struct fs_account total = {
         .quota_bytes = t->system->quota_bytes, .quota_files = t->system->quota_files, .now = t->counters};
 
-    if (!fs_directory_leases_apply(t) || !has_space(t, s != NULL ? s->row : NULL) || !has_room_for_backlog(t, &total))
+    if (!fs_directory_leases_apply(t) || !has_space(t, s != NULL ? s->row : NULL) || !fs_account_has_room_for_backlog(t, &total))
         return 0;
     if (s == NULL) {
         *out = true;
@@ -125,7 +44,7 @@ static int may_buffer(struct fs_txn *t, bool *out)
     const struct fs_account own = {
         .subvolume = s->row->id, .quota_bytes = s->row->quota_bytes, .quota_files = s->row->quota_files, .now = s->counters};
 
-    *out = has_room_for_backlog(t, &own) && !fs_limit_is_reached(t);
+    *out = fs_account_has_room_for_backlog(t, &own) && !fs_limit_is_reached(t);
     return 0;
 }
 
@@ -266,21 +185,6 @@ int fs_buffering_update_row(struct fs_txn *t)
     if (rc != 0 || !t->has_changed_client)
         return rc;
     return fs_client_save(t, t->client, t->client_row);
-}
-
-int fs_buffering_store_lapse(struct fs_txn *t, uint64_t client, struct bytes value)
-{
-    struct fs_period *p = fs_period_find(&t->holder->periods, client);
-    Fs__Client *row;
-
-    if (p == NULL || fs_period_is_in_force(&t->holder->periods, p) || !fs_txn_has_room(t))
-        return 0;
-    int rc = txn_decode(&t->rows, value, &fs__client__descriptor, &row);
-
-    if (rc != 0 || row->has_lapsed || row->period != p->number)
-        return rc == DFS_ECORRUPT ? 0 : rc;
-    row->has_lapsed = true;
-    return fs_client_save(t, client, row);
 }
 
 /* ---- results ---- */

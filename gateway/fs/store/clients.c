@@ -4,7 +4,6 @@
 #include <stdio.h>
 
 #include "gateway/fs/base/fs_collection.h"
-#include "gateway/fs/store/buffering.h"
 #include "gateway/fs/store/subvolume_rows.h"
 #include "needle/array.h"
 #include "needle/order.h"
@@ -283,11 +282,27 @@ int fs_clients_check_acls(struct fs_txn *t)
     return visit_clients(t, 0, check_acls, NULL);
 }
 
+/* Notes in the row that the client's period has lapsed, so that no later holder waits for it again. */
+static int store_lapse(struct fs_txn *t, uint64_t client, struct bytes value)
+{
+    struct fs_period *p = fs_period_find(&t->holder->periods, client);
+    Fs__Client *row;
+
+    if (p == NULL || fs_period_is_in_force(&t->holder->periods, p) || !fs_txn_has_room(t))
+        return 0;
+    int rc = txn_decode(&t->rows, value, &fs__client__descriptor, &row);
+
+    if (rc != 0 || row->has_lapsed || row->period != p->number)
+        return rc == DFS_ECORRUPT ? 0 : rc;
+    row->has_lapsed = true;
+    return fs_client_save(t, client, row);
+}
+
 static int expire_or_count(struct fs_txn *t, uint64_t id, struct bytes value, void *mounts)
 {
     if (silent_ms(&t->holder->hearing, id) >= FS_CLIENT_EXPIRY_MS && may_remove_more(t) && fs_txn_has_room(t))
         return fs_client_remove(t, id);
-    int rc = fs_buffering_store_lapse(t, id, value);
+    int rc = store_lapse(t, id, value);
 
     if (rc != 0)
         return rc;

@@ -3,7 +3,7 @@
 #include "gateway/fs/store/quotas.h"
 
 #include "gateway/fs/base/metadata_limit.h"
-#include "gateway/fs/store/buffering.h"
+#include "gateway/fs/store/backlog_room.h"
 #include "gateway/fs/store/placement.h"
 #include "gateway/fs/store/subvolume_rows.h"
 #include "net/sys/rand.h"
@@ -121,7 +121,7 @@ static bool ignores_quotas(const struct fs_txn *t)
 }
 
 /* A mount can always remove and truncate.  A command restores what an older release may have stored without a limit. */
-bool fs_metadata_is_limited(const struct fs_txn *t)
+static bool is_metadata_limited(const struct fs_txn *t)
 {
     if (t->client == 0)
         return false;
@@ -159,6 +159,16 @@ static bool exceeds_quotas(const struct fs_txn *t, const struct fs_account *a)
            fs_exceeds(a->quota_files, a->before->files + before.files, a->now->files + now.files);
 }
 
+/* An open file without a name grows in the trash. */
+static bool has_grown(const struct fs_txn *t, const struct fs_account *a, struct fs_unnamed_usage unnamed)
+{
+    if (a->now->bytes > a->before->bytes || a->now->files > a->before->files)
+        return true;
+    if (unnamed.bytes > fs_unnamed_usage_of(&t->holder->unnamed, a->subvolume).bytes)
+        return true;
+    return is_metadata_limited(t) && a->now->metadata_bytes > a->before->metadata_bytes;
+}
+
 int fs_account_check(struct fs_txn *t, const struct fs_account *a)
 {
     const Fs__Counters *now = a->now, *before = a->before;
@@ -168,9 +178,13 @@ int fs_account_check(struct fs_txn *t, const struct fs_account *a)
         return 0;
     if (exceeds_quotas(t, a))
         return EDQUOT;
-    if (fs_metadata_is_limited(t) && fs_exceeds(limit, not_negative(before->metadata_bytes), not_negative(now->metadata_bytes)))
+    if (is_metadata_limited(t) && fs_exceeds(limit, not_negative(before->metadata_bytes), not_negative(now->metadata_bytes)))
         return EDQUOT;
-    return fs_buffering_check_account(t, a);
+    if (t->holder->periods.count == 0 || t->call == NULL || t->is_backlog)
+        return 0;
+    struct fs_unnamed_usage unnamed = fs_txn_count_unnamed(t, a->subvolume);
+
+    return has_grown(t, a, unnamed) ? fs_account_spare_backlogs(t, a, unnamed) : 0;
 }
 
 static bool grows(const struct fs_txn *t, const struct fs_account *a)
@@ -179,7 +193,7 @@ static bool grows(const struct fs_txn *t, const struct fs_account *a)
 
     if (now->bytes + now->trash_bytes > before->bytes + before->trash_bytes)
         return true;
-    if (!fs_metadata_is_limited(t) || now->trash_metadata_bytes <= (int64_t)FS_METADATA_BASE_BYTES)
+    if (!is_metadata_limited(t) || now->trash_metadata_bytes <= (int64_t)FS_METADATA_BASE_BYTES)
         return false;
     return now->metadata_bytes > before->metadata_bytes || now->trash_metadata_bytes > before->trash_metadata_bytes;
 }

@@ -48,8 +48,6 @@ struct fs_account {
 
 /* Whether the usage or the trash has changed. */
 bool fs_account_has_changed(const struct fs_account *a);
-/* Whether the limit of metadata applies to the transaction. */
-bool fs_metadata_is_limited(const struct fs_txn *t);
 /* EDQUOT: a counter has risen above its limit.  FS_LEASED: it has come so close that backlogs must be committed first. */
 int fs_account_check(struct fs_txn *t, const struct fs_account *a);
 /* Notes since when the trash is excessive.  Returns whether the transaction must not add to it, because the sweep is not keeping

@@ -209,7 +209,8 @@ static bool admits_pin(void *arg, const char *name)
 
 static void take(struct partition *part, uint64_t id)
 {
-    static const struct map_events events = {.opened = on_opened, .closed = on_closed, .report = on_report, .admits_pin = admits_pin};
+    static const struct map_events events = {
+        .opened = on_opened, .closed = on_closed, .report = on_report, .admits_pin = admits_pin};
     struct partitions *p = part->set;
     int rc = map_open(p->options.client, &(struct journal_open_options){.id = id, .name = part->name}, p->cache, &events, part,
                       &part->map);

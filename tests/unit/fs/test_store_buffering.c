@@ -4,7 +4,7 @@
 #include <inttypes.h>
 
 #include "gateway/fs/base/reservations.h"
-#include "gateway/fs/store/buffering.h"
+#include "gateway/fs/store/backlog_room.h"
 #include "tests/support/fs_batch_rig.h"
 
 #define TERM_MS  (FS_LEASE_MS + FS_LEASE_MARGIN_MS)

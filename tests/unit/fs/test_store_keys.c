@@ -67,9 +67,10 @@ static void only_the_calls_of_a_mount_are_open(void **state)
             Fs__Call *call = empty_call(op);
             uint32_t error = rig_call(call)->error;
             bool is_about_leases = op->id == FS__CALL__OP_WATCH_LEASES || op->id == FS__CALL__OP_RETURN_LEASE;
+            bool is_batch = op->id == FS__CALL__OP_BATCH;
 
-            assert_int_equal(error == EPERM, op->id > FS__CALL__OP_SET_LOCK && !is_about_leases);
-            if (op->id < FS__CALL__OP_SET_LOCK)
+            assert_int_equal(error == EPERM, op->id > FS__CALL__OP_SET_LOCK && !is_about_leases && !is_batch);
+            if (op->id < FS__CALL__OP_SET_LOCK || is_batch)
                 assert_int_equal(error == EROFS, is_read_only && fs_call_changes(call));
         }
     }
