@@ -156,7 +156,8 @@ static void each_call_is_closed_or_confined(void **state)
     for (unsigned i = 0; i < fs__call__descriptor.n_fields; i++) {
         const ProtobufCFieldDescriptor *op = &fs__call__descriptor.fields[i];
         bool has_own_test = op->id == FS__CALL__OP_REGISTER_CLIENT || op->id == FS__CALL__OP_UNREGISTER_CLIENT ||
-                            op->id == FS__CALL__OP_WATCH_LEASES || op->id == FS__CALL__OP_RETURN_LEASE;
+                            op->id == FS__CALL__OP_WATCH_LEASES || op->id == FS__CALL__OP_RETURN_LEASE ||
+                            op->id == FS__CALL__OP_BATCH; /* in test_store_batches.c */
 
         if ((op->flags & PROTOBUF_C_FIELD_FLAG_ONEOF) == 0 || has_own_test)
             continue;
