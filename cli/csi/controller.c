@@ -77,6 +77,11 @@ static enum grpc_status delete_volume(struct csi_call *call)
 
 /* ---- creating ---- */
 
+static bool has_limit(const struct csi_op *op)
+{
+    return op->subvolume->rate_bytes != 0 || op->subvolume->iops != 0;
+}
+
 static bool has_wanted_limit(const struct csi_op *op)
 {
     return op->subvolume->rate_bytes == op->spec.rate_bytes && op->subvolume->iops == op->spec.iops;
@@ -87,6 +92,28 @@ static enum grpc_status reject_other_limit(struct csi_op *op)
     return csi_fail(op->call, GRPC_ALREADY_EXISTS, "'%s' exists with another rate or iops", op->spec.id);
 }
 
+/* A gateway of release 0.5.0 or earlier creates the subvolume without its limit. */
+static bool may_have_ignored_limit(struct csi_op *op)
+{
+    Fs__Call *check = FS_CALL(CHECK_GATEWAYS, check_gateways, FS_MESSAGE(CheckGateways, check_gateways));
+    Fs__Result *result;
+
+    if (has_limit(op) || fs_admin_call(&op->admin, NULL, check, &result) != 0)
+        return false;
+    return !result->has_more && !result->all_enforce_limits;
+}
+
+static enum grpc_status check_limit(struct csi_op *op)
+{
+    if (has_wanted_limit(op))
+        return GRPC_OK;
+    if (!may_have_ignored_limit(op))
+        return reject_other_limit(op);
+    log_warning("'%s' has no limit, because a gateway is too old for one; after the upgrade, `dfs fs set` gives it one",
+                op->spec.id);
+    return GRPC_OK;
+}
+
 /* A clone gets its limit only when it is complete. */
 static enum grpc_status set_limit_of_clone(struct csi_op *op)
 {
@@ -94,7 +121,7 @@ static enum grpc_status set_limit_of_clone(struct csi_op *op)
 
     if (has_wanted_limit(op))
         return GRPC_OK;
-    if (op->subvolume->rate_bytes != 0 || op->subvolume->iops != 0)
+    if (has_limit(op))
         return reject_other_limit(op);
     Fs__SetQuota *set = FS_MESSAGE(SetQuota, set_quota, .subvolume = op->subvolume->id, .sets_rate = true,
                                    .rate_bytes = spec->rate_bytes, .sets_iops = true, .iops = spec->iops);
@@ -153,8 +180,9 @@ static enum grpc_status create_empty(struct csi_op *op)
         return csi_fail(op->call, GRPC_ALREADY_EXISTS, "'%s' exists, and is a clone", spec->id);
     if (strcmp(create->collection, fs_named_collection(op->subvolume->placement)) != 0)
         return reject_other_collection(op);
-    if (!has_wanted_limit(op))
-        return reject_other_limit(op);
+    status = check_limit(op);
+    if (status != GRPC_OK)
+        return status;
     return reply_with_volume(op, spec->id);
 }
 

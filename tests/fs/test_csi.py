@@ -20,6 +20,7 @@ from kit.fs.mounts import NOBODY, as_user, error_of, isolate, mount_point, opene
 from kit.grpc_client import fields_of, message
 from kit.grpcio import Code
 from kit.meters import seconds_of
+from kit.release import released_program
 from kit.system import run, small_disk, temp_dir
 from kit.wait import PATIENCE_S, eventually, wait_for
 
@@ -27,6 +28,7 @@ o = arguments(__doc__)
 checks = Checks()
 isolate(checks)
 BLOCK = message({1: b'', 3: message({1: 1})})
+BEFORE_LIMITS = '89539989'  # release 0.5.0
 
 
 def check_nothing_is_left(c, what, path, driver):
@@ -83,6 +85,14 @@ def a_class_limits_its_volumes(c):
     c.equal('a repeated call', controller.new_volume('slow', parameters={'iops': '10'}), volume)
     for other in {'iops': '20'}, {'iops': '10', 'rate': '1m'}, {}:
         c.equal(f'a call with {other}', controller.create('slow', parameters=other).code(), Code.ALREADY_EXISTS)
+
+
+def a_gateway_without_limits_still_provisions(c):
+    with SecureServer(released_program(BEFORE_LIMITS)).up() as old:
+        old.create(FILE_SYSTEM)
+        old.dfs = o.dfs
+        with Controller(old) as upgraded:
+            c.ok('a class with a limit', eventually(lambda: upgraded.create('old', parameters={'iops': '10'}).code() == Code.OK))
 
 
 def a_class_may_write_back(c):
@@ -427,5 +437,6 @@ with SecureServer(o.dfs).up() as server:
                            bad_input_changes_nothing, a_dead_mount_is_replaced_or_removed, a_mount_outlives_the_pod_of_the_driver,
                            the_fs_group_gets_access, a_full_state_directory_is_reported, calls_are_repeated_after_an_outage,
                            a_running_mount_gets_a_renewed_key, an_ended_mount_does_not_expose_the_node, a_large_log_is_emptied,
-                           mounts_propagate_from_the_container_of_the_driver, a_class_limits_its_volumes, a_class_may_write_back])
+                           mounts_propagate_from_the_container_of_the_driver, a_class_limits_its_volumes, a_class_may_write_back,
+                           a_gateway_without_limits_still_provisions])
 checks.done()
