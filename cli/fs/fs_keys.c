@@ -126,10 +126,13 @@ static int reject_other_than_loopback(struct bytes address, void *arg)
 
 static void note_if_only_local(const struct partition_key *key)
 {
-    if (addr_list_each(bytes_str(key->gateways), reject_other_than_loopback, NULL) == 0)
-        printf("It works only on this host, because it names the gateway %s. For other hosts, give the server an -ip that they "
-               "reach.\n",
-               key->gateways);
+    if (addr_list_each(bytes_str(key->gateways), reject_other_than_loopback, NULL) != 0)
+        return;
+    fflush(stdout); /* both streams may go to one file */
+    fprintf(stderr,
+            "This key works only on this host, because it names the gateway %s. For other hosts, give the server an -ip that they "
+            "reach.\n",
+            key->gateways);
 }
 
 /* The key exists by now, so a failure of this check is none of the command. */

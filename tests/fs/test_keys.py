@@ -19,7 +19,7 @@ from kit.fs import peer, trees
 from kit.fs.mounts import Mount, error_of, isolate, mount_point, opened, table_entry
 from kit.fs.servers import FsGateway
 from kit.release import released_program
-from kit.system import free_port, run, temp_dir
+from kit.system import free_port, large_output, run, temp_dir
 from kit.tcp_proxy import TcpProxy
 from kit.tokens import KEYS, certificates, cluster_key, write_private, write_toml
 from kit.wait import PATIENCE_S, eventually
@@ -163,6 +163,8 @@ def a_wrong_key_fails_with_one_line(c):
                                                                    ['new', 'mine', f'-keyFile={key}.none/key'])], [2, 2, 2, 1, 1, 1, 1])
     c.equal('leave no key', len(keys_of('mine')), 1)
     c.ok('a key for loopback says so', 'only on this host' in site.admin.must('key', 'new', 'mine', f'-keyFile={key}.local'))
+    status, output = large_output([o.dfs, 'fs', 'key', 'new', 'mine', f'-keyFile={key}.script', '-master=' + site.masters, SECURITY])
+    c.equal('but a script reads only the line with the id', (status, output.count(b'\n')), (0, 1))
 
 
 def removing_a_key_evicts_its_mounts(c):
