@@ -542,6 +542,32 @@ static void a_limited_mount_buffers_two_seconds_and_stops_at_its_limit(void **st
     assert_true(take(&tenant, subvolume));
 }
 
+static void a_backlog_may_exceed_the_limit_but_not_for_ever(void **state)
+{
+    static const char block[FS_INLINE_BYTES];
+    struct rig_mount tenant;
+    uint64_t subvolume = add_tenant(&tenant, "t");
+    uint64_t stored_bytes = 0;
+    uint32_t error = 0;
+
+    (void)state;
+    assert_int_equal(reservations_new(&rig.store.reservations), 0);
+    RIG_CALL(SET_QUOTA, SetQuota, set_quota, .subvolume = subvolume, .sets_rate = true, .rate_bytes = 1000);
+    assert_non_null(rig_send_batch(&tenant, false)->buffering);
+    Fs__Expectation *made = rig_buffer_create(&tenant, subvolume, "new", S_IFREG);
+
+    for (; error == 0 && stored_bytes < 4 * (uint64_t)FS_BACKLOG_BYTES_MAX; stored_bytes += sizeof block) {
+        rig_buffer_write(&tenant, made, stored_bytes, bytes_of(block, sizeof block));
+        error = rig_send_batch(&tenant, false)->error;
+    }
+    assert_int_equal(error, FS_LIMITED);
+    assert_in_range(stored_bytes, FS_BACKLOG_BYTES_MAX, 2 * FS_BACKLOG_BYTES_MAX);
+    tenant.period++;
+    assert_int_equal(rig_send_batch(&tenant, false)->error, FS_LIMITED);
+    tenant.count = 0;
+    assert_null(rig_send_batch(&tenant, false)->buffering);
+}
+
 /* ---- snapshots, backups and undo ---- */
 
 static bool admits_pin(const char *name)
@@ -655,6 +681,7 @@ int main(void)
         TEST(the_quota_of_a_subvolume_concerns_only_its_mounts),
         TEST(a_backlog_may_use_the_reserve_but_not_for_ever),
         TEST(a_limited_mount_buffers_two_seconds_and_stops_at_its_limit),
+        TEST(a_backlog_may_exceed_the_limit_but_not_for_ever),
         TEST(a_snapshot_waits_for_the_periods_of_its_own_scope),
         TEST(a_backup_waits_for_a_second),
         TEST(an_undo_waits_for_the_periods_of_its_own_scope),
