@@ -153,7 +153,10 @@ def lmdb_has_many_readers_or_one_writer(c, options):
     def opening(mount, more=''):
         return f'bool(env := lmdb.open("{mount.path}/db{len(options)}", {options}, {more}))'
     with session(LMDB) as first, session(LMDB) as second, session(LMDB) as local:
-        c.equal('a writer', [first(opening(a)), first('commit(b"a")')], ['True', 'True'])
+        c.equal('a writer opens', first(opening(a)), 'True')
+        if 'writemap' in options:
+            c.ok('no other host gets in before the mapping is written back', is_busy(second(opening(b, 'readonly=True'))))
+        c.equal('its commit', first('commit(b"a")'), 'True')
         c.ok('keeps out a reader of another host', is_busy(second(opening(b, 'readonly=True'))))
         c.ok('and a writer', is_busy(second(opening(b))))
         c.equal('but not its own host', [local(opening(a)), local('commit(b"b")'), first('commit(b"c")')], ['True'] * 3)

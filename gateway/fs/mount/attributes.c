@@ -296,10 +296,8 @@ static void change_if_permitted(struct operation *op, struct vnode *v)
         start_change(c, v->id);
 }
 
-void mount_set_attributes(struct mount *m, struct mount_request *r, uint64_t id, const struct mount_attributes *wanted)
+static void set_attributes(struct mount *m, struct mount_request *r, uint64_t id, const struct mount_attributes *wanted)
 {
-    if (claims_defer_resize(m, r, wanted, mount_set_attributes))
-        return;
     struct attribute_change *c = operation_new(m, r, sizeof *c);
     struct vnode *v = vnode_find(m, id);
 
@@ -312,6 +310,12 @@ void mount_set_attributes(struct mount *m, struct mount_request *r, uint64_t id,
         change_if_permitted(&c->op, v);
     else
         permissions_await(&c->op, id, change_if_permitted);
+}
+
+void mount_set_attributes(struct mount *m, struct mount_request *r, uint64_t id, const struct mount_attributes *wanted)
+{
+    if (!claims_defer_resize(m, r, wanted, set_attributes))
+        set_attributes(m, r, id, wanted);
 }
 
 struct allocation {

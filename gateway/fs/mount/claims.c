@@ -2,8 +2,10 @@
  * when it opens it, so the claim also precedes the writes through that mapping, whose errors might reach nobody. */
 #include "gateway/fs/mount/claims.h"
 
+#include <fcntl.h>
 #include <inttypes.h>
 
+#include "gateway/fs/mount/lock_owners.h"
 #include "gateway/fs/mount/operation.h"
 #include "gateway/fs/mount/vnodes.h"
 #include "needle/check.h"
@@ -45,6 +47,23 @@ static uint64_t lock_file_of(const struct mount *m, const struct mount_handle *h
     LIST_FOREACH (f, &m->unclaimed, unclaimed_link)
         if (f->unclaimed_database == h->vnode->id)
             return f->vnode->id;
+    return 0;
+}
+
+/* The first user of a database sets its size before it shares the marker, so no result has named the database yet.  Returns the
+ * other file whose first byte alone the thread has locked exclusively, or 0.  The holder knows whether that is a marker. */
+static uint64_t lock_file_being_opened(const struct mount *m, const struct mount_handle *h, uint32_t thread)
+{
+    const struct open_file *f;
+    const struct lock_owner *o;
+
+    LIST_FOREACH (f, &m->files, link) {
+        if (f == h->vnode->file || f->unclaimed_database != 0 || f->is_for_one_mount)
+            continue;
+        LIST_FOREACH (o, &f->lock_owners, link)
+            if (o->thread == thread && !o->is_lost && !o->bound.is_flock && o->bound.type == F_WRLCK && o->bound.last == 0)
+                return f->vnode->id;
+    }
     return 0;
 }
 
@@ -115,8 +134,12 @@ bool claims_defer_write(struct mount *m, struct mount_request *r, struct mount_h
 
 bool claims_defer_resize(struct mount *m, struct mount_request *r, const struct mount_attributes *attributes, claim_resizer *retry)
 {
-    uint64_t lock_file = attributes->sets_size && attributes->handle != NULL ? lock_file_of(m, attributes->handle) : 0;
+    if (!attributes->sets_size || attributes->handle == NULL)
+        return false;
+    uint64_t lock_file = lock_file_of(m, attributes->handle);
 
+    if (lock_file == 0)
+        lock_file = lock_file_being_opened(m, attributes->handle, r->thread);
     if (lock_file == 0)
         return false;
     struct claim *c = operation_on_handle(m, r, attributes->handle, sizeof *c);

@@ -21,7 +21,7 @@ static inline void claims_forget(struct open_file *f)
 typedef void claim_resizer(struct mount *m, struct mount_request *r, uint64_t id, const struct mount_attributes *attributes);
 
 /* If the handle's file must be claimed first, these take the request over and return true.  They then call retry() with the same
- * arguments, or fail the request: with EBUSY if another mount uses the database. */
+ * arguments, or fail the request: with EBUSY if another mount uses the database.  The retry of a resize must not ask again. */
 bool claims_defer_write(struct mount *m, struct mount_request *r, struct mount_handle *h, uint64_t offset, struct bytes data,
                         int flags, quota_writer *retry);
 bool claims_defer_resize(struct mount *m, struct mount_request *r, const struct mount_attributes *attributes, claim_resizer *retry);

@@ -46,19 +46,30 @@ static bool may_begin_with_magic(const Fs__Layout *layout)
     return magic == LMDB_MAGIC || magic == __builtin_bswap32(LMDB_MAGIC);
 }
 
-int fs_database_find(struct fs_txn *t, const struct fs_node *file, uint64_t *out)
+int fs_database_check_lock_file(struct fs_txn *t, const struct fs_node *file, bool *out)
 {
-    struct bytes name = database_name(fs_bytes(file->row->name));
-    struct fs_node *database;
     Fs__Layout *layout;
 
-    *out = 0;
-    if (!S_ISREG(file->inode->mode) || fs_check_name(name) != 0)
+    *out = false;
+    if (!S_ISREG(file->inode->mode) || fs_check_name(database_name(fs_bytes(file->row->name))) != 0)
         return 0;
     int rc = fs_content_layout(t, file, 0, 1, &layout);
 
-    rc = fs_both(rc, fs_name_find(t, file->row->directory, name, &database));
-    if (rc == 0 && database != NULL && S_ISREG(database->inode->mode) && may_begin_with_magic(layout))
+    *out = rc == 0 && may_begin_with_magic(layout);
+    return rc;
+}
+
+int fs_database_find(struct fs_txn *t, const struct fs_node *file, uint64_t *out)
+{
+    struct fs_node *database;
+    bool is_lock_file;
+    int rc = fs_database_check_lock_file(t, file, &is_lock_file);
+
+    *out = 0;
+    if (rc != 0 || !is_lock_file)
+        return rc;
+    rc = fs_name_find(t, file->row->directory, database_name(fs_bytes(file->row->name)), &database);
+    if (rc == 0 && database != NULL && S_ISREG(database->inode->mode))
         *out = database->id;
     return rc;
 }

@@ -13,6 +13,8 @@ enum fs_marker {
 
 /* What the lock would be on that file, judged by the file's name. */
 enum fs_marker fs_marker_of(const struct fs_node *file, const Fs__Lock *lock);
+/* Sets *out to whether the file has the name and the beginning of a lock file of LMDB. */
+int fs_database_check_lock_file(struct fs_txn *t, const struct fs_node *file, bool *out);
 /* The id of the LMDB database of which this is the lock file, or 0 if it is none. */
 int fs_database_find(struct fs_txn *t, const struct fs_node *file, uint64_t *out);
 /* The lock that each user of such a database holds. */

@@ -44,7 +44,7 @@ static bool conflicts(const struct survey *s, const Fs__Lock *wanted, const Fs__
 {
     if (wanted->type == FS__LOCK_TYPE__UNLOCKED || wanted->is_flock != other->is_flock || !overlap(wanted, other))
         return false;
-    if (is_same_client && wanted->owner == other->owner)
+    if (is_same_client && (s->claims || wanted->owner == other->owner))
         return false;
     if (wanted->type == FS__LOCK_TYPE__EXCLUSIVE || other->type == FS__LOCK_TYPE__EXCLUSIVE)
         return true;
@@ -86,14 +86,22 @@ static int find_conflict(struct fs_txn *t, const struct survey *s, uint64_t clie
     return 0;
 }
 
-/* See Result.last_close. */
-static uint64_t last_close(const struct fs_txn *t, const struct survey *s, const Fs__Lock *wanted)
+/* Sets Result.last_close.  The same locks count as for find_conflict(). */
+static int find_last_close(struct fs_txn *t, const struct survey *s, const Fs__Lock *wanted)
 {
     uint64_t last = 0;
 
     for (const struct client_locks *c = s->clients; c != NULL; c = c->next) {
         const Fs__LockRow *row = c->locks.row;
 
+        if (conflict_in_row(s, &c->locks, t->client, wanted) == NULL)
+            continue;
+        int rc = fs_client_find(t, c->locks.client);
+
+        if (rc == FS_CLIENT_EXPIRED || (rc == 0 && fs_client_is_silent(t, c->locks.client)))
+            continue;
+        if (rc != 0)
+            return rc;
         for (size_t i = 0; i < row->n_locks; i++) {
             if (!conflicts(s, wanted, row->locks[i], c->locks.client == t->client, row->has_claim))
                 continue;
@@ -104,7 +112,8 @@ static uint64_t last_close(const struct fs_txn *t, const struct survey *s, const
             last = max_u64(last, number);
         }
     }
-    return last;
+    t->result.last_close = last;
+    return 0;
 }
 
 static int load_locks(struct fs_txn *t, uint64_t inode, struct survey *s)
@@ -152,9 +161,9 @@ static int survey(struct fs_txn *t, uint64_t inode, Fs__Lock *wanted, struct sur
     if (rc != 0)
         return rc;
     rc = find_conflict(t, out, t->client, wanted, fs_call_changes(t->call), &t->result.conflict);
-    if (rc == 0 && t->result.conflict != NULL)
-        t->result.last_close = last_close(t, out, wanted);
-    return rc;
+    if (rc != 0 || t->result.conflict == NULL)
+        return rc;
+    return find_last_close(t, out, wanted);
 }
 
 /* Such a request must not wait.  If the writer's host died, LMDB would go on from the outdated lock file that it has left, whereas
@@ -284,6 +293,17 @@ static int apply(struct fs_txn *t, const Fs__LockRow *old, const Fs__Lock *wante
     return keep(t, row, wanted, first, last);
 }
 
+/* The first user of an LMDB database has its marker exclusively until it has initialized the lock file. */
+static bool is_opening_database(const struct survey *s)
+{
+    for (size_t i = 0; s->own != NULL && i < s->own->n_locks; i++)
+        if (s->own->locks[i]->type == FS__LOCK_TYPE__EXCLUSIVE && fs_marker_of(s->node, s->own->locks[i]) == FS_MARKER_OF_USER)
+            return true;
+    return false;
+}
+
+/* A claim on a file that is no lock file of LMDB does nothing.  Before the file is initialized only its name tells, so
+ * describe_marker() decides about such a claim. */
 static int claim(struct fs_txn *t, uint64_t inode)
 {
     Fs__Lock marker = fs_database_marker();
@@ -293,22 +313,36 @@ static int claim(struct fs_txn *t, uint64_t inode)
 
     if (rc != 0 || s.own == NULL)
         return rc;
-    if (t->result.conflict != NULL)
-        return EBUSY;
+    if (!is_opening_database(&s)) {
+        bool is_lock_file;
+
+        rc = fs_database_check_lock_file(t, s.node, &is_lock_file);
+        if (rc != 0 || !is_lock_file)
+            return rc;
+        if (t->result.conflict != NULL)
+            return EBUSY;
+        t->result.is_for_one_mount = true;
+    }
     s.own->has_claim = true;
-    t->result.is_for_one_mount = true;
     return txn_put(&t->rows, row_of_pair(&k, FS_ROW_LOCKS, inode, t->client), &s.own->base);
 }
 
 /* Tells the mount what a lock that it has got means for a database. */
-static int describe_marker(struct fs_txn *t, const struct fs_node *n, const Fs__Lock *lock, const Fs__LockRow *row)
+static int describe_marker(struct fs_txn *t, const struct survey *s, const Fs__Lock *lock, Fs__LockRow *row)
 {
-    enum fs_marker marker = fs_marker_of(n, lock);
+    enum fs_marker marker = fs_marker_of(s->node, lock);
 
-    t->result.is_for_one_mount = marker == FS_MARKER_OF_WRITER || row->has_claim;
+    t->result.is_for_one_mount = marker == FS_MARKER_OF_WRITER;
     if (marker != FS_MARKER_OF_USER || lock->type != FS__LOCK_TYPE__SHARED)
         return 0;
-    return fs_database_find(t, n, &t->result.database);
+    int rc = fs_database_find(t, s->node, &t->result.database);
+
+    if (rc != 0)
+        return rc;
+    if (t->result.database == 0 && is_opening_database(s))
+        row->has_claim = false;
+    t->result.is_for_one_mount = row->has_claim;
+    return 0;
 }
 
 int fs_serve_set_lock(struct fs_txn *t)
@@ -334,7 +368,7 @@ int fs_serve_set_lock(struct fs_txn *t)
     row.has_claim = s.own != NULL && s.own->has_claim;
     rc = apply(t, s.own, set->lock, &row);
     if (rc == 0)
-        rc = describe_marker(t, s.node, set->lock, &row);
+        rc = describe_marker(t, &s, set->lock, &row);
     if (rc != 0)
         return rc;
     size_t before = s.own != NULL ? s.own->n_locks : 0;

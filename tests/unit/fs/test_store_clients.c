@@ -432,6 +432,20 @@ static void a_close_ends_no_lock_and_counts_only_for_a_while(void **state)
     assert_int_equal(awaited_close(), 0);
 }
 
+static void the_lock_of_a_silent_client_does_not_hide_a_close(void **state)
+{
+    (void)state;
+    assert_int_equal(set_flock(1, SHARED, NULL), 0);
+    rig.client = rig_register(false);
+    assert_int_equal(
+        RIG_CALL(SET_LOCK, SetLock, set_lock, .inode = file, .lock = FS_MESSAGE(Lock, lock, .type = SHARED, .is_flock = true))
+            ->error,
+        0);
+    pass_time(FS_CLIENT_SILENT_MS);
+    close_flock(1, false);
+    assert_int_equal(awaited_close(), 1);
+}
+
 /* ---- databases ---- */
 
 static void make_lock_file(const char *name, const char *beginning)
@@ -481,6 +495,33 @@ static void lmdb_has_many_readers_or_one_writer(void **state)
     check_claims("samples", "samples-lock");
 }
 
+/* As with MDB_WRITEMAP.  Returns the result of sharing the marker. */
+static const Fs__Result *claim_while_opening(void)
+{
+    assert_int_equal(lock_as(first, EXCLUSIVE, 0, 0), 0);
+    const Fs__Result *claimed = RIG_CALL(SET_LOCK, SetLock, set_lock, .inode = file, .claims = true);
+
+    assert_int_equal(claimed->error, 0);
+    assert_false(claimed->is_for_one_mount); /* its pages must still be written */
+    assert_int_equal(lock_as(first, SHARED, 0, 0), 0);
+    return use_database(first);
+}
+
+static void the_first_user_claims_before_it_shares_the_marker(void **state)
+{
+    (void)state;
+    rig_make(FS_ROOT_ID, "data.mdb", S_IFREG);
+    make_lock_file("lock.mdb", "\xde\xc0\xef\xbe");
+    assert_true(claim_while_opening()->is_for_one_mount);
+    assert_int_equal(use_database(second)->error, EBUSY);
+
+    make_lock_file("file-lock", "12345\n");
+    assert_false(claim_while_opening()->is_for_one_mount);
+    assert_int_equal(use_database(second)->error, 0);
+    assert_int_equal(claim_as(first), 0);
+    assert_int_equal(use_database(second)->error, 0);
+}
+
 static void a_lock_file_of_another_program_needs_no_claim(void **state)
 {
     (void)state;
@@ -512,7 +553,9 @@ int main(void)
         TEST(only_the_content_changes_the_data_version),
         TEST(a_change_by_an_older_holder_voids_the_data_version),
         TEST(a_close_ends_no_lock_and_counts_only_for_a_while),
+        TEST(the_lock_of_a_silent_client_does_not_hide_a_close),
         TEST(lmdb_has_many_readers_or_one_writer),
+        TEST(the_first_user_claims_before_it_shares_the_marker),
         TEST(a_lock_file_of_another_program_needs_no_claim),
     };
 
