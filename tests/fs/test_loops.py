@@ -82,15 +82,16 @@ def streams_use_the_workers(c, has_key):
 
 
 def abandoned_read_ahead_changes_nothing(c, has_key):
-    """Each seek cancels transfers, whose buffers the next reads get."""
+    """Each seek cancels transfers, whose buffers the next reads get.  It takes six reads to earn the credit for one ahead."""
     name, data = new_system('seeks', has_key), rng.randbytes(16 * MIB)
     with new_mount(name, has_key) as m:
         (m / 'f').write_bytes(data)
 
         def is_read_right(seed):
-            offsets = random.Random(seed).choices(range(0, 15 * MIB, 4096), k=8)
+            offsets = random.Random(seed).choices(range(0, 14 * MIB, 4096), k=8)
             with opened(m / 'f', os.O_RDONLY | os.O_DIRECT) as fd:
-                return all(os.pread(fd, MIB // 4, at) == data[at:at + MIB // 4] for x in offsets for at in (x, x + MIB // 4, x + MIB // 2))
+                return all(os.pread(fd, MIB // 4, at) == data[at:at + MIB // 4]
+                           for x in offsets for at in range(x, x + 7 * MIB // 4, MIB // 4))
         c.equal('the reads', in_parallel(is_read_right, [rng.random() for _ in range(3)]), [True] * 3)
 
 
