@@ -246,6 +246,14 @@ static void lease_buffered_directories(struct fs_txn *t, struct fs_period *p)
     }
 }
 
+/* The last batch of a period gets shared leases on them.  The mount's kernel has names there, which only a recall expires. */
+static void share_buffered_directories(struct fs_txn *t)
+{
+    for (const struct fs_node *n = t->first_changed; n != NULL; n = n->next_changed)
+        if (n->is_new && is_eligible(t, n))
+            (void)fs_directory_grant(t, n->id, n->inode->subvolume);
+}
+
 static int respond_change(struct fs_txn *t, const struct fs_period *p)
 {
     int rc = begin_response(t);
@@ -285,6 +293,8 @@ int fs_buffering_respond(struct fs_txn *t)
     int rc = 0;
 
     if (t->client == 0 || !t->client_row->is_in_period) {
+        if (ends_period(t))
+            share_buffered_directories(t);
         t->result.feed->recalled_period = is_batch && !ends_period(t) ? t->call->period : 0;
         return 0;
     }

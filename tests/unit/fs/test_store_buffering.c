@@ -273,6 +273,21 @@ static void the_end_of_a_period_leaves_shared_leases(void **state)
     assert_int_equal(create_as(&b, directory, "g", S_IFREG)->error, FS_LEASED);
 }
 
+static void a_directory_of_the_last_batch_gets_a_shared_lease(void **state)
+{
+    (void)state;
+    assert_true(take(&a, directory));
+    poll_as(&a);
+    uint64_t made = rig_buffer_create(&a, directory, "made", S_IFDIR)->inode;
+
+    rig_buffer_create(&a, made, "f", S_IFREG);
+    end_period(&a);
+    assert_int_equal(lookup_as(&b, made, "f"), 0);
+    assert_int_equal(RIG_CALL_AS(&b, UNLINK, Unlink, unlink, .directory = made, .name = rig_text("f"))->error, FS_LEASED);
+    give_back(&a, made);
+    assert_int_equal(RIG_CALL_AS(&b, UNLINK, Unlink, unlink, .directory = made, .name = rig_text("f"))->error, 0);
+}
+
 static int serve_and_discard(void *request, struct map_txn *t)
 {
     assert_int_equal(rig_serve(request, t), 0);
@@ -667,6 +682,7 @@ int main(void)
         TEST(every_use_by_another_client_waits_for_the_return),
         TEST(a_sender_that_does_not_know_leases_repeats_its_read),
         TEST(the_end_of_a_period_leaves_shared_leases),
+        TEST(a_directory_of_the_last_batch_gets_a_shared_lease),
         TEST(a_batch_that_is_discarded_ends_no_period),
         TEST(a_dead_mount_delays_others_once_and_only_where_it_was_changing),
         TEST(a_mount_that_is_heard_keeps_a_recalled_lease_for_a_limited_time),
