@@ -323,6 +323,52 @@ def an_eviction_drops_the_backlog(c):
         c.ok('the mount buffers again', changing_calls(lambda: [a.mkdir(f'{top}/{i}') for i in range(FILES)]) <= FILES / 10)
 
 
+def another_fsync_hides_no_late_failure(c):
+    def evict():
+        server.must('evict', 'home', client)
+
+    def write_too():
+        b.write_file(f'{top}/closed', b'of b')
+        b.write_file(f'{top}/new', b'of b')
+
+    for what, interfere in ('eviction', evict), ('conflict', write_too):
+        with buffering() as a, mounted() as b:
+            client, unrelated, top = client_of(a)['Id'], new_directory(a), new_directory(a)
+            a.write_file(f'{top}/closed', b'')
+            sync(a, top)
+            with a.opened(f'{top}/closed', os.O_WRONLY):
+                a.write(b'of a')
+            a.write_file(f'{top}/new', b'')
+            with frozen(a.mount):
+                interfere()
+            c.equal(f'{what}: the next fsync', [sync(a, unrelated), sync(a, unrelated)], [errno.EIO, 0])
+            for name in f'{top}/closed', top:
+                c.equal(f'{what}: and that of {name}', [sync(a, name), sync(a, name)], [errno.EIO, 0])
+
+
+def each_waiting_fsync_learns_of_a_drop(c):
+    def run(own):
+        errors.append(error_of(own.fsync))
+
+    server.create('waiting')
+    with buffering('waiting') as a, contextlib.ExitStack() as stack:
+        unrelated, errors, threads = new_directory(a), [], []
+        for _ in range(3):
+            own = stack.enter_context(contextlib.closing(a.mount.connect()))
+            stack.enter_context(own.opened(unrelated, os.O_RDONLY))
+            threads.append(threading.Thread(target=run, args=[own]))
+        top = new_directory(a)
+        a.write_file(f'{top}/f', bytes(8000))
+        with frozen(a.mount):
+            server.must('set', 'waiting', '-quota=4k')
+            for thread in threads:
+                thread.start()
+            time.sleep(0.1)
+        for thread in threads:
+            thread.join()
+        c.equal('the errors', errors, [errno.EDQUOT] * len(threads))
+
+
 def a_quota_fails_late_only_if_it_is_lowered(c):
     server.create('tight', '-quota=100k')
     with buffering('tight') as a:
@@ -449,5 +495,6 @@ with FsServer(o.dfs, ['-fs.metricsPort=' + metrics_address.split(':')[1]]).up() 
                        a_default_acl_is_left_to_the_holder, a_late_conflict_destroys_nothing, an_eviction_drops_the_backlog,
                        a_quota_fails_late_only_if_it_is_lowered, a_removed_key_drops_the_backlog, a_new_holder_gets_the_backlog,
                        a_needle_is_stored_again_if_its_grant_closes, a_snapshot_has_the_backlog, a_late_directory_has_no_lease,
-                       an_older_format_buffers_nothing, an_older_gateway_buffers_nothing, a_steady_stream_fills_its_batches])
+                       an_older_format_buffers_nothing, an_older_gateway_buffers_nothing, a_steady_stream_fills_its_batches,
+                       another_fsync_hides_no_late_failure, each_waiting_fsync_learns_of_a_drop])
 checks.done()

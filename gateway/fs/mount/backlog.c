@@ -226,6 +226,50 @@ static void note_failure(struct mount *m, int error)
     period_end(m);
 }
 
+static void report_to_inode(struct mount *m, uint64_t id, int error)
+{
+    struct vnode *v = vnode_find(m, id);
+    struct mount_handle *h;
+
+    if (v == NULL)
+        return;
+    v->unreported_error = error;
+    if (v->file == NULL)
+        return;
+    v->file->failures++;
+    v->file->last_failure = error;
+    LIST_FOREACH (h, &v->file->handles, link)
+        h->sync_error = error;
+}
+
+/* The mount's next fsync() may be that of another program.  So those of the files and directories that the change concerns fail
+ * too. */
+static void report_to_inodes(struct mount *m, const struct buffered_change *c, int error)
+{
+    struct arena arena = {0};
+    const Fs__Call *call = unpack(&arena, c);
+
+    switch (call != NULL ? call->op_case : FS__CALL__OP__NOT_SET) {
+    case FS__CALL__OP_CREATE:
+        report_to_inode(m, call->create->directory, error);
+        report_to_inode(m, call->create->id, error);
+        break;
+    case FS__CALL__OP_COMMIT:
+        report_to_inode(m, call->commit->inode, error);
+        break;
+    case FS__CALL__OP_UNLINK:
+        report_to_inode(m, call->unlink->directory, error);
+        break;
+    case FS__CALL__OP_RENAME:
+        report_to_inode(m, call->rename->directory, error);
+        report_to_inode(m, call->rename->new_directory, error);
+        break;
+    default:
+        break;
+    }
+    arena_release(&arena);
+}
+
 /* The mount knows no paths. */
 static void describe_name(const char *change, uint64_t directory, ProtobufCBinaryData name, char out[SUBJECT_TEXT_MAX])
 {
@@ -271,9 +315,12 @@ static void report_conflicts(struct mount *m, const Fs__Result *result)
     const struct buffered_change *c = STAILQ_FIRST(&m->backlog.changes);
 
     for (uint32_t index = 0; index < result->applied; index++) {
-        for (size_t i = 0; i < result->n_conflicts; i++)
-            if (result->conflicts[i]->index == index)
-                log_conflict(c, result->conflicts[i]);
+        for (size_t i = 0; i < result->n_conflicts; i++) {
+            if (result->conflicts[i]->index != index)
+                continue;
+            log_conflict(c, result->conflicts[i]);
+            report_to_inodes(m, c, EIO);
+        }
         c = STAILQ_NEXT(c, link);
     }
     note_failure(m, EIO);
@@ -290,6 +337,7 @@ static void drop_all(struct mount *m, int error, const char *reason)
 {
     struct backlog *b = &m->backlog;
     uint64_t count = b->last - b->done;
+    const struct buffered_change *c;
     char subject[SUBJECT_TEXT_MAX];
 
     if (count == 0)
@@ -297,6 +345,8 @@ static void drop_all(struct mount *m, int error, const char *reason)
     describe(STAILQ_FIRST(&b->changes), subject);
     log_error("dropping %" PRIu64 " buffered changes, beginning with %s: %s", count, subject, reason);
     b->dropped += count;
+    STAILQ_FOREACH (c, &b->changes, link)
+        report_to_inodes(m, c, error);
     note_failure(m, error);
     vnodes_visit_open(m, fail_if_predicted);
     remove_first(b, count);

@@ -200,6 +200,20 @@ void mount_write(struct mount *m, struct mount_request *r, struct mount_handle *
         quota_admit(m, r, h, offset, data, flags, write_admitted);
 }
 
+struct file_sync {
+    struct operation op;
+    uint64_t dropped; /* of the backlog's changes, before this fsync() */
+};
+
+/* Each fsync() that has waited for a backlog learns that it was dropped, and not only the first. */
+static int take_late_error(const struct file_sync *s)
+{
+    struct mount *m = s->op.mount;
+    int error = backlog_take_error(m);
+
+    return m->backlog.dropped != s->dropped ? m->backlog.last_error : error;
+}
+
 static void end_sync(struct operation *op)
 {
     static struct log_gate gate;
@@ -214,7 +228,7 @@ static void end_sync(struct operation *op)
         return;
     }
     int file_error = commits_take_error(op->mount, op->handle);
-    int late_error = backlog_take_error(op->mount);
+    int late_error = take_late_error(CONTAINER_OF(op, struct file_sync, op));
 
     operation_end(op, file_error != 0 ? file_error : late_error);
 }
@@ -229,10 +243,16 @@ static void sync_backlog(struct operation *op)
 
 void mount_sync(struct mount *m, struct mount_request *r, struct mount_handle *h)
 {
-    struct operation *op = operation_on_handle(m, r, h, sizeof *op);
+    if (S_ISDIR(h->vnode->mode) && !m->options.writes_back) { /* a change of a name is durable when it returns */
+        r->done(r, 0);
+        return;
+    }
+    struct file_sync *s = operation_on_handle(m, r, h, sizeof *s);
 
-    if (op != NULL)
-        held_writes_settle(op, sync_backlog);
+    if (s == NULL)
+        return;
+    s->dropped = m->backlog.dropped;
+    held_writes_settle(&s->op, sync_backlog);
 }
 
 bool mount_has_lost_writes(const struct mount *m)
