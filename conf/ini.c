@@ -290,8 +290,10 @@ static int on_pair(void *user, const char *section, const char *name, const char
         return 1;
     }
     if (w->section < 0 && w->config != NULL) {
-        w->in.rc = config_error(NULL, w->unknown, "the sections are [common], [master], [volume], [nbd], [s3], [fs] and [security]%s",
-                                strcasestr(w->unknown, "[server]") != NULL ? "; options of `dfs server` belong in [common]" : "");
+        const char *hint = strcasestr(w->unknown, "[server]") != NULL ? "; options of `dfs server` belong in [common]" : "";
+
+        w->in.rc = config_error(NULL, w->unknown,
+                                "the sections are [common], [master], [volume], [nbd], [s3], [fs] and [security]%s", hint);
         w->section = w->meant;
     }
     if (w->section < 0)

@@ -106,7 +106,7 @@ static void reply_cancelled(struct master_req *q)
     struct jsonw w;
     struct reporter s = master_req_begin_story(q, &w);
 
-    reportf(&s, "No stop is planned there, so -repairDelay applies.");
+    reportf(&s, "No stop is planned there any longer, so -repairDelay applies.");
     jsonw_array_end(&w);
     jsonw_object_end(&w);
     master_reply_json(q, 200, &w);

@@ -300,8 +300,8 @@ static int check_new_volumes(const struct check *c)
     for (uint32_t i = 0; i < effect.count && i < LOSS_WRITES_MAX; i++)
         is_lasting |= effect.writes[i].is_lasting;
     if (is_lasting)
-        add_line(c->out->notes,
-                 "Waiting does not help: add servers, lower -minReplicas, or accept that those writes fail meanwhile.");
+        add_line(c->out->notes, "Waiting does not help: add servers, lower -minReplicas if it is above 1, or accept that those "
+                                "writes fail meanwhile.");
     return 0;
 }
 
