@@ -145,7 +145,24 @@ def a_damaged_leveldb_is_rebuilt(c):
         c.equal(f'{name}: SIGTERM', s.end(), 0)
 
 
+def a_damaged_key_of_a_corrupt_record_invents_no_file(c):
+    s, _, paths = filled(o.dfs, SEED, 20)
+    s.end()
+    idx = s.first_dat()[:-4] + '.idx'
+    rows = idx_rows(idx)
+    rewrite_index(idx, [*rows[:7], b'\0\0XXXX' + rows[7][6:], *rows[8:]])
+    with open(s.first_dat(), 'r+b') as f:
+        f.seek(8 * int.from_bytes(rows[7][8:12], 'big') + 20)
+        first = f.read(1)[0]
+        f.seek(-1, os.SEEK_CUR)
+        f.write(bytes([first ^ 1]))
+    s = s.again()
+    c.equal('its own id gives an error, and no 404', sorted(map(s.status_of, paths)), [200] * 19 + [500])
+    s.end()
+    c.equal('the index has the keys from before', idx_rows(idx), rows)
+
+
 checks = Checks()
 run_cases(checks, [a_missing_index_is_rebuilt, an_index_in_key_order_loads, a_row_past_the_end_is_harmless,
-                   odd_lengths_cost_only_a_torn_record, a_damaged_leveldb_is_rebuilt])
+                   odd_lengths_cost_only_a_torn_record, a_damaged_leveldb_is_rebuilt, a_damaged_key_of_a_corrupt_record_invents_no_file])
 checks.done()
