@@ -47,6 +47,16 @@ static int add_need(struct loss_model *model, struct write_need need)
     return 0;
 }
 
+/* What is left of a short hot type is soon used up, because no volume can move away while the cold type lacks servers. */
+static bool depends_on_cold_type(struct master_server *m, const struct collection_policy *p, struct replica_placement rp,
+                                 uint8_t hot_type)
+{
+    struct cold_pressure pressure = cold_pressure_of(m, p);
+
+    return pressure.lacking_bytes > 0 || pressure.lacking_volumes > 0 ||
+           volume_growth_check(&m->grower, rp, hot_type) == DFS_ENOSPC;
+}
+
 /* As in an assign, the policy replaces what the clients ask for, and its cold type takes the volumes that the hot one cannot. */
 static int add_collection(struct loss_model *model, const char *collection, struct replica_placement rp, uint8_t disk_type)
 {
@@ -62,7 +72,7 @@ static int add_collection(struct loss_model *model, const char *collection, stru
 
     if (rc != 0 || !cold_disk_type(p, &m->topology.disk_types, &need.disk_type))
         return rc;
-    return volume_growth_check(&m->grower, rp, disk_type) == DFS_ENOSPC ? add_need(model, need) : 0;
+    return depends_on_cold_type(m, p, rp, disk_type) ? add_need(model, need) : 0;
 }
 
 /* The type that the layout's clients ask for, or DISK_TYPE_ANY.  They may have asked only an earlier leader, so volumes on

@@ -116,6 +116,14 @@ def a_cold_type_counts_while_the_hot_one_is_full(c):
         s.wait('the failure of assigns', lambda: ask(s[0].master, '/dir/assign?collection=tiered')[0] != 200)
 
 
+def a_cold_type_counts_while_the_hot_one_is_short(c):
+    with MixedDisks.of(o.dfs, 'hdd hdd ssd ssd', server_options=['-max=20']).up() as s:
+        s.set_policy('tiered', '-disk=ssd', '-coldDisk=hdd', '-coldAfter=30d')
+        becomes(s.converge(), set(), s.volume_nodes[0].volume)
+        c.equal('all slots but one of each SSD are taken', ask(s[0].master, '/vol/grow?collection=other&disk=ssd&count=19')[0], 200)
+        c.equal('a server of the cold type', obstacles(s.converge(), s.volume_nodes[0].volume), {'writes'})
+
+
 def shards(c):
     with CodedCluster(o.dfs, 1, 5, ['-repairDelay=2s', '-minReplicas=1']).up() as s:
         s.coded_volume(random.Random(seed_of('shards')), '2+1')
@@ -253,7 +261,8 @@ o = arguments(__doc__)
 checks = Checks()
 pace.economize()
 run_cases(checks, [replicas_and_racks, two_replicas_are_no_obstacle_while_new_volumes_fit, disk_types,
-                   a_cold_type_counts_while_the_hot_one_is_full, shards, processes_with_masters_and_gateways, separate_gateways,
+                   a_cold_type_counts_while_the_hot_one_is_full, a_cold_type_counts_while_the_hot_one_is_short, shards,
+                   processes_with_masters_and_gateways, separate_gateways,
                    a_drain_gives_the_same_answer, a_planned_stop_suspends_one_repair, a_planned_stop_counts_until_the_node_has_been_back,
                    planned_stops_of_separate_daemons_count])
 checks.done()
