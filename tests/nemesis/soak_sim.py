@@ -87,10 +87,12 @@ MISTAKES = {mistake: name for name, mistakes in {
     'disks': 'ack_before_stored no_lease_check skip_last_record error_is_absent no_fsync',
     's3': 'reads_unacknowledged no_conditions',
     'fs': 'close_does_not_wait no_invalidation opens_old_name appends_at_own_size no_fence new_ticket drain_replaces_newer '
-          'no_drain no_directory_recall'}.items() for mistake in mistakes.split()}
-# The search leaves these bugs to test_injected_journal_bugs.py, test_s3_events.py, test_mirror.py, test_ssd.py and test_crash.c.
+          'no_drain no_directory_recall keeps_data_version'}.items() for mistake in mistakes.split()}
+# The search leaves these bugs to test_injected_journal_bugs.py, test_s3_events.py, test_mirror.py, test_ssd.py,
+# test_injected_fs_bugs.py and test_crash.c.
 UNSEARCHED_MISTAKES = ('ignores_fence', 'writes_unclaimed', 'resumes_blindly', 'remove_when_sent', 'loss_not_counted', 'copy_before_pin',
-                       'reuse_any_pin', 'no_tombstones', 'compact_to_newest', 'ssd_no_fsync', 'ssd_full_is_stored', 'publishes_early')
+                       'reuse_any_pin', 'no_tombstones', 'compact_to_newest', 'ssd_no_fsync', 'ssd_full_is_stored', 'publishes_early',
+                       'fsync_skips_backlog', 'reads_do_not_recall', 'reads_pass_takeover')
 
 
 def run_one(name):
