@@ -145,17 +145,23 @@ def a_damaged_leveldb_is_rebuilt(c):
         c.equal(f'{name}: SIGTERM', s.end(), 0)
 
 
-def a_damaged_key_of_a_corrupt_record_invents_no_file(c):
+def flip(path, offset):
+    with open(path, 'r+b') as f:
+        byte = os.pread(f.fileno(), 1, offset)[0]
+        os.pwrite(f.fileno(), bytes([byte ^ 1]), offset)
+
+
+def a_damaged_key_of_a_corrupt_record_invents_no_file(c, damaged):
     s, _, paths = filled(o.dfs, SEED, 20)
     s.end()
     idx = s.first_dat()[:-4] + '.idx'
     rows = idx_rows(idx)
-    rewrite_index(idx, [*rows[:7], b'\0\0XXXX' + rows[7][6:], *rows[8:]])
-    with open(s.first_dat(), 'r+b') as f:
-        f.seek(8 * int.from_bytes(rows[7][8:12], 'big') + 20)
-        first = f.read(1)[0]
-        f.seek(-1, os.SEEK_CUR)
-        f.write(bytes([first ^ 1]))
+    record = 8 * int.from_bytes(rows[-1][8:12], 'big')
+    flip(s.first_dat(), record + 20)
+    if damaged == 'entry':
+        flip(idx, os.path.getsize(idx) - len(rows[-1]) + 2)
+    else:
+        flip(s.first_dat(), record + 6)
     s = s.again()
     c.equal('its own id gives an error, and no 404', sorted(map(s.status_of, paths)), [200] * 19 + [500])
     s.end()
@@ -164,5 +170,6 @@ def a_damaged_key_of_a_corrupt_record_invents_no_file(c):
 
 checks = Checks()
 run_cases(checks, [a_missing_index_is_rebuilt, an_index_in_key_order_loads, a_row_past_the_end_is_harmless,
-                   odd_lengths_cost_only_a_torn_record, a_damaged_leveldb_is_rebuilt, a_damaged_key_of_a_corrupt_record_invents_no_file])
+                   odd_lengths_cost_only_a_torn_record, a_damaged_leveldb_is_rebuilt,
+                   *((a_damaged_key_of_a_corrupt_record_invents_no_file, x) for x in ('entry', 'header'))])
 checks.done()

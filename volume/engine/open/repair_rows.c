@@ -224,9 +224,11 @@ static int judge_by_record(struct repair_rows *r, struct repair_row *row, const 
     /* One without a body proves nothing: a Size that was damaged to zero reads as that. */
     if (item.kind == NEEDLE_SCAN_RECORD && (h->size != 0 || pos + item.record_bytes == repair_row_end(r, row)))
         return correct_row(r, row, h, h->size, still);
-    /* Damage that had reached both the key and the data would have changed the Size between them.  Under the entry's key, the
-     * peers would receive a file that nobody has written. */
-    if (item.kind == NEEDLE_SCAN_BAD_DATA && h->size != 0 && h->size == row->row.size && pos < l->unsynced_from)
+    /* Damage that had reached both the key and the data would have changed the Size between them.  Under a damaged key in the
+     * entry, the peers would receive a file that nobody has written. */
+    bool has_right_size = item.kind == NEEDLE_SCAN_BAD_DATA && h->size != 0 && h->size == row->row.size;
+
+    if (has_right_size && pos < l->unsynced_from && !l->index_is_checkpointed)
         return correct_row(r, row, h, h->size, still);
     rc = dat_scan_true_size(&l->scan, pos, l->dat_bytes, &size);
     /* Its Size is wrong: it has its place, and is an error when it is read. */
