@@ -83,7 +83,7 @@ ROWS = [
     (write_file, 32 * KIB, (3, 3, 1, 0)),
     (write_file, 100 * KIB, (3, 3, 1, 1)),
     (read_file, 100 * KIB, (0, 0, 0, 0)),
-    (extract_file, 0, (4, 4, 0, 0)),
+    (extract_file, 0, (2, 2, 0, 0)),
     (extract_file, 32 * KIB, (3, 3, 1, 0)),
     (write_and_fsync, 4 * KIB, (2, 1, 1, 0)),
 ]
