@@ -269,7 +269,7 @@ def a_stale_replica_supplies_what_the_last_member_has_lost(c):
         c.ok('nothing is lost', all(map(v.is_whole_at, s.volume_nodes)))
 
 
-def the_last_member_is_truncated(c):
+def the_last_member_is_truncated(c, is_running):
     with cluster(2, min_replicas='1').requires('1') as s:
         damaged, intact = s.volume_nodes
         v = Volume(s, 'half', '001')
@@ -278,10 +278,14 @@ def the_last_member_is_truncated(c):
         deleted = next(iter(v.files))
         s.wait('a delete', lambda: damaged.delete(deleted) == 202)
         v.files[deleted] = 404
-        damaged.end()
+        if not is_running:
+            damaged.end()
         path = damaged.dats()[v.id]
         os.truncate(path, path.stat().st_size // 2)
-        damaged.start()
+        if is_running:
+            s.wait('the finding', lambda: re.search('truncated or overwritten|acknowledged writes', status(s)[1]))
+        else:
+            damaged.start()
         intact.start()
         misled = []
         s.wait('every write', lambda: misled.extend(filter(v.misleads_at, s.volume_nodes)) or all(map(v.is_whole_at, s.volume_nodes)))
@@ -399,6 +403,7 @@ run_cases(checks, [index_entries_prove_a_loss, a_checkpoint_proves_a_loss, a_sta
                    a_destroyed_tombstone_still_deletes, a_record_beyond_the_index_has_another_key,
                    the_peer_of_an_unusable_replica_is_named, the_leader_is_of_release_0_6_0,
                    a_loss_is_closed_without_the_leader_of_0_6_0, an_operator_accepts_the_loss,
-                   a_stale_replica_supplies_what_the_last_member_has_lost, the_last_member_is_truncated, the_only_replica_has_lost_writes,
+                   a_stale_replica_supplies_what_the_last_member_has_lost, the_only_replica_has_lost_writes,
+                   (the_last_member_is_truncated, False), (the_last_member_is_truncated, True),
                    all_replicas_have_lost_the_same_writes, a_power_cut_is_no_loss, torn_metadata_is_no_loss])
 checks.done()

@@ -27,6 +27,7 @@ static bool front_is_gone(const struct volume *v, const struct volume_gen *g)
 
 static int mark_truncated(struct volume *v, uint64_t end, uint64_t bytes)
 {
+    atomic_store(&v->was_shortened, bytes < end);
     volume_set_no_write(v, VOLUME_OFFLINE,
                         "'%s.dat' was truncated or overwritten externally: it had %" PRIu64 " bytes, now %" PRIu64, v->base, end,
                         bytes);
@@ -35,6 +36,7 @@ static int mark_truncated(struct volume *v, uint64_t end, uint64_t bytes)
 
 static int mark_replaced(struct volume *v)
 {
+    atomic_store(&v->was_shortened, false);
     volume_set_no_write(v, VOLUME_OFFLINE, "'%s.dat' is not the file that was opened", v->base);
     return DFS_EUNAVAILABLE;
 }
@@ -112,6 +114,7 @@ void volume_file_review(struct volume *v)
 
     CHECK(loop_current() == NULL);
     if (g != NULL && review_dat(v, g) == 0) {
+        atomic_store(&v->was_shortened, false);
         if ((atomic_load(&v->no_write) & VOLUME_OFFLINE) != 0)
             volume_clear_no_write(v, VOLUME_OFFLINE);
         check_modes(v);

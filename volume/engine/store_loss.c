@@ -52,11 +52,22 @@ void store_loss_accept(struct store *s, uint32_t volume_id)
     volume_unref(v);
 }
 
+/* Before it was opened, or since. */
+static bool has_lost_its_end(struct volume *v)
+{
+    unsigned bits = atomic_load(&v->no_write);
+
+    if ((bits & VOLUME_LOADING) != 0)
+        return false;
+    if ((bits & VOLUME_OFFLINE) != 0 && atomic_exchange(&v->was_shortened, false))
+        return true;
+    return (bits & VOLUME_DAMAGED) != 0 && atomic_load(&v->dat_bytes) < atomic_load(&v->ckp_dat_bytes);
+}
+
 bool store_loss_concede_truncation(struct store *s, uint32_t volume_id)
 {
     struct volume *v = store_get(s, volume_id);
-    bool is_truncated = v != NULL && (atomic_load(&v->no_write) & (VOLUME_DAMAGED | VOLUME_LOADING)) == VOLUME_DAMAGED &&
-                        atomic_load(&v->dat_bytes) < atomic_load(&v->ckp_dat_bytes);
+    bool is_truncated = v != NULL && has_lost_its_end(v);
 
     if (is_truncated) {
         atomic_store(&v->loss, LOSS_PROVEN);

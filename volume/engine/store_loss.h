@@ -35,8 +35,9 @@ void store_loss_close(struct store *s, uint32_t volume_id, bool reconciled);
 /* Removes the mark. */
 void store_loss_accept(struct store *s, uint32_t volume_id);
 
-/* A .dat that ends before its checkpoint is read-only, so that the missing part can be put back.  This opens a proven loss instead,
- * and has the volume reopened and repaired.  Returns false, and does nothing, for any other volume.  Any thread; does not block. */
+/* A .dat that ends before its checkpoint is read-only, and one that is truncated while it is open is offline, so that the missing
+ * part can be put back.  This opens a proven loss instead, and has the volume reopened and repaired.  Returns false, and does
+ * nothing, for any other volume.  Any thread; does not block. */
 bool store_loss_concede_truncation(struct store *s, uint32_t volume_id);
 
 /* Opens a suspected loss unless one is open, or removes an open loss.  The change is durable on return.  Blocks; the errors are

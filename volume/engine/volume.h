@@ -182,6 +182,7 @@ struct volume {
     _Atomic uint64_t ages_unknown;    /* the files of so many bytes of the .idx are not: store_expiry.h */
     _Atomic uint64_t cut_bytes;       /* kept aside in B.cut-* files */
     _Atomic uint64_t ckp_dat_bytes;   /* covered by the last checkpoint */
+    atomic_bool was_shortened;        /* it is VOLUME_OFFLINE because its .dat has been truncated while it was open */
     bool read_failed_kept;            /* VOLUME_READ_FAILED stands in the .vif, as a mark; under vif_lock */
     _Atomic uint64_t ckp_at_ms;       /* when it was tried last */
     atomic_bool ckp_is_urgent;        /* the loss mark has changed */
