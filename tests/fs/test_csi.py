@@ -76,7 +76,7 @@ def the_driver_describes_itself(c):
 
 
 def a_class_limits_its_volumes(c):
-    volume = controller.new_volume('limited', parameters={'rate': '10m', 'iops': '500'})
+    volume = controller.new_volume('rated', parameters={'rate': '10m', 'iops': '500'})
     c.ok('`dfs fs info` shows the limit', '10.0 MiB/s, 500 IOPS' in server.must('info', volume))
     volume = controller.new_volume('slow', parameters={'iops': '10'})
     with node.published(volume) as pod:
@@ -244,7 +244,7 @@ def bad_input_changes_nothing(c):
     c.equal('the subvolumes', server.subvolumes(), before)
 
     for option in 'remount', 'soft', 'keyFile=k', 'bufferMB', 'writeback,sync':
-        invalid(option, node.publish(volume, path, use=capability(options=[option])))
+        invalid(option.partition(',')[0], node.publish(volume, path, use=capability(options=[option])))
     invalid('too long', node.publish(volume, path, use=capability(options=['ro'] * 1000)))
     for bad in '', 'relative', f'{path}/', f'{path}/..', f'{path}{"x" * 5000}':
         invalid('target path', node.publish(volume, bad))
