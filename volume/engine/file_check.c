@@ -27,7 +27,7 @@ static bool front_is_gone(const struct volume *v, const struct volume_gen *g)
 
 static int mark_truncated(struct volume *v, uint64_t end, uint64_t bytes)
 {
-    atomic_store(&v->was_shortened, bytes < end);
+    atomic_store(&v->was_shortened, bytes < end && bytes >= superblock_end(&v->sb)); /* else it could not be reopened */
     volume_set_no_write(v, VOLUME_OFFLINE,
                         "'%s.dat' was truncated or overwritten externally: it had %" PRIu64 " bytes, now %" PRIu64, v->base, end,
                         bytes);

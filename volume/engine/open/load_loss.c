@@ -171,6 +171,8 @@ int load_find_loss(struct load *l, bool straight)
 
     if (l->lost_rows_kept) /* the volume is read-only, and what it lacks is an error */
         return 0;
+    if (l->again && l->ckp_state != CKP_MISSING && atomic_load(&l->v->loss) == LOSS_PROVEN)
+        mark(l, LOSS_PROVEN); /* the files may not show a truncation that was seen while they were open */
     if (dat_has_gone_back(l)) {
         log_warning("volume %" PRIu32 ": '%s.dat' is older than its checkpoint", l->v->id, l->v->base);
         l->lost_end = l->found_ckp.revision == l->sb.compact_revision ? l->found_ckp.dat_bytes : 0;
