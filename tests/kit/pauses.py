@@ -17,6 +17,7 @@ THINK_S, RETRY_S, ASSIGN_TIMEOUT_S, BLOB_TIMEOUT_S = 0.7, 0.1, 1, 3
 FIRST_OPERATIONS = 3
 SLOW_S = 1
 NEMESIS_PAUSE_MAX_S = 8
+SLOW_ARRAY_PAUSE_MAX_S = 9  # a vacuum that ends there keeps the writer for several flushes, and queued writes wait for it
 CONTENT = bytes(20000)
 UPLOADERS = 8
 SLOW_LINK_MBIT, SLOW_UPLOAD_BYTES, SLOW_UPLOAD_TIMEOUT_S = 1, 600000, 120
@@ -203,7 +204,8 @@ def check_pauses(c, nemesis, with_slow_array=True):
     if not with_slow_array:
         del faults['a slow array']
     for name, fault in faults.items():
-        with bounded_pause(c.named(name), s, network, clients, NEMESIS_PAUSE_MAX_S), fault():
+        pause_max_s = SLOW_ARRAY_PAUSE_MAX_S if name == 'a slow array' else NEMESIS_PAUSE_MAX_S
+        with bounded_pause(c.named(name), s, network, clients, pause_max_s), fault():
             time.sleep(NEMESIS_PAUSE_MAX_S + 2)
     check_peaks(c, nemesis, clients)
     check_links(c, nemesis, clients)
