@@ -26,10 +26,16 @@ def live_records(path: pathlib.Path, table_end: int) -> dict[int, bytes]:
     return {key: image[offset:offset + length(offset, size)] for key, offset, size in last.values() if key and offset and size >= 0}
 
 
+def settings_of(image: bytes) -> bytes:
+    """The version, placement and TTL of a .dat.  A TTL without a count or a valid unit is none, and the scrub leaves it as it is."""
+    has_ttl = len(image) >= 4 and image[2] != 0 and 1 <= image[3] <= 6
+    return image[:4] if has_ttl else image[:2]
+
+
 def compare(model: pathlib.Path, other: pathlib.Path) -> str:
     """How a replica differs from an intact one, or ''."""
     images = model.read_bytes(), other.read_bytes()
-    if images[0][:4] != images[1][:4]:
+    if settings_of(images[0]) != settings_of(images[1]):
         return f'its superblock begins with {images[1][:4].hex()} instead of {images[0][:4].hex()}'
     want, got = (live_records(path, dat.first_record(image)) for path, image in zip((model, other), images))
     keys = [f'{key:x}' for key in sorted({*want, *got}) if want.get(key) != got.get(key)]
