@@ -21,7 +21,9 @@ Operation = collections.namedtuple('Operation', 'name method target subresource 
 TABLE = ''.join(pathlib.Path(ROOT, 'gateway/s3/api', x).read_text() for x in ('operations.c', 'admin.c'))
 ROWS = [Operation(*(x.strip('"') if x != 'NULL' else None for x in row))
         for row in re.findall(r'"(\w+)", HTTP_(\w+), S3_ON_(\w+), ([^,]+), ([^,]+), ("[^"]*")', TABLE)]
-OPERATIONS, FOR_ADMINS = [x for x in ROWS if x.action], [x for x in ROWS if x.name.startswith('Dfs')]
+FOR_TRASH = [x for x in ROWS if x.subresource == 'S3_TRASH_SUBRESOURCE']  # their rights differ; see test_trash_requests.py
+OPERATIONS = [x for x in ROWS if x.action and x not in FOR_TRASH]
+FOR_ADMINS = [x for x in ROWS if x.name.startswith('Dfs') and x not in FOR_TRASH]
 ALSO_NEEDS = {'CopyObject': ['s3:GetObject'], 'UploadPartCopy': ['s3:GetObject'], 'GetObjectAttributes': ['s3:GetObject']}
 ALL, DENIED = allow('s3:*'), (403, 'AccessDenied')
 
@@ -54,7 +56,7 @@ def session(parent, text):
 
 def the_table_is_complete(c):
     c.equal('every row is understood', len(ROWS), len(re.findall(r', HTTP_[A-Z]+,', TABLE)))
-    c.equal('only a preflight has no action', [x.name for x in ROWS if x not in OPERATIONS + FOR_ADMINS], ['Preflight'])
+    c.equal('only a preflight has no action', [x.name for x in ROWS if x not in OPERATIONS + FOR_ADMINS + FOR_TRASH], ['Preflight'])
 
 
 def every_operation(c, name, bucket):
