@@ -30,7 +30,7 @@ def summary(s):
     return s.ask_leader('/cluster/health').get('S3', {})
 
 
-def the_page_begins_with_the_largest_buckets(c):
+def the_page_lists_the_largest_buckets(c):
     with ReplicaCluster(o.dfs, servers=1).up(0) as s, S3Gateway(o.dfs, s.masters, ['-partitions=1']) as gateway:
         sizes = [5, 1, 9, 3, 7, 4, 8, 6, 10, 2]
         with gateway.up().client() as s3:
@@ -39,7 +39,7 @@ def the_page_begins_with_the_largest_buckets(c):
                 s3.put(f'size{size}', 'object', bytes(size)).must()
         s.wait('the totals', lambda: summary(s).get('Bytes') == sum(sizes))
         page = ask(s[0].master, '/?bucketSort=-Size')[2].decode()
-        c.equal('they follow the verdict', re.findall(r"<section id='(\w+)'", page)[:3], ['health', 'buckets', 'capacity'])
+        c.equal('they follow the servers', re.findall(r"<section id='(\w+)'", page)[:4], ['health', 'capacity', 'servers', 'buckets'])
         links = re.findall(rf"href='http://{gateway.s3}/-/ui/#bucket=size(\d+)'", page)
         c.equal('each links to the web UI', [int(x) for x in links], [10, 9, 8, 7, 6, 5, 4, 3])
         c.ok('the page says that there are more', 'only their largest buckets' in page)
@@ -110,6 +110,6 @@ def problems_are_findings(c):
 
 
 checks = Checks()
-run_cases(checks, [the_holders_report_their_buckets, the_page_begins_with_the_largest_buckets,
+run_cases(checks, [the_holders_report_their_buckets, the_page_lists_the_largest_buckets,
                    problems_are_findings], 2)
 checks.done()
