@@ -374,10 +374,10 @@ static void the_writes_to_a_changed_file_go_to_one_copy(void **state)
     assert_int_equal(commit(1)->conflicts[0]->inode, copy);
     assert_string_equal(text_of(id_of(directory, conflict_name("f", copy))), "one.two");
     assert_string_equal(text_of(file->inode), "theirs");
-    write_text(copy, "mended!");
+    write_text(copy, "edited!");
     rig_buffer_write(&a, file, 0, BYTES_LIT("three"));
     assert_int_not_equal(commit(1)->conflicts[0]->inode, copy);
-    assert_string_equal(text_of(copy), "mended!");
+    assert_string_equal(text_of(copy), "edited!");
 }
 
 static void a_change_between_two_own_ones_is_a_conflict(void **state)
