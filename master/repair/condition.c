@@ -221,6 +221,11 @@ bool condition_members_have(const struct condition *v, uint8_t replication)
     return true;
 }
 
+bool condition_is_half_reconfigured(const struct condition *v)
+{
+    return v->full >= v->set_view.wanted && !condition_members_have(v, v->set_view.set.replication);
+}
+
 bool condition_has_replica_in_the_way(const struct condition *v)
 {
     FOREACH_REPLICA (c, &v->set_view)

@@ -70,6 +70,8 @@ bool replica_is_lost(const struct replica_view *c);
 
 /* Whether every member that serves has reported that replication (replica_placement_to_byte()). */
 bool condition_members_have(const struct condition *v, uint8_t replication);
+/* Whether some replicas have been given a new replication already.  Repair leaves such a volume to whoever is changing it. */
+bool condition_is_half_reconfigured(const struct condition *v);
 /* Whether any replica is on a server or a disk that is being drained. */
 bool condition_is_draining(const struct condition *v);
 /* Whether replica_is_in_the_way() holds for any replica. */

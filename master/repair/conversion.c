@@ -241,19 +241,13 @@ static unsigned step_toward(struct repair *r, struct work_item *c, const struct 
     return repair_step(r, c, &marked);
 }
 
-/* Some replicas have been given the new replication already.  Repair leaves such a volume to whoever is changing it. */
-static bool is_half_reconfigured(const struct condition *v)
-{
-    return v->full >= v->set_view.wanted && !condition_members_have(v, v->set_view.set.replication);
-}
-
 static unsigned choose_step(struct repair *r, struct work_item *c, const struct condition *v, const struct condition *aim)
 {
     unsigned outcome;
 
     if (aim->converting == CONVERTING_NOTHING || c->move.to != NULL || is_hindered(r, c, v, aim))
         return repair_step(r, c, v);
-    if ((v->traits & NEEDS_REPAIR) == 0 || aim->converting == CONVERTING_SETTING || is_half_reconfigured(v))
+    if ((v->traits & NEEDS_REPAIR) == 0 || aim->converting == CONVERTING_SETTING || condition_is_half_reconfigured(v))
         return step_toward(r, c, v, aim);
     outcome = repair_step(r, c, v);
     if ((outcome & TRAIT(BLOCKED)) != 0) /* the new replication may be possible where the old one is not */

@@ -108,8 +108,7 @@ static bool is_in_other_hands(const struct step *s)
 
     if (fsm_plan(raft_cluster_fsm(m->raft), s->id) != NULL || job_on_volume(&m->jobs, set_view->volume) != NULL)
         return true;
-    return s->volume->converting == CONVERTING_NOTHING && s->volume->full >= set_view->wanted &&
-           !condition_members_have(s->volume, set_view->set.replication);
+    return s->volume->converting == CONVERTING_NOTHING && condition_is_half_reconfigured(s->volume);
 }
 
 /* ---- retiring a replica ---- */
