@@ -2,6 +2,7 @@
 """A mount fetches little more than is read, and nothing again while the content is unchanged.
 It cannot be simulated, because it tests the page cache and the read-ahead of the kernel."""
 import concurrent.futures
+import contextlib
 import os
 import random
 import sys
@@ -10,7 +11,7 @@ sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases, seed_of
 from kit.fs.mounts import Mount, isolate, mounted, opened
 from kit.fs.servers import FsServer
-from kit.fs.traffic import MIB, drop_pages, fetched_mib, isolate_network, written_mib
+from kit.fs.traffic import MIB, drop_pages, fetched_mib, isolate_network, pinned_pages, written_mib
 from kit.wait import eventually
 
 o = arguments(__doc__)
@@ -108,10 +109,11 @@ def pages_stay_in_a_large_data_set(c):
         directory.mkdir()
         for i in range(CACHED_INODES // 100 + 20):
             os.mknod(directory / str(i))
-    with Mount(server, 'home') as reader:
+    with Mount(server, 'home') as reader, contextlib.ExitStack() as stack:
         for name in 'kept', 'changed':
             (a / name).write_bytes(DATA)
             read_all(reader / name)
+            stack.enter_context(pinned_pages(reader / name))  # they are idle for a minute
         with concurrent.futures.ThreadPoolExecutor(100) as pool:
             list(pool.map(fill, (reader / f'samples{i}' for i in range(100))))
         new = overwrite(a / 'changed')

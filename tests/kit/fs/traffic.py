@@ -1,4 +1,6 @@
 """Counts the bytes that mounts fetch.  The script gets a network namespace of its own, which has no other traffic."""
+import contextlib
+import fcntl
 import os
 import pathlib
 import re
@@ -40,6 +42,22 @@ def fetched_mib(function, *arguments):
 def written_mib(mount):
     """All that its process has written, which is mostly the responses to the kernel's reads."""
     return int(re.search(r'wchar: (\d+)', pathlib.Path(f'/proc/{mount.pid}/io').read_text())[1]) / MIB
+
+
+@contextlib.contextmanager
+def pinned_pages(path):
+    """Keeps the host from reclaiming the cached pages of the file, which a mount can still invalidate.  Pipes refer to them, so the
+    file need not stay open."""
+    with contextlib.ExitStack() as stack:
+        with opened(path, os.O_RDONLY) as fd:
+            moved = MIB
+            while moved > 0:
+                reader, writer = os.pipe()
+                stack.callback(os.close, reader)
+                stack.callback(os.close, writer)
+                fcntl.fcntl(writer, fcntl.F_SETPIPE_SZ, MIB)
+                moved = os.splice(fd, writer, MIB)
+        yield
 
 
 def drop_pages(path):
