@@ -1,5 +1,5 @@
 """The outcomes of the steps that have ended, from which a run can be resumed.  That of a C test counts for the program and the
-fixtures that it was run on, and any other for all sources."""
+fixtures that it was run on, that of a script for all sources except the other scripts, and any other for all sources."""
 import contextlib
 import hashlib
 import json
@@ -29,13 +29,18 @@ class Outcome(typing.NamedTuple):
         return self.status == 0 and self.counts[1] == 0
 
 
-def fingerprint(root, tops=SOURCES):
-    """A hash of the sources, and of the variables that change what a step does."""
+def is_script(path):
+    """No script reads another, except those that test the runner."""
+    return path.match('tests/*/test_*.py') and path.parent.name != 'runner'
+
+
+def fingerprint(root, tops=SOURCES, of_scripts=False):
+    """A hash of the scripts or of the other sources, and of the variables that change what a step does."""
     digest = hashlib.sha256(repr([os.environ.get(name) for name in ('SIM', *simulation.REPEATED_VARIABLES)]).encode())
     for top in (pathlib.Path(root, name) for name in tops):
         for path in [top, *sorted(top.rglob('*'))]:
             name = path.relative_to(root)
-            if path.is_file() and NOT_SOURCES.isdisjoint(name.parts):
+            if path.is_file() and NOT_SOURCES.isdisjoint(name.parts) and is_script(name) == of_scripts:
                 digest.update(bytes(name) + hashlib.sha256(path.read_bytes()).digest())
     return digest.hexdigest()
 
@@ -43,16 +48,20 @@ def fingerprint(root, tops=SOURCES):
 class Results:
     """A log and a file with the outcome for each step."""
 
-    def __init__(self, logs, sources, fixtures=''):
-        self.logs, self.sources, self.fixtures = logs, sources, fixtures
+    def __init__(self, logs, sources, fixtures='', scripts=''):
+        self.logs, self.sources, self.fixtures, self.scripts = logs, sources, fixtures, scripts
 
     def inputs_of(self, step):
         """A hash of all that decides the outcome."""
-        if not step.is_c_program():
-            return self.sources
-        digest = hashlib.sha256(repr((self.fixtures, step.argv, step.env)).encode())
+        if step.is_c_program():
+            shared, own = self.fixtures, step.argv[0]
+        elif is_script(pathlib.Path(step.argv[1])):
+            shared, own = self.sources, step.argv[1]
+        else:
+            return self.sources + self.scripts
+        digest = hashlib.sha256(repr((shared, step.argv, step.env)).encode())
         with contextlib.suppress(FileNotFoundError):
-            digest.update(pathlib.Path(step.argv[0]).read_bytes())
+            digest.update(pathlib.Path(own).read_bytes())
         return digest.hexdigest()
 
     def log_of(self, step):

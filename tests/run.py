@@ -379,7 +379,8 @@ def main():
     logs = os.path.join(ROOT, o.build, 'test-logs')
     os.makedirs(logs, exist_ok=True)
     report = Report(o.build)
-    runner = Runner(Results(logs, fingerprint(ROOT), fingerprint(ROOT, FIXTURES)), recorded, report)
+    results = Results(logs, fingerprint(ROOT), fingerprint(ROOT, FIXTURES), fingerprint(ROOT, of_scripts=True))
+    runner = Runner(results, recorded, report)
     if o.changed:
         todo = runner.without_passed(todo)
     if o.resume:

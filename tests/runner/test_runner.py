@@ -92,6 +92,28 @@ def only_sources_change_the_fingerprint(c):
     c.ok('a source', fingerprint(tree) != first)
 
 
+def the_edit_of_a_script_repeats_no_other_script(c):
+    tree, logs = pathlib.Path(temp_dir()), temp_dir()
+    (tree / 'tests/fs').mkdir(parents=True)
+    names = ['test_a', 'test_b', 'check']
+    todo = [Step(name, ['python3', str(tree / f'tests/fs/{name}.py')], only_computes=True) for name in names]
+
+    def due_after_edit(*edited):
+        for name in edited:
+            with open(tree / f'tests/fs/{name}.py', 'a') as f:
+                f.write('print("1 passed, 0 failed")\n')
+        results = Results(logs, fingerprint(tree), scripts=fingerprint(tree, of_scripts=True))
+        one_run = runner.Runner(results, durations.Durations({}), runner.Report(runner.DEFAULT_BUILD))
+        due = one_run.without_passed(todo)
+        with contextlib.redirect_stdout(io.StringIO()):
+            one_run.run_all(due)
+        return [step.name for step in due]
+    c.equal('at first', due_after_edit(*names), names)
+    c.equal('without an edit', due_after_edit(), [])
+    c.equal('a step that is no script may read it', due_after_edit('test_b'), ['test_b', 'check'])
+    c.equal('a module may be used by all', due_after_edit('helpers'), names)
+
+
 def a_c_test_is_repeated_only_if_its_own_inputs_change(c):
     logs, program = temp_dir(), pathlib.Path(temp_dir(), 'program')
     step = Step('unit/test_x', [str(program)], only_computes=True)
@@ -167,6 +189,7 @@ def a_lane_has_one_user(c):
 checks = Checks()
 run_cases(checks, [the_parts_have_every_step_once, a_case_that_the_gate_leaves_out_runs_elsewhere, a_resumed_run_repeats_nothing,
                    only_sources_change_the_fingerprint, a_c_test_is_repeated_only_if_its_own_inputs_change,
+                   the_edit_of_a_script_repeats_no_other_script,
                    an_edit_selects_the_scripts_of_its_subject, a_step_needs_only_its_own_programs, repetitions_get_other_seeds,
                    a_step_that_hangs_is_killed, limits_follow_the_durations_and_the_machine, a_lane_has_one_user])
 checks.done()
