@@ -114,6 +114,7 @@ def pages_stay_in_a_large_data_set(c):
             (a / name).write_bytes(DATA)
             read_all(reader / name)
             stack.enter_context(pinned_pages(reader / name))  # they are idle for a minute
+            stack.enter_context(opened(reader / name, os.O_PATH))  # so is the kernel's inode; the mount sees no open
         with concurrent.futures.ThreadPoolExecutor(100) as pool:
             list(pool.map(fill, (reader / f'samples{i}' for i in range(100))))
         new = overwrite(a / 'changed')
