@@ -34,6 +34,7 @@ KIB = 1 << 10
 SILENCE_S = 3
 THINK_S = 0.02  # before each operation, which would otherwise take no simulated time if a cache serves it
 SETTLE_S, MEASURE_S = 12, 10
+REPORT_AGE_S = 3  # at most, of the reports that `dfs top` shows
 DISK_SEEK_MS, DISK_BYTES_PER_S = 0.2, 24 * MIB
 FILE_BYTES = 6 * MIB  # more than one chunk or needle
 
@@ -196,10 +197,11 @@ def rates_in_top(tenants):
     return {x: (total(x, 'ReadBytes', 'WrittenBytes'), total(x, 'Reads', 'Writes')) for x in tenants}
 
 
-def compare(c, what, tenant, shown, counted):
-    """The operations of a stream are not compared."""
-    pairs = list(zip(shown, counted))[:1 if tenant.load in tenant.streams else 2]
-    c.ok(f'4. {what} of {tenant}', all(abs(a - b) <= b / 5 for a, b in pairs), pairs)
+def compare(c, what, tenant, shown, counts):
+    """One of the counts must match.  The operations of a stream are not compared."""
+    figures = range(1 if tenant.load in tenant.streams else 2)
+    matches = [all(abs(shown[i] - counted[i]) <= counted[i] / 5 for i in figures) for counted in counts]
+    c.ok(f'4. {what} of {tenant}', any(matches), (shown, counts))
 
 
 def four_properties(c):
@@ -222,15 +224,15 @@ def four_properties(c):
     ended, after = time.monotonic(), scrape(meters)
     shown = rates_in_top(meters)
     for tenant, meter in meters.items():
-        counted = rate, iops = meter.rates(began, ended)
+        rate, iops = meter.rates(began, ended)
         if tenant in limited:
             share = rate / tenant.rate if tenant.rate else iops / tenant.iops
             c.ok(f'1. {tenant} gets its limit', 0.8 <= share <= 1.1, share)
         else:
             c.ok(f'2. {tenant} is not slowed', rate >= 0.9 * without_limits[tenant][0] > 0, (rate, without_limits[tenant]))
         c.equal(f'3. the failures of {tenant}', meter.errors, [])
-        compare(c, 'top', tenant, shown[tenant], counted)
-        compare(c, 'the metrics', tenant, [(b - a) / (ended - began) for a, b in zip(before[tenant], after[tenant])], counted)
+        compare(c, 'top', tenant, shown[tenant], [meter.rates(began - age_s, ended - age_s) for age_s in range(REPORT_AGE_S + 1)])
+        compare(c, 'the metrics', tenant, [(b - a) / (ended - began) for a, b in zip(before[tenant], after[tenant])], [(rate, iops)])
 
 
 checks, rng, METRICS_PORTS = Checks(), random.Random(seed_of('limits')), (free_port(), free_port())
