@@ -289,9 +289,13 @@ static void on_readable(evutil_socket_t fd, short what, void *arg)
 
 static void on_writable(evutil_socket_t fd, short what, void *arg)
 {
+    struct http_conn *c = arg;
+
     (void)fd;
     (void)what;
-    conn_run(arg);
+    if (c->x != NULL)
+        c->x->out.awaits_room = false;
+    conn_run(c);
 }
 
 /* ---- heads ---- */

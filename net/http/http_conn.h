@@ -231,6 +231,7 @@ struct exchange_out {
     struct http_piece piece;
     enum source_phase source_phase;
     bool has_piece, framed, corked;
+    bool awaits_room; /* the socket is full, so the source is not asked: it may read from a disk what it has been given back */
 };
 
 struct arena_block {

@@ -305,8 +305,10 @@ static enum flush flush_source(struct http_conn *c, struct http_exchange *x)
             give_back(o, 0);
         if (s == SENT_FAILED)
             return FLUSH_FAILED;
-        if (s == SENT_PART)
-            return budget > 0 ? FLUSH_WAIT : FLUSH_YIELD;
+        if (s == SENT_PART) {
+            o->awaits_room = budget > 0;
+            return o->awaits_room ? FLUSH_WAIT : FLUSH_YIELD;
+        }
         if (o->source_phase == SOURCE_ENDED)
             return FLUSH_DONE;
         o->has_piece = false;
@@ -320,7 +322,7 @@ static enum flush flush_source(struct http_conn *c, struct http_exchange *x)
 enum flush out_flush(struct http_conn *c, struct http_exchange *x)
 {
     struct exchange_out *o = &x->out;
-    if (o->source_phase == SOURCE_WAITS)
+    if (o->source_phase == SOURCE_WAITS || o->awaits_room)
         return FLUSH_WAIT;
     if (o->source != NULL && conn_needs_turn(c, o->source_left)) {
         sock_wait_send(&c->sock, false);
