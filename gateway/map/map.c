@@ -41,6 +41,7 @@ static void on_load(void *arg, struct bytes manifest)
     struct map *m = arg;
     int rc = lsm_manifest_decode(manifest, &m->tree);
 
+    m->was_untouched = m->tree.unique == LSM_FIRST_UNIQUE;
     m->tree.unique = max_u64(m->tree.unique, clock_wall_ns() / NS_PER_MS * MAP_UNIQUE_PER_MS);
     m->compaction.may_be_due = true;
     journal_loaded(m->journal, rc, rc == DFS_ECORRUPT ? "its manifest is not that of a map" : NULL);
@@ -48,7 +49,10 @@ static void on_load(void *arg, struct bytes manifest)
 
 static int on_replay(void *arg, struct bytes payload)
 {
-    return lsm_log_replay(arg, payload);
+    struct map *m = arg;
+
+    m->was_untouched = false;
+    return lsm_log_replay(m, payload);
 }
 
 static void on_opened(void *arg)

@@ -12,6 +12,7 @@
 #include "gateway/fs/store/subvolumes.h"
 #include "gateway/fs/store/trash.h"
 #include "gateway/journal/pin_barrier.h"
+#include "gateway/map/origin.h"
 #include "net/sys/clock.h"
 
 #define ROOT_MODE        (S_IFDIR | 0755)
@@ -211,9 +212,10 @@ int fs_serve_remove_file_system(struct fs_txn *t)
     return fs_txn_save_system(t);
 }
 
+/* Those before it have stored nothing, as when they lost their leases while the cluster was starting. */
 static bool is_first_holder(const struct fs_holder *h)
 {
-    return h->map != NULL && map_epoch(h->map) == 1;
+    return h->map != NULL && map_was_untouched(h->map);
 }
 
 void fs_system_mark_new_cluster(struct fs_txn *t)
