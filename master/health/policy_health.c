@@ -2,6 +2,7 @@
 #include "master/health/policy_health.h"
 
 #include "master/lookup.h"
+#include "master/policy/effect.h"
 #include "master/policy/redundancy.h"
 #include "master/repair/cold.h"
 #include "master/topology/collection_totals.h"
@@ -93,6 +94,25 @@ static void check_derived(const struct cluster_check *e)
     findings_add(e->out, &f);
 }
 
+/* The base's replication alone may have fewer racks or replicas than the collection has now. */
+static void advise_raising(struct master_server *m, const struct collection_policy *p, struct finding *f)
+{
+    struct policy_change change = {.replaces = POLICY_REPLICATION, .to = *p};
+    struct policy_effect effect;
+    char why[POLICY_REJECTION_MAX], wanted[4];
+
+    change.to.fields = POLICY_REPLICATION;
+    change.to.replication = replication_covering(redundancy_of_new_data(m, p), redundancy_of_base(m, p->collection));
+    policy_effect_of(m, &change, &effect);
+    if (policy_effect_check(m, &effect, why) != 0) {
+        finding_say(f->advice, "It cannot be raised now, because %s.", why);
+        return;
+    }
+    replica_placement_format(change.to.replication, wanted);
+    finding_say(f->advice, "If that is not intended: %s",
+                advice_command("dfs collection set -master %s -replication %s %s", m->self, wanted, p->collection).text);
+}
+
 /* The policies either all name a replication, or none does. */
 static void report_below_base(const struct cluster_check *e, struct affected a)
 {
@@ -108,8 +128,7 @@ static void report_below_base(const struct cluster_check *e, struct affected a)
     finding_say(f.what, "Collection '%s' has replication %s by %s, which is weaker than the %s of its base.", name, own,
                 policy_sets(a.first, POLICY_REPLICATION) ? "its policy" : "default", base);
     say_others(&f, a);
-    finding_say(f.advice, "If that is not intended: %s",
-                advice_command("dfs collection set -master %s -replication %s %s", e->master->self, base, name).text);
+    advise_raising(e->master, a.first, &f);
     findings_add(e->out, &f);
 }
 

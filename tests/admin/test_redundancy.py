@@ -60,6 +60,17 @@ def a_derived_collection_takes_the_replication_of_its_base(c):
         c.ok('ends the note', 's3@scratch' not in s.status_text())
 
 
+def the_status_advises_only_a_replication_that_fits_and_lowers_nothing(c):
+    with MixedDisks.of(o.dfs, 'hdd+ssd hdd+ssd hdd hdd', places='aaab').up() as s:
+        s.set_policy('s3', '-replication=002')
+        s.set_policy('s3@fast', '-disk=ssd', '-replication=001')
+        c.equal('the commands for two SSDs', follow_advice(s, "'s3@fast'"), set())
+        c.ok('the reason', 'cannot store replication 002 on ssd' in ' '.join(s.status_text().split()), s.status_text())
+        s.set_policy('s3@fast', '-disk=hdd', '-replication=010')
+        c.equal('the commands for two racks', follow_advice(s, "'s3@fast' has replication 010"), {0})
+        c.equal('keep both racks', replications(s)['s3@fast'], '011')
+
+
 def a_weaker_policy_gets_a_warning(c):
     with MixedDisks.of(o.dfs, 'hdd hdd hdd hdd hdd', places='aaabc').up() as s:
         s.put(b'x', '020', 'collection=spread')
@@ -182,7 +193,8 @@ def a_degraded_volume_may_mix_types(c):
 o = arguments(__doc__)
 checks = Checks()
 pace.economize()
-run_cases(checks, [a_derived_collection_takes_the_replication_of_its_base, a_weaker_policy_gets_a_warning,
+run_cases(checks, [a_derived_collection_takes_the_replication_of_its_base,
+                   the_status_advises_only_a_replication_that_fits_and_lowers_nothing, a_weaker_policy_gets_a_warning,
                    a_move_to_a_weaker_collection_gets_a_warning, journals_are_compared_with_codes, the_manual_leaves_tenants_alone,
                    content_does_not_spill_onto_a_named_type, a_tenant_on_ssds_outlasts_full_hdds, content_falls_back_during_an_outage,
                    a_degraded_volume_may_mix_types])
