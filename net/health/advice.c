@@ -64,7 +64,13 @@ static void put_word(struct writer *w, const char *word)
     put(w, "'", 1);
 }
 
-/* Appends an entry of a list of masters, without a gRPC port that is the default for its port. */
+static int is_same_entry(struct bytes entry, void *other)
+{
+    return bytes_eq(entry, *(const struct bytes *)other);
+}
+
+/* Appends an entry of a list of masters, without a gRPC port that is the default for its port.  It skips one that is there
+ * already, because a node lists its own master before its peers, which may include it. */
 static int put_master(struct bytes entry, void *writer)
 {
     struct writer *w = writer;
@@ -75,6 +81,8 @@ static int put_master(struct bytes entry, void *writer)
     if (colon != NULL && dot != NULL && dot > colon && addr_parse(entry, &a) == 0 &&
         a.grpc_port == a.port + ADDR_GRPC_PORT_STEP)
         entry.n = (size_t)(dot - entry.p);
+    if (addr_list_each(bytes_str(w->command.text), is_same_entry, &entry) != 0)
+        return 0;
     if (w->length > 0)
         put(w, ",", 1);
     put(w, entry.p, entry.n);

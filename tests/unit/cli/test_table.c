@@ -119,6 +119,13 @@ static void a_suggested_command_has_no_default_grpc_port(void **state)
                         "dfs x -master '[::1]:1' a:1.10001");
 }
 
+static void a_suggested_command_names_each_master_once(void **state)
+{
+    (void)state;
+    assert_string_equal(advice_command("dfs x -master %s", "b:9333.19333,a:9333,b:9333,b:933,b:9333.1").text,
+                        "dfs x -master b:9333,a:9333,b:933,b:9333.1");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -128,6 +135,7 @@ int main(void)
         cmocka_unit_test(a_long_table_is_printed_while_it_grows),
         cmocka_unit_test(a_suggested_command_has_no_control_character),
         cmocka_unit_test(a_suggested_command_has_no_default_grpc_port),
+        cmocka_unit_test(a_suggested_command_names_each_master_once),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
