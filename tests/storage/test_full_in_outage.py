@@ -71,10 +71,12 @@ def a_journal_gets_a_new_volume_on_full_disks(c, max_volumes):
 
 def reads_pass_a_delete_that_cannot_be_stored(c):
     with cluster(KeptObjects, (32, 32), '001') as (s, objects, _):
+        assert objects.remove('older')
         s.volume_nodes[0].kill()
         time.sleep(10)
         c.ok('the delete fails', not objects.remove('old'))
         c.ok('both objects are read', objects.read('kept') == objects.read('old') == NOISE[:UNIT_BYTES])
+        c.ok('a dry run reads the trash', objects.can_undo('older'))
         s.volume_nodes[0].start()
         s.wait('the delete', lambda: objects.remove('old'), RESUME_S)
         c.equal('the object is gone', objects.s3.head('data', 'old').status, 404)

@@ -5,6 +5,7 @@
 #include "gateway/client_load.h"
 #include "gateway/journal/generation.h"
 #include "gateway/map/capacity.h"
+#include "gateway/s3/base/call.h"
 #include "gateway/s3/store/bodies.h"
 #include "gateway/s3/store/buckets.h"
 #include "gateway/s3/store/collections.h"
@@ -102,26 +103,6 @@ static const struct sweep_job_type sweep_jobs[SWEEP_JOBS] = {
     [SWEEP_POLICIES] = {"validate the buckets' policies", policies_step},
 };
 
-/* The calls behind the requests that download or list. */
-static bool is_read(const S3__Call *call)
-{
-    switch (call->op_case) {
-    case S3__CALL__OP_GET_KEY:
-    case S3__CALL__OP_GET_ENTRY:
-    case S3__CALL__OP_LIST_BUCKETS:
-    case S3__CALL__OP_GET_BUCKET:
-    case S3__CALL__OP_GET_USAGE:
-    case S3__CALL__OP_GET_OBJECT:
-    case S3__CALL__OP_LIST:
-    case S3__CALL__OP_LIST_TRASH:
-    case S3__CALL__OP_GET_UPLOAD:
-    case S3__CALL__OP_LOCATE:
-        return true;
-    default:
-        return false;
-    }
-}
-
 static int run_call(struct s3_txn *t, const S3__Call *call)
 {
     size_t op = (size_t)call->op_case;
@@ -184,7 +165,7 @@ static int serve(void *state, struct map_txn *map, struct bytes request)
     if (call == NULL)
         return s3_txn_end(&t, t.arena.failed ? DFS_ENOMEM : DFS_EPROTO);
     t.requester = call->requester;
-    if (is_read(call))
+    if (!s3_call_changes(call))
         map_declare_read_only(map);
     int rc = run_call(&t, call);
     if (rc == 0 && map_has_rejected_key(map))
