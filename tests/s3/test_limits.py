@@ -83,6 +83,22 @@ def bodies_move_steadily(c, direction, rate_each):
     c.ok('together they get the limit', 0.9 < share < 1.1, share)
 
 
+def a_copy_is_not_silent(c, kind):
+    """Only the end of a copy yields the id of a version, so that response must not begin early."""
+    source, target = s3.create_bucket(f'from-{kind}'), limited_bucket(f'to-{kind}', '-rate=100k')
+    headers = {'x-amz-copy-source-version-id'}
+    s3.set_versioning(source)
+    s3.put(source, 'k', bytes(800 * KIB)).must()
+    query = {'uploadId': s3.create_upload(target, 'copy'), 'partNumber': 1} if kind == 'part' else {}
+    if kind == 'version':
+        s3.set_versioning(target)
+        headers.add('x-amz-version-id')
+    with s.client(timeout=60 if kind == 'version' else SILENCE_S) as impatient:
+        response = impatient.copy(target, 'copy', source, 'k', **query)
+    c.ok('it succeeds', response.status == 200 and response.text('ETag'), response)
+    c.ok('it has its headers', headers <= set(response.headers), response)
+
+
 def a_range_is_charged_for_its_own_bytes(c):
     bucket = limited_bucket('ranges', '-rate=100k', size=MIB)
     took = seconds_of(lambda: [s3.get(bucket, 'k', {'range': 'bytes=0-1023'}).must() for _ in range(50)])
@@ -142,6 +158,7 @@ checks = Checks()
 OPTIONS = ['-s3.loops=2', '-s3.partitions=1', f'-s3.maxConnections={CONNECTIONS}']
 with S3Server(o.dfs, OPTIONS).up() as s, s.client() as s3, concurrent.futures.ThreadPoolExecutor() as pool:
     run_cases(checks, [(bodies_move_steadily, 'down', 100 * KIB), (bodies_move_steadily, 'upward', 200 * KIB),
+                       *((a_copy_is_not_silent, kind) for kind in ('object', 'part', 'version')),
                        a_range_is_charged_for_its_own_bytes, a_hopeless_wait_is_rejected_at_once, waiting_requests_leave_connections_for_others,
                        a_slow_key_does_not_use_up_its_bucket,
                        *((a_request_that_has_waited_needs_its_right_again, *x) for x in (('DELETE', 'key'), ('GET', 'key'), ('GET', 'right')))])

@@ -154,6 +154,22 @@ static void commit_reference(struct s3_request *r, struct copy *c)
         s3_call(r, r->bucket, S3_CALL(PUT_OBJECT, put_object, &c->call), on_committed);
 }
 
+/* The commit decides a version's id, an expiry, and the status of a conditional copy. */
+static bool has_late_headers(const struct s3_request *r)
+{
+    const struct copy *c = r->state;
+
+    return r->bucket->versioning == S3__VERSIONING__ENABLED || r->bucket->n_lifecycle != 0 || c->call.conditions != NULL;
+}
+
+static void put_early_headers(struct s3_request *r)
+{
+    const struct copy *c = r->state;
+
+    s3_put_source_version(r, &c->source);
+    s3_put_cipher_headers(r, c->call.object);
+}
+
 static void copy_content(struct s3_request *r)
 {
     const struct copy *c = r->state;
@@ -162,7 +178,7 @@ static void copy_content(struct s3_request *r)
 
     if (kind == S3__CHECKSUM_KIND__NO_CHECKSUM)
         kind = s3_has_checksum(old) ? old->kind : S3__CHECKSUM_KIND__CRC64NVME; /* the default of AWS */
-    s3_keep_alive(r);
+    s3_keep_alive(r, has_late_headers(r) ? NULL : put_early_headers);
     s3_copy_content(r, &c->source.extent, c->call.object->storage_class, kind, c->key, commit_part);
 }
 

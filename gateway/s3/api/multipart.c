@@ -92,6 +92,15 @@ struct part_upload {
     uint64_t replaced_bytes;
 };
 
+static void put_part_headers(struct s3_request *r)
+{
+    const struct part_upload *u = r->state;
+
+    s3_put_cipher_headers(r, u->upload);
+    if (u->is_copy)
+        s3_put_source_version(r, &u->source);
+}
+
 static void on_part_committed(struct s3_request *r, S3__Result *result)
 {
     const struct part_upload *u = r->state;
@@ -100,14 +109,13 @@ static void on_part_committed(struct s3_request *r, S3__Result *result)
 
     (void)result;
     s3_begin(r, 200);
-    s3_put_cipher_headers(r, u->upload);
+    put_part_headers(r);
     if (!u->is_copy) {
         s3_put_etag(r, part->md5, 0);
         s3_put_checksum(r, part->checksum, 0, NULL);
         http_reply_bytes(r->http, BYTES_NONE);
         return;
     }
-    s3_put_source_version(r, &u->source);
     xml_begin(&w, "CopyPartResult");
     xml_time(&w, "LastModified", clock_wall_s() * 1000);
     s3_write_etag(&w, part->md5, 0);
@@ -131,7 +139,7 @@ static void store_part(struct s3_request *r)
     S3__ChecksumKind kind = u->upload->checksum != NULL ? u->upload->checksum->kind : S3__CHECKSUM_KIND__NO_CHECKSUM;
 
     if (u->is_copy) {
-        s3_keep_alive(r);
+        s3_keep_alive(r, put_part_headers);
         s3_copy_content(r, &u->source.extent, u->upload->storage_class, kind, u->key, commit_part);
     } else {
         s3_store_content(r, u->upload->storage_class, kind, u->key, commit_part);

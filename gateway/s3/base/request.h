@@ -187,8 +187,11 @@ struct s3_error_field {
 /* The same with further elements, which end with one without a name. */
 bool s3_fail_begun_with(struct s3_request *r, enum s3_error error, const char *message, const struct s3_error_field *fields);
 /* For an operation that may take long and responds with XML.  If it has not ended after 10 s, the response begins with status 200
- * and the XML declaration, and gets a space every 10 s.  xml_send() or an error then completes it, and headers are dropped. */
-void s3_keep_alive(struct s3_request *r);
+ * and the XML declaration, and gets a space every 10 s.  xml_send() or an error then completes it, and later headers are dropped.
+ * put_headers() adds all headers of a success to such a response.  It is NULL if some are known only at the end. */
+void s3_keep_alive(struct s3_request *r, s3_step *put_headers);
+/* Lowers both times to a second, but the first only if no header is lost by that.  No effect without s3_keep_alive(). */
+void s3_hasten_keep_alive(struct s3_request *r);
 /* For http_server_options.format_error. */
 size_t s3_format_http_error(int status, struct bytes message, struct bytes request_id, char *out);
 

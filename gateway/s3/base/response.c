@@ -10,6 +10,9 @@
 #include "net/sys/clock.h"
 
 #define KEEP_ALIVE_MS 10000u
+/* The AWS SDK for C++ gives up after 3 s with less than one byte a second. */
+#define HASTENED_MS 1000u
+#define HASTENED_FILLER "    "
 #define MESSAGE_MAX 8192u /* a wrong signature's message has the canonical request */
 #define HTTP_MESSAGE_MAX 128u
 #define ECHO_MAX (S3_KEY_MAX + 128u) /* what is truncated is still too long for a key, so it names no other object */
@@ -22,7 +25,8 @@ struct s3_slow_response {
     struct loop_timer timer;
     struct bytes unsent;
     struct text_buffer document;
-    bool has_begun, is_complete;
+    s3_step *put_headers; /* or NULL */
+    bool has_begun, is_complete, is_hastened;
 };
 
 static bool is_slow(const struct s3_request *r)
@@ -110,13 +114,15 @@ static void on_slow_timer(void *arg)
     if (s3_has_ended(r))
         return;
     s3_enter(r);
-    loop_timer_set(&s->timer, clock_interval_ms(KEEP_ALIVE_MS));
+    loop_timer_set(&s->timer, s->is_hastened ? HASTENED_MS : clock_interval_ms(KEEP_ALIVE_MS));
     if (s->has_begun) {
         if (s->unsent.n == 0)
-            s->unsent = BYTES_LIT(" ");
+            s->unsent = bytes_str(s->is_hastened ? HASTENED_FILLER : " ");
         http_source_ready(r->http);
     } else {
         s3_begin(r, 200);
+        if (s->put_headers != NULL)
+            s->put_headers(r);
         http_reply_own_header(r->http, BYTES_LIT("Content-Type"), BYTES_LIT("application/xml"));
         s->has_begun = true;
         s->unsent = BYTES_LIT(XML_DECLARATION);
@@ -134,7 +140,7 @@ static void release_slow_response(struct s3_cleanup *cleanup)
     text_release(&s->document);
 }
 
-void s3_keep_alive(struct s3_request *r)
+void s3_keep_alive(struct s3_request *r, s3_step *put_headers)
 {
     struct s3_slow_response *s = r->slow == NULL ? arena_alloc(&r->arena, sizeof *s) : NULL;
 
@@ -143,10 +149,21 @@ void s3_keep_alive(struct s3_request *r)
     s->source = (struct http_source){.next = next_slow_piece, .free = keep_slow_source};
     s->cleanup.run = release_slow_response;
     s->request = r;
+    s->put_headers = put_headers;
     r->slow = s;
     s3_add_cleanup(r, &s->cleanup);
     loop_timer_init(&s->timer, r->gateway->loop, on_slow_timer, s);
     loop_timer_set(&s->timer, clock_interval_ms(KEEP_ALIVE_MS));
+}
+
+void s3_hasten_keep_alive(struct s3_request *r)
+{
+    struct s3_slow_response *s = r->slow;
+
+    if (s == NULL || s->is_hastened || s->is_complete || (!s->has_begun && s->put_headers == NULL))
+        return;
+    s->is_hastened = true;
+    loop_timer_set(&s->timer, HASTENED_MS);
 }
 
 /* ---- errors ---- */

@@ -27,6 +27,7 @@ void s3_note_pacing(struct s3_request *r)
 {
     r->waits.is_paced = true;
     r->has_transferred = true;
+    s3_hasten_keep_alive(r); /* the client of a copy sees nothing of its steps */
 }
 
 uint64_t s3_queued_ms(const struct s3_request *r)
