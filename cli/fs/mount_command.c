@@ -465,13 +465,15 @@ static int stop_core(struct mount_command *c)
         log_error("giving up: %" PRIu64 " bytes were written, but may not be committed", mount_dirty_bytes(c->mount));
         return 1;
     }
-    if (!outcome->is_done || c->gives_up) {
+    bool has_stopped = outcome->is_done && !c->gives_up;
+    int error = has_stopped ? outcome->rc : mount_stop_error(c->mount);
+
+    if (!has_stopped)
         log_warning("cannot unregister: other mounts may have to wait a minute for the locks of this one");
-    } else if (outcome->rc != 0) {
-        log_error("writes were lost, because a commit has failed: %s", strerror(outcome->rc));
-        return 1;
-    }
-    return 0;
+    if (error == 0)
+        return 0;
+    log_error("writes were lost, because a commit has failed: %s", strerror(error));
+    return 1;
 }
 
 static int run(struct mount_command *c)

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """`-o writeback` under a real kernel, which the simulation lacks: the command, the attributes that it predicts, and the unmount.
 tier: slow"""
+import contextlib
 import errno
 import json
 import os
@@ -12,6 +13,7 @@ from kit.checks import Checks, arguments, run_cases
 from kit.client import metric
 from kit.fs.mounts import Mount, error_of, isolate, mount_point, opened
 from kit.fs.servers import FsServer
+from kit.fs.users import frozen
 from kit.system import free_port, run, temp_dir
 from kit.wait import eventually
 
@@ -106,7 +108,7 @@ def a_sync_and_an_unmount_commit(c):
         c.ok('what it has confirmed outlives a kill', is_filled(b / 'synced'))
 
 
-def a_late_failure_sets_the_exit_status(c):
+def a_late_failure_sets_the_exit_status(c, can_unregister):
     def has_dropped_changes():
         """Whether the mount was stopped before its next batch, which a busy machine may prevent."""
         client = next(x for x in json.loads(server.must('clients', 'home', '-json'))['Clients'] if x['MountPoint'] == str(a.path))
@@ -122,12 +124,13 @@ def a_late_failure_sets_the_exit_status(c):
 
     with Mount(server, 'home', WRITEBACK) as a:
         c.ok('an fsync of a directory reports it', eventually(has_dropped_changes))
-        c.equal('so does the exit status', a.unmount(), 1)
+        with contextlib.nullcontext() if can_unregister else frozen(server):
+            c.equal('so does the exit status', a.unmount() if can_unregister else a.end(), 1)
 
 
 metrics_address = f'127.0.0.1:{free_port()}'
 with FsServer(o.dfs, ['-fs.metricsPort=' + metrics_address.split(':')[1]]).up() as server:
     server.create('home')
     run_cases(checks, [it_excludes_what_promises_durability, it_says_when_it_has_no_effect, its_predictions_are_what_the_holder_stores,
-                       a_sync_and_an_unmount_commit, a_late_failure_sets_the_exit_status])
+                       a_sync_and_an_unmount_commit, *((a_late_failure_sets_the_exit_status, x) for x in (True, False))])
 checks.done()

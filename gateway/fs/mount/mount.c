@@ -278,12 +278,15 @@ bool mount_buffers_changes(const struct mount *m)
 
 /* ---- stopping ---- */
 
+int mount_stop_error(const struct mount *m)
+{
+    return m->last_commit_error != 0 ? m->last_commit_error : m->backlog.last_error;
+}
+
 static void on_unregistered(struct operation *op, const struct outcome *outcome)
 {
-    const struct mount *m = op->mount;
-
     (void)outcome;
-    operation_end(op, m->last_commit_error != 0 ? m->last_commit_error : m->backlog.last_error);
+    operation_end(op, mount_stop_error(op->mount));
 }
 
 /* From now on the mount does not register again, although a poll may find that it is gone. */

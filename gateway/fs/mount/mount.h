@@ -178,9 +178,10 @@ void mount_start(struct mount *m, struct mount_request *r);
  * returned.  The caller must not cache the attributes of regular files.  DFS_ENOMEM. */
 int mount_export(struct mount *m, uint64_t root);
 /* Invalidates the files that may be mapped, so that the caller writes their dirty pages; it starts no other operation.  Then
- * commits all writes, returns the grants and unregisters.  The error is that of a commit that has failed meanwhile, or of a
- * buffered change that has failed at any time. */
+ * commits all writes, returns the grants and unregisters.  The error is mount_stop_error(). */
 void mount_stop(struct mount *m, struct mount_request *r);
+/* The errno of a commit that has failed since mount_stop() began, or of a buffered change that has failed at any time; or 0. */
+int mount_stop_error(const struct mount *m);
 /* Ends what is left as in a crash, and frees the handles; requests get no done().  Call it before the partitions are freed, and
  * after the map of a snapshot is.  Also allowed after the loop has ended.  NULL is allowed. */
 void mount_free(struct mount *m);
