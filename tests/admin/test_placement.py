@@ -394,7 +394,7 @@ def a_downgrade_works_until_the_first_use(c):
     old = released_program(WITHOUT_DERIVED)
     with MixedDisks(o.dfs, servers=2).up() as s:
         with Tenants(s) as t:
-            t.fs.create('team', '-collection=none')
+            t.fs.create('team', '-collection=none', '-format=2')  # as in an upgraded cluster
             for name in t.TYPES:
                 t.s3.must('s3', 'bucket', name, '-collection=s3')
                 t.s3.must('s3', 'bucket', name, '-collection=none', '-storageClass=STANDARD_IA')
