@@ -472,7 +472,7 @@ static int stop_core(struct mount_command *c)
         log_warning("cannot unregister: other mounts may have to wait a minute for the locks of this one");
     if (error == 0)
         return 0;
-    log_error("writes were lost, because a commit has failed: %s", strerror(error));
+    log_error("writes were lost or have conflicted, as the earlier messages say: %s", strerror(error));
     return 1;
 }
 
