@@ -65,7 +65,7 @@ DEPS_BUILD := gcc make pkg-config libevent-dev libleveldb-dev libsodium-dev libi
 	libfuse3-dev protobuf-compiler
 DEPS_TEST := libcmocka-dev clang clang-tidy libclang-rt-dev shellcheck python3-venv curl strace mandoc binutils xz-utils \
 	chromium clang-format e2fsprogs iproute2 nftables openssl
-DEPS_TEST += btrfs-progs ca-certificates dpkg-dev lintian systemd procps tzdata xfsprogs zsh
+DEPS_TEST += btrfs-progs ca-certificates dpkg-dev lintian systemd procps rsync tzdata xfsprogs zsh
 # The NBD clients.  Debian installs the service of fio disabled.
 DEPS_TEST += fio fuse3 libnbd-bin qemu-system-x86 qemu-utils
 DEPS_SOAK := autoconf automake libtool awscli rclone s3cmd restic rsync s3fs

@@ -65,7 +65,7 @@ has_raft || note "C-Raft 0.22.1 as a static library, which \`make raft\` builds"
 if [ "$purpose" = test ]; then
     need_libraries cmocka:cmocka.h
     python3 -c 'import sys; sys.exit(sys.version_info < (3, 10))' 2>/dev/null || note "Python 3.10 or newer as python3"
-    need_programs "${CHROMIUM:-chromium}" curl fusermount3 ip nft node npm openssl prometheus strace xz zsh
+    need_programs "${CHROMIUM:-chromium}" curl fusermount3 ip nft node npm openssl prometheus rsync strace xz zsh
 fi
 [ -z "$missing" ] || {
     echo "there is no apt-get here, so install these with this system's package manager, and run make again:$missing" >&2

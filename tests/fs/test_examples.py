@@ -1,11 +1,13 @@
 #!/usr/bin/env python3
-"""The commands for file systems in the README, docs/getting-started.md and docs/file-system.md, as a reader types them.
-Needs root and FUSE."""
+"""The commands for file systems in the README, docs/getting-started.md, docs/file-system.md and docs/from-nfs.md, as a reader types them.
+Needs root, FUSE and rsync."""
 import os
+import random
 import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases
+from kit.fs import acls, trees
 from kit.fs.mounts import isolate
 from kit.manual import commands, shell
 from kit.system import temp_dir
@@ -43,8 +45,21 @@ def the_manual_mounts_a_subvolume(c):
     c.ok('df shows its quota', ' 10G ' in text and 'the script has ended' in text, text)
 
 
+def the_manual_moves_an_export(c):
+    old, back = trees.build(temp_dir() + '/old', random.Random(1)), temp_dir()
+    acls.set_acl(old / 'a/1', 'u::6 u:4001:4 g::0 m::4 o::0')
+    acls.set_acl(old / 'a/b', 'u::7 g::5 g:4002:7 m::7 o::0', acls.DEFAULT)
+    changes = 'rm $OLD/a/0; echo more >>$OLD/a/4096; touch -d @1234567890.5 $OLD/a/4095\n'  # the last within the same second
+    text = follow(f'dfs server -dir ./data -fs 2>server.log &\nOLD={old} NEW=new; mkdir new\n' +
+                  commands('docs/from-nfs.md', 'Prepare the file system') + commands('docs/from-nfs.md', 'Copy while the clients work') +
+                  changes + 'echo begin\n' + commands('docs/from-nfs.md', 'Stop the clients and copy the rest') + 'echo "status $?"\n' +
+                  f'dfs mount -keyFile copy.key team new; OLD=new NEW={back}; copy; umount new')
+    c.ok('the comparison prints nothing', 'begin\nstatus 0\nthe script has ended' in text, text)
+    c.equal('the way back yields the same tree', trees.differences(back, old), [])
+
+
 checks = Checks()
 isolate(checks)
 run_cases(checks, [the_readme_mounts_a_file_system, a_new_user_mounts_with_a_key, the_manual_shares_and_restores_a_file,
-                   the_manual_mounts_a_subvolume])
+                   the_manual_mounts_a_subvolume, the_manual_moves_an_export])
 checks.done()
