@@ -49,7 +49,7 @@ def parse_options():
     parser.add_argument('--profile', action='store_true', help='runs `perf record` during each load')
     parser.add_argument('--dir', default='build/bench/production', type=pathlib.Path, help='for results.json and the profiles')
     parser.add_argument('--page', type=pathlib.Path, help='by default PRODUCTION.md in that directory')
-    parser.add_argument('--readme', type=pathlib.Path, help='a README whose headline figures are replaced, if all its rows were measured')
+    parser.add_argument('--readme', type=pathlib.Path, help='a README whose row for three nodes is replaced, if the main rows were measured')
     parser.add_argument('--render', action='store_true', help='only writes the page again, from results.json')
     options = parser.parse_args()
     options.dfs = options.dfs or os.path.join(options.build, 'dfs')

@@ -14,7 +14,8 @@ REBUILD_SHARE = 0.5
 MIXED_PARTS = {'put': 'S3 PUT 256 KiB, 8 clients', 'random': 'mount, random read 4 KiB, 4 processes',
                'flush': 'disk, write 4 KiB and flush'}
 BASELINES = {DEPLOYED: 'baseline-journal', 'dfs': 'baseline'}
-HEADLINE_ROWS = 'blob-write-1m', 'blob-read-1m', 's3-put-4k-64', 's3-put-4m', 'mount-tar'  # the worst row is added
+MAIN_ROWS = 'blob-write-1m', 'blob-read-1m', 's3-put-4k-64', 's3-put-4m', 'mount-tar'
+FLUSHING_PEER = 'minio'
 DESCRIPTIONS = {  # the name, what it is, and what it flushes before it responds
     'dfs-journal': ('dfs', 'three replicas, keys, TLS and `-volume.journalDir` on an SSD', 'everything'),
     'dfs': ('dfs, no SSD', 'dfs without `-volume.journalDir`', 'everything'),
@@ -123,13 +124,12 @@ class Figures:
         ours, theirs = self.median(row.name, DEPLOYED), self.median(row.name, row.targets[0].peer)
         return ours / theirs if ours and theirs else None
 
-    def headline_cells(self, row: Row, peers: list[str]) -> list[str]:
-        """The rate of the deployed dfs, and a cell for each of the peers, of which only the row's own is filled."""
+    def headline_cells(self, row: Row) -> list[str]:
+        """The rate of the deployed dfs, that of the row's peer if it flushes, and that of the peer in any case."""
         peer = row.targets[0].peer
-        theirs = number(self.median(row.name, peer))
-        if self.lead(row) < 1:
-            theirs = f'**{theirs}**'
-        return [number(self.median(row.name, DEPLOYED)), *(theirs if column == peer else '' for column in peers)]
+        rate = number(self.median(row.name, peer))
+        theirs = f'{name_of(peer)}: ' + (f'**{rate}**' if self.lead(row) < 1 else rate)
+        return [number(self.median(row.name, DEPLOYED)), theirs if peer == FLUSHING_PEER else 'not measured', theirs]
 
     def unflushed_text(self):
         rates = [number(self.median('mount-write', system, 'synced')) for system in (DEPLOYED, 'moosefs')]
@@ -185,17 +185,13 @@ class Page:
         self.figures = {setup: Figures(results, setup) for setup in SETUPS}
 
     def with_headlines(self, readme):
-        """The README with a new table of the HEADLINE_ROWS and the worst row.  It is unchanged if one is missing."""
-        setups = {'plain disks': self.figures[PLAIN], 'behind a controller': self.figures[CONTROLLER]}
-        if not all(self.figures[PLAIN].lead(row) for row in ROWS if row.name in HEADLINE_ROWS):
+        """The README with the worst result in its row for three nodes.  It is unchanged if one of the MAIN_ROWS is missing."""
+        if not all(self.figures[PLAIN].lead(row) for row in ROWS if row.name in MAIN_ROWS):
             return readme
-        worst = min(ROWS, key=lambda row: min(figures.lead(row) or math.inf for figures in setups.values()))
-        rows = [row for row in ROWS if row.name in HEADLINE_ROWS or row is worst]
-        peers = sorted({row.targets[0].peer for row in rows})
-        lines = [[row.title, disks, *figures.headline_cells(row, peers)]
-                 for row in rows for disks, figures in setups.items() if figures.lead(row)]
-        text = table(['modelled arrays, per second', 'disks', 'dfs', *map(name_of, peers)], lines)
-        return re.sub(r'(?m)^\| modelled arrays.*(\n\|.*)*', lambda _: text, readme)
+        measured = [(self.figures[setup], row) for setup in (PLAIN, CONTROLLER) for row in ROWS if self.figures[setup].lead(row)]
+        figures, row = min(measured, key=lambda pair: pair[0].lead(pair[1]))
+        cells = ['three nodes, modelled, worst result', f'{figures.setup.title}: {row.title}; per second', *figures.headline_cells(row)]
+        return re.sub(r'(?m)^\| three nodes, modelled.*', lambda _: f"| {' | '.join(cells)} |", readme)
 
     def system_table(self):
         lines = []

@@ -25,6 +25,7 @@ not**, as each section says. The systems take turns in each round, because the m
 is not touched beforehand: every server gets the same pause before its large writes. Figures are medians. A ratio is dfs divided by the best
 peer, with the range of the rounds. A floor does only part of the work. **Bold marks each peer that beats dfs.** KB means 1,024 bytes, and MB
 1,000,000. [DESIGN.md](DESIGN.md#the-projects-own-measurements) has the rest of the method, and the commands."""
+FLUSHING_PEERS = 'MinIO', 'ceph', 'weed-fsync'  # like dfs, they flush every write before they respond
 
 
 class Line(NamedTuple):
@@ -57,8 +58,8 @@ TABLES = [
           CPU is the server's time for one request, with what it still does afterwards, and less is better.
           The floor is the same client against nginx, which checks no signature, computes no hash and does not flush.""",
           'requests/s', ('SeaweedFS', 'MinIO', 'Garage'),
-          [*s3_lines('PUT 4 KiB', 'put-4k', 64, 4.3, 0.2), *s3_lines('GET 4 KiB', 'get-4k', 64, 8.1, 0.15),
-           *s3_lines('PUT 4 MiB', 'put-4m', 8, 1.6, 0.6), *s3_lines('GET 4 MiB', 'get-4m', 8, 2, 0.35, 'S3 GET 4 MiB, 8 clients, from memory'),
+          [*s3_lines('PUT 4 KiB', 'put-4k', 64, 4.3, 0.2, 'S3: PUT 4 KiB, 64 clients'), *s3_lines('GET 4 KiB', 'get-4k', 64, 8.1, 0.15),
+           *s3_lines('PUT 4 MiB', 'put-4m', 8, 1.6, 0.6), *s3_lines('GET 4 MiB', 'get-4m', 8, 2, 0.35),
            *s3_lines('list of 1,000', 'list', 4, None, 0.2), Line('peak MiB under the small loads', 'memory', {}, 'mib', True)],
           {'nginx': 'nginx'}),
     Table('Shared file systems', 'mounts',
@@ -69,8 +70,9 @@ TABLES = [
           [Line('create, 1 process', None, {None: 0.5, '`weed mount`': 1}),
            *(Line(x, None, {None: 0.5, '`weed mount`': 1}) for x in ('unlink, 1 process', 'untar, entries')),
            Line('create, 16 processes', None, {None: 1}),
-           *(Line(x, None, {None: 1}) for x in ('unlink, 16 processes', 'create, 16 processes on 8 mounts', 'unlink, 16 processes on 8 mounts',
-                                                'create, write 4 KiB, `fsync`, close', '`stat`', 'open and read 4 KiB')),
+           *(Line(x, None, {None: 1}) for x in ('unlink, 16 processes', 'create, 16 processes on 8 mounts', 'unlink, 16 processes on 8 mounts')),
+           Line('create, write 4 KiB, `fsync`, close', None, {None: 1}, headline='File system: create, write 4 KiB, `fsync`, close'),
+           *(Line(x, None, {None: 1}) for x in ('`stat`', 'open and read 4 KiB')),
            Line('random write 4 KiB and `fsync`', None, {None: 0.5}), Line('sequential write 128 KiB', 'write', {None: 1}),
            Line('sequential read 128 KiB', 'read', {None: 1})]),
     Table('Virtual disks', 'disks',
@@ -80,7 +82,8 @@ TABLES = [
           floor of writes is fio's flushed direct writes to a new file. That of reads is nbdkit's null plugin, which stores nothing.""",
           'requests/s', ('nbdkit', 'ceph'),
           [Line('write and flush 4 KiB, depth 1', 'write-4k-1', {'nbdkit': 0.6, 'ceph': 1.5}),
-           Line('random write 4 KiB, depth 32, a flush every 32', 'write-4k-32', {'nbdkit': 0.7, 'ceph': 2}),
+           Line('random write 4 KiB, depth 32, a flush every 32', 'write-4k-32', {'nbdkit': 0.7, 'ceph': 2},
+                headline='Virtual disk: random write 4 KiB, depth 32, a flush every 32'),
            Line('random read 4 KiB, depth 32', 'read-4k', {'nbdkit': 0.5, 'ceph': 1}),
            Line('write 1 MiB', 'write-1m', {'nbdkit': 0.8, 'ceph': 1}),
            Line('write 1 MiB, TCP', 'write-1m-tcp', {'nbdkit': 0.8}),
@@ -92,10 +95,10 @@ TABLES = [
           `fsync=true`. Two replicas share the disk, so fio's rate is halved for them. fio writes a new file in each round, directly
           or through the page cache, and flushes.""",
           'requests/s', ('weed', 'weed-fsync'),
-          [Line('write 1 KB', '1k', {'weed': 3}),
+          [Line('write 1 KB', '1k', {'weed': 3}, headline='Blobs: write 1 KB, 16 connections'),
            Line('write 1 KB, two replicas', '1k-pair', {'weed': 4}), Line('write 1 MB', '1m', {'weed': 1.1}),
            Line('write 1 MB, two replicas', '1m-pair', {'weed': 1, 'fio': 0.6}),
-           Line('read 1 KB, 64 connections', 'read-1k', headline='blob read 1 KB, 64 connections, from memory'),
+           Line('read 1 KB, 64 connections', 'read-1k'),
            Line('read 1 MB, 16 connections', 'read-1m', {'weed': 3})],
           {'dfs-none': '`-durability none`', 'fio': 'fio direct', 'fio-cached': 'fio cached'}),
     Table('Sustained writes to a slow disk', 'slow_disk',
@@ -188,6 +191,8 @@ class Result:
     def headline(self) -> str:
         """It omits the publisher, because the row would seem to measure that system."""
         name = self.line.headline or f'{self.table.heading}: {self.line.what}'
+        if self.table.unit != 'load' and not self.line.less:
+            name += f'; {self.table.unit}'
         return name if len(self.rounds.get('dfs', ())) != 1 else f'{name} (one run)'
 
     def beats_dfs(self, kind):
@@ -196,6 +201,11 @@ class Result:
 
     def figure(self, kind):
         return ('**{}**' if self.beats_dfs(kind) else '{}').format(text_of(self.medians.get(kind)))
+
+    def best_of(self, kinds) -> str:
+        """The name and the figure of the best of those peers."""
+        kind = next((kind for kind in self.peers if kind in kinds), None)
+        return 'not measured' if kind is None else f'{name_of(kind)}: {self.figure(kind)}'
 
     def ratio_text(self):
         if not self.peers or (ratio := self.ratio(self.peers[0])) is None:
@@ -282,18 +292,13 @@ def scorecard(saved):
 
 
 def with_headlines(readme, saved):
-    """Replaces the README's table whose first column is "workload" with the lines that have a headline, and the worst line."""
-    names = {kind: name_of(kind) for table in TABLES for kind in table.peers} | {'nbdkit': 'nbdkit on a local file', 'ceph': 'Ceph RBD'}
+    """Replaces the README's rows for one node with the lines that have a headline, and the worst line."""
     measured = [x for table in TABLES for x in results_of(table, saved)]
     worst = min(measured, key=Result.lead)
-    shown = [x for x in measured if x.line.headline or x is worst]
-    columns = list(dict.fromkeys(names[kind] for x in shown for kind in x.peers))
-    rows = []
-    for x in shown:
-        figures = {names[kind]: x.figure(kind) for kind in x.peers}
-        rows.append([x.headline(), x.figure('dfs'), *(figures.get(name, '') for name in columns)])
-    text = '\n'.join(report.table(['workload', 'dfs', *columns], rows))
-    readme, count = re.subn(r'^\| workload \|.*(\n\|.*)+', lambda _: text, readme, count=1, flags=re.M)
+    rows = [['one node, worst result' if x is worst else 'one node', x.headline(), x.figure('dfs'), x.best_of(FLUSHING_PEERS),
+             x.best_of(x.peers)] for x in measured if x.line.headline or x is worst]
+    text = ''.join(f"| {' | '.join(row)} |\n" for row in rows)
+    readme, count = re.subn(r'^(\| one node.*\n)+', lambda _: text, readme, count=1, flags=re.M)
     if count == 0:
-        raise SystemExit('README.md has no table whose first column is "workload"')
+        raise SystemExit('README.md has no rows that begin with "one node"')
     return readme

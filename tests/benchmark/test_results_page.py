@@ -3,6 +3,7 @@
 import json
 import os
 import pathlib
+import re
 import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
@@ -52,15 +53,16 @@ c.ok('a stopped section is reported', status == 1 and '**Caution:** the section 
 c.ok('its complete rounds stay, and the winner is bold', '| GET 4 MiB, 8 clients | 400 | 200 | **800** | 200 | 0.50 |' in page, page)
 c.ok('a lower rate is a loss', '| S3 | PUT 4 KiB, 64 clients | 400 | MinIO 800 | 0.50 |' in page, page)
 c.ok('so is more CPU time', '|  | PUT 4 KiB, CPU ms | 400 | SeaweedFS 200 | 2.00 |' in page, page)
-c.ok('the README shows the loss',
-     '| workload | dfs | MinIO | SeaweedFS | Garage |' in readme and
-     '| S3 GET 4 MiB, 8 clients, from memory (one run) | 400 | **800** | 200 | 200 |' in readme, readme)
+c.ok('the README shows the loss', '| S3: PUT 4 KiB, 64 clients; requests/s (one run) | 400 | MinIO: **800** | MinIO: **800** |' in readme, readme)
+c.ok('it says where no peer flushes', 'close; operations/s | 400 | not measured | `weed mount`: 200 |' in readme, readme)
+c.ok('and keeps the row of the other comparison', readme.count('\n| three nodes, modelled') == 1, readme)
 
 for worst, figure in ('list of 1,000, 4 clients', 20), ('list of 1,000, CPU ms', 2000):
     ours = {'PUT 4 KiB, 64 clients': 100, worst: figure}
     save(s3, lambda kind, line, ours=ours: [ours.get(line.what, 200) if kind == 'dfs' else 200] * 2)
     status, page, readme = render()
-    c.ok(f'the README adds only the worst line: {worst}', f'| S3: {worst} | {figure:,} |' in readme and readme.count('| S3: ') == 1, readme)
+    c.equal(f'the README adds only the worst line: {worst}', re.findall(r'\| (one node[^|]*) \| S3: ([^|;]*)[^|]* \| (\S+) ', readme),
+            [('one node', 'PUT 4 KiB, 64 clients', '100'), ('one node, worst result', worst, f'{figure:,}')])
 
 save(s3, lambda kind, _: [] if kind == 'dfs' else [200])
 c.equal('a section without figures of dfs fails', render()[0], 1)
