@@ -8,7 +8,8 @@ import links
 import options
 from kit import manual
 
-NOT_RUN = re.compile(r'\*(?:Example|Example output|Example configuration|Diagram)\.\*')
+KINDS = r'(?:Example|Example output|Example configuration|Diagram)\.'
+NOT_RUN = re.compile(rf'<!-- {KINDS} -->|\*{KINDS}\*')
 TESTED = re.compile(r'<!-- Tested by (tests/\S+\.py) -->')
 MAN_EXAMPLE = re.compile(r'^\.Dl ([^\n]*)|^\.Bd -literal[^\n]*\n(.*?)^\.Ed', re.M | re.S)
 # `dfs` where a shell expects a command, and its arguments.
@@ -31,7 +32,7 @@ def wrong_captions(top, pages):
                 if not test.exists() or (page, block.heading, block.position) not in taken_by(test):
                     yield f'{page}:{block.line}: {m[1]} does not take this block'
             elif not NOT_RUN.fullmatch(block.caption):
-                yield f'{page}:{block.line}: the line below this block must be *Example.* or <!-- Tested by tests/... -->'
+                yield f'{page}:{block.line}: the line below this block must be <!-- Example. --> or <!-- Tested by tests/... -->'
 
 
 def shown_in(top, page):
