@@ -70,7 +70,8 @@ TABLES = [
           [Line('create, 1 process', None, {None: 0.5, '`weed mount`': 1}),
            *(Line(x, None, {None: 0.5, '`weed mount`': 1}) for x in ('unlink, 1 process', 'untar, entries')),
            Line('create, 16 processes', None, {None: 1}),
-           *(Line(x, None, {None: 1}) for x in ('unlink, 16 processes', 'create, 16 processes on 8 mounts', 'unlink, 16 processes on 8 mounts')),
+           *(Line(x, None, {None: 1})
+             for x in ('unlink, 16 processes', 'create, 16 processes on 8 mounts', 'unlink, 16 processes on 8 mounts')),
            Line('create, write 4 KiB, `fsync`, close', None, {None: 1}, headline='File system: create, write 4 KiB, `fsync`, close'),
            *(Line(x, None, {None: 1}) for x in ('`stat`', 'open and read 4 KiB')),
            Line('random write 4 KiB and `fsync`', None, {None: 0.5}), Line('sequential write 128 KiB', 'write', {None: 1}),

@@ -53,7 +53,8 @@ c.ok('a stopped section is reported', status == 1 and '**Caution:** the section 
 c.ok('its complete rounds stay, and the winner is bold', '| GET 4 MiB, 8 clients | 400 | 200 | **800** | 200 | 0.50 |' in page, page)
 c.ok('a lower rate is a loss', '| S3 | PUT 4 KiB, 64 clients | 400 | MinIO 800 | 0.50 |' in page, page)
 c.ok('so is more CPU time', '|  | PUT 4 KiB, CPU ms | 400 | SeaweedFS 200 | 2.00 |' in page, page)
-c.ok('the README shows the loss', '| S3: PUT 4 KiB, 64 clients; requests/s (one run) | 400 | MinIO: **800** | MinIO: **800** |' in readme, readme)
+c.ok('the README shows the loss',
+     '| S3: PUT 4 KiB, 64 clients; requests/s (one run) | 400 | MinIO: **800** | MinIO: **800** |' in readme, readme)
 c.ok('it says where no peer flushes', 'close; operations/s | 400 | not measured | `weed mount`: 200 |' in readme, readme)
 c.ok('and keeps the row of the other comparison', readme.count('\n| three nodes, modelled') == 1, readme)
 

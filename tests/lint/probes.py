@@ -110,7 +110,8 @@ def finds_dead_links(directory):
 def finds_wrong_captions(directory):
     pathlib.Path(directory, 'tests').mkdir()
     pathlib.Path(directory, 'tests', 't.py').write_text("commands('b.md', 'A')\n# commands('b.md', 'A', 1)\n")
-    captions = ['<!-- Tested by tests/t.py -->', '<!-- Tested by tests/t.py -->', '<!-- Tested by tests/missing.py -->', '', '<!-- Example. -->']
+    captions = ['<!-- Tested by tests/t.py -->', '<!-- Tested by tests/t.py -->', '<!-- Tested by tests/missing.py -->', '',
+                '<!-- Example. -->']
     pathlib.Path(directory, 'b.md').write_text('# A\n' + ''.join(f'```\n# code\n```\n{caption}\n' for caption in captions))
     found = list(lint.examples.wrong_captions(directory, ['b.md']))
     good = [line.split(':')[1] for line in found] == ['6', '10', '14']
