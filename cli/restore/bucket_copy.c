@@ -7,8 +7,8 @@
 #include "gateway/s3/base/grant_service.h"
 #include "gateway/s3/store/rows.h"
 #include "gateway/service/outcome.h"
-#include "needle/crc.h"
 #include "needle/err.h"
+#include "needle/s3_chunk.h"
 
 #define UPLOAD_OWNER "dfs restore" /* no key has such a name */
 
@@ -72,15 +72,19 @@ static int copy_chunk(struct worker *w, const struct bucket_copy *b, const char 
 {
     struct fid fid = fid_of(chunk);
     struct backup_record record;
+    struct s3_block_sums sums;
     int rc = backup_reader_read(w->run->reader, &fid, BACKUP_WRITTEN_ONCE, &record);
 
     if (rc != 0)
         return worker_unreadable(w, &fid, rc);
+    s3_block_sums_init(&sums);
+    s3_block_sums_add(&sums, record.data);
     const struct chunk_put put = {.partition = b->target->entry->partition,
                                   .collection = collection,
                                   .needle = record.data,
+                                  .headers = s3_block_sums_header(&sums),
                                   .has_crc = true,
-                                  .crc = crc32c(0, record.data.p, record.data.n),
+                                  .crc = sums.crc,
                                   .date_s = S3_CHUNK_DATE_S};
     rc = worker_put(w, &put, id);
     free(record.memory);

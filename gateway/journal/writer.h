@@ -72,7 +72,8 @@ bool writer_should_return_to_site(const struct writer *w, uint64_t assigned_ms);
 struct writer_send {
     struct bytes body[1 + JOURNAL_PIECES_MAX]; /* borrowed until done() */
     uint32_t body_count;
-    const uint32_t *crc; /* see struct object_request */
+    const uint32_t *crc; /* see struct object_request, as for the next */
+    struct bytes headers;
     const char *tenant;  /* NULL: the writer's */
     uint64_t date_s;     /* the needle's modification time; 0: now */
     bool avoids_reserve;
@@ -106,7 +107,8 @@ void writer_send_cancel(struct writer_send *s);
 struct writer_put {
     struct bytes needle; /* taken, unless is_borrowed: it is freed before done() and by a cancel */
     bool is_borrowed;
-    const uint32_t *crc; /* these three as in struct writer_send */
+    const uint32_t *crc; /* these four as in struct writer_send */
+    struct bytes headers;
     const char *tenant;
     uint64_t date_s;
     bool is_data;

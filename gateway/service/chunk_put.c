@@ -77,6 +77,7 @@ void chunk_put_start(struct grant_pool *pool, struct chunk_put *p)
     p->claim = (struct id_claim){.partition = p->partition, .bytes = (uint32_t)p->needle.n, .done = on_claimed};
     p->put = (struct writer_put){
         .needle = p->needle,
+        .headers = p->headers,
         .tenant = p->tenant,
         .is_borrowed = true,
         .crc = p->has_crc ? &p->crc : NULL,

@@ -10,6 +10,7 @@ struct chunk_put {
     uint32_t partition;
     const char *collection; /* borrowed for the start; NULL or "": the base collection */
     struct bytes needle;    /* borrowed until done() */
+    struct bytes headers;   /* likewise: further lines of the request, each with its CRLF */
     const char *tenant;     /* likewise; NULL: that of the pool's writer */
     bool has_crc;
     uint32_t crc;         /* the needle's CRC-32C */

@@ -15,13 +15,13 @@ import sys
 import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit import simulation
+from kit import dat, simulation
 from kit.backup.mirror import time_text
 from kit.backup.parts import MODES, PartSource
 from kit.checks import Checks, arguments, run_cases, seed_of
 from kit.client import BINARY, ask, json_of
 from kit.s3.client import PART_MIN, checksum_of, document, tagging
-from kit.s3.needles import stored_needles
+from kit.s3.needles import BLOCK_SUMS, stored_needles
 from kit.s3.servers import S3Cluster, S3Server
 from kit.system import run, temp_dir
 
@@ -123,6 +123,9 @@ def a_bucket_returns_as_it_was(c, mode):
         c.equal('all versions have their ids, dates, headers and content', versions_of(s3, 'photos'), before)
         c.equal('the settings', [s3.get('photos', **{x: ''}).body for x in SETTINGS], settings)
         c.equal('a part', s3.get('photos', 'parts', partNumber=2).body, b'end')
+        large = [x for path in server.dats().values() if path.name.startswith('s3_') for x in dat.last_records(path).values()
+                 if len(x.data) > 1 << 20]
+        c.equal('the large chunks have block checksums', {BLOCK_SUMS in x.body[-1024:] for x in large}, {True})
         c.equal('a key has its right again', server.client(reader).get('photos', 'a').body, b'third')
         c.equal('a new key with an old name has none', server.client(former).get('photos', 'a').status, 403)
         backup.must_restore('s3://photos', '-overwrite')

@@ -2,11 +2,9 @@
 tier: gate
 scale: every"""
 import contextlib
-import ctypes
 import gzip
 import http.client
 import json
-import mmap
 import os
 import pathlib
 import random
@@ -19,9 +17,9 @@ sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit import dat
 from kit.checks import Checks, arguments, run_cases
 from kit.client import ask
+from kit.page_cache import cached_bytes, drop_pages, require_eviction
 from kit.s3.client import MIB
 from kit.s3.servers import S3Server
-from kit.system import temp_dir
 from kit.tls import TlsDirectory
 from kit.wait import eventually, wait_for
 
@@ -49,21 +47,6 @@ def put(server, data, headers=None):
 
 def get(server, target):
     return ask(server.volume, target, tls=server.tls)[2]
-
-
-def cached_bytes(path):
-    with open(path, 'r+b') as f, mmap.mmap(f.fileno(), 0) as pages:
-        flags = ctypes.create_string_buffer(len(pages) // mmap.PAGESIZE + 1)
-        assert ctypes.CDLL(None).mincore(ctypes.byref(ctypes.c_char.from_buffer(pages)), ctypes.c_size_t(len(pages)), flags) == 0
-    return sum(x & 1 for x in flags.raw) * mmap.PAGESIZE
-
-
-def drop_pages(path):
-    """Returns whether all have gone."""
-    with open(path, 'rb') as f:
-        os.fdatasync(f.fileno())
-        os.posix_fadvise(f.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
-    return cached_bytes(path) == 0
 
 
 def large_dats(server):
@@ -165,10 +148,7 @@ def hot_data_adds_little_to_the_resident_size(c, scheme, limit_mib):
 
 
 checks = Checks()
-probe = pathlib.Path(temp_dir(), 'probe')
-probe.write_bytes(SHORT)
-if not drop_pages(probe):
-    checks.skip_all('the file system of temporary files keeps its pages in memory')
+require_eviction(checks)
 run_cases(checks, [(only_a_second_read_fills_the_cache, 'http'), (only_a_second_read_fills_the_cache, 'https'), damage_decides_the_status,
                    a_stalled_client_gives_its_buffer_up, (hot_data_adds_little_to_the_resident_size, 'http', 8.5),
                    (hot_data_adds_little_to_the_resident_size, 'https', 0)])

@@ -55,6 +55,9 @@ struct needle_read {
         uint64_t first;
         uint32_t bytes; /* at most NEEDLE_READ_RANGE_MAX */
     } range;
+    /* With is_partial: the only range that will be read, if bytes is not 0.  An S3 chunk then fetches little else from the disk
+     * (read/chunk_range.h).  needle_read_start() clears it elsewhere. */
+    struct needle_range wanted;
     void (*done)(struct needle_read *r, int rc); /* loop thread; only after DFS_EAGAIN */
 
     /* out, valid until needle_read_release(); small data of a synchronous read: until control returns to the loop */

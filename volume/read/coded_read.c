@@ -8,6 +8,7 @@
 #include "needle/check.h"
 #include "needle/crc.h"
 #include "needle/err.h"
+#include "needle/s3_chunk.h"
 #include "volume/read/answer_share.h"
 
 #define HEDGE_MS                    200u
@@ -218,6 +219,12 @@ static int begin_download(struct coded_read *c, struct bytes range)
     return 0;
 }
 
+/* Shards have checksums of their own, so neither those of an S3 chunk nor its name are worth a read. */
+static bool needs_trail(const struct needle *n)
+{
+    return (n->flags & (NEEDLE_HAS_NAME | NEEDLE_HAS_MIME | NEEDLE_HAS_PAIRS)) != 0 && !s3_chunk_has_sums(NEEDLE_V3, n);
+}
+
 static int load_large(struct coded_read *c, struct bytes range)
 {
     uint64_t trail_at = HEAD_BYTES + (uint64_t)c->stub.data_bytes;
@@ -225,9 +232,9 @@ static int load_large(struct coded_read *c, struct bytes range)
 
     if (rc != 0)
         return rc;
-    if ((c->stub.flags & (NEEDLE_HAS_NAME | NEEDLE_HAS_MIME | NEEDLE_HAS_PAIRS)) != 0)
-        return fetch(c, &c->record, trail_at, stub_record_bytes(&c->stub) - trail_at, 0, on_trail);
     struct needle n = stub_needle(&c->stub);
+    if (needs_trail(&n))
+        return fetch(c, &c->record, trail_at, stub_record_bytes(&c->stub) - trail_at, 0, on_trail);
     publish(c, &n);
     return load_result(c);
 }

@@ -281,6 +281,8 @@ static struct read_op *op_of_request(struct http_req *r, struct bytes path)
     op->nr.meta_only = op->head;
     read_wants_scan(&r->head, &op->wants);
     op->nr.is_partial = op->wants.range.n != 0;
+    if (op->nr.is_partial)
+        op->nr.wanted = read_single_range(&op->wants);
     if (r->head.query.n != 0) {
         if (vs_params(r, &op->params) != 0) {
             read_op_release(op);
@@ -292,7 +294,7 @@ static struct read_op *op_of_request(struct http_req *r, struct bytes path)
         op->raw_manifest = !http_params_bool(op->params, "cm", true);
         op->attachment = http_params_bool(op->params, "dl", false);
         if (!http_params_bool(op->params, "verify", true))
-            op->nr.range = read_unverified_range(&op->wants);
+            op->nr.range = op->nr.wanted;
     }
     return op;
 }

@@ -115,9 +115,9 @@ enum doubt_verdict read_doubted(const struct read_op *op, int rc);
 
 /* What the head says of the answer that it wants; w is zeroed. */
 void read_wants_scan(const struct http_head *h, struct read_wants *w);
-/* The range of a request with verify=false.  It is empty unless the request has no conditions and one range "bytes=FIRST-LAST" of
- * at most NEEDLE_READ_RANGE_MAX bytes. */
-struct needle_range read_unverified_range(const struct read_wants *w);
+/* The range that a request is known to read before its record is.  It is empty unless the request has no conditions and one range
+ * "bytes=FIRST-LAST" of at most NEEDLE_READ_RANGE_MAX bytes. */
+struct needle_range read_single_range(const struct read_wants *w);
 /* The value that the request wants a header to have (response-content-type=...); empty: none that could be one. */
 struct bytes read_override(const struct read_op *op, const char *param);
 /* The entity tag of the plain form, or of the one that is gzip; points into out. */

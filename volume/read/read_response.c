@@ -6,6 +6,7 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
+#include "needle/s3_chunk.h"
 #include "net/gzip.h"
 #include "net/text/ascii.h"
 #include "volume/read/image_response.h"
@@ -143,10 +144,13 @@ static void add_headers(struct read_op *op, bool gzip, struct bytes name, json_t
     add_pairs(r, pairs);
 }
 
+/* The checksums of an S3 chunk are of no use to its reader. */
 static json_t *load_pairs(const struct read_op *op)
 {
     const struct needle *n = &op->nr.needle;
-    return n->pairs.n > 0 ? json_loadb(n->pairs.p, n->pairs.n, 0, NULL) : NULL;
+    if (n->pairs.n == 0 || s3_chunk_has_sums(op->nr.version, n))
+        return NULL;
+    return json_loadb(n->pairs.p, n->pairs.n, 0, NULL);
 }
 
 /* ---- the representation ---- */

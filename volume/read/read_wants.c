@@ -82,7 +82,7 @@ void read_wants_scan(const struct http_head *h, struct read_wants *w)
         w->if_range = BYTES_NONE;
 }
 
-struct needle_range read_unverified_range(const struct read_wants *w)
+struct needle_range read_single_range(const struct read_wants *w)
 {
     struct http_range ranges[HTTP_RANGES_MAX];
     uint32_t count;

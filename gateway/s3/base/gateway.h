@@ -8,6 +8,7 @@
 
 #include "gateway/map/partitions/partitions.h"
 #include "gateway/s3/base/s3_options.h"
+#include "needle/s3_chunk.h"
 #include "net/auth/whitelist.h"
 
 #define S3_KEY_MAX 1024u
@@ -19,7 +20,6 @@
 #define S3_PARTS_MAX 10000u
 #define S3_PAGE_MAX 1000u /* entries of a list or of a batch delete */
 #define S3_CHUNK_BYTES (4u << 20)
-#define S3_CHUNK_DATE_S 0x533343u /* the modification time of every chunk's needle, which tells it from a user's file */
 #define S3_PART_CHUNKS_MAX 2048u
 #define S3_DOCUMENT_MAX (4u << 20)
 #define S3_OUTAGE_MS 30000u /* how long a request waits for a partition or a volume before it gets 503 */

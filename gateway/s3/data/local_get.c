@@ -8,7 +8,7 @@ bool local_get_start(struct local_get *l, const struct fid *fid, uint32_t needle
     struct local_store *store = local_store_get();
 
     *l = (struct local_get){.from = from, .at = from, .to = to, .has_crc = to - from == needle_bytes};
-    l->needle = store != NULL ? store->open(store, fid, to - from, !l->has_crc) : NULL;
+    l->needle = store != NULL ? store->open(store, fid, from, to - from, !l->has_crc) : NULL;
     if (l->needle == NULL)
         return false;
     l->stored_crc = l->needle->crc;

@@ -18,8 +18,8 @@
 #include "gateway/s3/load/waits.h"
 #include "gateway/service/chunk_put.h"
 #include "needle/check.h"
-#include "needle/crc.h"
 #include "needle/err.h"
+#include "needle/s3_chunk.h"
 #include "net/sys/loop_check.h"
 #include "net/sys/rand.h"
 
@@ -44,6 +44,8 @@
 #define LAST_FILL_MS      60000u /* when no further chunk may be short */
 
 #define REVIEW_MS (MEMORY_CLAIM_MS / 2) /* of an upload that waits for a buffer or for a write */
+
+_Static_assert(S3_CHUNK_BYTES / FRAME_BYTES * FRAME_STORED_BYTES <= S3_SUMMED_BYTES_MAX, "a full chunk has block checksums");
 
 /* A chunk of the part.  It is in the request's arena. */
 struct listed_chunk {
@@ -71,6 +73,7 @@ struct slot {
     uint32_t capacity, filled, hashed; /* bytes of content */
     uint64_t nonce;
     int cipher_rc;
+    struct s3_block_sums sums; /* of the needle */
     struct listed_chunk *listed;
     struct work encryption;
     struct s3_turn turn;
@@ -419,7 +422,8 @@ static void request_buffer(struct slot *s, size_t arrived)
     if (s->state == SLOT_FREE) {
         s->chunk_index = u->chunk_count;
         s->capacity = (uint32_t)min_u64(u->bytes_max - u->bytes, S3_CHUNK_BYTES);
-        s->filled = s->hashed = s->put.crc = 0;
+        s->filled = s->hashed = 0;
+        s3_block_sums_init(&s->sums);
     } else if (s->buffer->lease.share == SHARE_NONE) {
         u->is_slow |= now_ms(u) - s->granted_ms >= PAUSE_MS;
     }
@@ -440,7 +444,7 @@ static void add_to_chunk(struct slot *s, uint32_t n)
 
     CHECK(s->state == SLOT_FILLING && n <= s->buffer->room - s->filled);
     if (!u->is_encrypted)
-        s->put.crc = crc32c(s->put.crc, s->buffer->lease.buffer + s->filled, n);
+        s3_block_sums_add(&s->sums, bytes_of(s->buffer->lease.buffer + s->filled, n));
     s->filled += n;
     u->bytes += n;
     s3_limits_spend(u->request, n);
@@ -591,7 +595,7 @@ static void encrypt_chunk(struct work *w)
     CHECK(s->hashed == s->filled);
     s->cipher_rc = cipher_encrypt_chunk(&s->upload->key, s->nonce, s->buffer->lease.buffer, s->filled);
     if (s->cipher_rc == 0)
-        s->put.crc = crc32c(0, s->buffer->lease.buffer, cipher_stored_bytes(s->filled));
+        s3_block_sums_add(&s->sums, bytes_of(s->buffer->lease.buffer, cipher_stored_bytes(s->filled)));
 }
 
 static void on_encrypted(struct work *w)
@@ -650,7 +654,9 @@ static void start_write(struct s3_turn *turn)
     s->put.collection = u->collection;
     s->put.tenant = u->request->tenant;
     s->put.needle = bytes_of(s->buffer->lease.buffer, needle_bytes(u, s->filled));
+    s->put.headers = s3_block_sums_header(&s->sums);
     s->put.has_crc = true;
+    s->put.crc = s->sums.crc;
     s->put.date_s = S3_CHUNK_DATE_S;
     s->put.patience_ms = S3_OUTAGE_MS;
     s->put.done = on_written;
@@ -866,8 +872,8 @@ void s3_store_content(struct s3_request *r, S3__StorageClass storage_class, S3__
         s3_receive_body(r, &sink);
 }
 
-void s3_copy_content(struct s3_request *r, const struct s3_extent *from, S3__StorageClass storage_class,
-                     S3__ChecksumKind checksum, const struct s3_body_key *key, s3_part_step *next)
+void s3_copy_content(struct s3_request *r, const struct s3_extent *from, S3__StorageClass storage_class, S3__ChecksumKind checksum,
+                     const struct s3_body_key *key, s3_part_step *next)
 {
     struct upload *u = new_upload(r, storage_class, from->length, key, next);
 

@@ -5,7 +5,8 @@ import os
 from kit import dat
 from kit.client import BINARY, ask
 
-CHUNK_DATE_S = 0x533343  # gateway/s3/base/gateway.h
+CHUNK_DATE_S = 0x533343  # needle/s3_chunk.h
+BLOCK_SUMS = b'{"Dfs-Sums":"'  # the start of a large chunk's pairs
 SETTLE_S = 15 * 60  # how long a new holder removes no trash and closes no silent grant
 SWEEP_S = SETTLE_S + 10 * 60  # the limit for waiting for the sweep
 

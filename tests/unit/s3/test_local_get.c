@@ -10,10 +10,12 @@
 static char data[DATA_BYTES];
 static struct local_needle needle = {.data_bytes = DATA_BYTES};
 
-static struct local_needle *open_needle(struct local_store *s, const struct fid *fid, uint32_t bytes, bool is_partial)
+static struct local_needle *open_needle(struct local_store *s, const struct fid *fid, uint32_t offset, uint32_t bytes,
+                                        bool is_partial)
 {
     (void)s;
     (void)fid;
+    (void)offset;
     (void)bytes;
     (void)is_partial;
     return &needle;

@@ -21,6 +21,7 @@
 
 struct block_sums {
     atomic_uint refs;
+    uint32_t block_bits; /* a shift is cheaper than a division */
     uint64_t data_bytes;
 
     atomic_bool is_used; /* since eviction last passed over it */
@@ -78,31 +79,43 @@ void running_crc_release(struct running_crc *c)
 
 /* ---- verifying ---- */
 
-static uint64_t block_count(uint64_t data_bytes)
+static size_t block_count(uint32_t block_bits, uint64_t data_bytes)
 {
-    return (data_bytes + SUM_BLOCK_BYTES - 1) / SUM_BLOCK_BYTES;
+    return (size_t)((data_bytes + (1u << block_bits) - 1) >> block_bits);
 }
 
-static size_t memory_for(uint64_t data_bytes)
+static size_t memory_for(size_t blocks)
 {
-    return sizeof(struct block_sums) + (size_t)block_count(data_bytes) * sizeof(uint32_t);
+    return sizeof(struct block_sums) + blocks * sizeof(uint32_t);
+}
+
+static size_t memory_of(const struct block_sums *s)
+{
+    return memory_for(block_count(s->block_bits, s->data_bytes));
+}
+
+struct block_sums *block_sums_from(const uint32_t *ends, uint32_t block_bytes, uint64_t data_bytes, uint32_t crc)
+{
+    CHECK(__builtin_popcount(block_bytes) == 1);
+    uint32_t block_bits = (uint32_t)__builtin_ctz(block_bytes);
+    size_t count = block_count(block_bits, data_bytes);
+    struct block_sums *s = calloc(1, memory_for(count));
+
+    if (s == NULL)
+        return NULL;
+    atomic_init(&s->refs, 1);
+    s->block_bits = block_bits;
+    s->data_bytes = data_bytes;
+    for (size_t i = 0; i < count; i++)
+        s->ends[i] = i + 1 < count ? ends[i] : crc;
+    return s;
 }
 
 struct block_sums *block_sums_new(const struct running_crc *c)
 {
     if (c->count != c->bytes / SUM_BLOCK_BYTES)
         return NULL;
-    struct block_sums *s = calloc(1, memory_for(c->bytes));
-
-    if (s == NULL)
-        return NULL;
-    atomic_init(&s->refs, 1);
-    s->data_bytes = c->bytes;
-    for (uint32_t i = 0; i < c->count; i++)
-        s->ends[i] = c->ends[i];
-    if (c->bytes % SUM_BLOCK_BYTES != 0)
-        s->ends[c->count] = c->crc;
-    return s;
+    return block_sums_from(c->ends, SUM_BLOCK_BYTES, c->bytes, c->crc);
 }
 
 struct block_sums *block_sums_ref(struct block_sums *s)
@@ -122,12 +135,17 @@ uint64_t block_sums_data_bytes(const struct block_sums *s)
     return s->data_bytes;
 }
 
+uint32_t block_sums_block_bytes(const struct block_sums *s)
+{
+    return 1u << s->block_bits;
+}
+
 uint32_t block_sums_crc_before(const struct block_sums *s, uint64_t off)
 {
-    CHECK(off == s->data_bytes || (off < s->data_bytes && off % SUM_BLOCK_BYTES == 0));
+    CHECK(off == s->data_bytes || (off < s->data_bytes && off % block_sums_block_bytes(s) == 0));
     if (off == 0)
         return 0;
-    return s->ends[block_count(off) - 1];
+    return s->ends[block_count(s->block_bits, off) - 1];
 }
 
 bool block_sums_match(const struct block_sums *s, uint64_t off, struct bytes data)
@@ -169,8 +187,8 @@ static void drop_locked(struct block_sums *s)
     pthread_mutex_unlock(stripe_of(s->file, s->pos));
     LIST_REMOVE(s, in_file);
     TAILQ_REMOVE(&cache.order, s, in_order);
-    s->file->memory_bytes -= memory_for(s->data_bytes);
-    cache.memory_bytes -= memory_for(s->data_bytes);
+    s->file->memory_bytes -= memory_of(s);
+    cache.memory_bytes -= memory_of(s);
     block_sums_unref(s);
 }
 
@@ -193,7 +211,7 @@ static void make_room_locked(size_t bytes, uint64_t limit_bytes)
 
 void file_sums_put(struct file_sums *f, uint64_t pos, struct block_sums *s, uint64_t limit_bytes)
 {
-    size_t bytes = memory_for(s->data_bytes);
+    size_t bytes = memory_of(s);
 
     pthread_mutex_lock(&cache.lock);
     CHECK(s->file == NULL);

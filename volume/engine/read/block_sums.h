@@ -4,8 +4,8 @@
  * the end of each block, which costs no second pass.  A block is intact if it continues the CRC from the value before it to the
  * value after it.
  *
- * The sums exist only in memory.  One cache for the whole process keeps those that were used last, and a record that has none is
- * verified in full before any of it is sent.  Any thread. */
+ * One cache for the whole process keeps the sums that were used last.  Only the chunks of S3 also store theirs (chunk_range.h). Any
+ * other record without cached sums is verified in full before any of it is sent.  Any thread. */
 #ifndef DFS_VOLUME_ENGINE_READ_BLOCK_SUMS_H
 #define DFS_VOLUME_ENGINE_READ_BLOCK_SUMS_H
 
@@ -15,7 +15,7 @@
 
 #include "needle/bytes.h"
 
-#define SUM_BLOCK_BYTES (16u * 1024u)
+#define SUM_BLOCK_BYTES (16u * 1024u) /* of computed sums */
 
 /* ---- computing ---- */
 
@@ -41,11 +41,14 @@ struct block_sums;
 
 /* Returns the sums of the data that c has seen, or NULL if memory is exhausted. */
 struct block_sums *block_sums_new(const struct running_crc *c);
+/* The same from the CRC at the end of each block but the last, and the CRC of all data.  block_bytes is a power of two. */
+struct block_sums *block_sums_from(const uint32_t *ends, uint32_t block_bytes, uint64_t data_bytes, uint32_t crc);
 struct block_sums *block_sums_ref(struct block_sums *s);
 /* NULL is allowed. */
 void block_sums_unref(struct block_sums *s);
 uint64_t block_sums_data_bytes(const struct block_sums *s);
-/* The CRC of the data before `off`, which is a multiple of SUM_BLOCK_BYTES or the end of the data. */
+uint32_t block_sums_block_bytes(const struct block_sums *s);
+/* The CRC of the data before `off`, which is the start of a block or the end of the data. */
 uint32_t block_sums_crc_before(const struct block_sums *s, uint64_t off);
 /* Whether these are the right bytes at `off`.  They begin and end at such offsets. */
 bool block_sums_match(const struct block_sums *s, uint64_t off, struct bytes data);

@@ -7,8 +7,8 @@
 #include "net/local_store.h"
 #include "volume/engine/needle_io.h"
 
-/* Opens the record r->fid of r->store, if that is content of a gateway and can be read in this way.  Sets r->needle and
- * r->data_crc.  Whatever the result, the caller calls needle_read_release(). */
+/* Opens the record r->fid of r->store, if that is content of a gateway and can be read in this way.  A partial read names
+ * r->wanted.  Sets r->needle and r->data_crc.  Whatever the result, the caller calls needle_read_release(). */
 bool cached_read_open(struct needle_read *r);
 /* Describes the open record. */
 struct local_needle cached_read_needle(const struct needle_read *r);

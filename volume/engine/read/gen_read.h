@@ -32,7 +32,7 @@ static inline int volume_gen_read_either(const struct volume_gen *g, void *buf, 
  * A stub has no name, type or pairs. */
 int volume_gen_read_needle(const struct volume_gen *g, const struct idx_row *row, uint8_t trail[NEEDLE_TRAILER_MAX],
                            struct needle *n);
-/* Caches the block sums of the large record at pos, which is intact. The caller keeps its reference. Any thread. */
+/* Caches the block sums of the large record at pos, which has no known damage. The caller keeps its reference. Any thread. */
 void volume_gen_keep_sums(struct volume_gen *g, uint64_t pos, struct block_sums *sums);
 /* Counts a read error from a call made elsewhere (sendfile). err is its errno. Any thread. */
 void volume_gen_read_error(const struct volume_gen *g, int err);

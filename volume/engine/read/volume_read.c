@@ -498,6 +498,8 @@ static void apply_role(struct needle_read *r)
     enum collection_role role = volume_role(r->volume);
 
     CHECK(r->range.bytes <= NEEDLE_READ_RANGE_MAX);
+    if (role != COLLECTION_S3 || r->volume->shared->options.read_check_always)
+        r->wanted.bytes = 0;
     if (collection_may_have_holes(role))
         r->section = read_section_enter(&r->volume->read_sections);
     if (r->read_deleted && collection_holds_content(role) && is_being_punched(r->volume))

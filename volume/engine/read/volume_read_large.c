@@ -4,7 +4,8 @@
  * (hot_windows.h).  So it does not matter where its pages have been.  A record without sums is first read through by the reader
  * pool and compared with its CRC, which yields them.  So is one that is wanted whole and is not in the page cache, because damage
  * on the disk is then found before the status of the response is chosen.  If that read bypasses the cache (direct_read.h), the
- * pieces come from its buffer for as long as it has one.
+ * pieces come from its buffer for as long as it has one.  A range of an S3 chunk needs no such check if the sums that the chunk
+ * stores confirm it (chunk_range.h).
  *
  * Reads that come while their record is being checked follow that check and take its result.  Else a hundred clients of one large
  * file would have it read a hundred times. */
@@ -17,10 +18,12 @@
 #include "needle/crc.h"
 #include "needle/crc_streams.h"
 #include "needle/err.h"
+#include "needle/s3_chunk.h"
 #include "net/sys/clock.h"
 #include "net/sys/file_cache.h"
 #include "volume/engine/location/disk_location.h"
 #include "volume/engine/read/cached_read.h"
+#include "volume/engine/read/chunk_range.h"
 #include "volume/engine/read/direct_read.h"
 #include "volume/engine/read/gen_read.h"
 #include "volume/engine/read/hot_windows.h"
@@ -210,6 +213,15 @@ static struct block_sums *find_sums(const struct needle_read *r, const struct vo
     return file_sums_get(&g->sums, r->pos);
 }
 
+static bool has_cached_sums(const struct needle_read *r, const struct volume_gen *g)
+{
+    struct block_sums *sums = find_sums(r, g);
+    bool has_sums = sums != NULL;
+
+    block_sums_unref(sums);
+    return has_sums;
+}
+
 /* The ends of the record are read again each time, and may have changed. */
 static bool describes(const struct block_sums *sums, const struct needle *n)
 {
@@ -250,11 +262,7 @@ bool needle_read_can_send_at_once(const struct needle_read *r, const struct volu
 {
     if (!needle_read_is_large(r->record_bytes) || r->record_bytes > PROBE_LOOP_MAX)
         return false;
-    struct block_sums *sums = find_sums(r, g);
-    bool has_sums = sums != NULL;
-
-    block_sums_unref(sums);
-    if (!has_sums || r->range.first >= r->record_bytes)
+    if (!has_cached_sums(r, g) || r->range.first >= r->record_bytes)
         return false;
     uint64_t bytes = min_u64(r->range.bytes, r->record_bytes - r->range.first);
 
@@ -267,6 +275,8 @@ void needle_read_check_part(struct needle_read *r)
         r->step = NEEDLE_READ_READY;
         return;
     }
+    if (r->wanted.bytes != 0 && r->large->check.bytes == 0) /* the first step has requested only the range */
+        volume_gen_prefetch(r->gen, r->pos, min_u64(r->record_bytes, PREFETCH_BYTES_MAX));
     char *buf = malloc(CHUNK_BYTES);
 
     r->rc = buf == NULL ? DFS_ENOMEM : check_some(r, buf);
@@ -283,6 +293,8 @@ static int read_ends_on_loop(struct needle_read *r, const struct volume_gen *g, 
 
     if (needs_all_pages)
         is_cached = disk_resident(g->residency, r->pos, r->record_bytes);
+    else if (r->wanted.bytes != 0)
+        is_cached = has_cached_sums(r, g) && chunk_range_is_cached(r, g);
     else if (volume_has_slow_reads(r->volume) && !r->is_checked_by_reader)
         is_cached = disk_said_resident(g->residency, r->pos, min_u64(r->record_bytes, PREFETCH_BYTES_MAX));
     int rc = is_cached ? read_ends(r, g, true, now_s) : DFS_EAGAIN;
@@ -311,6 +323,25 @@ static int check_direct(struct needle_read *r, const struct volume_gen *g, uint6
     return rc;
 }
 
+/* Leaves the read without sums if the whole record must be checked. */
+static int read_wanted_range(struct needle_read *r, const struct volume_gen *g, uint64_t now_s)
+{
+    struct block_sums *stored;
+
+    chunk_range_prefetch(r, g);
+    int rc = read_ends(r, g, false, now_s);
+
+    if (rc != 0 || take_cached_sums(r))
+        return rc;
+    rc = chunk_range_verify(r, g, &stored);
+    if (stored == NULL)
+        return rc;
+    volume_gen_read_good(g, false);
+    set_sums(r, stored);
+    volume_gen_keep_sums(r->gen, r->pos, stored);
+    return 0;
+}
+
 int needle_read_ends(struct needle_read *r, const struct volume_gen *g, bool cached, uint64_t now_s)
 {
     if (r->meta_only)
@@ -321,6 +352,8 @@ int needle_read_ends(struct needle_read *r, const struct volume_gen *g, bool cac
         return rc;
     if (cached)
         return read_ends_on_loop(r, g, now_s);
+    if (r->wanted.bytes != 0)
+        return read_wanted_range(r, g, now_s);
     if (!r->is_partial && direct_record_load(&r->large->direct, g, r->pos, r->record_bytes))
         return check_direct(r, g, now_s);
     volume_gen_prefetch(g, r->pos, min_u64(r->record_bytes, PREFETCH_BYTES_MAX));
@@ -337,12 +370,14 @@ uint64_t needle_read_step_bytes(const struct needle_read *r)
         return 0;
     if (r->range.bytes != 0)
         return r->range.bytes;
+    if (r->wanted.bytes != 0 && needle_read_is_large(r->record_bytes))
+        return min_u64(r->wanted.bytes + S3_SUM_BLOCK_BYTES, r->record_bytes);
     return min_u64(r->record_bytes, PREFETCH_BYTES_MAX);
 }
 
 bool needle_read_has_paid_for_check(const struct needle_read *r)
 {
-    return r->large != NULL && r->large->sums == NULL && r->record_bytes <= PREFETCH_BYTES_MAX;
+    return r->large != NULL && r->large->sums == NULL && r->wanted.bytes == 0 && r->record_bytes <= PREFETCH_BYTES_MAX;
 }
 
 /* ---- one check for many reads ---- */
@@ -418,7 +453,7 @@ int needle_read_large_ready(struct needle_read *r)
         direct_record_attach(&r->large->direct, r->loop);
         return 0;
     }
-    if (may_decide_on_loop(r) && take_cached_sums(r))
+    if (r->large->sums != NULL || (may_decide_on_loop(r) && take_cached_sums(r)))
         return 0;
     begin_check(r);
     return DFS_EAGAIN;
@@ -426,9 +461,9 @@ int needle_read_large_ready(struct needle_read *r)
 
 /* ---- pieces ---- */
 
-static uint64_t block_start(uint64_t off)
+static uint64_t block_start(const struct block_sums *sums, uint64_t off)
 {
-    return off - off % SUM_BLOCK_BYTES;
+    return off & ~((uint64_t)block_sums_block_bytes(sums) - 1);
 }
 
 /* The whole blocks around the start of a wanted range. */
@@ -439,10 +474,12 @@ struct blocks {
 
 static struct blocks blocks_for(const struct needle_read *r, const struct local_piece *p, uint64_t bytes_max)
 {
-    uint64_t first = block_start(p->offset);
-    uint64_t end = min_u64(block_start((uint64_t)p->offset + p->wanted_bytes + SUM_BLOCK_BYTES - 1), r->needle.data_bytes);
+    const struct block_sums *sums = r->large->sums;
+    uint64_t first = block_start(sums, p->offset);
+    uint64_t last = block_start(sums, (uint64_t)p->offset + p->wanted_bytes - 1);
+    uint64_t end = min_u64(last + block_sums_block_bytes(sums), r->needle.data_bytes);
 
-    return (struct blocks){.sums = r->large->sums, .first = first, .end = min_u64(end, first + block_start(bytes_max))};
+    return (struct blocks){.sums = sums, .first = first, .end = min_u64(end, first + block_start(sums, bytes_max))};
 }
 
 static void set_verified(struct local_piece *p, const struct blocks *b, const char *data)
@@ -481,7 +518,7 @@ static bool copy_and_match(struct bytes mapped, const void *arg)
 /* Reads as many blocks as the buffer holds, and verifies them. */
 static int read_piece(const struct needle_read *r, struct local_piece *p, enum piece_source source)
 {
-    CHECK(p->buffer_bytes >= SUM_BLOCK_BYTES + COPY_ALIGNMENT);
+    CHECK(p->buffer_bytes >= block_sums_block_bytes(r->large->sums) + COPY_ALIGNMENT);
     struct blocks b = blocks_for(r, p, min_u64(p->buffer_bytes - COPY_ALIGNMENT, HOT_RANGE_BYTES_MAX));
     uint64_t pos = r->large->data_pos + b.first;
     size_t bytes = (size_t)(b.end - b.first);
@@ -508,7 +545,7 @@ static int read_piece(const struct needle_read *r, struct local_piece *p, enum p
 static bool blocks_match(struct bytes mapped, const void *arg)
 {
     const struct blocks *b = arg;
-    size_t run_bytes = (size_t)block_start(mapped.n / CRC_STREAMS);
+    size_t run_bytes = (size_t)block_start(b->sums, mapped.n / CRC_STREAMS);
     size_t done = CRC_STREAMS * run_bytes;
     uint32_t crcs[CRC_STREAMS];
 
@@ -542,9 +579,10 @@ void needle_read_fetch_piece(struct needle_read *r)
 {
     struct needle_large *l = r->large;
     struct local_piece *p = &l->piece;
+    uint64_t first = block_start(l->sums, p->offset);
 
     if (l->has_bypassed_cache)
-        volume_gen_prefetch(r->gen, l->data_pos + block_start(p->offset), r->needle.data_bytes - block_start(p->offset));
+        volume_gen_prefetch(r->gen, l->data_pos + first, r->needle.data_bytes - first);
     l->has_bypassed_cache = false;
     p->buffer_bytes = PIECE_BUFFER_BYTES;
     p->buffer = malloc(p->buffer_bytes);
@@ -664,7 +702,7 @@ bool needle_read_file_piece(struct needle_read *r, uint64_t off, uint64_t want, 
 
 bool needle_read_open_cached(struct needle_read *r)
 {
-    if (!may_decide_on_loop(r) || (r->is_partial && !has_cached_ends(r, r->gen)))
+    if (!may_decide_on_loop(r))
         return false;
     if (needle_read_ends(r, r->gen, true, clock_wall_s()) != 0 || r->is_doubted || !take_cached_sums(r))
         return false;
