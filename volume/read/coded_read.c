@@ -8,8 +8,8 @@
 #include "needle/check.h"
 #include "needle/crc.h"
 #include "needle/err.h"
-#include "needle/s3_chunk.h"
 #include "volume/read/answer_share.h"
+#include "volume/read/summed_chunk.h"
 
 #define HEDGE_MS                    200u
 /* Less than RELAY_STALL_MS, so that a server which has proxied the request gets a response. */
@@ -220,9 +220,9 @@ static int begin_download(struct coded_read *c, struct bytes range)
 }
 
 /* Shards have checksums of their own, so neither those of an S3 chunk nor its name are worth a read. */
-static bool needs_trail(const struct needle *n)
+static bool needs_trail(const struct coded_read *c)
 {
-    return (n->flags & (NEEDLE_HAS_NAME | NEEDLE_HAS_MIME | NEEDLE_HAS_PAIRS)) != 0 && !s3_chunk_has_sums(NEEDLE_V3, n);
+    return (c->stub.flags & (NEEDLE_HAS_NAME | NEEDLE_HAS_MIME | NEEDLE_HAS_PAIRS)) != 0 && !read_is_summed_chunk(c->nr);
 }
 
 static int load_large(struct coded_read *c, struct bytes range)
@@ -232,9 +232,9 @@ static int load_large(struct coded_read *c, struct bytes range)
 
     if (rc != 0)
         return rc;
-    struct needle n = stub_needle(&c->stub);
-    if (needs_trail(&n))
+    if (needs_trail(c))
         return fetch(c, &c->record, trail_at, stub_record_bytes(&c->stub) - trail_at, 0, on_trail);
+    struct needle n = stub_needle(&c->stub);
     publish(c, &n);
     return load_result(c);
 }

@@ -6,10 +6,10 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
-#include "needle/s3_chunk.h"
 #include "net/gzip.h"
 #include "net/text/ascii.h"
 #include "volume/read/image_response.h"
+#include "volume/read/summed_chunk.h"
 
 /* ---- headers that the request or the file can override ---- */
 
@@ -148,7 +148,7 @@ static void add_headers(struct read_op *op, bool gzip, struct bytes name, json_t
 static json_t *load_pairs(const struct read_op *op)
 {
     const struct needle *n = &op->nr.needle;
-    if (n->pairs.n == 0 || s3_chunk_has_sums(op->nr.version, n))
+    if (n->pairs.n == 0 || read_is_summed_chunk(&op->nr))
         return NULL;
     return json_loadb(n->pairs.p, n->pairs.n, 0, NULL);
 }
