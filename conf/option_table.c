@@ -300,6 +300,10 @@ const struct option option_table[] = {
      "000", "xyz",
      "Default replica placement: x extra replicas in other data centers, y in other racks, z on other servers of the same rack.",
      check_replication},
+    {"raiseReplication", NULL, IN(MASTER) | LIVE, OPTION_BOOL, MASTER(raises_replication), 0, 0, 0, NULL, "false", NULL,
+     "Raise existing data to -defaultReplication once the servers allow it. A collection whose policy names a replication "
+     "keeps it.",
+     NULL},
     {"garbageThreshold", NULL, IN(MASTER) | LIVE, OPTION_DOUBLE, MASTER(garbage_threshold), 0, 0, 1, NULL, "0.3", NULL,
      "Fraction of deleted data at which a volume is vacuumed; unless it is set, vacuums wait until space is needed.", NULL},
     {"vacuumIntervalSeconds", NULL, IN(MASTER) | LIVE, OPTION_U32, MASTER(vacuum_interval_s), 0, 0, 31536000, NULL, "840", "s",

@@ -83,6 +83,7 @@ static void on_sweep(void *arg)
     raft_cluster_set_volume_count(m->raft, m->topology.volume_count);
     server_clocks_vote(m);
     policies_sweep(m);
+    auto_raise_sweep(m);
     unseen_volumes_sweep(m);
     heartbeat_sweep(m);
     min_replicas_update(m);
@@ -152,6 +153,7 @@ static void on_tune(struct loop_msg *msg)
     m->options.min_replicas = t->options.min_replicas;
     raft_cluster_set_min_replicas_option(m->raft, (uint8_t)t->options.min_replicas);
     m->default_placement = t->placement;
+    m->options.raises_replication = t->options.raises_replication;
     if (master_leads(m))
         vacuum_policy_enable(m, !m->vacuum_disabled); /* tells the servers */
     free(t);

@@ -40,6 +40,7 @@ struct master_options {
     uint64_t volume_size_limit_bytes;
     bool volume_preallocate;
     const char *default_replication; /* "xyz" */
+    bool raises_replication;         /* master/policy/auto_raise.h */
     double garbage_threshold;        /* 0 .. 1 */
     bool is_garbage_threshold_set;   /* by the operator */
     uint32_t vacuum_interval_s;      /* 0 = never by itself */

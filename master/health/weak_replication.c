@@ -115,9 +115,13 @@ static void report_weak(const struct cluster_check *e, const struct survey *s)
         if (dependent != NULL)
             finding_say(f.what, "That includes the data in collection '%s', despite its own replication.", dependent);
     }
+    const char *obstacle = auto_raise_obstacle(e->master);
+
     if (!s->has_unconverted)
         finding_say(f.doing, "The volumes are being converted.");
-    else if (s->example != NULL)
+    else if (obstacle != NULL && obstacle[0] != '\0')
+        finding_say(f.doing, "-raiseReplication waits, because %s.", obstacle);
+    if (s->has_unconverted && s->example != NULL)
         finding_say(f.advice, "If a collection is meant to have fewer replicas, give it a policy that says so.");
     finding_say(f.advice, "%s: %s", s->has_unconverted ? "To raise the replication of the existing data" : "To follow the progress",
                 raise_command(s).text);

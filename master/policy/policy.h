@@ -6,6 +6,7 @@
 
 #include <sys/queue.h>
 
+#include "master/policy/auto_raise.h"
 #include "master/policy/expiry.h"
 #include "master/policy/limits.h"
 #include "master/policy/policy_room.h"
@@ -46,6 +47,8 @@ struct policies {
     struct policy_limits limits;
     struct expiry expiry;
     struct policy_rooms rooms;
+    struct auto_raise raise;
+    struct policy_commit raise_commit; /* belongs to `raise` */
 };
 
 /* Call it once the master has its loop. */

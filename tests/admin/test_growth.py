@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
-"""One node grows to three: the status warns about the old replicas, and `dfs collection set -all` raises them and lowers nothing.
+"""One node grows to three: the status warns about the old replicas, and `dfs collection set -all` or -raiseReplication raises them
+and lowers nothing.
 sim: yes"""
 import json
 import os
@@ -115,6 +116,48 @@ def choices_are_respected_and_nothing_is_lowered(c):
             c.equal(' '.join(words), dfs(s, 'collection', 'set', *words)[0], 2)
 
 
+def the_leader_raises_when_it_can(c):
+    with S3Cluster(o.dfs, ['-master.defaultReplication=000', '-master.minReplicas=majority', '-master.raiseReplication']) as s:
+        first, second, third = s.nodes
+        first.peers = []
+        with first.up().client() as s3:
+            s3.create_bucket('photos')
+            s3.put('photos', 'old', b'old' * 9000).must()
+        first.must('collection', 'set', 'scratch', '-replication=000')
+        first.must('collection', 'set', 'limited', '-quota=1g')
+        fids = {name: first.assign(f'collection={name}')['fid'] for name in ('scratch', 'limited')}
+        c.equal('the uploads', {first.write(fid, b'x') for fid in fids.values()}, {201})
+        first.end()
+        first.options = [*first.options, '-master.defaultReplication=002']
+        found = first.start().wait('the cause', lambda: 'waits, because' in (x := first.command('status')[1]) and x)
+        c.ok('it waits for enough servers', 'cannot store replication 002' in found, found)
+        c.equal('without a policy that would stop the writes', sorted(x['Collection'] for x in first.get('/col/policy')['Policies']),
+                ['limited', 'scratch'])
+        first.end()
+        s.write_lists()
+        second.options = third.options = first.options
+        s.up()
+        raised = {'scratch': '000', **dict.fromkeys(['limited', 's3', 'dfs-log', 'dfs-data'], '002')}
+        s.wait('the policies', lambda: policies(s) == raised, explain=lambda: str(policies(s)))
+        wait_green(s)
+        c.equal("only the tenant's choice keeps one replica", [x for x, members in s.sets().items() if len(members['Full']) < 3],
+                [volume_of(fids['scratch'])])
+        c.ok('a quota stays', '1073741824' in json.dumps(s.ask_leader('/col/policy?collection=limited')))
+        first.kill()
+        with second.client() as s3:
+            c.ok('the object outlives the first node', s.wait('the object', lambda: s3.get('photos', 'old').body == b'old' * 9000))
+
+
+def the_leader_leaves_stronger_policies_alone(c):
+    with S3Cluster(o.dfs, ['-master.defaultReplication=001', '-master.raiseReplication']).up() as s:
+        with s[0].client() as s3:
+            s3.create_bucket('photos')
+        s.wait('the policy', lambda: dfs(s, 'collection', 'set', 'dfs-log', '-replication=002')[0] == 0)
+        c.ok('it does not even out the journals', s.holds(lambda: policies(s).get('dfs-data') in (None, '001'), 8), policies(s))
+        c.equal('the operator lowers it again', dfs(s, 'collection', 'set', 'dfs-log', '-replication=001')[0], 0)
+        c.ok('and that stays', s.holds(lambda: policies(s)['dfs-log'] == '001', 8), policies(s))
+
+
 def a_request_survives_a_new_leader(c):
     with ReplicaCluster(o.dfs, 1, 3, ['-defaultReplication=002']).up() as s:
         s.put(b'x', '001', 'collection=pair')
@@ -146,5 +189,5 @@ checks = Checks()
 run_cases(checks, [the_manual_grows_one_node_to_three, choices_are_respected_and_nothing_is_lowered,
                    (the_journals_are_as_safe_as_the_objects, '000', '001'),
                    (the_journals_are_as_safe_as_the_objects, '001', '002'),
-                   a_request_survives_a_new_leader], at_once=3)
+                   the_leader_raises_when_it_can, the_leader_leaves_stronger_policies_alone, a_request_survives_a_new_leader], at_once=3)
 checks.done()

@@ -1,0 +1,110 @@
+/* Takes one step of raise_plan() in each sweep.  The plan follows from the topology and the policies alone, so a new leader goes on
+ * where the last one has stopped. */
+#include "master/policy/auto_raise.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "master/lookup.h"
+#include "master/policy/raise.h"
+#include "net/sys/log.h"
+
+static void skip_step(struct auto_raise *r, const char *why)
+{
+    snprintf(r->obstacle, sizeof r->obstacle, "%s", why);
+    r->rejected++;
+}
+
+static void on_committed(void *arg, int rc, const char *why)
+{
+    struct master_server *m = arg;
+    struct auto_raise *r = &m->policies.raise;
+    const struct collection_policy *p = &m->policies.raise_commit.change.to;
+    char replication[4];
+
+    r->is_committing = false;
+    if (rc != 0) {
+        skip_step(r, why);
+        return;
+    }
+    replica_placement_format(p->replication, replication);
+    log_info("-raiseReplication has given collection '%s' a policy with replication %s", p->collection, replication);
+}
+
+/* The plan also evens out the two journal collections above the default, which would undo what an operator has just lowered. */
+static bool is_needed(struct master_server *m, const struct raise_step *step)
+{
+    const struct collection_policy *p = policy_find(m, step->collection);
+
+    if (step->has_policy)
+        return false;
+    if (policy_sets(p, POLICY_REPLICATION))
+        return !replication_covers(p->replication, m->default_placement);
+    if (!redundancy_is_shared_journal(m, step->collection) || replication_covers(m->default_placement, step->replication))
+        return true;
+    return !replication_covers(redundancy_of_collection(m, step->collection), m->default_placement);
+}
+
+/* Makes the checks of a request without -force. */
+static void take_step(struct master_server *m, const struct raise_step *step)
+{
+    struct auto_raise *r = &m->policies.raise;
+    struct policy_commit *commit = &m->policies.raise_commit;
+    struct policy_effect effect;
+    char why[POLICY_REJECTION_MAX];
+
+    *commit = (struct policy_commit){.done = on_committed, .arg = m};
+    commit->change.replaces = POLICY_REPLICATION;
+    commit->change.to.fields = POLICY_REPLICATION;
+    commit->change.to.replication = step->replication;
+    snprintf(commit->change.to.collection, sizeof commit->change.to.collection, "%s", step->collection);
+    policy_effect_of(m, &commit->change, &effect);
+    if (policy_effect_check(m, &effect, why) != 0 || policy_effect_needs_force(&effect, why) || policy_commit(m, commit, why) != 0)
+        skip_step(r, why);
+    else
+        r->is_committing = true;
+}
+
+/* Returns false at the end of a pass. */
+static bool take_next_step(struct master_server *m)
+{
+    uint32_t count, skipped = 0;
+    struct raise_step *steps;
+    const struct raise_step *next = NULL;
+
+    if (raise_plan(m, m->default_placement, true, &steps, &count) != 0)
+        return false;
+    for (uint32_t i = 0; i < count && next == NULL; i++)
+        if (is_needed(m, &steps[i]) && skipped++ == m->policies.raise.rejected)
+            next = &steps[i];
+    bool has_step = next != NULL;
+
+    if (has_step)
+        take_step(m, next);
+    free(steps);
+    return has_step;
+}
+
+void auto_raise_sweep(struct master_server *m)
+{
+    struct auto_raise *r = &m->policies.raise;
+    uint64_t now_ms = loop_now_ms(m->loop);
+
+    if (!m->options.raises_replication || replica_placement_copies(m->default_placement) == 1)
+        return;
+    if (r->is_committing || now_ms < r->due_ms || !master_leads(m) || m->draining || lookup_may_miss(m))
+        return;
+    if (raise_offline_volumes(m) > 0)
+        skip_step(r, "the replication of offline volumes is unknown, and a policy might lower it");
+    else if (take_next_step(m))
+        return;
+    if (r->rejected == 0)
+        r->obstacle[0] = '\0';
+    r->rejected = 0;
+    r->due_ms = now_ms + AUTO_RAISE_PAUSE_MS;
+}
+
+const char *auto_raise_obstacle(const struct master_server *m)
+{
+    return m->options.raises_replication ? m->policies.raise.obstacle : NULL;
+}
