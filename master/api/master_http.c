@@ -186,6 +186,8 @@ static void run_cluster_health(struct master_req *q)
     jsonw_init(&w, master_req_pretty(q));
     jsonw_object(&w);
     findings_json(health_findings(q->master), loop_wall_s(q->master->loop), &w);
+    if (http_params_bool(&q->params, "traffic", false))
+        master_page_put_traffic(q->master->page, &w);
     jsonw_object_end(&w);
     master_reply_json(q, 200, &w);
 }

@@ -11,6 +11,7 @@
 #include "master/health/fs_health.h"
 #include "master/health/gateway_reports.h"
 #include "master/health/journal_dir_health.h"
+#include "master/health/leader_traffic.h"
 #include "master/health/min_replicas_status.h"
 #include "master/health/mirror_health.h"
 #include "master/health/node_health.h"
@@ -83,6 +84,7 @@ struct health {
 
     /* on a follower */
     struct findings leaders;
+    struct leader_traffic traffic;
     uint64_t leaders_until_ms, ask_ms;
     struct text_buffer response;
     bool asking;
@@ -289,7 +291,8 @@ static void check_all(struct health *h, uint64_t now_s, struct write_dry_run *wr
     coding_say_summary(m, &in_overview);
     if (redundant.text[0] != '\0' && e.out->verdict == SEVERITY_FINE)
         finding_say(overview, "Any one of the %s may fail.", redundant.text);
-    if (m->topology.nodes_up >= replica_placement_copies(m->default_placement)) /* else new files get fewer replicas */
+    /* What is written while a server is down gets its last replica later, so that needs room too. */
+    if (m->topology.nodes_up + m->topology.nodes_away >= replica_placement_copies(m->default_placement))
         e.out->capacity.replicas = replica_placement_copies(m->default_placement);
     e.out->capacity.room_bytes = default_room_bytes(m, &e.out->capacity);
     measure_disk_types(&m->topology, &e.out->capacity);
@@ -402,6 +405,8 @@ static void on_done(void *arg, struct http_call *call, int rc, int status)
     (void)call;
     if (rc == 0 && status == 200 && h->fetch_epoch == h->probes.epoch &&
         findings_parse(bytes_of(h->response.data, h->response.len), loop_wall_s(loop), &h->leaders) == 0) {
+        leader_traffic_take(&h->traffic, bytes_of(h->response.data, h->response.len),
+                                 loop_now_ms(loop) < h->leaders_until_ms);
         h->leaders_until_ms = loop_now_ms(loop) + LEADER_MS;
         h->reuse_until_ms = 0;
     }
@@ -415,13 +420,19 @@ static void ask_leader(struct health *h)
 {
     static const struct http_call_ops ops = {.on_body = on_body, .on_done = on_done};
     struct master_server *m = h->master;
-    struct http_call_request call = {.addr = &m->relay->leader_at, .method = HTTP_GET, .target = BYTES_LIT("/cluster/health"),
+    struct http_call_request call = {.addr = &m->relay->leader_at, .method = HTTP_GET,
+                                     .target = BYTES_LIT("/cluster/health?traffic=true"),
                                      .deadline_ms = LEADER_MS, .ops = &ops, .arg = h};
 
     h->ask_ms = loop_now_ms(m->loop) + ASK_EVERY_MS;
     h->fetches++;
     h->fetch_epoch = h->probes.epoch;
     h->asking = http_call_start(m->client, &call, NULL) == 0;
+}
+
+const struct traffic *health_copied_traffic(const struct master_server *m, enum interface interface)
+{
+    return &m->health->traffic.copied[interface];
 }
 
 void health_serve(struct master_server *m, struct http_req *r, void (*serve)(struct http_req *r))

@@ -36,6 +36,8 @@ struct mirror_reports *health_mirrors(const struct master_server *m);
 int health_take_gateway_report(const struct master_server *m, const struct http_params *params);
 /* Whether this master is a follower that has a current list of the leader, and no problem of its own to add to it. */
 bool health_agrees_with_leader(const struct master_server *m);
+/* The gateways' traffic that this master has copied from leaders while it followed them.  It lives as long as the master. */
+const struct traffic *health_copied_traffic(const struct master_server *m, enum interface interface);
 /* A volume server has joined or left, or the leader has changed: earlier reports no longer count. */
 void health_invalidate(struct master_server *m);
 /* For a request that shows the findings: calls serve(r), at once or later, unless the client has gone.  A follower first fetches

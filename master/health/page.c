@@ -7,6 +7,7 @@
 #include "master/health/coding_health.h"
 #include "master/health/fs_health.h"
 #include "master/health/health.h"
+#include "master/health/leader_traffic.h"
 #include "master/health/page_tables.h"
 #include "master/health/replica_status.h"
 #include "master/health/s3_page.h"
@@ -53,9 +54,10 @@ static void read_counters(void *arg, struct chart_reading *out)
 
     for (unsigned interface = 0; interface < INTERFACES; interface++) {
         const struct traffic *total = traffic_sum_total(&p->traffic[interface], loop_now_ms(p->master->loop));
+        const struct traffic *copied = health_copied_traffic(p->master, (enum interface)interface);
 
         for (unsigned i = 0; i < TRAFFIC_COUNTS; i++)
-            out[interface * INTERFACE_CHARTS + i / CHART_LINES].count[i % CHART_LINES] = total->count[i];
+            out[interface * INTERFACE_CHARTS + i / CHART_LINES].count[i % CHART_LINES] = total->count[i] + copied->count[i];
     }
     out[ASKED] = (struct chart_reading){.count = {counts[COUNT_ASSIGN], counts[COUNT_LOOKUP]}};
     out[FAILED] = (struct chart_reading){.count = {counts[COUNT_ASSIGN_REFUSED], counts[COUNT_LOOKUP_FAILED]}};
@@ -107,6 +109,15 @@ int master_page_take_traffic(struct master_page *p, const struct http_params *pa
     return 0;
 }
 
+void master_page_put_traffic(struct master_page *p, struct jsonw *w)
+{
+    struct traffic totals[INTERFACES];
+
+    for (unsigned interface = 0; interface < INTERFACES; interface++)
+        totals[interface] = *traffic_sum_total(&p->traffic[interface], loop_now_ms(p->master->loop));
+    leader_traffic_put(totals, w);
+}
+
 struct load_sources *master_page_load(struct master_page *p)
 {
     return &p->load;
@@ -120,7 +131,8 @@ static uint32_t unused_charts(const struct master_page *p)
     for (unsigned chart = 0; chart < ASKED; chart++) {
         unsigned interface = chart / INTERFACE_CHARTS;
 
-        if (interface != INTERFACE_BLOBS && traffic_is_zero(&p->traffic[interface].total))
+        if (interface != INTERFACE_BLOBS && traffic_is_zero(&p->traffic[interface].total) &&
+ traffic_is_zero(health_copied_traffic(p->master, (enum interface)interface)))
             unused |= 1u << chart;
     }
     return unused;
@@ -180,7 +192,7 @@ static void release_tables(struct reader *reader)
     collection_walk_release(&reader->collections.walk);
     table_release(&reader->collections.table);
     table_release(&reader->disks.table);
-    table_release(&reader->walk.table);
+    volume_walk_release(&reader->walk);
 }
 
 static void dismiss_first(struct master_page *p)
@@ -198,9 +210,9 @@ static bool advance(struct master_page *p, struct reader *reader)
 {
     if (reader->r->dead)
         return true;
-    if (!page_table_of_collections(p->master, &reader->view, &reader->collections) ||
-        !page_table_of_disks(p->master, &reader->view, &reader->disks) ||
-        !page_table_of_volumes(p->master, &reader->view, &reader->walk))
+    if (!page_table_of_disks(p->master, &reader->view, &reader->disks) ||
+        !page_table_of_volumes(p->master, &reader->view, &reader->walk) ||
+        !page_table_of_collections(p->master, &reader->view, &reader->walk, &reader->collections))
         return false;
     respond(p, reader);
     return true;

@@ -99,6 +99,20 @@ def check_errors(s):
     c.ok("a gateway's failures are drawn", eventually(lambda: list(chart(s.leader(), 'S3: errors')) == ['writes'], 30))
 
 
+def check_loss_of_leader(s):
+    def room():
+        return re.search(r'With the default of 3 replicas, there is room for up to ([\d.]+)', section(survivor, 'capacity'))
+    lost, survivor = s.leader(), s.followers()[0]
+    before = float(room()[1])
+    lost.kill()
+    check_event(s, f'The volume server {lost.volume} is down')
+    c.equal('its disks come first', (states := column(survivor, 'directories', 'State'))[0] == 'down' and states[-1], 'ok')
+    c.equal('the collections have the state of their volumes', set(column(survivor, 'collections', 'State')), {'under-replicated'})
+    c.ok('the room for three replicas stays', room() and 0.8 < float(room()[1]) / before < 1.2, (before, room()))
+    for name in 'S3', 'Virtual disks', 'File systems':
+        c.equal(f'{name}: the new leader has the history', set(chart(survivor, name + ': throughput')), {'read', 'written'})
+
+
 with make_network() as network, EveryService(o.dfs, network) as cluster:
     clock = WallClock(cluster[2])
     cluster[0].options += [f'-volume.journalDir={cluster[0].data}-journal']
@@ -115,7 +129,6 @@ with make_network() as network, EveryService(o.dfs, network) as cluster:
     check_event(cluster, f'The clock of {cluster[2].volume}')
     clock.set(0)
     cluster.wait('a healthy cluster', lambda: cluster[0].command('status')[0] == 0)
-    cluster[1].kill()
-    check_event(cluster, f'The volume server {cluster[1].volume} is down')
-    c.equal('its disk comes first', column(cluster[0], 'directories', 'State'), ['down', 'ok', 'ok', 'ok'])
+    c.equal('all collections', set(column(cluster[0], 'collections', 'State')), {'ok'})
+    check_loss_of_leader(cluster)
 c.done()
