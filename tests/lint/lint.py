@@ -263,6 +263,7 @@ DOORS = {
     'net/sys/mounts.c': (['realpath', 'access', 'lstat'], 'finding the mount of a data directory, and whether it can be created'),
     'volume/engine/location/location_open.c': (['realpath'], 'the name of a data folder, once, at opening'),
     'cli/nbd/disk_copy.c': (['linkat'], 'gives an exported image its name'),
+    'cli/admin/keyboard.c': (['read'], 'keys from the terminal'),
     'cli/cert.c': (['fopen', 'symlink'], 'security.toml, and the link to the certificate of this machine'),
     'conf/config.c': (['access'], 'whether a folder has the very name that was given, and has been used'),
     'cli/daemon.c': (['read', 'fopen', 'unlink', 'close'], 'signalfd, pid file, CPU summary'),
