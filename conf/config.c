@@ -15,7 +15,8 @@
 #include "conf/config_error.h"
 #include "conf/option.h"
 #include "conf/own_address.h"
-#include "conf/s3_declarations.h"
+#include "conf/provision/fs_declarations.h"
+#include "conf/provision/s3_declarations.h"
 #include "conf/s3_environment.h"
 #include "needle/check.h"
 #include "net/addr.h"
@@ -34,6 +35,7 @@ void config_release(struct config *c)
     free(c->given);
     sodium_free(c->secret);
     s3_declarations_release(&c->s3.declared);
+    fs_declarations_release(&c->fs.declared);
     memset(c, 0, sizeof *c);
 }
 
@@ -644,7 +646,9 @@ static int finish_fs(struct config *c, int cmd)
     o->peer_host = peer_host(&c->common);
     if (cmd == CMD_SERVER && !config_given(c, "undoDays", IN(FS)))
         o->undo_days = c->volume.undo_days;
-    return finish_gateway(c, cmd, CMD_FS, SERVICE_FS, &o->core);
+    if (finish_gateway(c, cmd, CMD_FS, SERVICE_FS, &o->core) != 0)
+        return -1;
+    return c->again ? 0 : fs_declarations_read(o);
 }
 
 static int report_s3_mistake(const struct config *c)

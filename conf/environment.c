@@ -8,7 +8,8 @@
 
 #include "conf/config.h"
 #include "conf/config_error.h"
-#include "conf/s3_declarations.h"
+#include "conf/provision/fs_declarations.h"
+#include "conf/provision/s3_declarations.h"
 #include "conf/security/security_settings.h"
 #include "conf/settings_file.h"
 #include "needle/check.h"
@@ -80,6 +81,7 @@ static void report_if_unknown(const char *variable)
     for (size_t i = 0; (setting = security_setting_name(i)) != NULL; i++)
         consider(&s, settings_variable_name(PREFIX, setting), settings_variable_name(PREFIX, setting));
     consider(&s, (struct variable_name){S3_PROVISION_TEXT}, (struct variable_name){S3_PROVISION_TEXT});
+    consider(&s, (struct variable_name){FS_PROVISION_TEXT}, (struct variable_name){FS_PROVISION_TEXT});
     if (s.is_known)
         return;
     if (s.distance <= 1 + strlen(variable) / 5)

@@ -498,7 +498,7 @@ const struct option option_table[] = {
     {"keyFile", NULL, IN(S3), OPTION_TEXT, S3(service.key_file), 0, 0, 0, NULL, "", "file",
      "File with the keys for server-side encryption (SSE-S3), the same on all gateways. If empty, SSE-S3 is rejected.", NULL},
     {"provision", NULL, IN(S3), OPTION_TEXT, S3(provision_file), 0, 0, 0, NULL, "", "file",
-     "File that declares access keys, buckets and rights, which are created or updated at each start; see `man dfs-s3`.", NULL},
+     "File that declares keys, roles, buckets and rights, which are created or updated at each start; see `man dfs-s3`.", NULL},
     {"signatureV2", NULL, IN(S3), OPTION_BOOL, S3(service.accepts_signature_v2), 0, 0, 0, NULL, "true", NULL,
      "Accept Signature Version 2 in headers, links and forms. It does not sign the body.", NULL},
     {"undoDays", NULL, IN(S3), OPTION_DOUBLE, S3(service.undo_days), 0, 0, 3650, NULL, "7", "days",
@@ -547,6 +547,8 @@ const struct option option_table[] = {
      "How long removed files stay in the trash for `dfs undo`, if space allows. In `dfs server` the default is the volume "
      "server's value.",
      NULL},
+    {"provision", NULL, IN(FS), OPTION_TEXT, FS(provision_file), 0, 0, 0, NULL, "", "file",
+     "File that declares file systems, which are created or updated at each start; see `man dfs-fs`.", NULL},
     {"holderDataCenter", NULL, IN(FS), OPTION_TEXT, FS(core.holder_site), 0, 0, 0, NULL, "", "name",
      "Data center whose gateways are preferred as holders. Set it on every gateway.", NULL},
     {"cacheMB", NULL, IN(FS), OPTION_U64, FS(cache_bytes), MB, 1, 1048576, NULL, "64", "MB",

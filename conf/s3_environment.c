@@ -5,7 +5,7 @@
 #include <unistd.h>
 
 #include "conf/config_error.h"
-#include "conf/s3_declarations.h"
+#include "conf/provision/s3_declarations.h"
 #include "gateway/s3/base/credentials.h"
 #include "needle/bytes.h"
 #include "needle/check.h"

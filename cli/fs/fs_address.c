@@ -5,6 +5,7 @@
 
 #include "cli/admin/tool_run.h"
 #include "cli/fs/fs_admin.h"
+#include "gateway/fs/base/creation.h"
 #include "net/text/ascii.h"
 
 const char *fs_address_parse(const char *url, struct fs_address *out)
@@ -68,16 +69,4 @@ const char *fs_address_parse_subvolume(const char *text, struct fs_address *out)
                "neither '.' nor '-'";
     snprintf(out->path, sizeof out->path, "%s", text + length + 1);
     return NULL;
-}
-
-bool fs_owner_parse(const char *text, uint32_t *uid, uint32_t *gid)
-{
-    const char *colon = strchr(text, ':');
-    uint64_t user, group;
-
-    if (colon == NULL || !bytes_u64(bytes_of(text, (size_t)(colon - text)), &user) || !bytes_u64(bytes_str(colon + 1), &group))
-        return false;
-    *uid = (uint32_t)user;
-    *gid = (uint32_t)group;
-    return user < UINT32_MAX && group < UINT32_MAX;
 }

@@ -25,7 +25,5 @@ const char *fs_address_skip_scheme(const char *text);
 /* Turns NAME/DIR@SNAP and NAME@SNAP/DIR into the form that has the separators '@' and '/' in the given order, without fs://.  Any
  * other text is kept. */
 struct fs_snapshot_address fs_address_reorder(const char *text, char first, char second);
-/* Reads UID:GID.  Returns false if it is invalid. */
-bool fs_owner_parse(const char *text, uint32_t *uid, uint32_t *gid);
 
 #endif

@@ -8,7 +8,6 @@
 #include "gateway/fs/base/call.h"
 #include "gateway/service/arena.h"
 
-#define FS_SYSTEM_NAME_RULE  "1 to 63 letters, digits, '.', '_' and '-', and begins with neither '.' nor '-'"
 #define FS_OLD_FORMAT_ADVICE "this needs format 2: upgrade all gateways, and run `dfs fs set %s -format 2`"
 
 struct fs_admin {

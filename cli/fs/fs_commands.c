@@ -16,6 +16,8 @@
 #include "cli/fs/fs_subvolumes.h"
 #include "cli/fs/fs_usage.h"
 #include "cli/journal/needles.h"
+#include "conf/owner.h"
+#include "gateway/fs/base/creation.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "needle/order.h"
@@ -159,8 +161,7 @@ static int try_to_create(struct fs_admin *a, const char *name, Fs__CreateFileSys
     return rc;
 }
 
-/* Checks that all gateways can hold the format, and replaces 0 by the highest that they can.  An upgraded cluster
- * must be able to go back to release 0.6.0, and so gets format 3 only on request. */
+/* Checks that all gateways can hold the format, and replaces 0 by the default. */
 static int choose_format(struct fs_admin *a, uint32_t *format)
 {
     Fs__Result *gateways;
@@ -174,7 +175,7 @@ static int choose_format(struct fs_admin *a, uint32_t *format)
         return fs_admin_fail(a, ENOSYS,
                              "a gateway of an older release is running: upgrade all of them before using format %" PRIu32, *format);
     if (*format == 0)
-        *format = gateways->is_new_cluster ? highest : (uint32_t)min_u64(highest, FS_FORMAT_2);
+        *format = fs_default_format(gateways);
     return 0;
 }
 
@@ -556,7 +557,7 @@ static const char *parse_root(struct command_run *run)
     run->uid = getuid();
     run->gid = getgid();
     run->mode = SUBVOLUME_MODE;
-    if (o->owner[0] != '\0' && !fs_owner_parse(o->owner, &run->uid, &run->gid))
+    if (o->owner[0] != '\0' && !owner_parse(o->owner, &run->uid, &run->gid))
         return "write -owner as two numbers, such as 1000:1000";
     if (o->mode[0] == '\0')
         return NULL;

@@ -9,6 +9,7 @@
 #include "cli/fs/fs_address.h"
 #include "cli/fs/fs_admin.h"
 #include "conf/option.h"
+#include "conf/owner.h"
 #include "gateway/fs/base/format.h"
 #include "needle/check.h"
 #include "needle/err.h"
@@ -333,7 +334,7 @@ static const char *parse_owner(struct key_run *run)
         return o->owner[0] != '\0' ? "-owner needs -squash" : NULL;
     run->uid = NOBODY_ID;
     run->gid = NOBODY_ID;
-    if (o->owner[0] != '\0' && (!fs_owner_parse(o->owner, &run->uid, &run->gid) || run->uid == 0 || run->gid == 0))
+    if (o->owner[0] != '\0' && (!owner_parse(o->owner, &run->uid, &run->gid) || run->uid == 0 || run->gid == 0))
         return "write -owner as two numbers other than 0, such as 1000:1000";
     return NULL;
 }

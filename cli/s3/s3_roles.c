@@ -12,12 +12,8 @@
 #include "gateway/s3/base/credentials.h"
 #include "gateway/s3/base/s3_options.h"
 #include "needle/err.h"
-#include "needle/utf8.h"
 #include "net/http/http_foreign.h"
 #include "net/text/ascii.h"
-
-#define CLAIM_MAX 512u
-#define CA_MAX    (256u << 10)
 
 static int require_upgrade(struct command_run *run)
 {
@@ -139,7 +135,7 @@ static int read_trust(struct command_run *run, S3__Trust *trust)
     struct key_set keys = {0};
     struct bytes text = BYTES_LIT("");
     const char *path = o->jwks[0] != '\0' ? o->jwks : o->issuer_ca, *fault = NULL;
-    int rc = path[0] != '\0' ? command_read_file(run, path, path == o->jwks ? KEY_SET_TEXT_MAX : CA_MAX, &text) : 0;
+    int rc = path[0] != '\0' ? command_read_file(run, path, path == o->jwks ? KEY_SET_TEXT_MAX : ISSUER_CA_MAX, &text) : 0;
 
     if (rc != 0)
         return rc;
@@ -235,17 +231,6 @@ static int list_roles(struct command_run *run)
     return 0;
 }
 
-static bool is_claim(const char *text)
-{
-    const unsigned char *p = (const unsigned char *)text;
-    size_t bytes = strlen(text);
-
-    for (size_t at = 0, n = 0; at < bytes; at += n)
-        if (ascii_is_control(text[at]) || (n = utf8_length(p + at, bytes - at)) == 0)
-            return false;
-    return bytes > 0 && bytes <= CLAIM_MAX;
-}
-
 static bool has_web_options(const struct tool_options *o)
 {
     return o->issuer[0] != '\0' || o->audience[0] != '\0' || o->subject[0] != '\0' || o->jwks[0] != '\0' || o->issuer_ca[0] != '\0';
@@ -258,11 +243,11 @@ static int check_trust(const char *tool, const struct tool_options *o)
         return tool_usage(tool, "a role needs either -trust KEY, or -issuer, -audience and -subject");
     if (o->trust[0] != '\0')
         return s3_is_key_name(o->trust) ? 0 : tool_usage(tool, "-trust takes the name of a key, which has " S3_KEY_NAME_RULE);
-    if (!is_claim(o->issuer) || !is_claim(o->audience) || !is_claim(o->subject))
-        return tool_usage(tool, "each of -issuer, -audience and -subject needs 1 to 512 bytes of UTF-8 without control characters");
+    if (!web_token_is_claim(o->issuer) || !web_token_is_claim(o->audience) || !web_token_is_claim(o->subject))
+        return tool_usage(tool, "each of -issuer, -audience and -subject needs " WEB_TOKEN_CLAIM_RULE);
     if (o->issuer_ca[0] != '\0' && (o->jwks[0] != '\0' || !bytes_has_iprefix(bytes_str(o->issuer), BYTES_LIT("https:"))))
         return tool_usage(tool, "-ca applies only to keys that are fetched over HTTPS");
-    const char *fault = strchr(o->issuer, '?') != NULL ? "it must not have a query" : foreign_url_error(o->issuer);
+    const char *fault = web_token_issuer_fault(o->issuer);
     return o->jwks[0] != '\0' || fault == NULL ? 0 : tool_usagef(tool, "cannot fetch keys from this -issuer: %s", fault);
 }
 

@@ -10,6 +10,7 @@
 #include "gateway/fs/base/reservations.h"
 #include "gateway/fs/fs_cleaner.h"
 #include "gateway/fs/fs_drainer.h"
+#include "gateway/fs/fs_provisioner.h"
 #include "gateway/fs/relay/relay.h"
 #include "gateway/fs/store/store.h"
 #include "gateway/map/partitions/relays.h"
@@ -40,6 +41,7 @@ struct fs_server {
     uint32_t relay_loop_count;
     struct fs_cleaner *cleaner;
     struct fs_drainer *drainer;
+    struct fs_provisioner *provisioner;
     struct loop_timer publish, release_timeout;
     _Atomic uint32_t gateways, held_partitions;
 };
@@ -236,6 +238,8 @@ int fs_server_new(const struct fs_server_options *o, struct fs_server **out)
         rc = fs_cleaner_new(s->core.journals.objects, s->partitions, &s->cleaner);
     if (rc == 0)
         rc = fs_drainer_new(s->core.journals.objects, s->partitions, &s->drainer);
+    if (rc == 0)
+        rc = fs_provisioner_new(s->core.loop, s->partitions, &o->declared, &s->provisioner);
     if (rc != 0) {
         fs_server_free(s);
         return rc;
@@ -271,6 +275,7 @@ void fs_server_free(struct fs_server *s)
         gateway_core_join(&s->relay_loops[i].core);
     s->store.clean = NULL;
     s->store.drain = NULL;
+    fs_provisioner_free(s->provisioner);
     fs_cleaner_free(s->cleaner);
     fs_drainer_free(s->drainer);
     fs_relay_free(s->relay);

@@ -3,6 +3,7 @@
 #define DFS_GATEWAY_FS_FS_SERVER_OPTIONS_H
 
 #include "gateway/core/gateway_options.h"
+#include "gateway/fs/fs_declarations.h"
 
 #define FS_LOOPS_MAX 64u
 
@@ -13,7 +14,9 @@ struct fs_server_options {
     uint16_t peer_port;
     uint64_t cache_bytes;
     double undo_days;
-    uint32_t loops; /* that relay; 0: the default */
+    uint32_t loops;                  /* that relay; 0: the default */
+    const char *provision_file;      /* "" for none */
+    struct fs_declarations declared; /* in that file and in the environment */
 };
 
 #endif

@@ -16,7 +16,7 @@
 #include "gateway/s3/dispatch.h"
 #include "gateway/s3/health.h"
 #include "gateway/s3/load/backlog.h"
-#include "gateway/s3/provisioner.h"
+#include "gateway/s3/provision/provisioner.h"
 #include "gateway/s3/s3_metrics.h"
 #include "gateway/s3/store/store.h"
 #include "gateway/throttles.h"

@@ -4,7 +4,7 @@
 
 #include "gateway/core/gateway_options.h"
 #include "gateway/s3/base/s3_options.h"
-#include "gateway/s3/declarations.h"
+#include "gateway/s3/provision/declarations.h"
 
 #define S3_LOOPS_MAX 64u
 

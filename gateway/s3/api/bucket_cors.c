@@ -54,21 +54,6 @@ void s3_get_cors(struct s3_request *r)
     xml_send(r, &w);
 }
 
-static bool is_method(const char *text)
-{
-    return is_one_of(bytes_str(text), NAMES("GET", "HEAD", "PUT", "POST", "DELETE"));
-}
-
-static bool is_pattern(const char *text)
-{
-    return http_is_value(bytes_str(text)) && strchr(text, '*') == strrchr(text, '*');
-}
-
-static bool is_header_name(const char *text)
-{
-    return http_is_token(bytes_str(text));
-}
-
 static bool read_texts(struct s3_request *r, const struct xml_node *rule, const char *name, bool (*is_valid)(const char *text),
                        char ***texts, size_t *count)
 {
@@ -91,10 +76,10 @@ static bool read_rule(struct s3_request *r, const struct xml_node *node, S3__Cor
     s3__cors_rule__init(rule);
     if (!xml_has_only(r, node,
                       NAMES("ID", "AllowedOrigin+", "AllowedMethod+", "AllowedHeader+", "ExposeHeader+", "MaxAgeSeconds")) ||
-        !read_texts(r, node, "AllowedOrigin", is_pattern, &rule->origins, &rule->n_origins) ||
-        !read_texts(r, node, "AllowedMethod", is_method, &rule->methods, &rule->n_methods) ||
-        !read_texts(r, node, "AllowedHeader", is_pattern, &rule->headers, &rule->n_headers) ||
-        !read_texts(r, node, "ExposeHeader", is_header_name, &rule->exposed, &rule->n_exposed))
+        !read_texts(r, node, "AllowedOrigin", cors_is_pattern, &rule->origins, &rule->n_origins) ||
+        !read_texts(r, node, "AllowedMethod", cors_is_method, &rule->methods, &rule->n_methods) ||
+        !read_texts(r, node, "AllowedHeader", cors_is_pattern, &rule->headers, &rule->n_headers) ||
+        !read_texts(r, node, "ExposeHeader", cors_is_header_name, &rule->exposed, &rule->n_exposed))
         return false;
     if (rule->n_origins == 0 || rule->n_methods == 0 ||
         (max_age != NULL && (!bytes_u64(bytes_str(max_age), &seconds) || seconds > INT32_MAX)))

@@ -9,8 +9,6 @@
 
 #define RULES_MAX 1000u
 #define RULE_ID_MAX 255u
-#define RULE_TAGS_MAX 10u
-#define KEPT_VERSIONS_MAX 100u
 #define DOCUMENT_MAX (384u << 10) /* the rules are part of the bucket's row */
 #define DAY_MS UINT64_C(86400000)
 /* It applies only to transitions, which no rule has here. */
@@ -143,8 +141,8 @@ static bool read_tags(struct s3_request *r, const struct xml_node *filter, S3__L
 {
     size_t count = xml_count(filter, "Tag");
 
-    if (count > RULE_TAGS_MAX)
-        return s3_failf(r, S3_INVALID_ARGUMENT, "A rule has at most %u tags.", RULE_TAGS_MAX);
+    if (count > S3_RULE_TAGS_MAX)
+        return s3_failf(r, S3_INVALID_ARGUMENT, "A rule has at most %u tags.", S3_RULE_TAGS_MAX);
     rule->tags = s3_alloc(r, count * sizeof(S3__Pair *));
     for (const struct xml_node *node = xml_child(filter, "Tag"); node != NULL && rule->tags != NULL; node = xml_next(node)) {
         S3__Pair *tag = s3_alloc(r, sizeof *tag);
@@ -208,7 +206,7 @@ static bool read_actions(struct s3_request *r, const struct xml_node *node, S3__
     if (!read_expiration(r, xml_child(node, "Expiration"), rule) ||
         !xml_has_only(r, noncurrent, NAMES("NoncurrentDays", "NewerNoncurrentVersions")) ||
         !read_count(r, noncurrent, "NoncurrentDays", INT32_MAX, &rule->noncurrent_days) ||
-        !read_count(r, noncurrent, "NewerNoncurrentVersions", KEPT_VERSIONS_MAX, &rule->noncurrent_kept) ||
+        !read_count(r, noncurrent, "NewerNoncurrentVersions", S3_KEPT_VERSIONS_MAX, &rule->noncurrent_kept) ||
         !xml_has_only(r, uploads, NAMES("DaysAfterInitiation")) ||
         !read_count(r, uploads, "DaysAfterInitiation", INT32_MAX, &rule->upload_days))
         return false;

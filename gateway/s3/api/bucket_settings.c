@@ -7,6 +7,7 @@
 #include "gateway/s3/auth/policy.h"
 #include "gateway/s3/base/call.h"
 #include "gateway/s3/base/catalog.h"
+#include "gateway/s3/base/lifecycle.h"
 #include "gateway/s3/base/names.h"
 #include "gateway/s3/base/public_access.h"
 #include "gateway/s3/base/xml.h"
@@ -15,8 +16,6 @@
 #include "net/sys/log.h"
 #include "net/text/ascii.h"
 
-#define LOCK_YEARS_MAX 100u
-#define LOCK_DAYS_MAX (365u * LOCK_YEARS_MAX)
 #define LOGGED_PRINCIPALS_MAX 16u /* a policy can name thousands; `dfs s3 bucket` shows all */
 
 static void respond_changed(struct s3_request *r)
@@ -161,8 +160,9 @@ static bool read_default_retention(struct s3_request *r, const struct xml_node *
     if ((!is_text(mode, "GOVERNANCE") && !is_text(mode, "COMPLIANCE")) || (days == NULL) == (years == NULL))
         return s3_fail(r, S3_MALFORMED_XML);
     if (!bytes_u64(bytes_str(days != NULL ? days : years), &count) || count == 0 ||
-        count > (days != NULL ? LOCK_DAYS_MAX : LOCK_YEARS_MAX))
-        return s3_failf(r, S3_INVALID_RETENTION_PERIOD, "The retention must be between 1 day and %u years.", LOCK_YEARS_MAX);
+        count > (days != NULL ? S3_RETENTION_DAYS_MAX : S3_RETENTION_YEARS_MAX))
+        return s3_failf(r, S3_INVALID_RETENTION_PERIOD, "The retention must be between 1 day and %u years.",
+                        S3_RETENTION_YEARS_MAX);
     values->lock_mode = is_text(mode, "GOVERNANCE") ? S3__LOCK_MODE__GOVERNANCE : S3__LOCK_MODE__COMPLIANCE;
     *(days != NULL ? &values->lock_days : &values->lock_years) = (uint32_t)count;
     return true;

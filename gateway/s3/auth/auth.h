@@ -39,6 +39,8 @@ struct s3_access {
 bool s3_allows(const struct s3_request *r, const struct s3_access *access);
 /* Whether the signer's key has a policy, or the right to the request's bucket, whatever else applies.  Does not respond. */
 bool s3_signer_has_right(const struct s3_request *r, S3__Right right);
+/* The action that a request needs instead if it names a version: a static text, or `action` itself.  Pure. */
+const char *s3_action_for_version(const char *action);
 /* For ListBuckets: whether the signer sees all buckets, and not only those to which it has a right.  Does not respond. */
 bool s3_sees_all_buckets(const struct s3_request *r);
 /* False if the policy of the signer denies it every role, whomever that trusts.  Does not respond. */

@@ -18,7 +18,7 @@ struct action_list {
     size_t count;
 };
 
-static const char *action_for_version(const char *action, const char *version)
+const char *s3_action_for_version(const char *action)
 {
     static const struct {
         const char *current, *version;
@@ -32,7 +32,7 @@ static const char *action_for_version(const char *action, const char *version)
         {"s3:PutObjectTagging", "s3:PutObjectVersionTagging"},
         {"s3:DeleteObjectTagging", "s3:DeleteObjectVersionTagging"},
     };
-    for (size_t i = 0; version != NULL && i < ARRAY_LEN(actions); i++)
+    for (size_t i = 0; i < ARRAY_LEN(actions); i++)
         if (strcmp(action, actions[i].current) == 0)
             return actions[i].version;
     return action;
@@ -45,7 +45,7 @@ static void add_action(struct action_list *list, const struct s3_access *a, cons
     S3__Versioning versioning = a->bucket != NULL ? a->bucket->versioning : S3__VERSIONING__OFF;
 
     list->must_be_allowed[list->count] = true;
-    list->v[list->count++] = action_for_version(action, a->version);
+    list->v[list->count++] = a->version != NULL ? s3_action_for_version(action) : action;
     if (versioning == S3__VERSIONING__OFF && strcmp(action, "s3:ListBucketVersions") == 0)
         list->v[list->count++] = "s3:ListBucket";
     else if (versioning == S3__VERSIONING__OFF && a->version == NULL && strcmp(action, "s3:DeleteObject") == 0)

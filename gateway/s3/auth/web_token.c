@@ -10,6 +10,8 @@
 
 #include "gateway/s3/base/credentials.h"
 #include "needle/check.h"
+#include "needle/utf8.h"
+#include "net/http/http_foreign.h"
 #include "net/text/ascii.h"
 
 #define MODULUS_MIN        256u /* bytes */
@@ -17,6 +19,7 @@
 #define EXPONENT_MAX       4u
 #define KEY_ID_MAX         256u
 #define SUBJECT_MAX        1024u
+#define CLAIM_MAX          512u
 #define ATTEMPTS_MAX       8u   /* keys that are tried for one token; anybody can send one */
 #define SKEW_S             300u /* by which the issuer's clock may differ, as in AWS */
 #define BAD_TOKEN(message) REJECTED(S3_INVALID_IDENTITY_TOKEN, (message))
@@ -385,4 +388,22 @@ struct verdict web_token_verify(const struct web_token *t, struct key_set keys, 
     if (!has_audience)
         return BAD_TOKEN("The token's audience is not that of the role.");
     return matches(trust->subject, t->subject) ? ACCEPTED : BAD_TOKEN("The token's subject does not match the role's pattern.");
+}
+
+/* ---- what a role may trust ---- */
+
+bool web_token_is_claim(const char *text)
+{
+    const unsigned char *p = (const unsigned char *)text;
+    size_t bytes = strlen(text);
+
+    for (size_t at = 0, n = 0; at < bytes; at += n)
+        if (ascii_is_control(text[at]) || (n = utf8_length(p + at, bytes - at)) == 0)
+            return false;
+    return bytes > 0 && bytes <= CLAIM_MAX;
+}
+
+const char *web_token_issuer_fault(const char *issuer)
+{
+    return strchr(issuer, '?') != NULL ? "it must not have a query" : foreign_url_error(issuer);
 }

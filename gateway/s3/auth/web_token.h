@@ -9,6 +9,14 @@
 #define WEB_TOKEN_MAX    20000u
 #define KEY_SET_TEXT_MAX (256u << 10)
 #define KEY_SET_KEYS_MAX 100u
+#define ISSUER_CA_MAX    (256u << 10)
+
+#define WEB_TOKEN_CLAIM_RULE "1 to 512 bytes of UTF-8 without control characters"
+
+/* Whether a role may trust this issuer, audience or subject, by that rule. */
+bool web_token_is_claim(const char *text);
+/* Why no keys can be fetched from this issuer, as a static text; or NULL. */
+const char *web_token_issuer_fault(const char *issuer);
 
 struct key_set {
     S3__PublicKey **v;

@@ -1,5 +1,6 @@
 #include "gateway/s3/base/cors.h"
 
+#include "gateway/s3/base/names.h"
 #include "net/text/ascii.h"
 #include "net/text/text_buffer.h"
 
@@ -121,4 +122,21 @@ void cors_put_headers(struct s3_request *r)
     put_list(http, "Access-Control-Expose-Headers", rule->exposed, rule->n_exposed);
     if (rule->has_max_age)
         http_reply_headerf(http, "Access-Control-Max-Age", "%u", rule->max_age_s);
+}
+
+/* ---- the texts of a rule ---- */
+
+bool cors_is_method(const char *text)
+{
+    return is_one_of(bytes_str(text), NAMES("GET", "HEAD", "PUT", "POST", "DELETE"));
+}
+
+bool cors_is_pattern(const char *text)
+{
+    return http_is_value(bytes_str(text)) && strchr(text, '*') == strrchr(text, '*');
+}
+
+bool cors_is_header_name(const char *text)
+{
+    return http_is_token(bytes_str(text));
 }

@@ -9,4 +9,9 @@ bool cors_allows(const struct s3_request *r);
 /* Adds the headers of that rule, if there is one, to a response that has begun. */
 void cors_put_headers(struct s3_request *r);
 
+/* Whether a rule may have this AllowedMethod; this AllowedOrigin or AllowedHeader; and this ExposeHeader.  Pure. */
+bool cors_is_method(const char *text);
+bool cors_is_pattern(const char *text);
+bool cors_is_header_name(const char *text);
+
 #endif

@@ -20,6 +20,18 @@ static inline uint64_t s3_read_grace_ms(uint32_t day_s)
     return (uint64_t)day_s * 1000 / 24;
 }
 
+#define S3_RETENTION_YEARS_MAX 100u
+#define S3_RETENTION_DAYS_MAX  (365u * S3_RETENTION_YEARS_MAX)
+#define S3_RULE_TAGS_MAX       10u
+#define S3_KEPT_VERSIONS_MAX   100u
+
+/* The bucket's default retention, or 0.  A year has 365.25 days, and the sum is rounded up, so that a retention never ends before
+ * its calendar date. */
+static inline uint64_t s3_retention_days(const S3__Bucket *bucket)
+{
+    return bucket->lock_days + ((uint64_t)bucket->lock_years * 1461 + 3) / 4;
+}
+
 enum s3_lifecycle_kind {
     S3_LIFECYCLE_CURRENT,
     S3_LIFECYCLE_NONCURRENT,  /* a version or marker that has a newer one */

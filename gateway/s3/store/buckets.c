@@ -2,13 +2,12 @@
 
 #include "gateway/s3/base/call.h"
 #include "gateway/s3/base/gateway.h"
+#include "gateway/s3/base/lifecycle.h"
 #include "gateway/s3/base/public_access.h"
 #include "gateway/s3/store/collections.h"
 #include "gateway/s3/store/events.h"
 
 #define SETTINGS_MAX (448u << 10) /* of an encoded Bucket, which a transaction writes twice: as a row and as its response */
-#define RETENTION_YEARS_MAX 100u
-#define RETENTION_DAYS_MAX 36500u
 /* Terraform destroys such a bucket only if it gets exactly AWS's message. */
 #define VERSIONING_IS_LOCKED "An Object Lock configuration is present on this bucket, so the versioning state cannot be changed."
 
@@ -22,7 +21,7 @@ static int check_settings(struct s3_txn *t, const S3__Bucket *b)
         return s3_txn_reject(t, S3_INVALID_BUCKET_STATE, "A bucket with object lock must have versioning enabled.");
     if (b->lock_mode != S3__LOCK_MODE__UNLOCKED ? !b->lock_enabled || has_days == has_years : has_days || has_years)
         return S3_INVALID_RETENTION_PERIOD;
-    if (b->lock_days > RETENTION_DAYS_MAX || b->lock_years > RETENTION_YEARS_MAX)
+    if (b->lock_days > S3_RETENTION_DAYS_MAX || b->lock_years > S3_RETENTION_YEARS_MAX)
         return S3_INVALID_RETENTION_PERIOD;
     return s3__bucket__get_packed_size(b) <= SETTINGS_MAX ? 0 : S3_MAX_MESSAGE_LENGTH_EXCEEDED;
 }

@@ -2,6 +2,7 @@
 
 #include "gateway/map/capacity.h"
 #include "gateway/s3/base/etag.h"
+#include "gateway/s3/base/lifecycle.h"
 #include "gateway/s3/base/public_access.h"
 #include "gateway/s3/store/events.h"
 #include "gateway/s3/store/garbage_queue.h"
@@ -188,9 +189,7 @@ uint64_t default_retention_ms(const struct s3_txn *t, const S3__Object *object)
 
     if (b->lock_mode == S3__LOCK_MODE__UNLOCKED || object->is_marker || version_is_retained(t, object, false))
         return 0;
-    /* A year has 365.25 days, and the sum is rounded up, so that a retention never ends before its calendar date. */
-    uint64_t days = b->lock_days + ((uint64_t)b->lock_years * 1461 + 3) / 4;
-    return t->now_ms + days * MS_PER_DAY;
+    return t->now_ms + s3_retention_days(b) * MS_PER_DAY;
 }
 
 static void apply_default_retention(const struct s3_txn *t, S3__Object *object)

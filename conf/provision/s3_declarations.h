@@ -1,7 +1,7 @@
-/* Reads the keys, buckets and rights that the S3 gateway provisions at its start.  docs/man/dfs-s3.8 has the format.
+/* Reads the keys, roles, buckets and rights that the S3 gateway provisions at its start.  docs/man/dfs-s3.8 has the format.
  * Main thread. */
-#ifndef DFS_CONF_S3_DECLARATIONS_H
-#define DFS_CONF_S3_DECLARATIONS_H
+#ifndef DFS_CONF_PROVISION_S3_DECLARATIONS_H
+#define DFS_CONF_PROVISION_S3_DECLARATIONS_H
 
 #include "gateway/s3/s3_server_options.h"
 

@@ -1,9 +1,9 @@
-/* Makes the cluster's keys, buckets and rights match the declarations at a gateway's start.  The gateway's loop. */
-#ifndef DFS_GATEWAY_S3_PROVISIONER_H
-#define DFS_GATEWAY_S3_PROVISIONER_H
+/* Makes the cluster's keys, roles, buckets and rights match the declarations at a gateway's start.  The gateway's loop. */
+#ifndef DFS_GATEWAY_S3_PROVISION_PROVISIONER_H
+#define DFS_GATEWAY_S3_PROVISION_PROVISIONER_H
 
 #include "gateway/s3/base/gateway.h"
-#include "gateway/s3/declarations.h"
+#include "gateway/s3/provision/declarations.h"
 
 struct provisioner;
 

@@ -1,0 +1,11 @@
+/* The owners of files in options and declarations.  Pure; any thread. */
+#ifndef DFS_CONF_OWNER_H
+#define DFS_CONF_OWNER_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+/* Reads UID:GID.  Returns false if it is invalid. */
+bool owner_parse(const char *text, uint32_t *uid, uint32_t *gid);
+
+#endif

@@ -1,0 +1,275 @@
+/* Reads the sections [lifecycle BUCKET NAME] and [cors BUCKET NAME].  Each appends one rule to a bucket that is declared above it,
+ * and admits only what the S3 API admits, so that a client can read the rules and put them back. */
+#include <string.h>
+
+#include "conf/provision/s3_reader.h"
+#include "gateway/s3/base/cors.h"
+#include "gateway/s3/base/credentials.h"
+#include "gateway/s3/base/lifecycle.h"
+#include "gateway/s3/base/object_key.h"
+
+static struct arena *arena_of(void *reader)
+{
+    return &((struct s3_reader *)reader)->out->arena;
+}
+
+/* Makes the bucket of the title the present section, and sets *name to a copy of the rule's name. */
+static int begin_rule(struct s3_reader *r, S3__Setting setting, char *operands, const char *where, char **name)
+{
+    const char *bucket = strsep(&operands, BLANKS), *rule = operands != NULL ? operands + strspn(operands, BLANKS) : "";
+    const struct s3_declaration *d = s3_find_declaration(r->out, S3_DECLARED_BUCKET, NULL, bucket);
+    char *kept_where = NULL;
+
+    if (!s3_is_key_name(rule))
+        return mistake(where, "the section needs a bucket, and then a name for the rule, which has " S3_KEY_NAME_RULE);
+    if (d == NULL)
+        return mistake(where, "the bucket '%.80s' is not declared: add the line [bucket %.80s] above", bucket, bucket);
+    size_t count = setting == S3__SETTING__CORS ? d->values->n_cors : d->values->n_lifecycle;
+
+    if (count == 0 && d->settings[setting] != NULL)
+        return mistake(where, "%s declares that the bucket has no such rules", d->settings[setting]);
+    if (count == S3_DECLARED_RULES_MAX)
+        return mistake(where, "at most %u such rules can be declared for a bucket", S3_DECLARED_RULES_MAX);
+    r->section = (uint32_t)(d - r->out->items);
+    if (s3_keep_text(r, bytes_str(where), &kept_where) != 0 || s3_keep_text(r, bytes_str(rule), name) != 0)
+        return -1;
+    r->where = kept_where;
+    return count == 0 ? s3_declare_setting(r, setting, where) : 0;
+}
+
+/* The next item of a list with commas, without the blanks around it; NULL after the last. */
+static char *next_item(char **rest)
+{
+    char *item = strsep(rest, ",");
+
+    if (item == NULL)
+        return NULL;
+    item += strspn(item, BLANKS);
+    for (size_t n = strlen(item); n > 0 && strchr(BLANKS, item[n - 1]) != NULL; n--)
+        item[n - 1] = '\0';
+    return item;
+}
+
+static size_t count_items(const char *list)
+{
+    size_t count = 1;
+
+    for (const char *comma = list; (comma = strchr(comma, ',')) != NULL; comma++)
+        count++;
+    return count;
+}
+
+/* ---- lifecycle ---- */
+
+enum count { EXPIRE_DAYS, NONCURRENT_DAYS, NONCURRENT_KEPT, UPLOAD_DAYS };
+
+static S3__LifecycleRule *lifecycle_rule_of(void *reader)
+{
+    const S3__Bucket *values = s3_section_of(reader)->values;
+
+    return values->lifecycle[values->n_lifecycle - 1];
+}
+
+static int begin_lifecycle(void *reader, char *operands, const char *where)
+{
+    struct s3_reader *r = reader;
+    S3__LifecycleRule *rule = arena_message(arena_of(r), &s3__lifecycle_rule__descriptor);
+
+    if (rule == NULL)
+        return mistake(NULL, "out of memory");
+    if (begin_rule(r, S3__SETTING__LIFECYCLE, operands, where, &rule->id) != 0)
+        return -1;
+    struct s3_declaration *d = s3_section_of(r);
+    S3__Bucket *values = d->values;
+
+    for (size_t i = 0; i < values->n_lifecycle; i++)
+        if (strcmp(values->lifecycle[i]->id, rule->id) == 0)
+            return mistake(where, "'%s' is already declared at %s", rule->id, d->rules[i].where);
+    if (values->n_lifecycle == 0) {
+        values->lifecycle = arena_array(arena_of(r), S3_DECLARED_RULES_MAX, sizeof(S3__LifecycleRule *));
+        d->rules = arena_array(arena_of(r), S3_DECLARED_RULES_MAX, sizeof *d->rules);
+    }
+    if (values->lifecycle == NULL || d->rules == NULL)
+        return mistake(NULL, "out of memory");
+    rule->enabled = true;
+    rule->has_filter = true;
+    d->rules[values->n_lifecycle].where = r->where;
+    values->lifecycle[values->n_lifecycle++] = rule;
+    return 0;
+}
+
+/* A value that is empty by accident, or cut off by a comment, would widen the rule to the whole bucket. */
+static int read_prefix(const struct line *l)
+{
+    struct bytes prefix = bytes_str(l->value);
+
+    if (prefix.n == 0 || s3_key_error(l->value) != S3_OK)
+        return mistake(l->where, "`prefix` needs 1 to %u bytes of UTF-8; omit it for the whole bucket", S3_KEY_MAX);
+    return s3_keep_text(l->reader, prefix, &lifecycle_rule_of(l->reader)->prefix);
+}
+
+static int read_tags(const struct line *l)
+{
+    S3__LifecycleRule *rule = lifecycle_rule_of(l->reader);
+    char *rest = l->value, *value;
+
+    if (count_items(l->value) > S3_RULE_TAGS_MAX || s3_key_error(l->value) == S3_INVALID_URI)
+        return mistake(l->where, "a rule has at most %u tags, in UTF-8", S3_RULE_TAGS_MAX);
+    rule->tags = arena_array(arena_of(l->reader), S3_RULE_TAGS_MAX, sizeof(S3__Pair *));
+    while ((value = next_item(&rest)) != NULL) {
+        S3__Pair *tag = arena_message(arena_of(l->reader), &s3__pair__descriptor);
+        const char *name = strsep(&value, "=");
+
+        if (value == NULL || name[0] == '\0')
+            return mistake(l->where, "`tags` must be a list such as kind=log, keep=no");
+        if (rule->tags == NULL || tag == NULL)
+            return mistake(NULL, "out of memory");
+        if (s3_keep_text(l->reader, bytes_str(name), &tag->name) != 0 ||
+            s3_keep_text(l->reader, bytes_str(value), &tag->value) != 0)
+            return -1;
+        rule->tags[rule->n_tags++] = tag;
+    }
+    return 0;
+}
+
+static int read_count(const struct line *l)
+{
+    S3__LifecycleRule *rule = lifecycle_rule_of(l->reader);
+    uint32_t *const counts[] = {[EXPIRE_DAYS] = &rule->expiry_days,
+                                [NONCURRENT_DAYS] = &rule->noncurrent_days,
+                                [NONCURRENT_KEPT] = &rule->noncurrent_kept,
+                                [UPLOAD_DAYS] = &rule->upload_days};
+    uint64_t count = 0;
+    int rc = line_read_number(l, 1, l->setting->detail == NONCURRENT_KEPT ? S3_KEPT_VERSIONS_MAX : INT32_MAX, &count);
+
+    *counts[l->setting->detail] = (uint32_t)count;
+    return rc;
+}
+
+static int read_expire_markers(const struct line *l)
+{
+    return s3_read_switch(l, &lifecycle_rule_of(l->reader)->expires_markers);
+}
+
+static int read_expire_existing(const struct line *l)
+{
+    const struct s3_declaration *d = s3_section_of(l->reader);
+
+    return line_read_switch(l, &d->rules[d->values->n_lifecycle - 1].expires_existing);
+}
+
+static int end_lifecycle(void *reader)
+{
+    const S3__LifecycleRule *rule = lifecycle_rule_of(reader);
+    const char *where = ((struct s3_reader *)reader)->where;
+
+    if (rule->noncurrent_kept != 0 && rule->noncurrent_days == 0)
+        return mistake(where, "`noncurrentKept` needs `noncurrentDays`");
+    if (rule->expiry_days == 0 && rule->noncurrent_days == 0 && rule->upload_days == 0 && !rule->expires_markers)
+        return mistake(where, "a rule needs `expireDays`, `noncurrentDays`, `uploadDays` or `expireMarkers`");
+    if (rule->expiry_days != 0 && rule->expires_markers)
+        return mistake(where, "a rule has only one of `expireDays` and `expireMarkers`");
+    if (rule->n_tags != 0 && (rule->upload_days != 0 || rule->expires_markers))
+        return mistake(where, "uploads and delete markers can be filtered only by prefix");
+    return 0;
+}
+
+static const struct setting lifecycle_settings[] = {
+    {"prefix", read_prefix, 0, SETTING_ONCE},
+    {"tags", read_tags, 0, SETTING_ONCE},
+    {"expireDays", read_count, EXPIRE_DAYS, SETTING_ONCE},
+    {"noncurrentDays", read_count, NONCURRENT_DAYS, SETTING_ONCE},
+    {"noncurrentKept", read_count, NONCURRENT_KEPT, SETTING_ONCE},
+    {"uploadDays", read_count, UPLOAD_DAYS, SETTING_ONCE},
+    {"expireMarkers", read_expire_markers, 0, SETTING_ONCE},
+    {"expireExisting", read_expire_existing, 0, SETTING_ONCE},
+    {0},
+};
+const struct section_kind s3_lifecycle_section = {"lifecycle", "BUCKET NAME", begin_lifecycle, end_lifecycle, lifecycle_settings};
+
+/* ---- CORS ---- */
+
+enum list { ORIGINS, METHODS, HEADERS, EXPOSED };
+
+static S3__CorsRule *cors_rule_of(void *reader)
+{
+    const S3__Bucket *values = s3_section_of(reader)->values;
+
+    return values->cors[values->n_cors - 1];
+}
+
+static int begin_cors(void *reader, char *operands, const char *where)
+{
+    S3__CorsRule *rule = arena_message(arena_of(reader), &s3__cors_rule__descriptor);
+
+    if (rule == NULL)
+        return mistake(NULL, "out of memory");
+    if (begin_rule(reader, S3__SETTING__CORS, operands, where, &rule->id) != 0)
+        return -1;
+    S3__Bucket *values = s3_section_of(reader)->values;
+
+    if (values->n_cors == 0)
+        values->cors = arena_array(arena_of(reader), S3_DECLARED_RULES_MAX, sizeof(S3__CorsRule *));
+    if (values->cors == NULL)
+        return mistake(NULL, "out of memory");
+    values->cors[values->n_cors++] = rule;
+    return 0;
+}
+
+static int read_list(const struct line *l)
+{
+    S3__CorsRule *rule = cors_rule_of(l->reader);
+    const struct {
+        char ***texts;
+        size_t *count;
+        bool (*is_valid)(const char *text);
+        const char *expected;
+    } lists[] =
+        {
+            [ORIGINS] = {&rule->origins, &rule->n_origins, cors_is_pattern, "origins with at most one * each"},
+            [METHODS] = {&rule->methods, &rule->n_methods, cors_is_method, "GET, HEAD, PUT, POST and DELETE"},
+            [HEADERS] = {&rule->headers, &rule->n_headers, cors_is_pattern, "names of headers with at most one * each"},
+            [EXPOSED] = {&rule->exposed, &rule->n_exposed, cors_is_header_name, "names of headers"},
+        },
+      *list = &lists[l->setting->detail];
+    char **texts = arena_array(arena_of(l->reader), count_items(l->value), sizeof *texts);
+    char *rest = l->value;
+
+    if (texts == NULL)
+        return mistake(NULL, "out of memory");
+    *list->texts = texts;
+    for (const char *item; (item = next_item(&rest)) != NULL; ++*list->count) {
+        if (item[0] == '\0' || strpbrk(item, BLANKS) != NULL || !list->is_valid(item))
+            return mistake(l->where, "`%s` takes %s, separated by commas", l->setting->name, list->expected);
+        if (s3_keep_text(l->reader, bytes_str(item), &texts[*list->count]) != 0)
+            return -1;
+    }
+    return 0;
+}
+
+static int read_max_age(const struct line *l)
+{
+    S3__CorsRule *rule = cors_rule_of(l->reader);
+    uint64_t seconds = 0;
+    int rc = line_read_number(l, 0, INT32_MAX, &seconds);
+
+    rule->has_max_age = true;
+    rule->max_age_s = (uint32_t)seconds;
+    return rc;
+}
+
+static int end_cors(void *reader)
+{
+    const S3__CorsRule *rule = cors_rule_of(reader);
+
+    if (rule->n_origins == 0 || rule->n_methods == 0)
+        return mistake(((struct s3_reader *)reader)->where, "a rule needs `origins` and `methods`");
+    return 0;
+}
+
+static const struct setting cors_settings[] = {
+    {"origins", read_list, ORIGINS, SETTING_ONCE},    {"methods", read_list, METHODS, SETTING_ONCE},
+    {"headers", read_list, HEADERS, SETTING_ONCE},    {"exposeHeaders", read_list, EXPOSED, SETTING_ONCE},
+    {"maxAgeSeconds", read_max_age, 0, SETTING_ONCE}, {0},
+};
+const struct section_kind s3_cors_section = {"cors", "BUCKET NAME", begin_cors, end_cors, cors_settings};

@@ -1,0 +1,260 @@
+/* Applies one declaration at a time, with the calls that net/pb/fs.proto gives for `dfs fs create` and `dfs fs set`.
+ *
+ * An unchanged declaration writes nothing, and every call can be repeated, so gateways may start together or be killed at any step.
+ * No call here removes a file system or a file. */
+#include "gateway/fs/fs_provisioner.h"
+
+#include <stdlib.h>
+
+#include "gateway/fs/base/creation.h"
+#include "gateway/service/arena.h"
+#include "needle/check.h"
+#include "needle/err.h"
+#include "net/sys/clock.h"
+#include "net/sys/log.h"
+
+#define CALL_TIMEOUT_MS  30000u
+#define GATEWAYS_POLL_MS 250u
+#define RETRY_MS         5000u
+#define LOG_INTERVAL_MS  60000u
+
+typedef void step(struct fs_provisioner *p, const Fs__Result *result);
+
+struct fs_provisioner {
+    struct partitions *partitions;
+    const struct fs_declarations *declared;
+    struct loop_timer timer;
+    uint32_t position, pending;
+    bool is_retry; /* this is not the first pass */
+
+    /* The declaration at `position`. */
+    const struct fs_declaration *item;
+    struct arena arena; /* has its calls and their results */
+    Fs__Entry *entry;   /* NULL while it has none */
+    uint32_t format;
+
+    struct partition_call call;
+    int expected; /* the only error that `next` handles itself */
+    step *next;
+
+    bool is_applied[];
+};
+
+/* ---- calls ---- */
+
+static void go_on(struct fs_provisioner *p)
+{
+    p->position++;
+    loop_timer_set(&p->timer, 0);
+}
+
+static void succeed(struct fs_provisioner *p)
+{
+    p->is_applied[p->position] = true;
+    p->pending--;
+    go_on(p);
+}
+
+static void fail(struct fs_provisioner *p, const char *why)
+{
+    static struct log_gate gate;
+    uint64_t more;
+
+    if (log_every(&gate, LOG_INTERVAL_MS, &more) || !p->is_retry)
+        log_error("%s: cannot provision the file system '%s', and will try again: %s", p->item->where, p->item->name, why);
+    go_on(p);
+}
+
+/* The command also frees the partitions of deleted file systems, and corrects the list. */
+static const char *explain(int error)
+{
+    if (error == EMFILE || error == FS_OCCUPIED)
+        return "the list of file systems is full or outdated; run `dfs fs create` for it";
+    return error == ENOSPC ? "the cluster is full; see `dfs status`" : strerror(error);
+}
+
+static void on_response(struct partition_call *call, int rc, struct bytes response)
+{
+    struct fs_provisioner *p = CONTAINER_OF(call, struct fs_provisioner, call);
+    const Fs__Result *result = rc == 0 ? arena_unpack(&p->arena, &fs__result__descriptor, response) : NULL;
+
+    if (rc != 0)
+        fail(p, call->error);
+    else if (result == NULL)
+        fail(p, dfs_err_text(p->arena.failed ? DFS_ENOMEM : DFS_EPROTO));
+    else if (result->error != 0 && (int)result->error != p->expected)
+        fail(p, explain((int)result->error));
+    else
+        p->next(p, result);
+}
+
+/* entry: the file system that is called, or NULL for the list of them. */
+static void start_call(struct fs_provisioner *p, const Fs__Entry *entry, Fs__Call *call, int expected, step *next)
+{
+    uint64_t now_ns = clock_wall_ns();
+
+    call->file_system = entry != NULL ? entry->id : 0;
+    call->time_s = (int64_t)(now_ns / 1000000000);
+    call->time_ns = (uint32_t)(now_ns % 1000000000);
+    p->expected = expected;
+    p->next = next;
+    p->call = (struct partition_call){.index = entry != NULL ? entry->partition : 0,
+                                      .request = arena_pack(&p->arena, &call->base),
+                                      .changes = fs_call_changes(call),
+                                      .timeout_ms = CALL_TIMEOUT_MS,
+                                      .done = on_response};
+    int rc = p->call.request.p != NULL ? partition_start(p->partitions, &p->call) : DFS_ENOMEM;
+
+    if (rc != 0)
+        fail(p, dfs_err_text(rc));
+}
+
+/* False after fail(). */
+static bool keep_entry(struct fs_provisioner *p, const Fs__Result *result)
+{
+    p->entry = result->entry;
+    if (p->entry == NULL)
+        fail(p, dfs_err_text(DFS_EPROTO));
+    return p->entry != NULL;
+}
+
+/* ---- one file system ---- */
+
+static void on_written(struct fs_provisioner *p, const Fs__Result *result)
+{
+    (void)result;
+    log_info("%s: provisioned the file system '%s'", p->item->where, p->item->name);
+    succeed(p);
+}
+
+static void compare_quotas(struct fs_provisioner *p, const Fs__FileSystem *stored)
+{
+    const struct fs_declaration *d = p->item;
+    Fs__SetQuota *set = FS_MESSAGE(SetQuota, set_quota, .bytes = d->quota_bytes, .files = d->quota_files);
+
+    set->sets_bytes = d->sets_quota && stored->quota_bytes != d->quota_bytes;
+    set->sets_files = d->sets_files && stored->quota_files != d->quota_files;
+    if (set->sets_bytes || set->sets_files)
+        start_call(p, p->entry, FS_CALL(SET_QUOTA, set_quota, set), 0, on_written);
+    else
+        succeed(p);
+}
+
+static void start_again(struct fs_provisioner *p, const Fs__Result *result)
+{
+    (void)result;
+    loop_timer_set(&p->timer, 0);
+}
+
+/* FS_REMOVED: a removal was interrupted before it had freed the name.  With a generation, this call has completed an interrupted
+ * undo.  Either that or another gateway may have left other quotas. */
+static void on_created(struct fs_provisioner *p, const Fs__Result *result)
+{
+    Fs__RemoveEntry *remove = FS_MESSAGE(RemoveEntry, remove_entry, .entry = p->entry);
+
+    if (result->error == FS_REMOVED)
+        start_call(p, NULL, FS_CALL(REMOVE_ENTRY, remove_entry, remove), 0, start_again);
+    else if (result->existed || p->entry->generation != 0)
+        start_again(p, NULL);
+    else
+        on_written(p, result);
+}
+
+static void on_entry_added(struct fs_provisioner *p, const Fs__Result *result)
+{
+    const struct fs_declaration *d = p->item;
+
+    if (!keep_entry(p, result))
+        return;
+    Fs__CreateFileSystem *create = FS_MESSAGE(CreateFileSystem, create_file_system, .entry = p->entry, .uid = d->uid, .gid = d->gid,
+                                              .quota_bytes = d->quota_bytes, .quota_files = d->quota_files, .format = p->format);
+
+    start_call(p, p->entry, FS_CALL(CREATE_FILE_SYSTEM, create_file_system, create), FS_REMOVED, on_created);
+}
+
+/* ENOSYS: the holder is of a release that knows only the first format. */
+static void on_gateways_checked(struct fs_provisioner *p, const Fs__Result *result)
+{
+    Fs__AddEntry *add = FS_MESSAGE(AddEntry, add_entry, .name = p->item->name);
+
+    if (result->has_more) {
+        loop_timer_set(&p->timer, GATEWAYS_POLL_MS);
+        return;
+    }
+    p->format = result->error == ENOSYS ? FS_FORMAT_1 : fs_default_format(result);
+    start_call(p, NULL, FS_CALL(ADD_ENTRY, add_entry, add), EEXIST, on_entry_added);
+}
+
+static void create(struct fs_provisioner *p)
+{
+    start_call(p, NULL, FS_CALL(CHECK_GATEWAYS, check_gateways, FS_MESSAGE(CheckGateways, check_gateways)), ENOSYS,
+               on_gateways_checked);
+}
+
+static void on_file_system(struct fs_provisioner *p, const Fs__Result *result)
+{
+    if (result->file_system == NULL)
+        fail(p, dfs_err_text(DFS_EPROTO));
+    else if (result->file_system->state == FS__STATE__ACTIVE)
+        compare_quotas(p, result->file_system);
+    else
+        create(p);
+}
+
+static void on_entry(struct fs_provisioner *p, const Fs__Result *result)
+{
+    Fs__GetFileSystem *get = FS_MESSAGE(GetFileSystem, get_file_system);
+
+    if (result->error == ENOENT)
+        create(p);
+    else if (keep_entry(p, result))
+        start_call(p, p->entry, FS_CALL(GET_FILE_SYSTEM, get_file_system, get), 0, on_file_system);
+}
+
+/* ---- the passes ---- */
+
+static void apply_next(void *arg)
+{
+    struct fs_provisioner *p = arg;
+
+    arena_release(&p->arena);
+    p->entry = NULL;
+    while (p->position < p->declared->count && p->is_applied[p->position])
+        p->position++;
+    if (p->position == p->declared->count) {
+        p->position = 0;
+        p->is_retry = true;
+        if (p->pending != 0)
+            loop_timer_set(&p->timer, RETRY_MS);
+        return;
+    }
+    p->item = &p->declared->items[p->position];
+    start_call(p, NULL, FS_CALL(GET_ENTRY, get_entry, FS_MESSAGE(GetEntry, get_entry, .name = p->item->name)), ENOENT, on_entry);
+}
+
+int fs_provisioner_new(struct loop *loop, struct partitions *partitions, const struct fs_declarations *declared,
+                       struct fs_provisioner **out)
+{
+    struct fs_provisioner *p = calloc(1, sizeof *p + declared->count * sizeof p->is_applied[0]);
+
+    if (p == NULL)
+        return DFS_ENOMEM;
+    p->partitions = partitions;
+    p->declared = declared;
+    p->pending = declared->count;
+    loop_timer_init(&p->timer, loop, apply_next, p);
+    if (p->pending != 0)
+        loop_timer_set(&p->timer, 0);
+    *out = p;
+    return 0;
+}
+
+void fs_provisioner_free(struct fs_provisioner *p)
+{
+    if (p == NULL)
+        return;
+    partition_cancel(&p->call);
+    loop_timer_release(&p->timer);
+    arena_release(&p->arena);
+    free(p);
+}

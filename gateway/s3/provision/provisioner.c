@@ -1,0 +1,225 @@
+/* Applies one declaration at a time, with the calls that the `dfs s3` commands use.
+ *
+ * Each declaration is compared with the cluster first, so an unchanged one writes nothing, and a gateway also starts when the
+ * cluster is full.  Every write states a final value and can be repeated, so gateways may start together or be killed at any step.
+ * No call here deletes a key, a bucket or an object. */
+#include "gateway/s3/provision/provisioner.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "gateway/s3/provision/steps.h"
+#include "needle/check.h"
+#include "needle/err.h"
+#include "net/sys/log.h"
+
+#define RETRY_MS        5000u
+#define LOG_INTERVAL_MS 60000u
+#define SUBJECT_MAX     200u
+
+static void let_serve(struct provisioner *p)
+{
+    void (*may_serve)(void *arg) = p->may_serve;
+
+    p->may_serve = NULL;
+    if (may_serve != NULL)
+        may_serve(p->arg);
+}
+
+/* ---- the end of a declaration ---- */
+
+static const char *subject_of(const struct s3_declaration *d, char out[SUBJECT_MAX])
+{
+    const char *noun = d->key != NULL && d->key->trust != NULL ? "role" : "key";
+
+    if (d->key == NULL)
+        snprintf(out, SUBJECT_MAX, "the bucket '%s'", d->bucket);
+    else if (d->kind == S3_DECLARED_RIGHT)
+        snprintf(out, SUBJECT_MAX, "the right of the %s '%s' to the bucket '%s'", noun, d->key->name, d->bucket);
+    else
+        snprintf(out, SUBJECT_MAX, "the %s '%s'", noun, d->key->name);
+    return out;
+}
+
+void provision_report(struct provisioner *p, const char *why)
+{
+    static struct log_gate gate;
+    char subject[SUBJECT_MAX];
+    uint64_t more;
+
+    subject_of(p->item, subject);
+    if (log_every(&gate, LOG_INTERVAL_MS, &more) || !p->is_retry)
+        log_error("%s: cannot provision %s, and will try again: %s", p->where, subject, why);
+    if (p->is_retry && !p->has_reported) /* the first pass may meet a cluster that starts, or an id that a later key gives up */
+        snprintf(p->gateway->unprovisioned, sizeof p->gateway->unprovisioned, "%s: %.*s", subject,
+                 (int)(sizeof p->gateway->unprovisioned - SUBJECT_MAX - sizeof ": "), why);
+    p->has_reported = p->has_failed = true;
+}
+
+void provision_finish(struct provisioner *p, const S3__Result *result)
+{
+    char subject[SUBJECT_MAX];
+
+    (void)result;
+    if (!p->has_failed) {
+        if (p->progress.has_changed)
+            log_info("%s: provisioned %s", p->item->where, subject_of(p->item, subject));
+        p->is_applied[p->position] = true;
+        p->pending--;
+    }
+    p->position++;
+    p->progress = (struct provision_progress){0};
+    loop_timer_set(&p->timer, 0);
+}
+
+void provision_fail(struct provisioner *p, const char *why)
+{
+    provision_report(p, why);
+    provision_finish(p, NULL);
+}
+
+void provision_again(struct provisioner *p, const S3__Result *result)
+{
+    (void)result;
+    loop_timer_set(&p->timer, 0);
+}
+
+bool provision_await_gateways(struct provisioner *p)
+{
+    if (p->upgrade_checks + 1 >= S3_UPGRADE_CHECKS)
+        return false;
+    p->upgrade_checks++;
+    loop_timer_set(&p->timer, S3_UPGRADE_PAUSE_MS);
+    return true;
+}
+
+/* ---- calls ---- */
+
+static void on_response(struct background_call *call, struct background_outcome *outcome)
+{
+    struct provisioner *p = CONTAINER_OF(call, struct provisioner, call);
+    const S3__Result *result = outcome->result;
+
+    if (outcome->rc != 0) {
+        let_serve(p); /* the outage of one partition must not keep clients from the others */
+        provision_fail(p, outcome->error);
+        return;
+    }
+    if (result->error == S3_OK || result->error == p->expected) {
+        p->next(p, result);
+        return;
+    }
+    /* A holder that has just started accepts a role or a key's policy only when it has heard of all gateways. */
+    if (result->error == S3_NOT_IMPLEMENTED && p->item->key != NULL && provision_await_gateways(p))
+        return;
+    provision_report(p, result->message[0] != '\0' ? result->message : s3_error_info(result->error)->text);
+    if (p->differing != 0) /* a rejected setting must not block the others */
+        p->next(p, result);
+    else
+        provision_finish(p, NULL);
+}
+
+void provision_call(struct provisioner *p, const S3__BucketEntry *bucket, S3__Call *call, enum s3_error expected,
+                    provision_step *next)
+{
+    call->bucket = bucket != NULL ? bucket->id : 0;
+    p->progress.has_changed |= s3_call_changes(call);
+    p->expected = expected;
+    p->next = next;
+    int rc = background_call_start(&p->call, p->gateway, bucket != NULL ? bucket->partition : 0, call, S3_OUTAGE_MS);
+    if (rc != 0)
+        provision_fail(p, dfs_err_text(rc));
+}
+
+void provision_get_entry(struct provisioner *p, enum s3_error expected, provision_step *next)
+{
+    S3__Name name = S3__NAME__INIT;
+
+    name.name = p->item->bucket;
+    provision_call(p, NULL, S3_CALL(GET_ENTRY, get_entry, &name), expected, next);
+}
+
+bool provision_keep_entry(struct provisioner *p, const S3__Result *result)
+{
+    arena_release(&p->arena);
+    struct bytes packed = result->n_entries == 1 ? arena_pack(&p->arena, &result->entries[0]->base) : BYTES_NONE;
+    p->entry = packed.p != NULL ? arena_unpack(&p->arena, &s3__bucket_entry__descriptor, packed) : NULL;
+    if (p->entry == NULL)
+        provision_fail(p, dfs_err_text(p->arena.failed ? DFS_ENOMEM : DFS_EPROTO));
+    return p->entry != NULL;
+}
+
+bool provision_is_same(struct provisioner *p, const ProtobufCMessage *a, const ProtobufCMessage *b)
+{
+    struct bytes first = arena_pack(&p->arena, a), second = arena_pack(&p->arena, b);
+
+    return first.p != NULL && second.p != NULL && bytes_eq(first, second);
+}
+
+/* ---- the passes ---- */
+
+static void apply_next(void *arg)
+{
+    static void (*const first_steps[])(struct provisioner * p) = {
+        [S3_DECLARED_KEY] = provision_key,
+        [S3_DECLARED_ROLE] = provision_role,
+        [S3_DECLARED_BUCKET] = provision_bucket,
+        [S3_DECLARED_RIGHT] = provision_right,
+    };
+    struct provisioner *p = arg;
+
+    while (p->position < p->declared->count && p->is_applied[p->position])
+        p->position++;
+    if (p->position == p->declared->count) {
+        let_serve(p);
+        p->position = 0;
+        p->is_retry = true;
+        p->has_reported = false;
+        p->upgrade_checks = 0;
+        if (p->pending != 0)
+            loop_timer_set(&p->timer, RETRY_MS);
+        else
+            p->gateway->unprovisioned[0] = '\0';
+        return;
+    }
+    p->item = &p->declared->items[p->position];
+    p->where = p->item->where;
+    p->differing = 0;
+    p->has_failed = false;
+    arena_release(&p->arena);
+    first_steps[p->item->kind](p);
+}
+
+int provisioner_new(struct s3_gateway *g, const struct s3_declarations *declared, void (*may_serve)(void *arg), void *arg,
+                    struct provisioner **out)
+{
+    struct provisioner *p = calloc(1, sizeof *p + declared->count * sizeof p->is_applied[0]);
+
+    if (p == NULL)
+        return DFS_ENOMEM;
+    p->gateway = g;
+    p->declared = declared;
+    p->may_serve = may_serve;
+    p->arg = arg;
+    p->pending = declared->count;
+    p->call.done = on_response;
+    loop_timer_init(&p->timer, g->loop, apply_next, p);
+    *out = p;
+    return 0;
+}
+
+void provisioner_start(struct provisioner *p)
+{
+    apply_next(p);
+}
+
+void provisioner_free(struct provisioner *p)
+{
+    if (p == NULL)
+        return;
+    background_call_cancel(&p->call);
+    register_call_cancel(&p->choice);
+    loop_timer_release(&p->timer);
+    arena_release(&p->arena);
+    free(p);
+}

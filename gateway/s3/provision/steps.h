@@ -1,0 +1,76 @@
+/* What the files of this directory share.  A declaration is applied by a chain of steps, each of which starts a call or ends the
+ * declaration.  The gateway's loop. */
+#ifndef DFS_GATEWAY_S3_PROVISION_STEPS_H
+#define DFS_GATEWAY_S3_PROVISION_STEPS_H
+
+#include "gateway/journal/register_client.h"
+#include "gateway/s3/base/background_call.h"
+#include "gateway/s3/base/error.h"
+#include "gateway/s3/provision/provisioner.h"
+
+typedef void provision_step(struct provisioner *p, const S3__Result *result);
+
+/* The state of one declaration.  It is zeroed for the next one, but not by provision_again(). */
+struct provision_progress {
+    uint32_t valid_collections; /* how many of a bucket's pairs the masters have accepted */
+    bool may_name_collections;  /* all of them, and the gateways know collections */
+    bool has_changed;
+};
+
+struct provisioner {
+    struct s3_gateway *gateway;
+    const struct s3_declarations *declared;
+    void (*may_serve)(void *arg); /* NULL once it has been called */
+    void *arg;
+    struct loop_timer timer;
+    uint32_t position, pending;
+    bool is_retry;           /* this is not the first pass */
+    bool has_reported;       /* a failure of this pass; the later ones may only be its consequences */
+    uint32_t upgrade_checks; /* of this pass, so that an old gateway delays the start only once */
+
+    /* The declaration at `position`. */
+    const struct s3_declaration *item;
+    const char *where; /* the line that a failure is reported for */
+    struct provision_progress progress;
+    bool has_failed;
+    struct arena arena;
+    S3__BucketEntry *entry;                 /* of its bucket, in `arena` */
+    uint32_t differing;                     /* a bit for each S3__Setting of that bucket that is still to be written */
+    uint8_t exposed[S3_DECLARED_RULES_MAX]; /* for each lifecycle rule, the enum s3_exposure that is still to be ruled out */
+    bool sets_policy, is_restricted;        /* of a key; the second: it is stored without `admin` or `create` until then */
+    uint64_t trusted_key;                   /* of a role: the number that its key has now */
+    struct register_call choice;
+
+    struct background_call call;
+    enum s3_error expected; /* the only error that `next` handles itself */
+    provision_step *next;
+
+    bool is_applied[];
+};
+
+/* Calls the bucket's partition, or the first one if that is NULL, and continues with `next`.  Any error but `expected` is reported.
+ * It also ends the declaration, unless settings are still `differing`. */
+void provision_call(struct provisioner *p, const S3__BucketEntry *bucket, S3__Call *call, enum s3_error expected,
+                    provision_step *next);
+/* Looks up the entry of the declaration's bucket. */
+void provision_get_entry(struct provisioner *p, enum s3_error expected, provision_step *next);
+/* Keeps the result's entry beyond the call.  False: it has ended the declaration. */
+bool provision_keep_entry(struct provisioner *p, const S3__Result *result);
+/* The first goes on to the next declaration, and the second begins this one again.  They ignore the result. */
+provision_step provision_finish, provision_again;
+/* Begins the declaration again after a pause.  False: this pass has waited long enough for the gateways to be known as upgraded. */
+bool provision_await_gateways(struct provisioner *p);
+/* Reports a failure at p->where, so that the next pass repeats the declaration. */
+void provision_report(struct provisioner *p, const char *why);
+/* The same, and goes on to the next declaration. */
+void provision_fail(struct provisioner *p, const char *why);
+/* Whether two messages of one type have the same content.  False if the memory runs out. */
+bool provision_is_same(struct provisioner *p, const ProtobufCMessage *a, const ProtobufCMessage *b);
+
+/* The first step for each kind of declaration: keys.c has three of them, and buckets.c the last. */
+void provision_key(struct provisioner *p);
+void provision_role(struct provisioner *p);
+void provision_right(struct provisioner *p);
+void provision_bucket(struct provisioner *p);
+
+#endif
