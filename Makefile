@@ -394,6 +394,9 @@ docdir = $(DESTDIR)$(prefix)/share/doc/dfs
 man: $(B)/dfs ## regenerate conf/dfs.ini and the option lists of the man pages
 	@python3 tests/lint/options.py --dfs $(B)/dfs --write
 
+manifests: ## render the Kubernetes manifests of conf/container from the Helm chart
+	@conf/container/render-manifests.sh "$$(command -v helm || echo build/helm/bin/helm)" conf/container
+
 screenshot: dfs ## regenerate the README's screenshot of the status page
 	@python3 tests/monitoring/screenshot.py --dfs ./dfs
 
@@ -427,6 +430,6 @@ help: ## print this list
 	@awk -F':.*## ' '/^[a-z][a-z-]*:.*## /{printf "  %-15s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
 .PHONY: all raft raft-check soak-damage tests-build asan-build tsan-build deps deps-build deps-bench deps-reference demo bench bench-production bench-fairness bench-placement bench-regions bench-results bench-quick bench-fleet unit test test-slow test-full test-here tests-fetch clang-check tidy tidy-quick asan tsan fuzz lint man format install uninstall clean help
-.PHONY: FORCE gate test-deps test-step test-changed simulator install-docs screenshot asan-programs tsan-programs deb deps-soak deps-container soak $(SOAKS) $(BENCH_PARTS)
+.PHONY: FORCE gate test-deps test-step test-changed simulator install-docs manifests screenshot asan-programs tsan-programs deb deps-soak deps-container soak $(SOAKS) $(BENCH_PARTS)
 .DELETE_ON_ERROR:
 -include $(C_SRC:%.c=$(B)/%.d) $(INJECTED_OBJ:.o=.d)

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Fetches and builds the other programs that the tests use, so that a missing one stops the run before its first test."""
 import argparse
+import contextlib
 import importlib
 import os
 import subprocess
@@ -8,9 +9,10 @@ import subprocess
 import steps
 from kit.fs.data_programs import data_python, mpich_files
 from kit.fs.ganesha import ganesha_files
+from kit.image.chart import helm_binary
 from kit.release import BEFORE_SETS, COMMIT, released_program, released_program_with_mount
 from kit.s3.programs import boto3_directory
-from kit.system import FIXTURES, ROOT, built_preload, ruff_binary, schema_tools, weed_binary
+from kit.system import FIXTURES, ROOT, Unsupported, built_preload, ruff_binary, schema_tools, weed_binary
 from kit.vdisk.guest import IS_POSSIBLE, guest_files
 
 parser = argparse.ArgumentParser(description=__doc__)
@@ -29,6 +31,9 @@ for source in os.listdir(os.path.join(ROOT, 'tests/preload')):
     built_preload(source.removesuffix('.c'))
 if tier != 'quick':
     ganesha_files()
+    schema_tools()
+    with contextlib.suppress(Unsupported):  # the tests of the chart then say what is missing
+        helm_binary()
 if tier not in steps.GATE_TIERS:
     for commit in COMMIT, BEFORE_SETS, '184e384', '0961982d', 'db243ccb', 'c2cc18f6':
         released_program(commit)
@@ -37,6 +42,5 @@ if tier not in steps.GATE_TIERS:
     boto3_directory()
     data_python()
     mpich_files()
-    schema_tools()
     if IS_POSSIBLE:
         guest_files()

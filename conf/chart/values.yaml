@@ -2,6 +2,8 @@
 
 # The nodes with a master: 1, 3 or 5.  With 3 or 5, new data gets three replicas.  It can be raised, but not lowered.
 replicas: 1
+# After growth from one pod, the existing data gets three replicas too.  A collection whose policy names a replication keeps it.
+raiseReplication: true
 # Further pods that only store data.
 volumeServers: 0
 
@@ -11,6 +13,8 @@ image:
   pullPolicy: IfNotPresent
 imagePullSecrets: []
 fullnameOverride: ""
+# The names, selectors and ports of conf/container/kubernetes.yaml, with all keys in cluster.existingSecret.  It cannot change later.
+manifestLayout: false
 
 # The admin key of S3.  Give either the password, or a Secret with both.
 rootUser: admin
@@ -26,13 +30,30 @@ cluster:
   secret: ""
   existingSecret: ""
 
-# Each start creates these, and removes nothing.
+# Each start creates these, and removes none.  `man dfs-s3` and `man dfs-fs` explain the settings.  One that is omitted stays as it
+# is; an empty `policy`, `lifecycle` or `cors` removes it.
 buckets: []
 #  - {name: photos, quota: 100g, versioning: true, public: false}
+#  - name: audit
+#    objectLock: true
+#    retention: governance 30d
+#    policy: {Version: "2012-10-17", Statement: [...]}
+#    lifecycle:
+#      - {name: old-logs, prefix: logs/, tags: {keep: "no"}, expireDays: 90, noncurrentDays: 7, noncurrentKept: 3}
+#      - {name: tidy, uploadDays: 2, expireMarkers: true}
+#    cors:
+#      - {name: site, origins: ["https://example.org"], methods: [GET, PUT], headers: ["*"], exposeHeaders: [ETag], maxAgeSeconds: 600}
 users: []
 #  - name: app
 #    secretKeyRef: {name: app-s3, key: secret}
-#    write: [photos] # or read, own, none
+#    write: [photos] # or read, own, none; ["*"] means all buckets
+#    # also id, create, admin and policy
+roles: []
+#  - {name: reader, trust: app, read: [photos]}
+#  - {name: ci, issuer: "https://issuer.example.org", audience: dfs, subject: "repo:team/*", write: [photos]}
+#    # also policy, and jwksFile or caFile, whose files come from extraVolumes
+fileSystems: []
+#  - {name: home, quota: 1t, files: 10000000, owner: "1000:1000"}
 
 persistence:
   enabled: true # without it, a pod loses its data when it is deleted

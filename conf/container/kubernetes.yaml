@@ -1,15 +1,19 @@
 # Three nodes with three replicas, and S3 at the service dfs-s3.  docs/containers.md creates the secret.
+# Replace the image with the name under which you have pushed it.  "make manifests" renders this file from conf/chart.
 apiVersion: v1
 kind: Service
 metadata:
   name: dfs
+  labels:
+    app.kubernetes.io/name: dfs
 spec:
   clusterIP: None
   # A pod becomes ready only after it has found its peers by these names.
   publishNotReadyAddresses: true
-  selector: {app.kubernetes.io/name: dfs}
+  selector:
+    app.kubernetes.io/name: dfs
   ports:
-    - {name: master, port: 9333}
+    - {name: master, port: 9333, targetPort: master}
     - {name: volume, port: 8080}
     - {name: fs, port: 18332, targetPort: fs}
 ---
@@ -17,56 +21,71 @@ apiVersion: v1
 kind: Service
 metadata:
   name: dfs-s3
+  labels:
+    app.kubernetes.io/name: dfs
 spec:
-  selector: {app.kubernetes.io/name: dfs}
+  type: ClusterIP
+  selector:
+    app.kubernetes.io/name: dfs
   ports:
-    # The name selects only the pods that have such a port, and so not those of kubernetes-volumes.yaml.
+    # The name selects only the pods that have such a port, and so no further volume servers.
     - {name: s3, port: 8333, targetPort: s3}
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
   name: dfs
+  labels:
+    app.kubernetes.io/name: dfs
 spec:
   maxUnavailable: 1
   selector:
-    matchLabels: {app.kubernetes.io/name: dfs}
+    matchLabels:
+      app.kubernetes.io/name: dfs
 ---
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: dfs
+  labels:
+    app.kubernetes.io/name: dfs
 spec:
   serviceName: dfs
   replicas: 3
   # A new cluster waits for all its masters, so the first pod cannot become ready alone.
   podManagementPolicy: Parallel
   selector:
-    matchLabels: {app.kubernetes.io/name: dfs}
+    matchLabels:
+      app.kubernetes.io/name: dfs
   template:
     metadata:
-      labels: {app.kubernetes.io/name: dfs}
+      labels:
+        app.kubernetes.io/name: dfs
     spec:
       automountServiceAccountToken: false
+      enableServiceLinks: false
       terminationGracePeriodSeconds: 120
       affinity:
         podAntiAffinity:
           requiredDuringSchedulingIgnoredDuringExecution:
             - topologyKey: kubernetes.io/hostname
               labelSelector:
-                matchLabels: {app.kubernetes.io/name: dfs}
+                matchLabels:
+                  app.kubernetes.io/name: dfs
       securityContext:
-        runAsNonRoot: true
-        runAsUser: 10001
-        runAsGroup: 10001
         fsGroup: 10001
         fsGroupChangePolicy: OnRootMismatch
-        seccompProfile: {type: RuntimeDefault}
+        runAsGroup: 10001
+        runAsNonRoot: true
+        runAsUser: 10001
+        seccompProfile:
+          type: RuntimeDefault
       containers:
         - name: dfs
-          image: dfs:0.6.0 # replace it with the name under which you have pushed the image
+          image: "dfs:0.6.0"
+          imagePullPolicy: IfNotPresent
           envFrom:
-            - secretRef: {name: dfs}
+            - secretRef: {name: "dfs"}
           env:
             - name: POD
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
@@ -79,20 +98,20 @@ spec:
             - {name: DFS_FS, value: "true"}
             - {name: DFS_NBD, value: "true"}
             - name: DFS_MASTER_PEERS
-              value: dfs-0.dfs.$(NAMESPACE).svc:9333,dfs-1.dfs.$(NAMESPACE).svc:9333,dfs-2.dfs.$(NAMESPACE).svc:9333
+              value: "dfs-0.dfs.$(NAMESPACE).svc:9333,dfs-1.dfs.$(NAMESPACE).svc:9333,dfs-2.dfs.$(NAMESPACE).svc:9333"
             - {name: DFS_MASTER_DEFAULTREPLICATION, value: "002"}
             - {name: DFS_MASTER_VOLUMESIZELIMITMB, value: "1024"}
           ports:
-            - {name: master, containerPort: 9333}
             - {name: volume, containerPort: 8080}
-            - {name: s3, containerPort: 8333}
             - {name: fs, containerPort: 18332}
+            - {name: master, containerPort: 9333}
+            - {name: s3, containerPort: 8333}
           # These two ask about this process alone, so a lost quorum restarts no pod.
           startupProbe:
             exec: {command: [dfs, probe]}
-            periodSeconds: 5
+            periodSeconds: 2
             timeoutSeconds: 10
-            failureThreshold: 120
+            failureThreshold: 300
           livenessProbe:
             exec: {command: [dfs, probe]}
             timeoutSeconds: 10
@@ -107,12 +126,18 @@ spec:
             preStop:
               exec: {command: [sleep, "5"]}
           resources:
-            requests: {cpu: 500m, memory: 1Gi}
-            limits: {cpu: "2", memory: 1Gi}
+            limits:
+              cpu: "2"
+              memory: 1Gi
+            requests:
+              cpu: 500m
+              memory: 1Gi
           securityContext:
-            readOnlyRootFilesystem: true
             allowPrivilegeEscalation: false
-            capabilities: {drop: [ALL]}
+            capabilities:
+              drop:
+              - ALL
+            readOnlyRootFilesystem: true
           volumeMounts:
             - {name: data, mountPath: /data}
   volumeClaimTemplates:

@@ -1,74 +1,56 @@
 #!/usr/bin/env python3
-"""Renders the Helm chart, and runs its pods without an engine (kit/image/).  It needs real namespaces, so it cannot be simulated."""
-import contextlib
+"""Lints and renders the Helm chart, gives the result to `dfs config check`, and compares the manifests with it.  Helm cannot be simulated.
+tier: gate"""
+import base64
+import http.server
 import json
 import os
 import pathlib
-import re
-import shutil
 import sys
+import threading
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases
-from kit.client import ask
-from kit.image.engine import Image, Instance, Spec
-from kit.network import Namespaces
-from kit.s3.client import Client, Key
-from kit.system import ROOT, Unsupported, run, schema_tools, temp_dir
-from kit.wait import PATIENCE_S, wait_for
+from kit.image.chart import CHART, LEAST, NAMESPACE, container_of, documents_in, environment_of, helm, helm_binary, rendered
+from kit.s3.sts import allow, policy
+from kit.system import ROOT, run, schema_tools, temp_dir
 
-CHART = pathlib.Path(ROOT, 'conf/chart')
-NAMESPACE = 'storage'
-APP, WATCH_TOKEN = Key('app', 'the-secret-of-the-app'), 'w' * 32
-FOREIGN_SECRETS = {'app': {'secret': APP.secret, 'watch': WATCH_TOKEN}}
-LEAST = {'rootPassword': 'pass"word:$(x)', 'cluster': {'secret': 's' * 32}}
-USUAL = {**LEAST, 'buckets': [{'name': 'photos', 'quota': '1g', 'versioning': True}, {'name': '010'}],
-         'users': [{'name': 'app', 'secretKeyRef': {'name': 'app', 'key': 'secret'}, 'write': ['photos']}],
+USER = {'name': 'app', 'secretKeyRef': {'name': 'app', 'key': 'secret'}, 'write': ['photos']}
+USUAL = {**LEAST, 'buckets': [{'name': 'photos', 'quota': '1g', 'versioning': True}, {'name': '010'}], 'users': [USER],
          'watch': {'secretKeyRef': {'name': 'app', 'key': 'watch'}}}
 MOST = {**USUAL, 'replicas': 5, 'volumeServers': 2, 'domain': 's3.example.org', 'trustedProxies': ['10.0.0.0/8'],
         'ingress': {'enabled': True, 'host': 's3.example.org', 'tlsSecret': 'web', 'className': 'nginx'}, 'networkPolicy': {'enabled': True},
         'tls': {'existingSecret': 'tls'}, 'persistence': {'storageClass': 'fast'}, 'podLabels': {'team': 'a'},
         'platformAssignsUser': True, 'extraEnv': [{'name': 'TZ', 'value': 'UTC'}]}
+POLICY = json.loads(policy(allow('s3:GetObject', 'photos/${aws:username}/$(POD)/$$/"ü"/*')))
+RULE = {'name': '1e3', 'prefix': "old logs, #1 'ü'/", 'tags': {'keep': 'no', 'a': ''}, 'expireDays': 1048576, 'noncurrentDays': 7}
+CORS = {'name': 'site', 'origins': ['https://*.example.org', '*'], 'methods': ['GET', 'PUT'], 'exposeHeaders': ['ETag'], 'maxAgeSeconds': 0}
+DECLARED = {
+    **LEAST, 'replicas': 3, 'volumeServers': 1,
+    'buckets': [{'name': 'photos', 'objectLock': True, 'retention': 'compliance 1y', 'lifecycle': [RULE], 'cors': [CORS]},
+                {'name': 'site', 'policy': json.loads(policy(allow('s3:GetObject', 'site/*', Principal='*'))), 'lifecycle': []},
+                {'name': 'plain', 'policy': {}, 'cors': []}],
+    'users': [{**USER, 'policy': POLICY}, {**USER, 'name': 'true', 'id': '007', 'read': ['*'], 'create': True}],
+    'roles': [{'name': 'reader', 'trust': 'app', 'read': ['photos', 'site']},
+              {'name': 'ci', 'issuer': 'https://issuer.example.org', 'audience': 'dfs', 'subject': 'repo:team/*', 'own': ['*']}],
+    'fileSystems': [{'name': 'home', 'quota': '1t', 'files': 10000000, 'owner': '1000:1000'}, {'name': '010'}]}
 
 o = arguments(__doc__)
-checks = Checks()
-TOOLS = pathlib.Path(schema_tools(), 'bin')
-HELM = shutil.which('helm') or pathlib.Path(ROOT, 'build/helm/bin/helm')
-if not os.path.exists(HELM):
-    if not shutil.which('micromamba'):
-        checks.skip_all('it needs helm, or micromamba to install it')
-    run(['micromamba', 'create', '-y', '-q', '-p', HELM.parent.parent, '-c', 'conda-forge', 'kubernetes-helm'], 5 * PATIENCE_S)
-
-
-def helm(command, values):
-    path = pathlib.Path(temp_dir(), 'values.json')
-    path.write_text(json.dumps(values))
-    words = ['template', 'dfs', f'--namespace={NAMESPACE}'] if command == 'template' else ['lint', '--strict']
-    return run([HELM, *words, CHART, f'--values={path}'], env={'KUBECONFIG': os.devnull})
-
-
-def rendered(values):
-    """The path of the manifests, and {(kind, name): document}."""
-    status, text = helm('template', values)
-    assert status == 0, text
-    path = pathlib.Path(temp_dir(), 'rendered.yaml')
-    path.write_text(text)
-    to_json = 'import json, sys, yaml; print(json.dumps(list(yaml.safe_load_all(open(sys.argv[1])))))'
-    return path, {(x['kind'], x['metadata']['name']): x for x in json.loads(run([TOOLS / 'python', '-c', to_json, path])[1]) if x}
 
 
 def it_renders_valid_manifests(c):
-    variants = {'the least values': LEAST, 'the most': MOST, 'no persistence': {**LEAST, 'persistence': {'enabled': False}},
+    variants = {'the least values': LEAST, 'the most': MOST, 'all declarations': DECLARED,
+                'no persistence': {**LEAST, 'persistence': {'enabled': False}},
                 'what exists': {'existingSecret': 'a', 'cluster': {'existingSecret': 'b'}, 'persistence': {'existingClaim': 'c'}}}
+    results = {name: rendered(values) for name, values in variants.items()}
     for name, values in variants.items():
         c.equal(f'{name}: lint', helm('lint', values)[0], 0)
-        path, _ = rendered(values)
-        c.ok(f'{name}: the same twice', path.read_text() == helm('template', values)[1])
-        status, text = run([TOOLS / 'kubernetes-validate', '--strict', path])
-        c.ok(f'{name}: the schemas of Kubernetes', status == 0 and 'WARN' not in text, text)
+        c.ok(f'{name}: the same twice', results[name][0].read_text() == helm('template', values)[1])
+    status, text = run([pathlib.Path(schema_tools(), 'bin/kubernetes-validate'), '--strict', *(path for path, _ in results.values())])
+    c.ok('the schemas of Kubernetes', status == 0 and 'WARN' not in text, text)
     monitor = rendered({**USUAL, 'serviceMonitor': {'enabled': True}})[1]['ServiceMonitor', 'dfs']
     c.equal('Prometheus gets the token', monitor['spec']['endpoints'][0]['authorization']['credentials'], USUAL['watch']['secretKeyRef'])
-    most = rendered(MOST)[1]
+    most = results['the most'][1]
     pod = most['StatefulSet', 'dfs']['spec']['template']['spec']
     annotations = most['Ingress', 'dfs']['metadata']['annotations']
     c.equal('the ingress speaks TLS to a port that has it', annotations.get('nginx.ingress.kubernetes.io/backend-protocol'), 'HTTPS')
@@ -78,84 +60,148 @@ def it_renders_valid_manifests(c):
     c.ok('the chart has the version of the program', f'appVersion: "{release}"' in (CHART / 'Chart.yaml').read_text())
 
 
+def dfs_accepts_the_variables(c):
+    """The names of the pods do not resolve here, so they are replaced by addresses of loopback."""
+    def check(documents, pod):
+        environment = environment_of(documents, pod)
+        for name in environment.keys() & {'DFS_IP', 'DFS_MASTER', 'DFS_MASTER_PEERS'}:
+            for number, peer in enumerate(['dfs-0', 'dfs-1', 'dfs-2', 'dfs-volume-0']):
+                environment[name] = environment[name].replace(f'{peer}.dfs-peers.{NAMESPACE}.svc', f'127.0.0.{number + 1}')
+        status, text = run([o.dfs, 'config', 'check', *container_of(documents, pod).get('args', ['server'])], cwd=temp_dir(), env=environment)
+        c.ok(pod, status == 0 and 'unknown variable' not in text, text)
+        return environment
+    check(rendered(LEAST)[1], 'dfs-0')
+    declared = rendered(DECLARED)[1]
+    check(declared, 'dfs-volume-0')
+    environment = check(declared, 'dfs-1')
+    c.equal("a policy survives Kubernetes' expansion", json.loads(environment['POLICY_OF_USERS_0']), POLICY)
+    lines = environment['DFS_S3_PROVISION_TEXT'].splitlines() + environment['DFS_FS_PROVISION_TEXT'].splitlines()
+    expected = {f'prefix = "{RULE["prefix"]}"', 'expireDays = 1048576', '[lifecycle photos 1e3]', 'id = "007"', 'maxAgeSeconds = 0',
+                'files = 10000000', '[fs 010]', 'cors = none'}
+    c.equal('texts stay text, and numbers whole', expected - set(lines), set())
+
+
 def growth_changes_no_immutable_field(c):
     one, five = (rendered({**USUAL, 'replicas': n, 'image': {'tag': str(n)}})[1]['StatefulSet', 'dfs']['spec'] for n in (1, 5))
     c.equal('what differs', {name for name in one if one[name] != five[name]}, {'replicas', 'template'})
 
 
 def a_wrong_value_fails_with_its_name(c):
-    user = USUAL['users'][0]
+    def bucket(**settings):
+        return {'buckets': [{'name': 'photos', **settings}]}
+
+    def user(**settings):
+        return {'users': [{**USER, **settings}]}
     for name, values in (('rootPassword', {'rootPassword': ''}), ('rootPassword', {'rootPassword': 'password\n'}),
                          ('cluster.secret', {'cluster': {'secret': ''}}), ('replicas', {'replicas': 2}), ('replica', {'replica': 3}),
-                         ('buckets', {'buckets': [{'name': 'a]\n[key x'}]}), ('quota', {'buckets': [{'name': 'photos', 'quota': 1048576}]}),
-                         ('users', {'users': [{**user, 'read': ['other']}]}), ('users', {'users': [{**user, 'name': 'admin'}]}),
+                         ('buckets', bucket(name='a]\n[key x')), ('buckets', bucket(name='a..b')), ('quota', bucket(quota=1048576)),
+                         ('objectLock', bucket(retention='governance 1d')), ('versioning', bucket(objectLock=True, versioning=False)),
+                         ('retention', bucket(objectLock=True, retention='compliance 101y')),
+                         ('prefix', bucket(lifecycle=[{**RULE, 'prefix': 'a"\n[key x]'}])), ('expireDays', bucket(lifecycle=[{'name': 'r'}])),
+                         ('prefix', bucket(lifecycle=[{**RULE, 'prefix': 'ü' * 100}])), ('lifecycle', bucket(lifecycle=[RULE, RULE])),
+                         ('methods', bucket(cors=[{**CORS, 'methods': ['get']}])), ('policy', bucket(policy={'Statment': []})),
+                         ('users', user(read=['other'])), ('users', user(name='admin')), ('two rights', user(read=['photos'])),
+                         ('rootUser', {**user(id='root'), 'rootUser': 'root'}), ('policy', user(read=['*'], policy=POLICY)),
+                         ('does not limit', user(own=['*'])), ('roles', {'roles': [{'name': 'r', 'trust': 'other'}]}),
+                         ('roles', {'roles': [{'name': 'app', 'trust': 'app'}]}), ('fileSystems', {'fileSystems': [{'name': 'a/b'}]}),
                          ('existingClaim', {'replicas': 3, 'persistence': {'existingClaim': 'c'}})):
         status, text = helm('template', {**USUAL, **values})
         c.ok(f'{name}: {values}', status != 0 and name in text, text)
 
 
-def pod_spec(documents, name):
-    """With an arbitrary user, as on OpenShift."""
-    secrets = FOREIGN_SECRETS | {name: x['stringData'] for (kind, name), x in documents.items() if kind == 'Secret'}
-    container, = documents['StatefulSet', 'dfs']['spec']['template']['spec']['containers']
-    environment = dict(secrets[container['envFrom'][0]['secretRef']['name']])
-    for v in container['env']:
-        if 'value' in v:
-            environment[v['name']] = re.sub(r'\$\((\w+)\)', lambda m: environment[m[1]], v['value'])
-        elif reference := v['valueFrom'].get('secretKeyRef'):
-            environment[v['name']] = secrets[reference['name']][reference['key']]
-        else:
-            environment[v['name']] = name
-    return Spec(name, environment, int(container['resources']['limits']['memory'].removesuffix('Mi')) << 20, user='54321:54321')
+class KubernetesApi(http.server.BaseHTTPRequestHandler):
+    """Serves discovery, and the server's `objects` as rendered() gives them."""
+    GROUPS = {'v1': ['Secret', 'Service', 'PersistentVolumeClaim'], 'apps/v1': ['StatefulSet'], 'policy/v1': ['PodDisruptionBudget']}
+
+    def log_message(self, *_):
+        pass
+
+    def documents(self):
+        groups = [{'name': x.split('/')[0], 'versions': [{'groupVersion': x, 'version': 'v1'}]} for x in self.GROUPS if x != 'v1']
+        found = {'/version': {'major': '1', 'minor': '34', 'gitVersion': 'v1.34.0'}, '/api': {'versions': ['v1']}, '/apis': {'groups': groups}}
+        for group, kinds in self.GROUPS.items():
+            top = '/api/v1' if group == 'v1' else f'/apis/{group}'
+            found[top] = {'groupVersion': group, 'resources': [{'name': f'{x.lower()}s', 'kind': x, 'namespaced': True} for x in kinds]}
+            for kind in kinds:
+                path = f'{top}/namespaces/{NAMESPACE}/{kind.lower()}s'
+                items = {f'{path}/{name}': x for (of_kind, name), x in self.server.objects.items() if of_kind == kind}
+                found |= {**items, path: {'apiVersion': group, 'kind': f'{kind}List', 'items': list(items.values())}}
+        return found
+
+    def do_GET(self):
+        document = self.documents().get(self.path.partition('?')[0])
+        body = json.dumps(document or {'apiVersion': 'v1', 'kind': 'Status', 'status': 'Failure', 'reason': 'NotFound', 'code': 404}).encode()
+        self.send_response(200 if document else 404)
+        self.send_header('Content-Type', 'application/json')
+        self.send_header('Content-Length', len(body))
+        self.end_headers()
+        self.wfile.write(body)
 
 
-def describe(pods):
-    return '\n'.join(x.process.log_text()[-2000:] for x in pods if x.process.p)
+def installed(replicas):
+    """What the API has of such a release."""
+    objects = rendered({**LEAST, 'replicas': replicas})[1]
+    for x in objects.values():
+        x['metadata']['annotations'] = {'meta.helm.sh/release-name': 'dfs', 'meta.helm.sh/release-namespace': NAMESPACE}
+        x['data'] = {name: base64.b64encode(text.encode()).decode() for name, text in x.pop('stringData', {}).items()}
+    return objects | {('PersistentVolumeClaim', name): {'apiVersion': 'v1', 'kind': 'PersistentVolumeClaim', 'metadata': {'name': name}}
+                      for name in (f'data-dfs-{i}' for i in range(replicas))}
 
 
-def wait(what, test, pods):
-    return wait_for(what, test, explain=lambda: describe(pods))
+def a_change_keeps_the_majority(c):
+    one, three, other_secret = installed(1), installed(3), {'cluster': {'secret': 'o' * 32}}
+    claims = {key: x for key, x in three.items() if key[0] == 'PersistentVolumeClaim'}
+    with http.server.ThreadingHTTPServer(('127.0.0.1', 0), KubernetesApi) as api:
+        threading.Thread(target=api.serve_forever, daemon=True).start()
+        kubeconfig = pathlib.Path(temp_dir(), 'kubeconfig')
+        kubeconfig.write_text(json.dumps({
+            'current-context': 'mock', 'contexts': [{'name': 'mock', 'context': {'cluster': 'mock'}}],
+            'clusters': [{'name': 'mock', 'cluster': {'server': f'http://127.0.0.1:{api.server_port}'}}]}))
+        kubeconfig.chmod(0o600)
+        for what, api.objects, values, error in (
+                ('fewer replicas', three, {'replicas': 1}, 'replicas: going from 3 to 1'),
+                ('fewer than the kept claims', claims, {'replicas': 1}, 'the claim data-dfs-1'),
+                ('another name', three, {'replicas': 3, 'fullnameOverride': 'other'}, 'fullnameOverride: going'),
+                ('another secret during growth', one, {'replicas': 3, **other_secret}, 'cluster.secret: it must not'),
+                ('another secret for one pod', one, other_secret, None), ('growth', one, {'replicas': 3}, None),
+                ('no change', three, {'replicas': 3}, None), ('as many as the kept claims', claims, {'replicas': 3}, None)):
+            status, text = helm('template', {**LEAST, **values}, '--dry-run=server', '--is-upgrade', '--take-ownership',
+                                '--disable-openapi-validation', kubeconfig=kubeconfig)
+            c.ok(f'{what}: {"rejected" if error else "accepted"}', status != 0 and error in text if error else status == 0, text[-1000:])
+        api.shutdown()
+    status, notes = helm('install', {**LEAST, 'replicas': 3}, '--dry-run=client')
+    c.ok('the notes warn of a rollback', status == 0 and 'helm rollback' in notes.partition('NOTES:')[2], notes[-1000:])
 
 
-def wait_ready(*pods):
-    wait('readiness', lambda: all(ask(f'{x.host}:8080', '/servingz')[0] == 200 for x in pods), pods)
+def the_manifests_come_from_it(c):
+    directory, names = temp_dir(), ('kubernetes.yaml', 'kubernetes-volumes.yaml')
+    status, text = run([pathlib.Path(ROOT, 'conf/container/render-manifests.sh'), helm_binary(), directory])
+    c.ok('they are rendered', status == 0, text)
+    documents = {}
+    for name in names:
+        path = pathlib.Path(ROOT, 'conf/container', name)
+        c.ok(f'{name} is what `make manifests` writes', path.read_text() == pathlib.Path(directory, name).read_text())
+        documents |= documents_in(path)
+
+    # Kubernetes rejects an update that changes one of these, or clients lose the service.
+    label = {'app.kubernetes.io/name': 'dfs'}
+    claims = [{'metadata': {'name': 'data'}, 'spec': {'accessModes': ['ReadWriteOnce'], 'resources': {'requests': {'storage': '100Gi'}}}}]
+    c.equal('the objects of release 0.6.0', sorted(documents), [('PodDisruptionBudget', 'dfs'), ('Service', 'dfs'), ('Service', 'dfs-s3'),
+                                                                ('StatefulSet', 'dfs'), ('StatefulSet', 'dfs-volume')])
+    for name, selector in ('dfs', label), ('dfs-volume', {**label, 'app.kubernetes.io/component': 'volume'}):
+        spec = documents['StatefulSet', name]['spec']
+        c.equal(f'the immutable fields of {name}', {field: x for field, x in spec.items() if field not in ('replicas', 'template')},
+                {'serviceName': 'dfs', 'podManagementPolicy': 'Parallel', 'selector': {'matchLabels': selector},
+                 'volumeClaimTemplates': claims})
+        container = container_of(documents, f'{name}-0')
+        c.equal('its one secret', (container['envFrom'], 'secretKeyRef' in str(container)), ([{'secretRef': {'name': 'dfs'}}], False))
+    for name, ports in ('dfs', {'master': 9333, 'volume': 8080, 'fs': 18332}), ('dfs-s3', {'s3': 8333}):
+        spec = documents['Service', name]['spec']
+        c.equal(f'the service {name}', (spec['selector'], {x['name']: x['port'] for x in spec['ports']}), (label, ports))
+    c.ok('they raise no replication', 'RAISEREPLICATION' not in str(documents))
 
 
-def one_pod_serves_its_buckets_and_grows_to_three(c):
-    """Kubernetes creates the new pods first, and updates the old one when they are ready."""
-    if os.geteuid() != 0 or not Namespaces.possible():
-        raise Unsupported('containers need root, and namespaces')
-    one, three = (rendered({**USUAL, 'replicas': n})[1] for n in (1, 3))
-    image, hosts = Image(pathlib.Path(ROOT, 'conf/container/Dockerfile'), o.dfs), pathlib.Path(temp_dir(), 'hosts')
-    with Namespaces() as network, contextlib.ExitStack() as stack:
-        pods = [stack.enter_context(Instance(image, pod_spec(three if n else one, f'dfs-{n}'), network, hosts)) for n in range(3)]
-        hosts.write_text(''.join(f'{x.host} {x.environment["DFS_IP"]}\n' for x in pods))
-        hosts.chmod(0o644)
-        first = pods[0].start()
-        wait_ready(first)
-        with Client(f'{first.host}:8333', APP) as s3:
-            c.equal('a ready pod has the bucket and the key', s3.put('photos', 'a', b'hello').status, 200)
-            c.equal('which has only its declared rights', s3.put('010', 'a', b'hello').status, 403)
-        with Client(f'{first.host}:8333', Key('admin', LEAST['rootPassword'])) as s3:
-            c.equal('the root user works', s3.get('010').status, 200)
-        watcher = {'Authorization': f'Bearer {WATCH_TOKEN}'}
-        c.ok('the token reads the metrics', b'dfs_cluster_health' in ask(f'{first.host}:9327', '/metrics', headers=watcher)[2])
-        c.equal('and removes no collection', ask(f'{first.host}:9333', '/col/delete?collection=s3', 'POST', headers=watcher)[0], 401)
-
-        wait_ready(*(x.start() for x in pods[1:]))
-        c.equal('the first pod stops', first.stop(), 0)
-        first.environment |= pod_spec(three, 'dfs-0').environment
-        wait_ready(first.start(), *pods[1:])
-        raising = re.search(r'-- (dfs collection set .*)', (CHART / 'templates/NOTES.txt').read_text())[1].split()
-        wait('the command of the notes', lambda: first.execute(*raising)[0] == 0, pods)
-        wait('the permission to stop', lambda: first.execute('dfs', 'ok-to-stop', first.environment['DFS_IP'] + ':8080')[0] == 0, pods)
-        first.stop()
-        with Client(f'{pods[1].host}:8333', APP) as s3:
-            c.ok('the object outlives the first pod', wait('the object', lambda: s3.get('photos', 'a').body == b'hello', pods))
-        lines = [line for x in pods for line in x.process.log_text().splitlines()]
-        c.equal('no warning about a variable', [line for line in lines if 'DFS_' in line and 'provisioned' not in line], [])
-
-
-run_cases(checks, [it_renders_valid_manifests, growth_changes_no_immutable_field, a_wrong_value_fails_with_its_name,
-                   one_pod_serves_its_buckets_and_grows_to_three])
+checks = Checks()
+run_cases(checks, [it_renders_valid_manifests, dfs_accepts_the_variables, growth_changes_no_immutable_field, a_wrong_value_fails_with_its_name,
+                   a_change_keeps_the_majority, the_manifests_come_from_it])
 checks.done()

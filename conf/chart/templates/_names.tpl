@@ -7,50 +7,45 @@
 {{- /* Selectors cannot change, so they have no version. */}}
 {{- define "dfs.selector" -}}
 app.kubernetes.io/name: dfs
+{{- if not .Values.manifestLayout }}
 app.kubernetes.io/instance: {{ .Release.Name | quote }}
+{{- end }}
+{{- end }}
+
+{{- /* It takes a dict with `root`, and `component`, which is "server" or "volume". */}}
+{{- define "dfs.componentSelector" -}}
+{{ include "dfs.selector" .root }}
+{{- if not (and .root.Values.manifestLayout (eq .component "server")) }}
+app.kubernetes.io/component: {{ .component }}
+{{- end }}
 {{- end }}
 
 {{- define "dfs.labels" -}}
 {{ include "dfs.selector" . }}
+{{- if not .Values.manifestLayout }}
 app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
 app.kubernetes.io/managed-by: {{ .Release.Service }}
+{{- end }}
 {{- end }}
 
 {{- /* The headless service, which gives each pod its address.  The plain name is that of S3, as in MinIO's chart. */}}
 {{- define "dfs.peerService" -}}
-{{ include "dfs.name" . }}-peers
+{{ include "dfs.name" . }}{{ ternary "" "-peers" .Values.manifestLayout }}
+{{- end }}
+
+{{- define "dfs.s3Service" -}}
+{{ include "dfs.name" . }}{{ ternary "-s3" "" .Values.manifestLayout }}
 {{- end }}
 
 {{- define "dfs.masters" -}}
 {{- $masters := list -}}
 {{- range until (int .Values.replicas) -}}
-{{- $masters = append $masters (printf "%s-%d.%s.%s.svc:9333" (include "dfs.name" $) . (include "dfs.peerService" $) $.Release.Namespace) -}}
+{{- $masters = append $masters (printf "%s-%d.%s.$(NAMESPACE).svc:9333" (include "dfs.name" $) . (include "dfs.peerService" $)) -}}
 {{- end -}}
 {{ join "," $masters }}
 {{- end }}
 
-{{- /* The schema admits only plain words here, so no value can begin another line or section. */}}
-{{- define "dfs.provisioning" -}}
-{{- range $bucket := .Values.buckets }}
-[bucket {{ $bucket.name }}]
-{{- range list "quota" "versioning" "public" }}
-{{- if hasKey $bucket . }}
-{{ . }} = {{ get $bucket . }}
-{{- end }}
-{{- end }}
-{{- end }}
-{{- range $index, $user := .Values.users }}
-[key {{ $user.name }}]
-secretVariable = USER_SECRET_{{ $index }}
-{{- range list "id" "admin" "create" }}
-{{- if hasKey $user . }}
-{{ . }} = {{ get $user . }}
-{{- end }}
-{{- end }}
-{{- range list "read" "write" "own" "none" }}
-{{- if get $user . }}
-{{ . }} = {{ get $user . | join "," }}
-{{- end }}
-{{- end }}
-{{- end }}
+{{- /* It takes a dict with `root`, and `name`, which is that of the variable. */}}
+{{- define "dfs.clusterKey" -}}
+{{ printf "%s:%s" .name .root.Values.cluster.secret | sha256sum }}
 {{- end }}

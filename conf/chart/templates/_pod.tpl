@@ -10,16 +10,18 @@ replicas: {{ int (ternary $values.replicas $values.volumeServers $isServer) }}
 podManagementPolicy: Parallel
 selector:
   matchLabels:
-    {{- include "dfs.selector" $ | nindent 4 }}
-    app.kubernetes.io/component: {{ .component }}
+    {{- include "dfs.componentSelector" . | nindent 4 }}
 template:
   metadata:
     labels:
-      {{- $own := merge (include "dfs.selector" $ | fromYaml) (dict "app.kubernetes.io/component" .component) }}
-      {{- merge $own ($values.podLabels | default dict) | toYaml | nindent 6 }}
-    annotations:
-      {{- $own := dict "checksum/secrets" (include (print $.Template.BasePath "/secrets.yaml") $ | sha256sum) }}
-      {{- merge $own ($values.podAnnotations | default dict) | toYaml | nindent 6 }}
+      {{- merge (include "dfs.componentSelector" . | fromYaml) ($values.podLabels | default dict) | toYaml | nindent 6 }}
+    {{- $own := dict }}
+    {{- with include (print $.Template.BasePath "/secrets.yaml") $ | trim }}
+    {{- $own = dict "checksum/secrets" (sha256sum .) }}
+    {{- end }}
+    {{- with merge $own ($values.podAnnotations | default dict) }}
+    annotations: {{- toYaml . | nindent 6 }}
+    {{- end }}
   spec:
     automountServiceAccountToken: false
     enableServiceLinks: false
@@ -41,7 +43,7 @@ template:
     {{- end }}
     {{- end }}
     {{- with $values.podSecurityContext }}
-    securityContext: {{ ternary (omit . "runAsUser" "runAsGroup" "fsGroup") . $values.platformAssignsUser | toJson }}
+    securityContext: {{- ternary (omit . "runAsUser" "runAsGroup" "fsGroup") . $values.platformAssignsUser | toYaml | nindent 6 }}
     {{- end }}
     containers:
       - name: dfs
@@ -55,10 +57,14 @@ template:
         env:
           - name: POD
             valueFrom: {fieldRef: {fieldPath: metadata.name}}
-          - {name: DFS_IP, value: "$(POD).{{ include "dfs.peerService" $ }}.{{ $.Release.Namespace }}.svc"}
+          - name: NAMESPACE
+            valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
+          - {name: DFS_IP, value: "$(POD).{{ include "dfs.peerService" $ }}.$(NAMESPACE).svc"}
           - {name: DFS_IP_BIND, value: 0.0.0.0}
           - {name: DFS_WHITELIST, value: 127.0.0.1}
+          {{- if not $values.manifestLayout }}
           - {name: DFS_METRICSPORT, value: "9327"}
+          {{- end }}
           {{- with $values.watch.secretKeyRef }}
           - name: DFS_WATCH_TOKEN
             valueFrom: {secretKeyRef: {{ toJson . }}}
@@ -66,7 +72,8 @@ template:
           {{- if $isServer }}
           {{- include "dfs.serverEnv" $ | nindent 10 }}
           {{- else }}
-          - {name: DFS_MASTER, value: {{ include "dfs.masters" $ | quote }}}
+          - name: DFS_MASTER
+            value: {{ include "dfs.masters" $ | quote }}
           {{- end }}
           {{- range $values.extraEnv }}
           - {{ toJson . }}
@@ -74,7 +81,9 @@ template:
         ports:
           - {name: volume, containerPort: 8080}
           - {name: fs, containerPort: 18332}
+          {{- if not $values.manifestLayout }}
           - {name: metrics, containerPort: 9327}
+          {{- end }}
           {{- if $isServer }}
           - {name: master, containerPort: 9333}
           - {name: s3, containerPort: 8333}
@@ -100,7 +109,7 @@ template:
             exec: {command: [sleep, "5"]}
         {{- range $field := list "resources" "securityContext" }}
         {{- with get $values $field }}
-        {{ $field }}: {{ toJson . }}
+        {{ $field }}: {{- toYaml . | nindent 10 }}
         {{- end }}
         {{- end }}
         volumeMounts:
@@ -145,13 +154,19 @@ volumeClaimTemplates:
 - {name: DFS_S3, value: "true"}
 - {name: DFS_FS, value: "true"}
 - {name: DFS_NBD, value: "true"}
-- {name: DFS_MASTER_PEERS, value: {{ include "dfs.masters" . | quote }}}
+- name: DFS_MASTER_PEERS
+  value: {{ include "dfs.masters" . | quote }}
 - {name: DFS_MASTER_DEFAULTREPLICATION, value: {{ ternary "000" "002" (eq (int .Values.replicas) 1) | quote }}}
 - {name: DFS_MASTER_VOLUMESIZELIMITMB, value: "1024"}
+{{- if .Values.raiseReplication }}
+- {name: DFS_MASTER_RAISEREPLICATION, value: "true"}
+{{- end }}
+{{- if not .Values.manifestLayout }}
 - name: AWS_ACCESS_KEY_ID
   valueFrom: {secretKeyRef: {name: {{ quote $secret }}, key: {{ quote .Values.existingSecretKeys.rootUser }}}}
 - name: AWS_SECRET_ACCESS_KEY
   valueFrom: {secretKeyRef: {name: {{ quote $secret }}, key: {{ quote .Values.existingSecretKeys.rootPassword }}}}
+{{- end }}
 {{- with .Values.domain }}
 - {name: DFS_S3_DOMAIN, value: {{ quote . }}}
 {{- end }}
@@ -162,11 +177,5 @@ volumeClaimTemplates:
 - {name: DFS_S3_CERT_FILE, value: /tls/tls.crt}
 - {name: DFS_S3_KEY_FILE, value: /tls/tls.key}
 {{- end }}
-{{- range $index, $user := .Values.users }}
-- name: USER_SECRET_{{ $index }}
-  valueFrom: {secretKeyRef: {{ toJson $user.secretKeyRef }}}
-{{- end }}
-{{- with include "dfs.provisioning" . | trim }}
-- {name: DFS_S3_PROVISION_TEXT, value: {{ quote . }}}
-{{- end }}
+{{- include "dfs.provisioningEnv" . }}
 {{- end }}

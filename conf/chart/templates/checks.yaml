@@ -1,6 +1,10 @@
 {{- /* What the schema cannot express.  This file renders nothing. */}}
 {{- $values := .Values }}
-{{- if eq (empty $values.rootPassword) (empty $values.existingSecret) }}
+{{- if $values.manifestLayout }}
+{{- if or $values.rootPassword $values.existingSecret (not $values.cluster.existingSecret) $values.serviceMonitor.enabled }}
+{{- fail "manifestLayout takes all keys from cluster.existingSecret, and has no port for a serviceMonitor" }}
+{{- end }}
+{{- else if eq (empty $values.rootPassword) (empty $values.existingSecret) }}
 {{- fail "set either rootPassword or existingSecret" }}
 {{- end }}
 {{- if eq (empty $values.cluster.secret) (empty $values.cluster.existingSecret) }}
@@ -14,26 +18,4 @@
 {{- end }}
 {{- if and $values.ingress.enabled (not $values.ingress.host) }}
 {{- fail "ingress.enabled needs ingress.host" }}
-{{- end }}
-
-{{- $declared := list }}
-{{- range $values.buckets }}
-{{- if has .name $declared }}
-{{- fail (printf "buckets: %s is listed twice" .name) }}
-{{- end }}
-{{- $declared = append $declared .name }}
-{{- end }}
-{{- range $user := $values.users }}
-{{- range concat ($user.read | default list) ($user.write | default list) ($user.own | default list) ($user.none | default list) }}
-{{- if not (has . $declared) }}
-{{- fail (printf "users: %s has a right to the bucket %s, which is not among the buckets" $user.name .) }}
-{{- end }}
-{{- end }}
-{{- end }}
-
-{{- /* `helm template` and Argo CD do not see the cluster, and `helm rollback` renders nothing. */}}
-{{- with lookup "apps/v1" "StatefulSet" .Release.Namespace (include "dfs.name" .) }}
-{{- if lt (int $values.replicas) (int .spec.replicas) }}
-{{- fail (printf "replicas: going from %d to %d would remove masters and replicas that the cluster needs" (int .spec.replicas) (int $values.replicas)) }}
-{{- end }}
 {{- end }}

@@ -11,23 +11,24 @@ spec:
   ports:
     - {name: master, port: 9333, targetPort: master}
     - {name: volume, port: 8080}
-    - {name: fs, port: 18332}
+    - {name: fs, port: 18332, targetPort: fs}
+    {{- if not .Values.manifestLayout }}
     - {name: metrics, port: 9327}
+    {{- end }}
 ---
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ include "dfs.name" . }}
+  name: {{ include "dfs.s3Service" . }}
   labels: {{- include "dfs.labels" . | nindent 4 }}
   {{- with .Values.service.annotations }}
   annotations: {{ toJson . }}
   {{- end }}
 spec:
   type: {{ .Values.service.type }}
-  selector:
-    {{- include "dfs.selector" . | nindent 4 }}
-    app.kubernetes.io/component: server
+  selector: {{- include "dfs.componentSelector" (dict "root" . "component" "server") | nindent 4 }}
   ports:
+    # The name selects only the pods that have such a port, and so no further volume servers.
     - {name: s3, port: {{ int .Values.service.port }}, targetPort: s3}
 {{- if .Values.ingress.enabled }}
 {{- $hosts := list .Values.ingress.host }}
@@ -60,7 +61,7 @@ spec:
           - path: /
             pathType: Prefix
             backend:
-              service: {name: {{ include "dfs.name" $ }}, port: {name: s3}}
+              service: {name: {{ include "dfs.s3Service" $ }}, port: {name: s3}}
     {{- end }}
 {{- end }}
 {{- if .Values.networkPolicy.enabled }}

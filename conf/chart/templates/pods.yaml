@@ -4,15 +4,6 @@ metadata:
   name: {{ include "dfs.name" . }}
   labels: {{- include "dfs.labels" . | nindent 4 }}
 spec: {{- include "dfs.statefulSetSpec" (dict "root" . "component" "server") | nindent 2 }}
-{{- if .Values.volumeServers }}
----
-apiVersion: apps/v1
-kind: StatefulSet
-metadata:
-  name: {{ include "dfs.name" . }}-volume
-  labels: {{- include "dfs.labels" . | nindent 4 }}
-spec: {{- include "dfs.statefulSetSpec" (dict "root" . "component" "volume") | nindent 2 }}
-{{- end }}
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget

@@ -17,6 +17,6 @@ metadata:
   labels: {{- include "dfs.selector" $ | nindent 4 }}
 stringData:
   {{- range $name := list "DFS_CLUSTER_KEY" "DFS_JWT_SIGNING_KEY" "DFS_JWT_SIGNING_READ_KEY" }}
-  {{ $name }}: {{ printf "%s:%s" $name $.Values.cluster.secret | sha256sum | quote }}
+  {{ $name }}: {{ include "dfs.clusterKey" (dict "root" $ "name" $name) | quote }}
   {{- end }}
 {{- end }}

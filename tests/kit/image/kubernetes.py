@@ -65,7 +65,7 @@ COREFILE = f'''cluster.local {{
 
 def for_one_node(name):
     """The text of a manifest of conf/container/, without the anti-affinity."""
-    return must('sed', '/affinity:/,/matchLabels/d', FILES / name)
+    return must('sed', '/affinity:/,/kubernetes.io.name/d', FILES / name)
 
 
 class Kubernetes:

@@ -1,0 +1,8 @@
+{{- if .Values.volumeServers }}
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: {{ include "dfs.name" . }}-volume
+  labels: {{- include "dfs.labels" . | nindent 4 }}
+spec: {{- include "dfs.statefulSetSpec" (dict "root" . "component" "volume") | nindent 2 }}
+{{- end }}

@@ -1,0 +1,10 @@
+# `make manifests` renders conf/container/kubernetes.yaml and kubernetes-volumes.yaml with these values.
+manifestLayout: true
+replicas: 3
+volumeServers: 1
+raiseReplication: false
+cluster: {existingSecret: dfs}
+service: {port: 8333}
+resources:
+  requests: {cpu: 500m, memory: 1Gi}
+  limits: {cpu: "2", memory: 1Gi}

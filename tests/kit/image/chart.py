@@ -1,0 +1,75 @@
+"""Renders the Helm chart, and gives its pods their variables as Kubernetes would."""
+import functools
+import json
+import os
+import pathlib
+import re
+import shutil
+
+from kit.s3.client import Key
+from kit.system import ROOT, Unsupported, run, schema_tools, temp_dir
+from kit.wait import PATIENCE_S
+
+CHART = pathlib.Path(ROOT, 'conf/chart')
+NAMESPACE = 'storage'
+APP, WATCH_TOKEN = Key('app', 'the-secret-of-the-app'), 'w' * 32
+FOREIGN_SECRETS = {'app': {'secret': APP.secret, 'watch': WATCH_TOKEN}}
+LEAST = {'rootPassword': 'pass"word:$(x)', 'cluster': {'secret': 's' * 32}}
+
+
+@functools.cache
+def helm_binary():
+    """That on the path, or one that micromamba installs."""
+    path = shutil.which('helm') or pathlib.Path(ROOT, 'build/helm/bin/helm')
+    if not os.path.exists(path):
+        if not shutil.which('micromamba'):
+            raise Unsupported('it needs helm, or micromamba to install it')
+        status, text = run(['micromamba', 'create', '-y', '-q', '-p', path.parent.parent, '-c', 'conda-forge', 'kubernetes-helm'],
+                           5 * PATIENCE_S)
+        assert status == 0, text
+    return path
+
+
+def helm(command, values, *options, kubeconfig=os.devnull):
+    """(exit status, output).  Without a `kubeconfig` it sees no cluster."""
+    path = pathlib.Path(temp_dir(), 'values.json')
+    path.write_text(json.dumps(values))
+    words = ['lint', '--strict'] if command == 'lint' else [command, 'dfs', f'--namespace={NAMESPACE}']
+    return run([helm_binary(), *words, CHART, f'--values={path}', *options],
+               env={'KUBECONFIG': str(kubeconfig), 'KUBECACHEDIR': str(path.parent), 'KUBERNETES_SERVICE_HOST': ''})
+
+
+def documents_in(path):
+    """{(kind, name): document}."""
+    to_json = 'import json, sys, yaml; print(json.dumps(list(yaml.safe_load_all(open(sys.argv[1])))))'
+    text = run([pathlib.Path(schema_tools(), 'bin/python'), '-c', to_json, path])[1]
+    return {(x['kind'], x['metadata']['name']): x for x in json.loads(text) if x}
+
+
+def rendered(values):
+    """The path of the manifests, and their documents."""
+    status, text = helm('template', values)
+    assert status == 0, text
+    path = pathlib.Path(temp_dir(), 'rendered.yaml')
+    path.write_text(text)
+    return path, documents_in(path)
+
+
+def container_of(documents, pod):
+    """`pod` is a name such as dfs-0."""
+    container, = documents['StatefulSet', pod.rpartition('-')[0]]['spec']['template']['spec']['containers']
+    return container
+
+
+def environment_of(documents, pod):
+    secrets = FOREIGN_SECRETS | {name: x['stringData'] for (kind, name), x in documents.items() if kind == 'Secret'}
+    container = container_of(documents, pod)
+    environment = dict(secrets[container['envFrom'][0]['secretRef']['name']])
+    for v in container['env']:
+        if 'value' in v:
+            environment[v['name']] = re.sub(r'\$\$|\$\((\w+)\)', lambda m: environment.get(m[1], m[0]) if m[1] else '$', v['value'])
+        elif reference := v['valueFrom'].get('secretKeyRef'):
+            environment[v['name']] = secrets[reference['name']][reference['key']]
+        else:
+            environment[v['name']] = {'metadata.name': pod, 'metadata.namespace': NAMESPACE}[v['valueFrom']['fieldRef']['fieldPath']]
+    return environment
