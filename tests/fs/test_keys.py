@@ -9,6 +9,7 @@ import os
 import pathlib
 import random
 import re
+import socket
 import sys
 import types
 
@@ -307,6 +308,9 @@ def a_mount_that_reaches_only_other_gateways_fails(c):
         command = [o.dfs, 'mount', '-keyFile=' + key, 'home', mount_point()]
         status, text = s.wait('the gateway to start', lambda: 'cannot reach the gateway' not in (r := run(command, PATIENCE_S))[1] and r)
         c.ok('with the cause', status == 1 and 'but not the holder at 127.0.0.99' in text, text)
+        with socket.create_server(('127.0.0.99', hidden.peer_port)):  # it never responds, like a firewall that drops packets
+            status, text = run(command, PATIENCE_S)
+        c.ok('also if that is silent', status == 1 and 'but not the holder at 127.0.0.99' in text, text)
         hidden.kill()
         with s.mount('home', key) as m:
             c.equal('but it waits for the successor of a holder that has died', os.listdir(m / ''), [])

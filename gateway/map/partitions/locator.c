@@ -100,7 +100,7 @@ static void take_holder(struct partition *part, const struct peer_entry *result)
     uint64_t holder = result->ticket.session, epoch = result->ticket.counter;
     char first[ADDR_TEXT_MAX] = "";
 
-    if (holder == 0 || holder != part->holder)
+    if (holder != 0 && holder != part->holder) /* a gateway that nobody has asked lately names none at first */
         l->named_ms = partition_now_ms(part);
     if (holder == 0)
         partition_set_trouble(part, "the gateway at %s knows no holder; see `dfs status`", l->asked);
@@ -146,9 +146,12 @@ static void on_located(struct peer_call *c, int rc, const struct peer_entry *ent
     l->refresh_ms = partition_now_ms(part) + REFRESH_MS;
     if (p->options.on_gateways != NULL)
         p->options.on_gateways(p->options.gateways_arg, l->learned, l->asked);
+    bool names_holder = entries->ticket.session != 0; /* end_lookup() frees the entries */
+
     take_holder(part, entries);
     end_lookup(part);
-    fail_if_blocked(part);
+    if (names_holder)
+        fail_if_blocked(part);
     if (part->lookups % LOOKUPS_PER_GATEWAY == 0)
         turn_to_next(p);
 }
