@@ -10,7 +10,7 @@ from kit.checks import Checks, arguments, run_cases
 from kit.cluster import ReplicaCluster
 from kit.s3.client import Key, document, tagging
 from kit.s3.servers import ADMIN_ENVIRONMENT, S3Gateway, S3Server
-from kit.s3.sts import AUDIENCE, Issuer, allow, assume, deny, file_with, policy, session_of, set_policy, web_identity
+from kit.s3.sts import AUDIENCE, Issuer, allow, assume, deny, file_with, policy, session_of, web_identity
 from kit.system import run
 
 o = arguments(__doc__)
@@ -147,9 +147,10 @@ def a_right_to_all_buckets_equals_that_to_one(c):
         c.equal('each right allows more', [x.count(403) for x in seen], [9, 5, 1])
         c.equal('it lists all buckets', server.client(Key('all-read', 'x')).get('').texts('Buckets/Bucket/Name'), ['later'])
 
-        set_policy(server, 'all-own', deny('s3:*'))
+        extended = server.must('s3', 'policy', 'all-own').strip().removesuffix(']}') + ', ' + json.dumps(deny('s3:*')) + ']}'
+        server.must('s3', 'policy', 'all-own', file_with(extended))
         rejected = restart(server, '[key all-write]\nsecret = x\nread = *\n[key all-own]\nsecret = x\nown = *\n')
-        c.ok("it does not replace an operator's policy", list(rejected) == [6] and 'replace its policy' in rejected[6], rejected)
+        c.ok("it does not replace an operator's additions", list(rejected) == [6] and 'replace its policy' in rejected[6], rejected)
         c.equal('but it can be lowered', [server.client(Key(f'all-{x}', 'x')).put('later', 'k').status for x in ('write', 'own')], [403] * 2)
 
 
@@ -180,8 +181,11 @@ def a_rule_does_not_surprise_existing_objects(c):
     with S3Server(o.dfs) as server:
         head = BUCKET + 'versioning = true\n'
         restart(server, head + rule('logs/', 30))
-        for key in 'logs/a/1', 'photos/1', 'photos/1':
+        for key in 'logs/a/1', 'photos/1':
             server.client().put('abc', key, b'x').must()
+        c.equal('an expiry that has only hidden objects does not begin to delete them',
+                list(restart(server, head + rule('logs/', 30, more='noncurrentDays = 1'))), [3])
+        server.client().put('abc', 'photos/1', b'x').must()
         for what, rules, line in (('a shorter period', rule('logs/', 3), 3), ('a wider prefix', rule('l', 30), 3),
                                   ('a second rule', rule('tmp/', 1) + rule('photos/', 900, 'other'), 7),
                                   ('a rule for old versions', '[lifecycle abc r]\nnoncurrentDays = 9\n', 3)):

@@ -7,7 +7,11 @@
 #include "gateway/s3/auth/auth.h"
 #include "net/text/text_buffer.h"
 
-#define HEAD "{\"Version\": \"2012-10-17\", \"Statement\": [{\"Sid\": \"DeclaredRightToAllBuckets\", \"Effect\": \"Allow\", "
+/* The text before and after the list of actions. */
+#define HEAD                                                                                                                       \
+    "{\"Version\": \"2012-10-17\", \"Statement\": [{\"Sid\": \"DeclaredRightToAllBuckets\", \"Effect\": \"Allow\", "               \
+    "\"Resource\": \"arn:aws:s3:::*\", \"Action\": ["
+#define TAIL "]}]}"
 
 /* A preflight has no action.  The creation of buckets is an option of the key, and no part of a right. */
 static bool is_granted(const struct s3_operation *op, S3__Right right)
@@ -40,8 +44,7 @@ char *s3_all_buckets_policy(struct arena *a, S3__Right right)
     }
     if (right == S3__RIGHT__OWN) /* a header asks for it, and no operation */
         text_printf(&actions, ", \"s3:BypassGovernanceRetention\"");
-    char *policy =
-        actions.failed ? NULL : arena_printf(a, HEAD "\"Resource\": \"arn:aws:s3:::*\", \"Action\": [%s]}]}", actions.data);
+    char *policy = actions.failed ? NULL : arena_printf(a, HEAD "%s" TAIL, actions.data);
 
     text_release(&actions);
     return policy;
@@ -49,5 +52,9 @@ char *s3_all_buckets_policy(struct arena *a, S3__Right right)
 
 bool s3_is_all_buckets_policy(const char *policy)
 {
-    return strncmp(policy, HEAD, strlen(HEAD)) == 0;
+    if (strncmp(policy, HEAD, strlen(HEAD)) != 0)
+        return false;
+    const char *actions = policy + strlen(HEAD);
+
+    return strcmp(actions + strcspn(actions, "]"), TAIL) == 0;
 }

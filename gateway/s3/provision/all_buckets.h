@@ -8,7 +8,8 @@
 
 /* The policy that allows in every bucket what the right allows in one; "" for none.  NULL: out of memory. */
 char *s3_all_buckets_policy(struct arena *a, S3__Right right);
-/* Whether that function has written the policy, perhaps in a release with other operations. */
+/* Whether that function has written the policy, perhaps in a release with other operations.  One to which an operator has added a
+ * condition or a statement is the operator's own. */
 bool s3_is_all_buckets_policy(const char *policy);
 
 #endif

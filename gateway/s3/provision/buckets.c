@@ -55,6 +55,18 @@ static void list_exposed_objects(struct provisioner *p, size_t rule)
     provision_call(p, p->entry, S3_CALL(LIST, list, &list), S3_OK, on_exposed_objects);
 }
 
+/* Whether some rule turns current objects under the prefix into noncurrent versions, without a request of a client. */
+static bool makes_noncurrent(const S3__Bucket *wanted, const char *prefix)
+{
+    for (size_t i = 0; i < wanted->n_lifecycle; i++) {
+        const S3__LifecycleRule *rule = wanted->lifecycle[i];
+
+        if (rule->expiry_days != 0 && strncmp(rule->prefix, prefix, min_u64(strlen(rule->prefix), strlen(prefix))) == 0)
+            return true;
+    }
+    return false;
+}
+
 /* `usage` is NULL if it is unknown. */
 static void find_exposing_rules(struct provisioner *p, const S3__Bucket *stored, const S3__Usage *usage)
 {
@@ -63,7 +75,7 @@ static void find_exposing_rules(struct provisioner *p, const S3__Bucket *stored,
     for (size_t i = 0; i < wanted->n_lifecycle; i++) {
         unsigned exposed = p->item->rules[i].expires_existing ? 0 : s3_rule_exposes(stored, wanted->lifecycle[i]);
 
-        if (usage != NULL && usage->old_objects == 0)
+        if (usage != NULL && usage->old_objects == 0 && !makes_noncurrent(wanted, wanted->lifecycle[i]->prefix))
             exposed &= ~(unsigned)S3_EXPOSES_NONCURRENT;
         p->exposed[i] = (uint8_t)exposed;
     }
