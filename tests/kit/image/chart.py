@@ -1,4 +1,5 @@
 """Renders the Helm chart, and gives its pods their variables as Kubernetes would."""
+import fcntl
 import functools
 import json
 import os
@@ -11,6 +12,7 @@ from kit.system import ROOT, Unsupported, run, schema_tools, temp_dir
 from kit.wait import PATIENCE_S
 
 CHART = pathlib.Path(ROOT, 'conf/chart')
+HELM_VERSION = '4.2.0'
 NAMESPACE = 'storage'
 APP, WATCH_TOKEN = Key('app', 'the-secret-of-the-app'), 'w' * 32
 FOREIGN_SECRETS = {'app': {'secret': APP.secret, 'watch': WATCH_TOKEN}}
@@ -19,15 +21,21 @@ LEAST = {'rootPassword': 'pass"word:$(x)', 'cluster': {'secret': 's' * 32}}
 
 @functools.cache
 def helm_binary():
-    """That on the path, or one that micromamba installs."""
-    path = shutil.which('helm') or pathlib.Path(ROOT, 'build/helm/bin/helm')
-    if not os.path.exists(path):
-        if not shutil.which('micromamba'):
-            raise Unsupported('it needs helm, or micromamba to install it')
-        status, text = run(['micromamba', 'create', '-y', '-q', '-p', path.parent.parent, '-c', 'conda-forge', 'kubernetes-helm'],
-                           5 * PATIENCE_S)
-        assert status == 0, text
-    return path
+    """Helm 4 on the path, or one that micromamba installs.  Helm 3 needs a cluster even for a dry run of `helm install`."""
+    if (path := shutil.which('helm')) and run([path, 'version', '--short'])[1].startswith('v4.'):
+        return path
+    prefix = pathlib.Path(ROOT, 'build/helm')
+    prefix.parent.mkdir(exist_ok=True)
+    with open(prefix.with_suffix('.lock'), 'w') as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)  # scripts that run side by side want the same
+        if not (prefix / 'bin/helm').exists():
+            if not shutil.which('micromamba'):
+                raise Unsupported('it needs Helm 4 on the path, or micromamba to install it')
+            shutil.rmtree(prefix, ignore_errors=True)  # micromamba rejects what an interrupted installation has left
+            status, text = run(['micromamba', 'create', '-y', '-q', '-p', prefix, '-c', 'conda-forge', f'kubernetes-helm={HELM_VERSION}'],
+                               5 * PATIENCE_S)
+            assert status == 0, text
+    return prefix / 'bin/helm'
 
 
 def helm(command, values, *options, kubeconfig=os.devnull):
