@@ -455,6 +455,23 @@ bool append_batch_fill(struct append_batch *b, struct volume *v)
     return b->count > 0;
 }
 
+void append_batch_absorb(struct append_batch *b, struct append_batch *behind)
+{
+    CHECK(b->state == APPEND_WRITTEN && behind->state == APPEND_WRITTEN && b->end_pos == behind->start_pos);
+    CHECK(b->count + behind->count <= APPEND_BATCH_RECORDS_MAX);
+    for (uint32_t i = 0; i < behind->count; i++) {
+        struct append_record *r = &b->records[b->count++];
+
+        *r = behind->records[i];
+        r->head = r->trail = NULL; /* they were in the other batch's buffer */
+    }
+    b->end_pos = b->written_pos = behind->end_pos;
+    b->end_ns = behind->end_ns;
+    b->write_ns += behind->write_ns;
+    behind->start_pos = behind->end_pos;
+    behind->count = 0;
+}
+
 /* ---- the end of it ---- */
 
 /* What is answered must be there at the next start: synced, and in the file that the next start will open. */
@@ -565,7 +582,7 @@ static void publish_large(const struct append_batch *b, const struct append_reco
         header_cache_put(&b->gen->headers, r->pos, &r->n);
     else if (r->w->merged == NULL || r->w->merged->intact)
         keep_sums(b, r);
-    write_cache_watch(&b->volume->shared->write_cache, b->volume->id, r->w->fid.key, b->cache_kind);
+    write_cache_watch(&b->volume->shared->write_cache, b->volume->id, r->w->fid.key, r->cache_kind);
 }
 
 static int publish_record(struct append_batch *b, struct append_record *r)
@@ -670,14 +687,17 @@ static void seal_if_full(const struct append_batch *b)
 static void note_waits(const struct append_batch *b)
 {
     struct disk_location *loc = b->volume->location;
-    uint64_t turn_ns = clock_mono_ns() - b->write_ns - b->sync_ns;
+    uint64_t flush_began_ns = clock_mono_ns() - b->sync_ns;
 
     for (uint32_t i = 0; i < b->count; i++) {
         struct needle_write *w = b->records[i].w;
         if (w->queued_ns == 0)
             continue;
-        w->waits = (struct disk_waits){
-            .queue_ns = turn_ns - w->queued_ns, .write_ns = b->write_ns, .flush_ns = b->sync_ns, .dir_index = loc->index};
+        uint64_t before_ns = flush_began_ns - w->queued_ns;
+        uint64_t write_ns = min_u64(b->write_ns, before_ns); /* an absorbed record has missed the first turns */
+
+        w->waits =
+            (struct disk_waits){.queue_ns = before_ns - write_ns, .write_ns = write_ns, .flush_ns = b->sync_ns, .dir_index = loc->index};
         metric_observe_ns(&loc->queue_seconds, w->waits.queue_ns);
     }
 }

@@ -1,7 +1,8 @@
 /* The writer thread of a disk location.
  *
  * From the inbox, writes and commands go to their volumes; volumes with something to do stand in a list and have turns.  A round
- * writes a part for each of them, then starts the syncs of all batches that are written. */
+ * of turns writes a part for each of them, then starts the syncs of all batches that are written.  Where flushes seek, those wait
+ * for the end of a flush round instead (flush_round.h). */
 #include "volume/engine/append/append_queue.h"
 
 #include <pthread.h>
@@ -74,6 +75,8 @@ struct append_queue {
     struct key_slot keys[KEY_SLOTS];
     uint64_t key_round;
     uint32_t rounds;
+    struct flush_rounds flush_rounds;
+    uint64_t flush_round_end_ns; /* of the next one, if nothing comes in before */
     struct rollback_log rollbacks;
 
     /* what other threads write */
@@ -243,11 +246,11 @@ static bool is_ready(const struct append_queue *q, const struct volume *v)
         return false;
     if (last == NULL)
         return true;
-    if (volume_flushes_seek(v)) /* a write during a sync would move the heads between the data and the file system's log */
-        return false;
     if (a->head->run != append_queue_run_write || last->state == APPEND_WRITING || last->state == APPEND_FAILED ||
         a->flight_count == APPEND_FLIGHTS_MAX || batches_under_way(q) >= BATCHES_MAX / 2)
         return false;
+    if (last->round.is_member || volume_flushes_seek(v))
+        return a->flight_count == 1 && flush_round_admits(last, clock_mono_ns());
     return a->flights[0]->state == APPEND_WRITTEN || a->arrived_bytes >= OVERLAP_MIN_BYTES;
 }
 
@@ -282,9 +285,22 @@ static void list_all_aside(struct append_queue *q)
     }
 }
 
+static bool is_writing(const struct volume *v)
+{
+    const struct append_batch *last = last_flight(v);
+
+    return last != NULL && last->state == APPEND_WRITING;
+}
+
+static bool is_paused(const struct append_queue *q, const struct volume *v)
+{
+    return is_writing(v) && flush_round_pauses(&q->flush_rounds, last_flight(v));
+}
+
 static void give(struct append_queue *q, struct writer_cmd *cmd)
 {
     struct volume_appends *a = &cmd->volume->appends;
+    bool was_paused = is_paused(q, cmd->volume);
 
     cmd->next = NULL;
     if (a->head == NULL)
@@ -292,8 +308,12 @@ static void give(struct append_queue *q, struct writer_cmd *cmd)
     else
         a->tail->next = cmd;
     a->tail = cmd;
-    if (cmd->run == append_queue_run_write)
+    if (cmd->run == append_queue_run_write) {
         a->arrived_bytes += needle_write_of(cmd)->meta.data_bytes;
+        flush_round_arrived(&q->flush_rounds, needle_write_of(cmd));
+    }
+    if (was_paused && !is_paused(q, cmd->volume))
+        list_all_aside(q);
     list_if_ready(q, cmd->volume);
 }
 
@@ -347,6 +367,8 @@ static void end_batch(struct append_queue *q, struct volume *v, uint32_t at)
 {
     struct volume_appends *a = &v->appends;
 
+    if (a->flights[at]->round.is_member)
+        flush_round_remove(&q->flush_rounds, a->flights[at]);
     journal_serial_touch(q->loc->serial);
     q->batch_bytes -= a->flights[at]->end_pos - a->flights[at]->start_pos;
     put_batch(q, a->flights[at]);
@@ -390,7 +412,7 @@ static void go_on(struct append_queue *q, struct volume *v)
 
 /* ---- syncs ---- */
 
-/* One for all batches of v that wait for it, unless one is under way.  It begins at the end of the round. */
+/* One for all batches of v that wait for it, unless one is under way.  It begins at the end of the round of turns. */
 static void plan_sync(struct append_queue *q, const struct volume *v)
 {
     const struct volume_appends *a = &v->appends;
@@ -411,12 +433,27 @@ static void plan_sync(struct append_queue *q, const struct volume *v)
     q->unsynced_count++;
 }
 
+static void plan_syncs_of_flush_rounds(struct append_queue *q)
+{
+    struct volume *due[BATCHES_MAX];
+
+    q->flush_round_end_ns = FLUSH_ROUND_NEVER;
+    if (q->flush_rounds.members == NULL)
+        return;
+    uint32_t count = flush_round_take_due(&q->flush_rounds, clock_mono_ns(), due, &q->flush_round_end_ns);
+
+    for (uint32_t i = 0; i < count; i++)
+        plan_sync(q, due[i]);
+}
+
 static void on_synced(struct writer_cmd *cmd)
 {
     struct append_batch *b = CONTAINER_OF(cmd, struct append_batch, cmd);
     const struct volume_appends *a = &b->volume->appends;
 
     b->queue->sync_ns = b->sync_ns;
+    if (b->round.is_member)
+        flush_round_flushed(&b->queue->flush_rounds, b, clock_mono_ns());
     for (uint32_t i = 0; i < a->flight_count; i++)
         if (a->flights[i]->state == APPEND_SYNCING)
             append_batch_synced(a->flights[i], b->sync_rc, b->sync_ns);
@@ -503,8 +540,13 @@ static bool run_commands(struct volume *v)
     return a->head != NULL && !a->held;
 }
 
+static bool is_in_flush_round(const struct volume *v)
+{
+    return v->appends.flight_count > 0 && v->appends.flights[0]->round.is_member;
+}
+
 /* A batch for v, if one can be made.  It keeps a reference of the volume. */
-static void start_batch(struct append_queue *q, struct volume *v)
+static bool start_batch(struct append_queue *q, struct volume *v)
 {
     struct volume_appends *a = &v->appends;
     struct append_batch *b = get_batch(q);
@@ -512,18 +554,21 @@ static void start_batch(struct append_queue *q, struct volume *v)
     if (b == NULL) {
         q->starved = true;
         a->arrived_bytes = 0;
-        return;
+        return false;
     }
     bool filled = append_batch_fill(b, v);
     if (a->head == NULL || !filled) /* what was passed over has to wait for the batches ahead */
         a->arrived_bytes = 0;
     if (!filled) {
         put_batch(q, b);
-        return;
+        return false;
     }
+    if (a->flight_count == 0 ? volume_flushes_seek(v) : is_in_flush_round(v))
+        flush_round_add(&q->flush_rounds, b);
     volume_ref(v);
     a->flights[a->flight_count++] = b;
     q->batch_bytes += b->end_pos - b->start_pos;
+    return true;
 }
 
 uint64_t append_queue_batch_bytes(const struct append_queue *q)
@@ -578,21 +623,43 @@ static bool may_write(struct append_queue *q, const struct append_batch *b)
     return may;
 }
 
-static bool is_writing(const struct volume *v)
+/* The last batch of v is written.  One that waits for the same flush absorbs it, so that a round can take any number of batches. */
+static void await_flush_round(struct append_queue *q, struct volume *v)
 {
-    const struct append_batch *last = last_flight(v);
+    struct volume_appends *a = &v->appends;
+    struct append_batch *b = last_flight(v);
+    struct append_batch *ahead = b != a->flights[0] && a->flights[0]->state == APPEND_WRITTEN ? a->flights[0] : NULL;
 
-    return last != NULL && last->state == APPEND_WRITING;
+    flush_round_written(b, ahead, clock_mono_ns());
+    if (ahead == NULL)
+        return;
+    append_batch_absorb(ahead, b);
+    end_batch(q, v, a->flight_count - 1);
+}
+
+/* Writes a part of v's last batch.  False: it has to wait for the disk. */
+static bool write_part(struct append_queue *q, struct volume *v)
+{
+    struct append_batch *b = last_flight(v);
+
+    if (is_paused(q, v) || !may_write(q, b) || !append_batch_write(b))
+        return false;
+    if (b->round.is_member && b->state == APPEND_WRITTEN)
+        await_flush_round(q, v);
+    return true;
 }
 
 static void turn(struct append_queue *q, struct volume *v)
 {
-    if (is_ready(q, v) && run_commands(v))
-        start_batch(q, v);
-    bool waits = is_writing(v) && !(may_write(q, last_flight(v)) && append_batch_write(last_flight(v)));
+    bool is_stuck = is_ready(q, v) && run_commands(v) && !start_batch(q, v) && v->appends.head != NULL;
+
+    if (is_stuck && is_in_flush_round(v))
+        flush_round_close(v->appends.flights[0]);
+    bool waits = is_writing(v) && !write_part(q, v);
 
     settle(q, v);
-    plan_sync(q, v);
+    if (!is_in_flush_round(v))
+        plan_sync(q, v);
     if (waits)
         put_aside(q, v);
     else if (is_writing(v) || is_ready(q, v))
@@ -613,6 +680,7 @@ static void round_of_turns(struct append_queue *q)
         if (end)
             break;
     }
+    plan_syncs_of_flush_rounds(q);
     start_syncs(q);
 }
 
@@ -648,8 +716,10 @@ static void dispatch(struct append_queue *q)
 {
     while (q->todo != NULL) {
         struct writer_cmd *cmd = q->todo;
-        if (cmd->volume == NULL && !is_quiet(q))
+        if (cmd->volume == NULL && !is_quiet(q)) {
+            flush_round_expect_nobody(&q->flush_rounds);
             return;
+        }
         q->todo = cmd->next;
         if (cmd->volume != NULL)
             give(q, cmd);
@@ -676,7 +746,15 @@ static bool can_go_on(const struct append_queue *q, bool starved)
     return is_quiet(q) && (q->todo != NULL || q->stop);
 }
 
-/* Nothing can be done before something comes in: a write, a command, the end of a sync or of a direct write. */
+static void await_inbox(struct append_queue *q)
+{
+    if (q->flush_round_end_ns == FLUSH_ROUND_NEVER)
+        writer_inbox_sleep(q->inbox);
+    else
+        writer_inbox_sleep_until(q->inbox, q->flush_round_end_ns);
+}
+
+/* Nothing can be done before a flush round ends, or something comes in: a write, a command, the end of a sync or of a direct write. */
 static void sleep_if_idle(struct append_queue *q)
 {
     bool starved = q->starved && q->kept == 0;
@@ -685,7 +763,7 @@ static void sleep_if_idle(struct append_queue *q)
     if (starved && batches_under_way(q) == 0)
         clock_sleep_ms(STARVED_SLEEP_MS); /* not even memory for one batch */
     else if (!can_go_on(q, starved))
-        writer_inbox_sleep(q->inbox);
+        await_inbox(q);
 }
 
 static void *writer_main(void *arg)

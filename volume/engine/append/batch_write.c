@@ -163,7 +163,7 @@ static enum write_cache_kind cache_kind(const struct append_batch *b)
     return is_replicated(b->volume) ? CACHE_FS : CACHE_DEFAULT;
 }
 
-static bool goes_direct(const struct append_batch *b)
+static bool goes_direct(const struct append_batch *b, enum write_cache_kind kind)
 {
     struct store_shared *s = b->volume->shared;
 
@@ -173,7 +173,7 @@ static bool goes_direct(const struct append_batch *b)
         return true;
     /* A write that is acknowledged before its flush must not wait for the disk. */
     return b->sync && (volume_avoids_page_cache(b->volume) ||
-                       !write_cache_takes(&s->write_cache, b->large_bytes, b->cache_kind, clock_mono_ms()));
+                       !write_cache_takes(&s->write_cache, b->large_bytes, kind, clock_mono_ms()));
 }
 
 void append_batch_end_run(struct append_batch *b)
@@ -242,10 +242,12 @@ static int begin_writing(struct append_batch *b)
     volume_preallocate_ahead(b->volume, b->start_pos, b->end_pos);
     if (b->sync)
         zero_ahead_extend(b->volume, b->start_pos, b->end_pos, b->volume->shared->options.zero_ahead_bytes);
-    if (b->large_bytes > 0)
-        b->cache_kind = cache_kind(b);
+    enum write_cache_kind kind = b->large_bytes > 0 ? cache_kind(b) : CACHE_DEFAULT;
+
+    for (uint32_t i = 0; i < b->count; i++)
+        b->records[i].cache_kind = kind;
     b->route = APPEND_CACHED;
-    if (goes_direct(b) && direct_begin(b->direct, &b->run, b->gen, b->start_pos, b->end_pos)) {
+    if (goes_direct(b, kind) && direct_begin(b->direct, &b->run, b->gen, b->start_pos, b->end_pos)) {
         b->route = APPEND_DIRECT;
         b->sync |= b->paced; /* pieces end in the middle of records: see promise() */
     }

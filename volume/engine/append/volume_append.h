@@ -4,6 +4,7 @@
 #define DFS_VOLUME_ENGINE_APPEND_VOLUME_APPEND_H
 
 #include "volume/engine/append/direct.h"
+#include "volume/engine/append/flush_round.h"
 #include "volume/engine/location/disk_location.h"
 #include "volume/engine/needle_io.h"
 
@@ -57,6 +58,7 @@ struct append_record {
     uint64_t pos, record_bytes; /* record_bytes 0: nothing to write, only to be answered after a sync */
     const char *head, *trail;   /* head: the whole record when it was copied, or is a peer's */
     uint32_t head_bytes, trail_bytes;
+    enum write_cache_kind cache_kind; /* of a large one; set when writing begins */
 };
 
 enum append_state {
@@ -85,13 +87,13 @@ struct append_batch {
     uint64_t start_pos, end_pos, written_pos;
     uint64_t large_bytes; /* of large records */
     uint64_t large_peer_bytes; /* of those among them that another server has sent */
-    enum write_cache_kind cache_kind; /* of its large records; set when writing begins */
     uint64_t end_ns;      /* last append time with it */
     enum append_state state;
     int rc;     /* why it has failed */
     bool sync;  /* answered after an fdatasync */
     bool paced; /* what is answered before is to be flushed soon */
     bool published;
+    struct round_member round;
 
     struct append_record *records;
     uint32_t count;
@@ -120,6 +122,8 @@ void append_batch_free(struct append_batch *b);
 /* Takes from the volume's waiting writes as many as fit and may go together, assigns places and times; those that are refused
  * are answered.  False when nothing is left to do for it. */
 bool append_batch_fill(struct append_batch *b, struct volume *v);
+/* Moves the writes of `behind` into the batch directly ahead of it, and leaves it empty.  Both are written, and wait for a sync. */
+void append_batch_absorb(struct append_batch *b, struct append_batch *behind);
 /* Any thread. */
 int append_batch_sync(struct append_batch *b);
 /* A sync that began after the batch was written has ended. */

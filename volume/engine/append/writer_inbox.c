@@ -7,6 +7,7 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/sys/clock.h"
 #include "net/sys/loop.h"
 #include "net/sys/thread.h"
 #include "volume/engine/location/disk_location.h"
@@ -296,6 +297,22 @@ void writer_inbox_sleep(struct writer_inbox *in)
     atomic_store(&in->sleeping, true);
     while (atomic_load(&in->newest) == NULL)
         pthread_cond_wait(&in->wake, &in->lock);
+    atomic_store(&in->sleeping, false);
+    pthread_mutex_unlock(&in->lock);
+}
+
+void writer_inbox_sleep_until(struct writer_inbox *in, uint64_t end_ns)
+{
+    struct timespec deadline = thread_deadline(0);
+    uint64_t ns = (uint64_t)deadline.tv_nsec + end_ns - min_u64(end_ns, clock_mono_ns());
+    int rc = 0;
+
+    deadline.tv_sec += (time_t)(ns / NS_PER_S);
+    deadline.tv_nsec = (long)(ns % NS_PER_S);
+    pthread_mutex_lock(&in->lock);
+    atomic_store(&in->sleeping, true);
+    while (rc == 0 && atomic_load(&in->newest) == NULL)
+        rc = thread_wait(&in->wake, &in->lock, &deadline);
     atomic_store(&in->sleeping, false);
     pthread_mutex_unlock(&in->lock);
 }

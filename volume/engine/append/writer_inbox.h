@@ -4,6 +4,7 @@
 #define DFS_VOLUME_ENGINE_APPEND_WRITER_INBOX_H
 
 #include <stdbool.h>
+#include <stdint.h>
 
 #include "volume/engine/writer_cmd.h"
 
@@ -36,6 +37,8 @@ struct writer_cmd *writer_inbox_take(struct writer_inbox *in);
 bool writer_inbox_empty(const struct writer_inbox *in);
 /* Waits until the inbox is not empty. */
 void writer_inbox_sleep(struct writer_inbox *in);
+/* The same, but only until clock_mono_ns() reaches end_ns. */
+void writer_inbox_sleep_until(struct writer_inbox *in, uint64_t end_ns);
 /* Called by the thread that joined the writer, after the writer has ended. */
 void writer_inbox_close(struct writer_inbox *in);
 

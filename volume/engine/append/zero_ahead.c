@@ -35,14 +35,17 @@ void zero_ahead_extend(struct volume *v, uint64_t start_pos, uint64_t end_pos, u
     struct volume_appends *a = &v->appends;
     uint64_t step = a->zero_step == 0 ? STEP_MIN : a->zero_step, to;
     int fd = volume_gen_peek(v)->fd;
+    /* The batches of a round share one flush, so they count as one (flush_round.h). */
+    uint64_t first_pos = volume_flushes_seek(v) ? v->append_pos : start_pos;
 
-    if (end_pos - start_pos > batch_max(v)) {
+    if (end_pos - first_pos > batch_max(v)) {
         a->zero_pause = PAUSE_BATCHES;
         a->zero_step = 0;
         return;
     }
     if (a->zero_pause > 0) {
-        a->zero_pause--;
+        if (first_pos == start_pos)
+            a->zero_pause--;
         return;
     }
     if (most_bytes == 0 || end_pos == start_pos || end_pos <= a->zero_end)

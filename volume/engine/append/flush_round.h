@@ -1,0 +1,88 @@
+/* When the batches of a data directory are flushed, if its flushes seek (volume_flushes_seek()).
+ *
+ * There a flush takes as long as writing some megabytes, so all writes in flight should share one.  That does not happen by itself.
+ * Of the clients that one flush has answered, the first to return would get a flush of its own, and the others would wait for it.
+ *
+ * So a batch is written at once, but then waits for the end of a round, at which all volumes of the directory are flushed together.
+ * A round ends when nothing more is being written, and
+ *   - as many writes have arrived as the last flushes have answered, so that a lone writer never waits; or
+ *   - none has been written for a quarter of the time of a flush; or
+ *   - the writes come so slowly that the disk has been idle for that long.
+ * Large writes then pause until those flushes have ended, because they would move the heads between the data and the file system's log.
+ *
+ * Small and large writes have separate rounds, so that neither kind waits for the writers of the other.  A volume with a small write
+ * takes part in the small round, which is short and pauses nobody.  A volume that cannot take its next write or command before its
+ * flush waits for no round.
+ *
+ * Times are those of clock_mono_ns().  Writer thread.  Internal to the engine. */
+#ifndef DFS_VOLUME_ENGINE_APPEND_FLUSH_ROUND_H
+#define DFS_VOLUME_ENGINE_APPEND_FLUSH_ROUND_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+struct append_batch;
+struct needle_write;
+struct volume;
+
+#define FLUSH_ROUND_NEVER UINT64_MAX
+
+enum round_kind {
+    ROUND_SMALL,
+    ROUND_LARGE,
+    ROUND_KINDS,
+};
+
+/* Part of a batch; zero at first.  Either all batches of a volume are members, or none. */
+struct round_member {
+    bool is_member;
+    enum round_kind kind;
+    bool pauses_writes;          /* its flush is one of those that end a large round */
+    uint64_t began_ns, wrote_ns; /* when its first and its last part had been written */
+    uint64_t deadline_ns;        /* when its flush begins at the latest; 0 = it takes no further writes */
+    uint64_t flush_ns;           /* when it did begin */
+    struct append_batch *next;
+};
+
+/* The writers of one kind that the last flushes have answered. */
+struct round_writers {
+    uint32_t expected; /* those that have not returned yet */
+    uint64_t flush_ns, answered_ns; /* when the last flush began and ended */
+    uint64_t pause_ns; /* how long a round waits for the next one */
+};
+
+/* One for each data directory; zero at first. */
+struct flush_rounds {
+    struct append_batch *members;
+    struct round_writers writers[ROUND_KINDS];
+    uint32_t pausing_flushes;
+};
+
+/* ---- writers ---- */
+/* w has reached the queue of its volume. */
+void flush_round_arrived(struct flush_rounds *r, const struct needle_write *w);
+/* No write can arrive before all batches have ended. */
+void flush_round_expect_nobody(struct flush_rounds *r);
+
+/* ---- batches, in the order of their lives ---- */
+/* b has been filled.  It is borrowed until flush_round_remove(). */
+void flush_round_add(struct flush_rounds *r, struct append_batch *b);
+/* Whether b, which need not be a member, must not be written now.  Ask again when a flush has ended, or a write has arrived for b's
+ * volume. */
+bool flush_round_pauses(const struct flush_rounds *r, const struct append_batch *b);
+/* All of b is written.  `ahead` is the written batch that is about to absorb it, or NULL. */
+void flush_round_written(struct append_batch *b, struct append_batch *ahead, uint64_t now_ns);
+/* Whether the writes that wait for the volume may be written before its flush.  `first` is the volume's first batch. */
+bool flush_round_admits(const struct append_batch *first, uint64_t now_ns);
+/* They could not be put into a batch, so the flush of `first` is due. */
+void flush_round_close(struct append_batch *first);
+/* The flush of b has ended, successfully or not. */
+void flush_round_flushed(struct flush_rounds *r, const struct append_batch *b, uint64_t now_ns);
+void flush_round_remove(struct flush_rounds *r, struct append_batch *b);
+
+/* ---- the end of a round ---- */
+/* Stores the volumes whose flushes must begin now, and returns their number.  `due` has room for one volume per member.  *next_ns is
+ * when to ask again if nothing else happens, or FLUSH_ROUND_NEVER.  Every volume that can go on must stand in the queue's list. */
+uint32_t flush_round_take_due(struct flush_rounds *r, uint64_t now_ns, struct volume **due, uint64_t *next_ns);
+
+#endif
