@@ -46,7 +46,7 @@ output('apt-get', 'download', '-qq', kernel, 'busybox-static', 'kmod', 'mdadm', 
 (directory / 'init').write_text(INIT)
 (directory / 'steps').write_text(commands('docs/deployment.md', '1. Create the RAID array') +
                               commands('docs/deployment.md', '2. Set read-ahead and the I/O scheduler') +
-                              commands('docs/deployment.md', '3. Create the file system'))
+                              commands('docs/deployment.md', '3. Create the file system', 1))
 output('sh', '-ec', UNPACK, cwd=directory)
 disks = []
 for name in 'abcde':
@@ -56,8 +56,8 @@ _, text = run(['qemu-system-x86_64', '-accel', 'tcg', '-m', '768', '-nographic',
                '-initrd', 'initrd.cpio', '-append', 'console=ttyS0 quiet panic=-1', '-device', 'virtio-scsi-pci', *disks,
                '-virtfs', 'local,path=/usr,mount_tag=usr,security_model=none,readonly=on'], 900, directory)
 print(text)
-for wanted in ('md0 : active raid10', '512K chunks 2 near-copies [4/4]', 'ARRAY /dev/md0', 'read_ahead_kb:1024',
-               '/dev/md0 /data/dfs xfs rw,noatime', 'sunit=1024,swidth=2048'):
+for wanted in ('md0 : active raid10', '512K chunks 2 near-copies [4/4]', '1048576KB chunk', 'ARRAY /dev/md0',
+               'read_ahead_kb:1024', '/dev/md0 /data/dfs xfs rw,noatime', 'sunit=1024,swidth=2048'):
     c.ok(wanted, wanted in text)
 c.equal('the scheduler of each disk', text.count('[mq-deadline]'), 4)
 c.done()

@@ -83,7 +83,7 @@ def configure(node):
 def install(node):
     node.add_disk('/dev/md0', '200G')
     bring(node, packages[0].result())
-    node.type(commands('docs/deployment.md', '3. Create the file system') + INSTALL)
+    node.type(commands('docs/deployment.md', '3. Create the file system', 1) + INSTALL)
     c.equal('nothing runs before it has its options', node.show('ActiveState'), 'inactive')
 
 
