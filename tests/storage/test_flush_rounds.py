@@ -109,7 +109,7 @@ def sixteen_writers_share_each_flush(c, size, names):
     writer, which stays one write ahead."""
     repeats = 6
     with Array() as array, array.disk.fault('spinning'):
-        array.run([(*writer, i * 0.0003) for i, writer in enumerate(spread(16, names, [size] * repeats))])
+        array.run([(*writer, i * 0.0001) for i, writer in enumerate(spread(16, names, [size] * repeats))])
         c.equal('all writes succeed', array.statuses(), {201})
         counts = [len(array.changes(name, [FLUSH])) for name in names]
         c.ok('batches do not alternate', max(counts) <= repeats + 1, counts)

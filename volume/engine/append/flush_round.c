@@ -6,13 +6,13 @@
 #include "volume/engine/read/volume_read.h"
 
 /* A round waits for the next writer for this fraction (1/n) of the time of a flush, which is all that it loses if none comes. */
-#define PAUSE_PART 4u
-#define PAUSE_MAX_NS (10 * NS_PER_MS)
+#define PAUSE_PART       4u
+#define PAUSE_MAX_NS     (10 * NS_PER_MS)
 /* The disk is taken to write 250 MB/s, as a small array does. */
 #define DISK_NS_PER_BYTE 4u
-/* Replicas end their flushes at different times, so a writer may need much longer than a pause to return.  After this time, however,
- * a write has nothing to do with those before it. */
-#define EXPECTED_FOR_NS NS_PER_S
+/* Replicas end their flushes at different times, so a writer may need much longer than a pause to return.  After this time,
+ * however, a write has nothing to do with those before it. */
+#define EXPECTED_FOR_NS  NS_PER_S
 
 /* How long a written batch may wait.  A small write is promised a delay of at most 10 ms, which includes waking the writer thread.
  * A large round of this length spends about a tenth of its time on the flush, so a longer one would gain little. */
@@ -103,7 +103,8 @@ static bool is_waiting(const struct append_batch *b)
 
 bool flush_round_admits(const struct append_batch *first, uint64_t now_ns)
 {
-    return first->round.is_member && is_waiting(first) && now_ns < deadline_with(&first->round, first->volume->appends.arrived_bytes);
+    return first->round.is_member && is_waiting(first) &&
+           now_ns < deadline_with(&first->round, first->volume->appends.arrived_bytes);
 }
 
 void flush_round_close(struct append_batch *first)
