@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
-"""The file system of docs/deployment.md with its log on the SSD, and the loss of that SSD.  It needs the kernel's XFS, so it cannot be simulated.
+"""The file system of docs/deployment.md with its log on the SSD, and the loss of that SSD.
+It needs the kernel's XFS, so it cannot be simulated.
 tier: slow"""
 import contextlib
 import os
