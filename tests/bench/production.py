@@ -195,7 +195,7 @@ def main():
     if not has_namespaces():
         sys.exit('this benchmark needs root')
     plan = {(setup, name): rows_of(name, setup, options) for setup in options.setups for name in SYSTEMS}
-    if any(plan[setup, 'seaweedfs'] for setup in options.setups):
+    if any(rows for (_, name), rows in plan.items() if name.startswith('seaweedfs')):
         weed_binary()  # it cannot be installed from within the private network
     options.dir.mkdir(parents=True, exist_ok=True)
     with contextlib.ExitStack() as stack:

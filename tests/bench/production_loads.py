@@ -17,7 +17,7 @@ from production_site import KIB, MIB, at_once, command, fio
 from production_systems import BUCKET, System
 from kit.s3.client import UNSIGNED
 
-# For each second of a load:
+# For each second of a load.  By default, the large ones write ten times as much as a controller's cache holds.
 SMALL_BLOBS, LARGE_BLOBS = 700, 130
 OBJECTS_READ, OBJECTS_WRITTEN = 24, 2000
 FILE_MIB = 128
@@ -37,7 +37,7 @@ def rate_of(count, function, *arguments):
 def benchmark_s(system, size, count, *options):
     """The duration of the last phase of `dfs benchmark`, without the client's start."""
     system.command(system.options.dfs, 'benchmark', f'-server={system.masters}', f'-n={count}', f'-size={size}', f'-list=ids-{size}',
-                   '-replication=002', '-json=report.json', *options)
+                   '-replication=002', '-json=report.json', *system.benchmark_options, *options)
     return json.loads((system.home / 'report.json').read_text())['phases'][-1]['seconds']
 
 

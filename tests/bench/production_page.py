@@ -23,14 +23,17 @@ DESCRIPTIONS = {  # the name, what it is, and what it flushes before it responds
     'baseline': ('baseline, no SSD', 'that build without `-volume.journalDir`', 'everything'),
     'dfs-undeferred': ('dfs, format 1', 'dfs without deferred writes', 'everything'),
     'dfs-fast': ('dfs, SSD only', "dfs with all nodes on the machine's own disk", 'everything'),
-    'dfs-plain': ('dfs, no TLS', 'dfs without keys, TLS and `-volume.journalDir`', 'everything'),
+    'dfs-plain': ('dfs, no TLS', 'dfs without keys and TLS', 'everything'),
     'minio': ('MinIO', 'TLS and a 2+1 code, so it writes half as many bytes', 'objects'),
+    'seaweedfs-fsync': ('SeaweedFS, fsync and TLS', 'three replicas, TLS, and `fsync=true` in each write', 'blobs'),
     'seaweedfs': ('SeaweedFS', 'three replicas, no encryption', 'nothing; blob writes are timed until a final `sync`'),
+    'moosefs-fsync': ('MooseFS, fsync', 'three replicas, one master and `HDD_FSYNC_BEFORE_CLOSE`; it cannot encrypt',
+                      'a chunk, when its server closes it'),
     'moosefs': ('MooseFS', 'three replicas, one master, no encryption', 'nothing, not even for `fsync`, as is its default'),
 }
 HEAD = """# Three nodes on modelled RAID10 arrays
 
-`make bench-production` wrote this page. **The arrays are a timing model, and all nodes and clients share one machine:**
+`make bench-production` wrote this page. **The arrays are an uncalibrated model, and all nodes and clients share one machine:**
 {machine}
 Rates are per second, and are the medians of {rounds} interleaved round(s) with loads of about {seconds} s.
 The floor "SSD only" is dfs itself without arrays, so a rate near it shows only that the arrays are not the limit.
@@ -39,7 +42,7 @@ FLOORS = """With all three arrays busy, fio writes {write:,.0f} MiB/s to each, a
 {read:,.0f} MiB/s, or {random:,.0f} random blocks for 16 clients. A MiB takes {write_cost:.2f} ms of CPU time to write to one array,
 {read_cost:.2f} ms to read, {hop_cost:.2f} ms to send and receive over TLS, and {md5_cost:.2f} ms for its MD5."""
 
-UNFLUSHED = """MooseFS responds to writes and to `fsync` once the data is in its nodes' memory, and dfs once it is on their disks.
+UNFLUSHED = """By default, MooseFS responds to writes and to `fsync` once the data is in its nodes' memory, and dfs once it is on their disks.
 If the writes of 1 MiB are timed until a final `sync` on all nodes, dfs makes {dfs} a second, and MooseFS {moosefs}.
 The writes of 4 KiB go to a file that is not cached, so MooseFS waits for its arrays only to read the blocks that it changes."""
 AGAINST_BASELINE = 'Each cell is the rate of dfs divided by that of {version}, with the range of the rounds.'

@@ -10,6 +10,7 @@ import time
 
 from production_site import MIB, NODES, command
 from kit.client import NoResponse
+from kit.keys import write_private
 from kit.process import Process
 from kit.s3.client import Client
 from kit.system import run, temp_dir, weed_binary
@@ -27,6 +28,8 @@ DISK_TESTS_S = 6  # after its start, dfs measures each disk three times
 class System(contextlib.ExitStack):
     """A subclass provides start(), and mount_command() if it has a file system.  Leaving the context ends all its processes."""
     has_tls = False
+    flushes = True  # before it acknowledges a write
+    benchmark_options = ()  # of `dfs benchmark`
     uses_arrays = True
     mount_names = 'ab'
 
@@ -160,10 +163,6 @@ class Dfs(System):
         return url
 
 
-class DfsPlain(Dfs):
-    has_tls = False
-
-
 class DfsFast(Dfs):
     uses_arrays = False
 
@@ -173,6 +172,10 @@ class DfsJournal(Dfs):
         directory = machine.ssd / 'journal'
         directory.mkdir(exist_ok=True)
         return [f'-volume.journalDir={directory}', *super().node_options(machine)]
+
+
+class DfsPlain(DfsJournal):
+    has_tls = False
 
 
 class DfsUndeferred(DfsJournal):
@@ -218,21 +221,50 @@ class Minio(System):
         return self.stores_objects() and all((machine.data / BUCKET / 'first').exists() for machine in self.site.machines)
 
 
+class DurableSeaweedfs(System):
+    """What gives a SeaweedFS the guarantees of dfs, for blobs: TLS on all ports, and `fsync=true` in each write."""
+    has_tls = flushes = True
+    benchmark_options = ('-fsync',)
+
+    def __init__(self, site, options):
+        super().__init__(site, options)
+        self.create_certificates()
+        ca = f'ca = "{self.home}/tls/ca.crt"\n'
+        pair = f'cert = "{self.home}/tls/node.crt"\nkey = "{self.home}/tls/node.key"\n'
+        sections = {'grpc': ca, **{f'grpc.{name}': pair for name in ('client', 'master', 'volume')},
+                    'https.client': f'enabled = true\n{pair}{ca}', **{f'https.{name}': pair for name in ('master', 'volume')}}
+        write_private(str(self.home / 'security.toml'), ''.join(f'[{name}]\n{lines}' for name, lines in sections.items()))
+
+
 class Seaweedfs(System):
+    flushes = False
+
+    def ask_master(self, path):
+        url = f'{"https" if self.has_tls else "http"}://{self.hosts[0]}:9333{path}'
+        return run(['curl', '-sm2', *['--cacert', str(self.home / 'tls/ca.crt')] * self.has_tls, url])[1]
+
     def start(self):
         # The nodes share /tmp, where SeaweedFS names its Unix sockets after their ports.
         self.masters = ','.join(f'{host}:{9333 + i}' for i, host in enumerate(self.hosts))
         for i, machine in enumerate(self.site.machines):
-            s3 = ['-s3', '-s3.port.iceberg=0', '-s3.port.lance=0'] if i == 0 else []
+            s3 = ['-s3', '-s3.port.iceberg=0', '-s3.port.lance=0'] if i == 0 and not self.has_tls else []
             self.serve(machine, weed_binary(), f'-logdir={machine.ssd}', 'server', f'-ip={machine.host}', f'-ip.bind={machine.host}',
                        f'-dir={machine.data}', f'-master.dir={machine.ssd}', f'-master.peers={self.masters}',
                        '-master.defaultReplication=002', '-master.telemetry=false', '-master.electionTimeout=2s', '-volume.max=100',
                        '-master.volumeSizeLimitMB=1024', f'-master.port={9333 + i}', f'-volume.port={8080 + i}', *s3)
-        self.wait('the cluster', lambda: '"fid"' in run(['curl', '-sm2', f'http://{self.hosts[0]}:9333/dir/assign'])[1])
+        self.wait('the cluster', lambda: '"fid"' in self.ask_master('/dir/assign'))
+
+
+class SeaweedfsFsync(DurableSeaweedfs, Seaweedfs):
+    pass
 
 
 class Moosefs(System):
+    flushes = False
+
     def start_daemon(self, machine, name, **settings):
+        if name == 'mfschunkserver':
+            settings['HDD_FSYNC_BEFORE_CLOSE'] = int(self.flushes)
         settings.update(WORKING_USER='root', WORKING_GROUP='root', NICE_LEVEL=0, DATA_PATH=machine.ssd)
         path = machine.ssd / f'{name}.cfg'
         path.write_text(''.join(f'{key} = {value}\n' for key, value in settings.items()))
@@ -262,5 +294,10 @@ class Moosefs(System):
         self.wait('all chunk servers', has_all_replicas)
 
 
-SYSTEMS = {'dfs-journal': DfsJournal, 'baseline-journal': BaselineJournal, 'minio': Minio, 'moosefs': Moosefs, 'seaweedfs': Seaweedfs,
+class MoosefsFsync(Moosefs):
+    flushes = True
+
+
+SYSTEMS = {'dfs-journal': DfsJournal, 'baseline-journal': BaselineJournal, 'minio': Minio,
+           'moosefs-fsync': MoosefsFsync, 'moosefs': Moosefs, 'seaweedfs-fsync': SeaweedfsFsync, 'seaweedfs': Seaweedfs,
            'dfs': Dfs, 'baseline': Baseline, 'dfs-fast': DfsFast, 'dfs-plain': DfsPlain, 'dfs-undeferred': DfsUndeferred}

@@ -47,11 +47,12 @@ def parse_options():
     parser.add_argument('--baseline', type=os.path.abspath, help='another dfs program, which runs the same loads')
     parser.add_argument('--limits', default=','.join(LIMITS), type=words, help='what is slow')
     parser.add_argument('--clusters', default='3,5,12,3+6', type=words, help='numbers of nodes; those after a plus join later')
-    parser.add_argument('--systems', default='dfs,moosefs,seaweedfs,minio', type=words, help='what is measured')
+    parser.add_argument('--systems', default='dfs,moosefs-fsync,moosefs,seaweedfs-fsync,seaweedfs,minio', type=words,
+                        help='what is measured')
     parser.add_argument('--parts', default=','.join(PARTS), type=words, help='groups of loads')
     parser.add_argument('--rows', default='*', type=words, help="patterns for the names of loads, such as '8 keyed*'")
     parser.add_argument('--rounds', type=int, default=3, help='placement is random, so one run can mislead')
-    parser.add_argument('--seconds', type=int, default=5, help='the duration of a load at its bound')
+    parser.add_argument('--seconds', type=int, default=5, help='the duration of a load at its bound; writes to arrays take longer')
     parser.add_argument('--server-option', action='append', default=[], help='is added to `dfs server`')
     parser.add_argument('--mount-option', action='append', default=[], help='is added to `dfs mount`')
     parser.add_argument('--dir', default='build/bench/scale', type=pathlib.Path, help='for the results of each limit and cluster')
@@ -164,7 +165,7 @@ def measure_side_by_side(options, runs):
 def measure_all(options, runs):
     if not has_namespaces():
         sys.exit('scale.py needs root, to create network namespaces')
-    if 'seaweedfs' in options.systems:
+    if any(name.startswith('seaweedfs') for name in options.systems):
         weed_binary()  # it cannot be installed from inside the namespaces
     for number in signal.SIGTERM, signal.SIGHUP:
         signal.signal(number, lambda *_: sys.exit(1))
