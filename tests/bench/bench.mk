@@ -23,11 +23,16 @@ build/openssl/lib/libssl.so.3:
 	@pkg-config --atleast-version=3.5 openssl || micromamba create -y -q -p $(CURDIR)/build/openssl -c conda-forge openssl=3.5
 
 # With OPTIONS (see production.py -h), the page goes to build/bench/production instead.
-bench-production: deps-bench ## compare three nodes on modelled RAID10 arrays, and write bench/PRODUCTION.md (30 minutes, as root)
+bench-production: deps-bench ## compare three nodes on modelled RAID10 arrays, and write bench/PRODUCTION.md (an hour, as root)
 	@$(SUBMAKE) -s -k build/s3-servers/bin/minio build/moosefs/usr/sbin/mfsmaster || echo "continuing without MinIO or MooseFS" >&2
 	@$(SUBMAKE) -s build/openssl/lib/libssl.so.3 || echo "continuing with the OpenSSL of this system" >&2
 	@$(SUBMAKE) dfs $(B)/tests/bench/raid10
 	@python3 tests/bench/production.py --build $(B) $(or $(OPTIONS),--page bench/PRODUCTION.md --readme README.md)
+
+# With OPTIONS (see arrays.py -h), the page goes to build/bench/arrays instead.
+bench-arrays: deps-bench ## measure the share of the platters' rate that large writes get, and write bench/ARRAYS.md (40 minutes, as root)
+	@$(SUBMAKE) dfs $(B)/tests/bench/raid10
+	@python3 tests/bench/arrays.py --build $(B) $(BASELINE_DFS:%=--baseline %) $(or $(OPTIONS),--page bench/ARRAYS.md)
 
 # With OPTIONS (see fairness.py -h), the page goes to build/bench/fairness instead.
 bench-fairness: ## measure a busy tenant's effect on others, overload and repair, and write bench/FAIRNESS.md (7 minutes, as root)

@@ -6,7 +6,6 @@ import json
 import os
 import pathlib
 import shutil
-import time
 
 import servers  # noqa: F401 (it puts the kit on the path)
 from kit.network import Namespaces
@@ -20,6 +19,7 @@ ARRAY_GIB = 500
 DISK_MBPS = 150
 ARRAY_COUNTERS = 'flushes', 'seeks', 'read', 'written'
 QUEUE_SETTINGS = {'rotational': '1', 'scheduler': 'mq-deadline', 'read_ahead_kb': '1024'}  # as in docs/deployment.md
+LOG_MIB = 64
 COMMAND_S = 600
 
 
@@ -67,6 +67,7 @@ class Machine:
         self.array.mkdir()
         self.model = Process([raid10, self.array, str(ARRAY_GIB), str(resident_mib)], home, 'raid10')
         self.device, self.link_mbit = None, 0
+        self.log_device = None  # where XFS has its log, if that is not on the array
 
     def attach_array(self, stack):
         self.model.wait('the array', (self.array / 'disk').exists)
@@ -80,6 +81,13 @@ class Machine:
             path.write_text(value)
         stack.callback(self.unmount)
 
+    def attach_log(self, stack):
+        """From the next format on, the log of XFS is on the SSD."""
+        image = self.array.with_name('log')
+        image.write_bytes(bytes(LOG_MIB * MIB))
+        self.log_device = command('losetup', '--direct-io=on', '--show', '--find', image).strip()
+        stack.callback(run, ['losetup', '--detach', self.log_device])  # it takes effect after the unmount
+
     def unmount(self):
         if self.data.is_mount():
             wait_for(f'the unmount of {self.data}', lambda: run(['umount', self.data])[0] == 0)
@@ -87,8 +95,15 @@ class Machine:
     def format_array(self):
         self.unmount()
         os.truncate(self.array / 'disk', ARRAY_GIB << 30)
-        command('mkfs.xfs', '-q', '-f', '-K', '-d', 'su=512k,sw=2', '-l', 'su=32k,size=64m', self.device)
-        command('mount', '-o', 'noatime', self.device, self.data)
+        outside = [f'logdev={self.log_device}'] if self.log_device else []
+        log = ','.join([*(outside or ['su=32k']), f'size={LOG_MIB}m'])
+        command('mkfs.xfs', '-q', '-f', '-K', '-d', 'su=512k,sw=2', '-l', log, self.device)
+        command('mount', '-o', ','.join(['noatime', *outside]), self.device, self.data)
+
+    def settle(self):
+        """Also waits until a controller has written its cache, so that no load pays for the one before it."""
+        command('sync', '--file-system', self.data)
+        wait_for('the cache of the array', lambda: (self.array / 'backlog').stat().st_size < MIB, COMMAND_S)
 
     def erase(self, uses_array):
         self.unmount()
@@ -143,9 +158,7 @@ class Testbed:
         at_once(lambda machine: command('sync', '--file-system', machine.data), self.machines)
 
     def settle(self) -> None:
-        """Also waits until the controllers have written their caches, so that no load pays for the one before it."""
-        self.sync()
-        time.sleep(max((machine.array / 'backlog').stat().st_size for machine in self.machines) / 1000)
+        at_once(Machine.settle, self.machines)
 
     def evict(self):
         """Afterwards the nodes' files are read from their disks."""

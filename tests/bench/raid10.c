@@ -2,13 +2,16 @@
  *
  * usage: raid10 DIRECTORY CAPACITY_GIB RESIDENT_MIB
  *
- * This is a model, and was not calibrated against real hardware.  There are two mirrored pairs with chunks of 512 KiB.  A write
- * returns once it is in the disks' caches, where it may merge with an adjacent one.  A flush waits for the caches.  Requests are
- * not reordered.  Behind a controller, a cache with a battery takes one second of the disks' work, and a flush does not wait.
+ * This is a model, and was not calibrated against real hardware.  There are two mirrored pairs with chunks of 512 KiB.  A head
+ * seeks, and then waits for its sector, so an append that comes too late waits for a whole turn.  A disk serves the nearest request
+ * first, but favors those that have waited long, and above all reads.  A write returns once it is in the disks' caches, and a flush
+ * waits until the writes before it are on the platters.  Behind a controller, the cache has a battery, and a flush does not wait.
+ * md's write-intent bitmap is left out.
  *
  * DIRECTORY/disk is the array.  Truncating it leaves its content undefined.  The sizes of three files are settings:
  * `controller` is 0 or 1, `slowdown` multiplies all times, and `mbps` is the transfer rate of a disk.  That of `backlog` is the
- * milliseconds until the caches are written, and those of the other files are counters.
+ * bytes that the disks have yet to write, and those of the other files are counters.  `written` counts what has reached the
+ * platters.
  *
  * The content is in memory, so that several arrays do not share one real disk.  A real array needs no CPU time, so the model takes
  * as little as it can: it has one thread, touches RESIDENT_MIB at its start, and reuses its memory after a truncation. */
@@ -25,17 +28,22 @@
 #include <time.h>
 
 #define CHUNK_BYTES    ((off_t)512 << 10)
-#define NEAR_BYTES     ((off_t)4 << 20) /* a head that moves no farther only waits for the platter */
-#define SEEK_S         0.004
-#define HALF_TURN_S    0.0042
-#define DEFAULT_MBPS   150
-#define CACHE_S        0.1 /* how long a disk needs to write its full cache */
-#define CONTROLLER_S   1.0 /* the same for the cache of a controller */
-#define CACHED_RUNS    32
 #define DISKS          4
-#define QUEUE_DEPTH    32
-#define REPLIES_MAX    256
+#define DEFAULT_MBPS   150
+#define TURN_S         (1.0 / 120)
+#define SEEK_S         0.008
+#define NEAR_SEEK_S    0.001 /* from one write to another within NEAR_BYTES; a read counts as far, because old data lies anywhere */
+#define NEAR_BYTES     ((off_t)1 << 30)
+#define EPSILON_S      1e-6
+#define READ_AGING     0.25 /* a transfer counts as nearer by this part of the time that it has waited */
+#define WRITE_AGING    0.02
+#define CACHE_BYTES    16000000 /* of each disk */
+#define BATTERY_BYTES  32000000 /* a controller's cache for each disk; it is small, so that even a short load fills it */
+#define CACHE_SEGMENTS 256      /* a disk with so many transfers caches no further write */
+#define TRANSFERS_MAX  1024
+#define QUEUE_DEPTH    (32 * DISKS)
 #define REQUEST_CHUNKS 16 /* more than a request of FUSE spans */
+#define IDLE_S         0.9
 
 enum file {
     FILE_DISK = FUSE_ROOT_ID + 1,
@@ -51,25 +59,31 @@ enum file {
 };
 enum operation { READ, WRITE, FLUSH };
 
-struct run {
-    off_t end;
-    double written_at;
-};
-
-struct disk {
-    double busy_until;
-    double clean_at;
-    off_t head;
-    struct run cached[CACHED_RUNS];
-    unsigned next_run;
-};
-
-struct reply {
-    fuse_req_t request;
+/* It lives until it is answered, and its transfers have ended. */
+struct request {
+    fuse_req_t fuse; /* NULL once it is answered */
     enum operation operation;
     off_t offset;
     off_t bytes;
-    double due_at;
+    off_t bytes_left; /* of its transfers */
+    double arrived_at;
+    struct request *next;
+};
+
+/* The part of a request that one disk serves from one chunk. */
+struct transfer {
+    struct request *request;
+    off_t position;
+    off_t bytes;
+};
+
+struct disk {
+    struct transfer queue[TRANSFERS_MAX]; /* the oldest first */
+    int count;
+    int active; /* the transfer that is being served, if there is any */
+    double ends_at;
+    off_t head;
+    enum operation last_operation;
 };
 
 static const char *const names[FILE_END] = {
@@ -78,18 +92,25 @@ static const char *const names[FILE_END] = {
     [FILE_MBPS] = "mbps"};
 static off_t sizes[FILE_END] = {[FILE_SLOWDOWN] = 1, [FILE_MBPS] = DEFAULT_MBPS};
 static struct disk disks[DISKS];
-static struct reply replies[REPLIES_MAX];
-static unsigned reply_count;
+static struct request *requests, **requests_end = &requests; /* the oldest first */
+static off_t cached_bytes;                                   /* bytes_left of those that are answered */
+static double changed_real_at, changed_at;                   /* when `slowdown` was last set */
 static char *memory;
 static size_t memory_used;
 static char **chunks; /* where each chunk of the array is in `memory`, or NULL */
 
-static double now(void)
+static double real_now(void)
 {
     struct timespec t;
 
     clock_gettime(CLOCK_MONOTONIC, &t);
     return (double)t.tv_sec + (double)t.tv_nsec / 1e9;
+}
+
+/* The time of the disks, which passes more slowly by `slowdown`. */
+static double now(void)
+{
+    return changed_at + (real_now() - changed_real_at) / (double)sizes[FILE_SLOWDOWN];
 }
 
 static off_t bytes_in_chunk(off_t offset, off_t end)
@@ -110,79 +131,186 @@ static char *content_at(off_t offset)
     return *chunk + offset % CHUNK_BYTES;
 }
 
-/* ---- timing ---- */
+/* ---- one disk ---- */
 
-/* Queues one transfer, and returns the time at which the platter has done it. */
-static double transfer(struct disk *d, off_t at, off_t bytes, bool seeks)
+static double transfer_s(off_t bytes)
 {
-    double cost_s = (double)bytes / ((double)sizes[FILE_MBPS] * 1e6);
+    return (double)bytes / ((double)sizes[FILE_MBPS] * 1e6);
+}
 
-    if (seeks) {
-        cost_s += HALF_TURN_S + (llabs(at - d->head) > NEAR_BYTES ? SEEK_S : 0);
-        sizes[FILE_SEEKS]++;
+/* The time from `at` until the first sector of t is under the head.  The platters of the disks are not in step. */
+static double positioning_s(const struct disk *d, const struct transfer *t, double at)
+{
+    enum operation operation = t->request->operation;
+    off_t distance = llabs(t->position - d->head);
+    double seek_s = SEEK_S;
+
+    if (operation == READ && d->last_operation == READ && distance == 0) /* the disk has read ahead */
+        return 0;
+    if (transfer_s(distance) < TURN_S)
+        seek_s = 0;
+    else if (operation == WRITE && d->last_operation == WRITE && distance < NEAR_BYTES)
+        seek_s = NEAR_SEEK_S;
+    double turns = (transfer_s(t->position) - at - seek_s + EPSILON_S) / TURN_S + (double)(d - disks) / (DISKS + 1);
+
+    return seek_s + fmax(0, (turns - floor(turns)) * TURN_S - EPSILON_S);
+}
+
+static bool overlap(const struct transfer *a, const struct transfer *b)
+{
+    return a->position < b->position + b->bytes && b->position < a->position + a->bytes;
+}
+
+static int choose_transfer(const struct disk *d, double at)
+{
+    double least_s = INFINITY;
+    int chosen = 0;
+
+    for (int i = 0; i < d->count; i++) {
+        const struct request *r = d->queue[i].request;
+        double cost_s =
+            positioning_s(d, &d->queue[i], at) - (at - r->arrived_at) * (r->operation == READ ? READ_AGING : WRITE_AGING);
+
+        if (cost_s < least_s) {
+            least_s = cost_s;
+            chosen = i;
+        }
     }
-    d->head = at + bytes;
-    d->busy_until = fmax(d->busy_until, now()) + cost_s * (double)sizes[FILE_SLOWDOWN];
-    return d->busy_until;
+    for (int i = chosen - 1; i >= 0; i--) /* transfers of the same sectors keep their order */
+        if (overlap(&d->queue[i], &d->queue[chosen]))
+            chosen = i;
+    return chosen;
 }
 
-static double write_disk(struct disk *d, off_t at, off_t bytes)
+static void begin_transfer(struct disk *d, double at)
 {
-    double t = now();
-    struct run *run = NULL;
+    d->active = choose_transfer(d, at);
+    double moving_s = positioning_s(d, &d->queue[d->active], at);
 
-    for (int i = 0; i < CACHED_RUNS; i++)
-        if (llabs(d->cached[i].end - at) <= CHUNK_BYTES && d->cached[i].written_at > t)
-            run = &d->cached[i];
-    d->clean_at = transfer(d, at, bytes, run == NULL);
-    if (run == NULL)
-        run = &d->cached[d->next_run++ % CACHED_RUNS];
-    *run = (struct run){.end = d->head, .written_at = d->clean_at};
-    return d->clean_at;
+    sizes[FILE_SEEKS] += moving_s > EPSILON_S;
+    d->ends_at = at + moving_s + transfer_s(d->queue[d->active].bytes);
 }
 
-static double read_pair(struct disk pair[2], off_t at, off_t bytes)
+/* The next one begins at the same time of the disks, so a late wake-up of this process costs them nothing that was queued. */
+static void end_transfer(struct disk *d)
 {
-    struct disk *d = &pair[0];
+    struct transfer *t = &d->queue[d->active];
+    struct request *r = t->request;
+    bool is_first_mirror = (d - disks) % 2 == 0;
 
-    if (pair[0].head != at && (pair[1].head == at || pair[1].busy_until < pair[0].busy_until))
-        d = &pair[1];
-    return transfer(d, at, bytes, llabs(at - d->head) > CHUNK_BYTES);
+    d->head = t->position + t->bytes;
+    d->last_operation = r->operation;
+    r->bytes_left -= t->bytes;
+    if (r->fuse == NULL)
+        cached_bytes -= t->bytes;
+    if (r->operation == WRITE) {
+        sizes[FILE_BACKLOG] -= t->bytes;
+        sizes[FILE_WRITTEN] += is_first_mirror ? t->bytes : 0;
+    }
+    d->count--;
+    memmove(t, t + 1, (size_t)(d->count - d->active) * sizeof *t);
+    if (d->count > 0)
+        begin_transfer(d, d->ends_at);
 }
 
-static double all_clean_at(void)
+static void add_transfer(struct disk *d, struct transfer t)
 {
-    double clean_at = now();
+    d->queue[d->count++] = t;
+    t.request->bytes_left += t.bytes;
+    if (d->count == 1)
+        begin_transfer(d, t.request->arrived_at);
+}
+
+/* The cache absorbs the first bytes of t if they are still waiting there. */
+static void add_write(struct disk *d, struct transfer t)
+{
+    for (int i = 0; i < d->count; i++) {
+        const struct transfer *cached = &d->queue[i];
+
+        if (i == d->active || cached->request->operation != WRITE || cached->position > t.position || !overlap(cached, &t))
+            continue;
+        off_t absorbed = cached->position + cached->bytes - t.position;
+
+        if (absorbed >= t.bytes)
+            return;
+        t.position += absorbed;
+        t.bytes -= absorbed;
+    }
+    sizes[FILE_BACKLOG] += t.bytes;
+    add_transfer(d, t);
+}
+
+/* ---- the array ---- */
+
+static bool continues_queue(const struct disk *d, off_t position)
+{
+    if (d->count == 0)
+        return d->head == position;
+    return d->queue[d->count - 1].position + d->queue[d->count - 1].bytes == position;
+}
+
+static int count_reads(const struct disk *d)
+{
+    int count = 0;
+
+    for (int i = 0; i < d->count; i++)
+        count += d->queue[i].request->operation == READ;
+    return count;
+}
+
+static struct disk *choose_mirror(struct disk pair[2], off_t position)
+{
+    if (continues_queue(&pair[0], position))
+        return &pair[0];
+    if (continues_queue(&pair[1], position) || count_reads(&pair[1]) < count_reads(&pair[0]))
+        return &pair[1];
+    return &pair[0];
+}
+
+static void add_transfers(struct request *r)
+{
+    off_t end = r->offset + r->bytes;
+
+    for (off_t at = r->offset; at < end; at += bytes_in_chunk(at, end)) {
+        struct disk *pair = &disks[at / CHUNK_BYTES % 2 * 2];
+        struct transfer t = {
+            .request = r, .position = at / (2 * CHUNK_BYTES) * CHUNK_BYTES + at % CHUNK_BYTES, .bytes = bytes_in_chunk(at, end)};
+
+        if (r->operation == READ) {
+            add_transfer(choose_mirror(pair, t.position), t);
+        } else {
+            add_write(&pair[0], t);
+            add_write(&pair[1], t);
+        }
+    }
+}
+
+static int longest_queue(void)
+{
+    int count = 0;
 
     for (int i = 0; i < DISKS; i++)
-        clean_at = fmax(clean_at, disks[i].clean_at);
-    return clean_at;
+        count = disks[i].count > count ? disks[i].count : count;
+    return count;
 }
 
-static double schedule(enum operation operation, off_t offset, off_t end)
+/* Runs the disks up to `at`, and returns when the next transfer ends, or INFINITY. */
+static double run_disks(double at)
 {
-    double cache_s = (sizes[FILE_CONTROLLER] != 0 ? CONTROLLER_S : CACHE_S) * (double)sizes[FILE_SLOWDOWN];
-    double done_at = 0;
+    double next_at = INFINITY;
 
-    while (offset < end) {
-        struct disk *pair = &disks[offset / CHUNK_BYTES % 2 * 2];
-        off_t at = offset / (2 * CHUNK_BYTES) * CHUNK_BYTES + offset % CHUNK_BYTES;
-        off_t bytes = bytes_in_chunk(offset, end);
-
-        if (operation == READ) {
-            done_at = fmax(done_at, read_pair(pair, at, bytes));
-        } else {
-            done_at = fmax(done_at, write_disk(&pair[0], at, bytes) - cache_s);
-            done_at = fmax(done_at, write_disk(&pair[1], at, bytes) - cache_s);
-        }
-        offset += bytes;
+    for (struct disk *d = disks; d < disks + DISKS; d++) {
+        while (d->count > 0 && d->ends_at <= at)
+            end_transfer(d);
+        if (d->count > 0)
+            next_at = fmin(next_at, d->ends_at);
     }
-    return done_at;
+    return next_at;
 }
 
-/* ---- replies ---- */
+/* ---- requests ---- */
 
-static void send_content(const struct reply *r)
+static void send_content(const struct request *r)
 {
     struct iovec parts[REQUEST_CHUNKS];
     off_t end = r->offset + r->bytes;
@@ -190,46 +318,72 @@ static void send_content(const struct reply *r)
 
     for (off_t at = r->offset; at < end && count < REQUEST_CHUNKS; at += bytes_in_chunk(at, end))
         parts[count++] = (struct iovec){.iov_base = content_at(at), .iov_len = (size_t)bytes_in_chunk(at, end)};
-    fuse_reply_iov(r->request, parts, count);
+    fuse_reply_iov(r->fuse, parts, count);
 }
 
-/* Returns the seconds until the next reply is due, or nearly one if none is. */
-static double send_due_replies(void)
+static void answer(struct request *r)
 {
-    double next_at = now() + 0.9;
-    unsigned kept = 0;
+    if (r->operation == READ)
+        send_content(r);
+    else if (r->operation == WRITE)
+        fuse_reply_write(r->fuse, (size_t)r->bytes);
+    else
+        fuse_reply_err(r->fuse, 0);
+    r->fuse = NULL;
+    cached_bytes += r->bytes_left;
+}
 
-    for (unsigned i = 0; i < reply_count; i++) {
-        struct reply r = replies[i];
+static bool fits_into_cache(const struct request *r)
+{
+    off_t cache_bytes = sizes[FILE_CONTROLLER] != 0 ? BATTERY_BYTES : CACHE_BYTES;
 
-        if (r.due_at > now()) {
-            next_at = fmin(next_at, r.due_at);
-            replies[kept++] = r;
-        } else if (r.operation == READ) {
-            send_content(&r);
-        } else if (r.operation == WRITE) {
-            fuse_reply_write(r.request, (size_t)r.bytes);
+    return cached_bytes + r->bytes_left <= DISKS * cache_bytes && longest_queue() <= CACHE_SEGMENTS;
+}
+
+/* Writes enter the cache in their order. */
+static void answer_due_requests(void)
+{
+    bool is_dirty = false, is_full = false;
+
+    for (requests_end = &requests; *requests_end != NULL;) {
+        struct request *r = *requests_end;
+        bool is_due = r->bytes_left == 0;
+
+        if (r->operation == FLUSH)
+            is_due = !is_dirty || sizes[FILE_CONTROLLER] != 0;
+        else if (r->operation == WRITE && r->fuse != NULL && !is_full)
+            is_due |= fits_into_cache(r);
+        if (is_due && r->fuse != NULL)
+            answer(r);
+        is_full |= r->operation == WRITE && r->fuse != NULL;
+        is_dirty |= r->operation == WRITE && r->bytes_left > 0;
+        if (r->fuse == NULL && r->bytes_left == 0) {
+            *requests_end = r->next;
+            free(r);
         } else {
-            fuse_reply_err(r.request, 0);
+            requests_end = &r->next;
         }
     }
-    reply_count = kept;
-    return fmax(0, next_at - now());
 }
 
 /* Returns false if the request was rejected. */
-static bool queue_transfer(fuse_req_t request, enum operation operation, off_t offset, off_t bytes)
+static bool submit(fuse_req_t fuse, enum operation operation, off_t offset, off_t bytes)
 {
     if (offset + bytes > sizes[FILE_DISK]) {
-        fuse_reply_err(request, ENOSPC);
+        fuse_reply_err(fuse, ENOSPC);
         return false;
     }
-    sizes[operation == READ ? FILE_READ : FILE_WRITTEN] += bytes;
-    replies[reply_count++] = (struct reply){.request = request,
-                                            .operation = operation,
-                                            .offset = offset,
-                                            .bytes = bytes,
-                                            .due_at = schedule(operation, offset, offset + bytes)};
+    struct request *r = malloc(sizeof *r);
+
+    if (r == NULL) {
+        fuse_reply_err(fuse, ENOMEM);
+        return false;
+    }
+    *r = (struct request){.fuse = fuse, .operation = operation, .offset = offset, .bytes = bytes, .arrived_at = now()};
+    *requests_end = r;
+    requests_end = &r->next;
+    (void)run_disks(r->arrived_at);
+    add_transfers(r);
     return true;
 }
 
@@ -239,7 +393,8 @@ static void on_read(fuse_req_t request, fuse_ino_t inode, size_t bytes, off_t of
 {
     (void)inode;
     (void)file;
-    (void)queue_transfer(request, READ, offset, (off_t)bytes);
+    if (submit(request, READ, offset, (off_t)bytes))
+        sizes[FILE_READ] += (off_t)bytes;
 }
 
 static void on_write(fuse_req_t request, fuse_ino_t inode, const char *data, size_t bytes, off_t offset,
@@ -249,7 +404,7 @@ static void on_write(fuse_req_t request, fuse_ino_t inode, const char *data, siz
 
     (void)inode;
     (void)file;
-    if (!queue_transfer(request, WRITE, offset, (off_t)bytes))
+    if (!submit(request, WRITE, offset, (off_t)bytes))
         return;
     for (off_t at = offset; at < end; at += bytes_in_chunk(at, end))
         memcpy(content_at(at), data + (at - offset), (size_t)bytes_in_chunk(at, end));
@@ -257,22 +412,17 @@ static void on_write(fuse_req_t request, fuse_ino_t inode, const char *data, siz
 
 static void on_fsync(fuse_req_t request, fuse_ino_t inode, int is_data_only, struct fuse_file_info *file)
 {
-    struct reply reply = {.request = request, .operation = FLUSH};
-
     (void)inode;
     (void)is_data_only;
     (void)file;
-    sizes[FILE_FLUSHES]++;
-    if (sizes[FILE_CONTROLLER] == 0)
-        reply.due_at = all_clean_at();
-    replies[reply_count++] = reply;
+    if (submit(request, FLUSH, 0, 0))
+        sizes[FILE_FLUSHES]++;
 }
 
 static struct stat attributes_of(fuse_ino_t inode)
 {
     mode_t mode = inode == FUSE_ROOT_ID ? S_IFDIR | 0700 : S_IFREG | 0600;
 
-    sizes[FILE_BACKLOG] = (off_t)fmax(0, (all_clean_at() - now()) * 1000);
     return (struct stat){.st_ino = inode, .st_mode = mode, .st_nlink = 1, .st_size = sizes[inode]};
 }
 
@@ -300,6 +450,10 @@ static void on_setattr(fuse_req_t request, fuse_ino_t inode, struct stat *attrib
 {
     bool is_truncated = (changed & FUSE_SET_ATTR_SIZE) != 0;
 
+    if (is_truncated && inode == FILE_SLOWDOWN) {
+        changed_at = now();
+        changed_real_at = real_now();
+    }
     if (is_truncated && (inode == FILE_CONTROLLER || inode == FILE_SLOWDOWN || inode == FILE_MBPS))
         sizes[inode] = attributes->st_size;
     if (is_truncated && inode == FILE_DISK) {
@@ -321,10 +475,15 @@ static void serve(struct fuse_session *session)
     struct fuse_buf buffer = {.mem = NULL};
 
     while (!fuse_session_exited(session)) {
-        struct timespec pause = {.tv_nsec = (long)(send_due_replies() * 1e9)};
-        struct pollfd device = {.fd = fuse_session_fd(session), .events = POLLIN};
+        double next_at = run_disks(now());
 
-        if (ppoll(&device, reply_count < REPLIES_MAX ? 1 : 0, &pause, NULL) <= 0)
+        answer_due_requests();
+        double pause_s = fmax(0, fmin(IDLE_S, (next_at - now()) * (double)sizes[FILE_SLOWDOWN]));
+        struct timespec pause = {.tv_nsec = (long)(pause_s * 1e9)};
+        struct pollfd device = {.fd = fuse_session_fd(session), .events = POLLIN};
+        bool has_room = longest_queue() + REQUEST_CHUNKS <= TRANSFERS_MAX;
+
+        if (ppoll(&device, has_room ? 1 : 0, &pause, NULL) <= 0)
             continue;
         if (fuse_session_receive_buf(session, &buffer) > 0)
             fuse_session_process_buf(session, &buffer);

@@ -89,7 +89,7 @@ class Trial:
         if not any(fnmatch.fnmatch(name, pattern) for pattern in self.options.rows):
             return
         bound = self.site.bound(kind, clients, is_small)
-        amount = int(bound * self.options.seconds)
+        amount = int(bound * self.site.load_s(kind, self.options.seconds))
 
         def flushed_load():
             payload = load(amount)
@@ -101,7 +101,7 @@ class Trial:
         self.site.evict()
         self.site.limit(is_small)
         try:
-            figures = self.observe(flushed_load, kind == 'write' and self.site.has_caches)
+            figures = self.observe(flushed_load, kind == 'write' and self.site.has_caches and not self.system.flushes)
         finally:
             self.site.unlimit()
         self.note(name, {**figures, 'bound': bound, 'share': figures['rate'] / bound})
@@ -112,7 +112,8 @@ def blob_part(trial):
 
     def run(clients, size, amount, name, *options):
         count, depth = max(amount // size // len(clients), 1), max(4 * len(trial.nodes) // len(clients), 2)
-        argv = [system.dfs, 'benchmark', f'-server={system.masters}', '-replication=002', f'-c={depth}', f'-size={size}', f'-n={count}']
+        argv = [system.dfs, 'benchmark', f'-server={system.masters}', '-replication=002', f'-c={depth}', f'-size={size}', f'-n={count}',
+                *system.benchmark_options]
         at_once(lambda client: system.command(*client.wrap, *argv, f'-list={name}-{client.host}', *options), clients)
         return count * size * len(clients)
     trial.warm_up(lambda name: [run(trial.fast, 100, 200000, name, '-writeOnly', '-assignBatch=25') for _ in trial.replica_sets()])
@@ -160,7 +161,8 @@ def s3_part(trial):
         system.wait('all gateways', lambda: all(system.stores_objects(node) for node in range(len(system.joined))))
         put(name, MIB, 30, 1)
     trial.warm_up(write_first)
-    trial.measure('S3 PUT', 'write', trial.clients, lambda _: put('written', OBJECT_BYTES, 3 * len(trial.nodes), 2))
+    trial.measure('S3 PUT', 'write', trial.clients,
+                  lambda amount: put('written', OBJECT_BYTES, max(3 * len(trial.nodes), amount // OBJECT_BYTES), 2))
     trial.measure('S3 GET', 'get', trial.clients, lambda _: s3_requests(trial, get, stored, trial.clients, 2),
                   prepare=lambda _: put('read', OBJECT_BYTES, stored, 1))
     trial.measure('S3 multipart upload', 'write', trial.fast, multipart)

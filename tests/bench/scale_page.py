@@ -9,7 +9,8 @@ import report
 import scale_site as site
 from scale_loads import GRID, keyed_label
 
-NAMES = {'dfs': 'dfs', 'baseline': 'baseline', 'moosefs': 'MooseFS', 'seaweedfs': 'SeaweedFS', 'minio': 'MinIO'}
+NAMES = {'dfs': 'dfs', 'baseline': 'baseline', 'moosefs-fsync': 'MooseFS, fsync', 'moosefs': 'MooseFS',
+         'seaweedfs-fsync': 'SeaweedFS, fsync and TLS', 'seaweedfs': 'SeaweedFS', 'minio': 'MinIO'}
 TARGETS = {'8 keyed mounts: read': 0.8, '8 keyed mounts: write': 0.8, '8 keyed mounts: random read': 0.7, '8 keyed mounts: random write': 0.7,
            '8 mounts: read': 0.8, '8 mounts: write': 0.8, 'one fast mount: read': 0.7, 'one fast mount: write': 0.7,
            '8 mounts: read one file': 0.7, 'one disk: read': 0.7, 'one disk: write': 0.7, 'S3 PUT': 0.8, 'S3 GET': 0.8,
@@ -19,13 +20,14 @@ GRID_LOADS = 'read', 'write', 'random read', 'random write'
 
 HEAD = """# Throughput against the number of nodes
 
-`make bench-scale` wrote this page. **The links and the arrays are models, and all nodes and clients share one machine:**
+`make bench-scale` wrote this page. **The links and the arrays are uncalibrated models, and all nodes and clients share one machine:**
 {machine}
 
 Each cell is a share of what the hardware allows with three replicas, and the median of {rounds}. Bold misses a target; those are for twelve
 nodes with slow links. [DESIGN.md](DESIGN.md#more-nodes) gives the causes.
 A star marks a load during which the processors were never idle, so that they may have been its limit.
-dfs and MinIO encrypt and flush. MooseFS and SeaweedFS do neither, and MinIO's erasure code writes fewer bytes, so it can exceed 1.
+dfs and MinIO encrypt and flush. MooseFS and SeaweedFS do neither, unless their row says so. MinIO's erasure code writes fewer bytes, so it
+can exceed 1.
 Twelve nodes with slow links had the machine to themselves. The other clusters ran side by side, with up to {nodes_at_once} nodes in all.
 """
 METHOD = f"""## Method
@@ -37,9 +39,10 @@ three nodes before six more joined. Each part starts a new cluster, and the syst
 {site.FAST_CLIENT_LINKS} times. Random reads run at a tenth of these rates.
   With N nodes, the bound is N links for reads, N/3 for writes and N/(2 - 3/N) for GETs, or the clients' links if they allow less.
 - **Disks.** Each node has the array of [PRODUCTION.md](PRODUCTION.md), {site.ARRAY_SLOWDOWN} times as slow, and reads start with empty caches.
-  The bound is N times what fio gets from one array: random reads of 1 MiB or 4 KiB, or a third of its sequential writes.
+  The bound is N times what fio gets from one array: random reads of 1 MiB or 4 KiB, or a third of its sequential writes. The clocks
+  of dfs are slowed as much. A load of writes lasts at least {site.ARRAY_WRITE_S} s of real disks.
 - **Loads.** Blobs and the requests of a virtual disk have 1 MiB, objects 4 MiB, and those of fio on a mount 128 KiB, or 4 KiB if they are
-  random. A rate is taken between 10 % and 90 % of the nodes' work, but that of writes to arrays until their flush.
+  random. A rate is taken between 10 % and 90 % of the nodes' work, but that of unflushed writes to arrays until a final `sync`.
 """
 BUSY_IDLE_SHARE = 0.05
 

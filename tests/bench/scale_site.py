@@ -6,10 +6,11 @@ import pathlib
 import shutil
 import tempfile
 
-from production_site import KIB, Machine, array_counters, at_once, command, fio
+from production_site import KIB, Machine, array_counters, at_once, fio
 from kit.fs.mounts import c_call
 from kit.network import CLONE_NEWNET, Namespaces, sh
 from kit.system import temp_dir
+from slow_clock import SlowClock
 
 REPLICAS = 3
 TARGET_LIMIT, TARGET_NODES = 'links', 12  # the targets are for this cluster
@@ -21,6 +22,7 @@ PAYLOAD_SHARE = 1448 / 1514  # what the headers of Ethernet, IP and TCP leave
 UNLIMITED_BYTES_PER_S = 1e9
 ARRAY_SLOWDOWN = 20
 ARRAY_RESIDENT_MIB = 64
+ARRAY_WRITE_S = 1.25  # of real disks, so that the steady state between 10 % and 90 % lasts a second
 PROBE_S = 8
 
 
@@ -77,6 +79,14 @@ class Hardware:
         self.fast_client = Host(network, FAST_CLIENT_LINKS)
         self.nodes, self.machines, self.probes = [], [], {}
 
+    def load_s(self, _kind, seconds):
+        """How long a load lasts at its bound, if `seconds` were asked for."""
+        return seconds
+
+    def clock_environment(self):
+        """What the processes of dfs need to keep pace with the hardware."""
+        return {}
+
     def new_cluster(self, count):
         self.machines = self.nodes[:count]
         self.unlimit()
@@ -84,7 +94,8 @@ class Hardware:
 
 
 class Links(Hardware):
-    disk_verdict, has_caches = 'fast', False
+    read_verdict = flush_verdict = 'fast'
+    has_caches = False
 
     def __init__(self, _stack, network, count, _build):
         super().__init__(network)
@@ -127,16 +138,33 @@ class Links(Hardware):
 
 
 class Disks(Hardware):
-    """The bounds follow from what fio gets from one array."""
-    disk_verdict, has_caches = 'slow', True
+    """The bounds follow from what fio gets from one array.  The clocks of dfs are slowed with the arrays, because otherwise its probes and
+    checkpoints would come too often, and its waits for other writers would end too early."""
+    read_verdict = flush_verdict = 'slow'
+    has_caches = True
+    slowdown = ARRAY_SLOWDOWN
 
     def __init__(self, stack, network, count, build):
         super().__init__(network)
         self.nodes = [Machine(network, os.path.join(build, 'tests/bench/raid10'), ARRAY_RESIDENT_MIB) for _ in range(count)]
         for node in self.nodes:
             node.attach_array(stack)
+        self.clock = None
+        self.probes = self.probe_all()
+
+    def new_cluster(self, count):
+        self.clock = SlowClock(self.slowdown)
+        super().new_cluster(count)
+
+    def load_s(self, kind, seconds):
+        return max(seconds, ARRAY_WRITE_S * self.slowdown) if kind == 'write' else seconds
+
+    def clock_environment(self):
+        return self.clock.environment
+
+    def probe_all(self):
         self.new_cluster(1)
-        self.probes = {'write': self.probe('write', 1024), 'read': self.probe('randread', 1024), 'small read': self.probe('randread', 4)}
+        return {'write': self.probe('write', 1024), 'read': self.probe('randread', 1024), 'small read': self.probe('randread', 4)}
 
     def probe(self, pattern, kib):
         """Returns bytes a second."""
@@ -153,7 +181,8 @@ class Disks(Hardware):
             os.truncate(machine.array / 'slowdown', factor)
 
     def limit(self, _is_small):
-        self.set_slowdown(ARRAY_SLOWDOWN)
+        self.clock.slow_down()
+        self.set_slowdown(self.slowdown)
 
     def unlimit(self):
         self.set_slowdown(1)
@@ -170,7 +199,7 @@ class Disks(Hardware):
         return len(self.machines) * self.probes['small read' if is_small else 'read']
 
     def flush(self):
-        at_once(lambda machine: command('sync', '--file-system', machine.data), self.machines)
+        at_once(Machine.settle, self.machines)
 
     def evict(self):
         self.flush()

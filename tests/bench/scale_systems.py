@@ -55,6 +55,7 @@ class Dfs(Cluster):
     has_tls = True
 
     def prepare(self):
+        self.env.update(self.site.clock_environment())
         self.command(self.dfs, 'key', 'new')
         clients = [*self.site.clients, self.site.fast_client]
         self.command(self.dfs, 'cert', ','.join([self.site.client_host, *self.hosts, *(client.host for client in clients)]))
@@ -64,9 +65,10 @@ class Dfs(Cluster):
         if number < MASTER_COUNT:
             role = [f'-master.dir={machine.ssd}/master', f'-master.peers={self.masters}', '-master.defaultReplication=002',
                     '-master.minReplicas=majority']
-        verdict = self.site.disk_verdict  # the disks' own tests would run before the hardware is limited
+        # The disks' own tests would run before the hardware is limited.
+        verdicts = f'-volume.diskReads={self.site.read_verdict}', f'-volume.diskFlushes={self.site.flush_verdict}'
         self.serve(machine, self.dfs, 'server', f'-ip={machine.host}', f'-dir={machine.data}', *role, f'-whiteList={self.site.subnet}',
-                   f'-volume.journalDir={machine.ssd}/journal', f'-volume.diskReads={verdict}', f'-volume.diskFlushes={verdict}',
+                   f'-volume.journalDir={machine.ssd}/journal', *verdicts,
                    '-fs', '-s3', f'-s3.port={S3_PORT}', '-s3.cert.file=tls/node.crt', '-s3.key.file=tls/node.key',
                    *self.options.server_option)
 
@@ -91,7 +93,7 @@ class Baseline(Dfs):
         self.dfs = options.baseline
 
 
-class Seaweedfs(Cluster):
+class Seaweedfs(Cluster, production.Seaweedfs):
     """One filer, and an S3 gateway on each node.  The nodes share /tmp, where SeaweedFS names its Unix sockets after their ports."""
     parts = 's3', 'blob'
 
@@ -104,13 +106,19 @@ class Seaweedfs(Cluster):
             self.serve(machine, *weed, 'master', *here, f'-port={9333 + number}', f'-mdir={machine.ssd}', f'-peers={self.masters}',
                        '-defaultReplication=002', '-telemetry=false')
         self.serve(machine, *weed, 'volume', *here, f'-port={8080 + number}', f'-dir={machine.data}', '-max=100', f'-mserver={self.masters}')
+        if 's3' not in self.parts:
+            return
         if number == 0:
             self.serve(machine, *weed, 'filer', *here, f'-master={self.masters}', f'-defaultStoreDir={machine.ssd}')
         self.serve(machine, *weed, 's3', f'-ip.bind={machine.host}', f'-filer={self.hosts[0]}:8888', '-port.iceberg=0', '-port.lance=0',
                    f'-localSocket={machine.ssd}/s3.sock')
 
     def has_all_nodes(self):
-        return run(['curl', '-sm2', f'http://{self.master_address(0)}/dir/status'])[1].count('"PublicUrl"') >= len(self.joined)
+        return self.ask_master('/dir/status').count('"PublicUrl"') >= len(self.joined)
+
+
+class SeaweedfsFsync(production.DurableSeaweedfs, Seaweedfs):
+    parts = ('blob',)
 
 
 class Minio(Cluster, production.Minio):
@@ -153,4 +161,9 @@ class Moosefs(Cluster, production.Moosefs):
         path.write_bytes(bytes(MIB))
 
 
-SYSTEMS = {'dfs': Dfs, 'baseline': Baseline, 'moosefs': Moosefs, 'seaweedfs': Seaweedfs, 'minio': Minio}
+class MoosefsFsync(Moosefs):
+    flushes = True
+
+
+SYSTEMS = {'dfs': Dfs, 'baseline': Baseline, 'moosefs-fsync': MoosefsFsync, 'moosefs': Moosefs, 'seaweedfs-fsync': SeaweedfsFsync,
+           'seaweedfs': Seaweedfs, 'minio': Minio}
