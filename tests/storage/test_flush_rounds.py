@@ -152,11 +152,19 @@ def a_small_write_beside_large_ones(c, name, flushes):
 
 
 def writers_that_return_slowly_are_not_awaited(c, size, limit_ms):
-    """They return within a pause of each other, but all of them would take 90 ms.  The disk needs 17 ms for the large writes."""
+    """They return within a pause of each other, but all of them would take 90 ms.  Large writes may wait for half of them."""
     with Array() as array, array.disk.fault('spinning'):
         array.run([('a', [size] * 3, i * 0.006) for i in range(16)])
         waits = array.waits_ms('a', size)
         c.ok(f'each flush begins within {limit_ms} ms', len(waits) == 48 and max(waits) < limit_ms, waits)
+
+
+def a_straggler_waits_for_a_slower_replica(c):
+    """Twelve writers return 30 ms after each flush, as if another replica took so much longer.  One more comes during their second flush."""
+    with Array() as array, array.disk.fault('spinning'):
+        array.run([*[('a', [LARGE] * 3, 0.03)] * 12, ('a', [LARGE], 0.19)])
+        flushes = len(array.changes('a', [FLUSH]))
+        c.ok('it gets no flush of its own', flushes <= 4, flushes)
 
 
 def a_failed_flush_fails_only_its_volume(c, size):
@@ -216,7 +224,8 @@ run_cases(checks, [*((sixteen_writers_share_each_flush, size, names) for size in
                    (other_disks_have_no_rounds, '-volume.diskReads=fast', '-volume.diskFlushes=slow'),
                    (other_disks_have_no_rounds, '-volume.diskReads=slow', '-volume.diskFlushes=fast'),
                    (a_small_write_beside_large_ones, 'a', 2), (a_small_write_beside_large_ones, 'b', 1),
-                   (writers_that_return_slowly_are_not_awaited, SMALL, 10), (writers_that_return_slowly_are_not_awaited, LARGE, 30),
+                   (writers_that_return_slowly_are_not_awaited, SMALL, 10), (writers_that_return_slowly_are_not_awaited, LARGE, 70),
+                   a_straggler_waits_for_a_slower_replica,
                    (a_failed_flush_fails_only_its_volume, SMALL), (a_failed_flush_fails_only_its_volume, LARGE),
                    a_failed_write_spares_the_rest_of_its_round,
                    (a_power_cut_at_every_step_loses_nothing, '-volume.writeCache=on'),

@@ -124,7 +124,6 @@ void flush_round_flushed(struct flush_rounds *r, const struct append_batch *b, u
         writers->expected++;
         writers->flush_ns = b->round.flush_ns;
         writers->answered_ns = now_ns;
-        writers->pause_ns = min_u64(b->sync_ns / PAUSE_PART, PAUSE_MAX_NS);
     }
 }
 
@@ -160,30 +159,53 @@ static bool makes_round_grow(const struct append_batch *b, const struct round_wr
     return is_waiting(b) && b->volume->appends.head != NULL && !is_in_the_way(b);
 }
 
-static uint64_t round_end_ns(const struct flush_rounds *r, enum round_kind kind)
+/* The members of one kind that wait for a flush. */
+struct round {
+    uint32_t writes;
+    uint64_t bytes;
+    uint64_t queued_ns; /* of the first write */
+    uint64_t began_ns, wrote_ns, deadline_ns;
+    bool grows;
+};
+
+static struct round round_of(const struct flush_rounds *r, enum round_kind kind)
 {
-    const struct round_writers *writers = &r->writers[kind];
-    uint64_t began_ns = FLUSH_ROUND_NEVER, wrote_ns = 0, deadline_ns = FLUSH_ROUND_NEVER, bytes = 0;
-    bool grows = false;
+    struct round round = {.queued_ns = FLUSH_ROUND_NEVER, .began_ns = FLUSH_ROUND_NEVER, .deadline_ns = FLUSH_ROUND_NEVER};
 
     for (const struct append_batch *b = r->members; b != NULL; b = b->round.next) {
         if (b->round.kind != kind)
             continue;
-        grows |= makes_round_grow(b, writers);
+        round.grows |= makes_round_grow(b, &r->writers[kind]);
         if (!is_waiting(b) || b->round.deadline_ns == 0)
             continue;
-        began_ns = min_u64(began_ns, b->round.began_ns);
-        wrote_ns = max_u64(wrote_ns, b->round.wrote_ns);
-        deadline_ns = min_u64(deadline_ns, b->round.deadline_ns);
-        bytes += b->end_pos - b->start_pos;
+        round.writes += b->count;
+        round.bytes += b->end_pos - b->start_pos;
+        if (has_writer(b->records[0].w))
+            round.queued_ns = min_u64(round.queued_ns, b->records[0].w->queued_ns);
+        round.began_ns = min_u64(round.began_ns, b->round.began_ns);
+        round.wrote_ns = max_u64(round.wrote_ns, b->round.wrote_ns);
+        round.deadline_ns = min_u64(round.deadline_ns, b->round.deadline_ns);
     }
-    if (grows || began_ns == FLUSH_ROUND_NEVER)
-        return deadline_ns;
+    return round;
+}
+
+static uint64_t round_end_ns(const struct flush_rounds *r, enum round_kind kind)
+{
+    const struct round_writers *writers = &r->writers[kind];
+    struct round round = round_of(r, kind);
+
+    if (round.grows || round.writes == 0)
+        return round.deadline_ns;
     if (writers->expected == 0)
         return 0;
-    uint64_t idle_since_ns = min_u64(wrote_ns, began_ns + bytes * DISK_NS_PER_BYTE);
+    uint64_t flush_took_ns = writers->answered_ns - writers->flush_ns;
+    uint64_t idle_since_ns = min_u64(round.wrote_ns, round.began_ns + round.bytes * DISK_NS_PER_BYTE);
+    uint64_t end_ns = idle_since_ns + min_u64(flush_took_ns / PAUSE_PART, PAUSE_MAX_NS);
+    bool awaits_most_writers = round.queued_ns < writers->answered_ns && round.writes < writers->expected;
 
-    return min_u64(deadline_ns, idle_since_ns + writers->pause_ns);
+    if (awaits_most_writers)
+        end_ns = max_u64(end_ns, writers->answered_ns + flush_took_ns);
+    return min_u64(end_ns, round.deadline_ns);
 }
 
 uint32_t flush_round_take_due(struct flush_rounds *r, uint64_t now_ns, struct volume **due, uint64_t *next_ns)

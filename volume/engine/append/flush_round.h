@@ -8,8 +8,11 @@
  *   - as many writes have arrived as the last flushes have answered, so that a lone writer never waits; or
  *   - none has been written for a quarter of the time of a flush; or
  *   - the writes come so slowly that the disk has been idle for that long.
- * Large writes then pause until those flushes have ended, because they would move the heads between the data and the file system's
- * log.
+ * Large writes then pause during those flushes, because they would move the heads between the data and the file system's log.
+ *
+ * A writer returns only when its slowest replica has flushed.  The few writes that came during a flush therefore wait for most of
+ * its writers, for up to the time of another flush.  If they had a flush of their own, it would make this replica the slowest, and
+ * the replicas would take turns at that for as long as the load lasts.
  *
  * Small and large writes have separate rounds, so that neither kind waits for the writers of the other.  A volume with a small
  * write takes part in the small round, which is short and pauses nobody.  A volume that cannot take its next write or command
@@ -49,7 +52,6 @@ struct round_member {
 struct round_writers {
     uint32_t expected;              /* those that have not returned yet */
     uint64_t flush_ns, answered_ns; /* when the last flush began and ended */
-    uint64_t pause_ns;              /* how long a round waits for the next one */
 };
 
 /* One for each data directory; zero at first. */
@@ -82,9 +84,9 @@ void flush_round_flushed(struct flush_rounds *r, const struct append_batch *b, u
 void flush_round_remove(struct flush_rounds *r, struct append_batch *b);
 
 /* ---- the end of a round ---- */
-/* Stores the volumes whose flushes must begin now, and returns their number.  `due` has room for one volume per member.  *next_ns
- * is when to ask again if nothing else happens, or FLUSH_ROUND_NEVER.  Every volume that can go on must stand in the queue's list.
- */
+/* Stores the volumes whose flushes must begin now, and returns their number.  `due` has room for one volume per member.
+ * *next_ns is when to ask again if nothing else happens, or FLUSH_ROUND_NEVER.  Every volume that can go on must stand in the
+ * queue's list. */
 uint32_t flush_round_take_due(struct flush_rounds *r, uint64_t now_ns, struct volume **due, uint64_t *next_ns);
 
 #endif
