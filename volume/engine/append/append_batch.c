@@ -696,8 +696,8 @@ static void note_waits(const struct append_batch *b)
         uint64_t before_ns = flush_began_ns - w->queued_ns;
         uint64_t write_ns = min_u64(b->write_ns, before_ns); /* an absorbed record has missed the first turns */
 
-        w->waits =
-            (struct disk_waits){.queue_ns = before_ns - write_ns, .write_ns = write_ns, .flush_ns = b->sync_ns, .dir_index = loc->index};
+        w->waits = (struct disk_waits){
+            .queue_ns = before_ns - write_ns, .write_ns = write_ns, .flush_ns = b->sync_ns, .dir_index = loc->index};
         metric_observe_ns(&loc->queue_seconds, w->waits.queue_ns);
     }
 }

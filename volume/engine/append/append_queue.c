@@ -754,7 +754,8 @@ static void await_inbox(struct append_queue *q)
         writer_inbox_sleep_until(q->inbox, q->flush_round_end_ns);
 }
 
-/* Nothing can be done before a flush round ends, or something comes in: a write, a command, the end of a sync or of a direct write. */
+/* Nothing can be done before a flush round ends, or something comes in: a write, a command, the end of a sync or of a
+ * direct write. */
 static void sleep_if_idle(struct append_queue *q)
 {
     bool starved = q->starved && q->kept == 0;

@@ -6,10 +6,11 @@
  *
  * A batch is under way from the assignment of offsets to the answer.  A volume has one batch being written and one sync at a
  * time, and the two overlap.  What comes meanwhile waits in volume->appends and makes the next batch, and the next sync covers
- * all that is written by then: that is the group commit.  Where flushes seek, flush_round.h decides instead.  Batches end in the order
- * of their places, and one that fails takes those behind it along.  A batch is put aside while too much is dirty (writeback.h) or it
- * waits for direct writes (direct.h); those of other volumes go on.  A command waits until nothing is under way in the whole location,
- * or in its volume if it names one, and runs in order with the writes queued before it.  Internal to the engine. */
+ * all that is written by then: that is the group commit.  Where flushes seek, flush_round.h decides instead.  Batches end in the
+ * order of their places, and one that fails takes those behind it along.  A batch is put aside while too much is dirty
+ * (writeback.h) or it waits for direct writes (direct.h); those of other volumes go on.  A command waits until nothing is under way
+ * in the whole location, or in its volume if it names one, and runs in order with the writes queued before it.
+ * Internal to the engine. */
 #ifndef DFS_VOLUME_ENGINE_APPEND_APPEND_QUEUE_H
 #define DFS_VOLUME_ENGINE_APPEND_APPEND_QUEUE_H
 
