@@ -17,7 +17,7 @@ from production_site import KIB, MIB, at_once, command, fio
 from production_systems import BUCKET, System
 from kit.s3.client import UNSIGNED
 
-# For each second of a load.  By default, the large ones write ten times as much as a controller's cache holds.
+# For each second of a load.  By default, the large ones write several times as much as a controller's cache holds.
 SMALL_BLOBS, LARGE_BLOBS = 700, 130
 OBJECTS_READ, OBJECTS_WRITTEN = 24, 2000
 FILE_MIB = 128
