@@ -3,7 +3,7 @@
 a cold type, a change of the collection, files of other programs, and an outage while the store is full.
 Each check begins with the number of its property:
 
-1. The reported room can be written, within a tenth.
+1. The reported room can be written, within a tenth, and except for what a full disk must regain before it accepts writes again.
 2. Background work alone never makes a client's write fail, except for the repair of a last replica.
 3. If the data takes at most 80 % of what its collection can place, writes resume without an operator, at the latest two rotations
    after the snapshots of that moment have gone.
@@ -17,6 +17,7 @@ sim: yes"""
 import contextlib
 import os
 import random
+import shutil
 import sys
 import time
 
@@ -24,7 +25,7 @@ sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases, seed_of
 from kit.full_store import MIB
 from kit.room.clients import NOISE, UNIT_BYTES, Blobs, Disk, Files, KeptObjects, Objects, Snapshots
-from kit.room.layout import REPAIR_DELAY_S, VOLUME_BYTES, Shape, ShapedCluster, draw_shape, free_bytes
+from kit.room.layout import REPAIR_DELAY_S, RESERVE_DIVISOR, VOLUME_BYTES, Shape, ShapedCluster, draw_shape, free_bytes
 from kit.simulation import DEFAULT_SEED
 
 o = arguments(__doc__)
@@ -35,7 +36,15 @@ DERIVED_SHARE = 0.4  # of the seeds
 CLIENTS_SHARE = 0.1  # of each disk, which repair leaves
 AWAITED_SHARE = 0.15  # of the seeds, which also fill a cluster while the masters expect a server back
 AWAITED_S = 600  # the default -repairDelay
+HYSTERESIS_DIVISOR = 8  # of the reserve
+FULL_SLACK_BYTES = MIB  # that must be freed after a write has found no room
 SHORTAGE_S = 30  # by then every trash has reacted
+
+
+def hysteresis_bytes(server):
+    """The free bytes that a disk does not use if it has been full, because a vacuum has not yet freed enough beyond its reserve."""
+    reserve, free = shutil.disk_usage(server.data).total // RESERVE_DIVISOR, free_bytes(server)
+    return free if free < max(reserve // HYSTERESIS_DIVISOR, FULL_SLACK_BYTES) else 0
 
 
 class Trial:
@@ -172,7 +181,8 @@ class Trial:
         least = self.s.placeable_bytes(self.servers, lambda x: max(0, free_bytes(x) - VOLUME_BYTES))
         self.check(f'1: the report has the {least / MIB:.1f} MiB that are certainly free', reported >= least * 0.9)
         lacking = self.client.append(reported * 0.9)
-        self.check(f'1: the reported {reported / MIB:.1f} MiB can be written; {lacking / MIB:.1f} are lacking', lacking == 0)
+        withheld = self.s.placeable_bytes(self.servers, hysteresis_bytes)
+        self.check(f'1: the reported {reported / MIB:.1f} MiB can be written; {lacking / MIB:.1f} are lacking', lacking <= withheld)
 
     def fill_up(self):
         """Another tenant takes the rest, and what is freed for it."""
