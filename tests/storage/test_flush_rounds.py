@@ -162,9 +162,9 @@ def writers_that_return_slowly_are_not_awaited(c, size, limit_ms):
 def a_straggler_waits_for_a_slower_replica(c):
     """Twelve writers return 30 ms after each flush, as if another replica took so much longer.  One more comes during their second flush."""
     with Array() as array, array.disk.fault('spinning'):
-        array.run([*[('a', [LARGE] * 3, 0.03)] * 12, ('a', [LARGE], 0.19)])
-        flushes = len(array.changes('a', [FLUSH]))
-        c.ok('it gets no flush of its own', flushes <= 4, flushes)
+        array.run([*[('a', [LARGE] * 3, 0.03)] * 12, ('a', [2 * LARGE], 0.19)])
+        wait_ms, = array.waits_ms('a', 2 * LARGE)
+        c.ok('its flush begins only when they are back', wait_ms >= 25, wait_ms)
 
 
 def a_failed_flush_fails_only_its_volume(c, size):
