@@ -406,7 +406,7 @@ static void on_done(void *arg, struct http_call *call, int rc, int status)
     if (rc == 0 && status == 200 && h->fetch_epoch == h->probes.epoch &&
         findings_parse(bytes_of(h->response.data, h->response.len), loop_wall_s(loop), &h->leaders) == 0) {
         leader_traffic_take(&h->traffic, bytes_of(h->response.data, h->response.len),
-                                 loop_now_ms(loop) < h->leaders_until_ms);
+                            loop_now_ms(loop) < h->leaders_until_ms);
         h->leaders_until_ms = loop_now_ms(loop) + LEADER_MS;
         h->reuse_until_ms = 0;
     }

@@ -132,7 +132,7 @@ static uint32_t unused_charts(const struct master_page *p)
         unsigned interface = chart / INTERFACE_CHARTS;
 
         if (interface != INTERFACE_BLOBS && traffic_is_zero(&p->traffic[interface].total) &&
- traffic_is_zero(health_copied_traffic(p->master, (enum interface)interface)))
+            traffic_is_zero(health_copied_traffic(p->master, (enum interface)interface)))
             unused |= 1u << chart;
     }
     return unused;
