@@ -28,7 +28,7 @@ from kit.client import NoResponse
 from kit.s3.client import UnexpectedResponse
 from kit.system import has_namespaces
 
-SYSTEMS = {'dfs': DfsJournal, 'MinIO': Minio, 'baseline': BaselineJournal}
+SYSTEMS = {'dfs': DfsJournal, 'baseline': BaselineJournal, 'MinIO': Minio}
 LOADS = 'downloads', 'peak', 'repair'
 WATCHED_S = 3
 IDLE_BYTES_PER_S, DRAIN_MAX_S = 4 * MIB, 10
@@ -40,7 +40,7 @@ def parse_options() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument('--build', default='build/release', type=os.path.abspath)
     parser.add_argument('--dfs', type=os.path.abspath, help='the program, if it is not that of the build')
-    parser.add_argument('--baseline', type=os.path.abspath, help='another dfs program, which runs in the first setup (90 s more)')
+    parser.add_argument('--baseline', type=os.path.abspath, help='another dfs program, which runs the same loads (6 minutes more)')
     parser.add_argument('--systems', nargs='+', choices=SYSTEMS, default=list(SYSTEMS))
     parser.add_argument('--setups', nargs='+', choices=SETUPS, default=list(SETUPS))
     parser.add_argument('--loads', nargs='+', choices=LOADS, default=LOADS)
@@ -67,10 +67,12 @@ def processor_times() -> tuple[int, int]:
 
 
 class Measurements:
-    """Those of one running system.  Each method of LOADS returns its figures."""
+    """Those of one running system.  Each method of LOADS returns its figures.
 
-    def __init__(self, system: System, options: argparse.Namespace) -> None:
-        self.system, self.site, self.objects = system, system.site, options.objects
+    Systems that share `capacities` get the same peak: the one that follows from the first system's downloads a second."""
+
+    def __init__(self, system: System, options: argparse.Namespace, capacities: dict[Setup, float]) -> None:
+        self.system, self.site, self.objects, self.capacities = system, system.site, options.objects, capacities
         self.seconds, self.short_s = options.seconds, options.seconds // 2
         (system.home / 'body').write_bytes(os.urandom(OBJECT_BYTES))
         curl(system, 'PUT', [clients.object_name(i) for i in range(self.objects)], '--upload-file', 'body', '--retry', 5)()
@@ -117,9 +119,10 @@ class Measurements:
 
     def peak(self, setup: Setup) -> Figures:
         self.site.set_speed(setup.peak_disk_mbps, setup.link_mbit)
-        capacity, peak_s = self.few_downloads() / OBJECT_BYTES, 2 * self.seconds
-        if capacity == 0:
+        own_capacity = self.few_downloads() / OBJECT_BYTES
+        if own_capacity == 0:
             raise RuntimeError('no download makes progress')
+        capacity, peak_s = self.capacities.setdefault(setup, own_capacity), 2 * self.seconds
         load, figures = Downloads(self.system, self.objects, TIMEOUT_S), {'capacity': capacity}
         calm_s = RECOVERY_S + WATCHED_S
         with self.usage(figures, 'peak'):
@@ -165,6 +168,7 @@ class Run:
     def __init__(self, options: argparse.Namespace) -> None:
         self.options, self.began = options, time.monotonic()
         self.results = {'machine': report.machine(tempfile.gettempdir()), 'seconds': options.seconds, 'failures': [], 'figures': {}}
+        self.dfs_capacities: dict[Setup, float] = {}
         if options.baseline:
             self.results['baseline'] = report.dfs_version(options.baseline)
 
@@ -184,14 +188,13 @@ class Run:
 
     def measure_system(self, site: Testbed, name: str) -> None:
         """The loads that may leave a system broken come last."""
-        setups = self.options.setups[:1] if name == 'baseline' else self.options.setups
         loads = [load for load in ('downloads', 'repair', 'peak') if load in self.options.loads and (name, load) != ('MinIO', 'repair')]
         with self.attempt(name), SYSTEMS[name](site, self.options) as system:
             site.set_speed()
             site.erase()
             system.start()
-            measurements = Measurements(system, self.options)
-            for load, setup in ((load, setup) for load in loads for setup in setups):
+            measurements = Measurements(system, self.options, {} if name == 'MinIO' else self.dfs_capacities)
+            for load, setup in ((load, setup) for load in loads for setup in self.options.setups):
                 with self.attempt(f'{name}, {setup}, {load}'):
                     measurements.drain()
                     figures = getattr(measurements, load)(SETUPS[setup])

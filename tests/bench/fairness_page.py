@@ -66,6 +66,7 @@ ROWS = [
     Row(f'*MB/s of {MANY} connections*', figure('many', 1e6)),
     Row('*bytes read for each one received*', ratio('many read', 'many received')),
     Row('*share of the processors in use*', figure('many cpu')),
+    Row('*capacity, downloads a second*', figure('capacity')),
     Row('goodput at twice the capacity', figure('goodput'), at_least=0.7),
     Row(f'share that is served from {RECOVERY_S} s after the peak', figure('recovered'), at_least=1),
     Row('*bytes read for each one of a successful request*', ratio('peak read', 'peak served')),
@@ -94,7 +95,7 @@ rate, so that the disks limit and not the machine's cores. All clients use the S
 | light tenant | One bucket is downloaded on {many} connections for {download_s} s, in objects of 1 MiB. Four times a second, a tenant reads \
 and writes 64 KiB in another bucket, reads and flushes 4 KiB of a virtual disk, and reads 4 KiB through a mount. |
 | peak | Downloads arrive at twice the rate of {few} connections for {peak_s} s, and then at half of it. They time out after {timeout_s} s, \
-and have three attempts. |
+and have three attempts. A baseline gets the same arrivals as dfs. |
 | repair | A node returns with an empty array. The light load is {light_per_s} downloads a second, and the saturating one {saturating} \
 connections. MinIO's healing is not measured. |
 """
