@@ -15,7 +15,7 @@ import time
 from production_page import number
 from production_site import cpu_s
 from regions_network import Wan
-from small_files_loads import DIRECTORY_FILES, ROUND_TRIP_MS, ROWS
+from small_files_loads import DIRECTORY_FILES, ROUND_TRIP_MS, ROWS, START_REST_S
 from small_files_page import Page
 from small_files_systems import DISTANT_SITE, NODES_SITE, SYSTEMS, new_machines
 from kit.release import released_program
@@ -92,6 +92,7 @@ class Run:
             return
         with self.attempt(f'{name}, round {round_number}'), client.entered(), SYSTEMS[name](self.machines, client, self.options) as system:
             system.start()
+            time.sleep(START_REST_S)
             for row in rows:
                 with self.attempt(f'{name}, {row.name}, round {round_number}'):
                     self.measure_row(system, name, row)

@@ -19,6 +19,7 @@ from production_site import KIB, at_once
 DIRECTORY_FILES = 20
 SAMPLE_BYTES, SAMPLE_DIRECTORIES = 100000, 10
 REST_S = 3  # longer than the kernel's caches last, and than a directory needs to count as quiet
+START_REST_S = 5  # a new cluster spreads its partitions over the nodes 3 s after it has created them
 ROUND_TRIP_MS = 10
 POLL_S = 0.1
 MAKEFILE = 'all: $(patsubst %,../objects/%.o,$(wildcard d*/f*))\n../objects/%.o: %\n\tfalse\n'

@@ -7,7 +7,7 @@ import tempfile
 import report
 from production_page import number, ratio, table
 from results_page import peer_versions
-from small_files_loads import DIRECTORY_FILES, REST_S, SAMPLE_BYTES
+from small_files_loads import DIRECTORY_FILES, REST_S, SAMPLE_BYTES, START_REST_S
 from small_files_systems import SYSTEMS
 
 OURS = 'dfs', 'writeback'
@@ -23,10 +23,11 @@ PAGE = """# Many small files
 Each system has three nodes and three replicas. dfs has keys, TLS and `-volume.journalDir`, and flushes every change on its replicas.
 MooseFS has no encryption, and flushes nothing, not even for `fsync`. Three mounts stand for three hosts. {versions}
 
-The systems take turns, and start empty in each of {options.rounds} round(s). The figures are medians. The tree has {options.files:,} files of
-256 bytes to 64 KiB, {directory_files} in each directory. The training reads as many files of {sample_kb} KB in random order, which another host
-has written. A load that changes files is timed until a final `fsync`. A second run comes {rest_s} s after the first, when the kernel's names
-have expired. A contended directory gets files of 4 KiB for {options.seconds} s.
+The systems take turns, and start empty in each of {options.rounds} round(s). Each rests for {start_rest_s} s first, because dfs may move
+a new file system to another node in that time, which delays its mounts by up to a second. The figures are medians. The tree has
+{options.files:,} files of 256 bytes to 64 KiB, {directory_files} in each directory. The training reads as many files of {sample_kb} KB in
+random order, which another host has written. A load that changes files is timed until a final `fsync`. A second run comes {rest_s} s
+after the first, when the kernel's names have expired. A contended directory gets files of 4 KiB for {options.seconds} s.
 
 A library in each mount counts a round trip when it receives after it has sent, while a request of the kernel is waiting. Those counts
 hardly depend on the machine's load, but the rates need an idle one.
@@ -100,4 +101,5 @@ class Page:
 
     def text(self):
         return PAGE.format(machine=report.machine_text(self.machine), sections=self.results(), versions=' '.join(self.versions),
-                           options=self.options, directory_files=DIRECTORY_FILES, sample_kb=SAMPLE_BYTES // 1000, rest_s=REST_S)
+                           options=self.options, directory_files=DIRECTORY_FILES, sample_kb=SAMPLE_BYTES // 1000, rest_s=REST_S,
+                           start_rest_s=START_REST_S)
