@@ -68,7 +68,7 @@ DEPS_TEST := libcmocka-dev clang clang-tidy libclang-rt-dev shellcheck python3-v
 DEPS_TEST += btrfs-progs ca-certificates dpkg-dev lintian systemd procps rsync tzdata xfsprogs zsh
 # The NBD clients.  Debian installs the service of fio disabled.
 DEPS_TEST += fio fuse3 libnbd-bin qemu-system-x86 qemu-utils
-DEPS_SOAK := autoconf automake libtool awscli rclone s3cmd restic rsync s3fs
+DEPS_SOAK := autoconf automake libtool awscli rclone s3cmd restic rsync s3fs gawk
 DEPS_CONTAINER := debootstrap podman netavark aardvark-dns catatonit iptables containerd runc containernetworking-plugins
 DEPS_BENCH := wrk nginx-light strace fio nbdkit rsync
 # The RAID10 benchmark needs mdadm, and runs only if the kernel supports RAID10.

@@ -1,11 +1,12 @@
 #!/usr/bin/env python3
 """The generic tests of xfstests that xfstests.txt lists, with and without `-o writeback`.  SUITES names a directory with a build of
-xfstests, as for soak_programs.py; the list is that of its commit 63a29724.  TESTS='001 002' selects others.  Needs root and FUSE.
+xfstests, as for soak_programs.py; the list is that of its commit 63a29724.  TESTS='001 002' selects others.  Needs root, FUSE and gawk.
 
 The suite kills processes by name, and needs users and a helper for mount(8).  So it runs in namespaces of its own, which have those."""
 import os
 import pathlib
 import re
+import shlex
 import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
@@ -28,6 +29,8 @@ SETTINGS = '''export FSTYP=fuse FUSE_SUBTYP=.dfs TEST_DEV=tested SCRATCH_DEV=scr
 export MOUNT_OPTIONS=-o{options} TEST_FS_MOUNT_OPTS=-o{options} RESULT_BASE={home}/results DF_PROG={home}/df
 '''
 DF = '#!/bin/bash\nset -o pipefail\ndf -T -P "$@" | sed "s/ fuse.dfs / fuse /"\n'  # the suite expects no subtype
+# The suite expects the defaults of a local disk, and that its own nosuid overrides them.  mount(8) passes on only the latter.
+HELPER = '#!/bin/bash\nexec -a mount.fuse.dfs {} "$1" "$2" -o "suid,dev,${{@: -1}}"\n'
 # The settings and the log of the kernel belong to the whole machine, so the suite cannot write to them.
 ENTER = '''mount -t overlay -o lowerdir=$0/sbin:/usr/sbin overlay /usr/sbin
 mount --bind $0/passwd /etc/passwd
@@ -42,7 +45,8 @@ def prepare(mode):
     home = pathlib.Path(temp_dir())
     home.chmod(0o755)
     (home / 'sbin').mkdir()
-    (home / 'sbin/mount.fuse.dfs').symlink_to(o.dfs)
+    (home / 'sbin/mount.fuse.dfs').write_text(HELPER.format(shlex.quote(o.dfs)))
+    (home / 'sbin/mount.fuse.dfs').chmod(0o755)
     (home / 'tmp').mkdir()
     (home / 'tmp').chmod(0o1777)
     (home / 'kmsg').touch()
@@ -50,7 +54,7 @@ def prepare(mode):
     (home / 'df').chmod(0o755)
     for name, line in ('passwd', '{0}:*:{1}:{1}::/:/bin/bash\n'), ('group', '{0}:*:{1}:\n'):
         (home / name).write_text(pathlib.Path('/etc', name).read_text() + ''.join(line.format(*user) for user in USERS.items()))
-    options = ','.join(['suid', 'dev', *MODES[mode][1:]])
+    options = ','.join(['rw', *MODES[mode][1:]])
     (home / 'settings').write_text(SETTINGS.format(tested=mount_point(), scratched=mount_point(), options=options, home=home))
     return home
 
