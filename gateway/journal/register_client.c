@@ -68,6 +68,7 @@ static int take_response(struct register_call *call, int status, struct bytes bo
     if (call->op != REGISTER_REBUILD_PUT) /* its caller repeats it with the same names */
         call->collections = m.collections;
     call->space = m.space;
+    call->is_new_cluster = m.is_new_cluster;
     call->rooms = m.rooms;
     call->lease_left_ms = m.lease_left_ms;
     memcpy(call->error, m.error, sizeof call->error);

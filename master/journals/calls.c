@@ -15,6 +15,7 @@
 #include "master/lookup.h"
 #include "master/master.h"
 #include "master/policy/derived.h"
+#include "master/raft/fsm_origin.h"
 #include "master/registers.h"
 #include "needle/check.h"
 #include "needle/err.h"
@@ -68,6 +69,7 @@ static void finish(struct journal_call *call, int rc)
     memcpy(response->collections.data, j->data_collection, sizeof response->collections.data);
     memcpy(response->collections.s3, j->s3_collection, sizeof response->collections.s3);
     memcpy(response->collections.fs, j->fs_collection, sizeof response->collections.fs);
+    response->is_new_cluster = cluster_postdates_0_6_0(raft_cluster_fsm(call->master->raft));
     response->space = journal_free_space(call->master, &response->reg);
     response->rooms = call->request.rooms;
     journal_measure_rooms(call->master, &response->reg, &response->rooms);

@@ -3,6 +3,7 @@
 
 #include <limits.h>
 
+#include "master/raft/fsm_origin.h"
 #include "master/raft/link.h"
 #include "master/raft/safety_margin.h"
 #include "master/restore/policy_file.h"
@@ -451,7 +452,7 @@ static void bootstrap_cluster(struct node *n)
 {
     struct fsm state = {.is_new = true, .ids = {.key_high_water = 1, .open = true}};
 
-    uuid_new(state.ids.cluster_id);
+    cluster_id_generate(&state.ids);
     cluster_key_generate(state.ids.cluster_key);
     if (n->was_used)
         apply_safety_margin(n, &state.ids);

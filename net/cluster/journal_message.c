@@ -206,6 +206,7 @@ static const struct field response_fields[] = {
     FIELD(journal_message, space.has_journal_dirs, "journalDirs", FLAG),
     FIELD(journal_message, space.is_stop_over, "stopOver", FLAG),
     FIELD(journal_message, space.expects_servers, "expectsServers", FLAG),
+    FIELD(journal_message, is_new_cluster, "newCluster", FLAG),
     {0},
 };
 

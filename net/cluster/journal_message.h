@@ -118,6 +118,7 @@ struct journal_message {
     struct journal_space space;
     struct journal_register *page; /* REGISTER_PAGE_MAX entries of the caller, or NULL */
     uint32_t page_count;
+    bool is_new_cluster; /* a release after 0.6.0 has created the cluster */
 };
 
 /* Appends the form; out->failed reports failure. */

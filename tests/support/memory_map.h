@@ -354,6 +354,12 @@ void map_signal(struct map_txn *t, uint64_t event)
     (void)t, (void)event;
 }
 
+bool partitions_cluster_is_new(const struct partitions *p)
+{
+    (void)p;
+    return false;
+}
+
 /* No other gateway exists. */
 bool partitions_all_have_revision(const struct partitions *p, uint8_t revision)
 {

@@ -212,15 +212,16 @@ int fs_serve_remove_file_system(struct fs_txn *t)
     return fs_txn_save_system(t);
 }
 
-/* Those before it have stored nothing, as when they lost their leases while the cluster was starting. */
-static bool is_first_holder(const struct fs_holder *h)
+/* Holders before it have stored nothing, as when they lost their leases while the cluster was starting.  An upgraded cluster has
+ * such a map too, if it has never run a gateway for file systems or has lost the partition. */
+static bool is_first_holder_of_new_cluster(const struct fs_holder *h)
 {
-    return h->map != NULL && map_was_untouched(h->map);
+    return h->map != NULL && map_was_untouched(h->map) && partitions_cluster_is_new(h->store->partitions);
 }
 
 void fs_system_mark_new_cluster(struct fs_txn *t)
 {
-    if (is_first_holder(t->holder) && map_get_mark(t->rows.map, NEW_CLUSTER_MARK) == DFS_ENOTFOUND)
+    if (is_first_holder_of_new_cluster(t->holder) && map_get_mark(t->rows.map, NEW_CLUSTER_MARK) == DFS_ENOTFOUND)
         map_set_mark(t->rows.map, NEW_CLUSTER_MARK);
 }
 
@@ -239,7 +240,7 @@ int fs_serve_check_gateways(struct fs_txn *t)
     t->result.all_know_collections = partitions_all_have_revision(partitions, FS_REVISION_COLLECTIONS);
     int rc = map_get_mark(t->rows.map, NEW_CLUSTER_MARK);
 
-    t->result.is_new_cluster = rc == 0 || is_first_holder(t->holder);
+    t->result.is_new_cluster = rc == 0 || is_first_holder_of_new_cluster(t->holder);
     return rc == DFS_ENOTFOUND ? 0 : rc;
 }
 

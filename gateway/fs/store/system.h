@@ -16,7 +16,7 @@ int fs_serve_check_gateways(struct fs_txn *t);
 int fs_serve_set_format(struct fs_txn *t);
 int fs_serve_set_quota(struct fs_txn *t);
 int fs_serve_set_collection(struct fs_txn *t);
-/* For the sweep of partition 0: notes there that no older release has held it, so that new file systems may get format 3. */
+/* For the sweep of partition 0: notes there that the cluster is new, so that new file systems may get format 3. */
 void fs_system_mark_new_cluster(struct fs_txn *t);
 
 #endif

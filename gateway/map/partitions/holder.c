@@ -371,6 +371,7 @@ static void found_register(struct partition *part, const struct register_call *l
     part->exists = true;
     part->is_lost = false;
     part->set->collections = lookup->collections;
+    part->set->is_new_cluster = lookup->is_new_cluster;
     if (part->tenure == TENURE_OPENING && reg->holder == part->set->options.client->holder)
         return;
     part->epoch = reg->epoch;
@@ -384,6 +385,11 @@ static void found_register(struct partition *part, const struct register_call *l
     if (lookup->lease_left_ms != 0)
         part->next_lookup_ms = min_u64(part->next_lookup_ms, partition_now_ms(part) + lookup->lease_left_ms);
     found_holder(part, reg, is_new_epoch);
+}
+
+bool partitions_cluster_is_new(const struct partitions *p)
+{
+    return p->is_new_cluster;
 }
 
 static bool has_room_for_lookup(const struct partitions *p)

@@ -145,6 +145,8 @@ bool partitions_all_have_revision(const struct partitions *p, uint8_t revision);
 /* For any gateway: the lowest revision of the running ones, as the holder of partition 0 has last reported it.  It is about a
  * second old, and 0 while it is unknown or if that holder is of release 0.6.0 or earlier. */
 uint8_t partitions_common_revision(const struct partitions *p);
+/* For the holder of a partition: whether a release after 0.6.0 has created the cluster.  False under an older leader. */
+bool partitions_cluster_is_new(const struct partitions *p);
 
 #define PARTITIONS_KEY_BYTES 32u
 struct partitions_keys {

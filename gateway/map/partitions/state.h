@@ -278,6 +278,8 @@ struct partitions {
     uint64_t label_wanted_ms;
     void (*label_known)(struct partitions *p);
 
+    bool is_new_cluster; /* as the masters have said at the last lookup of a partition */
+
     struct partition *all[PARTITIONS_MAX]; /* allocated on first use, or when a gateway has read the label */
     struct exchange_list spare_exchanges;
     uint32_t spare_count;
