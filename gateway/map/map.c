@@ -205,6 +205,11 @@ uint64_t map_epoch(const struct map *m)
     return journal_epoch(m->journal);
 }
 
+bool map_was_untouched(const struct map *m)
+{
+    return m->was_untouched;
+}
+
 struct journal *map_journal(const struct map *m)
 {
     return m->journal;

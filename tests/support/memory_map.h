@@ -257,6 +257,12 @@ uint64_t map_epoch(const struct map *m)
     return 1;
 }
 
+bool map_was_untouched(const struct map *m)
+{
+    (void)m;
+    return false;
+}
+
 int map_unique_skip(struct map_txn *t, uint64_t number)
 {
     (void)t;

@@ -12,7 +12,6 @@
 #include "gateway/fs/store/subvolumes.h"
 #include "gateway/fs/store/trash.h"
 #include "gateway/journal/pin_barrier.h"
-#include "gateway/map/origin.h"
 #include "net/sys/clock.h"
 
 #define ROOT_MODE        (S_IFDIR | 0755)
