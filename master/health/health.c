@@ -220,6 +220,17 @@ static uint64_t default_room_bytes(struct master_server *m, const struct capacit
     return room.smallest_disk_bytes != 0 ? room.usable_bytes : c->available_bytes / max_u64(c->replicas, 1);
 }
 
+/* What is written while a server is down gets its last replica later, so that needs room too. */
+static void count_default_replicas(const struct master_server *m, struct capacity *c)
+{
+    uint16_t replicas = (uint16_t)replica_placement_copies(m->default_placement);
+
+    if (m->topology.nodes_up + m->topology.nodes_away < replicas)
+        return;
+    c->replicas = replicas;
+    c->awaits_servers = m->topology.nodes_up < replicas;
+}
+
 static void measure_disk_types(const struct topology *t, struct capacity *c)
 {
     if (t->disk_types.last == DISK_TYPE_HDD)
@@ -291,9 +302,7 @@ static void check_all(struct health *h, uint64_t now_s, struct write_dry_run *wr
     coding_say_summary(m, &in_overview);
     if (redundant.text[0] != '\0' && e.out->verdict == SEVERITY_FINE)
         finding_say(overview, "Any one of the %s may fail.", redundant.text);
-    /* What is written while a server is down gets its last replica later, so that needs room too. */
-    if (m->topology.nodes_up + m->topology.nodes_away >= replica_placement_copies(m->default_placement))
-        e.out->capacity.replicas = replica_placement_copies(m->default_placement);
+    count_default_replicas(m, &e.out->capacity);
     e.out->capacity.room_bytes = default_room_bytes(m, &e.out->capacity);
     measure_disk_types(&m->topology, &e.out->capacity);
     findings_date(e.out, &h->shown, now_s);

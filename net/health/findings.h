@@ -135,7 +135,8 @@ struct capacity {
     uint64_t trash_bytes;
     uint64_t garbage_bytes;   /* of deleted files, which a vacuum frees */
     uint64_t room_bytes;      /* for files of the default collection, counting one replica; valid with `replicas` */
-    uint32_t replicas;        /* of the default replication; 0 except for a whole cluster */
+    uint16_t replicas;        /* of the default replication; 0 except for a whole cluster */
+    bool awaits_servers;      /* there are enough servers for `replicas` only with those that are offline */
     uint32_t type_count;      /* 0 except for a whole cluster with several disk types */
     struct type_capacity types[CAPACITY_TYPES_MAX];
 };

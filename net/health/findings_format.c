@@ -30,6 +30,17 @@ static void put_finding(const struct finding *f, struct jsonw *w)
     jsonw_object_end(w);
 }
 
+/* "Replicas" directly in "Capacity" tells programs that enough servers are up for so many. */
+static void put_room(const struct capacity *c, struct jsonw *w)
+{
+    if (c->awaits_servers)
+        jsonw_put_object(w, "WithOfflineServers");
+    jsonw_put_u64(w, "Replicas", c->replicas);
+    jsonw_put_u64(w, "RoomBytes", min_u64(c->room_bytes, INT64_MAX));
+    if (c->awaits_servers)
+        jsonw_object_end(w);
+}
+
 static void put_disk_types(const struct capacity *c, struct jsonw *w)
 {
     jsonw_put_array(w, "DiskTypes");
@@ -56,10 +67,8 @@ static void put_capacity(const struct capacity *c, uint64_t now_s, struct jsonw 
     jsonw_put_u64(w, "TrashBytes", min_u64(c->trash_bytes, INT64_MAX));
     jsonw_put_u64(w, "GarbageBytes", min_u64(c->garbage_bytes, INT64_MAX));
     jsonw_put_u64(w, "BytesPerDay", min_u64(c->bytes_per_day, INT64_MAX));
-    if (c->replicas != 0) {
-        jsonw_put_u64(w, "Replicas", c->replicas);
-        jsonw_put_u64(w, "RoomBytes", min_u64(c->room_bytes, INT64_MAX));
-    }
+    if (c->replicas != 0)
+        put_room(c, w);
     if (c->type_count > 0)
         put_disk_types(c, w);
     jsonw_put_double(w, "DaysLeft", capacity_days_left(c));
@@ -283,6 +292,8 @@ static void take_disk_types(const json_t *array, struct capacity *c)
 
 static struct capacity take_capacity(const json_t *object)
 {
+    const json_t *with_offline = json_object_get(object, "WithOfflineServers");
+    const json_t *room = with_offline != NULL ? with_offline : object;
     struct capacity c = {
         .total_bytes = number_at(object, "TotalBytes"),
         .available_bytes = number_at(object, "FreeBytes"),
@@ -291,11 +302,12 @@ static struct capacity take_capacity(const json_t *object)
         .reserved_bytes = number_at(object, "ReservedBytes"),
         .trash_bytes = number_at(object, "TrashBytes"),
         .garbage_bytes = number_at(object, "GarbageBytes"),
-        .replicas = (uint32_t)number_at(object, "Replicas"),
-        .room_bytes = number_at(object, "RoomBytes"),
+        .replicas = (uint16_t)min_u64(number_at(room, "Replicas"), UINT16_MAX),
+        .room_bytes = number_at(room, "RoomBytes"),
+        .awaits_servers = with_offline != NULL,
     };
 
-    if (c.replicas != 0 && json_object_get(object, "RoomBytes") == NULL) /* a master of release 0.5.0 */
+    if (c.replicas != 0 && json_object_get(room, "RoomBytes") == NULL) /* a master of release 0.5.0 */
         c.room_bytes = c.available_bytes / c.replicas;
     take_disk_types(json_object_get(object, "DiskTypes"), &c);
     return c;

@@ -104,11 +104,16 @@ def check_loss_of_leader(s):
         return re.search(r'With the default of 3 replicas, there is room for up to ([\d.]+)', section(survivor, 'capacity'))
     lost, survivor = s.leader(), s.followers()[0]
     before = float(room()[1])
+    c.equal('programs see three replicas', survivor.get('/cluster/health')['Capacity'].get('Replicas'), 3)
     lost.kill()
     check_event(s, f'The volume server {lost.volume} is down')
     c.equal('its disks come first', (states := column(survivor, 'directories', 'State'))[0] == 'down' and states[-1], 'ok')
     c.equal('the collections have the state of their volumes', set(column(survivor, 'collections', 'State')), {'under-replicated'})
     c.ok('the room for three replicas stays', room() and 0.8 < float(room()[1]) / before < 1.2, (before, room()))
+    for node in s.awake():
+        capacity = node.get('/cluster/health')['Capacity']
+        c.equal(f'{node}: programs see that too few servers are up', {'Replicas', 'RoomBytes'} & set(capacity), set())
+    c.ok('the command still shows the room', 'With the default of 3 replicas' in status(s))
     for name in 'S3', 'Virtual disks', 'File systems':
         c.equal(f'{name}: the new leader has the history', set(chart(survivor, name + ': throughput')), {'read', 'written'})
 
