@@ -31,10 +31,9 @@ static const struct tenant_counts *requests_of(const struct top_row *row)
     return row->has_gateway ? &row->at_gateways : &row->at_servers;
 }
 
-/* A long transfer may have waited although no request has begun.  It counts as one. */
 static uint64_t mean_wait_us(const struct tenant_counts *c)
 {
-    return c->wait_us / max_u64(c->reads + c->writes, LOAD_REPORT_SPAN_S * 1000 / (2 * TENANT_LOAD_PERIOD_MS));
+    return c->wait_us / max_u64(c->reads + c->writes + c->continued, 1);
 }
 
 static uint64_t wait_ms(const struct top_row *row)

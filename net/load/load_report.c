@@ -35,7 +35,8 @@ void load_report_append(struct text_buffer *out, struct tenant_load *load, uint6
 
     for (const struct tenant_row *row = rows; row < rows + count; row++) {
         const struct tenant_counts *c = &row->counts;
-        const uint64_t columns[] = {c->reads, c->writes, c->read_bytes, c->written_bytes, c->disk_cost, c->wait_us, c->calls};
+        const uint64_t columns[] = {c->reads,     c->writes,  c->read_bytes, c->written_bytes,
+                                    c->disk_cost, c->wait_us, c->calls,      c->continued};
 
         if (out->len + TENANT_NAME_MAX + ARRAY_LEN(columns) * sizeof "18446744073709551615" > end)
             return;
@@ -44,6 +45,17 @@ void load_report_append(struct text_buffer *out, struct tenant_load *load, uint6
             text_printf(out, " %" PRIu64, columns[i] * LOAD_REPORT_SPAN_S * 1000 / tenant_load_span_ms(now_ms));
         text_append(out, BYTES_LIT("\n"));
     }
+}
+
+/* 0 if the line lacks it. */
+static uint64_t take_optional_column(struct bytes *line)
+{
+    struct bytes word;
+    uint64_t count;
+
+    if (!bytes_split(line, ' ', &word) || !bytes_u64(word, &count))
+        return 0;
+    return min_u64(count, COUNT_MAX);
 }
 
 bool load_report_next(struct bytes *report, struct tenant_row *out)
@@ -60,8 +72,7 @@ bool load_report_next(struct bytes *report, struct tenant_row *out)
             return false;
         *columns[i] = min_u64(*columns[i], COUNT_MAX);
     }
-    if (!bytes_split(&line, ' ', &word) || !bytes_u64(word, &c->calls))
-        c->calls = 0;
-    c->calls = min_u64(c->calls, COUNT_MAX);
+    c->calls = take_optional_column(&line);
+    c->continued = take_optional_column(&line);
     return true;
 }

@@ -67,6 +67,7 @@ void tenant_counts_add(struct tenant_counts *sum, const struct tenant_counts *mo
     sum->disk_cost += more->disk_cost;
     sum->wait_us += more->wait_us;
     sum->calls += more->calls;
+    sum->continued += more->continued;
 }
 
 uint32_t tenant_load_span_ms(uint64_t now_ms)
@@ -187,6 +188,7 @@ static size_t merge_set(struct shard *s, size_t set, uint64_t period, struct ten
         }
         tenant_counts_add(&rows[i].counts, &e->previous);
         tenant_counts_add(&rows[i].counts, &e->current);
+        rows[i].counts.continued -= e->current.continued; /* the previous period has those operations */
     }
     pthread_mutex_unlock(&s->lock);
     return count;

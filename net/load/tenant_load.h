@@ -17,6 +17,7 @@ struct tenant_counts {
     uint64_t disk_cost; /* what the disks did for it, in the unit of fair_queue.h */
     uint64_t wait_us;   /* in queues, summed over the operations */
     uint64_t calls;     /* of mounts, to the metadata of a file system */
+    uint64_t continued; /* operations that began before the counted time; add each once in every further period that it lasts */
 };
 
 struct tenant_row {

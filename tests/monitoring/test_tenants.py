@@ -61,6 +61,20 @@ def a_bucket(c):
     c.equal('the removal frees a running download', download.result(3), 20 * MIB)
 
 
+def parallel_downloads(c):
+    """They wait nearly all the time, and go on long after they have begun."""
+    s.must('s3', 'bucket', 'new', 'shared')
+    s3.put('shared', 'large', bytes(4 * MIB)).must()
+    s.must('s3', 'bucket', 'shared', '-rate=400k')
+    time.sleep(2)
+    downloads = [pool.submit(lambda: len(s.client().get('shared', 'large').body)) for _ in range(4)]
+    time.sleep(8)
+    waits_ms = [time.sleep(3) or top()['bucket:shared']['WaitMs'] for _ in range(5)]
+    c.ok('top shows the wait of one, within the 5 to 10 s that it covers', all(3000 <= x <= 11000 for x in waits_ms), waits_ms)
+    s.must('s3', 'bucket', 'shared', '-rate=0')
+    c.equal('all are complete', [x.result() for x in downloads], [4 * MIB] * 4)
+
+
 def a_key(c):
     with s.client(s.new_key('job', free='write')) as job:
         c.equal('without limits, the list has no column for them', s.must('s3', 'key', 'list').split()[:3], ['NAME', 'ID', 'RIGHTS'])
@@ -216,6 +230,6 @@ OPTIONS = [f'-metricsPort={METRICS_PORT}',
            '-fs', f'-fs.port.peer={free_port()}', '-s3.loops=2', '-s3.partitions=1', f'-volume.journalDir={temp_dir()}']
 with S3Server(o.dfs, OPTIONS).up() as s, s.client() as s3, concurrent.futures.ThreadPoolExecutor() as pool:
     s3.put(s3.create_bucket('free'), 'k', b'content').must()
-    run_cases(checks, [a_bucket, a_key, a_disk, limited_disks_leave_the_memory, concurrent_changes, a_subvolume,
+    run_cases(checks, [a_bucket, parallel_downloads, a_key, a_disk, limited_disks_leave_the_memory, concurrent_changes, a_subvolume,
                        metadata_is_shown_and_never_charged, sizes_and_quotas, bad_input, a_restart])
 checks.done()

@@ -110,6 +110,7 @@ struct s3_request {
     struct s3_waits waits;
     struct s3_limit_wait *limit_wait;
     struct tenant_counts counted; /* by s3_count_load() */
+    uint64_t counted_period;      /* of tenant_load.h, at the last such call */
     struct s3_authentication *authentication;
     struct s3_payload *payload;
     struct s3_slow_response *slow;

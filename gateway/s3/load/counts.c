@@ -25,6 +25,7 @@ void s3_count_load(struct s3_request *r, uint64_t queued_ms)
 {
     const struct http_req *http = r->http;
     struct tenant_counts more = {.wait_us = 1000 * queued_ms - r->counted.wait_us};
+    uint64_t period = loop_now_ms(r->gateway->loop) / TENANT_LOAD_PERIOD_MS;
 
     if (http->head.method == HTTP_GET || http->head.method == HTTP_HEAD) {
         more.reads = 1 - r->counted.reads;
@@ -33,6 +34,8 @@ void s3_count_load(struct s3_request *r, uint64_t queued_ms)
         more.writes = 1 - r->counted.writes;
     }
     more.written_bytes = http->body_bytes - r->counted.written_bytes;
+    more.continued = more.reads + more.writes == 0 && period != r->counted_period;
+    r->counted_period = period;
     tenant_counts_add(&r->counted, &more);
     request_results_add_bytes(r->gateway->results, more.read_bytes, more.written_bytes);
     count(r, &more);

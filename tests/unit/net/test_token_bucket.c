@@ -78,7 +78,7 @@ static void test_refund_cancels_a_debt(void **state)
 
 static void test_report_ends_at_a_malformed_line(void **state)
 {
-    struct bytes report = BYTES_LIT("disk:\033 1 2 3 4 5 6 7 8\nfs:a 1 2 3 4 5 6\nkey:b 1 2 -3 4 5 6\n");
+    struct bytes report = BYTES_LIT("disk:\033 1 2 3 4 5 6 7 8 9\nfs:a 1 2 3 4 5 6\nkey:b 1 2 -3 4 5 6\n");
     struct tenant_row row;
 
     (void)state;
@@ -86,6 +86,7 @@ static void test_report_ends_at_a_malformed_line(void **state)
     assert_null(strchr(row.name, '\033'));
     assert_int_equal(row.counts.wait_us, 6);
     assert_int_equal(row.counts.calls, 7);
+    assert_int_equal(row.counts.continued, 8);
     assert_true(load_report_next(&report, &row)); /* of release 0.6.0 */
     assert_int_equal(row.counts.calls, 0);
     assert_false(load_report_next(&report, &row));
