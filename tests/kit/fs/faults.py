@@ -1,4 +1,4 @@
-"""The faults for file systems.  Three mounts share one file system, which one of two gateways holds.  One or two of them have
+"""The faults for file systems.  Three mounts share one file system, which one of two gateways holds.  Any of them may have
 `-o writeback`."""
 import concurrent.futures
 import contextlib
@@ -29,6 +29,7 @@ NAME = 'home'
 SHORT_INTERVALS = {'DFS_TEST_TIMER_FACTOR': '30'}  # grants close during a long fault, but sessions outlast it
 SILENT_S = 65  # after which a mount loses its locks without an eviction
 SILENT_SHARE = 0.3  # of the chances for that in a search
+BUFFERING_SHARE = 0.6  # of the mounts; one seed in five gives the option to all three, and one in sixteen to none
 BURST_S = pace.paced(0.3, 0.04)
 DRAINS_S = 4  # a drain begins every second
 DRAIN_DELAY_MS = 20
@@ -291,10 +292,12 @@ class FsNemesis(ServiceNemesis):
 
 
 class BufferingNemesis(FsNemesis):
-    """It adds the faults that need a mount with `-o writeback`, and one without."""
+    """It adds the faults that need a mount with `-o writeback`."""
 
     def opponents(self):
-        return [self.pick([mount for mount in self.rig.mounts if mount.buffers == buffers]) for buffers in (True, False)]
+        """A mount that buffers, and any other."""
+        buffering = self.pick([mount for mount in self.rig.mounts if mount.buffers])
+        return buffering, self.pick([mount for mount in self.rig.mounts if mount is not buffering])
 
     def building(self, mount):
         actor = BuildingActor(mount, self.checker, self.group, self.rng.random())
@@ -379,8 +382,8 @@ class BufferingNemesis(FsNemesis):
 
 
 def run_fs_nemesis(c, dfs, network, seed, rounds, replication, faults=None, evidence=None):
-    rng = random.Random(f'buffering {seed}')
-    buffering = rng.sample([1, 2, 3], rng.choice([1, 2]))
-    say(f'the mounts {sorted(buffering)} have -o writeback')
+    rng = random.Random(f'mounts {seed}')
+    buffering = [number for number in (1, 2, 3) if rng.random() < BUFFERING_SHARE]
+    say(f'the mounts {buffering} have -o writeback')
     with FsRig(dfs, network, replication, buffering) as rig:
-        BufferingNemesis(rig, seed).report(c, faults, rounds, evidence)
+        (BufferingNemesis if buffering else FsNemesis)(rig, seed).report(c, faults, rounds, evidence)
