@@ -746,14 +746,6 @@ static bool can_go_on(const struct append_queue *q, bool starved)
     return is_quiet(q) && (q->todo != NULL || q->stop);
 }
 
-static void await_inbox(struct append_queue *q)
-{
-    if (q->flush_round_end_ns == FLUSH_ROUND_NEVER)
-        writer_inbox_sleep(q->inbox);
-    else
-        writer_inbox_sleep_until(q->inbox, q->flush_round_end_ns);
-}
-
 /* Nothing can be done before a flush round ends, or something comes in: a write, a command, the end of a sync or of a
  * direct write. */
 static void sleep_if_idle(struct append_queue *q)
@@ -764,7 +756,7 @@ static void sleep_if_idle(struct append_queue *q)
     if (starved && batches_under_way(q) == 0)
         clock_sleep_ms(STARVED_SLEEP_MS); /* not even memory for one batch */
     else if (!can_go_on(q, starved))
-        await_inbox(q);
+        writer_inbox_sleep(q->inbox, q->flush_round_end_ns);
 }
 
 static void *writer_main(void *arg)

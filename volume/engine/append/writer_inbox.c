@@ -291,28 +291,29 @@ bool writer_inbox_empty(const struct writer_inbox *in)
     return atomic_load_explicit(&in->newest, memory_order_relaxed) == NULL;
 }
 
-void writer_inbox_sleep(struct writer_inbox *in)
+/* Returns 0 or DFS_ETIMEOUT. */
+static int wait_locked(struct writer_inbox *in, uint64_t end_ns)
 {
-    pthread_mutex_lock(&in->lock);
-    atomic_store(&in->sleeping, true);
-    while (atomic_load(&in->newest) == NULL)
+    if (end_ns == UINT64_MAX) {
         pthread_cond_wait(&in->wake, &in->lock);
-    atomic_store(&in->sleeping, false);
-    pthread_mutex_unlock(&in->lock);
-}
-
-void writer_inbox_sleep_until(struct writer_inbox *in, uint64_t end_ns)
-{
+        return 0;
+    }
     struct timespec deadline = thread_deadline(0);
     uint64_t ns = (uint64_t)deadline.tv_nsec + end_ns - min_u64(end_ns, clock_mono_ns());
-    int rc = 0;
 
     deadline.tv_sec += (time_t)(ns / NS_PER_S);
     deadline.tv_nsec = (long)(ns % NS_PER_S);
+    return thread_wait(&in->wake, &in->lock, &deadline);
+}
+
+void writer_inbox_sleep(struct writer_inbox *in, uint64_t end_ns)
+{
+    int rc = 0;
+
     pthread_mutex_lock(&in->lock);
     atomic_store(&in->sleeping, true);
     while (rc == 0 && atomic_load(&in->newest) == NULL)
-        rc = thread_wait(&in->wake, &in->lock, &deadline);
+        rc = wait_locked(in, end_ns);
     atomic_store(&in->sleeping, false);
     pthread_mutex_unlock(&in->lock);
 }

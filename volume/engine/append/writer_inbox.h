@@ -35,10 +35,8 @@ bool writer_is_current(const struct writer_inbox *in);
 /* Takes all posted commands, oldest first, linked by `next`. Returns NULL if there are none. */
 struct writer_cmd *writer_inbox_take(struct writer_inbox *in);
 bool writer_inbox_empty(const struct writer_inbox *in);
-/* Waits until the inbox is not empty. */
-void writer_inbox_sleep(struct writer_inbox *in);
-/* The same, but only until clock_mono_ns() reaches end_ns. */
-void writer_inbox_sleep_until(struct writer_inbox *in, uint64_t end_ns);
+/* Waits until the inbox is not empty, or until clock_mono_ns() reaches end_ns.  UINT64_MAX is no limit. */
+void writer_inbox_sleep(struct writer_inbox *in, uint64_t end_ns);
 /* Called by the thread that joined the writer, after the writer has ended. */
 void writer_inbox_close(struct writer_inbox *in);
 
