@@ -70,7 +70,8 @@ static int is_same_entry(struct bytes entry, void *other)
 }
 
 /* Appends an entry of a list of masters, without a gRPC port that is the default for its port.  It skips one that is there
- * already, because a node lists its own master before its peers, which may include it. */
+ * already, because a node lists its own master before its peers, which may include it.  That list must keep its text, because
+ * the file of the remembered masters (net/client/master_map.h) is valid only for the same one. */
 static int put_master(struct bytes entry, void *writer)
 {
     struct writer *w = writer;
