@@ -4,30 +4,27 @@
  * No call here removes a file system or a file. */
 #include "gateway/fs/fs_provisioner.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "gateway/fs/base/creation.h"
 #include "gateway/service/arena.h"
+#include "gateway/service/provision_passes.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"
-#include "net/sys/log.h"
 
 #define CALL_TIMEOUT_MS  30000u
 #define GATEWAYS_POLL_MS 250u
-#define RETRY_MS         5000u
-#define LOG_INTERVAL_MS  60000u
 
 typedef void step(struct fs_provisioner *p, const Fs__Result *result);
 
 struct fs_provisioner {
     struct partitions *partitions;
     const struct fs_declarations *declared;
-    struct loop_timer timer;
-    uint32_t position, pending;
-    bool is_retry; /* this is not the first pass */
+    struct provision_passes passes;
 
-    /* The declaration at `position`. */
+    /* The declaration at passes.position. */
     const struct fs_declaration *item;
     struct arena arena; /* has its calls and their results */
     Fs__Entry *entry;   /* NULL while it has none */
@@ -36,33 +33,14 @@ struct fs_provisioner {
     struct partition_call call;
     int expected; /* the only error that `next` handles itself */
     step *next;
-
-    bool is_applied[];
 };
 
 /* ---- calls ---- */
 
-static void go_on(struct fs_provisioner *p)
-{
-    p->position++;
-    loop_timer_set(&p->timer, 0);
-}
-
-static void succeed(struct fs_provisioner *p)
-{
-    p->is_applied[p->position] = true;
-    p->pending--;
-    go_on(p);
-}
-
 static void fail(struct fs_provisioner *p, const char *why)
 {
-    static struct log_gate gate;
-    uint64_t more;
-
-    if (log_every(&gate, LOG_INTERVAL_MS, &more) || !p->is_retry)
-        log_error("%s: cannot provision the file system '%s', and will try again: %s", p->item->where, p->item->name, why);
-    go_on(p);
+    provision_passes_report(&p->passes, p->item->where, why);
+    provision_passes_finish(&p->passes);
 }
 
 /* The command also frees the partitions of deleted file systems, and corrects the list. */
@@ -123,8 +101,8 @@ static bool keep_entry(struct fs_provisioner *p, const Fs__Result *result)
 static void on_written(struct fs_provisioner *p, const Fs__Result *result)
 {
     (void)result;
-    log_info("%s: provisioned the file system '%s'", p->item->where, p->item->name);
-    succeed(p);
+    p->passes.has_changed = true;
+    provision_passes_finish(&p->passes);
 }
 
 static void compare_quotas(struct fs_provisioner *p, const Fs__FileSystem *stored)
@@ -137,13 +115,13 @@ static void compare_quotas(struct fs_provisioner *p, const Fs__FileSystem *store
     if (set->sets_bytes || set->sets_files)
         start_call(p, p->entry, FS_CALL(SET_QUOTA, set_quota, set), 0, on_written);
     else
-        succeed(p);
+        provision_passes_finish(&p->passes);
 }
 
 static void start_again(struct fs_provisioner *p, const Fs__Result *result)
 {
     (void)result;
-    loop_timer_set(&p->timer, 0);
+    provision_passes_repeat(&p->passes, 0);
 }
 
 /* FS_REMOVED: a removal was interrupted before it had freed the name.  With a generation, this call has completed an interrupted
@@ -178,7 +156,7 @@ static void on_gateways_checked(struct fs_provisioner *p, const Fs__Result *resu
     Fs__AddEntry *add = FS_MESSAGE(AddEntry, add_entry, .name = p->item->name);
 
     if (result->has_more) {
-        loop_timer_set(&p->timer, GATEWAYS_POLL_MS);
+        provision_passes_repeat(&p->passes, GATEWAYS_POLL_MS);
         return;
     }
     p->format = result->error == ENOSYS ? FS_FORMAT_1 : fs_default_format(result);
@@ -213,38 +191,35 @@ static void on_entry(struct fs_provisioner *p, const Fs__Result *result)
 
 /* ---- the passes ---- */
 
-static void apply_next(void *arg)
+static void apply(struct provision_passes *passes)
 {
-    struct fs_provisioner *p = arg;
+    struct fs_provisioner *p = CONTAINER_OF(passes, struct fs_provisioner, passes);
 
     arena_release(&p->arena);
     p->entry = NULL;
-    while (p->position < p->declared->count && p->is_applied[p->position])
-        p->position++;
-    if (p->position == p->declared->count) {
-        p->position = 0;
-        p->is_retry = true;
-        if (p->pending != 0)
-            loop_timer_set(&p->timer, RETRY_MS);
-        return;
-    }
-    p->item = &p->declared->items[p->position];
+    p->item = &p->declared->items[passes->position];
+    passes->where = p->item->where;
+    snprintf(passes->subject, sizeof passes->subject, "the file system '%s'", p->item->name);
     start_call(p, NULL, FS_CALL(GET_ENTRY, get_entry, FS_MESSAGE(GetEntry, get_entry, .name = p->item->name)), ENOENT, on_entry);
 }
 
 int fs_provisioner_new(struct loop *loop, struct partitions *partitions, const struct fs_declarations *declared,
                        struct fs_provisioner **out)
 {
-    struct fs_provisioner *p = calloc(1, sizeof *p + declared->count * sizeof p->is_applied[0]);
+    struct fs_provisioner *p = calloc(1, sizeof *p);
 
     if (p == NULL)
         return DFS_ENOMEM;
     p->partitions = partitions;
     p->declared = declared;
-    p->pending = declared->count;
-    loop_timer_init(&p->timer, loop, apply_next, p);
-    if (p->pending != 0)
-        loop_timer_set(&p->timer, 0);
+    p->passes.apply = apply;
+    int rc = provision_passes_init(&p->passes, loop, declared->count);
+
+    if (rc != 0) {
+        free(p);
+        return rc;
+    }
+    provision_passes_start(&p->passes);
     *out = p;
     return 0;
 }
@@ -254,7 +229,7 @@ void fs_provisioner_free(struct fs_provisioner *p)
     if (p == NULL)
         return;
     partition_cancel(&p->call);
-    loop_timer_release(&p->timer);
+    provision_passes_release(&p->passes);
     arena_release(&p->arena);
     free(p);
 }

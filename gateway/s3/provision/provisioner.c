@@ -11,11 +11,6 @@
 #include "gateway/s3/provision/steps.h"
 #include "needle/check.h"
 #include "needle/err.h"
-#include "net/sys/log.h"
-
-#define RETRY_MS        5000u
-#define LOG_INTERVAL_MS 60000u
-#define SUBJECT_MAX     200u
 
 static void let_serve(struct provisioner *p)
 {
@@ -28,48 +23,20 @@ static void let_serve(struct provisioner *p)
 
 /* ---- the end of a declaration ---- */
 
-static const char *subject_of(const struct s3_declaration *d, char out[SUBJECT_MAX])
-{
-    const char *noun = d->key != NULL && d->key->trust != NULL ? "role" : "key";
-
-    if (d->key == NULL)
-        snprintf(out, SUBJECT_MAX, "the bucket '%s'", d->bucket);
-    else if (d->kind == S3_DECLARED_RIGHT)
-        snprintf(out, SUBJECT_MAX, "the right of the %s '%s' to the bucket '%s'", noun, d->key->name, d->bucket);
-    else
-        snprintf(out, SUBJECT_MAX, "the %s '%s'", noun, d->key->name);
-    return out;
-}
-
 void provision_report(struct provisioner *p, const char *why)
 {
-    static struct log_gate gate;
-    char subject[SUBJECT_MAX];
-    uint64_t more;
+    struct s3_gateway *g = p->gateway;
 
-    subject_of(p->item, subject);
-    if (log_every(&gate, LOG_INTERVAL_MS, &more) || !p->is_retry)
-        log_error("%s: cannot provision %s, and will try again: %s", p->where, subject, why);
-    if (p->is_retry && !p->has_reported) /* the first pass may meet a cluster that starts, or an id that a later key gives up */
-        snprintf(p->gateway->unprovisioned, sizeof p->gateway->unprovisioned, "%s: %.*s", subject,
-                 (int)(sizeof p->gateway->unprovisioned - SUBJECT_MAX - sizeof ": "), why);
-    p->has_reported = p->has_failed = true;
+    if (provision_passes_report(&p->passes, p->where, why))
+        snprintf(g->unprovisioned, sizeof g->unprovisioned, "%s: %.*s", p->passes.subject,
+                 (int)(sizeof g->unprovisioned - PROVISION_SUBJECT_MAX - sizeof ": "), why);
 }
 
 void provision_finish(struct provisioner *p, const S3__Result *result)
 {
-    char subject[SUBJECT_MAX];
-
     (void)result;
-    if (!p->has_failed) {
-        if (p->progress.has_changed)
-            log_info("%s: provisioned %s", p->item->where, subject_of(p->item, subject));
-        p->is_applied[p->position] = true;
-        p->pending--;
-    }
-    p->position++;
     p->progress = (struct provision_progress){0};
-    loop_timer_set(&p->timer, 0);
+    provision_passes_finish(&p->passes);
 }
 
 void provision_fail(struct provisioner *p, const char *why)
@@ -81,7 +48,7 @@ void provision_fail(struct provisioner *p, const char *why)
 void provision_again(struct provisioner *p, const S3__Result *result)
 {
     (void)result;
-    loop_timer_set(&p->timer, 0);
+    provision_passes_repeat(&p->passes, 0);
 }
 
 bool provision_await_gateways(struct provisioner *p)
@@ -89,7 +56,7 @@ bool provision_await_gateways(struct provisioner *p)
     if (p->upgrade_checks + 1 >= S3_UPGRADE_CHECKS)
         return false;
     p->upgrade_checks++;
-    loop_timer_set(&p->timer, S3_UPGRADE_PAUSE_MS);
+    provision_passes_repeat(&p->passes, S3_UPGRADE_PAUSE_MS);
     return true;
 }
 
@@ -123,7 +90,7 @@ void provision_call(struct provisioner *p, const S3__BucketEntry *bucket, S3__Ca
                     provision_step *next)
 {
     call->bucket = bucket != NULL ? bucket->id : 0;
-    p->progress.has_changed |= s3_call_changes(call);
+    p->passes.has_changed |= s3_call_changes(call);
     p->expected = expected;
     p->next = next;
     int rc = background_call_start(&p->call, p->gateway, bucket != NULL ? bucket->partition : 0, call, S3_OUTAGE_MS);
@@ -158,7 +125,19 @@ bool provision_is_same(struct provisioner *p, const ProtobufCMessage *a, const P
 
 /* ---- the passes ---- */
 
-static void apply_next(void *arg)
+static void describe(const struct s3_declaration *d, char out[PROVISION_SUBJECT_MAX])
+{
+    const char *noun = d->key != NULL && d->key->trust != NULL ? "role" : "key";
+
+    if (d->key == NULL)
+        snprintf(out, PROVISION_SUBJECT_MAX, "the bucket '%s'", d->bucket);
+    else if (d->kind == S3_DECLARED_RIGHT)
+        snprintf(out, PROVISION_SUBJECT_MAX, "the right of the %s '%s' to the bucket '%s'", noun, d->key->name, d->bucket);
+    else
+        snprintf(out, PROVISION_SUBJECT_MAX, "the %s '%s'", noun, d->key->name);
+}
+
+static void apply(struct provision_passes *passes)
 {
     static void (*const first_steps[])(struct provisioner * p) = {
         [S3_DECLARED_KEY] = provision_key,
@@ -166,34 +145,31 @@ static void apply_next(void *arg)
         [S3_DECLARED_BUCKET] = provision_bucket,
         [S3_DECLARED_RIGHT] = provision_right,
     };
-    struct provisioner *p = arg;
+    struct provisioner *p = CONTAINER_OF(passes, struct provisioner, passes);
 
-    while (p->position < p->declared->count && p->is_applied[p->position])
-        p->position++;
-    if (p->position == p->declared->count) {
-        let_serve(p);
-        p->position = 0;
-        p->is_retry = true;
-        p->has_reported = false;
-        p->upgrade_checks = 0;
-        if (p->pending != 0)
-            loop_timer_set(&p->timer, RETRY_MS);
-        else
-            p->gateway->unprovisioned[0] = '\0';
-        return;
-    }
-    p->item = &p->declared->items[p->position];
+    p->item = &p->declared->items[passes->position];
+    passes->where = p->item->where;
+    describe(p->item, passes->subject);
     p->where = p->item->where;
     p->differing = 0;
-    p->has_failed = false;
     arena_release(&p->arena);
     first_steps[p->item->kind](p);
+}
+
+static void on_pass_ended(struct provision_passes *passes)
+{
+    struct provisioner *p = CONTAINER_OF(passes, struct provisioner, passes);
+
+    let_serve(p);
+    p->upgrade_checks = 0;
+    if (passes->pending == 0)
+        p->gateway->unprovisioned[0] = '\0';
 }
 
 int provisioner_new(struct s3_gateway *g, const struct s3_declarations *declared, void (*may_serve)(void *arg), void *arg,
                     struct provisioner **out)
 {
-    struct provisioner *p = calloc(1, sizeof *p + declared->count * sizeof p->is_applied[0]);
+    struct provisioner *p = calloc(1, sizeof *p);
 
     if (p == NULL)
         return DFS_ENOMEM;
@@ -201,16 +177,22 @@ int provisioner_new(struct s3_gateway *g, const struct s3_declarations *declared
     p->declared = declared;
     p->may_serve = may_serve;
     p->arg = arg;
-    p->pending = declared->count;
     p->call.done = on_response;
-    loop_timer_init(&p->timer, g->loop, apply_next, p);
+    p->passes.apply = apply;
+    p->passes.on_pass_ended = on_pass_ended;
+    int rc = provision_passes_init(&p->passes, g->loop, declared->count);
+
+    if (rc != 0) {
+        free(p);
+        return rc;
+    }
     *out = p;
     return 0;
 }
 
 void provisioner_start(struct provisioner *p)
 {
-    apply_next(p);
+    provision_passes_start(&p->passes);
 }
 
 void provisioner_free(struct provisioner *p)
@@ -219,7 +201,7 @@ void provisioner_free(struct provisioner *p)
         return;
     background_call_cancel(&p->call);
     register_call_cancel(&p->choice);
-    loop_timer_release(&p->timer);
+    provision_passes_release(&p->passes);
     arena_release(&p->arena);
     free(p);
 }

@@ -7,6 +7,7 @@
 #include "gateway/s3/base/background_call.h"
 #include "gateway/s3/base/error.h"
 #include "gateway/s3/provision/provisioner.h"
+#include "gateway/service/provision_passes.h"
 
 typedef void provision_step(struct provisioner *p, const S3__Result *result);
 
@@ -14,7 +15,6 @@ typedef void provision_step(struct provisioner *p, const S3__Result *result);
 struct provision_progress {
     uint32_t valid_collections; /* how many of a bucket's pairs the masters have accepted */
     bool may_name_collections;  /* all of them, and the gateways know collections */
-    bool has_changed;
 };
 
 struct provisioner {
@@ -22,17 +22,13 @@ struct provisioner {
     const struct s3_declarations *declared;
     void (*may_serve)(void *arg); /* NULL once it has been called */
     void *arg;
-    struct loop_timer timer;
-    uint32_t position, pending;
-    bool is_retry;           /* this is not the first pass */
-    bool has_reported;       /* a failure of this pass; the later ones may only be its consequences */
+    struct provision_passes passes;
     uint32_t upgrade_checks; /* of this pass, so that an old gateway delays the start only once */
 
-    /* The declaration at `position`. */
+    /* The declaration at passes.position. */
     const struct s3_declaration *item;
     const char *where; /* the line that a failure is reported for */
     struct provision_progress progress;
-    bool has_failed;
     struct arena arena;
     S3__BucketEntry *entry;                 /* of its bucket, in `arena` */
     uint32_t differing;                     /* a bit for each S3__Setting of that bucket that is still to be written */
@@ -44,8 +40,6 @@ struct provisioner {
     struct background_call call;
     enum s3_error expected; /* the only error that `next` handles itself */
     provision_step *next;
-
-    bool is_applied[];
 };
 
 /* Calls the bucket's partition, or the first one if that is NULL, and continues with `next`.  Any error but `expected` is reported.
