@@ -7,13 +7,13 @@
 #include "conf/option.h"
 #include "gateway/s3/auth/policy.h"
 #include "gateway/s3/auth/role_arn.h"
+#include "gateway/s3/auth/trust.h"
 #include "gateway/s3/auth/web_token.h"
 #include "gateway/s3/base/call.h"
 #include "gateway/s3/base/credentials.h"
 #include "gateway/s3/base/s3_options.h"
 #include "needle/err.h"
 #include "net/http/http_foreign.h"
-#include "net/text/ascii.h"
 
 static int require_upgrade(struct command_run *run)
 {
@@ -236,19 +236,19 @@ static bool has_web_options(const struct tool_options *o)
     return o->issuer[0] != '\0' || o->audience[0] != '\0' || o->subject[0] != '\0' || o->jwks[0] != '\0' || o->issuer_ca[0] != '\0';
 }
 
-/* Returns 0, or 2 after a message.  With -jwks the issuer is only a name, as in old clusters of Kubernetes. */
+/* Returns 0, or 2 after a message. */
 static int check_trust(const char *tool, const struct tool_options *o)
 {
-    if ((o->trust[0] != '\0') == has_web_options(o))
-        return tool_usage(tool, "a role needs either -trust KEY, or -issuer, -audience and -subject");
-    if (o->trust[0] != '\0')
-        return s3_is_key_name(o->trust) ? 0 : tool_usage(tool, "-trust takes the name of a key, which has " S3_KEY_NAME_RULE);
-    if (!web_token_is_claim(o->issuer) || !web_token_is_claim(o->audience) || !web_token_is_claim(o->subject))
-        return tool_usage(tool, "each of -issuer, -audience and -subject needs " WEB_TOKEN_CLAIM_RULE);
-    if (o->issuer_ca[0] != '\0' && (o->jwks[0] != '\0' || !bytes_has_iprefix(bytes_str(o->issuer), BYTES_LIT("https:"))))
-        return tool_usage(tool, "-ca applies only to keys that are fetched over HTTPS");
-    const char *fault = web_token_issuer_fault(o->issuer);
-    return o->jwks[0] != '\0' || fault == NULL ? 0 : tool_usagef(tool, "cannot fetch keys from this -issuer: %s", fault);
+    static const struct trust_names names = {"-trust", "-issuer", "-audience", "-subject", "-ca"};
+    struct trust_settings settings = {.key_name = o->trust,
+                                      .issuer = o->issuer,
+                                      .audience = o->audience,
+                                      .subject = o->subject,
+                                      .has_keys = o->jwks[0] != '\0',
+                                      .has_ca = o->issuer_ca[0] != '\0'};
+    char why[TRUST_WHY_MAX];
+
+    return trust_check(&settings, &names, why) == 0 ? 0 : tool_usage(tool, why);
 }
 
 int tool_s3_role(const struct tool_options *o, int argc, char **argv)

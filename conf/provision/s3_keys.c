@@ -3,12 +3,12 @@
 #include <string.h>
 
 #include "conf/provision/s3_reader.h"
+#include "gateway/s3/auth/trust.h"
 #include "gateway/s3/auth/web_token.h"
 #include "gateway/s3/base/credentials.h"
 #include "gateway/s3/provision/all_buckets.h"
 #include "net/http/http_foreign.h"
 #include "net/sys/disk.h"
-#include "net/text/ascii.h"
 
 static S3__AccessKey *key_of(const struct line *l)
 {
@@ -66,6 +66,14 @@ static int read_rights(const struct line *l)
     }
     return rc;
 }
+
+/* clang-format off */
+#define RIGHTS_SETTINGS \
+    {"read", read_rights, S3__RIGHT__READ, SETTING_REPEATS}, \
+    {"write", read_rights, S3__RIGHT__WRITE, SETTING_REPEATS}, \
+    {"own", read_rights, S3__RIGHT__OWN, SETTING_REPEATS}, \
+    {"none", read_rights, S3__RIGHT__NO_RIGHT, SETTING_REPEATS}
+/* clang-format on */
 
 /* Rights add up, so a lower one for a bucket would look like an exception, and be none.  The section's rights follow it. */
 static int check_rights(const struct s3_reader *r)
@@ -159,13 +167,8 @@ static const struct setting key_settings[] = {
     {"secretVariable", read_secret_variable, 0, SETTING_ONCE},
     {"admin", read_admin, 0, SETTING_ONCE},
     {"create", read_create, 0, SETTING_ONCE},
-    {"read", read_rights, S3__RIGHT__READ, SETTING_REPEATS},
-    {"write", read_rights, S3__RIGHT__WRITE, SETTING_REPEATS},
-    {"own", read_rights, S3__RIGHT__OWN, SETTING_REPEATS},
-    {"none", read_rights, S3__RIGHT__NO_RIGHT, SETTING_REPEATS},
-    {"policy", s3_read_policy, POLICY_IS_NONE, SETTING_ONCE},
-    {"policyFile", s3_read_policy, POLICY_IN_FILE, SETTING_ONCE},
-    {"policyVariable", s3_read_policy, POLICY_IN_VARIABLE, SETTING_ONCE},
+    RIGHTS_SETTINGS,
+    POLICY_SETTINGS,
     {0},
 };
 const struct section_kind s3_key_section = {"key", "NAME", begin_key, end_key, key_settings};
@@ -226,26 +229,21 @@ static int read_ca_file(const struct line *l)
     return fault == NULL ? 0 : mistake(l->where, "cannot use the certificates in '%s': %s", l->value, fault);
 }
 
-/* With `jwksFile` the issuer is only a name. */
-static int check_trust(const S3__Trust *t, const char *where)
-{
-    int claims = (t->issuer[0] != '\0') + (t->audience[0] != '\0') + (t->subject[0] != '\0');
-    bool has_keys = t->n_public_keys != 0, has_ca = t->ca[0] != '\0';
-
-    if (t->key_name[0] != '\0' ? claims != 0 || has_keys || has_ca : claims != 3)
-        return mistake(where, "a role needs either `trust`, or `issuer`, `audience` and `subject`");
-    if (has_ca && (has_keys || !bytes_has_iprefix(bytes_str(t->issuer), BYTES_LIT("https:"))))
-        return mistake(where, "`caFile` applies only to keys that are fetched over HTTPS");
-    const char *fault = claims == 0 || has_keys ? NULL : web_token_issuer_fault(t->issuer);
-
-    return fault == NULL ? 0 : mistake(where, "cannot fetch keys from this `issuer`: %s", fault);
-}
-
 static int end_role(void *reader)
 {
+    static const struct trust_names names = {"`trust`", "`issuer`", "`audience`", "`subject`", "`caFile`"};
     const struct s3_declaration *d = s3_section_of(reader);
+    const S3__Trust *t = d->key->trust;
+    struct trust_settings settings = {.key_name = t->key_name,
+                                      .issuer = t->issuer,
+                                      .audience = t->audience,
+                                      .subject = t->subject,
+                                      .has_keys = t->n_public_keys != 0,
+                                      .has_ca = t->ca[0] != '\0'};
+    char why[TRUST_WHY_MAX];
+    int rc = trust_check(&settings, &names, why) == 0 ? 0 : mistake(d->where, "%s", why);
 
-    return check_trust(d->key->trust, d->where) | check_rights(reader);
+    return rc | check_rights(reader);
 }
 
 static const struct setting role_settings[] = {
@@ -255,13 +253,8 @@ static const struct setting role_settings[] = {
     {"subject", read_claim, SUBJECT, SETTING_ONCE},
     {"jwksFile", read_jwks_file, 0, SETTING_ONCE},
     {"caFile", read_ca_file, 0, SETTING_ONCE},
-    {"read", read_rights, S3__RIGHT__READ, SETTING_REPEATS},
-    {"write", read_rights, S3__RIGHT__WRITE, SETTING_REPEATS},
-    {"own", read_rights, S3__RIGHT__OWN, SETTING_REPEATS},
-    {"none", read_rights, S3__RIGHT__NO_RIGHT, SETTING_REPEATS},
-    {"policy", s3_read_policy, POLICY_IS_NONE, SETTING_ONCE},
-    {"policyFile", s3_read_policy, POLICY_IN_FILE, SETTING_ONCE},
-    {"policyVariable", s3_read_policy, POLICY_IN_VARIABLE, SETTING_ONCE},
+    RIGHTS_SETTINGS,
+    POLICY_SETTINGS,
     {0},
 };
 const struct section_kind s3_role_section = {"role", "NAME", begin_role, end_role, role_settings};

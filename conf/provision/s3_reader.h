@@ -34,6 +34,12 @@ int s3_read_switch(const struct line *l, protobuf_c_boolean *out);
 /* The settings `policy`, `policyFile` and `policyVariable` of a bucket, a key or a role. */
 enum policy_source { POLICY_IS_NONE, POLICY_IN_FILE, POLICY_IN_VARIABLE };
 int s3_read_policy(const struct line *l);
+/* clang-format off */
+#define POLICY_SETTINGS \
+    {"policy", s3_read_policy, POLICY_IS_NONE, SETTING_ONCE}, \
+    {"policyFile", s3_read_policy, POLICY_IN_FILE, SETTING_ONCE}, \
+    {"policyVariable", s3_read_policy, POLICY_IN_VARIABLE, SETTING_ONCE}
+/* clang-format on */
 
 /* The kinds of sections, in s3_keys.c, s3_buckets.c and s3_rules.c. */
 extern const struct section_kind s3_key_section, s3_role_section, s3_bucket_section, s3_lifecycle_section, s3_cors_section;
