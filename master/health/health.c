@@ -406,19 +406,26 @@ static void on_wait_over(void *arg)
     serve_waiters(arg, 0);
 }
 
-static void on_done(void *arg, struct http_call *call, int rc, int status)
+static void take_response(struct health *h)
 {
-    struct health *h = arg;
     struct loop *loop = h->master->loop;
+    json_t *document = json_loadb(h->response.data, h->response.len, 0, NULL);
 
-    (void)call;
-    if (rc == 0 && status == 200 && h->fetch_epoch == h->probes.epoch &&
-        findings_parse(bytes_of(h->response.data, h->response.len), loop_wall_s(loop), &h->leaders) == 0) {
-        leader_traffic_take(&h->traffic, bytes_of(h->response.data, h->response.len),
-                            loop_now_ms(loop) < h->leaders_until_ms);
+    if (findings_take(document, loop_wall_s(loop), &h->leaders) == 0) {
+        leader_traffic_take(&h->traffic, document, loop_now_ms(loop) < h->leaders_until_ms);
         h->leaders_until_ms = loop_now_ms(loop) + LEADER_MS;
         h->reuse_until_ms = 0;
     }
+    json_decref(document);
+}
+
+static void on_done(void *arg, struct http_call *call, int rc, int status)
+{
+    struct health *h = arg;
+
+    (void)call;
+    if (rc == 0 && status == 200 && h->fetch_epoch == h->probes.epoch)
+        take_response(h);
     text_release(&h->response);
     h->asking = false;
     if (rc != DFS_ECANCELLED)

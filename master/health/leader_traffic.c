@@ -1,7 +1,7 @@
 /* Writes and reads the member TrafficByInterface. */
 #include "master/health/leader_traffic.h"
 
-#include <jansson.h>
+#include "needle/bytes.h"
 
 #define MEMBER "TrafficByInterface"
 
@@ -29,10 +29,9 @@ static struct traffic traffic_of(const json_t *object)
     return t;
 }
 
-void leader_traffic_take(struct leader_traffic *t, struct bytes document, bool is_next)
+void leader_traffic_take(struct leader_traffic *t, const json_t *document, bool is_next)
 {
-    json_t *root = json_loadb(document.p, document.n, 0, NULL);
-    const json_t *totals = json_object_get(root, MEMBER);
+    const json_t *totals = json_object_get(document, MEMBER);
 
     for (unsigned interface = INTERFACE_BLOBS + 1; interface < INTERFACES && totals != NULL; interface++) {
         struct traffic total = traffic_of(json_array_get(totals, interface));
@@ -42,5 +41,4 @@ void leader_traffic_take(struct leader_traffic *t, struct bytes document, bool i
             t->copied[interface].count[i] += increase.count[i];
         t->last[interface] = total;
     }
-    json_decref(root);
 }

@@ -3,7 +3,8 @@
 #ifndef DFS_MASTER_HEALTH_LEADER_TRAFFIC_H
 #define DFS_MASTER_HEALTH_LEADER_TRAFFIC_H
 
-#include "needle/bytes.h"
+#include <jansson.h>
+
 #include "net/health/traffic.h"
 #include "net/text/jsonw.h"
 
@@ -17,6 +18,6 @@ struct leader_traffic {
 void leader_traffic_put(const struct traffic totals[INTERFACES], struct jsonw *w);
 /* Takes a document, which may lack that member.  `is_next`: the previous one was recent and from the same leader, so the
  * difference counts. */
-void leader_traffic_take(struct leader_traffic *t, struct bytes document, bool is_next);
+void leader_traffic_take(struct leader_traffic *t, const json_t *document, bool is_next);
 
 #endif

@@ -445,15 +445,12 @@ static void take_file_systems(const json_t *object, struct fs_summary *out)
         take_file_system(json_array_get(list, out->listed), &out->list[out->listed]);
 }
 
-int findings_parse(struct bytes json, uint64_t now_s, struct findings *out)
+int findings_take(const json_t *document, uint64_t now_s, struct findings *out)
 {
-    json_t *document = json.n <= FINDINGS_JSON_MAX ? json_loadb(json.p, json.n, 0, NULL) : NULL;
     const json_t *list = json_object_get(document, "Findings"), *room = json_object_get(document, "Capacity");
 
-    if (!json_is_array(list)) {
-        json_decref(document);
+    if (!json_is_array(list))
         return DFS_EINVAL;
-    }
     findings_clear(out, now_s - min_u64(now_s, number_at(document, "AgeSeconds")));
     out->sent_s = number_at(document, "SentSecond");
     take_text(document, "Summary", out->summary, sizeof out->summary);
@@ -469,8 +466,16 @@ int findings_parse(struct bytes json, uint64_t now_s, struct findings *out)
     take_vdisks(json_object_get(document, "VirtualDisks"), &out->vdisks);
     take_s3(json_object_get(document, "S3"), &out->s3);
     take_file_systems(json_object_get(document, "FileSystems"), &out->fs);
-    json_decref(document);
     return 0;
+}
+
+int findings_parse(struct bytes json, uint64_t now_s, struct findings *out)
+{
+    json_t *document = json.n <= FINDINGS_JSON_MAX ? json_loadb(json.p, json.n, 0, NULL) : NULL;
+    int rc = findings_take(document, now_s, out);
+
+    json_decref(document);
+    return rc;
 }
 
 /* ---- for monitoring ---- */
