@@ -192,7 +192,7 @@ static void release_tables(struct reader *reader)
     collection_walk_release(&reader->collections.walk);
     table_release(&reader->collections.table);
     table_release(&reader->disks.table);
-    volume_walk_release(&reader->walk);
+    table_release(&reader->walk.table);
 }
 
 static void dismiss_first(struct master_page *p)
@@ -212,7 +212,7 @@ static bool advance(struct master_page *p, struct reader *reader)
         return true;
     if (!page_table_of_disks(p->master, &reader->view, &reader->disks) ||
         !page_table_of_volumes(p->master, &reader->view, &reader->walk) ||
-        !page_table_of_collections(p->master, &reader->view, &reader->walk, &reader->collections))
+        !page_table_of_collections(p->master, &reader->view, &reader->collections))
         return false;
     respond(p, reader);
     return true;

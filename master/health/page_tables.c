@@ -9,14 +9,13 @@
 #include "master/health/node_health.h"
 #include "master/inventory/inventory.h"
 #include "master/inventory/list_page.h"
+#include "master/inventory/volume_severity.h"
 #include "master/master.h"
 #include "master/raft/raft_cluster.h"
 #include "master/sets/controller.h"
 #include "master/sets/set_view.h"
 #include "master/topology/disk_report.h"
 #include "master/topology/volume_layout.h"
-#include "needle/array.h"
-#include "needle/order.h"
 #include "net/page/html.h"
 #include "net/sys/clock.h"
 
@@ -181,28 +180,6 @@ static void list_server(struct server_list *list, const char *url)
         memcpy(mempcpy(list->text + used, ", ", used > 0 ? 2 : 0), url, size);
 }
 
-/* Heartbeats report a replica as read-only when its files are missing.  Only its server's findings know better, and they name no
- * ids. */
-static bool may_be_lost(const struct replica *r)
-{
-    const struct node_health *h = r->node->health;
-
-    for (uint32_t i = 0; r->read_only && h != NULL && h->report_up_ms == r->node->up_ms && i < h->count; i++)
-        if (h->list[i].severity == SEVERITY_UNREADABLE &&
-            (h->list[i].kind == FINDING_DIRECTORY_MISSING || h->list[i].kind == FINDING_BROKEN))
-            return true;
-    return false;
-}
-
-static uint32_t replicas_online(const struct topo_volume *v)
-{
-    uint32_t online = 0;
-
-    for (const struct replica *r = v->replicas, *end = r + topo_volume_named(v); r < end; r++)
-        online += !node_health_is_unresponsive(r->node);
-    return online;
-}
-
 static const char *volume_state(const struct topo_volume *v, enum severity severity)
 {
     const char *why_not;
@@ -215,51 +192,12 @@ static const char *volume_state(const struct topo_volume *v, enum severity sever
     return why_not != NULL ? why_not : "writable";
 }
 
-struct troubled_collection {
-    uint64_t hash;
-    enum severity severity;
-};
-
-static uint32_t troubled_index(const struct volume_walk *w, uint64_t hash)
-{
-    return lower_bound_u64(w->troubled, sizeof *w->troubled, w->troubled_count, hash);
-}
-
-static enum severity worst_of_collection(const struct volume_walk *w, uint64_t hash)
-{
-    uint32_t at = troubled_index(w, hash);
-
-    return at < w->troubled_count && w->troubled[at].hash == hash ? w->troubled[at].severity : SEVERITY_FINE;
-}
-
-static void note_trouble(struct volume_walk *w, uint64_t hash, enum severity severity)
-{
-    enum severity worst = worst_of_collection(w, hash);
-    uint32_t at = troubled_index(w, hash);
-
-    if (severity <= worst)
-        return;
-    if (worst != SEVERITY_FINE)
-        w->troubled[at].severity = severity;
-    else if (ARRAY_RESERVE(w->troubled, w->troubled_cap, w->troubled_count + 1))
-        ARRAY_INSERT(w->troubled, w->troubled_count, at, ((struct troubled_collection){hash, severity}));
-    else
-        w->table.failed = true;
-}
-
-void volume_walk_release(struct volume_walk *w)
-{
-    table_release(&w->table);
-    free(w->troubled);
-    w->troubled = NULL;
-}
-
 static void offer_reported(struct topo_volume *v, void *arg)
 {
     struct volume_walk *w = arg;
-    uint32_t replicas = topo_volume_named(v), wanted = replica_placement_copies(v->layout->placement), online = replicas_online(v);
-    bool lost = replicas == 1 && may_be_lost(v->replicas);
-    enum severity severity = online == 0 || lost ? SEVERITY_UNREADABLE : online < wanted ? SEVERITY_AT_RISK : SEVERITY_FINE;
+    uint32_t replicas = topo_volume_named(v);
+    bool lost = volume_may_be_lost(v);
+    enum severity severity = volume_severity(v);
     struct replica first = replicas > 0 ? v->replicas[0] : (struct replica){0};
     struct server_list servers;
     char replication[4];
@@ -276,8 +214,6 @@ static void offer_reported(struct topo_volume *v, void *arg)
         list_server(&servers, v->replicas[i].node->url);
     replica_placement_format(v->layout->placement, replication);
     table_offer(&w->table, &row);
-    if (severity != SEVERITY_FINE)
-        note_trouble(w, collection_hash_of(v->layout), severity);
 }
 
 static void offer_missed(struct master_server *m, uint32_t id, struct table *table)
@@ -315,7 +251,7 @@ bool page_table_of_volumes(struct master_server *m, const struct view *view, str
         return true;
     /* Restarts if the topology has grown, because the scan would visit some volumes twice. */
     if (w->bucket_count != t->bucket_count) {
-        volume_walk_release(w);
+        table_release(&w->table);
         *w = (struct volume_walk){.bucket_count = t->bucket_count};
         table_init(&w->table, &volumes_spec, view);
         if (!master_leads(m))
@@ -371,26 +307,24 @@ static void describe_policy(const struct collection_policy *p, char *out)
         add_item(out, "quota %s", phrase_bytes(p->quota_bytes).text);
 }
 
-/* `worst`: of its volumes that some server reports. */
-static void offer_collection(struct table *table, const struct collection_entry *e, enum severity worst)
+/* The page has no "ok" beside "under-replicated". */
+static void offer_collection(struct table *table, const struct collection_entry *e)
 {
-    uint32_t states = worst != SEVERITY_FINE ? e->states & ~(1u << COLLECTION_OK) : e->states;
+    bool is_at_risk = (e->states & 1u << COLLECTION_UNDER_REPLICATED) != 0;
     bool is_offline = (e->states & (1u << COLLECTION_UNAVAILABLE | 1u << COLLECTION_PARTLY_UNAVAILABLE)) != 0;
+    uint32_t states = is_at_risk ? e->states & ~(1u << COLLECTION_OK) : e->states;
     const char *name = e->name == NULL ? "?" : e->name[0] == '\0' ? "\"\"" : e->name;
     static const char *const users[] = {[COLLECTION_USER] = "", [COLLECTION_S3] = "S3", [COLLECTION_FS] = "file systems"};
     const char *used_by = collection_holds_journals(e->role) ? "journals of gateways" : users[e->role];
     char state[COLLECTION_CELL_MAX] = "", replications[COLLECTION_CELL_MAX] = "", policy[COLLECTION_CELL_MAX] = "";
     struct table_row row = {
-        .severity = is_offline ? SEVERITY_UNREADABLE : worst,
+        .severity = is_offline ? SEVERITY_UNREADABLE : is_at_risk ? SEVERITY_AT_RISK : SEVERITY_FINE,
         .unmeasured = (e->states & 1u << COLLECTION_UNAVAILABLE) != 0,
         .cells = {{.text = name}, {.text = state}, {.text = used_by}, {.text = replications},
                   {.number = e->usage.volumes + e->offline_volumes}, {.number = e->usage.files}, {.number = e->live_bytes},
                   {.number = e->usage.disk_bytes}, {.text = policy}},
     };
 
-    if (!is_offline && worst != SEVERITY_FINE)
-        add_item(state, "%s",
-                 worst == SEVERITY_AT_RISK ? "under-replicated" : collection_state_names[COLLECTION_PARTLY_UNAVAILABLE]);
     for (unsigned i = 0; collection_state_names[i] != NULL; i++)
         if (states & 1u << i)
             add_item(state, "%s", collection_state_names[i]);
@@ -400,8 +334,7 @@ static void offer_collection(struct table *table, const struct collection_entry 
     table_offer(table, &row);
 }
 
-bool page_table_of_collections(struct master_server *m, const struct view *view, const struct volume_walk *volumes,
-                               struct collection_table *c)
+bool page_table_of_collections(struct master_server *m, const struct view *view, struct collection_table *c)
 {
     uint64_t until_ns = clock_mono_ns() + INVENTORY_SLICE_NS;
     struct collection_entry e;
@@ -414,7 +347,7 @@ bool page_table_of_collections(struct master_server *m, const struct view *view,
         enum walk_result result = collection_walk_step(&c->walk, m, &e);
 
         if (result == WALK_ENTRY)
-            offer_collection(&c->table, &e, worst_of_collection(volumes, e.hash));
+            offer_collection(&c->table, &e);
         c->table.failed |= result == WALK_OUT_OF_MEMORY;
         c->is_complete = result == WALK_DONE || result == WALK_OUT_OF_MEMORY;
     }

@@ -7,17 +7,13 @@
 
 struct master_server;
 
-/* A scan of the topology, and then of the replica sets for the volumes that no server reports.  Zeroed, it is at its start. */
+/* A scan of the topology, and then of the replica sets for the volumes that no server reports.  Zeroed, it is at its start.
+ * The caller releases the table. */
 struct volume_walk {
     struct table table;
     uint32_t bucket_count, cursor, set_id;
     bool is_complete;
-    struct troubled_collection *troubled; /* those with a volume that is not fine, by ascending hash */
-    uint32_t troubled_count, troubled_cap;
 };
-
-/* Frees its table and its lists. */
-void volume_walk_release(struct volume_walk *w);
 
 /* Zeroed, it is at its start.  The caller releases the table and the walk. */
 struct collection_table {
@@ -38,9 +34,7 @@ void page_table_of_servers(struct master_server *m, const struct view *view, str
 bool page_table_of_volumes(struct master_server *m, const struct view *view, struct volume_walk *w);
 /* The same for the data and journal directories of all servers. */
 bool page_table_of_disks(struct master_server *m, const struct view *view, struct disk_table *d);
-/* Adds collections for one slice of time; true when all are in.  Each shows the worst state that the complete walk `volumes` has
- * found among its volumes. */
-bool page_table_of_collections(struct master_server *m, const struct view *view, const struct volume_walk *volumes,
-                               struct collection_table *c);
+/* Adds collections for one slice of time; true when all are in. */
+bool page_table_of_collections(struct master_server *m, const struct view *view, struct collection_table *c);
 
 #endif

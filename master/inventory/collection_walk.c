@@ -1,9 +1,11 @@
 /* Merges the three tables that know of collections: the layouts, the policies and the replica sets.  Each pass over them selects
- * the next COLLECTIONS_PER_PASS hashes, so the memory is bounded. */
+ * the next COLLECTIONS_PER_PASS hashes, so the memory is bounded.  A scan of the volumes then finds the worst one of each. */
 #include "master/inventory/collection_walk.h"
 
 #include <stdlib.h>
 
+#include "master/coding/coding.h"
+#include "master/inventory/volume_severity.h"
 #include "master/repair/planner.h"
 #include "master/topology/collection_totals.h"
 #include "master/topology/volume_layout.h"
@@ -12,11 +14,14 @@
 
 #define COLLECTIONS_PER_PASS 1024u
 
-const char *const collection_state_names[] = {"ok", "empty", "unavailable", "partly-unavailable", "converting", "over-quota", NULL};
+const char *const collection_state_names[] = {
+    "ok", "empty", "unavailable", "partly-unavailable", "converting", "over-quota", "under-replicated", NULL,
+};
 
 struct found_collection {
     uint64_t hash;
     bool has_name, had_offline_layout;
+    bool has_unreadable, has_under_replicated; /* among the volumes that some server reports */
     char name[COLLECTION_NAME_MAX + 1];
     uint32_t replication_count;
     char replications[COLLECTION_REPLICATIONS_MAX][4];
@@ -87,6 +92,26 @@ static bool offer_next_of_sets(struct collection_walk *w, const struct fsm_sets 
     return at < s->collection_count && offer_next(w, &s->collections[at].collection, NULL);
 }
 
+static void offer_volume(struct topo_volume *v, void *arg)
+{
+    enum severity severity = volume_severity(v);
+    struct found_collection *c = severity != SEVERITY_FINE ? offer(arg, collection_hash_of(v->layout), v->layout->collection) : NULL;
+
+    if (c == NULL)
+        return;
+    c->has_unreadable |= severity == SEVERITY_UNREADABLE;
+    c->has_under_replicated |= severity == SEVERITY_AT_RISK;
+}
+
+static bool offer_next_volumes(struct collection_walk *w, struct topology *t)
+{
+    uint32_t cursor = (uint32_t)w->cursor;
+    bool has_more = topology_scan(t, &cursor, offer_volume, w);
+
+    w->cursor = cursor;
+    return has_more;
+}
+
 /* A volume also has a set without being reported while it is created, and for a while after its ttl has expired. */
 static uint32_t count_offline(const struct master_server *m, const struct collection_entry *e)
 {
@@ -115,10 +140,15 @@ static bool describe(struct master_server *m, const struct found_collection *c, 
         e->usage = totals->usage;
     e->offline_volumes = count_offline(m, e);
     e->live_bytes = e->usage.bytes - min_u64(e->usage.bytes, e->usage.volumes * SUPERBLOCK_BYTES);
-    if (fsm->feature_version >= FEATURE_SETS ? e->offline_volumes > 0 : c->had_offline_layout && m->topology.nodes_away > 0)
+    bool has_offline =
+        fsm->feature_version >= FEATURE_SETS ? e->offline_volumes > 0 : c->had_offline_layout && m->topology.nodes_away > 0;
+
+    if (has_offline || c->has_unreadable)
         e->states = e->usage.volumes > 0 ? 1u << COLLECTION_PARTLY_UNAVAILABLE : 1u << COLLECTION_UNAVAILABLE;
     else
         e->states = e->usage.volumes > 0 ? 1u << COLLECTION_OK : 1u << COLLECTION_EMPTY;
+    if (c->has_under_replicated || coding_counts_of(m->coding, c->hash).degraded > 0)
+        e->states |= 1u << COLLECTION_UNDER_REPLICATED;
     if (e->policy == NULL)
         return e->states != 1u << COLLECTION_EMPTY;
     if (policy_sets(e->policy, POLICY_REPLICATION | POLICY_DISK))
@@ -165,12 +195,15 @@ enum walk_result collection_walk_step(struct collection_walk *w, struct master_s
     case PHASE_SETS:
         has_more = offer_next_of_sets(w, &fsm->sets);
         break;
+    case PHASE_VOLUMES:
+        has_more = offer_next_volumes(w, &m->topology);
+        break;
     case PHASE_VISIT:
         return visit(w, m, out);
     }
     if (!has_more) {
         w->phase++;
-        w->cursor = w->phase == PHASE_VISIT ? 0 : w->first;
+        w->cursor = w->phase >= PHASE_VOLUMES ? 0 : w->first;
     }
     return WALK_BUSY;
 }

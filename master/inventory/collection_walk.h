@@ -16,7 +16,7 @@ struct master_server;
 /* A collection is in one of the first four states, and in any of the others. */
 enum collection_state {
     COLLECTION_OK, COLLECTION_EMPTY, COLLECTION_UNAVAILABLE, COLLECTION_PARTLY_UNAVAILABLE,
-    COLLECTION_CONVERTING, COLLECTION_OVER_QUOTA,
+    COLLECTION_CONVERTING, COLLECTION_OVER_QUOTA, COLLECTION_UNDER_REPLICATED,
 };
 /* Their names, and a NULL. */
 extern const char *const collection_state_names[];
@@ -39,15 +39,15 @@ struct collection_entry {
 struct collection_walk {
     uint64_t first, last; /* the hashes that are left to visit */
     struct selection found;
-    enum { PHASE_LAYOUTS, PHASE_POLICIES, PHASE_SETS, PHASE_VISIT } phase;
-    uint64_t cursor; /* by phase: a bucket of layouts, a hash, a hash, an index into `found` */
+    enum { PHASE_LAYOUTS, PHASE_POLICIES, PHASE_SETS, PHASE_VOLUMES, PHASE_VISIT } phase;
+    uint64_t cursor; /* by phase: a bucket of layouts, a hash, a hash, a bucket of volumes, an index into `found` */
 };
 
 enum walk_result { WALK_BUSY, WALK_ENTRY, WALK_DONE, WALK_OUT_OF_MEMORY };
 
 /* Prepares to visit the collections whose hashes are in first..last. */
 void collection_walk_init(struct collection_walk *w, uint64_t first, uint64_t last);
-/* Does some microseconds of work.  *out is set with WALK_ENTRY. */
+/* Does less than a millisecond of work.  *out is set with WALK_ENTRY. */
 enum walk_result collection_walk_step(struct collection_walk *w, struct master_server *m, struct collection_entry *out);
 /* Zeroed memory is allowed. */
 void collection_walk_release(struct collection_walk *w);

@@ -165,7 +165,8 @@ def servers_and_masters_that_are_down(c):
         becomes(c, s, 'the volumes of a server that is down', lambda: states(entries(m, 'volume', '-node', down.volume), 'Id'), volumes)
         becomes(c, s, 'their replicas', lambda: [sorted(r['REPLICAS'].split(',')) for r in rows(m, 'volume', str(pair))],
                 [sorted([f'{down.volume}(offline)', f'{other.volume}#0'])])
-        becomes(c, s, 'their collections', lambda: states(entries(m, 'collection'), 'Collection'), {'pairs': 'ok', 'sole': 'unavailable'})
+        becomes(c, s, 'their collections', lambda: states(entries(m, 'collection'), 'Collection'),
+                {'pairs': 'ok,under-replicated', 'sole': 'unavailable'})
         becomes(c, s, 'its disk', lambda: [(r['PATH'], r['STATE']) for r in rows(m, 'disk', down.volume)], [(down.data, 'down')])
         becomes(c, s, 'a follower forwards', lambda: states(s.followers()[0].get('/vol/ls').get('Volumes', []), 'Id'), volumes)
 
@@ -177,7 +178,7 @@ def servers_and_masters_that_are_down(c):
                 {s[2].master: 'down', down.volume: 'down'})
         becomes(c, s, 'and its volumes', lambda: states(entries(m, 'volume', '-node', down.volume), 'Id'), volumes)
         becomes(c, s, 'a collection whose name nobody knows', lambda: states(entries(m, 'collection'), 'Collection'),
-                {'pairs': 'ok', None: 'unavailable'})
+                {'pairs': 'ok,under-replicated', None: 'unavailable'})
         becomes(c, s, 'is found by its name', lambda: [(e['Collection'], e['OfflineVolumes']) for e in entries(m, 'collection', 'sole')],
                 [('sole', 1)])
         s[1].kill()
