@@ -1,9 +1,11 @@
 #!/usr/bin/env python3
 """Declared locks, lifecycle rules, CORS, policies, roles and rights to all buckets take effect, and cannot take protection away.
 sim: yes"""
+import concurrent.futures
 import json
 import os
 import sys
+import time
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 from kit.checks import Checks, arguments, run_cases
@@ -154,6 +156,30 @@ def a_right_to_all_buckets_equals_that_to_one(c):
         c.equal('but it can be lowered', [server.client(Key(f'all-{x}', 'x')).put('later', 'k').status for x in ('write', 'own')], [403] * 2)
 
 
+def no_right_is_wider_between_two_calls(c):
+    """The new credentials try to write all the time, while another gateway gives them to keys that could, and takes that right away.
+    They have new ids, so that no cache hides a state."""
+    def declarations(age, right):
+        return ''.join(f'[key {name}]\nid = {age}-{name}\nsecret = x\n{right} = {buckets}\n'
+                       for name, buckets in (('policy', '*'), ('right', 'abc'))) + BUCKET
+
+    def statuses_of(key):
+        statuses = set()
+        with a.client(key) as s3:
+            while not started.done():
+                statuses.add(s3.put('abc', 'k').status)
+                time.sleep(0.0002)
+        return statuses
+    keys = Key('new-policy', 'x'), Key('new-right', 'x')
+    with S3Server(o.dfs, env={TEXT: declarations('old', 'write')}).up() as a, \
+            S3Gateway(o.dfs, a.masters, env={TEXT: declarations('new', 'read')}) as b:
+        with concurrent.futures.ThreadPoolExecutor(1 + len(keys)) as pool:
+            started = pool.submit(b.up)
+            for key, statuses in zip(keys, pool.map(statuses_of, keys)):
+                c.equal(f'the uploads of {key.id}', statuses, {403})
+        c.equal('each can read now', [started.result().client(key).get('abc').status for key in keys], [200] * len(keys))
+
+
 def a_lock_is_never_weakened(c):
     def lock():
         return ' '.join(x.text for x in server.client().get('abc', **{'object-lock': ''}).xml.find('Rule/DefaultRetention'))
@@ -200,6 +226,6 @@ def a_rule_does_not_surprise_existing_objects(c):
 
 
 checks = Checks()
-run_cases(checks, [mistakes_name_their_line, settings_take_effect, a_right_to_all_buckets_equals_that_to_one, a_lock_is_never_weakened,
-                   a_rule_does_not_surprise_existing_objects], 2)
+run_cases(checks, [mistakes_name_their_line, settings_take_effect, a_right_to_all_buckets_equals_that_to_one, no_right_is_wider_between_two_calls,
+                   a_lock_is_never_weakened, a_rule_does_not_surprise_existing_objects], 2)
 checks.done()

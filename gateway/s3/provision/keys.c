@@ -1,12 +1,15 @@
-/* Applies the declaration of a key, of a role, or of a right.  A key never has more rights than its declared policy allows, not
- * even between two calls. */
+/* Applies the declaration of a key, of a role, or of a right.
+ *
+ * Between two calls, an old secret has at most its old rights, and a new secret at most the declared ones.  So rights are lowered
+ * first, the secret or the trust changes together with the policy, and rights are raised last.  A holder of release 0.6.0 or
+ * earlier ignores the policy in that call, and gets it in the next. */
 #include <string.h>
 
 #include "gateway/s3/base/credentials.h"
 #include "gateway/s3/provision/all_buckets.h"
 #include "gateway/s3/provision/steps.h"
 
-static void get_key(struct provisioner *p, char *id, provision_step *next)
+void provision_get_key(struct provisioner *p, char *id, provision_step *next)
 {
     S3__GetKey get = S3__GET_KEY__INIT;
 
@@ -14,7 +17,7 @@ static void get_key(struct provisioner *p, char *id, provision_step *next)
     provision_call(p, NULL, S3_CALL(GET_KEY, get_key, &get), S3_INVALID_ACCESS_KEY_ID, next);
 }
 
-static void get_named_key(struct provisioner *p, char *name, provision_step *next)
+void provision_get_named_key(struct provisioner *p, char *name, provision_step *next)
 {
     S3__Name get = S3__NAME__INIT;
 
@@ -24,6 +27,11 @@ static void get_named_key(struct provisioner *p, char *name, provision_step *nex
 
 /* ---- the policy of a key or a role ---- */
 
+static bool policy_differs(const struct s3_declaration *d, const S3__AccessKey *stored)
+{
+    return d->settings[S3__SETTING__POLICY] != NULL && strcmp(stored != NULL ? stored->policy : "", d->key->policy) != 0;
+}
+
 /* Sets p->sets_policy.  `stored` may be NULL.  The policy that stands for a right to all buckets does not replace an operator's
  * own, which may deny something. */
 static void compare_policy(struct provisioner *p, const S3__AccessKey *stored)
@@ -31,7 +39,7 @@ static void compare_policy(struct provisioner *p, const S3__AccessKey *stored)
     const struct s3_declaration *d = p->item;
     const char *policy = stored != NULL ? stored->policy : "";
 
-    p->sets_policy = d->settings[S3__SETTING__POLICY] != NULL && strcmp(policy, d->key->policy) != 0;
+    p->sets_policy = policy_differs(d, stored);
     if (!p->sets_policy || !d->is_for_all_buckets || policy[0] == '\0' || s3_is_all_buckets_policy(policy))
         return;
     p->sets_policy = false;
@@ -42,11 +50,12 @@ static void compare_policy(struct provisioner *p, const S3__AccessKey *stored)
     p->where = d->where;
 }
 
-static void write_policy(struct provisioner *p, provision_step *next)
+/* `written`: the result of the call that has written the key or the role, or NULL. */
+static void write_policy(struct provisioner *p, const S3__Result *written, provision_step *next)
 {
     S3__SetKeyPolicy set = S3__SET_KEY_POLICY__INIT;
 
-    if (!p->sets_policy) {
+    if (!p->sets_policy || (written != NULL && written->access_key != NULL && !policy_differs(p->item, written->access_key))) {
         next(p, NULL);
         return;
     }
@@ -63,7 +72,7 @@ static void write_key(struct provisioner *p, S3__AccessKey *key, provision_step 
     S3__PutKey put = S3__PUT_KEY__INIT;
 
     put.key = key;
-    put.replaces = true; /* the key keeps its rights and its policy */
+    put.replaces = true; /* the key keeps its rights */
     p->where = p->item->where;
     provision_call(p, NULL, S3_CALL(PUT_KEY, put_key, &put), S3_OK, next);
 }
@@ -78,16 +87,19 @@ static void on_policy_of_key(struct provisioner *p, const S3__Result *result)
 
 static void on_key_written(struct provisioner *p, const S3__Result *result)
 {
-    (void)result;
-    write_policy(p, on_policy_of_key);
+    write_policy(p, result, on_policy_of_key);
 }
 
 static void on_key(struct provisioner *p, const S3__Result *result)
 {
     const S3__AccessKey *stored = result->access_key;
     S3__AccessKey key = *p->item->key;
+    bool is_same = stored != NULL && s3_is_same_key(stored, &key);
 
+    if ((!is_same || policy_differs(p->item, stored)) && provision_lower_rights(p))
+        return;
     compare_policy(p, stored);
+    key.has_policy = p->sets_policy;
     if (p->sets_policy) {
         key.admin = key.admin && stored != NULL && stored->admin;
         key.may_create = key.may_create && stored != NULL && stored->may_create;
@@ -103,9 +115,9 @@ static void on_key(struct provisioner *p, const S3__Result *result)
 void provision_key(struct provisioner *p)
 {
     if (p->item->settings[S3__SETTING__POLICY] != NULL)
-        get_named_key(p, p->item->key->name, on_key);
+        provision_get_named_key(p, p->item->key->name, on_key);
     else
-        get_key(p, p->item->key->id, on_key);
+        provision_get_key(p, p->item->key->id, on_key);
 }
 
 /* ---- a role ---- */
@@ -116,7 +128,7 @@ static void on_role_written(struct provisioner *p, const S3__Result *result)
     if (result != NULL && result->error == S3_ENTITY_ALREADY_EXISTS)
         provision_again(p, NULL);
     else
-        write_policy(p, provision_finish);
+        write_policy(p, result, provision_finish);
 }
 
 static void write_role(struct provisioner *p, bool replaces)
@@ -128,6 +140,7 @@ static void write_role(struct provisioner *p, bool replaces)
     s3_credentials_generate(&generated);
     role.id = generated.id;
     role.secret = generated.secret;
+    role.has_policy = p->sets_policy;
     put.key = &role;
     put.replaces = replaces;
     provision_call(p, NULL, S3_CALL(PUT_ROLE, put_role, &put), S3_ENTITY_ALREADY_EXISTS, on_role_written);
@@ -143,8 +156,12 @@ static void on_role(struct provisioner *p, const S3__Result *result)
         return;
     }
     trust.key = p->trusted_key;
+    bool is_same = stored != NULL && provision_is_same(p, &stored->trust->base, &trust.base);
+
+    if ((!is_same || policy_differs(p->item, stored)) && provision_lower_rights(p))
+        return;
     compare_policy(p, stored);
-    if (stored != NULL && provision_is_same(p, &stored->trust->base, &trust.base))
+    if (is_same)
         on_role_written(p, NULL);
     else
         write_role(p, stored != NULL);
@@ -154,7 +171,7 @@ static void on_role(struct provisioner *p, const S3__Result *result)
 static void on_trusted_key(struct provisioner *p, const S3__Result *result)
 {
     p->trusted_key = result != NULL && result->access_key != NULL ? result->access_key->number : 0;
-    get_named_key(p, p->item->key->name, on_role);
+    provision_get_named_key(p, p->item->key->name, on_role);
 }
 
 void provision_role(struct provisioner *p)
@@ -162,7 +179,7 @@ void provision_role(struct provisioner *p)
     char *trusted = p->item->key->trust->key_name;
 
     if (trusted[0] != '\0')
-        get_named_key(p, trusted, on_trusted_key);
+        provision_get_named_key(p, trusted, on_trusted_key);
     else
         on_trusted_key(p, NULL);
 }
@@ -181,35 +198,43 @@ static bool is_provisioned(const struct s3_declaration *right, const S3__AccessK
     return strcmp(stored->policy, wanted->policy) == 0;
 }
 
+S3__Right provision_right_of(const S3__AccessKey *key, uint64_t bucket)
+{
+    for (size_t i = 0; i < key->n_permits; i++)
+        if (key->permits[i]->bucket == bucket)
+            return key->permits[i]->right;
+    return S3__RIGHT__NO_RIGHT;
+}
+
+void provision_set_right(struct provisioner *p, uint64_t bucket, S3__Right right, provision_step *next)
+{
+    S3__SetPermit set = S3__SET_PERMIT__INIT;
+    S3__Permit permit = S3__PERMIT__INIT;
+
+    permit.bucket = bucket;
+    permit.right = right;
+    set.key_name = p->item->key->name;
+    set.permit = &permit;
+    provision_call(p, NULL, S3_CALL(SET_PERMIT, set_permit, &set), S3_OK, next);
+}
+
 static void on_key_of_right(struct provisioner *p, const S3__Result *result)
 {
     const S3__AccessKey *key = result->access_key;
-    S3__SetPermit set = S3__SET_PERMIT__INIT;
-    S3__Permit permit = S3__PERMIT__INIT;
-    S3__Right stored = S3__RIGHT__NO_RIGHT;
 
-    if (!is_provisioned(p->item, key)) {
+    if (!is_provisioned(p->item, key))
         provision_fail(p, p->item->key->trust != NULL ? "the role is not provisioned" : "the key is not provisioned");
-        return;
-    }
-    for (size_t i = 0; i < key->n_permits; i++)
-        if (key->permits[i]->bucket == p->entry->id)
-            stored = key->permits[i]->right;
-    permit.bucket = p->entry->id;
-    permit.right = p->item->right;
-    set.key_name = key->name;
-    set.permit = &permit;
-    if (stored == permit.right)
+    else if (provision_right_of(key, p->entry->id) == p->item->right)
         provision_finish(p, NULL);
     else
-        provision_call(p, NULL, S3_CALL(SET_PERMIT, set_permit, &set), S3_OK, provision_finish);
+        provision_set_right(p, p->entry->id, p->item->right, provision_finish);
 }
 
 /* Only a lookup by id returns the permits. */
 static void on_role_of_right(struct provisioner *p, const S3__Result *result)
 {
     if (result->access_key != NULL)
-        get_key(p, result->access_key->id, on_key_of_right);
+        provision_get_key(p, result->access_key->id, on_key_of_right);
     else
         on_key_of_right(p, result);
 }
@@ -221,9 +246,9 @@ static void on_entry_of_right(struct provisioner *p, const S3__Result *result)
     if (!provision_keep_entry(p, result))
         return;
     if (key->trust != NULL)
-        get_named_key(p, key->name, on_role_of_right);
+        provision_get_named_key(p, key->name, on_role_of_right);
     else
-        get_key(p, key->id, on_key_of_right);
+        provision_get_key(p, key->id, on_key_of_right);
 }
 
 void provision_right(struct provisioner *p)

@@ -66,13 +66,15 @@ static void on_response(struct background_call *call, struct background_outcome 
 {
     struct provisioner *p = CONTAINER_OF(call, struct provisioner, call);
     const S3__Result *result = outcome->result;
+    bool is_optional = p->is_call_optional;
 
+    p->is_call_optional = false;
     if (outcome->rc != 0) {
         let_serve(p); /* the outage of one partition must not keep clients from the others */
         provision_fail(p, outcome->error);
         return;
     }
-    if (result->error == S3_OK || result->error == p->expected) {
+    if (result->error == S3_OK || result->error == p->expected || (is_optional && result->error == S3_NOT_IMPLEMENTED)) {
         p->next(p, result);
         return;
     }
@@ -106,13 +108,20 @@ void provision_get_entry(struct provisioner *p, enum s3_error expected, provisio
     provision_call(p, NULL, S3_CALL(GET_ENTRY, get_entry, &name), expected, next);
 }
 
-bool provision_keep_entry(struct provisioner *p, const S3__Result *result)
+void *provision_keep(struct provisioner *p, const ProtobufCMessage *message)
 {
     arena_release(&p->arena);
-    struct bytes packed = result->n_entries == 1 ? arena_pack(&p->arena, &result->entries[0]->base) : BYTES_NONE;
-    p->entry = packed.p != NULL ? arena_unpack(&p->arena, &s3__bucket_entry__descriptor, packed) : NULL;
-    if (p->entry == NULL)
+    struct bytes packed = message != NULL ? arena_pack(&p->arena, message) : BYTES_NONE;
+    void *copy = packed.p != NULL ? arena_unpack(&p->arena, message->descriptor, packed) : NULL;
+
+    if (copy == NULL)
         provision_fail(p, dfs_err_text(p->arena.failed ? DFS_ENOMEM : DFS_EPROTO));
+    return copy;
+}
+
+bool provision_keep_entry(struct provisioner *p, const S3__Result *result)
+{
+    p->entry = provision_keep(p, result->n_entries == 1 ? &result->entries[0]->base : NULL);
     return p->entry != NULL;
 }
 
@@ -152,6 +161,7 @@ static void apply(struct provision_passes *passes)
     describe(p->item, passes->subject);
     p->where = p->item->where;
     p->differing = 0;
+    p->is_call_optional = false;
     arena_release(&p->arena);
     first_steps[p->item->kind](p);
 }

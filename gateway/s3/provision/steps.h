@@ -15,6 +15,7 @@ typedef void provision_step(struct provisioner *p, const S3__Result *result);
 struct provision_progress {
     uint32_t valid_collections; /* how many of a bucket's pairs the masters have accepted */
     bool may_name_collections;  /* all of them, and the gateways know collections */
+    uint32_t right_index;       /* of a key or a role: its rights among the earlier declarations have been lowered */
 };
 
 struct provisioner {
@@ -34,11 +35,13 @@ struct provisioner {
     uint32_t differing;                     /* a bit for each S3__Setting of that bucket that is still to be written */
     uint8_t exposed[S3_DECLARED_RULES_MAX]; /* for each lifecycle rule, the enum s3_exposure that is still to be ruled out */
     bool sets_policy, is_restricted;        /* of a key; the second: it is stored without `admin` or `create` until then */
+    const S3__AccessKey *stored_key;        /* while its rights are lowered, in `arena` */
     uint64_t trusted_key;                   /* of a role: the number that its key has now */
     struct register_call choice;
 
     struct background_call call;
     enum s3_error expected; /* the only error that `next` handles itself */
+    bool is_call_optional;  /* `next` also handles a holder that does not know the call */
     provision_step *next;
 };
 
@@ -48,6 +51,8 @@ void provision_call(struct provisioner *p, const S3__BucketEntry *bucket, S3__Ca
                     provision_step *next);
 /* Looks up the entry of the declaration's bucket. */
 void provision_get_entry(struct provisioner *p, enum s3_error expected, provision_step *next);
+/* Returns a copy of the message that replaces the content of p->arena.  NULL: it has ended the declaration. */
+void *provision_keep(struct provisioner *p, const ProtobufCMessage *message);
 /* Keeps the result's entry beyond the call.  False: it has ended the declaration. */
 bool provision_keep_entry(struct provisioner *p, const S3__Result *result);
 /* The first goes on to the next declaration, and the second begins this one again.  They ignore the result. */
@@ -60,6 +65,18 @@ void provision_report(struct provisioner *p, const char *why);
 void provision_fail(struct provisioner *p, const char *why);
 /* Whether two messages of one type have the same content.  False if the memory runs out. */
 bool provision_is_same(struct provisioner *p, const ProtobufCMessage *a, const ProtobufCMessage *b);
+
+/* keys.c.  The result of these two has no access_key if there is none.  Only the first returns the permits. */
+void provision_get_key(struct provisioner *p, char *id, provision_step *next);
+void provision_get_named_key(struct provisioner *p, char *name, provision_step *next);
+/* The key's right to the bucket with that id, among its permits. */
+S3__Right provision_right_of(const S3__AccessKey *key, uint64_t bucket);
+/* Gives the declaration's key that right. */
+void provision_set_right(struct provisioner *p, uint64_t bucket, S3__Right right, provision_step *next);
+
+/* lowering.c.  Lowers those stored rights of the key or role that exceed the declared ones, and begins the declaration again.
+ * False: that has been done, or it declares no such right. */
+bool provision_lower_rights(struct provisioner *p);
 
 /* The first step for each kind of declaration: keys.c has three of them, and buckets.c the last. */
 void provision_key(struct provisioner *p);

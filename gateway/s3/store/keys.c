@@ -185,7 +185,7 @@ static int check_ambiguity(struct s3_txn *t, const S3__AccessKey *wanted, const 
     return rc < 0 ? rc : 0;
 }
 
-/* A key that is replaced keeps its rights and its policy.  A role is never replaced. */
+/* A key that is replaced keeps its rights, and its policy unless `wanted` has one.  A role is never replaced. */
 static int put_key(struct s3_txn *t, const S3__AccessKey *wanted, bool replaces)
 {
     S3__AccessKey *key = NULL, *same_id = NULL;
@@ -217,22 +217,34 @@ static int put_key(struct s3_txn *t, const S3__AccessKey *wanted, bool replaces)
     key->admin = wanted->admin;
     key->may_create = wanted->may_create;
     key->trust = wanted->trust;
+    if (wanted->has_policy)
+        key->policy = wanted->policy;
     t->result.access_key = key;
     map_put(t->map, row_of_text(&k, ROW_KEY_NAME, bytes_str(key->name)), bytes_str(key->id));
     map_put(t->map, row_of_number(&k, ROW_KEY_NUMBER, key->number), bytes_str(key->id));
     return save_key(t, key, bytes_str(wanted->secret));
 }
 
+static int require_upgrade(struct s3_txn *t, const S3__Call *call)
+{
+    return s3_serve_check_gateways(t, call) == 0 ? 0 : s3_txn_reject(t, S3_NOT_IMPLEMENTED, S3_NOT_UPGRADED);
+}
+
+static int check_policy(struct s3_txn *t, const S3__Call *call, const char *policy)
+{
+    if (strlen(policy) > POLICY_TEXT_MAX)
+        return S3_MALFORMED_POLICY;
+    return policy[0] != '\0' ? require_upgrade(t, call) : 0;
+}
+
 int s3_serve_put_key(struct s3_txn *t, const S3__Call *call)
 {
     const S3__AccessKey *wanted = call->put_key->key;
 
-    return wanted != NULL && wanted->trust == NULL ? put_key(t, wanted, call->put_key->replaces) : S3_INVALID_ARGUMENT;
-}
-
-static int require_upgrade(struct s3_txn *t, const S3__Call *call)
-{
-    return s3_serve_check_gateways(t, call) == 0 ? 0 : s3_txn_reject(t, S3_NOT_IMPLEMENTED, S3_NOT_UPGRADED);
+    if (wanted == NULL || wanted->trust != NULL)
+        return S3_INVALID_ARGUMENT;
+    int rc = wanted->has_policy ? check_policy(t, call, wanted->policy) : 0;
+    return rc == 0 ? put_key(t, wanted, call->put_key->replaces) : rc;
 }
 
 static int resolve_trust(struct s3_txn *t, S3__Trust *trust)
@@ -256,6 +268,8 @@ int s3_serve_put_role(struct s3_txn *t, const S3__Call *call)
     if (wanted == NULL || wanted->trust == NULL || wanted->admin || strcmp(wanted->name, S3_ADMIN_NAME) == 0)
         return S3_INVALID_ARGUMENT;
     int rc = require_upgrade(t, call);
+    if (rc == 0 && wanted->has_policy)
+        rc = check_policy(t, call, wanted->policy);
     if (rc != 0 || (rc = resolve_trust(t, wanted->trust)) != 0)
         return rc;
     if (!call->put_role->replaces)
@@ -265,6 +279,8 @@ int s3_serve_put_role(struct s3_txn *t, const S3__Call *call)
     if (role->trust == NULL)
         return s3_txn_reject(t, S3_INVALID_REQUEST, "This is the name of a key, and not of a role.");
     role->trust = wanted->trust;
+    if (wanted->has_policy)
+        role->policy = wanted->policy;
     t->result.access_key = role;
     return save_key(t, role, s3_key_secret(role));
 }
@@ -273,7 +289,7 @@ int s3_serve_set_key_policy(struct s3_txn *t, const S3__Call *call)
 {
     char *policy = call->set_key_policy->policy;
     S3__AccessKey *key = NULL;
-    int rc = strlen(policy) > POLICY_TEXT_MAX ? S3_MALFORMED_POLICY : policy[0] != '\0' ? require_upgrade(t, call) : 0;
+    int rc = check_policy(t, call, policy);
 
     if (rc != 0 || (rc = find_named(t, call->set_key_policy->key_name, &key)) != 0)
         return rc;
