@@ -395,7 +395,7 @@ man: $(B)/dfs ## regenerate conf/dfs.ini and the option lists of the man pages
 	@python3 tests/lint/options.py --dfs $(B)/dfs --write
 
 manifests: ## render the Kubernetes manifests of conf/container from the Helm chart
-	@conf/container/render-manifests.sh "$$(command -v helm || echo build/helm/bin/helm)" conf/container
+	@conf/container/render-manifests.sh "$$(cd tests && python3 -c 'from kit.image.chart import helm_binary; print(helm_binary())')" conf/container
 
 screenshot: dfs ## regenerate the README's screenshot of the status page
 	@python3 tests/monitoring/screenshot.py --dfs ./dfs

@@ -173,6 +173,15 @@ def a_change_keeps_the_majority(c):
     c.ok('the notes warn of a rollback', status == 0 and 'helm rollback' in notes.partition('NOTES:')[2], notes[-1000:])
 
 
+def only_the_pinned_helm_is_used(c):
+    other = pathlib.Path(temp_dir(), 'helm')
+    other.write_text('#!/bin/sh\necho v4.99.0+g1234567\n')
+    other.chmod(0o755)
+    choose = [sys.executable, '-c', 'from kit.image.chart import helm_binary; print(helm_binary())']
+    text = run(choose, cwd=pathlib.Path(ROOT, 'tests'), env={'PATH': str(other.parent)})[1]
+    c.ok('another version on the path is passed over', text.endswith(('/build/helm/bin/helm\n', 'micromamba to install it\n')), text)
+
+
 def the_manifests_come_from_it(c):
     directory, names = temp_dir(), ('kubernetes.yaml', 'kubernetes-volumes.yaml')
     status, text = run([pathlib.Path(ROOT, 'conf/container/render-manifests.sh'), helm_binary(), directory])
@@ -203,5 +212,5 @@ def the_manifests_come_from_it(c):
 
 checks = Checks()
 run_cases(checks, [it_renders_valid_manifests, dfs_accepts_the_variables, growth_changes_no_immutable_field, a_wrong_value_fails_with_its_name,
-                   a_change_keeps_the_majority, the_manifests_come_from_it])
+                   a_change_keeps_the_majority, only_the_pinned_helm_is_used, the_manifests_come_from_it])
 checks.done()

@@ -19,18 +19,22 @@ FOREIGN_SECRETS = {'app': {'secret': APP.secret, 'watch': WATCH_TOKEN}}
 LEAST = {'rootPassword': 'pass"word:$(x)', 'cluster': {'secret': 's' * 32}}
 
 
+def is_pinned_helm(path):
+    return bool(shutil.which(path)) and run([path, 'version', '--short'])[1].strip().partition('+')[0] == f'v{HELM_VERSION}'
+
+
 @functools.cache
 def helm_binary():
-    """Helm 4 on the path, or one that micromamba installs.  Helm 3 needs a cluster even for a dry run of `helm install`."""
-    if (path := shutil.which('helm')) and run([path, 'version', '--short'])[1].startswith('v4.'):
-        return path
+    """Helm of HELM_VERSION, from the path or else installed by micromamba.  Another version may render other bytes and messages."""
+    if is_pinned_helm('helm'):
+        return shutil.which('helm')
     prefix = pathlib.Path(ROOT, 'build/helm')
     prefix.parent.mkdir(exist_ok=True)
     with open(prefix.with_suffix('.lock'), 'w') as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)  # scripts that run side by side want the same
-        if not (prefix / 'bin/helm').exists():
+        if not is_pinned_helm(prefix / 'bin/helm'):
             if not shutil.which('micromamba'):
-                raise Unsupported('it needs Helm 4 on the path, or micromamba to install it')
+                raise Unsupported(f'it needs Helm {HELM_VERSION} on the path, or micromamba to install it')
             shutil.rmtree(prefix, ignore_errors=True)  # micromamba rejects what an interrupted installation has left
             status, text = run(['micromamba', 'create', '-y', '-q', '-p', prefix, '-c', 'conda-forge', f'kubernetes-helm={HELM_VERSION}'],
                                5 * PATIENCE_S)
