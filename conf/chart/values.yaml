@@ -13,6 +13,8 @@ image:
   pullPolicy: IfNotPresent
 imagePullSecrets: []
 fullnameOverride: ""
+# The DNS domain of Kubernetes, which is part of the pods' addresses.  "" works with any, but each start then waits for the name server.
+clusterDomain: cluster.local
 # The names, selectors and ports of conf/container/kubernetes.yaml, with all keys in cluster.existingSecret.  It cannot change later.
 manifestLayout: false
 

@@ -66,7 +66,7 @@ def dfs_accepts_the_variables(c):
         environment = environment_of(documents, pod)
         for name in environment.keys() & {'DFS_IP', 'DFS_MASTER', 'DFS_MASTER_PEERS'}:
             for number, peer in enumerate(['dfs-0', 'dfs-1', 'dfs-2', 'dfs-volume-0']):
-                environment[name] = environment[name].replace(f'{peer}.dfs-peers.{NAMESPACE}.svc', f'127.0.0.{number + 1}')
+                environment[name] = environment[name].replace(f'{peer}.dfs-peers.{NAMESPACE}.svc.cluster.local', f'127.0.0.{number + 1}')
         status, text = run([o.dfs, 'config', 'check', *container_of(documents, pod).get('args', ['server'])], cwd=temp_dir(), env=environment)
         c.ok(pod, status == 0 and 'unknown variable' not in text, text)
         return environment
@@ -162,6 +162,7 @@ def a_change_keeps_the_majority(c):
                 ('fewer replicas', three, {'replicas': 1}, 'replicas: going from 3 to 1'),
                 ('fewer than the kept claims', claims, {'replicas': 1}, 'the claim data-dfs-1'),
                 ('another name', three, {'replicas': 3, 'fullnameOverride': 'other'}, 'fullnameOverride: going'),
+                ('another domain', three, {'replicas': 3, 'clusterDomain': 'cluster'}, "clusterDomain: the masters'"),
                 ('another secret during growth', one, {'replicas': 3, **other_secret}, 'cluster.secret: it must not'),
                 ('another secret for one pod', one, other_secret, None), ('growth', one, {'replicas': 3}, None),
                 ('no change', three, {'replicas': 3}, None), ('as many as the kept claims', claims, {'replicas': 3}, None)):

@@ -37,10 +37,16 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{ include "dfs.name" . }}{{ ternary "-s3" "" .Values.manifestLayout }}
 {{- end }}
 
+{{- /* What follows a pod's name in its address.  Kubernetes writes only the full name into the pod's /etc/hosts.  With any other,
+a pod that has just started cannot reach its own master until the name server's cache has expired. */}}
+{{- define "dfs.podDomain" -}}
+{{ include "dfs.peerService" . }}.$(NAMESPACE).svc{{ if and .Values.clusterDomain (not .Values.manifestLayout) }}.{{ .Values.clusterDomain }}{{ end }}
+{{- end }}
+
 {{- define "dfs.masters" -}}
 {{- $masters := list -}}
 {{- range until (int .Values.replicas) -}}
-{{- $masters = append $masters (printf "%s-%d.%s.$(NAMESPACE).svc:9333" (include "dfs.name" $) . (include "dfs.peerService" $)) -}}
+{{- $masters = append $masters (printf "%s-%d.%s:9333" (include "dfs.name" $) . (include "dfs.podDomain" $)) -}}
 {{- end -}}
 {{ join "," $masters }}
 {{- end }}

@@ -59,7 +59,7 @@ template:
             valueFrom: {fieldRef: {fieldPath: metadata.name}}
           - name: NAMESPACE
             valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
-          - {name: DFS_IP, value: "$(POD).{{ include "dfs.peerService" $ }}.$(NAMESPACE).svc"}
+          - {name: DFS_IP, value: "$(POD).{{ include "dfs.podDomain" $ }}"}
           - {name: DFS_IP_BIND, value: 0.0.0.0}
           - {name: DFS_WHITELIST, value: 127.0.0.1}
           {{- if not $values.manifestLayout }}

@@ -9,6 +9,15 @@ the cluster, and `helm rollback` renders nothing, so for them these checks pass.
 {{- fail (printf "replicas: going from %d to %d would remove masters and replicas that the cluster needs" (int $running.spec.replicas) $replicas) }}
 {{- end }}
 
+{{- if and $running (gt $replicas 1) }}
+{{- $master := printf "%s-0.%s:9333" $name (include "dfs.podDomain" .) }}
+{{- range (first $running.spec.template.spec.containers).env }}
+{{- if and (eq .name "DFS_MASTER_PEERS") (hasPrefix (printf "%s-0." $name) (.value | default "")) (not (hasPrefix $master .value)) }}
+{{- fail (printf "clusterDomain: the masters' addresses must stay as they are: %s" .value) }}
+{{- end }}
+{{- end }}
+{{- end }}
+
 {{- /* Claims outlive `helm uninstall` and `kubectl scale`. */}}
 {{- $claim := printf "data-%s-%d" $name $replicas }}
 {{- if and $values.persistence.enabled (lookup "v1" "PersistentVolumeClaim" .Release.Namespace $claim) }}
