@@ -25,8 +25,9 @@ soak-deploy: dfs deps-soak
 deps-container: deps
 	@$(call FIND_MISSING,$(DEPS_CONTAINER)); $(INSTALL_MISSING)
 
-soak-container: dfs
+soak-container: dfs build/prometheus/usr/bin/prometheus
 	@DFS_TEST_WHOLE=1 python3 tests/admin/soak_containers.py
+	@python3 tests/admin/soak_chart.py
 
 soak-csi: dfs
 	@python3 tests/fs/soak_csi_sanity.py

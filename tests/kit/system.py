@@ -25,6 +25,7 @@ signal.signal(signal.SIGINT, signal.default_int_handler)
 HERE = os.path.dirname(os.path.abspath(__file__))
 ROOT = os.path.dirname(os.path.dirname(HERE))
 FIXTURES = os.path.join(ROOT, 'tests', 'fixtures')
+PROMETHEUS = os.path.join(ROOT, 'build/prometheus/usr/bin/prometheus')  # `make test` unpacks it
 RUFF_VERSION = '0.14.14'
 WEED_VERSION = '4.48'
 

@@ -16,11 +16,10 @@ from kit.cluster import ReplicaCluster
 from kit.health import with_tls
 from kit.process import Process
 from kit.s3.servers import S3Server
-from kit.system import ROOT, free_port, run
+from kit.system import PROMETHEUS, ROOT, free_port, run
 
 o = arguments(__doc__)
 CONF = pathlib.Path(ROOT, 'conf', 'package')
-PROMETHEUS = f'{ROOT}/build/prometheus/usr/bin/prometheus'  # `make test` unpacks it
 
 
 def prometheus_responds(c):

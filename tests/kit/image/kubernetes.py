@@ -172,7 +172,7 @@ class Kubernetes:
             return False
         return any(x['type'] == 'Ready' and x['status'] == 'True' for x in found['status'].get('conditions', []))
 
-    def wait(self, what, test):
+    def wait(self, what, test, explain=str):
         """wait_for() that polls once a second, and fails at once if a daemon of Kubernetes exits."""
         def poll():
             for daemon in self.daemons:
@@ -181,7 +181,7 @@ class Kubernetes:
             if not value:
                 time.sleep(1)
             return value
-        return wait_for(what, poll, LONG_S, self.describe)
+        return wait_for(what, poll, LONG_S, lambda: f'{self.describe()}\n{explain()}')
 
     def wait_for_pods(self, *names, namespace='default'):
         self.wait(f'the pods {names}', lambda: all(self.is_ready(f'/api/v1/namespaces/{namespace}/pods/{name}') for name in names))
