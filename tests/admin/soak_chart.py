@@ -83,7 +83,8 @@ class Release:
     def try_helm(self, command, *options):
         """(exit status, output)."""
         chart = [] if command == 'uninstall' else [self.chart, '--values', write(self.chart.parent / 'values.json', json.dumps(self.values()))]
-        return run([helm_binary(), command, RELEASE, *chart, f'--namespace={NAMESPACE}', '--wait', f'--timeout={LONG_S}s', *options], 2 * LONG_S)
+        common = f'--namespace={NAMESPACE}', '--wait', f'--timeout={LONG_S}s'
+        return run([helm_binary(), command, RELEASE, *chart, *common, *options], 2 * LONG_S)
 
     def helm(self, command, *options):
         status, text = self.try_helm(command, *options)
@@ -155,7 +156,8 @@ class Prometheus:
         return json_of(ask(self.address, '/api/v1/' + path)[2]).get('data', {})
 
     def pods_with(self, query):
-        return sorted({x['metric']['instance'].partition('.')[0] for x in self.api('query?query=' + urllib.parse.quote(query)).get('result', [])})
+        series = self.api('query?query=' + urllib.parse.quote(query)).get('result', [])
+        return sorted({x['metric']['instance'].partition('.')[0] for x in series})
 
     def errors(self):
         return [x['lastError'] for x in self.api('targets').get('activeTargets', [])]
@@ -182,9 +184,10 @@ def check_objects(c):
     uploader.wait_for_more()
     names = list(uploader.acknowledged)
     with Client(release.address, release.app) as s3:
-        responses = ((name, s3.get(BUCKET, name)) for name in names)
-        c.equal(f'of {len(names)} acknowledged objects, none is lost', [(name, x.status) for name, x in responses if x.body != content_of(name)], [])
-    print(f'# the longest gap was {uploader.longest_gap_s:.1f} s, and these uploads failed: {dict(collections.Counter(uploader.failures))}', flush=True)
+        lost = [(name, response.status) for name in names if (response := s3.get(BUCKET, name)).body != content_of(name)]
+    c.equal(f'of {len(names)} acknowledged objects, none is lost', lost, [])
+    failures = dict(collections.Counter(uploader.failures))
+    print(f'# the longest gap was {uploader.longest_gap_s:.1f} s, and these uploads failed: {failures}', flush=True)
     uploader.failures, uploader.longest_gap_s = [], 0
 
 
@@ -242,8 +245,8 @@ def new_secrets(c):
     check_objects(c)
     c.equal('the new keys work, and the old ones do not',
             [release.client(key).get(BUCKET).status for key in (release.app, release.admin, *old_keys)], [200, 200, 403, 403])
-    c.equal('nor does the old token', ask(pod(PODS[0])['status']['podIP'] + ':9327', '/metrics', headers={'Authorization': f'Bearer {old_token}'})[0],
-            401)
+    metrics = pod(PODS[0])['status']['podIP'] + ':9327'
+    c.equal('nor does the old token', ask(metrics, '/metrics', headers={'Authorization': f'Bearer {old_token}'})[0], 401)
     prometheus.copy_token()
     check_scraping(c)
 
@@ -288,9 +291,10 @@ def the_credentials_of_prometheus(c):
                 [200, 401] * 2)
         c.equal('it rejects every change', {(method, path): status for port, method, path in changes
                                             if (status := ask(f'{host}:{port}', path, method, headers=credentials)[0]) != 401}, {})
-        c.equal('its metrics port has no other call', {ask(f'{host}:9327', path, method, headers=credentials)[0] for _, method, path in changes} -
-                {401, 404, 405}, set())
-        c.ok('S3 rejects them too', ask(f'{host}:8333', f'/{BUCKET}/{uploader.acknowledged[0]}', 'DELETE', headers=credentials)[0] in (400, 403))
+        statuses = {ask(f'{host}:9327', path, method, headers=credentials)[0] for _, method, path in changes}
+        c.ok('its metrics port has no other call', statuses <= {401, 404, 405}, statuses)
+        status = ask(f'{host}:8333', f'/{BUCKET}/{uploader.acknowledged[0]}', 'DELETE', headers=credentials)[0]
+        c.ok('S3 rejects them too', status in (400, 403), status)
     c.equal('the collections are unchanged', state(), before)
     check_objects(c)
 

@@ -226,6 +226,6 @@ def a_rule_does_not_surprise_existing_objects(c):
 
 
 checks = Checks()
-run_cases(checks, [mistakes_name_their_line, settings_take_effect, a_right_to_all_buckets_equals_that_to_one, no_right_is_wider_between_two_calls,
-                   a_lock_is_never_weakened, a_rule_does_not_surprise_existing_objects], 2)
+run_cases(checks, [mistakes_name_their_line, settings_take_effect, a_right_to_all_buckets_equals_that_to_one,
+                   no_right_is_wider_between_two_calls, a_lock_is_never_weakened, a_rule_does_not_surprise_existing_objects], 2)
 checks.done()
