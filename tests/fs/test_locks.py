@@ -20,6 +20,7 @@ o = arguments(__doc__)
 checks = Checks()
 isolate(checks)
 RIVALS = {'flock': fcntl.flock, 'lockf': fcntl.lockf, 'ofd': fcntl.lockf}  # the call that conflicts with each kind of lock
+LMDB_LOCK_FILE = b'\xde\xc0\xef\xbe'.ljust(8192, b'\0')
 OPEN = 'os.chdir(path); lock = os.open("lock", os.O_RDWR | os.O_CREAT)\n'
 WRITES = {
     'write': 'os.write(os.open("data", os.O_WRONLY), b"new")',
@@ -76,6 +77,37 @@ def closing_duplicates_keeps_a_lock_and_no_request_waiting(c, kind):
         user.thaw()
         c.equal('during many', {error_of(RIVALS[kind], fd, fcntl.LOCK_SH | fcntl.LOCK_NB) for _ in range(5)}, {errno.EAGAIN})
     user.kill()
+
+
+def each_host_has_its_own_table_of_lmdb_readers(c):
+    """Both readers take the same slot and have the same process id.  A lock brings a mount's pages up to date."""
+    slot = 128
+    (other / 'data.mdb').touch()
+    (other / 'lock.mdb').write_bytes(LMDB_LOCK_FILE)
+    code = f'''os.chdir(path); lock = os.open("lock.mdb", os.O_RDWR); lockf(lock, fcntl.LOCK_SH, 1)
+table = mmap.mmap(lock, 0); table[{slot}] = %d; table.flush(); stop()
+lockf(lock, fcntl.LOCK_EX | fcntl.LOCK_NB, 1, 77); print(table[{slot}], flush=True); stop()
+%s'''
+    commit = f'os.write(os.open("data.mdb", os.O_WRONLY), b"new"); table[{slot}] = 3'
+    first, second = User(hosts['plain'].path, code % (1, commit)), User(hosts['key'].path, code % (2, ''))
+    for reader in first, second:
+        reader.thaw().wait_stopped()
+    c.equal('each keeps its slot', [first.output().strip(), second.output().strip()], ['1', '2'])
+    c.equal('a reader leaves nothing behind', (second.thaw().status(), (hosts['key'] / 'lock.mdb').read_bytes() == LMDB_LOCK_FILE), (0, True))
+    c.equal('a writer does', (first.thaw().status(), (other / 'lock.mdb').read_bytes()[slot]), (0, 3))
+
+
+def a_reader_of_lmdb_follows_a_writer_that_makes_no_claim(c):
+    """Such a writer is on a mount of release 0.6.0."""
+    (other / 'old').touch()
+    (other / 'old-lock').write_bytes(LMDB_LOCK_FILE)
+    reader = User(hosts['plain'].path, """os.chdir(path); lock = os.open("old-lock", os.O_RDWR); os.open("old", os.O_RDONLY)
+lockf(lock, fcntl.LOCK_SH, 1); table = mmap.mmap(lock, 0); table[128] = 1; table.flush(); stop()
+lockf(lock, fcntl.LOCK_EX, 1, 77); os._exit(table[8])""")
+    (other / 'old').write_bytes(b'new')
+    with opened(other / 'old-lock') as fd:
+        os.pwrite(fd, b'\7', 8)
+    c.equal('it sees the id of the new transaction', reader.thaw().status(), 7)
 
 
 def a_mapping_outlives_the_thread_that_closes_the_lock(c):
@@ -165,6 +197,7 @@ with ReplicaCluster(o.dfs, servers=1).up(0) as cluster, FsGateway(o.dfs, cluster
         run_cases(checks, [*((case, host, kind) for case in of_jobs for host in hosts for kind in RIVALS),
                            *((a_request_waits_for_the_release_after_a_close, host, kind) for host in hosts for kind in ('flock', 'ofd')),
                            *((closing_duplicates_keeps_a_lock_and_no_request_waiting, kind) for kind in ('flock', 'ofd')),
+                           each_host_has_its_own_table_of_lmdb_readers, a_reader_of_lmdb_follows_a_writer_that_makes_no_claim,
                            a_mapping_outlives_the_thread_that_closes_the_lock,
                            a_lost_lock_that_was_passed_on_fences_every_process, *((waiters_are_served_in_order, kind) for kind in RIVALS)])
 checks.done()

@@ -7,6 +7,7 @@
 
 #include "gateway/fs/mount/lock_owners.h"
 #include "gateway/fs/mount/operation.h"
+#include "gateway/fs/mount/private_pages.h"
 #include "gateway/fs/mount/vnodes.h"
 #include "needle/check.h"
 #include "net/sys/log.h"
@@ -31,6 +32,7 @@ void claims_note_lock(struct mount *m, struct open_file *f, const Fs__Result *re
         f->is_for_one_mount |= result->is_for_one_mount;
         return;
     }
+    private_pages_begin(m, f);
     claims_forget(f);
     f->is_for_one_mount = result->is_for_one_mount;
     if (f->is_for_one_mount)

@@ -6,6 +6,7 @@
 
 #include "gateway/fs/mount/claims.h"
 #include "gateway/fs/mount/operation.h"
+#include "gateway/fs/mount/private_pages.h"
 #include "needle/check.h"
 
 struct lock_owner *lock_owner_find(const struct vnode *v, const struct mount_lock *lock)
@@ -41,8 +42,10 @@ void lock_owner_remove(struct mount *m, struct lock_owner *o)
     struct open_file *f = o->handle->vnode->file;
 
     LIST_REMOVE(o, link);
-    if (LIST_EMPTY(&f->lock_owners))
+    if (LIST_EMPTY(&f->lock_owners)) {
         claims_forget(f);
+        private_pages_end(f);
+    }
     if (o->is_lost)
         LIST_REMOVE(o, lost_link);
     if (o->is_lost && LIST_EMPTY(&m->lost_owners))
@@ -88,6 +91,7 @@ void lock_owners_lose(struct mount *m, struct vnode *v)
 {
     struct lock_owner *o;
 
+    private_pages_end(v->file);
     LIST_FOREACH (o, &v->file->lock_owners, link) {
         if (o->is_lost)
             continue;

@@ -270,7 +270,8 @@ static void begin_read(struct operation *op)
 {
     struct file_read *r = CONTAINER_OF(op, struct file_read, op);
     uint64_t offset = r->assembly.offset;
-    bool has_dirty = commits_copy(op->vnode, offset, r->length, NULL, NULL);
+    const struct dirty *private_pages = &op->vnode->file->private_pages;
+    bool has_dirty = commits_copy(op->vnode, offset, r->length, NULL, NULL) || dirty_overlaps(private_pages, offset, r->length);
 
     r->assembly.buffer = buffer_pool_get(&op->mount->buffers, r->length);
     if (r->assembly.buffer != NULL && has_dirty)
@@ -282,7 +283,7 @@ static void begin_read(struct operation *op)
     /* The buffered bytes are copied over the committed ones. */
     r->assembly.defers_copies = op->request->hand_over != NULL && r->length >= HAND_OVER_BYTES && !has_dirty;
     r->position = offset;
-    r->dirty_end = commits_end(op->vnode);
+    r->dirty_end = max_u64(commits_end(op->vnode), dirty_end(private_pages));
     const struct noted_read noted = {.offset = offset,
                                      .length = r->length,
                                      .thread = op->request->thread,
@@ -293,6 +294,7 @@ static void begin_read(struct operation *op)
     if (has_dirty) {
         r->is_dirty = r->dirty + r->length;
         commits_copy(op->vnode, offset, r->length, r->dirty, r->is_dirty);
+        dirty_copy(private_pages, offset, r->length, r->dirty, r->is_dirty);
     }
     if (has_dirty && memchr(r->is_dirty, 0, r->length) == NULL)
         respond(op);

@@ -10,6 +10,7 @@
 #include "gateway/fs/base/task.h"
 #include "gateway/fs/mount/acl_cache.h"
 #include "gateway/fs/mount/directory_cache.h"
+#include "gateway/fs/mount/dirty.h"
 #include "gateway/fs/mount/kept_pages.h"
 #include "gateway/fs/mount/layout.h"
 #include "gateway/fs/mount/leased_names.h"
@@ -186,6 +187,8 @@ struct open_file {
     bool is_for_one_mount;       /* see Result in fs.proto */
     uint64_t unclaimed_database; /* of which this is the lock file, or 0; see claims.h */
     LIST_ENTRY(open_file) unclaimed_link;
+    bool has_private_pages; /* see private_pages.h */
+    struct dirty private_pages;
     uint32_t releasing_locks;            /* unlocks of closed handles, which a new lock must not overtake */
     struct operation_queue lock_waiters; /* for those, or for a call of their own owner */
 };

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "gateway/fs/base/injected_bugs.h"
+#include "gateway/fs/mount/private_pages.h"
 #include "needle/array.h"
 #include "needle/check.h"
 #include "needle/crc.h"
@@ -415,6 +416,7 @@ static void apply_entries(struct mount *m, const uint64_t *ids, size_t count, si
         } else {
             outdate_attributes(m, v, false);
             vnode_outdate_content(m, v); /* the feed has no sizes, and the file may have shrunk */
+            private_pages_note_change(m, v->id);
         }
         if (have_lost_names) {
             m->outdated_until_ms = max_u64(m->outdated_until_ms, v->named_until_ms);

@@ -8,6 +8,7 @@
 #include "gateway/fs/mount/commits.h"
 #include "gateway/fs/mount/destinations.h"
 #include "gateway/fs/mount/held_writes.h"
+#include "gateway/fs/mount/private_pages.h"
 #include "gateway/fs/mount/privileges.h"
 #include "gateway/fs/mount/quota.h"
 #include "gateway/fs/mount/vnodes.h"
@@ -146,10 +147,16 @@ static void await_backlog(struct operation *op)
     backlog_await(op, CONTAINER_OF(op, struct file_write, op)->finish);
 }
 
+/* See quota_admit(). */
+static bool is_of_mapping(int flags)
+{
+    return (flags & ~O_DSYNC) == 0;
+}
+
 static void write_admitted(struct mount *m, struct mount_request *r, struct mount_handle *h, uint64_t offset, struct bytes data,
                            int flags)
 {
-    bool is_mapped = (flags & ~O_DSYNC) == 0; /* see quota_admit() */
+    bool is_mapped = is_of_mapping(flags);
     bool bypasses_pages = h->appends && !is_mapped;
 
     if (bypasses_pages && privileges_defer_write(m, r, h, offset, data, flags, mount_write))
@@ -196,7 +203,9 @@ static void write_admitted(struct mount *m, struct mount_request *r, struct moun
 
 void mount_write(struct mount *m, struct mount_request *r, struct mount_handle *h, uint64_t offset, struct bytes data, int flags)
 {
-    if (!claims_defer_write(m, r, h, offset, data, flags, mount_write))
+    if (is_of_mapping(flags) && private_pages_write(h->vnode->file, offset, data))
+        r->done(r, 0);
+    else if (!claims_defer_write(m, r, h, offset, data, flags, mount_write))
         quota_admit(m, r, h, offset, data, flags, write_admitted);
 }
 

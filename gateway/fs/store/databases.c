@@ -1,13 +1,13 @@
 /* Knows the names and the locked bytes of SQLite and LMDB. */
 #include "gateway/fs/store/databases.h"
 
+#include "gateway/fs/base/lmdb.h"
 #include "gateway/fs/store/extents.h"
 #include "gateway/fs/store/names.h"
 
 #define SQLITE_WAL_USER_BYTE 128u
 #define LMDB_USER_BYTE       0u
-#define LMDB_LOCK_SUFFIX     "-lock"     /* with MDB_NOSUBDIR */
-#define LMDB_MAGIC           0xbeefc0deu /* begins the lock file, in the byte order of its host */
+#define LMDB_LOCK_SUFFIX     "-lock" /* with MDB_NOSUBDIR */
 
 /* Empty if no lock file of LMDB has that name. */
 static struct bytes database_name(struct bytes lock_name)
@@ -32,30 +32,40 @@ enum fs_marker fs_marker_of(const struct fs_node *file, const Fs__Lock *lock)
     return FS_MARKER_NONE;
 }
 
-/* Other programs may use the same name.  The holder reads no needle, so a beginning that has moved into one counts as a match. */
-static bool may_begin_with_magic(const Fs__Layout *layout)
-{
-    const Fs__Extent *first = layout->n_extents != 0 ? layout->extents[0] : NULL;
-
-    if (first == NULL || first->offset != 0 || first->length < sizeof(uint32_t))
-        return false;
-    if (first->needle != 0)
-        return true;
-    uint32_t magic = be32_get((const char *)first->data.data);
-
-    return magic == LMDB_MAGIC || magic == __builtin_bswap32(LMDB_MAGIC);
-}
-
-int fs_database_check_lock_file(struct fs_txn *t, const struct fs_node *file, bool *out)
+/* Sets *out to the extent that begins a file with the name of a lock file of LMDB, or to NULL. */
+static int find_beginning(struct fs_txn *t, const struct fs_node *file, const Fs__Extent **out)
 {
     Fs__Layout *layout;
 
-    *out = false;
+    *out = NULL;
     if (!S_ISREG(file->inode->mode) || fs_check_name(database_name(fs_bytes(file->row->name))) != 0)
         return 0;
     int rc = fs_content_layout(t, file, 0, 1, &layout);
 
-    *out = rc == 0 && may_begin_with_magic(layout);
+    if (rc == 0 && layout->n_extents != 0 && layout->extents[0]->offset == 0)
+        *out = layout->extents[0];
+    return rc;
+}
+
+/* Other programs may use the same name.  The holder reads no needle, so a beginning that has moved into one counts as a match. */
+int fs_database_check_lock_file(struct fs_txn *t, const struct fs_node *file, bool *out)
+{
+    const Fs__Extent *first;
+    int rc = find_beginning(t, file, &first);
+
+    *out = first != NULL && (first->needle != 0 || lmdb_has_magic(fs_bytes(first->data)));
+    return rc;
+}
+
+/* A mistake would end the mutual exclusion of another program, so here only the magic itself counts. */
+int fs_database_check_pid_lock(struct fs_txn *t, const struct fs_node *file, const Fs__Lock *lock, bool *out)
+{
+    const Fs__Extent *first = NULL;
+    int rc = 0;
+
+    if (lock->first == lock->last && lock->first != LMDB_USER_BYTE)
+        rc = find_beginning(t, file, &first);
+    *out = first != NULL && lmdb_has_magic(fs_bytes(first->data));
     return rc;
 }
 

@@ -17,6 +17,7 @@ struct survey {
     Fs__LockRow *own; /* the row of the call's client, or NULL */
     size_t count;     /* of all ranges */
     bool claims;      /* the call does */
+    bool is_pid_lock; /* the wanted one; two hosts may have the same process id */
 };
 
 /* ---- conflicts ---- */
@@ -45,6 +46,8 @@ static bool conflicts(const struct survey *s, const Fs__Lock *wanted, const Fs__
     if (wanted->type == FS__LOCK_TYPE__UNLOCKED || wanted->is_flock != other->is_flock || !overlap(wanted, other))
         return false;
     if (is_same_client && (s->claims || wanted->owner == other->owner))
+        return false;
+    if (!is_same_client && s->is_pid_lock && other->first == other->last)
         return false;
     if (wanted->type == FS__LOCK_TYPE__EXCLUSIVE || other->type == FS__LOCK_TYPE__EXCLUSIVE)
         return true;
@@ -158,6 +161,8 @@ static int survey(struct fs_txn *t, uint64_t inode, Fs__Lock *wanted, struct sur
     if (t->holder->is_snapshot)
         return rc;
     rc = fs_both(rc, load_locks(t, inode, out));
+    if (rc == 0 && fs_call_changes(t->call))
+        rc = fs_database_check_pid_lock(t, out->node, wanted, &out->is_pid_lock);
     if (rc != 0)
         return rc;
     rc = find_conflict(t, out, t->client, wanted, fs_call_changes(t->call), &t->result.conflict);

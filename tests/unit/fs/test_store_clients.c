@@ -531,6 +531,21 @@ static void a_lock_file_of_another_program_needs_no_claim(void **state)
     assert_int_equal(use_database(first)->error, 0);
 }
 
+/* As in two containers. */
+static void readers_on_two_hosts_may_have_the_same_process_id(void **state)
+{
+    (void)state;
+    make_lock_file("lock.mdb", "\xde\xc0\xef\xbe");
+    assert_int_equal(lock_as(first, EXCLUSIVE, 77, 77), 0);
+    assert_int_equal(lock_as(second, EXCLUSIVE, 77, 77), 0);
+    assert_int_equal(lock_as(first, EXCLUSIVE, 0, 0), 0);
+    assert_int_equal(lock_as(second, EXCLUSIVE, 0, 0), EAGAIN);
+
+    make_lock_file("file-lock", "12345\n");
+    assert_int_equal(lock_as(first, EXCLUSIVE, 77, 77), 0);
+    assert_int_equal(lock_as(second, EXCLUSIVE, 77, 77), EAGAIN);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 int main(void)
@@ -557,6 +572,7 @@ int main(void)
         TEST(lmdb_has_many_readers_or_one_writer),
         TEST(the_first_user_claims_before_it_shares_the_marker),
         TEST(a_lock_file_of_another_program_needs_no_claim),
+        TEST(readers_on_two_hosts_may_have_the_same_process_id),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
