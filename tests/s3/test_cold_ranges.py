@@ -41,6 +41,8 @@ def ranges_load_little_else(c, disk):
     with S3Server(o.dfs, options, {'DFS_TEST_ROTATIONAL': str(int(disk == 'rotational'))}).up() as server:
         with server.client() as s3:
             s3.create_bucket(B)
+            for n in range(8):
+                s3.put(B, f'small{n}', DATA[:200 * KIB]).must()
             s3.put(B, 'plain', DATA).must()
             s3.put(B, 'encrypted', DATA, ENCRYPTED).must()
             s3.put_multipart(B, 'parts', [DATA[:2 * CHUNK], DATA[2 * CHUNK:]])
@@ -49,6 +51,8 @@ def ranges_load_little_else(c, disk):
             for key in 'plain', 'encrypted', 'parts':
                 excesses = [excess(key, [x]) for x in RANGES]
                 c.ok(f'{key}: the bytes beyond each range', max(excesses) <= EXCESS_MAX, excesses)
+            excesses = [excess(f'small{n}', [(5000, 100)]) for n in range(8)]
+            c.ok('a small object is read whole, but without its neighbors', max(excesses) <= EXCESS_MAX, excesses)
             in_sequence = excess('plain', [(MIB, 512 * KIB), (MIB + 512 * KIB, 512 * KIB)])
             c.ok('ranges in sequence start no readahead', in_sequence <= EXCESS_MAX, in_sequence)
             c.ok('the whole object is right afterwards', s3.get(B, 'plain').body == DATA)

@@ -213,6 +213,8 @@ static int fetch_cached(struct needle_read *r, struct volume_gen *g)
         return needle_read_ends(r, g, true, now_s);
     if (needle_read_is_large(r->record_bytes))
         return DFS_EAGAIN; /* more than the scratch holds, and than a step may take */
+    if (r->wanted.bytes != 0 && !disk_said_resident(g->residency, r->pos, r->record_bytes))
+        return DFS_EAGAIN; /* even a read that does not wait would start the kernel's readahead */
     buf = loop_scratch(r->loop);
     rc = needle_read_bytes(g, buf, (size_t)r->record_bytes, r->pos, true);
     if (rc != 0)
@@ -254,6 +256,8 @@ static int fetch_blocking(struct needle_read *r)
     r->buf = malloc((size_t)r->record_bytes);
     if (r->buf == NULL)
         return DFS_ENOMEM;
+    if (r->wanted.bytes != 0) /* so that the kernel's readahead adds nothing to a small chunk */
+        disk_prefetch(r->gen->fd, r->pos, r->record_bytes);
     rc = volume_gen_read(r->gen, r->buf, (size_t)r->record_bytes, r->pos);
     if (rc != 0)
         return needle_read_failed(r, r->gen, rc);
