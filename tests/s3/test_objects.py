@@ -144,6 +144,43 @@ def writes_have_conditions(c):
     c.equal('DELETE with the right ETag', (s3.delete(B, 'race', {'if-match': etag}).status, s3.head(B, 'race').status), (204, 404))
 
 
+def errors_have_the_elements_of_aws(c):
+    bucket = s3.create_bucket('errors')
+    s3.set_versioning(bucket)
+    gone = s3.put(bucket, 'key', b'').must().version
+    s3.delete(bucket, 'key', versionId=gone).must()
+    marker = s3.delete(bucket, 'key').must().version
+    s3.put(bucket, 'key', TEXT).must()
+    upload = s3.create_upload(bucket, 'key')
+    etags = [s3.put_part(bucket, 'key', upload, n, TEXT).must().headers['etag'] for n in (1, 2)]
+    with s3.with_key(s3.key._replace(id='UNKNOWN0000000000000')) as stranger:
+        unknown = stranger.get(bucket, 'key')
+    absent = {'if-none-match': '*'}
+    for r, expected in (
+            (s3.put(bucket, 'key', TEXT, absent), {'Condition': 'If-None-Match'}),
+            (s3.complete(bucket, 'key', upload, etags[:1], absent), {'Condition': 'If-None-Match'}),
+            (s3.put(bucket, 'key', TEXT, {'if-match': '"x"'}), {'Condition': 'If-Match'}),
+            (s3.get(bucket, 'key', {'if-match': '"x"', **absent}), {'Condition': 'If-Match'}),
+            (s3.get(bucket, 'key', {'if-unmodified-since': PAST}), {'Condition': 'If-Unmodified-Since'}),
+            (s3.copy(bucket, 'copy', bucket, 'key', {'x-amz-copy-source-if-match': '"x"', **absent}),
+             {'Condition': 'x-amz-copy-source-If-Match'}),
+            (s3.copy(bucket, 'copy', bucket, 'key', {'x-amz-copy-source-if-modified-since': FUTURE}),
+             {'Condition': 'x-amz-copy-source-If-Modified-Since'}),
+            (s3.get(bucket, 'key', versionId=gone), {'Code': 'NoSuchVersion', 'VersionId': gone}),
+            (s3.get(bucket, 'key', versionId=marker), {'Method': 'GET', 'ResourceType': 'DeleteMarker'}),
+            (s3.post(bucket, 'key'), {'Method': 'POST', 'ResourceType': 'OBJECT'}),
+            (s3.get(bucket, 'key', uploadId='<none>'), {'Code': 'NoSuchUpload', 'UploadId': '<none>'}),
+            (s3.complete(bucket, 'key', upload, {3: etags[0]}), {'Code': 'InvalidPart', 'UploadId': upload}),
+            (s3.complete(bucket, 'key', upload, etags), {'MinSizeAllowed': str(5 * MIB)}),
+            (s3.put(bucket, 'k' * 1025), {'Size': '1025', 'MaxSizeAllowed': '1024'}),
+            (s3.put(bucket, 'key', TEXT, {'content-md5': 'x'}), {'Content-MD5': 'x'}),
+            (s3.put(bucket, 'key', TEXT, {'x-amz-storage-class': 'TAPE'}), {'StorageClassRequested': 'TAPE'}),
+            (s3.request('GET', bucket, 'key', now=1), {'RequestTime': '19700101T000001Z', 'MaxAllowedSkewMilliseconds': '900000'}),
+            (unknown, {'AWSAccessKeyId': 'UNKNOWN0000000000000'})):
+        c.equal(f'{r.code} with {expected}', {name: r.text(name) for name in expected}, expected)
+    c.ok('the word by which s3fs notices a replaced object', 'pre-conditions' in s3.get(bucket, 'key', {'if-match': '"x"'}).text('Message'))
+
+
 def storage_classes_are_reported(c):
     bucket = s3.create_bucket('classes')
     for name in ('STANDARD', 'REDUCED_REDUNDANCY', 'STANDARD_IA', 'ONEZONE_IA', 'INTELLIGENT_TIERING', 'GLACIER_IR'):
@@ -236,6 +273,6 @@ with S3Server(o.dfs).up() as server, server.client() as s3:
     run_cases(checks, [an_object_is_stored_replaced_and_deleted, keys_are_never_cleaned, metadata_is_returned_as_it_was_given,
                        content_encoding_is_only_metadata, ranges_and_parts_are_selected, reads_have_conditions, writes_have_conditions,
                        a_bad_upload_is_rejected_before_its_body, storage_classes_are_reported, a_checksum_is_returned_only_on_request,
-                       tags_have_limits, a_batch_delete_reports_each_key])
+                       tags_have_limits, a_batch_delete_reports_each_key, errors_have_the_elements_of_aws])
     checks.equal('the server exits with 0', server.end(), 0)
 checks.done()

@@ -10,6 +10,7 @@
 #include "gateway/s3/api/metadata.h"
 #include "gateway/s3/auth/auth.h"
 #include "gateway/s3/base/catalog.h"
+#include "gateway/s3/base/error_fields.h"
 #include "gateway/s3/base/object_key.h"
 #include "net/text/ascii.h"
 
@@ -20,6 +21,28 @@ static bool may_read_source(const struct s3_request *r, const char *action)
     const struct s3_copy_source *s = r->state;
     return s3_allows(r, &(struct s3_access){.action = action, .right = S3__RIGHT__READ, .bucket = s->extent.bucket,
                                             .key = s->call.key, .version = s->version, .object = s->result->object});
+}
+
+/* An ETag takes precedence over a date. */
+static const char *failed_condition(const struct s3_request *r, enum s3_verdict verdict)
+{
+    bool is_unchanged = verdict == S3_NOT_MODIFIED;
+    const char *of_etag = is_unchanged ? "x-amz-copy-source-If-None-Match" : "x-amz-copy-source-If-Match";
+    const char *of_date = is_unchanged ? "x-amz-copy-source-If-Modified-Since" : "x-amz-copy-source-If-Unmodified-Since";
+
+    return s3_header(r, of_etag).n != 0 ? of_etag : of_date;
+}
+
+/* Returns false after it has responded with 412. */
+static bool check_source_conditions(struct s3_request *r, const S3__Object *source)
+{
+    enum s3_verdict verdict = s3_read_conditions(r, source, true);
+
+    if (verdict == S3_PROCEED)
+        return true;
+    const struct s3_error_field fields[] = {{"Condition", failed_condition(r, verdict)}, {0}};
+
+    return s3_fail_with_fields(r, S3_PRECONDITION_FAILED, fields);
 }
 
 static void on_source_object(struct s3_request *r, S3__Result *result)
@@ -35,9 +58,7 @@ static void on_source_object(struct s3_request *r, S3__Result *result)
         s3_failf(r, S3_INVALID_REQUEST, "The source of a copy cannot be a delete marker.");
     } else if (result->error != S3_OK) {
         s3_fail(r, result->error);
-    } else if (s3_read_conditions(r, result->object, true) != S3_PROCEED) {
-        s3_fail(r, S3_PRECONDITION_FAILED);
-    } else if (s3_open_body_key(r, result->object, true, &key)) {
+    } else if (check_source_conditions(r, result->object) && s3_open_body_key(r, result->object, true, &key)) {
         s->extent.object = result->object;
         s->extent.key = key;
         s->extent.length = result->object->size;

@@ -2,6 +2,7 @@
 #include "gateway/s3/auth/auth.h"
 
 #include <sodium.h>
+#include <stdio.h>
 
 #include "gateway/s3/auth/cache.h"
 #include "gateway/s3/auth/form_policy.h"
@@ -10,6 +11,7 @@
 #include "gateway/s3/base/catalog.h"
 #include "gateway/s3/base/checksum.h"
 #include "gateway/s3/base/credentials.h"
+#include "gateway/s3/base/error_fields.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"
@@ -131,6 +133,15 @@ static void find_signer(struct s3_request *r, struct bytes token, void (*next)(s
         s3_find_key(r, id, next);
 }
 
+static bool reject_key_id(struct s3_request *r, struct bytes key_id)
+{
+    const char *text = arena_text(&r->arena, key_id);
+
+    if (text == NULL)
+        return s3_fail(r, S3_INVALID_ACCESS_KEY_ID);
+    return s3_fail_with_fields(r, S3_INVALID_ACCESS_KEY_ID, (struct s3_error_field[]){{"AWSAccessKeyId", text}, {0}});
+}
+
 /* Checks that the key of a signed request exists, and prepares the signer for it. */
 static bool use_key(struct s3_request *r, const S3__AccessKey *key)
 {
@@ -141,7 +152,7 @@ static bool use_key(struct s3_request *r, const S3__AccessKey *key)
     if (key == NULL && a->session != NULL)
         return s3_failf(r, S3_INVALID_ACCESS_KEY_ID, "The key or role of this session has been removed.");
     if (key == NULL)
-        return s3_fail(r, S3_INVALID_ACCESS_KEY_ID);
+        return reject_key_id(r, a->signature.key_id);
     a->secret = a->session != NULL ? session_secret(a->session, s3_key_secret(key)) : s3_key_secret(key);
     if (a->signature.kind != SIGNATURE_V4)
         return true;
@@ -341,6 +352,23 @@ static bool hash_document(struct s3_request *r, struct bytes *out)
     return true;
 }
 
+static bool reject_time(struct s3_request *r)
+{
+    struct bytes amz_date = s3_header(r, "x-amz-date");
+    const char *request_time = arena_text(&r->arena, amz_date.n != 0 ? amz_date : s3_header(r, "date"));
+    char server_time[ISO_TIME_BYTES + 1];
+    char skew_ms[sizeof "4294967295"];
+
+    if (request_time == NULL)
+        return s3_fail(r, S3_REQUEST_TIME_TOO_SKEWED);
+    iso_time_format(clock_wall_s() * 1000, server_time);
+    snprintf(skew_ms, sizeof skew_ms, "%u", SIGNATURE_SKEW_MAX_S * 1000);
+    const struct s3_error_field fields[] = {
+        {"RequestTime", request_time}, {"ServerTime", server_time}, {"MaxAllowedSkewMilliseconds", skew_ms}, {0}};
+
+    return s3_fail_with_fields(r, S3_REQUEST_TIME_TOO_SKEWED, fields);
+}
+
 static bool read_signature(struct s3_request *r)
 {
     struct s3_authentication *a = r->authentication;
@@ -363,6 +391,8 @@ static bool read_signature(struct s3_request *r)
     /* Clients on this machine sign by its clock even if that is outvoted. */
     if (verdict.error == S3_REQUEST_TIME_TOO_SKEWED && !clocks_agree(clock_system_ns(), clock_wall_ns()))
         verdict = signature_parse(&a->request, clock_system_s(), &a->signature);
+    if (verdict.error == S3_REQUEST_TIME_TOO_SKEWED)
+        return reject_time(r);
     return s3_accept(r, verdict);
 }
 

@@ -4,7 +4,7 @@
 
 #include <stdint.h>
 
-/* X(name, code, HTTP status, text).  Clients compare the texts of AccessDenied, NoSuchBucket and NoSuchKey with those of AWS. */
+/* X(name, code, status, text).  Clients look for AWS's texts of AccessDenied, NoSuchBucket, NoSuchKey and PreconditionFailed. */
 #define S3_ERROR_TABLE(X)                                                                                                          \
     X(S3_INTERNAL_ERROR, "InternalError", 500, "The gateway could not complete the request.")                                      \
     X(S3_SERVICE_UNAVAILABLE, "ServiceUnavailable", 503, "A part of the cluster is unavailable. Try again.")                       \
@@ -70,7 +70,7 @@
       "The versioning configuration is invalid.")                                                                                  \
     X(S3_INVALID_RETENTION_PERIOD, "InvalidRetentionPeriod", 400, "The retention period is invalid.")                              \
     X(S3_INVALID_ENCRYPTION_ALGORITHM, "InvalidEncryptionAlgorithmError", 400, "The only supported algorithm is AES256.")          \
-    X(S3_PRECONDITION_FAILED, "PreconditionFailed", 412, "A condition of the request does not hold.")                              \
+    X(S3_PRECONDITION_FAILED, "PreconditionFailed", 412, "At least one of the pre-conditions you specified did not hold")          \
     X(S3_INVALID_RANGE, "InvalidRange", 416, "The range is outside the object.")                                                   \
     X(S3_INVALID_PART, "InvalidPart", 400, "A part is missing, or its ETag or checksum does not match.")                           \
     X(S3_INVALID_PART_ORDER, "InvalidPartOrder", 400, "The parts are not in ascending order.")                                     \

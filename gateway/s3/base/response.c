@@ -3,6 +3,7 @@
 #include <stdio.h>
 
 #include "gateway/s3/base/cors.h"
+#include "gateway/s3/base/error_fields.h"
 #include "gateway/s3/base/request.h"
 #include "gateway/s3/base/xml.h"
 #include "needle/check.h"
@@ -214,6 +215,8 @@ bool s3_fail_begun_with(struct s3_request *r, enum s3_error error, const char *m
         xml_echo(&w, "BucketName", r->bucket_name);
     if (r->key[0] != '\0')
         xml_echo(&w, "Key", r->key);
+    if (fields->name == NULL)
+        s3_write_error_fields(r, &w);
     for (; fields->name != NULL; fields++)
         xml_echo(&w, fields->name, fields->value);
     xml_send(r, &w);
