@@ -2,6 +2,7 @@
  * rows: it copies the encoded fields that an Item needs into the response. */
 #include "gateway/s3/store/lists.h"
 
+#include "gateway/s3/base/object_key.h"
 #include "gateway/s3/base/wire.h"
 #include "gateway/s3/store/versions.h"
 
@@ -116,26 +117,6 @@ static int respond(const struct listing *l)
 
 /* ---- reading the rows ---- */
 
-static int compare_bytes(struct bytes a, struct bytes b)
-{
-    int order = a.n != 0 && b.n != 0 ? memcmp(a.p, b.p, min_u64(a.n, b.n)) : 0;
-
-    return order != 0 ? order : (a.n > b.n) - (a.n < b.n);
-}
-
-static bool starts_with(struct bytes text, struct bytes prefix)
-{
-    return text.n >= prefix.n && bytes_eq(bytes_of(text.p, prefix.n), prefix);
-}
-
-struct bytes common_prefix_of(struct bytes key, size_t prefix_bytes, struct bytes delimiter)
-{
-    if (delimiter.n == 0)
-        return BYTES_NONE;
-    const char *found = memmem(key.p + prefix_bytes, key.n - prefix_bytes, delimiter.p, delimiter.n);
-    return found != NULL ? bytes_of(key.p, (size_t)(found - key.p) + delimiter.n) : BYTES_NONE;
-}
-
 static struct bytes common_prefix(const struct listing *l, struct bytes key)
 {
     return common_prefix_of(key, l->prefix.n, l->delimiter);
@@ -173,9 +154,9 @@ static int open_source(struct listing *l, struct source *s, enum row_type type, 
     struct bytes first = row_of_key(&first_row, type, l->txn->bucket_id, l->prefix), end = row_past(&end_row, l, type, l->prefix);
 
     s->type = type;
-    if (compare_bytes(from, end) >= 0)
+    if (s3_key_order(from, end) >= 0)
         return 0;
-    int rc = map_scan(l->txn->map, compare_bytes(from, first) > 0 ? from : first, end, &s->cursor);
+    int rc = map_scan(l->txn->map, s3_key_order(from, first) > 0 ? from : first, end, &s->cursor);
     if (rc != 0)
         return rc;
     map_expect(s->cursor, l->limit + 1); /* one more row shows whether the page is truncated */
@@ -216,7 +197,7 @@ static int find_resumption(struct listing *l, struct resumption *out)
 static struct bytes first_row(struct row_key *k, const struct listing *l, enum row_type type, const struct resumption *r)
 {
     uint64_t bucket = l->txn->bucket_id;
-    struct bytes listed = starts_with(l->after, l->prefix) ? common_prefix(l, l->after) : BYTES_NONE;
+    struct bytes listed = s3_key_begins_with(l->after, l->prefix) ? common_prefix(l, l->after) : BYTES_NONE;
 
     if (listed.n != 0)
         return row_past(k, l, type, listed);
@@ -251,7 +232,7 @@ static struct source *next_source(struct listing *l)
 
     if (!second->has_row)
         return first->has_row ? first : NULL;
-    return first->has_row && compare_bytes(first->key, second->key) <= 0 ? first : second;
+    return first->has_row && s3_key_order(first->key, second->key) <= 0 ? first : second;
 }
 
 static int skip_prefix(struct listing *l, struct bytes prefix)
@@ -261,7 +242,7 @@ static int skip_prefix(struct listing *l, struct bytes prefix)
     for (struct source *s = l->sources; s < l->sources + 2 && rc == 0; s++) {
         struct row_key k;
 
-        if (!s->has_row || !starts_with(s->key, prefix))
+        if (!s->has_row || !s3_key_begins_with(s->key, prefix))
             continue;
         rc = map_seek(s->cursor, row_past(&k, l, s->type, prefix));
         if (rc == 0)

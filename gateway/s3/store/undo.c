@@ -6,6 +6,7 @@
  * interrupted command can be run again.  An undo never hides a key: it restores no delete marker, and leaves new keys alone. */
 #include "gateway/s3/store/undo.h"
 
+#include "gateway/s3/base/object_key.h"
 #include "gateway/s3/store/bodies.h"
 #include "gateway/s3/store/garbage_queue.h"
 #include "gateway/s3/store/lists.h"
