@@ -11,6 +11,7 @@
 #include "gateway/fs/fs_cleaner.h"
 #include "gateway/fs/fs_drainer.h"
 #include "gateway/fs/fs_provisioner.h"
+#include "gateway/fs/objects/objects.h"
 #include "gateway/fs/relay/relay.h"
 #include "gateway/fs/store/store.h"
 #include "gateway/map/partitions/relays.h"
@@ -189,7 +190,7 @@ static int create_partitions(struct fs_server *s, const struct fs_server_options
         .peer_port = o->peer_port,
         .cache_bytes = o->cache_bytes,
         .holder_site = o->core.holder_site,
-        .revision = FS_REVISION_BUFFERING,
+        .revision = FS_REVISION_OBJECTS,
         .start_task = fs_relay_start_task,
         .expect_data = fs_relay_expect_data,
         .task_arg = s->relay,
@@ -227,6 +228,7 @@ int fs_server_new(const struct fs_server_options *o, struct fs_server **out)
     loop_timer_set(&s->publish, 0);
     addr_join(bytes_str(o->ip), o->peer_port, s->core.journals.address);
     s->store.load = &s->core.load;
+    s->store.serve_objects = fs_serve_objects;
     rc = reservations_new(&s->store.reservations);
     if (rc == 0)
         rc = fs_relay_new(&s->core.journals, s->core.results, &s->core.load, &s->partitions, &s->store, &s->relay);

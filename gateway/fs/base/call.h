@@ -22,6 +22,9 @@
 #define FS_FORMAT_2 2u
 #define FS_FORMAT_3 3u
 
+/* From this partitions_options.revision on, a gateway serves ObjectCall. */
+#define FS_REVISION_OBJECTS 7u
+
 /* The errors of a Result that concern the sender, and never reach an application. */
 #define FS_CLIENT_EXPIRED ENOTCONN    /* of any call but those about grants, if it names a client that is not registered */
 #define FS_GRANT_CLOSED   ECANCELED   /* the needles must be written again under other ids */
@@ -66,6 +69,8 @@ static inline bool fs_call_changes(const Fs__Call *call)
         return !call->undo->is_dry;
     case FS__CALL__OP_PURGE:
         return !call->purge->is_dry;
+    case FS__CALL__OP_OBJECT_CALL:
+        return call->object_call->changes;
     default:
         return true;
     }

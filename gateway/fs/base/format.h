@@ -65,7 +65,8 @@ static inline uint32_t fs_stored_bytes(uint32_t bytes)
     return bytes + (bytes + FS_BLOCK_BYTES - 1) / FS_BLOCK_BYTES * (FS_STORED_BLOCK_BYTES - FS_BLOCK_BYTES);
 }
 
-/* Both copy `n` bytes, to or from the byte `offset` of the content of `stored`, and leave the checksums alone. */
+/* Both copy `n` bytes, to or from the byte `offset` of the content of `stored`, and leave the checksums alone.  `to` may
+ * be `stored` itself. */
 void fs_blocks_write(char *stored, uint32_t offset, const char *from, uint32_t n);
 void fs_blocks_read(const char *stored, uint32_t offset, char *to, uint32_t n);
 /* Writes the checksums of a whole needle with `bytes` of content. */

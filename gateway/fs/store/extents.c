@@ -204,6 +204,7 @@ int fs_content_write(struct fs_content *c, uint64_t offset, const Fs__Extent *ex
     if (rc != 0)
         return rc;
     c->node->has_changed_data = !INJECTED(FS_BUG_KEEPS_DATA_VERSION);
+    c->node->has_overwritten |= offset < c->node->stored_size;
     c->node->row->new_extents++;
     c->node->inode->size = max_u64(c->node->inode->size, end);
     return put_new(c, extent, needle, offset, fs_txn_version(c->txn), offset, end);
@@ -273,6 +274,7 @@ int fs_content_punch(struct fs_content *c, uint64_t start, uint64_t end, uint64_
     if (start >= end || c->node->row->content == 0)
         return 0;
     c->node->has_changed_data = true;
+    c->node->has_overwritten = true;
     int rc = count_extents(c, start, end, &count);
     while (rc == 0 && (count == FS_REMOVED_EXTENTS_MAX || (*reached != start && count < FS_REMOVED_EXTENTS_MAX / 2))) {
         if (count == FS_REMOVED_EXTENTS_MAX)

@@ -42,6 +42,7 @@ static bool must_see_backlogs(const Fs__Call *call)
     case FS__CALL__OP_SET_LOCK:
     case FS__CALL__OP_CREATE_SUBVOLUME:
     case FS__CALL__OP_RESTORE_SUBVOLUME:
+    case FS__CALL__OP_OBJECT_CALL:
         return true;
     default:
         return false;

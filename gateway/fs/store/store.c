@@ -79,6 +79,13 @@ static int serve_update_grants(struct fs_txn *t)
     return rc == DFS_EINVAL ? EINVAL : rc;
 }
 
+static int serve_objects(struct fs_txn *t)
+{
+    if (t->holder->is_snapshot || t->holder->store->serve_objects == NULL)
+        return ENOSYS;
+    return t->holder->store->serve_objects(t);
+}
+
 static const struct call_type call_types[] = {
     [FS__CALL__OP_REGISTER_CLIENT] = {.serve = serve_register, .scope = SYSTEM},
     [FS__CALL__OP_UNREGISTER_CLIENT] = {.serve = fs_serve_unregister, .scope = CLIENT},
@@ -134,6 +141,8 @@ static const struct call_type call_types[] = {
     [FS__CALL__OP_DRAIN] = {.serve = fs_serve_drain, .scope = SYSTEM},
     [FS__CALL__OP_PLAN_CLEANING] = {.serve = fs_serve_plan_cleaning, .scope = SYSTEM},
     [FS__CALL__OP_PURGE] = {.serve = fs_serve_purge, .scope = CLIENT},
+    [FS__CALL__OP_ENABLE_BUCKETS] = {.serve = fs_serve_enable_buckets, .scope = SYSTEM},
+    [FS__CALL__OP_OBJECT_CALL] = {.serve = serve_objects, .scope = SYSTEM},
 };
 
 /* NULL: this release does not know the call. */

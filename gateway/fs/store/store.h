@@ -7,6 +7,8 @@
 #include "gateway/service/arena.h"
 #include "net/pb/fs.pb-c.h"
 
+struct fs_txn;
+
 /* What the partitions of one gateway share.  The owner zeroes it, sets the first fields, and keeps it until the partitions are
  * freed. */
 struct fs_store {
@@ -19,6 +21,8 @@ struct fs_store {
     /* The same for PlanDrain, and also as soon as a pass is due. */
     void (*drain)(void *arg, uint32_t partition, uint64_t file_system);
     void *drain_arg;
+    /* Serves an ObjectCall, with the conventions of txn.h.  May be NULL. */
+    int (*serve_objects)(struct fs_txn *t);
     _Atomic uint64_t deferred_commits;   /* any thread may read these two */
     _Atomic uint64_t deferred_bytes;     /* of all partitions, as of their last fs_space_sweep() */
     _Atomic uint64_t buffered_changes;   /* that batches have applied; any thread may read these two */

@@ -237,16 +237,15 @@ int fs_serve_check_gateways(struct fs_txn *t)
         t->result.format = FS_FORMAT_3;
     t->result.all_enforce_limits = partitions_all_have_revision(partitions, FS_REVISION_LIMITS);
     t->result.all_know_collections = partitions_all_have_revision(partitions, FS_REVISION_COLLECTIONS);
+    t->result.all_serve_objects = partitions_all_have_revision(partitions, FS_REVISION_OBJECTS);
     int rc = map_get_mark(t->rows.map, NEW_CLUSTER_MARK);
 
     t->result.is_new_cluster = rc == 0 || is_first_holder_of_new_cluster(t->holder);
     return rc == DFS_ENOTFOUND ? 0 : rc;
 }
 
-int fs_serve_set_format(struct fs_txn *t)
+static int set_format(struct fs_txn *t, uint32_t wanted)
 {
-    uint32_t wanted = t->call->set_format->format;
-
     t->result.file_system = t->system;
     if (wanted == max_u64(t->system->format, FS_FORMAT_1) || (wanted == FS_FORMAT_2 && fs_has_format_2(t)))
         return 0;
@@ -256,6 +255,21 @@ int fs_serve_set_format(struct fs_txn *t)
     if (rc != 0)
         return rc;
     raise_format(t, wanted);
+    return fs_txn_save_system(t);
+}
+
+int fs_serve_set_format(struct fs_txn *t)
+{
+    return set_format(t, t->call->set_format->format);
+}
+
+int fs_serve_enable_buckets(struct fs_txn *t)
+{
+    int rc = set_format(t, FS_FORMAT_3);
+
+    if (rc != 0 || t->system->has_buckets)
+        return rc;
+    t->system->has_buckets = true;
     return fs_txn_save_system(t);
 }
 

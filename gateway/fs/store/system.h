@@ -14,6 +14,7 @@ int fs_serve_await_pins(struct fs_txn *t);
 int fs_serve_remove_file_system(struct fs_txn *t);
 int fs_serve_check_gateways(struct fs_txn *t);
 int fs_serve_set_format(struct fs_txn *t);
+int fs_serve_enable_buckets(struct fs_txn *t);
 int fs_serve_set_quota(struct fs_txn *t);
 int fs_serve_set_collection(struct fs_txn *t);
 /* For the sweep of partition 0: notes there that the cluster is new, so that new file systems may get format 3. */

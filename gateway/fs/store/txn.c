@@ -490,6 +490,15 @@ static void store_data_version(const struct fs_node *n)
     n->row->data_version_as_of = differs ? n->inode->version : 0;
 }
 
+/* A download of an S3 bucket goes on for as long as its file only grows. */
+static void store_overwritten_version(const struct fs_txn *t, const struct fs_node *n)
+{
+    if (!S_ISREG(n->inode->mode) || n->stored_size == 0 || has_same_data(n) || !t->system->has_buckets)
+        return;
+    if (n->has_overwritten || n->row->content != n->stored_content || n->inode->size < n->stored_size)
+        n->row->overwritten_version = n->inode->version;
+}
+
 Fs__Inode *fs_node_describe(struct fs_txn *t, const struct fs_node *n)
 {
     Fs__Inode *inode = arena_alloc(&t->arena, sizeof *inode);
@@ -607,6 +616,7 @@ static int write_node(struct fs_txn *t, const struct fs_node *n)
         count_node(s->counters, n, s->row->id);
     }
     store_data_version(n);
+    store_overwritten_version(t, n);
     if (!n->is_removed)
         return txn_put(&t->rows, key, &n->row->base);
     map_delete(t->rows.map, key);

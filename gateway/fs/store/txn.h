@@ -87,6 +87,7 @@ struct fs_node {
     bool has_lost_name, has_changed_acl;
     bool is_closed;        /* as the `closed_inode` of a call in a Batch has said */
     bool has_changed_data; /* within the same size and content number */
+    bool has_overwritten;  /* some of that was below the stored size */
 
     /* Only for txn.c, and for the checks of leases and open files. */
     bool is_new, is_changed, is_removed;

@@ -13,11 +13,14 @@
 #define S3_REVISION_LIMITS 2u
 /* From this one on, it writes to the collections that a bucket names. */
 #define S3_REVISION_COLLECTIONS 3u
+/* From this one on, it serves the files to which a bucket is bound. */
+#define S3_REVISION_FILES 4u
 /* The call check_gateways may fail for this long in a cluster that is upgraded: see partitions_all_have_revision(). */
 #define S3_UPGRADE_CHECKS        11u
 #define S3_UPGRADE_PAUSE_MS      500u
 #define S3_NOT_UPGRADED          "A gateway of an earlier release would not enforce this setting. Upgrade all gateways."
 #define S3_IGNORES_COLLECTIONS   "an S3 gateway of an earlier release would ignore the collection: upgrade all gateways"
+#define S3_FILES_ARE_READ_ONLY   "This bucket serves the files of a file system, which only a mount can change."
 
 /* A call that lives until the end of the block: S3_CALL(GET_OBJECT, get_object, &get). */
 #define S3_CALL(CASE, member, value) \
@@ -54,6 +57,27 @@ static inline bool s3_call_changes(const S3__Call *call)
         return !call->restore_trash->is_dry;
     default:
         return true;
+    }
+}
+
+/* Whether the call goes to the holder of the file system if its bucket has a binding. */
+static inline bool s3_call_follows_binding(const S3__Call *call)
+{
+    switch (call->op_case) {
+    case S3__CALL__OP_GET_OBJECT:
+    case S3__CALL__OP_PUT_OBJECT:
+    case S3__CALL__OP_SET_OBJECT:
+    case S3__CALL__OP_DELETE_OBJECTS:
+    case S3__CALL__OP_LIST:
+    case S3__CALL__OP_CREATE_UPLOAD:
+    case S3__CALL__OP_GET_UPLOAD:
+    case S3__CALL__OP_PUT_PART:
+    case S3__CALL__OP_COMPLETE_UPLOAD:
+    case S3__CALL__OP_ABORT_UPLOAD:
+    case S3__CALL__OP_LOCATE:
+        return true;
+    default:
+        return false;
     }
 }
 

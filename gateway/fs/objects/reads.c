@@ -1,0 +1,176 @@
+/* The chunks of a file are its extents and the holes between them. */
+#include "gateway/fs/objects/reads.h"
+
+#include "gateway/fs/store/extents.h"
+#include "gateway/s3/base/object_key.h"
+#include "net/http/http_util.h"
+
+#define CHUNKS_MAX 256u /* of one result */
+
+_Static_assert(FS_NEEDLE_BYTES <= S3_CHUNK_BYTES, "every extent is one chunk");
+
+/* ---- chunks ---- */
+
+static S3__Chunk *chunk_of_extent(struct fs_txn *t, const Fs__Layout *layout, const Fs__Extent *extent)
+{
+    S3__Chunk *chunk = arena_message(&t->arena, &s3__chunk__descriptor);
+
+    if (chunk == NULL)
+        return NULL;
+    chunk->size = extent->length;
+    chunk->data = extent->data;
+    if (extent->needle != 0) {
+        const Fs__Needle *needle = layout->needles[extent->needle - 1];
+
+        chunk->volume = needle->volume;
+        chunk->key = needle->key;
+        chunk->cookie = needle->cookie;
+        chunk->needle_size = needle->size;
+        chunk->needle_offset = extent->needle_offset;
+    }
+    return chunk;
+}
+
+/* It covers only the beginning of a long hole. */
+static S3__Chunk *chunk_of_hole(struct fs_txn *t, uint64_t bytes)
+{
+    S3__Chunk *chunk = arena_message(&t->arena, &s3__chunk__descriptor);
+
+    if (chunk == NULL)
+        return NULL;
+    chunk->size = (uint32_t)min_u64(bytes, S3_CHUNK_BYTES);
+    chunk->is_hole = true;
+    return chunk;
+}
+
+/* Lists the first chunks of a range that is not empty, and lies within the file. */
+static int respond_chunks(struct object_txn *o, const struct fs_node *n, uint64_t offset, uint64_t end)
+{
+    struct fs_txn *t = o->txn;
+    Fs__Layout *layout;
+    size_t listed = 0;
+    uint64_t limit = min_u64((end - offset) / FS_BLOCK_BYTES + 2, CHUNKS_MAX); /* a small range reads few rows beyond its end */
+    int rc = fs_content_layout(t, n, offset, (uint32_t)limit, &layout);
+
+    if (rc != 0)
+        return rc;
+    if (layout->n_extents != 0)
+        offset = min_u64(offset, layout->extents[0]->offset);
+    end = min_u64(end, layout->end);
+    o->result.chunk_offset = offset;
+    while (rc == 0 && offset < end && o->result.n_chunks < CHUNKS_MAX) {
+        uint64_t hole_end = listed < layout->n_extents ? layout->extents[listed]->offset : end;
+        S3__Chunk *chunk;
+
+        if (offset < hole_end)
+            chunk = chunk_of_hole(t, hole_end - offset);
+        else
+            chunk = chunk_of_extent(t, layout, layout->extents[listed++]);
+        if (chunk == NULL)
+            return DFS_ENOMEM;
+        offset += chunk->size;
+        rc = txn_append(&t->rows, &o->result.chunks, &o->result.n_chunks, chunk);
+    }
+    return rc;
+}
+
+int object_serve_locate(struct object_txn *o, const S3__Locate *locate)
+{
+    struct fs_node *n;
+    int rc = fs_node_load(o->txn, locate->body, &n);
+
+    if (rc != 0)
+        return rc == ESTALE ? object_reject(o, S3_NO_SUCH_KEY, "") : rc;
+    if (!S_ISREG(n->inode->mode) || n->inode->subvolume != o->call->subvolume)
+        return object_reject(o, S3_NO_SUCH_KEY, "");
+    /* A restore takes back the version itself. */
+    if (locate->version < n->row->overwritten_version || locate->version > n->stored_data_version)
+        return object_reject(o, S3_NO_SUCH_KEY, "");
+    if (locate->length == 0 || locate->offset > n->inode->size || locate->length > n->inode->size - locate->offset)
+        return object_reject(o, S3_NO_SUCH_KEY, "");
+    sweep_note_read(o->txn->holder->sweep, n->id);
+    return respond_chunks(o, n, locate->offset, locate->offset + locate->length);
+}
+
+/* ---- objects ---- */
+
+/* A file of one extent then needs no Locate. */
+static int add_only_chunk(struct fs_txn *t, const struct fs_node *n, S3__Object *object)
+{
+    Fs__Layout *layout;
+
+    if (object->size == 0 || object->size > FS_NEEDLE_BYTES || object->size != n->inode->live_bytes)
+        return 0;
+    int rc = fs_content_layout(t, n, 0, 1, &layout);
+
+    if (rc != 0 || layout->n_extents == 0 || layout->extents[0]->length != object->size)
+        return rc;
+    object->chunk = chunk_of_extent(t, layout, layout->extents[0]);
+    return object->chunk != NULL ? 0 : DFS_ENOMEM;
+}
+
+/* The type follows the key, because the names of a file with hard links may have different extensions. */
+static int add_content_type(struct fs_txn *t, struct bytes key, S3__Object *object)
+{
+    struct bytes type = http_mime_by_ext(http_name_ext(key));
+
+    if (type.n == 0)
+        return 0;
+    S3__Pair *header = arena_message(&t->arena, &s3__pair__descriptor);
+    char *value = arena_text(&t->arena, type);
+
+    if (header == NULL || value == NULL)
+        return DFS_ENOMEM;
+    header->name = (char *)"content-type";
+    header->value = value;
+    return txn_append(&t->rows, &object->headers, &object->n_headers, header);
+}
+
+static int respond_only_part(struct object_txn *o, const S3__Object *object)
+{
+    S3__Part *part = arena_message(&o->txn->arena, &s3__part__descriptor);
+
+    if (part == NULL)
+        return DFS_ENOMEM;
+    part->number = 1;
+    part->size = object->size;
+    return txn_append(&o->txn->rows, &o->result.parts, &o->result.n_parts, part);
+}
+
+static int respond_object(struct object_txn *o, const S3__GetObject *get, const struct fs_node *n)
+{
+    S3__Object *object = object_describe(o, n);
+
+    if (object == NULL)
+        return DFS_ENOMEM;
+    o->result.object = object;
+    if (S_ISDIR(n->inode->mode))
+        return 0;
+    int rc = add_only_chunk(o->txn, n, object);
+
+    if (rc == 0)
+        rc = add_content_type(o->txn, bytes_str(get->key), object);
+    if (rc == 0 && (get->part_number != 0 || (get->parts_limit != 0 && get->parts_after == 0)))
+        rc = respond_only_part(o, object);
+    return rc;
+}
+
+int object_serve_get(struct object_txn *o, const S3__GetObject *get)
+{
+    enum s3_error error = get->key[0] != '\0' ? s3_key_error(get->key) : S3_INVALID_ARGUMENT;
+    struct fs_node *n;
+
+    if (error != S3_OK)
+        return object_reject(o, error, "");
+    if (get->version != NULL && !get->version->is_null)
+        return object_reject(o, S3_NO_SUCH_VERSION, "");
+    int rc = object_find(o, bytes_str(get->key), &n);
+
+    if (rc != 0)
+        return rc;
+    if (n == NULL)
+        return object_reject(o, get->version != NULL ? S3_NO_SUCH_VERSION : S3_NO_SUCH_KEY, "");
+    if (get->part_number > 1)
+        return object_reject(o, S3_INVALID_PART, "The object has no such part.");
+    return respond_object(o, get, n);
+}
