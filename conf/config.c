@@ -691,6 +691,7 @@ static int check_not_empty(const struct config *c, int cmd)
         {CMD_EC_POLICY, "code", c->tool.code},
         {CMD_S3_BUCKET, "collection", c->tool.collection},
         {CMD_S3_BUCKET, "storageClass", c->tool.storage_class},
+        {CMD_S3_BUCKET, "fs", c->tool.file_system},
         {CMD_RESTORE, "collection", c->tool.collection},
     };
 

@@ -14,6 +14,7 @@ void tool_options_init(struct tool_options *o)
         .replication = "",
         .collection = "",
         .storage_class = "",
+        .file_system = "",
         .data_center = "",
         .ttl = "",
         .disk = "",

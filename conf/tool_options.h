@@ -39,6 +39,7 @@ struct tool_options {
     const char *trust, *issuer, *audience, *subject, *jwks, *issuer_ca; /* s3 role; "" if not given */
     bool is_public, sets_public, sets_quota; /* s3 bucket */
     const char *storage_class;               /* s3 bucket */
+    const char *file_system;                 /* s3 bucket: -fs, or "" */
     uint64_t quota_bytes;                    /* s3 bucket; fs create, fs set */
     const char *webhook, *token_file, *ca_file, *buckets; /* s3 target new, or "" */
     uint64_t quota_files;                    /* fs create, fs set */

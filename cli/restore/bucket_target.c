@@ -262,6 +262,12 @@ static void warn_if_settings_differ(const struct creation *c)
         printf("the bucket '%s' keeps its settings, which differ from those in the backup\n", c->copy->to.bucket);
 }
 
+static int reject_files(struct worker *w, const S3__Bucket *bucket)
+{
+    return worker_fail(w, "the bucket '%s' serves the files of a file system: use fs://%s instead", bucket->entry->name,
+                       bucket->binding->name);
+}
+
 int bucket_copy_open_target(struct worker *w, struct bucket_copy *b)
 {
     const struct creation c = {.worker = w, .copy = b, .settings = arena_alloc(&w->arena, sizeof(S3__Bucket))};
@@ -271,6 +277,8 @@ int bucket_copy_open_target(struct worker *w, struct bucket_copy *b)
 
     if (c.settings == NULL)
         return DFS_ENOMEM;
+    if (b->source->binding != NULL)
+        return reject_files(w, b->source);
     *c.settings = settings_of(b);
     int rc = take_collection_option(&c);
     if (rc != 0)
@@ -280,6 +288,8 @@ int bucket_copy_open_target(struct worker *w, struct bucket_copy *b)
         rc = call(&c, entry, S3_CALL(GET_BUCKET, get_bucket, &empty), &result);
     if (rc == 0) {
         rc = take_target(&c, result);
+        if (rc == 0 && b->target->binding != NULL)
+            return reject_files(w, b->target);
         if (rc == 0 && b->from.key[0] == '\0')
             warn_if_settings_differ(&c);
         return rc == 0 ? note_other_collection(&c) : rc;

@@ -1,7 +1,23 @@
 #include "cli/s3/holder_call.h"
 
+#include "gateway/fs/base/call.h"
+#include "gateway/s3/base/file_call.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"
+
+static int decode_result(struct partition_client *c, struct arena *arena, struct bytes response, S3__Result **out)
+{
+    S3__Result *result = arena_unpack(arena, &s3__result__descriptor, response);
+
+    if (result == NULL || result->error > INT16_MAX)
+        return journal_admin_fail(&c->admin, DFS_EPROTO, "cannot decode the gateway's response");
+    if (out != NULL)
+        *out = result;
+    if (result->error == S3_OK)
+        return 0;
+    return journal_admin_fail(&c->admin, (int)result->error, "%s",
+                              result->message[0] != '\0' ? result->message : s3_error_info(result->error)->text);
+}
 
 int holder_call(struct partition_client *c, struct arena *arena, const S3__BucketEntry *bucket, S3__Call *call, S3__Result **out)
 {
@@ -14,15 +30,7 @@ int holder_call(struct partition_client *c, struct arena *arena, const S3__Bucke
     int rc = partition_client_call(c, bucket != NULL ? bucket->partition : 0, request, s3_call_changes(call), &response);
     if (rc != 0)
         return rc;
-    S3__Result *result = arena_unpack(arena, &s3__result__descriptor, response);
-    if (result == NULL || result->error > INT16_MAX)
-        return journal_admin_fail(&c->admin, DFS_EPROTO, "cannot decode the gateway's response");
-    if (out != NULL)
-        *out = result;
-    if (result->error == S3_OK)
-        return 0;
-    return journal_admin_fail(&c->admin, (int)result->error, "%s",
-                              result->message[0] != '\0' ? result->message : s3_error_info(result->error)->text);
+    return decode_result(c, arena, response, out);
 }
 
 int holder_call_for_entry(struct partition_client *c, struct arena *arena, S3__Call *call, S3__BucketEntry **out)
@@ -64,16 +72,104 @@ int holder_require_upgraded_gateways(struct partition_client *c, struct arena *a
     }
 }
 
-int holder_require_collections(struct partition_client *c, struct arena *arena)
+static int require_revision(struct partition_client *c, struct arena *arena, uint8_t revision, const char *otherwise)
 {
     for (uint32_t attempts = 1;; attempts++) {
         S3__Result *result = NULL;
         int rc = holder_call(c, arena, NULL, S3_CALL(CHECK_GATEWAYS, check_gateways, &(S3__Empty)S3__EMPTY__INIT), &result);
 
-        if (rc != S3_NOT_IMPLEMENTED && (rc != 0 || result->all_know_collections))
+        if (rc != 0 && rc != S3_NOT_IMPLEMENTED)
             return rc;
+        if (rc == 0 && (revision == S3_REVISION_FILES ? result->all_serve_files : result->all_know_collections))
+            return 0;
         if (attempts == S3_UPGRADE_CHECKS)
-            return journal_admin_fail(&c->admin, S3_NOT_IMPLEMENTED, S3_IGNORES_COLLECTIONS);
+            return journal_admin_fail(&c->admin, S3_NOT_IMPLEMENTED, "%s", otherwise);
         clock_sleep_ms(S3_UPGRADE_PAUSE_MS);
     }
+}
+
+int holder_require_collections(struct partition_client *c, struct arena *arena)
+{
+    return require_revision(c, arena, S3_REVISION_COLLECTIONS, S3_IGNORES_COLLECTIONS);
+}
+
+int holder_require_files(struct partition_client *c, struct arena *arena)
+{
+    return require_revision(c, arena, S3_REVISION_FILES,
+                            "an S3 gateway of an earlier release cannot serve files: upgrade all gateways");
+}
+
+/* ---- buckets that may have a binding ---- */
+
+struct blocking_file_call {
+    struct file_call call;
+    struct partition_client *client;
+    struct arena *arena;
+    struct bytes response; /* in the arena */
+    struct sync_wait outcome;
+};
+
+static void on_file_call_done(struct file_call *call, int rc, struct bytes response)
+{
+    struct blocking_file_call *b = call->arg;
+
+    b->response = bytes_of(arena_text(b->arena, response), response.n);
+    if (rc != 0)
+        rc = journal_admin_fail(&b->client->admin, rc, "%s", call->error);
+    else if (b->response.p == NULL)
+        rc = journal_admin_fail(&b->client->admin, DFS_ENOMEM, "%s", dfs_err_text(DFS_ENOMEM));
+    sync_finish(&b->outcome, rc);
+}
+
+static int call_files(struct bucket_client *b, struct arena *arena, const S3__Call *call, S3__Result **out)
+{
+    struct journal_admin *admin = &b->client->admin;
+    struct blocking_file_call blocking = {.client = b->client, .arena = arena};
+
+    blocking.call = (struct file_call){.loop = admin->client.objects->loop,
+                                       .partitions = b->file_systems,
+                                       .bucket = b->bucket,
+                                       .request = arena_pack(arena, &call->base),
+                                       .changes = s3_call_changes(call),
+                                       .timeout_ms = admin->timeout_ms,
+                                       .done = on_file_call_done,
+                                       .arg = &blocking};
+    int rc = blocking.call.request.p != NULL ? file_call_start(&blocking.call) : DFS_ENOMEM;
+
+    if (rc != 0)
+        return journal_admin_fail(admin, rc, "cannot send the request: %s", dfs_err_text(rc));
+    rc = sync_await(admin->sync, &blocking.outcome, 0);
+    if (rc != 0)
+        return rc;
+    return decode_result(b->client, arena, blocking.response, out);
+}
+
+int bucket_client_open(struct bucket_client *b, struct partition_client *c, struct arena *arena, const S3__BucketEntry *entry)
+{
+    S3__Result *result = NULL;
+    int rc = holder_call(c, arena, entry, S3_CALL(GET_BUCKET, get_bucket, &(S3__Empty)S3__EMPTY__INIT), &result);
+
+    *b = (struct bucket_client){.client = c};
+    if (rc != 0)
+        return rc;
+    if (result == NULL || result->bucket == NULL || result->bucket->entry == NULL)
+        return journal_admin_fail(&c->admin, DFS_EPROTO, "the gateway's response is incomplete");
+    b->bucket = result->bucket;
+    if (b->bucket->binding == NULL)
+        return 0;
+    rc = partitions_new(&(struct partitions_options){.client = &c->admin.client, .name = FS_SERVICE}, &b->file_systems);
+    return rc == 0 ? 0 : journal_admin_fail(&c->admin, rc, "%s", dfs_err_text(rc));
+}
+
+int bucket_client_call(struct bucket_client *b, struct arena *arena, S3__Call *call, S3__Result **out)
+{
+    if (b->file_systems != NULL)
+        return call_files(b, arena, call, out);
+    return holder_call(b->client, arena, b->bucket->entry, call, out);
+}
+
+void bucket_client_close(struct bucket_client *b)
+{
+    partitions_free(b->file_systems);
+    b->file_systems = NULL;
 }

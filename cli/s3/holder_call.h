@@ -20,5 +20,22 @@ int holder_probe_bucket(struct partition_client *c, struct arena *arena, const S
 int holder_require_upgraded_gateways(struct partition_client *c, struct arena *arena);
 /* The same for S3_REVISION_COLLECTIONS. */
 int holder_require_collections(struct partition_client *c, struct arena *arena);
+/* The same for S3_REVISION_FILES. */
+int holder_require_files(struct partition_client *c, struct arena *arena);
+
+/* Calls about the objects of one bucket, which follow its binding. */
+struct bucket_client {
+    struct partition_client *client;
+    const S3__Bucket *bucket; /* borrowed; it has its entry */
+
+    /* private */
+    struct partitions *file_systems;
+};
+
+/* Reads the bucket's settings into the arena.  Call bucket_client_close() in any case.  S3_NO_SUCH_BUCKET. */
+int bucket_client_open(struct bucket_client *b, struct partition_client *c, struct arena *arena, const S3__BucketEntry *entry);
+int bucket_client_call(struct bucket_client *b, struct arena *arena, S3__Call *call, S3__Result **out);
+/* Also allowed for zeroed memory. */
+void bucket_client_close(struct bucket_client *b);
 
 #endif

@@ -9,6 +9,7 @@
 #include "cli/s3/abort_uploads.h"
 #include "cli/s3/command_run.h"
 #include "cli/s3/policy_warnings.h"
+#include "cli/s3/s3_bindings.h"
 #include "cli/s3/s3_collections.h"
 #include "cli/s3/s3_limits.h"
 #include "cli/undo/since.h"
@@ -491,6 +492,7 @@ static void put_bucket(struct jsonw *w, const S3__Bucket *b, const S3__Usage *u)
     jsonw_put_u64(w, "QuotaBytes", b->quota_bytes);
     limit_put(w, (struct rate_limit){b->rate_bytes, b->iops});
     s3_collections_put(w, b);
+    jsonw_put_str(w, "FileSystem", b->binding != NULL ? b->binding->name : "");
     jsonw_put_u64(w, "Objects", u->objects);
     jsonw_put_u64(w, "Bytes", u->bytes);
     jsonw_put_u64(w, "OldVersions", u->old_objects);
@@ -511,6 +513,11 @@ static void print_bucket(const S3__Bucket *b, const S3__Usage *u, bool is_new)
     printf("%sbucket '%s'\n", is_new ? "created the " : "", b->entry->name);
     printf("  %-13s %s, by '%s'\n", "created", phrase_time(b->entry->created_s).text, b->entry->owner);
     printf("  %-13s %s\n", "public", publicity_of(b).text);
+    if (b->binding != NULL) {
+        printf("  %-13s %s\n", "limit", limit_describe((struct rate_limit){b->rate_bytes, b->iops}).text);
+        printf("  %-13s those of fs://%s, read-only\n", "files", b->binding->name);
+        return;
+    }
     printf("  %-13s %s\n", "versioning", versioning_of(b));
     printf("  %-13s %s\n", "quota", b->quota_bytes != 0 ? phrase_bytes(b->quota_bytes).text : "none");
     printf("  %-13s %s\n", "limit", limit_describe((struct rate_limit){b->rate_bytes, b->iops}).text);
@@ -589,6 +596,7 @@ static int apply_to_bucket(struct command_run *run)
 {
     bool sets_collection = run->options->collection[0] != '\0';
     S3__BucketEntry *entry = NULL;
+    S3__Binding *binding = NULL;
     S3__Result *result = NULL;
 
     run->client.admin.first_contact_ms = run->options->timeout_ms; /* the cluster may have been started just now */
@@ -602,8 +610,12 @@ static int apply_to_bucket(struct command_run *run)
         return command_fail(run, rc, "there is no bucket '%s'; `new BUCKET` creates one with a limit", run->bucket_name);
     if (rc == 0 || is_new)
         rc = s3_collections_check(run);
+    if (rc == 0)
+        rc = s3_binding_find(run, &binding);
     if (rc == 0 && is_new)
         rc = create_bucket(run, &entry);
+    if (rc == 0 && binding == NULL && run->options->file_system[0] != '\0') /* first, so that the bucket can get a quota */
+        rc = s3_binding_set(run, entry, NULL);
     if (rc == 0 && sets_collection)
         rc = is_new ? change_setting(run, entry, S3__SETTING__COLLECTIONS) : change_collection(run, entry);
     if (rc == 0 && run->options->sets_quota)
@@ -612,6 +624,8 @@ static int apply_to_bucket(struct command_run *run)
         rc = s3_limits_store(run, entry, &result);
     if (rc == 0 && run->options->sets_public)
         rc = change_setting(run, entry, S3__SETTING__PUBLIC);
+    if (rc == 0 && binding != NULL) /* last, so that no file is public by an earlier setting */
+        rc = s3_binding_set(run, entry, binding);
     if (rc != 0 || (rc = read_bucket(run, entry, &result)) != 0)
         return rc;
     put_bucket(&run->json, result->bucket, result->usage);
@@ -619,9 +633,9 @@ static int apply_to_bucket(struct command_run *run)
     if (!run->options->json)
         print_bucket(result->bucket, result->usage, is_new);
     report_pinned(run, entry);
-    if (is_new)
+    if (is_new && binding == NULL)
         report_creation(run);
-    else if (sets_collection && !run->options->json)
+    else if (!is_new && sets_collection && !run->options->json)
         puts(COLLECTION_AFFECTS_NEW_DATA);
     return policy_warnings_report(&run->client, &run->arena, result->bucket, &run->json, !run->options->json);
 }
@@ -637,6 +651,8 @@ static int remove_bucket(struct command_run *run)
         return rc;
     if (rc == DFS_ENOTFOUND)
         rc = command_call(run, bucket.entry, S3_CALL(CREATE_BUCKET, create_bucket, &bucket), &result);
+    if (rc == 0)
+        rc = s3_binding_require_no_files(run, bucket.entry);
     if (rc == 0)
         rc = command_call(run, bucket.entry, S3_CALL(DELETE_BUCKET, delete_bucket, &(S3__Empty)S3__EMPTY__INIT), &result);
     if (rc != 0 && rc != DFS_ENOTFOUND) /* if the bucket was deleted before, only its entry is left */
@@ -663,6 +679,8 @@ static int rehearse_removal(struct command_run *run)
     if (rc != 0)
         return rc;
     rc = read_bucket(run, entry, &result);
+    if (rc == 0 && result->bucket->binding != NULL)
+        rc = s3_binding_require_no_files(run, entry);
     if (rc != 0)
         return rc;
     if (result->usage->objects != 0 || result->usage->old_bytes != 0)
@@ -693,6 +711,8 @@ static int list_bucket(struct command_run *run, const S3__BucketEntry *entry, in
                    b->quota_bytes != 0 ? phrase_bytes(b->quota_bytes).text : "-", phrase_bytes(u->trash_bytes).text,
                    publicity_of(b).word, entry->owner);
             s3_collections_print_brief(b);
+            if (b->binding != NULL)
+                printf("  (serves fs://%s)", b->binding->name);
             putchar('\n');
         }
     }
@@ -759,6 +779,10 @@ int tool_s3_bucket(const struct tool_options *o, int argc, char **argv)
         return tool_usage(tool, s3_collections_usage_error(o));
     if ((lists || removes || aborts) && o->collection[0] != '\0')
         return tool_usage(tool, "-collection applies only to `BUCKET` and `new BUCKET`");
+    if ((lists || removes || aborts) && o->file_system[0] != '\0')
+        return tool_usage(tool, "-fs applies only to `BUCKET` and `new BUCKET`");
+    if (s3_binding_usage_error(o) != NULL)
+        return tool_usage(tool, s3_binding_usage_error(o));
     if (removes && has_settings)
         return tool_usage(tool, "-public and -quota do not apply to `remove`");
     if (aborts && has_settings)

@@ -107,16 +107,19 @@ static int list_objects(struct listing *l, const struct s3_address *address)
 {
     struct arena arenas[2] = {0}; /* the position is in the previous page */
     S3__List list = S3__LIST__INIT;
-    S3__BucketEntry *bucket = NULL;
-    int rc = holder_get_entry(&l->client, &l->arena, address->bucket, &bucket);
+    S3__BucketEntry *entry = NULL;
+    struct bucket_client bucket = {0};
+    int rc = holder_get_entry(&l->client, &l->arena, address->bucket, &entry);
 
+    if (rc == 0)
+        rc = bucket_client_open(&bucket, &l->client, &l->arena, entry);
     list.prefix = (char *)address->key;
     list.limit = S3_PAGE_MAX;
     for (unsigned turn = 0; rc == 0; turn ^= 1) {
         S3__Result *page = NULL;
 
         arena_release(&arenas[turn]);
-        rc = holder_call(&l->client, &arenas[turn], bucket, S3_CALL(LIST, list, &list), &page);
+        rc = bucket_client_call(&bucket, &arenas[turn], S3_CALL(LIST, list, &list), &page);
         for (size_t i = 0; rc == 0 && i < page->n_items; i++) {
             const S3__Item *item = page->items[i];
 
@@ -129,6 +132,7 @@ static int list_objects(struct listing *l, const struct s3_address *address)
         if (page->n_items == 0)
             rc = journal_admin_fail(&l->client.admin, DFS_EPROTO, "the gateway's response is incomplete");
     }
+    bucket_client_close(&bucket);
     arena_release(&arenas[0]);
     arena_release(&arenas[1]);
     return rc;

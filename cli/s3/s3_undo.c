@@ -285,6 +285,15 @@ static int explain_nothing(struct command *c, const S3__BucketEntry *bucket)
     return rc;
 }
 
+/* A bucket that cannot be read counts as an ordinary one, whose holder then reports the cause. */
+static bool serves_files(struct command *c, const S3__BucketEntry *bucket)
+{
+    S3__Result *result = NULL;
+    int rc = holder_call(&c->client, &c->arena, bucket, S3_CALL(GET_BUCKET, get_bucket, &(S3__Empty)S3__EMPTY__INIT), &result);
+
+    return rc == 0 && result->bucket != NULL && result->bucket->binding != NULL;
+}
+
 static int undo_target(struct command *c)
 {
     const struct s3_address *t = &c->target;
@@ -301,6 +310,8 @@ static int undo_target(struct command *c)
                                   list->n_deleted_buckets != 0 ? "was deleted since then" : "that was deleted is kept");
     if (is_restored && (rc = restore_bucket(c, deleted, &bucket)) != 0)
         return rc;
+    if (is_restored && t->key[0] == '\0' && serves_files(c, bucket))
+        return 0;
     if (!is_restored && deleted != NULL && (c->since_s != 0 || t->is_prefix) && deleted->entry->id < bucket->id)
         FAIL(c, "cannot restore the bucket '%s' that was deleted at %s, because a new bucket has its name. Delete that one, and "
              "run this again with a -since before that time", t->bucket, phrase_time(deleted->time_ms / 1000).text);

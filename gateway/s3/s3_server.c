@@ -234,7 +234,7 @@ static int create_partitions(struct s3_server *s)
         .peer_port = o->peer_port,
         .cache_bytes = o->cache_bytes,
         .holder_site = o->core.holder_site,
-        .revision = S3_REVISION_COLLECTIONS,
+        .revision = S3_REVISION_FILES,
     };
 
     addr_join(bytes_str(o->ip), o->peer_port, s->core.journals.address);
@@ -320,6 +320,7 @@ static int create_loops(struct s3_server *s)
             g->per_loop = NULL;
             g->loop = s->further[i].loop;
             g->objects = &s->further[i].objects;
+            g->journals = &s->further[i].journals;
         }
         *l = (struct request_loop){.server = s, .gateway = g};
         loop_signal_init(&l->open, g->loop, open_catalog, l);
@@ -354,6 +355,7 @@ static void free_loop_parts(struct s3_gateway *g)
     s3_auth_free(g->auth);
     s3_issuers_free(g->issuers);
     s3_data_free(g->data);
+    partitions_free(g->file_systems);
     partitions_free(g->partitions);
 }
 
@@ -399,6 +401,7 @@ int s3_server_new(const struct s3_server_options *o, struct s3_server **out)
     s->options = o;
     s->gateway = (struct s3_gateway){.options = &o->service, .loop = s->core.loop, .objects = &s->core.objects};
     s->gateway.results = s->core.results;
+    s->gateway.journals = &s->core.journals;
     s->gateway.load = &s->core.load;
     s->gateway.loop_count = gateway_core_loop_count(&kind, o->loops);
     s->gateway.test_sleep_ms = sleep_ms != NULL ? (uint32_t)strtoul(sleep_ms, NULL, 10) : 0;

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
-"""The commands for file systems in the README, docs/getting-started.md, docs/file-system.md and docs/from-nfs.md, as a reader types them.
-Needs root, FUSE and rsync."""
+"""The commands for file systems in the README, docs/getting-started.md, docs/file-system.md, docs/file-buckets.md and docs/from-nfs.md,
+as a reader types them.  Needs root, FUSE and rsync."""
 import os
 import random
 import sys
@@ -45,6 +45,11 @@ def the_manual_mounts_a_subvolume(c):
     c.ok('df shows its quota', ' 10G ' in text and 'the script has ended' in text, text)
 
 
+def the_manual_serves_files_by_s3(c):
+    text = follow(commands('docs/file-buckets.md', 'Bind a bucket') + 'umount web')
+    c.ok('the bucket lists the file', 'notes/h.txt' in text and 'the script has ended' in text, text)
+
+
 def the_manual_moves_an_export(c):
     old, back = trees.build(temp_dir() + '/old', random.Random(1)), temp_dir()
     acls.set_acl(old / 'a/1', 'u::6 u:4001:4 g::0 m::4 o::0')
@@ -61,5 +66,6 @@ def the_manual_moves_an_export(c):
 checks = Checks()
 isolate(checks)
 run_cases(checks, [the_readme_mounts_a_file_system, a_new_user_mounts_with_a_key, the_manual_shares_and_restores_a_file,
-                   the_manual_mounts_a_subvolume, the_manual_moves_an_export])
+                   the_manual_mounts_a_subvolume, the_manual_serves_files_by_s3,
+                   the_manual_moves_an_export])
 checks.done()

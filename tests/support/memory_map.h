@@ -393,6 +393,13 @@ int partition_start(struct partitions *p, struct partition_call *call)
     return DFS_EINVAL;
 }
 
+/* Only a bucket that serves files needs further partitions. */
+int partitions_new(const struct partitions_options *o, struct partitions **out)
+{
+    (void)o, (void)out;
+    return DFS_ENOMEM;
+}
+
 void partition_cancel(struct partition_call *call)
 {
     (void)call;

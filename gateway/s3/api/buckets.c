@@ -40,6 +40,8 @@ static void send_head(struct s3_request *r, S3__Result *result)
         s3_put_number(r, "x-dfs-public", result->bucket->public_get);
         s3_put_number(r, "x-dfs-trash-objects", u->trash_objects);
         s3_put_number(r, "x-dfs-trash-bytes", u->trash_bytes);
+        if (result->bucket->binding != NULL) /* its files are not counted here */
+            s3_put_number(r, "x-dfs-files", 1);
     }
     http_reply_bytes(r->http, BYTES_NONE);
 }
@@ -333,6 +335,29 @@ static void delete_rows(struct s3_request *r)
     s3_try_call(r, r->bucket, S3_CALL(DELETE_BUCKET, delete_bucket, &nothing), on_rows_deleted);
 }
 
+/* Files that are removed with their subvolume do not keep the bucket. */
+static void on_first_file(struct s3_request *r, S3__Result *result)
+{
+    if (result->error != S3_OK && result->error != S3_INVALID_BUCKET_STATE)
+        s3_fail_with(r, result);
+    else if (result->n_items != 0)
+        s3_fail(r, S3_BUCKET_NOT_EMPTY);
+    else
+        delete_rows(r);
+}
+
+/* The bucket's own holder cannot tell whether it has files.  One that a mount adds meanwhile is not lost, since none is removed. */
+static void delete_if_empty(struct s3_request *r)
+{
+    S3__List list = S3__LIST__INIT;
+
+    list.limit = 1;
+    if (r->bucket->binding != NULL)
+        s3_try_call(r, r->bucket, S3_CALL(LIST, list, &list), on_first_file);
+    else
+        delete_rows(r);
+}
+
 static void on_creation_completed(struct s3_request *r, S3__Result *result)
 {
     if (is_done_or_deleted(r, result))
@@ -361,7 +386,7 @@ void s3_delete_bucket(struct s3_request *r)
     if (r->bucket != NULL) {
         c->plain.entry = r->bucket->entry;
         if (s3_authorize(r, NULL, NULL))
-            delete_rows(r);
+            delete_if_empty(r);
     } else if (s3_is_bucket_name(r->bucket_name)) {
         name.name = r->bucket_name;
         s3_call(r, NULL, S3_CALL(GET_ENTRY, get_entry, &name), on_lone_entry);

@@ -13,6 +13,8 @@
 #include "gateway/s3/data/data.h"
 #include "net/text/ascii.h"
 
+#define RESTARTS_MAX 3u
+
 struct get {
     const S3__Result *result;
     struct s3_extent extent;
@@ -131,6 +133,16 @@ static void select_part(struct get *g)
     g->is_partial = g->extent.length != 0;
 }
 
+static void restart_download(struct s3_request *r)
+{
+    if (r->restarts == RESTARTS_MAX) {
+        s3_failf(r, S3_SERVICE_UNAVAILABLE, "A mount keeps overwriting the file. Try again.");
+        return;
+    }
+    r->restarts++;
+    s3_get_object(r);
+}
+
 static void send_object(struct s3_request *r, S3__Result *result)
 {
     struct get *g = s3_new_state(r, sizeof *g);
@@ -152,7 +164,7 @@ static void send_object(struct s3_request *r, S3__Result *result)
         begin_response(r);
         http_reply_bytes(r->http, BYTES_NONE);
     } else {
-        s3_send_content(r, &g->extent, begin_response);
+        s3_send_content(r, &g->extent, begin_response, restart_download);
     }
 }
 

@@ -3,6 +3,7 @@
 #define DFS_GATEWAY_S3_BASE_BACKGROUND_CALL_H
 
 #include "gateway/s3/base/call.h"
+#include "gateway/s3/base/file_call.h"
 #include "gateway/s3/base/gateway.h"
 #include "gateway/service/arena.h"
 
@@ -20,12 +21,16 @@ struct background_call {
 
     /* private */
     struct partition_call call;
+    struct file_call *file_call; /* instead; it is in `request` */
     struct arena request;
 };
 
 /* Encodes the call at once.  Returns 0 if done() will be called.  DFS_ENOMEM. */
 int background_call_start(struct background_call *c, struct s3_gateway *g, uint32_t partition, const S3__Call *call,
                           uint32_t timeout_ms);
+/* The same for a call about a bucket's objects, which follows its binding.  The bucket is borrowed until the call ends. */
+int background_call_start_in(struct background_call *c, struct s3_gateway *g, const S3__Bucket *bucket, const S3__Call *call,
+                             uint32_t timeout_ms);
 /* Ends the call without done(), if it is running. */
 void background_call_cancel(struct background_call *c);
 

@@ -37,6 +37,8 @@ struct s3_gateway {
     struct loop *loop;
     const struct object_client *objects;
     struct partitions *partitions;
+    const struct journal_client *journals; /* of this loop */
+    struct partitions *file_systems;       /* NULL until a bucket has needed them; see file_call.h */
     struct s3_catalog *catalog; /* gateway/s3/base/catalog.h */
     struct s3_auth *auth;       /* gateway/s3/auth/auth.h */
     struct s3_issuers *issuers; /* gateway/s3/auth/issuers.h */

@@ -101,6 +101,7 @@ struct s3_request {
     char tenant[TENANT_NAME_MAX]; /* that of `bucket`, once the request is admitted; or "" */
     bool has_transferred;         /* it has begun to read or write a chunk */
     bool was_limited;             /* it has waited for the -rate or -iops of its bucket or key */
+    uint8_t restarts;             /* of a download whose file was overwritten */
 
     void *state;    /* the handler's */
     void *receiver; /* the sink's */

@@ -21,13 +21,15 @@ struct body_reader {
     void *arg;
     uint64_t began_ns; /* the start of the request, which precedes the lookup of the object */
     enum s3_error error;
-    bool is_awaited;
+    bool is_awaited, is_outdated;
     bool is_limited;   /* it waits for the limits */
     struct bytes rest; /* of the current piece, which they have not allowed yet */
 
     struct chunk_get *reads[READS_MAX]; /* the first is the current one */
     uint32_t read_count;
     uint64_t offset, end; /* the part of the extent for which no read has been started */
+    uint64_t read_offset; /* the end of the last piece */
+    struct fid missing;   /* the last needle of a file that no replica had */
 
     S3__Chunk *const *chunks; /* that are known and have not been read; the first begins at chunk_offset */
     size_t chunk_count;
@@ -41,16 +43,17 @@ struct body_reader {
 
 static int locate(struct body_reader *b, uint64_t offset, uint64_t length)
 {
-    const S3__BucketEntry *bucket = b->extent.bucket->entry;
+    const S3__Bucket *bucket = b->extent.bucket;
     S3__Locate args = S3__LOCATE__INIT;
     S3__Call *call = S3_CALL(LOCATE, locate, &args);
 
     args.body = b->extent.object->body;
     args.offset = offset;
     args.length = length;
-    call->bucket = bucket->id;
+    args.version = bucket->binding != NULL ? b->extent.object->version : 0;
+    call->bucket = bucket->entry->id;
     background_call_cancel(&b->call);
-    return background_call_start(&b->call, b->request->gateway, bucket->partition, call, S3_OUTAGE_MS);
+    return background_call_start_in(&b->call, b->request->gateway, bucket, call, S3_OUTAGE_MS);
 }
 
 static void on_relocate_timer(void *arg)
@@ -93,7 +96,7 @@ static void start_read(struct body_reader *b)
     const S3__Chunk *chunk = b->chunks[0];
     struct chunk_get **g = &b->reads[b->read_count];
 
-    if (chunk->size > S3_CHUNK_BYTES || b->offset < b->chunk_offset || b->offset - b->chunk_offset >= chunk->size) {
+    if (!chunk_is_valid(chunk) || b->offset < b->chunk_offset || b->offset - b->chunk_offset >= chunk->size) {
         fail_on_row(b);
         return;
     }
@@ -161,6 +164,7 @@ static void on_located(struct background_call *call, struct background_outcome *
     } else if (result->error != S3_OK) {
         /* The body was swept or purged after the lookup, but the key may have a newer value. */
         b->error = result->error == S3_NO_SUCH_KEY ? S3_SERVICE_UNAVAILABLE : result->error;
+        b->is_outdated = result->error == S3_NO_SUCH_KEY && b->extent.bucket->binding != NULL;
     } else if (result->n_chunks == 0) {
         fail_on_row(b);
     } else {
@@ -170,6 +174,38 @@ static void on_located(struct background_call *call, struct background_outcome *
         start_reads(b);
     }
     on_chunk_ready(b);
+}
+
+static void end_reads(struct body_reader *b)
+{
+    for (uint32_t i = 0; i < b->read_count; i++)
+        chunk_get_end(b->reads[i]);
+    b->read_count = 0;
+}
+
+/* A cleaner may have moved the bytes of a file, or a mount may have overwritten them.  Their needle is lost only if the holder
+ * names it again. */
+static int locate_missing_needle(struct body_reader *b)
+{
+    const struct fid fid = b->reads[0]->fid;
+
+    if (fid.volume_id == b->missing.volume_id && fid.key == b->missing.key) {
+        static struct log_gate gate;
+        char text[FID_TEXT_MAX];
+        uint64_t more;
+
+        fid_format(&fid, text);
+        if (log_every(&gate, TROUBLE_LOG_MS, &more))
+            log_error("cannot read the needle %s of a file in '%s': no replica has it", text, b->extent.bucket->binding->name);
+        return DFS_ECORRUPT;
+    }
+    b->missing = fid;
+    end_reads(b);
+    b->offset = b->read_offset;
+    b->chunk_count = 0;
+    b->wants_page = false;
+    start_reads(b);
+    return DFS_EAGAIN;
 }
 
 static int read_piece(struct body_reader *b, struct http_piece *out)
@@ -185,6 +221,10 @@ static int read_piece(struct body_reader *b, struct http_piece *out)
         b->read_count--;
         start_reads(b);
     }
+    if (rc == 0)
+        b->read_offset += out->mem.n;
+    if (rc == DFS_ENOTFOUND && b->extent.bucket->binding != NULL)
+        rc = locate_missing_needle(b);
     if (rc < 0 && rc != DFS_EAGAIN)
         b->error = rc == DFS_ENOTFOUND && may_have_been_swept(b) ? S3_SERVICE_UNAVAILABLE : s3_error_of(rc);
     if (b->error != S3_OK)
@@ -233,11 +273,14 @@ enum s3_error body_reader_error(const struct body_reader *b)
     return b->error;
 }
 
+bool body_reader_is_outdated(const struct body_reader *b)
+{
+    return b->is_outdated;
+}
+
 void body_reader_end(struct body_reader *b)
 {
-    for (uint32_t i = 0; i < b->read_count; i++)
-        chunk_get_end(b->reads[i]);
-    b->read_count = 0;
+    end_reads(b);
     b->rest = BYTES_NONE;
     b->is_limited = false;
     background_call_cancel(&b->call);
@@ -266,6 +309,7 @@ struct body_reader *body_reader_start(struct s3_request *r, const struct s3_exte
     b->ready = ready;
     b->arg = arg;
     b->offset = from->offset;
+    b->read_offset = from->offset;
     b->end = from->offset + from->length;
     b->chunks = &from->object->chunk;
     b->chunk_count = from->object->chunk != NULL;

@@ -16,6 +16,8 @@ struct body_reader *body_reader_start(struct s3_request *r, const struct s3_exte
 int body_reader_next(struct body_reader *b, struct http_piece *out);
 /* What the client is told after such a final code. */
 enum s3_error body_reader_error(const struct body_reader *b);
+/* Whether the cause is that the body is a file, and has been overwritten since its lookup. */
+bool body_reader_is_outdated(const struct body_reader *b);
 /* Ends the read early, and releases its buffers. */
 void body_reader_end(struct body_reader *b);
 

@@ -2,6 +2,7 @@
  * stalled or the checksum has not matched.  The CRC of the needle is computed here, so that it covers all operations. */
 #include "gateway/s3/data/chunk_get.h"
 
+#include "gateway/fs/base/format.h"
 #include "needle/check.h"
 #include "needle/crc.h"
 #include "needle/err.h"
@@ -16,6 +17,7 @@
 #define TIGHT_PAUSE_MAX_MS 500u      /* the same while so many reads are under way that their share of memory is used up */
 #define TURN_PAUSES_MS 20u           /* in all; then the client sets the pace, and the read goes on without its turn */
 #define MISMATCHES_MAX 2u
+#define HOLE_PIECE_BYTES (64u << 10)
 
 static void read_rest(struct chunk_get *g);
 
@@ -43,9 +45,10 @@ static void record_failure(struct chunk_get *g, int rc, const char *why)
     static struct log_gate gate;
     char fid[FID_TEXT_MAX];
     uint64_t more;
+    bool may_have_moved = rc == DFS_ENOTFOUND && g->form == CHUNK_BLOCKS; /* the owner finds out */
 
     fid_format(&g->fid, fid);
-    if (log_every(&gate, TROUBLE_LOG_MS, &more))
+    if (!may_have_moved && log_every(&gate, TROUBLE_LOG_MS, &more))
         log_at(rc == DFS_ECORRUPT || rc == DFS_ENOTFOUND ? LOG_ERROR : LOG_WARNING, "cannot read the S3 chunk %s: %s", fid, why);
     g->rc = rc;
     s3_turn_cancel(&g->data->reads, &g->turn);
@@ -225,7 +228,9 @@ static void receive_in_turn(struct chunk_get *g)
 /* A chunk that fits into a window is received, because it is then verified before any of it is sent. */
 static bool start_local(struct chunk_get *g)
 {
-    if (g->key != NULL || g->size <= WINDOW_BYTES_MAX || !local_get_start(&g->local, &g->fid, g->needle_bytes, g->from, g->to))
+    if (g->form != CHUNK_NEEDLE || g->key != NULL || g->size <= WINDOW_BYTES_MAX)
+        return false;
+    if (!local_get_start(&g->local, &g->fid, g->needle_bytes, g->from, g->to))
         return false;
     g->window.share = SHARE_NONE;
     g->window.bytes = LOCAL_BUFFER_BYTES;
@@ -268,6 +273,84 @@ static int next_local_piece(struct chunk_get *g, struct http_piece *out)
     return rc;
 }
 
+/* ---- the chunks of files ---- */
+
+static enum chunk_form form_of(const S3__Chunk *chunk)
+{
+    if (chunk->is_hole)
+        return CHUNK_HOLE;
+    if (chunk->data.len != 0)
+        return CHUNK_INLINE;
+    return chunk->needle_size != 0 ? CHUNK_BLOCKS : CHUNK_NEEDLE;
+}
+
+bool chunk_is_valid(const S3__Chunk *chunk)
+{
+    if (chunk->size > S3_CHUNK_BYTES || chunk->needle_size > FS_NEEDLE_BYTES)
+        return false;
+    if (form_of(chunk) == CHUNK_INLINE)
+        return chunk->data.len == chunk->size;
+    return form_of(chunk) != CHUNK_BLOCKS || (uint64_t)chunk->needle_offset + chunk->size <= chunk->needle_size;
+}
+
+/* From here on, the size and the offset are those in the needle's content.  The range grows to whole blocks. */
+static void select_blocks(struct chunk_get *g, const S3__Chunk *chunk)
+{
+    g->size = chunk->needle_size;
+    g->offset += chunk->needle_offset;
+    uint32_t first = g->offset / FS_BLOCK_BYTES;
+    uint32_t last = (g->offset + g->left - 1) / FS_BLOCK_BYTES;
+
+    g->needle_bytes = fs_stored_bytes(g->size);
+    g->from = first * FS_STORED_BLOCK_BYTES;
+    g->to = (uint32_t)min_u64((uint64_t)(last + 1) * FS_STORED_BLOCK_BYTES, g->needle_bytes);
+}
+
+/* The window gets a copy, because the read may outlive the result that has the chunk. */
+static void start_inline(struct chunk_get *g, const S3__Chunk *chunk)
+{
+    g->window.share = SHARE_NONE;
+    g->window.bytes = g->left;
+    g->rc = memory_lease_start(&g->data->memory, &g->window);
+    if (g->rc != 0)
+        return;
+    memcpy(g->window.buffer, chunk->data.data + g->offset, g->left);
+    g->filled = g->left;
+    g->released = g->left;
+}
+
+static int next_zeros(struct chunk_get *g, struct http_piece *out)
+{
+    static char zeros[HOLE_PIECE_BYTES]; /* as a constant, it would take room in the program */
+
+    *out = (struct http_piece){.mem = bytes_of(zeros, min_u64(g->left, sizeof zeros))};
+    g->left -= (uint32_t)out->mem.n;
+    return 0;
+}
+
+/* The content of the whole blocks among so many stored bytes, which begin with the block of g->offset. */
+static uint32_t content_of_blocks(const struct chunk_get *g, uint32_t stored_bytes)
+{
+    uint32_t rest = g->size - g->offset / FS_BLOCK_BYTES * FS_BLOCK_BYTES;
+
+    return stored_bytes >= fs_stored_bytes(rest) ? rest : stored_bytes / FS_STORED_BLOCK_BYTES * FS_BLOCK_BYTES;
+}
+
+/* Verifies those blocks, and removes their checksums in place. */
+static int open_blocks(struct chunk_get *g, char *stored, uint32_t stored_bytes, struct bytes *out)
+{
+    uint32_t bytes = content_of_blocks(g, stored_bytes);
+    uint32_t skipped = g->offset % FS_BLOCK_BYTES;
+
+    if (!fs_blocks_are_intact(stored, bytes, g->fid.key, g->offset / FS_BLOCK_BYTES)) {
+        record_failure(g, DFS_ECORRUPT, "a block does not match its checksum");
+        return DFS_ECORRUPT;
+    }
+    fs_blocks_read(stored, 0, stored, bytes);
+    *out = bytes_of(stored + skipped, min_u64(bytes - skipped, g->left));
+    return 0;
+}
+
 /* ---- the owner's side ---- */
 
 void chunk_get_extend_pause(struct chunk_get *g)
@@ -285,13 +368,16 @@ void chunk_get_start(struct s3_data *d, struct chunk_get *g, const S3__Chunk *ch
 {
     CHECK(length > 0 && chunk->size <= S3_CHUNK_BYTES && offset + length <= chunk->size);
     g->data = d;
+    g->form = form_of(chunk);
     g->fid = (struct fid){.volume_id = chunk->volume, .cookie = chunk->cookie, .key = chunk->key};
     g->nonce = chunk->nonce;
     g->size = g->needle_bytes = chunk->size;
     g->offset = g->from = offset;
     g->left = length;
     g->to = offset + length;
-    if (g->key != NULL) {
+    if (g->form == CHUNK_BLOCKS) {
+        select_blocks(g, chunk);
+    } else if (g->key != NULL) {
         g->needle_bytes = cipher_stored_bytes(g->size);
         g->from = offset / FRAME_BYTES * FRAME_STORED_BYTES;
         g->to = (uint32_t)min_u64((uint64_t)((offset + length - 1) / FRAME_BYTES + 1) * FRAME_STORED_BYTES, g->needle_bytes);
@@ -300,8 +386,11 @@ void chunk_get_start(struct s3_data *d, struct chunk_get *g, const S3__Chunk *ch
     g->handed = g->released = g->filled = g->crc = g->mismatches = 0;
     g->has_promise = g->has_handed = g->is_paused = g->is_awaited = false;
     loop_timer_init(&g->stall, d->gateway->loop, on_stall, g);
+    g->rc = 0;
     g->is_local = start_local(g);
-    if (!g->is_local)
+    if (g->form == CHUNK_INLINE)
+        start_inline(g, chunk);
+    else if (g->form != CHUNK_HOLE && !g->is_local)
         receive_in_turn(g);
 }
 
@@ -330,17 +419,26 @@ int chunk_get_next(struct chunk_get *g, struct http_piece *out)
         return g->rc != 0 ? g->rc : 1;
     if (g->is_local)
         return next_local_piece(g, out);
+    if (g->form == CHUNK_HOLE)
+        return next_zeros(g, out);
 
     uint32_t available = g->released - g->handed, frame = g->offset / FRAME_BYTES;
     uint32_t n = g->key != NULL ? cipher_frame_bytes(g->size, frame) : available;
-    if (available == 0 || available < n) {
+    if (g->form == CHUNK_BLOCKS)
+        n = fs_stored_bytes(content_of_blocks(g, available));
+    if (n == 0 || available < n) {
         make_room(g);
         g->is_awaited = true;
         return DFS_EAGAIN;
     }
     char *piece = g->window.buffer + g->handed;
     *out = (struct http_piece){.mem = bytes_of(piece, n)};
-    if (g->key != NULL) {
+    if (g->form == CHUNK_BLOCKS) {
+        int rc = open_blocks(g, piece, n, &out->mem);
+
+        if (rc != 0)
+            return rc;
+    } else if (g->key != NULL) {
         int rc = cipher_decrypt_frame(g->key, g->nonce, g->size, frame, piece);
         uint32_t skipped = g->offset % FRAME_BYTES;
 

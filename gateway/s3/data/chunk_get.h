@@ -1,11 +1,19 @@
 /* Streams a range of one chunk through a small buffer, decrypts it, and waits out outages.  If a replica fails, the read continues
  * at another where it has stopped.  It begins with the file of this process's volume server, if local_get.h can use that.
+ * The chunk of a file may also be a part of a needle with block checksums, or need no read at all.
  * Private to this directory; the gateway's loop. */
 #ifndef DFS_GATEWAY_S3_DATA_CHUNK_GET_H
 #define DFS_GATEWAY_S3_DATA_CHUNK_GET_H
 
 #include "gateway/s3/data/context.h"
 #include "gateway/s3/data/local_get.h"
+
+enum chunk_form {
+    CHUNK_NEEDLE, /* a whole one, which may be encrypted */
+    CHUNK_BLOCKS, /* a part of a needle of gateway/fs/base/format.h */
+    CHUNK_INLINE,
+    CHUNK_HOLE,
+};
 
 /* Its owner zeroes it once. */
 struct chunk_get {
@@ -17,6 +25,7 @@ struct chunk_get {
 
     /* private */
     struct s3_data *data;
+    enum chunk_form form;
     struct fid fid;
     uint64_t nonce;
     uint32_t size, needle_bytes;
@@ -37,7 +46,9 @@ struct chunk_get {
 
 /* Whether memory and the load allow a read that is not needed yet. */
 bool chunk_get_may_prefetch(const struct s3_data *d);
-/* Starts to read `length` > 0 bytes of content from `offset` on, which lie inside the chunk.  It never waits for memory. */
+/* Whether the sizes of a chunk agree with each other. */
+bool chunk_is_valid(const S3__Chunk *chunk);
+/* Starts to read `length` > 0 bytes of content from `offset` on, which lie inside the valid chunk.  It never waits for memory. */
 void chunk_get_start(struct s3_data *d, struct chunk_get *g, const S3__Chunk *chunk, uint32_t offset, uint32_t length);
 /* 0: *out is the next piece, which is valid until the next call.  The last piece comes only after the checksum has been verified.
  * 1: the range has ended.  DFS_EAGAIN: ready() will be called.  DFS_ENOTFOUND: no replica has the chunk.  DFS_EUNAVAILABLE:

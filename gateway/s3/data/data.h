@@ -51,8 +51,8 @@ struct s3_extent {
 };
 
 /* Responds with the extent.  When its first bytes have been read and verified, begin() calls s3_begin() and adds the headers.  A
- * later failure closes the connection. */
-void s3_send_content(struct s3_request *r, const struct s3_extent *from, s3_step *begin);
+ * later failure closes the connection.  If the object is a file that is overwritten before then, outdated() is called instead. */
+void s3_send_content(struct s3_request *r, const struct s3_extent *from, s3_step *begin, s3_step *outdated);
 /* Stores a copy of the extent in the same way. */
 void s3_copy_content(struct s3_request *r, const struct s3_extent *from, S3__StorageClass storage_class,
                      S3__ChecksumKind checksum, const struct s3_body_key *key, s3_part_step *next);

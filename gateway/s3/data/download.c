@@ -17,7 +17,7 @@ struct download {
     struct body_reader *reader;
     struct s3_extent extent;
     struct s3_sending sending;
-    s3_step *begin;
+    s3_step *begin, *outdated;
     struct http_piece first; /* until the HTTP server has taken it */
     bool has_begun, is_bounded;
 };
@@ -50,6 +50,12 @@ static void begin_response(struct download *d)
 
     if (rc == DFS_EAGAIN)
         return;
+    if (rc < 0 && body_reader_is_outdated(d->reader) && !s3_has_ended(r)) {
+        body_reader_end(d->reader);
+        s3_congestion_withdraw(&d->sending);
+        d->outdated(r);
+        return;
+    }
     if (rc < 0)
         s3_fail(r, body_reader_error(d->reader));
     else if (!s3_has_ended(r))
@@ -88,13 +94,13 @@ static void begin_reading(struct s3_turn *turn)
         begin_response(d);
 }
 
-void s3_send_content(struct s3_request *r, const struct s3_extent *from, s3_step *begin)
+void s3_send_content(struct s3_request *r, const struct s3_extent *from, s3_step *begin, s3_step *outdated)
 {
     struct download *d = s3_alloc(r, sizeof *d);
 
     if (d == NULL)
         return;
-    *d = (struct download){.request = r, .extent = *from, .begin = begin};
+    *d = (struct download){.request = r, .extent = *from, .begin = begin, .outdated = outdated};
     d->source = (struct http_source){.next = next_piece, .free = end_source};
     d->sending.turn = (struct s3_turn){.request = r, .granted = begin_reading};
     if (s3_congestion_admit(&r->gateway->data->congestion, &d->sending, from->length))

@@ -10,6 +10,7 @@
 
 #include "gateway/s3/auth/payload.h"
 #include "gateway/s3/base/bucket_collections.h"
+#include "gateway/s3/base/call.h"
 #include "gateway/s3/data/body_reader.h"
 #include "gateway/s3/data/context.h"
 #include "gateway/s3/data/data.h"
@@ -827,6 +828,10 @@ static void end_body(struct s3_request *r)
 static struct upload *new_upload(struct s3_request *r, S3__StorageClass storage_class, uint64_t bytes_max,
                                  const struct s3_body_key *key, s3_part_step *next)
 {
+    if (r->bucket->binding != NULL) {
+        s3_failf(r, S3_NOT_IMPLEMENTED, S3_FILES_ARE_READ_ONLY);
+        return NULL;
+    }
     struct upload *u = bytes_max <= S3_PART_MAX ? calloc(1, sizeof *u) : NULL;
 
     CHECK_NO_OTHER_LOOP(r->gateway->loop);

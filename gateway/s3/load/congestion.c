@@ -67,6 +67,9 @@ static void end_sending(struct s3_cleanup *cleanup)
     struct s3_sending *s = CONTAINER_OF(cleanup, struct s3_sending, cleanup);
     struct s3_congestion *c = s->congestion;
     const struct s3_request *r = s->turn.request;
+
+    if (c == NULL) /* it was withdrawn */
+        return;
     uint64_t now_ms = loop_now_ms(r->gateway->loop);
     bool is_queued = s3_turn_is_waiting(&s->turn); /* its response, if any, was SlowDown */
 
@@ -102,6 +105,13 @@ bool s3_congestion_admit(struct s3_congestion *c, struct s3_sending *s, uint64_t
     s3_add_cleanup(r, &s->cleanup);
     s->takes_turn = entry->id == tenant && entry->takes_turns;
     return !s->takes_turn || s3_turn_take(&c->turns, &s->turn, (uint32_t)bytes);
+}
+
+void s3_congestion_withdraw(struct s3_sending *s)
+{
+    if (s->congestion != NULL)
+        s3_turn_cancel(&s->congestion->turns, &s->turn);
+    s->congestion = NULL;
 }
 
 void s3_congestion_init(struct s3_congestion *c, struct loop *loop)

@@ -39,5 +39,7 @@ void s3_congestion_release(struct s3_congestion *c);
 /* Returns true if a download of so many bytes may begin now.  Otherwise the turn's granted() follows.  `s` is borrowed until the
  * request ends. */
 bool s3_congestion_admit(struct s3_congestion *c, struct s3_sending *s, uint64_t bytes);
+/* The download has sent nothing, and another one of its request takes its place. */
+void s3_congestion_withdraw(struct s3_sending *s);
 
 #endif

@@ -4,6 +4,7 @@
 #include "gateway/s3/base/gateway.h"
 #include "gateway/s3/base/lifecycle.h"
 #include "gateway/s3/base/public_access.h"
+#include "gateway/s3/store/bindings.h"
 #include "gateway/s3/store/collections.h"
 #include "gateway/s3/store/events.h"
 
@@ -29,8 +30,10 @@ static int check_settings(struct s3_txn *t, const S3__Bucket *b)
 static int write_bucket(struct s3_txn *t, S3__Bucket *bucket)
 {
     struct row_key k;
-    int rc = check_settings(t, bucket);
+    int rc = binding_check_settings(t, bucket);
 
+    if (rc == 0)
+        rc = check_settings(t, bucket);
     t->bucket = t->result.bucket = bucket;
     return rc == 0 ? s3_txn_put(t, row_of_number(&k, ROW_BUCKET, t->bucket_id), &bucket->base) : rc;
 }
@@ -46,6 +49,8 @@ static int prepare_new(struct s3_txn *t, S3__Bucket *bucket)
 {
     const S3__Bucket wanted = *bucket;
 
+    if (bucket->binding != NULL)
+        return S3_INVALID_ARGUMENT;
     if (bucket->lock_enabled)
         bucket->versioning = S3__VERSIONING__ENABLED;
     bucket->n_collections = 0;
@@ -200,6 +205,7 @@ int s3_serve_check_gateways(struct s3_txn *t, const S3__Call *call)
     (void)call;
     t->result.all_enforce_limits = partitions != NULL && partitions_all_have_revision(partitions, S3_REVISION_LIMITS);
     t->result.all_know_collections = partitions != NULL && partitions_all_have_revision(partitions, S3_REVISION_COLLECTIONS);
+    t->result.all_serve_files = partitions != NULL && partitions_all_have_revision(partitions, S3_REVISION_FILES);
     return partitions != NULL && partitions_all_have_revision(partitions, S3_REVISION_RESTRICTIONS) ? 0 : S3_NOT_IMPLEMENTED;
 }
 
@@ -215,6 +221,25 @@ static int require_no_rows(struct s3_txn *t, enum row_type type)
     if (rc == DFS_ENOTFOUND)
         return 0;
     return rc != 0 ? rc : S3_BUCKET_NOT_EMPTY;
+}
+
+int s3_serve_bind_bucket(struct s3_txn *t, const S3__Call *call)
+{
+    S3__Binding *binding = call->bind_bucket->binding;
+    int rc = binding != NULL ? binding_check_change(t, binding) : 0;
+
+    t->bucket->binding = binding;
+    if (binding == NULL)
+        return write_bucket(t, t->bucket);
+    if (rc == 0)
+        rc = require_no_rows(t, ROW_OBJECT);
+    if (rc == 0)
+        rc = require_no_rows(t, ROW_UPLOAD);
+    if (rc == 0) /* it rejects versioning, without which there are no hidden versions */
+        rc = write_bucket(t, t->bucket);
+    if (rc == 0)
+        map_raise_version(t->map, BINDING_MAP_VERSION);
+    return rc;
 }
 
 /* The caller goes on to remove the entry, so a create_bucket that is still under way must not succeed later. */

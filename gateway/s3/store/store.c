@@ -6,6 +6,7 @@
 #include "gateway/journal/generation.h"
 #include "gateway/map/capacity.h"
 #include "gateway/s3/base/call.h"
+#include "gateway/s3/store/bindings.h"
 #include "gateway/s3/store/bodies.h"
 #include "gateway/s3/store/buckets.h"
 #include "gateway/s3/store/collections.h"
@@ -72,6 +73,7 @@ static const struct call_type call_types[] = {
     [S3__CALL__OP_GET_USAGE] = {s3_serve_get_usage, OBJECTS, false},
     [S3__CALL__OP_SET_BUCKET] = {s3_serve_set_bucket, BUCKET, false},
     [S3__CALL__OP_SET_BUCKET_LIMIT] = {s3_serve_set_bucket_limit, BUCKET, false},
+    [S3__CALL__OP_BIND_BUCKET] = {s3_serve_bind_bucket, BUCKET, false},
     [S3__CALL__OP_DELETE_BUCKET] = {s3_serve_delete_bucket, BUCKET_ID, false},
     [S3__CALL__OP_GET_OBJECT] = {s3_serve_get_object, OBJECTS, false},
     [S3__CALL__OP_PUT_OBJECT] = {s3_serve_put_object, OBJECTS, true},
@@ -115,6 +117,8 @@ static int run_call(struct s3_txn *t, const S3__Call *call)
     if (type->scope != ANY_PARTITION && type->scope != FIRST_PARTITION) {
         int rc = (type->scope == OBJECTS || type->scope == BODIES ? s3_txn_enter_objects : s3_txn_enter)(t, call->bucket);
 
+        if (rc == 0 && t->bucket != NULL)
+            rc = binding_check_call(t, call);
         if (rc != 0)
             return rc;
         if (t->bucket != NULL)

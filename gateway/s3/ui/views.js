@@ -94,12 +94,16 @@ async function fillUsage(bucket, [ objects, size, quota, trash ], badge, signal)
     try {
         const {header} = await client.request('HEAD', {bucket, headers : {'x-dfs-usage' : 'true'}, signal});
         const number = name => Number(header('x-dfs-' + name)), other = number('used-bytes') - number('bytes');
+        if (number('public'))
+            badge.append('public');
+        if (number('files')) {
+            objects.append('files of a file system');
+            return;
+        }
         objects.append(countText(number('objects')));
         size.append(sizeText(number('bytes')));
         if (other > 0)
             size.append(element('small', {}, `+ ${sizeText(other)} in old versions and open uploads`));
-        if (number('public'))
-            badge.append('public');
         const deleted = number('trash-objects');
         trash.append(deleted > 0 ? `${countText(deleted)} (${sizeText(number('trash-bytes'))})` : 'empty');
         if (number('quota-bytes') === 0) {

@@ -37,6 +37,14 @@ int partition_start(struct partitions *p, struct partition_call *call)
     return 0;
 }
 
+/* Only a bucket that serves files needs further partitions. */
+int partitions_new(const struct partitions_options *o, struct partitions **out)
+{
+    (void)o;
+    (void)out;
+    return DFS_ENOMEM;
+}
+
 void partition_cancel(struct partition_call *call)
 {
     if (in_flight == call)

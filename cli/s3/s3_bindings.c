@@ -1,0 +1,175 @@
+/* Binds a bucket in two steps, one in each service.  The bucket comes first: it is the more likely to reject the binding, and
+ * neither step can be taken back for a downgrade. */
+#include "cli/s3/s3_bindings.h"
+
+#include "cli/admin/tool_run.h"
+#include "cli/fs/fs_address.h"
+#include "cli/fs/fs_admin.h"
+#include "cli/fs/unfinished_clone.h"
+#include "needle/err.h"
+#include "net/cluster/derived_collection.h"
+
+#define TOOL "s3 bucket"
+
+static bool names_files(const struct tool_options *o)
+{
+    return o->file_system[0] != '\0' && strcmp(o->file_system, "none") != 0;
+}
+
+const char *s3_binding_usage_error(const struct tool_options *o)
+{
+    struct fs_address address;
+
+    if (!names_files(o))
+        return NULL;
+    if (o->quota_bytes != 0 || !collection_is_none(o->collection))
+        return "with -fs, the quota and the collection are those of the file system: see `dfs fs set`";
+    if (strchr(o->file_system, '@') != NULL)
+        return "a bucket cannot serve a snapshot: bind a clone of it";
+    return fs_address_parse_subvolume(o->file_system, &address);
+}
+
+/* ---- the file system's side ---- */
+
+static int open_admin(struct command_run *run, struct fs_admin *a)
+{
+    const struct tool_options *o = run->options;
+
+    *a = (struct fs_admin){0};
+    int rc = partition_client_open(&a->client, FS_SERVICE, TOOL, o->server, o->timeout_ms);
+
+    return rc == 0 ? 0 : command_fail(run, rc, "%s", a->client.admin.error);
+}
+
+/* Closes the client, and makes its error that of the run. */
+static int close_admin(struct command_run *run, struct fs_admin *a, int rc)
+{
+    if (rc != 0)
+        rc = command_fail(run, DFS_EINVAL, "%s", a->client.admin.error);
+    fs_admin_close(a);
+    return rc;
+}
+
+static int find_subvolume(struct fs_admin *a, const Fs__Entry *entry, const char *name, uint64_t *id)
+{
+    Fs__Subvolume *subvolume;
+    uint64_t writer;
+    int rc = fs_admin_get_subvolume(a, entry, name, &subvolume);
+
+    if (rc != 0)
+        return rc;
+    *id = subvolume->id;
+    rc = clone_mark_get(a, entry, subvolume->id, &writer);
+    if (rc == 0)
+        return fs_admin_fail(a, EBUSY, "'%s/%s' is a clone that is not complete yet", entry->name, name);
+    return rc == ENODATA ? 0 : rc;
+}
+
+static int find_files(struct fs_admin *a, const struct fs_address *address, S3__Binding *out)
+{
+    Fs__Entry *entry;
+    Fs__Result *gateways;
+    int rc = fs_admin_get_entry(a, address->name, &entry);
+
+    if (rc == 0)
+        rc = fs_admin_require_active(a, entry);
+    if (rc == 0)
+        rc = fs_admin_check_gateways(a, &gateways);
+    if (rc != 0)
+        return rc;
+    if (!gateways->all_serve_objects)
+        return fs_admin_fail(a, ENOSYS, "a file system gateway of an earlier release cannot serve a bucket: upgrade all gateways");
+    out->file_system = entry->id;
+    out->partition = entry->partition;
+    if (address->path[0] == '\0')
+        return 0;
+    return find_subvolume(a, entry, address->path, &out->subvolume);
+}
+
+static int enable_buckets(struct command_run *run, const S3__Binding *binding)
+{
+    Fs__Entry *entry = FS_MESSAGE(Entry, entry, .name = binding->name, .id = binding->file_system, .partition = binding->partition);
+    struct fs_admin a;
+    int rc = open_admin(run, &a);
+
+    if (rc != 0)
+        return rc;
+    rc = fs_admin_call(&a, entry, FS_CALL(ENABLE_BUCKETS, enable_buckets, FS_MESSAGE(EnableBuckets, enable_buckets)), NULL);
+    return close_admin(run, &a, rc);
+}
+
+int s3_binding_find(struct command_run *run, S3__Binding **out)
+{
+    const char *name = run->options->file_system;
+    struct fs_address address;
+    struct fs_admin a;
+
+    *out = NULL;
+    if (!names_files(run->options))
+        return 0;
+    const char *fault = fs_address_parse_subvolume(name, &address);
+    S3__Binding *binding = arena_message(&run->arena, &s3__binding__descriptor);
+
+    if (fault != NULL)
+        return command_fail(run, DFS_EINVAL, "%s", fault);
+    if (binding == NULL)
+        return command_fail(run, DFS_ENOMEM, "out of memory");
+    binding->name = (char *)fs_address_skip_scheme(name);
+    *out = binding;
+    int rc = holder_require_files(&run->client, &run->arena);
+
+    if (rc == 0)
+        rc = open_admin(run, &a);
+    if (rc != 0)
+        return rc;
+    rc = find_files(&a, &address, binding);
+    return close_admin(run, &a, rc);
+}
+
+/* ---- the bucket's side ---- */
+
+int s3_binding_set(struct command_run *run, const S3__BucketEntry *entry, S3__Binding *binding)
+{
+    S3__BindBucket bind = S3__BIND_BUCKET__INIT;
+    S3__Result *result = NULL;
+
+    bind.binding = binding;
+    int rc = command_call(run, entry, S3_CALL(BIND_BUCKET, bind_bucket, &bind), &result);
+
+    if (rc == DFS_EBUSY && result != NULL)
+        return command_fail(run, rc, "the bucket '%s' has objects or open uploads: only an empty one can serve files", entry->name);
+    if (rc != 0)
+        return rc;
+    run->has_changed = true;
+    if (binding == NULL)
+        return 0;
+    rc = enable_buckets(run, binding);
+    if (rc == 0)
+        tool_complain(TOOL,
+                      "warning: whoever may read the bucket '%s' can read the files of '%s', whatever their modes are, and its "
+                      "owners can publish them",
+                      entry->name, binding->name);
+    return rc;
+}
+
+/* The rule is that of DeleteBucket in gateway/s3/api/buckets.c. */
+int s3_binding_require_no_files(struct command_run *run, const S3__BucketEntry *entry)
+{
+    S3__List list = S3__LIST__INIT;
+    S3__Result *page = NULL;
+    struct bucket_client bucket;
+    int rc = bucket_client_open(&bucket, &run->client, &run->arena, entry);
+
+    list.limit = 1;
+    if (rc == 0 && bucket.bucket->binding != NULL)
+        rc = bucket_client_call(&bucket, &run->arena, S3_CALL(LIST, list, &list), &page);
+    bucket_client_close(&bucket);
+    if (rc == S3_NO_SUCH_BUCKET || rc == S3_INVALID_BUCKET_STATE)
+        return 0;
+    if (rc != 0)
+        return DFS_EUNAVAILABLE;
+    if (page == NULL || page->n_items == 0)
+        return 0;
+    return command_fail(run, DFS_EBUSY, "the bucket '%s' serves the files of '%s': end that first, with -fs none", entry->name,
+                        bucket.bucket->binding->name);
+}

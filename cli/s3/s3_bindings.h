@@ -1,0 +1,17 @@
+/* -fs of `dfs s3 bucket`.  The functions that take a run block, and fail its step.  The main thread. */
+#ifndef DFS_CLI_S3_S3_BINDINGS_H
+#define DFS_CLI_S3_S3_BINDINGS_H
+
+#include "cli/s3/command_run.h"
+
+/* Returns NULL, or what is wrong with -fs and the options beside it.  Static. */
+const char *s3_binding_usage_error(const struct tool_options *o);
+/* Finds the files that -fs names, and checks that all gateways could serve them.  It changes nothing.  *out is in the run's arena,
+ * or is NULL if the option is omitted or says none. */
+int s3_binding_find(struct command_run *run, S3__Binding **out);
+/* Gives the bucket that binding, or for NULL removes its own.  After an interruption it can be repeated. */
+int s3_binding_set(struct command_run *run, const S3__BucketEntry *entry, S3__Binding *binding);
+/* DFS_EBUSY: the bucket has a binding, and lists a key. */
+int s3_binding_require_no_files(struct command_run *run, const S3__BucketEntry *entry);
+
+#endif

@@ -1,0 +1,215 @@
+/* Wraps the call in an ObjectCall of net/pb/fs.proto, and repeats that until its result is complete. */
+#include "gateway/s3/base/file_call.h"
+
+#include <stdlib.h>
+
+#include "gateway/fs/base/call.h"
+#include "gateway/s3/base/error.h"
+#include "gateway/service/arena.h"
+#include "needle/check.h"
+#include "needle/err.h"
+#include "net/sys/backoff.h"
+
+/* No notice tells a gateway that a mount has returned its lease, which most do within milliseconds. */
+static const struct backoff lease_backoff = {.first_ms = 20, .limit_ms = 200};
+
+static void on_response(struct partition_call *call, int rc, struct bytes response);
+
+static struct bytes bytes_of_field(ProtobufCBinaryData field)
+{
+    return bytes_of(field.data, field.len);
+}
+
+static int send_call(struct file_call *c)
+{
+    const S3__Binding *binding = c->bucket->binding;
+    Fs__ObjectCall wrapped = FS__OBJECT_CALL__INIT;
+    Fs__Call *call = FS_CALL(OBJECT_CALL, object_call, &wrapped);
+
+    wrapped.subvolume = binding->subvolume;
+    wrapped.call = (ProtobufCBinaryData){.len = c->request.n, .data = (uint8_t *)c->request.p};
+    wrapped.changes = c->changes;
+    wrapped.owner = c->bucket->entry->owner;
+    wrapped.position = (ProtobufCBinaryData){.len = c->position.len, .data = (uint8_t *)c->position.data};
+    wrapped.listed = c->listed;
+    call->file_system = binding->file_system;
+    call->uses_leases = true; /* otherwise one lease would pause all calls of this loop to the file system */
+    free(c->packed);
+    c->packed = malloc(fs__call__get_packed_size(call));
+    if (c->packed == NULL)
+        return DFS_ENOMEM;
+    size_t bytes = fs__call__pack(call, (uint8_t *)c->packed);
+
+    c->call = (struct partition_call){.index = binding->partition,
+                                      .request = bytes_of(c->packed, bytes),
+                                      .changes = c->changes,
+                                      .timeout_ms = c->timeout_ms,
+                                      .done = on_response};
+    return partition_start(c->partitions, &c->call);
+}
+
+/* ---- ending ---- */
+
+static void finish(struct file_call *c, struct bytes response)
+{
+    file_call_cancel(c);
+    c->done(c, 0, response);
+}
+
+static void fail(struct file_call *c, int rc, const char *error)
+{
+    file_call_cancel(c);
+    c->error = error != NULL ? error : dfs_err_text(rc);
+    c->done(c, rc, BYTES_NONE);
+}
+
+/* The message is for clients, and so does not name the file system. */
+static void reject(struct file_call *c, struct arena *arena, enum s3_error error, const char *message)
+{
+    S3__Result result = S3__RESULT__INIT;
+
+    result.error = error;
+    result.message = (char *)message;
+    struct bytes response = arena_pack(arena, &result.base);
+
+    if (response.p != NULL)
+        finish(c, response);
+    else
+        fail(c, DFS_ENOMEM, NULL);
+}
+
+static void finish_list(struct file_call *c, struct arena *arena, struct bytes head)
+{
+    char *whole = arena_alloc(arena, head.n + c->items.len);
+
+    if (whole == NULL) {
+        fail(c, DFS_ENOMEM, NULL);
+        return;
+    }
+    if (head.n != 0)
+        memcpy(whole, head.p, head.n);
+    memcpy(whole + head.n, c->items.data, c->items.len);
+    finish(c, bytes_of(whole, head.n + c->items.len));
+}
+
+/* ---- repeating ---- */
+
+static void send_again(void *arg)
+{
+    struct file_call *c = arg;
+    int rc = send_call(c);
+
+    if (rc != 0)
+        fail(c, rc, NULL);
+}
+
+static void await_lease(struct file_call *c, uint32_t wait_ms)
+{
+    if (loop_now_ms(c->loop) >= c->deadline_ms) {
+        fail(c, DFS_ETIMEOUT, "a mount has not returned its lease");
+        return;
+    }
+    c->waits++;
+    loop_timer_set(&c->pause, min_u64(wait_ms, backoff_ms(lease_backoff, c->waits)));
+}
+
+static void take_result(struct file_call *c, struct arena *arena, const Fs__Result *result)
+{
+    const Fs__ObjectResult *part = result->object_result;
+
+    text_append(&c->items, bytes_of_field(part->items));
+    text_release(&c->position);
+    text_append(&c->position, bytes_of_field(part->position));
+    if (c->items.failed || c->position.failed) {
+        fail(c, DFS_ENOMEM, NULL);
+    } else if (part->has_more) {
+        c->listed = part->listed;
+        c->waits = 0;
+        c->deadline_ms = loop_now_ms(c->loop) + c->timeout_ms;
+        await_lease(c, result->lease_wait_ms);
+    } else if (c->items.len != 0) {
+        finish_list(c, arena, bytes_of_field(part->result));
+    } else {
+        finish(c, bytes_of_field(part->result));
+    }
+}
+
+static void take_response(struct file_call *c, struct arena *arena, struct bytes response)
+{
+    const Fs__Result *result = arena_unpack(arena, &fs__result__descriptor, response);
+
+    if (result == NULL)
+        fail(c, arena->failed ? DFS_ENOMEM : DFS_EPROTO, NULL);
+    else if (result->error == 0 && result->object_result != NULL)
+        take_result(c, arena, result);
+    else if (result->error == FS_LEASED)
+        await_lease(c, result->lease_wait_ms);
+    else if (result->error == FS_REMOVED)
+        reject(c, arena, S3_INVALID_BUCKET_STATE, "The file system or subvolume that this bucket serves has been removed.");
+    else if (result->error == FS_OLD_FORMAT)
+        reject(c, arena, S3_INVALID_BUCKET_STATE, "The bucket's binding is incomplete. Repeat `dfs s3 bucket -fs`.");
+    else if (result->error == ENOSYS)
+        fail(c, DFS_EUNAVAILABLE, "the gateway that holds the file system is of an earlier release");
+    else
+        fail(c, DFS_EPROTO, "the gateway that holds the file system has rejected the call");
+}
+
+static void on_response(struct partition_call *call, int rc, struct bytes response)
+{
+    struct file_call *c = CONTAINER_OF(call, struct file_call, call);
+    struct arena arena = {0};
+
+    if (rc != 0) { /* a service that is not known may still be restored, and an outage is never an absence */
+        fail(c, rc == DFS_ENOTFOUND ? DFS_EUNAVAILABLE : rc, call->error);
+        return;
+    }
+    take_response(c, &arena, response);
+    arena_release(&arena);
+}
+
+int file_call_start(struct file_call *c)
+{
+    CHECK(!c->is_running);
+    c->is_running = true;
+    c->listed = 0;
+    c->waits = 0;
+    c->deadline_ms = loop_now_ms(c->loop) + c->timeout_ms;
+    loop_timer_init(&c->pause, c->loop, send_again, c);
+    int rc = send_call(c);
+
+    if (rc != 0)
+        file_call_cancel(c);
+    return rc;
+}
+
+/* The gateway calls the file systems as a tool does, and only once it has such a bucket. */
+int file_call_start_for(struct file_call *c, struct s3_gateway *g, const S3__Bucket *bucket, const struct partition_call *like)
+{
+    c->bucket = bucket;
+    if (g->file_systems == NULL) {
+        const struct partitions_options options = {.client = g->journals, .name = FS_SERVICE, .waits_out_outages = true};
+        int rc = partitions_new(&options, &g->file_systems);
+
+        if (rc != 0)
+            return rc;
+    }
+    c->loop = g->loop;
+    c->partitions = g->file_systems;
+    c->request = like->request;
+    c->changes = like->changes;
+    c->timeout_ms = like->timeout_ms;
+    return file_call_start(c);
+}
+
+void file_call_cancel(struct file_call *c)
+{
+    if (!c->is_running)
+        return;
+    c->is_running = false;
+    partition_cancel(&c->call);
+    loop_timer_release(&c->pause);
+    text_release(&c->items);
+    text_release(&c->position);
+    free(c->packed);
+    c->packed = NULL;
+}

@@ -1,0 +1,18 @@
+/* What the holder of a bucket does about its binding to files, whose calls another service runs (gateway/fs/objects/DESIGN.md).
+ * The conventions of txn.h apply. */
+#ifndef DFS_GATEWAY_S3_STORE_BINDINGS_H
+#define DFS_GATEWAY_S3_STORE_BINDINGS_H
+
+#include "gateway/s3/store/txn.h"
+
+/* The version of a map that has had a binding.  A holder of release 0.6.0 would show such a bucket as empty. */
+#define BINDING_MAP_VERSION 3u
+
+/* Rejects a bucket that has both a binding and a setting that does not apply to files. */
+int binding_check_settings(struct s3_txn *t, const S3__Bucket *bucket);
+/* Rejects a binding for the transaction's bucket if it is invalid, or would replace another one. */
+int binding_check_change(struct s3_txn *t, const S3__Binding *wanted);
+/* Rejects a call about the objects or the trash of the transaction's bucket if that has a binding. */
+int binding_check_call(struct s3_txn *t, const S3__Call *call);
+
+#endif
