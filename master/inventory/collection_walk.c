@@ -95,7 +95,10 @@ static bool offer_next_of_sets(struct collection_walk *w, const struct fsm_sets 
 static void offer_volume(struct topo_volume *v, void *arg)
 {
     enum severity severity = volume_severity(v);
-    struct found_collection *c = severity != SEVERITY_FINE ? offer(arg, collection_hash_of(v->layout), v->layout->collection) : NULL;
+
+    if (severity == SEVERITY_FINE)
+        return;
+    struct found_collection *c = offer(arg, collection_hash_of(v->layout), v->layout->collection);
 
     if (c == NULL)
         return;
