@@ -29,8 +29,17 @@ static struct token_hash hash_of(struct bytes token)
     return hash;
 }
 
+/* A secret that was made from a file often ends with a line break.  No header can carry that, or blanks around a bearer token. */
+static struct bytes trimmed(struct bytes token)
+{
+    while (token.n > 0 && (token.p[token.n - 1] == '\n' || token.p[token.n - 1] == '\r'))
+        token.n--;
+    return bytes_trim(token);
+}
+
 int watchers_configure(const char *token, const char *addresses)
 {
+    struct bytes bare = trimmed(bytes_str(token));
     struct whitelist list;
 
     whitelist_init(&list);
@@ -41,8 +50,8 @@ int watchers_configure(const char *token, const char *addresses)
     pthread_mutex_lock(&watchers.lock);
     whitelist_release(&watchers.addresses);
     watchers.addresses = list;
-    watchers.token = hash_of(bytes_str(token));
-    watchers.has_token = token[0] != '\0';
+    watchers.token = hash_of(bare);
+    watchers.has_token = bare.n != 0;
     pthread_mutex_unlock(&watchers.lock);
     return 0;
 }
