@@ -18,7 +18,7 @@ from kit.system import ROOT, run, schema_tools, temp_dir
 USER = {'name': 'app', 'secretKeyRef': {'name': 'app', 'key': 'secret'}, 'write': ['photos']}
 USUAL = {**LEAST, 'buckets': [{'name': 'photos', 'quota': '1g', 'versioning': True}, {'name': '010'}], 'users': [USER],
          'watch': {'secretKeyRef': {'name': 'app', 'key': 'watch'}}}
-MOST = {**USUAL, 'replicas': 5, 'volumeServers': 2, 'domain': 's3.example.org', 'trustedProxies': ['10.0.0.0/8'],
+MOST = {**USUAL, 'replicas': 5, 'volumeServers': 2, 'domain': 's3.example.org', 'trustedProxies': ['10.0.0.0/8', 'fd00::/8', '::1'],
         'ingress': {'enabled': True, 'host': 's3.example.org', 'tlsSecret': 'web', 'className': 'nginx'}, 'networkPolicy': {'enabled': True},
         'tls': {'existingSecret': 'tls'}, 'persistence': {'storageClass': 'fast'}, 'podLabels': {'team': 'a'},
         'platformAssignsUser': True, 'extraEnv': [{'name': 'TZ', 'value': 'UTC'}]}
@@ -81,6 +81,16 @@ def dfs_accepts_the_variables(c):
     c.equal('texts stay text, and numbers whole', expected - set(lines), set())
 
 
+def names_stay_text(c):
+    documents = rendered({**MOST, 'fullnameOverride': 'no', 'serviceMonitor': {'enabled': True}})[1]
+    c.equal('the objects', {name for _, name in documents}, {'no', 'no-cluster', 'no-peers', 'no-volume'})
+    path, = documents['Ingress', 'no']['spec']['rules'][0]['http']['paths']
+    c.equal("the ingress's service", path['backend']['service']['name'], 'no')
+    for release, values, is_valid in ('my.shop', LEAST, False), ('010', LEAST, False), ('010', {**LEAST, 'fullnameOverride': 's3'}, True):
+        status, text = helm('template', values, release=release)
+        c.ok(f'the release {release}', status == 0 if is_valid else status != 0 and 'set fullnameOverride' in text, text)
+
+
 def growth_changes_no_immutable_field(c):
     one, five = (rendered({**USUAL, 'replicas': n, 'image': {'tag': str(n)}})[1]['StatefulSet', 'dfs']['spec'] for n in (1, 5))
     c.equal('what differs', {name for name in one if one[name] != five[name]}, {'replicas', 'template'})
@@ -104,7 +114,12 @@ def a_wrong_value_fails_with_its_name(c):
                          ('rootUser', {**user(id='root'), 'rootUser': 'root'}), ('policy', user(read=['*'], policy=POLICY)),
                          ('does not limit', user(own=['*'])), ('roles', {'roles': [{'name': 'r', 'trust': 'other'}]}),
                          ('roles', {'roles': [{'name': 'app', 'trust': 'app'}]}), ('fileSystems', {'fileSystems': [{'name': 'a/b'}]}),
-                         ('existingClaim', {'replicas': 3, 'persistence': {'existingClaim': 'c'}})):
+                         ('existingClaim', {'replicas': 3, 'persistence': {'existingClaim': 'c'}}),
+                         ('replicas', {'replicas': None}), ('persistence', {'persistence': {'enabled': None}}),
+                         ('rootUser', {'rootUser': 'u' * 129}), ('rootPassword', {'rootPassword': 'ü' * 65}),
+                         ('existingSecretKeys', {'existingSecretKeys': {'rootUser': 'rootPassword'}}), ('domain', {'domain': '.example.org'}),
+                         ('trustedProxies', {'trustedProxies': ['10.0.0/8']}),
+                         ('issuer', {'roles': [{'name': 'r', 'issuer': 'https://example.org/a b', 'audience': 'a', 'subject': 's'}]})):
         status, text = helm('template', {**USUAL, **values})
         c.ok(f'{name}: {values}', status != 0 and name in text, text)
 
@@ -212,6 +227,6 @@ def the_manifests_come_from_it(c):
 
 
 checks = Checks()
-run_cases(checks, [it_renders_valid_manifests, dfs_accepts_the_variables, growth_changes_no_immutable_field, a_wrong_value_fails_with_its_name,
-                   a_change_keeps_the_majority, only_the_pinned_helm_is_used, the_manifests_come_from_it])
+run_cases(checks, [it_renders_valid_manifests, dfs_accepts_the_variables, names_stay_text, growth_changes_no_immutable_field,
+                   a_wrong_value_fails_with_its_name, a_change_keeps_the_majority, only_the_pinned_helm_is_used, the_manifests_come_from_it])
 checks.done()

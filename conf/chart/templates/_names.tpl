@@ -1,4 +1,4 @@
-{{- /* A pod's name with its suffixes must fit a label of 63 characters. */}}
+{{- /* A pod's name with its suffixes must fit a label of 63 characters.  A name may be `no` or `null`, so it needs toYaml. */}}
 {{- define "dfs.name" -}}
 {{- $name := ternary .Release.Name (printf "%s-dfs" .Release.Name) (contains "dfs" .Release.Name) -}}
 {{- .Values.fullnameOverride | default $name | trunc 40 | trimSuffix "-" -}}

@@ -4,7 +4,7 @@
 {{- $values := $.Values -}}
 {{- $isServer := eq .component "server" -}}
 {{- $hasClaims := and $values.persistence.enabled (not $values.persistence.existingClaim) -}}
-serviceName: {{ include "dfs.peerService" $ }}
+serviceName: {{ include "dfs.peerService" $ | toYaml }}
 replicas: {{ int (ternary $values.replicas $values.volumeServers $isServer) }}
 # A new cluster waits for all its masters, so the first pod cannot become ready alone.
 podManagementPolicy: Parallel

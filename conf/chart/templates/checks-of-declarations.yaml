@@ -63,8 +63,9 @@
 {{- if and .trust (not (has .trust $keys)) }}
 {{- fail (printf "roles: %s trusts %s, which is not among the users" .name .trust) }}
 {{- end }}
-{{- if and .issuer (not .jwksFile) (not (regexMatch (ternary "^https?://[^?#]+$" "^https://[^?#]+$" (empty .caFile)) .issuer)) }}
-{{- fail (printf "roles: without jwksFile, the issuer of %s must be a URL without a query, and with caFile one of HTTPS" .name) }}
+{{- $url := printf "^%s://[][A-Za-z0-9._:-]+(/[^?# [:^ascii:]]*)?$" (ternary "https?" "https" (empty .caFile)) }}
+{{- if and .issuer (not .jwksFile) (not (regexMatch $url .issuer)) }}
+{{- fail (printf "roles: without jwksFile, the issuer of %s must be a URL in ASCII without a user or a query, and with caFile one of HTTPS" .name) }}
 {{- end }}
 {{- end }}
 

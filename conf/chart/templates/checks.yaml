@@ -1,11 +1,20 @@
 {{- /* What the schema cannot express.  This file renders nothing. */}}
 {{- $values := .Values }}
+{{- if not (regexMatch "^[a-z]([a-z0-9-]*[a-z0-9])?$" (include "dfs.name" .)) }}
+{{- fail (printf "set fullnameOverride: %s cannot name a service, which begins with a letter and has no dot" (include "dfs.name" .)) }}
+{{- end }}
 {{- if $values.manifestLayout }}
 {{- if or $values.rootPassword $values.existingSecret (not $values.cluster.existingSecret) $values.serviceMonitor.enabled }}
 {{- fail "manifestLayout takes all keys from cluster.existingSecret, and has no port for a serviceMonitor" }}
 {{- end }}
 {{- else if eq (empty $values.rootPassword) (empty $values.existingSecret) }}
 {{- fail "set either rootPassword or existingSecret" }}
+{{- end }}
+{{- if gt (len ($values.rootPassword | default "")) 128 }}
+{{- fail "rootPassword has more than 128 bytes" }}
+{{- end }}
+{{- if eq $values.existingSecretKeys.rootUser $values.existingSecretKeys.rootPassword }}
+{{- fail "existingSecretKeys: rootUser and rootPassword must differ, or the password would also be the key's public id" }}
 {{- end }}
 {{- if eq (empty $values.cluster.secret) (empty $values.cluster.existingSecret) }}
 {{- fail "set either cluster.secret, for example to the output of `openssl rand -hex 32`, or cluster.existingSecret" }}

@@ -2,7 +2,7 @@
 apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
 metadata:
-  name: {{ include "dfs.name" . }}
+  name: {{ include "dfs.name" . | toYaml }}
   labels: {{ merge (include "dfs.labels" . | fromYaml) (.Values.serviceMonitor.labels | default dict) | toJson }}
 spec:
   selector:

@@ -1,7 +1,7 @@
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ include "dfs.peerService" . }}
+  name: {{ include "dfs.peerService" . | toYaml }}
   labels: {{- include "dfs.labels" . | nindent 4 }}
 spec:
   clusterIP: None
@@ -19,7 +19,7 @@ spec:
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ include "dfs.s3Service" . }}
+  name: {{ include "dfs.s3Service" . | toYaml }}
   labels: {{- include "dfs.labels" . | nindent 4 }}
   {{- with .Values.service.annotations }}
   annotations: {{ toJson . }}
@@ -39,7 +39,7 @@ spec:
 apiVersion: networking.k8s.io/v1
 kind: Ingress
 metadata:
-  name: {{ include "dfs.name" . }}
+  name: {{ include "dfs.name" . | toYaml }}
   labels: {{- include "dfs.labels" . | nindent 4 }}
   {{- $own := ternary dict (dict "nginx.ingress.kubernetes.io/backend-protocol" "HTTPS") (empty .Values.tls.existingSecret) }}
   {{- with merge dict (.Values.ingress.annotations | default dict) $own }}
@@ -61,7 +61,7 @@ spec:
           - path: /
             pathType: Prefix
             backend:
-              service: {name: {{ include "dfs.s3Service" $ }}, port: {name: s3}}
+              service: {name: {{ include "dfs.s3Service" $ | toYaml }}, port: {name: s3}}
     {{- end }}
 {{- end }}
 {{- if .Values.networkPolicy.enabled }}
@@ -69,7 +69,7 @@ spec:
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
-  name: {{ include "dfs.name" . }}
+  name: {{ include "dfs.name" . | toYaml }}
   labels: {{- include "dfs.labels" . | nindent 4 }}
 spec:
   podSelector:

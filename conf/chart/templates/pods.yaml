@@ -1,14 +1,14 @@
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
-  name: {{ include "dfs.name" . }}
+  name: {{ include "dfs.name" . | toYaml }}
   labels: {{- include "dfs.labels" . | nindent 4 }}
 spec: {{- include "dfs.statefulSetSpec" (dict "root" . "component" "server") | nindent 2 }}
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
-  name: {{ include "dfs.name" . }}
+  name: {{ include "dfs.name" . | toYaml }}
   labels: {{- include "dfs.labels" . | nindent 4 }}
 spec:
   maxUnavailable: 1

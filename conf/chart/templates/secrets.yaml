@@ -2,7 +2,7 @@
 apiVersion: v1
 kind: Secret
 metadata:
-  name: {{ include "dfs.name" . }}
+  name: {{ include "dfs.name" . | toYaml }}
   labels: {{- include "dfs.selector" . | nindent 4 }}
 stringData:
   {{ quote .Values.existingSecretKeys.rootUser }}: {{ quote .Values.rootUser }}

@@ -42,11 +42,11 @@ def helm_binary():
     return prefix / 'bin/helm'
 
 
-def helm(command, values, *options, kubeconfig=os.devnull):
+def helm(command, values, *options, release='dfs', kubeconfig=os.devnull):
     """(exit status, output).  Without a `kubeconfig` it sees no cluster."""
     path = pathlib.Path(temp_dir(), 'values.json')
     path.write_text(json.dumps(values))
-    words = ['lint', '--strict'] if command == 'lint' else [command, 'dfs', f'--namespace={NAMESPACE}']
+    words = ['lint', '--strict'] if command == 'lint' else [command, release, f'--namespace={NAMESPACE}']
     return run([helm_binary(), *words, CHART, f'--values={path}', *options],
                env={'KUBECONFIG': str(kubeconfig), 'KUBECACHEDIR': str(path.parent), 'KUBERNETES_SERVICE_HOST': ''})
 
