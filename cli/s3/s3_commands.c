@@ -592,6 +592,22 @@ static int change_collection(struct command_run *run, const S3__BucketEntry *ent
     return rc;
 }
 
+/* Applies -public and the binding, which may be NULL.  A bucket becomes private before it gets the files, and public only after it
+ * has accepted them: one that rejects them has other content, which the command was not meant to publish. */
+static int publish(struct command_run *run, const S3__BucketEntry *entry, S3__Binding *binding)
+{
+    const struct tool_options *o = run->options;
+    int rc = 0;
+
+    if (o->sets_public && !o->is_public)
+        rc = change_setting(run, entry, S3__SETTING__PUBLIC);
+    if (rc == 0 && binding != NULL)
+        rc = s3_binding_set(run, entry, binding);
+    if (rc == 0 && o->sets_public && o->is_public)
+        rc = change_setting(run, entry, S3__SETTING__PUBLIC);
+    return rc;
+}
+
 static int apply_to_bucket(struct command_run *run)
 {
     bool sets_collection = run->options->collection[0] != '\0';
@@ -622,10 +638,8 @@ static int apply_to_bucket(struct command_run *run)
         rc = change_setting(run, entry, S3__SETTING__QUOTA);
     if (rc == 0 && limit_is_given(run->options))
         rc = s3_limits_store(run, entry, &result);
-    if (rc == 0 && run->options->sets_public)
-        rc = change_setting(run, entry, S3__SETTING__PUBLIC);
-    if (rc == 0 && binding != NULL) /* last, so that no file is public by an earlier setting */
-        rc = s3_binding_set(run, entry, binding);
+    if (rc == 0)
+        rc = publish(run, entry, binding);
     if (rc != 0 || (rc = read_bucket(run, entry, &result)) != 0)
         return rc;
     put_bucket(&run->json, result->bucket, result->usage);

@@ -333,7 +333,9 @@ def a_binding_is_checked(c):
                                ('versioned', 'team', 'versioning'), ('taken', 'team', 'serves other files'),
                                ('never', 'absent', 'no file system'), ('never', 'team/absent', 'absent'),
                                ('never', 'team@monday', 'snapshot')):
-        fails_with(c, f'{bucket} to {name}', text, 's3', 'bucket', bucket, '-fs=' + name)
+        fails_with(c, f'{bucket} to {name}', text, 's3', 'bucket', bucket, '-fs=' + name, '-public')
+    with server.client(None) as anonymous:
+        c.equal('a rejected binding publishes nothing', anonymous.get('used', 'k').status, 403)
     c.equal('a wrong name creates no bucket', s3.head('never').status, 404)
     c.ok('a binding can be repeated', '"FileSystem": "team/taken"' in server.must('s3', 'bucket', 'taken', '-fs=team/taken', '-json'))
     c.equal('an empty bucket can be deleted', s3.delete('taken').status, 204)
@@ -341,6 +343,9 @@ def a_binding_is_checked(c):
         m.write_file('f', b'f')
     server.must('undo', 's3://taken')
     c.equal('and returns with its binding', s3.keys('taken'), ['f'])
+    server.must('s3', 'bucket', 'open', '-fs=team/taken', '-public')
+    with server.client(None) as anonymous:
+        c.equal('one command binds and publishes', (anonymous.get('open', 'f').body, anonymous.get('open', 'g').status), (b'f', 403))
 
 
 def a_removed_subvolume_is_no_empty_bucket(c):
