@@ -368,7 +368,11 @@ def an_outage_is_no_absence(c):
             m.write_file('f', b'f')
         client.put(client.create_bucket('plain'), 'k', b'k').must()
         c.equal('before', client.get('home', 'f').body, b'f')
+        stranger = apart.new_key('stranger', plain='write')
         holder.kill()
+        with apart.client(None) as anonymous, apart.client(stranger) as other:
+            c.equal('a sender without a right does not reach the file system',
+                    (anonymous.get('home', 'f').status, other.copy('plain', 'c', 'home', 'f').status), (403, 403))
         c.equal('an ordinary bucket works', client.get('plain', 'k').body, b'k')
         with apart.client(timeout=60) as patient:
             c.equal('the files are unavailable', patient.get('home', 'f').status, 503)

@@ -70,11 +70,13 @@ static void on_source_bucket(struct s3_request *r, const S3__Bucket *bucket)
 {
     struct s3_copy_source *s = r->state;
     struct bytes owner = s3_header(r, "x-amz-source-expected-bucket-owner");
+    const struct s3_access read = {
+        .action = "s3:GetObject", .right = S3__RIGHT__READ, .bucket = bucket, .key = s->call.key, .version = s->version};
 
     s->extent.bucket = bucket;
     if (bucket == NULL)
         s3_fail(r, S3_NO_SUCH_BUCKET);
-    else if (owner.n != 0 && !bytes_eq(owner, bytes_str(bucket->entry->owner)))
+    else if ((owner.n != 0 && !bytes_eq(owner, bytes_str(bucket->entry->owner))) || !s3_may_look_up(r, &read))
         s3_fail(r, S3_ACCESS_DENIED);
     else
         s3_try_call(r, bucket, S3_CALL(GET_OBJECT, get_object, &s->call), on_source_object);

@@ -13,6 +13,12 @@ bool s3_may_list(const struct s3_request *r, const S3__Bucket *bucket, const cha
     return s3_allows(r, &access);
 }
 
+/* A file has no ACL and no tags, so nothing that a lookup finds can give a right. */
+bool s3_may_look_up(const struct s3_request *r, const struct s3_access *read)
+{
+    return read->bucket->binding == NULL || s3_allows(r, read) || s3_may_list(r, read->bucket, read->key);
+}
+
 /* The error says whether the request has met a delete marker. */
 static void fail_with_result(struct s3_request *r, const S3__Result *result)
 {
@@ -84,10 +90,19 @@ static void on_result(struct s3_request *r, S3__Result *result)
 
 void s3_look_up_parts(struct s3_request *r, S3__GetObject *get, s3_result_step *next)
 {
+    const struct s3_access read = {.action = r->operation->action,
+                                   .right = r->operation->right,
+                                   .bucket = r->bucket,
+                                   .key = r->key,
+                                   .version = s3_param(r, "versionId")};
     struct object_lookup *state = s3_new_state(r, sizeof *state);
 
-    if (state == NULL || !s3_version_argument(r, s3_param(r, "versionId"), &get->version))
+    if (state == NULL || !s3_version_argument(r, read.version, &get->version))
         return;
+    if (!s3_may_look_up(r, &read)) {
+        s3_fail(r, S3_ACCESS_DENIED);
+        return;
+    }
     state->next = next;
     get->key = r->key;
     s3_try_call(r, r->bucket, S3_CALL(GET_OBJECT, get_object, get), on_result);
