@@ -10,7 +10,7 @@ import threading
 import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit import simulation
+from kit import dat, simulation
 from kit.checks import Checks, arguments, run_cases, seed_of
 from kit.fs.calls import OPEN
 from kit.fs.faults import DrivenMount
@@ -34,6 +34,7 @@ HIDDEN_NAMES = 4200  # more than one call of a list visits
 STRIDE_BYTES = 128 << 10
 LATE_OFFSET = 140 * STRIDE_BYTES  # more than the sockets hold
 DELETION_S = 20  # after which a needle without extents is deleted
+FRAGMENTS = 700  # so many small extents make a mount clean their file
 
 
 @contextlib.contextmanager
@@ -74,6 +75,12 @@ def etag(bucket, key):
     return s3.head(bucket, key).must().headers['etag']
 
 
+def needles_of(content):
+    """The paths and records of the live needles that begin with it."""
+    return [(path, record) for path in server.made_dats().values() for record in dat.last_records(path).values()
+            if record.data.startswith(content[:100])]
+
+
 def fails_with(c, what, text, *words):
     status, output = server.command(*words)
     c.ok(what, status != 0 and text in output, output)
@@ -107,6 +114,18 @@ def every_layout_is_read(c):
         c.equal(name + ': its copy in an ordinary bucket', etag('copies', name), etag_of(content))
     c.ok('a file is its own first part', s3.get('layouts', 'odd', partNumber=1).body == files['odd'])
     c.equal('and has no second one', s3.get('layouts', 'odd', partNumber=2).code, 'InvalidPart')
+
+
+def a_damaged_needle_is_an_error(c):
+    content = rng.randbytes(WRITE_BYTES // 2)
+    with bound('damaged') as m:
+        write_at(m, 'f', 0, content)
+    [(path, record)] = needles_of(content)
+    dat.flip_bit(path, record)
+    c.equal('the whole file', s3.get('damaged', 'f').status, 500)
+    c.equal('a range', get_range('damaged', 'f', 1, len(content) - 5000).status, 500)
+    dat.flip_bit(path, dat.last_records(path)[record.key])
+    c.ok('it is read again once it is intact', s3.get('damaged', 'f').body == content)
 
 
 def an_etag_follows_the_content(c):
@@ -278,6 +297,21 @@ def a_missing_needle_mixes_no_versions(c):
         c.ok('it gets no byte of the new version', left >= len(last), (left, tail))
 
 
+def a_download_follows_the_cleaner(c):
+    def fragment():
+        with m.opened('f', LARGE_FILE_FLAGS):
+            for i in range(FRAGMENTS):
+                m.write(b'x', LATE_OFFSET + 4 + 2 * i)
+        time.sleep(DELETION_S)
+        c.ok('the needle is deleted', dat.last_records(path)[record.key].deletes)
+
+    last = rng.randbytes(WRITE_BYTES - 4) + b'old!'
+    with bound('cleaned') as m:
+        write_at(m, 'f', LATE_OFFSET + 4 - len(last), last)
+        [(path, record)] = needles_of(last)
+        c.equal('the download is complete', download_around('cleaned', 'f', fragment), (0, b'old!'))
+
+
 def a_download_begins_again(c):
     """The file ends with a hole, so its chunks take a second call, before which a writer often commits."""
     def overwrite(calls):
@@ -395,9 +429,9 @@ def a_binding_needs_upgraded_gateways(c):
 
 with FileBucketServer(o.dfs, ['-s3.loops=2']).up() as server, server.client() as s3:
     server.must('fs', 'create', 'team')
-    run_cases(checks, [every_layout_is_read, an_etag_follows_the_content, no_key_leaves_the_subvolume,
+    run_cases(checks, [every_layout_is_read, a_damaged_needle_is_an_error, an_etag_follows_the_content, no_key_leaves_the_subvolume,
                        lists_equal_those_of_an_ordinary_bucket, a_list_passes_hidden_names, buffered_changes_are_seen,
-                       a_download_has_one_version, a_missing_needle_mixes_no_versions, a_download_begins_again,
+                       a_download_has_one_version, a_missing_needle_mixes_no_versions, a_download_follows_the_cleaner, a_download_begins_again,
                        only_mounts_change_the_files, a_binding_is_checked, a_removed_subvolume_is_no_empty_bucket,
                        an_outage_is_no_absence, a_binding_needs_upgraded_gateways])
 checks.done()
