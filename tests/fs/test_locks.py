@@ -97,6 +97,23 @@ lockf(lock, fcntl.LOCK_EX | fcntl.LOCK_NB, 1, 77); print(table[{slot}], flush=Tr
     c.equal('a writer does', (first.thaw().status(), (other / 'lock.mdb').read_bytes()[slot]), (0, 3))
 
 
+def a_table_of_readers_outlasts_many_writes_and_hides_none(c):
+    """The writes of pages overlap in part, and add up to more than a buffer holds.  The reader's slot is in another page."""
+    (other / 'large').touch()
+    (other / 'large-lock').write_bytes(LMDB_LOCK_FILE.ljust(1 << 20, b'\0'))
+    reader = User(hosts['plain'].path, """os.chdir(path); lock = os.open("large-lock", os.O_RDWR); lockf(lock, fcntl.LOCK_SH, 1)
+def read_again(offset):
+    os.posix_fadvise(lock, 0, 0, os.POSIX_FADV_DONTNEED); print(list(os.pread(lock, 1, offset)), flush=True)
+table = mmap.mmap(lock, 0); table[128] = 1; table.flush()
+for offset in [4096, 8192] * 50:
+    table[offset:offset + 100000] = bytes(100000); table.flush()
+table.madvise(mmap.MADV_DONTNEED); read_again(128)
+os.pwrite(lock, b"\\2", 128); read_again(128)
+os.ftruncate(lock, 100); os.ftruncate(lock, 4096); read_again(128); stop()""")
+    c.equal('the slot at first, after a write(), and after a truncation', reader.output().split(), ['[1]', '[2]', '[0]'])
+    reader.kill()
+
+
 def a_reader_of_lmdb_follows_a_writer_that_makes_no_claim(c):
     """Such a writer is on a mount of release 0.6.0."""
     (other / 'old').touch()
@@ -197,7 +214,8 @@ with ReplicaCluster(o.dfs, servers=1).up(0) as cluster, FsGateway(o.dfs, cluster
         run_cases(checks, [*((case, host, kind) for case in of_jobs for host in hosts for kind in RIVALS),
                            *((a_request_waits_for_the_release_after_a_close, host, kind) for host in hosts for kind in ('flock', 'ofd')),
                            *((closing_duplicates_keeps_a_lock_and_no_request_waiting, kind) for kind in ('flock', 'ofd')),
-                           each_host_has_its_own_table_of_lmdb_readers, a_reader_of_lmdb_follows_a_writer_that_makes_no_claim,
+                           each_host_has_its_own_table_of_lmdb_readers, a_table_of_readers_outlasts_many_writes_and_hides_none,
+                           a_reader_of_lmdb_follows_a_writer_that_makes_no_claim,
                            a_mapping_outlives_the_thread_that_closes_the_lock,
                            a_lost_lock_that_was_passed_on_fences_every_process, *((waiters_are_served_in_order, kind) for kind in RIVALS)])
 checks.done()

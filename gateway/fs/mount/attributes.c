@@ -8,6 +8,7 @@
 #include "gateway/fs/mount/held_writes.h"
 #include "gateway/fs/mount/lock_owners.h"
 #include "gateway/fs/mount/permissions.h"
+#include "gateway/fs/mount/private_pages.h"
 #include "gateway/fs/mount/privileges.h"
 #include "gateway/fs/mount/vnodes.h"
 #include "gateway/fs/mount/writers.h"
@@ -144,8 +145,10 @@ static void on_truncated(struct operation *op, const struct outcome *outcome)
 {
     const struct attribute_change *c = CONTAINER_OF(op, struct attribute_change, op);
 
-    if (outcome->error == 0 && !outcome->result->has_more)
+    if (outcome->error == 0 && !outcome->result->has_more) {
         lost_writes_remove(&op->mount->lost, outcome->vnode->id, c->wanted.size, FS_FILE_BYTES_MAX);
+        private_pages_note_size(outcome->vnode->file, c->wanted.size);
+    }
     on_resized(op, outcome);
 }
 

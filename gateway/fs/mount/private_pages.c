@@ -25,6 +25,17 @@ void private_pages_note_change(struct mount *m, uint64_t id)
             private_pages_end(f);
 }
 
+/* Writes that overlap in part leave overwritten bytes in the buffer, which would fill it in time. */
+static bool keep(struct open_file *f, uint64_t offset, struct bytes data)
+{
+    if (data.n > FS_NEEDLE_BYTES - f->private_pages.used || dirty_add(&f->private_pages, offset, data) != 0) {
+        private_pages_end(f);
+        return false;
+    }
+    (void)dirty_pack(&f->private_pages);
+    return true;
+}
+
 /* The holder may have judged the file by its name alone, so the first page must show that it is LMDB's. */
 static bool is_private(const struct open_file *f, uint64_t offset, struct bytes data)
 {
@@ -35,11 +46,17 @@ static bool is_private(const struct open_file *f, uint64_t offset, struct bytes 
 
 bool private_pages_write(struct open_file *f, uint64_t offset, struct bytes data)
 {
-    if (!is_private(f, offset, data))
-        return false;
-    if (data.n > FS_NEEDLE_BYTES - f->private_pages.used || dirty_add(&f->private_pages, offset, data) != 0) {
-        private_pages_end(f);
-        return false;
-    }
-    return f->unclaimed_database != 0;
+    return is_private(f, offset, data) && keep(f, offset, data) && f->unclaimed_database != 0;
+}
+
+void private_pages_note_write(struct open_file *f, uint64_t offset, struct bytes data)
+{
+    if (data.n != 0 && dirty_overlaps(&f->private_pages, offset, (uint32_t)data.n))
+        (void)keep(f, offset, data);
+}
+
+void private_pages_note_size(struct open_file *f, uint64_t size)
+{
+    if (f != NULL)
+        dirty_truncate(&f->private_pages, size);
 }

@@ -16,5 +16,8 @@ void private_pages_end(struct open_file *f);
 void private_pages_note_change(struct mount *m, uint64_t id);
 /* Notes the write of a mapping.  Returns true if that completes it, and false if it must also be committed. */
 bool private_pages_write(struct open_file *f, uint64_t offset, struct bytes data);
+/* Call these for any other write that is buffered, and after a truncation, which the pages would hide.  The second takes NULL. */
+void private_pages_note_write(struct open_file *f, uint64_t offset, struct bytes data);
+void private_pages_note_size(struct open_file *f, uint64_t size);
 
 #endif

@@ -183,6 +183,8 @@ static void write_admitted(struct mount *m, struct mount_request *r, struct moun
     writers_note(m, h->vnode->file, r->thread);
     if (error == 0)
         m->written_bytes += data.n;
+    if (error == 0 && !is_mapped && !appends)
+        private_pages_note_write(h->vnode->file, offset, data);
     if (error == 0 && !awaits_commit)
         h->vnode->file->last_accepted_batch = h->vnode->file->last_batch;
     if (error == 0 && (appends || bypasses_pages))
