@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """What a lock protects, with and without a key: the writes before its release, a job that has lost it, and the order of its waiters."""
 import concurrent.futures
+import contextlib
 import errno
 import fcntl
 import json
@@ -114,16 +115,20 @@ os.ftruncate(lock, 100); os.ftruncate(lock, 4096); read_again(128); stop()""")
     reader.kill()
 
 
-def a_reader_of_lmdb_follows_a_writer_that_makes_no_claim(c):
-    """Such a writer is on a mount of release 0.6.0."""
+def a_reader_of_lmdb_follows_a_writer_that_makes_no_claim(c, restarts):
+    """Such a writer is on a mount of release 0.6.0.  After the holder's restart, no feed tells of its write."""
     (other / 'old').touch()
     (other / 'old-lock').write_bytes(LMDB_LOCK_FILE)
     reader = User(hosts['plain'].path, """os.chdir(path); lock = os.open("old-lock", os.O_RDWR); os.open("old", os.O_RDONLY)
 lockf(lock, fcntl.LOCK_SH, 1); table = mmap.mmap(lock, 0); table[128] = 1; table.flush(); stop()
 lockf(lock, fcntl.LOCK_EX, 1, 77); os._exit(table[8])""")
-    (other / 'old').write_bytes(b'new')
-    with opened(other / 'old-lock') as fd:
-        os.pwrite(fd, b'\7', 8)
+    with frozen(hosts['plain']) if restarts else contextlib.nullcontext():
+        (other / 'old').write_bytes(b'new')
+        with opened(other / 'old-lock') as fd:
+            os.pwrite(fd, b'\7', 8)
+        if restarts:
+            gateway.end()
+            gateway.up()
     c.equal('it sees the id of the new transaction', reader.thaw().status(), 7)
 
 
@@ -215,7 +220,7 @@ with ReplicaCluster(o.dfs, servers=1).up(0) as cluster, FsGateway(o.dfs, cluster
                            *((a_request_waits_for_the_release_after_a_close, host, kind) for host in hosts for kind in ('flock', 'ofd')),
                            *((closing_duplicates_keeps_a_lock_and_no_request_waiting, kind) for kind in ('flock', 'ofd')),
                            each_host_has_its_own_table_of_lmdb_readers, a_table_of_readers_outlasts_many_writes_and_hides_none,
-                           a_reader_of_lmdb_follows_a_writer_that_makes_no_claim,
+                           *((a_reader_of_lmdb_follows_a_writer_that_makes_no_claim, restarts) for restarts in (False, True)),
                            a_mapping_outlives_the_thread_that_closes_the_lock,
                            a_lost_lock_that_was_passed_on_fences_every_process, *((waiters_are_served_in_order, kind) for kind in RIVALS)])
 checks.done()

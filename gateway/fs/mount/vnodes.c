@@ -715,6 +715,8 @@ struct vnode *vnode_learn(struct mount *m, const Fs__Inode *inode, const Fs__Fee
             note_permissions(m, v, inode);
         if (v->links != 0 && inode->links == 0)
             note_lost_name(m, v);
+        if (v->is_from_old_feed && !keeps_pages && has_paged_handles(v)) /* no feed has told of this change */
+            private_pages_note_change(m, v->id);
         if (v->file != NULL && has_shrunk)
             v->file->has_shrunk = true;
         copy_inode(m, v, inode);
