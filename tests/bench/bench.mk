@@ -35,7 +35,7 @@ bench-arrays: deps-bench ## measure the share of the platters' rate that large w
 	@python3 tests/bench/arrays.py --build $(B) $(BASELINE_DFS:%=--baseline %) $(or $(OPTIONS),--page bench/ARRAYS.md)
 
 # With OPTIONS (see fairness.py -h), the page goes to build/bench/fairness instead.
-bench-fairness: ## measure a busy tenant's effect on others, overload and repair, and write bench/FAIRNESS.md (7 minutes, as root)
+bench-fairness: ## measure a busy tenant's effect on others, overload and repair, and write bench/FAIRNESS.md (9 minutes, as root)
 	@$(SUBMAKE) -s -k build/s3-servers/bin/minio || echo "continuing without MinIO" >&2
 	@$(SUBMAKE) dfs $(B)/tests/bench/raid10
 	@python3 tests/bench/fairness.py --build $(B) $(BASELINE_DFS:%=--baseline %) $(or $(OPTIONS),--page bench/FAIRNESS.md)
@@ -49,7 +49,7 @@ bench-regions: ## compare clusters over several data centers, and write bench/RE
 	@python3 tests/bench/regions.py --build $(B) $(if $(ROWS),--rows $(ROWS),--page bench/REGIONS.md) $(OPTIONS)
 
 # With OPTIONS (see small_files.py -h), the page goes to build/bench instead.
-bench-small-files: deps-bench ## compare work with small files on mounts, and write bench/SMALL-FILES.md (25 minutes, as root)
+bench-small-files: deps-bench ## compare work with small files on mounts, and write bench/SMALL-FILES.md (30 minutes, as root)
 	@$(SUBMAKE) -s build/moosefs/usr/sbin/mfsmaster || echo "continuing without MooseFS" >&2
 	@$(SUBMAKE) dfs $(B)/tests/bench/wan
 	@python3 tests/bench/small_files.py --build $(B) $(or $(OPTIONS),--page bench/SMALL-FILES.md)

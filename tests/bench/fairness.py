@@ -40,7 +40,7 @@ def parse_options() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument('--build', default='build/release', type=os.path.abspath)
     parser.add_argument('--dfs', type=os.path.abspath, help='the program, if it is not that of the build')
-    parser.add_argument('--baseline', type=os.path.abspath, help='another dfs program, which runs the same loads (6 minutes more)')
+    parser.add_argument('--baseline', type=os.path.abspath, help='another dfs program, which runs the same loads (5 minutes more)')
     parser.add_argument('--systems', nargs='+', choices=SYSTEMS, default=list(SYSTEMS))
     parser.add_argument('--setups', nargs='+', choices=SETUPS, default=list(SETUPS))
     parser.add_argument('--loads', nargs='+', choices=LOADS, default=LOADS)
