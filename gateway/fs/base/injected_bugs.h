@@ -17,6 +17,9 @@ enum fs_bug_kind {
     FS_BUG_READS_DO_NOT_RECALL,  /* another client reads under an exclusive lease */
     FS_BUG_READS_PASS_TAKEOVER,  /* a new holder does not wait for the backlogs of the mounts */
     FS_BUG_KEEPS_DATA_VERSION,   /* an overwrite counts as a change of attributes, so other mounts keep their pages */
+    FS_BUG_KEEPS_STAMP,          /* a mount's change of the content leaves the ETag and the headers of an upload */
+    FS_BUG_KEEPS_EMPTY_PARENTS,  /* a DELETE leaves the implicit directories that it has emptied */
+    FS_BUG_IGNORES_CONDITIONS,   /* a conditional PUT always succeeds */
 };
 
 #endif
