@@ -1,7 +1,7 @@
 #include "cli/s3/holder_call.h"
 
-#include "gateway/fs/base/call.h"
-#include "gateway/s3/base/file_call.h"
+#include "gateway/s3/base/bucket_call.h"
+#include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"
 
@@ -101,17 +101,17 @@ int holder_require_files(struct partition_client *c, struct arena *arena)
 
 /* ---- buckets that may have a binding ---- */
 
-struct blocking_file_call {
-    struct file_call call;
+struct blocking_call {
+    struct bucket_call call;
     struct partition_client *client;
     struct arena *arena;
     struct bytes response; /* in the arena */
     struct sync_wait outcome;
 };
 
-static void on_file_call_done(struct file_call *call, int rc, struct bytes response)
+static void on_call_done(struct bucket_call *call, int rc, struct bytes response)
 {
-    struct blocking_file_call *b = call->arg;
+    struct blocking_call *b = CONTAINER_OF(call, struct blocking_call, call);
 
     b->response = bytes_of(arena_text(b->arena, response), response.n);
     if (rc != 0)
@@ -119,29 +119,6 @@ static void on_file_call_done(struct file_call *call, int rc, struct bytes respo
     else if (b->response.p == NULL)
         rc = journal_admin_fail(&b->client->admin, DFS_ENOMEM, "%s", dfs_err_text(DFS_ENOMEM));
     sync_finish(&b->outcome, rc);
-}
-
-static int call_files(struct bucket_client *b, struct arena *arena, const S3__Call *call, S3__Result **out)
-{
-    struct journal_admin *admin = &b->client->admin;
-    struct blocking_file_call blocking = {.client = b->client, .arena = arena};
-
-    blocking.call = (struct file_call){.loop = admin->client.objects->loop,
-                                       .partitions = b->file_systems,
-                                       .bucket = b->bucket,
-                                       .request = arena_pack(arena, &call->base),
-                                       .changes = s3_call_changes(call),
-                                       .timeout_ms = admin->timeout_ms,
-                                       .done = on_file_call_done,
-                                       .arg = &blocking};
-    int rc = blocking.call.request.p != NULL ? file_call_start(&blocking.call) : DFS_ENOMEM;
-
-    if (rc != 0)
-        return journal_admin_fail(admin, rc, "cannot send the request: %s", dfs_err_text(rc));
-    rc = sync_await(admin->sync, &blocking.outcome, 0);
-    if (rc != 0)
-        return rc;
-    return decode_result(b->client, arena, blocking.response, out);
 }
 
 int bucket_client_open(struct bucket_client *b, struct partition_client *c, struct arena *arena, const S3__BucketEntry *entry)
@@ -155,17 +132,25 @@ int bucket_client_open(struct bucket_client *b, struct partition_client *c, stru
     if (result == NULL || result->bucket == NULL || result->bucket->entry == NULL)
         return journal_admin_fail(&c->admin, DFS_EPROTO, "the gateway's response is incomplete");
     b->bucket = result->bucket;
-    if (b->bucket->binding == NULL)
-        return 0;
-    rc = partitions_new(&(struct partitions_options){.client = &c->admin.client, .name = FS_SERVICE}, &b->file_systems);
-    return rc == 0 ? 0 : journal_admin_fail(&c->admin, rc, "%s", dfs_err_text(rc));
+    return 0;
 }
 
 int bucket_client_call(struct bucket_client *b, struct arena *arena, S3__Call *call, S3__Result **out)
 {
-    if (b->file_systems != NULL)
-        return call_files(b, arena, call, out);
-    return holder_call(b->client, arena, b->bucket->entry, call, out);
+    struct journal_admin *admin = &b->client->admin;
+    const struct bucket_holders holders = {
+        .client = &admin->client, .buckets = b->client->partitions, .file_systems = &b->file_systems};
+    struct blocking_call blocking = {
+        .call = {.bucket = b->bucket, .timeout_ms = admin->timeout_ms, .done = on_call_done}, .client = b->client, .arena = arena};
+    int rc = bucket_call_start(&blocking.call, holders, call, arena);
+
+    if (rc != 0)
+        return journal_admin_fail(admin, rc, "cannot send the request: %s", dfs_err_text(rc));
+    (void)partition_client_announce_wait(b->client, &blocking.outcome, "the gateway of the bucket", b->bucket->entry->name);
+    rc = sync_await(admin->sync, &blocking.outcome, 0);
+    if (rc != 0)
+        return rc;
+    return decode_result(b->client, arena, blocking.response, out);
 }
 
 void bucket_client_close(struct bucket_client *b)

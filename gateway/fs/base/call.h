@@ -6,6 +6,7 @@
 #include <stdbool.h>
 #include <string.h>
 
+#include "needle/bytes.h"
 #include "net/pb/fs.pb-c.h"
 
 #define FS_SERVICE            "fs" /* partitions_options.name */
@@ -39,6 +40,17 @@
 #define FS_MESSAGE(Type, type, ...)  (&(Fs__##Type){.base = PROTOBUF_C_MESSAGE_INIT(&fs__##type##__descriptor), __VA_ARGS__})
 /* The same for a call: FS_CALL(GET_INODE, get_inode, &get). */
 #define FS_CALL(CASE, member, value) FS_MESSAGE(Call, call, .op_case = FS__CALL__OP_##CASE, .member = (value))
+
+/* These two convert between a view and a field of a message, and copy nothing. */
+static inline struct bytes fs_bytes(ProtobufCBinaryData data)
+{
+    return bytes_of(data.data, data.len);
+}
+
+static inline ProtobufCBinaryData fs_binary(struct bytes b)
+{
+    return (ProtobufCBinaryData){.len = b.n, .data = (uint8_t *)b.p};
+}
 
 /* The value for partition_call.changes. */
 static inline bool fs_call_changes(const Fs__Call *call)

@@ -2,8 +2,8 @@
 #ifndef DFS_GATEWAY_S3_BASE_BACKGROUND_CALL_H
 #define DFS_GATEWAY_S3_BASE_BACKGROUND_CALL_H
 
+#include "gateway/s3/base/bucket_call.h"
 #include "gateway/s3/base/call.h"
-#include "gateway/s3/base/file_call.h"
 #include "gateway/s3/base/gateway.h"
 #include "gateway/service/arena.h"
 
@@ -20,8 +20,7 @@ struct background_call {
     void (*done)(struct background_call *c, struct background_outcome *outcome);
 
     /* private */
-    struct partition_call call;
-    struct file_call *file_call; /* instead; it is in `request` */
+    struct bucket_call call;
     struct arena request;
 };
 

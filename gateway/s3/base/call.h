@@ -20,7 +20,7 @@
 #define S3_UPGRADE_PAUSE_MS      500u
 #define S3_NOT_UPGRADED          "A gateway of an earlier release would not enforce this setting. Upgrade all gateways."
 #define S3_IGNORES_COLLECTIONS   "an S3 gateway of an earlier release would ignore the collection: upgrade all gateways"
-#define S3_FILES_ARE_READ_ONLY   "This bucket serves the files of a file system, which only a mount can change."
+#define S3_FILES_EXCEED_QUOTA    "The quota of the file system or subvolume that this bucket serves would be exceeded."
 
 /* A call that lives until the end of the block: S3_CALL(GET_OBJECT, get_object, &get). */
 #define S3_CALL(CASE, member, value) \
@@ -75,6 +75,7 @@ static inline bool s3_call_follows_binding(const S3__Call *call)
     case S3__CALL__OP_COMPLETE_UPLOAD:
     case S3__CALL__OP_ABORT_UPLOAD:
     case S3__CALL__OP_LOCATE:
+    case S3__CALL__OP_GET_USAGE:
         return true;
     default:
         return false;

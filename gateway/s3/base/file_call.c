@@ -1,24 +1,22 @@
 /* Wraps the call in an ObjectCall of net/pb/fs.proto, and repeats that until its result is complete. */
 #include "gateway/s3/base/file_call.h"
 
-#include <stdlib.h>
-
 #include "gateway/fs/base/call.h"
+#include "gateway/s3/base/call.h"
 #include "gateway/s3/base/error.h"
+#include "gateway/s3/base/public_access.h"
 #include "gateway/service/arena.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/backoff.h"
+#include "net/sys/clock.h"
 
 /* No notice tells a gateway that a mount has returned its lease, which most do within milliseconds. */
 static const struct backoff lease_backoff = {.first_ms = 20, .limit_ms = 200};
 
-static void on_response(struct partition_call *call, int rc, struct bytes response);
+#define ROOM_PAUSE_MS 200u
 
-static struct bytes bytes_of_field(ProtobufCBinaryData field)
-{
-    return bytes_of(field.data, field.len);
-}
+static void on_response(struct partition_call *call, int rc, struct bytes response);
 
 static int send_call(struct file_call *c)
 {
@@ -27,25 +25,27 @@ static int send_call(struct file_call *c)
     Fs__Call *call = FS_CALL(OBJECT_CALL, object_call, &wrapped);
 
     wrapped.subvolume = binding->subvolume;
-    wrapped.call = (ProtobufCBinaryData){.len = c->request.n, .data = (uint8_t *)c->request.p};
+    wrapped.call = fs_binary(c->request);
     wrapped.changes = c->changes;
     wrapped.owner = c->bucket->entry->owner;
-    wrapped.position = (ProtobufCBinaryData){.len = c->position.len, .data = (uint8_t *)c->position.data};
+    wrapped.position = fs_binary(bytes_of(c->position.data, c->position.len));
     wrapped.listed = c->listed;
+    wrapped.blocks_acls = s3_public_block(c->bucket).blocks_acls;
+    if (c->changes) {
+        uint64_t now_ns = clock_wall_ns();
+
+        call->time_s = (int64_t)(now_ns / NS_PER_S);
+        call->time_ns = (uint32_t)(now_ns % NS_PER_S);
+    }
     call->file_system = binding->file_system;
     call->uses_leases = true; /* otherwise one lease would pause all calls of this loop to the file system */
-    free(c->packed);
-    c->packed = malloc(fs__call__get_packed_size(call));
-    if (c->packed == NULL)
-        return DFS_ENOMEM;
-    size_t bytes = fs__call__pack(call, (uint8_t *)c->packed);
-
+    arena_release(&c->packed);
     c->call = (struct partition_call){.index = binding->partition,
-                                      .request = bytes_of(c->packed, bytes),
+                                      .request = arena_pack(&c->packed, &call->base),
                                       .changes = c->changes,
                                       .timeout_ms = c->timeout_ms,
                                       .done = on_response};
-    return partition_start(c->partitions, &c->call);
+    return c->call.request.p != NULL ? partition_start(c->partitions, &c->call) : DFS_ENOMEM;
 }
 
 /* ---- ending ---- */
@@ -117,9 +117,9 @@ static void take_result(struct file_call *c, struct arena *arena, const Fs__Resu
 {
     const Fs__ObjectResult *part = result->object_result;
 
-    text_append(&c->items, bytes_of_field(part->items));
+    text_append(&c->items, fs_bytes(part->items));
     text_release(&c->position);
-    text_append(&c->position, bytes_of_field(part->position));
+    text_append(&c->position, fs_bytes(part->position));
     if (c->items.failed || c->position.failed) {
         fail(c, DFS_ENOMEM, NULL);
     } else if (part->has_more) {
@@ -128,9 +128,9 @@ static void take_result(struct file_call *c, struct arena *arena, const Fs__Resu
         c->deadline_ms = loop_now_ms(c->loop) + c->timeout_ms;
         await_lease(c, result->lease_wait_ms);
     } else if (c->items.len != 0) {
-        finish_list(c, arena, bytes_of_field(part->result));
+        finish_list(c, arena, fs_bytes(part->result));
     } else {
-        finish(c, bytes_of_field(part->result));
+        finish(c, fs_bytes(part->result));
     }
 }
 
@@ -144,6 +144,16 @@ static void take_response(struct file_call *c, struct arena *arena, struct bytes
         take_result(c, arena, result);
     else if (result->error == FS_LEASED)
         await_lease(c, result->lease_wait_ms);
+    else if (result->awaits_room && loop_now_ms(c->loop) < c->deadline_ms)
+        loop_timer_set(&c->pause, ROOM_PAUSE_MS);
+    else if (result->error == EDQUOT)
+        reject(c, arena, S3_QUOTA_EXCEEDED, S3_FILES_EXCEED_QUOTA);
+    else if (result->error == ENOSPC)
+        reject(c, arena, S3_INSUFFICIENT_STORAGE, "");
+    else if (result->error == EFBIG)
+        reject(c, arena, S3_ENTITY_TOO_LARGE, "A file may have at most 16 TiB.");
+    else if (result->error == FS_GRANT_CLOSED)
+        reject(c, arena, S3_SERVICE_UNAVAILABLE, "The content has been discarded before its commit. Try again.");
     else if (result->error == FS_REMOVED)
         reject(c, arena, S3_INVALID_BUCKET_STATE, "The file system or subvolume that this bucket serves has been removed.");
     else if (result->error == FS_OLD_FORMAT)
@@ -182,25 +192,6 @@ int file_call_start(struct file_call *c)
     return rc;
 }
 
-/* The gateway calls the file systems as a tool does, and only once it has such a bucket. */
-int file_call_start_for(struct file_call *c, struct s3_gateway *g, const S3__Bucket *bucket, const struct partition_call *like)
-{
-    c->bucket = bucket;
-    if (g->file_systems == NULL) {
-        const struct partitions_options options = {.client = g->journals, .name = FS_SERVICE, .waits_out_outages = true};
-        int rc = partitions_new(&options, &g->file_systems);
-
-        if (rc != 0)
-            return rc;
-    }
-    c->loop = g->loop;
-    c->partitions = g->file_systems;
-    c->request = like->request;
-    c->changes = like->changes;
-    c->timeout_ms = like->timeout_ms;
-    return file_call_start(c);
-}
-
 void file_call_cancel(struct file_call *c)
 {
     if (!c->is_running)
@@ -210,6 +201,5 @@ void file_call_cancel(struct file_call *c)
     loop_timer_release(&c->pause);
     text_release(&c->items);
     text_release(&c->position);
-    free(c->packed);
-    c->packed = NULL;
+    arena_release(&c->packed);
 }

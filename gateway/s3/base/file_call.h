@@ -1,10 +1,11 @@
-/* A call about the objects of a bucket that has a binding, to the holder of that file system.  It waits for the leases of mounts,
- * and joins the parts of a list, so its response is what the holder of an ordinary bucket would send.  The loop of its partitions.
- */
+/* A call about the objects of a bucket that has a binding, to the holder of that file system.  It waits for the leases of mounts
+ * and for room, and joins the steps of a list or a completion, so its response is what the holder of an ordinary bucket would send.
+ * Only bucket_call.c uses it.  The loop of its partitions. */
 #ifndef DFS_GATEWAY_S3_BASE_FILE_CALL_H
 #define DFS_GATEWAY_S3_BASE_FILE_CALL_H
 
-#include "gateway/s3/base/gateway.h"
+#include "gateway/map/partitions/partitions.h"
+#include "gateway/service/arena.h"
 #include "net/pb/s3.pb-c.h"
 #include "net/text/text_buffer.h"
 
@@ -15,7 +16,7 @@ struct file_call {
     const S3__Bucket *bucket;
     struct bytes request; /* a packed S3__Call */
     bool changes;         /* s3_call_changes() of that */
-    uint32_t timeout_ms;  /* for which it waits for a holder or for a lease */
+    uint32_t timeout_ms;  /* for which it waits for a holder, a lease or room */
     /* As in struct partition_call.  It may free or restart the call. */
     void (*done)(struct file_call *c, int rc, struct bytes response);
     void *arg;
@@ -23,7 +24,7 @@ struct file_call {
 
     /* private */
     struct partition_call call;
-    char *packed;
+    struct arena packed;
     struct text_buffer items, position; /* of a list */
     uint32_t listed, waits;
     uint64_t deadline_ms;
@@ -33,8 +34,6 @@ struct file_call {
 
 /* Returns 0 if done() will be called.  DFS_ENOMEM, DFS_ETOOBIG, DFS_EINVAL. */
 int file_call_start(struct file_call *c);
-/* The same on a gateway's loop, with the request, `changes` and the timeout of `like`.  The caller sets only done() and `arg`. */
-int file_call_start_for(struct file_call *c, struct s3_gateway *g, const S3__Bucket *bucket, const struct partition_call *like);
 /* Ends the call without done(), if it is running. */
 void file_call_cancel(struct file_call *c);
 

@@ -1,8 +1,8 @@
 /* The arguments and the lifetime of a request, and its calls to partitions. */
 #include "gateway/s3/base/request.h"
 
+#include "gateway/s3/base/bucket_call.h"
 #include "gateway/s3/base/call.h"
-#include "gateway/s3/base/file_call.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/log.h"
@@ -141,8 +141,7 @@ void s3_leave(struct s3_request *r)
 /* ---- calls ---- */
 
 struct request_call {
-    struct partition_call call;
-    struct file_call *file_call; /* instead, for the objects of a bucket that has a binding */
+    struct bucket_call call;
     struct s3_cleanup cleanup;
     struct s3_request *request;
     s3_result_step *next;
@@ -152,12 +151,7 @@ struct request_call {
 
 static void cancel_call(struct s3_cleanup *cleanup)
 {
-    struct request_call *c = CONTAINER_OF(cleanup, struct request_call, cleanup);
-
-    if (c->file_call != NULL)
-        file_call_cancel(c->file_call);
-    else
-        partition_cancel(&c->call);
+    bucket_call_cancel(&CONTAINER_OF(cleanup, struct request_call, cleanup)->call);
 }
 
 /* The cause names servers, so it goes to the log and not to the client. */
@@ -168,15 +162,16 @@ static void fail_call(struct request_call *c, int rc, const char *error)
     const char *cause = error != NULL ? error : dfs_err_text(rc);
     bool logs = log_every(&gate, LOG_INTERVAL_MS, &more);
 
-    if (logs && c->file_call != NULL)
-        log_warning("an S3 request to the files of '%s' has failed: %s", c->file_call->bucket->binding->name, cause);
+    if (logs && bucket_call_is_about_files(&c->call))
+        log_warning("an S3 request to the files of '%s' has failed: %s", c->call.bucket->binding->name, cause);
     else if (logs)
-        log_warning("an S3 request to partition %u has failed: %s", c->call.index, cause);
+        log_warning("an S3 request to partition %u has failed: %s", c->call.partition, cause);
     s3_fail(c->request, s3_error_of_cause(rc, error));
 }
 
-static void end_call(struct request_call *c, int rc, const char *error, struct bytes response)
+static void on_call_done(struct bucket_call *call, int rc, struct bytes response)
 {
+    struct request_call *c = CONTAINER_OF(call, struct request_call, call);
     struct s3_request *r = c->request;
     struct list_page page = {0};
 
@@ -187,7 +182,7 @@ static void end_call(struct request_call *c, int rc, const char *error, struct b
     S3__Result *result = page.result;
     s3_enter(r);
     if (rc != 0)
-        fail_call(c, rc, error);
+        fail_call(c, rc, call->error);
     else if (result == NULL)
         fail_call(c, r->arena.failed ? DFS_ENOMEM : DFS_EPROTO, NULL);
     else if (result->error != S3_OK && !c->wants_errors)
@@ -197,29 +192,6 @@ static void end_call(struct request_call *c, int rc, const char *error, struct b
     else if (!s3_has_ended(r))
         c->next(r, result);
     s3_leave(r);
-}
-
-static void on_call_done(struct partition_call *call, int rc, struct bytes response)
-{
-    end_call(CONTAINER_OF(call, struct request_call, call), rc, call->error, response);
-}
-
-static void on_file_call_done(struct file_call *call, int rc, struct bytes response)
-{
-    end_call(call->arg, rc, call->error, response);
-}
-
-/* Sends what c->call describes to the bucket's file system instead. */
-static int start_file_call(struct request_call *c, const S3__Bucket *bucket)
-{
-    struct s3_request *r = c->request;
-
-    c->file_call = arena_alloc(&r->arena, sizeof *c->file_call);
-    if (c->file_call == NULL)
-        return DFS_ENOMEM;
-    c->file_call->done = on_file_call_done;
-    c->file_call->arg = c;
-    return file_call_start_for(c->file_call, r->gateway, bucket, &c->call);
 }
 
 static bool add_requester(struct s3_request *r, S3__Call *call)
@@ -243,7 +215,6 @@ static void start_call(struct s3_request *r, const S3__Bucket *bucket, S3__Call 
 
     if (c == NULL)
         return;
-    call->bucket = bucket != NULL ? bucket->entry->id : 0;
     if (bucket != NULL && bucket->n_notifications != 0 && s3_call_changes(call) && !add_requester(r, call)) {
         s3_fail(r, S3_INTERNAL_ERROR);
         return;
@@ -251,21 +222,11 @@ static void start_call(struct s3_request *r, const S3__Bucket *bucket, S3__Call 
     *c = how;
     c->cleanup.run = cancel_call;
     c->request = r;
-    c->call = (struct partition_call){
-        .index = bucket != NULL ? bucket->entry->partition : 0,
-        .request = arena_pack(&r->arena, &call->base),
-        .changes = s3_call_changes(call),
-        .timeout_ms = S3_OUTAGE_MS,
-        .done = on_call_done,
-    };
-    int rc;
+    c->call.bucket = bucket;
+    c->call.timeout_ms = S3_OUTAGE_MS;
+    c->call.done = on_call_done;
+    int rc = bucket_call_start(&c->call, s3_holders_of(r->gateway), call, &r->arena);
 
-    if (c->call.request.p == NULL)
-        rc = DFS_ENOMEM;
-    else if (bucket != NULL && bucket->binding != NULL && s3_call_follows_binding(call))
-        rc = start_file_call(c, bucket);
-    else
-        rc = partition_start(r->gateway->partitions, &c->call);
     if (rc != 0)
         fail_call(c, rc, NULL);
     else

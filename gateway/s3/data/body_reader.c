@@ -45,15 +45,13 @@ static int locate(struct body_reader *b, uint64_t offset, uint64_t length)
 {
     const S3__Bucket *bucket = b->extent.bucket;
     S3__Locate args = S3__LOCATE__INIT;
-    S3__Call *call = S3_CALL(LOCATE, locate, &args);
 
     args.body = b->extent.object->body;
     args.offset = offset;
     args.length = length;
     args.version = bucket->binding != NULL ? b->extent.object->version : 0;
-    call->bucket = bucket->entry->id;
     background_call_cancel(&b->call);
-    return background_call_start_in(&b->call, b->request->gateway, bucket, call, S3_OUTAGE_MS);
+    return background_call_start_in(&b->call, b->request->gateway, bucket, S3_CALL(LOCATE, locate, &args), S3_OUTAGE_MS);
 }
 
 static void on_relocate_timer(void *arg)

@@ -1,0 +1,49 @@
+/* A call of net/pb/s3.proto to whoever serves it: the holder of the bucket's partition, or that of its file system if the bucket
+ * has a binding and the call is about objects.  Gateways and commands both send their calls this way.  The loop of the client. */
+#ifndef DFS_GATEWAY_S3_BASE_BUCKET_CALL_H
+#define DFS_GATEWAY_S3_BASE_BUCKET_CALL_H
+
+#include "gateway/s3/base/gateway.h"
+#include "gateway/service/arena.h"
+#include "net/pb/s3.pb-c.h"
+
+/* How a process reaches the holders of both services.  Everything is borrowed. */
+struct bucket_holders {
+    const struct journal_client *client;
+    struct partitions *buckets;
+    struct partitions **file_systems; /* points to NULL until a call needs them; the owner frees them */
+    bool waits_out_outages;           /* as in struct partitions_options, for those */
+};
+
+static inline struct bucket_holders s3_holders_of(struct s3_gateway *g)
+{
+    return (struct bucket_holders){
+        .client = g->journals, .buckets = g->partitions, .file_systems = &g->file_systems, .waits_out_outages = true};
+}
+
+/* The caller zeroes it once, sets the public members, and keeps it and the bucket until done() or bucket_call_cancel(). */
+struct bucket_call {
+    const S3__Bucket *bucket; /* or NULL, and the call then goes to `partition` */
+    uint32_t partition;
+    uint32_t timeout_ms; /* for which it waits for a holder, a lease or room */
+    /* As in struct partition_call.  It may free or restart the call. */
+    void (*done)(struct bucket_call *c, int rc, struct bytes response);
+    const char *error;
+
+    /* private */
+    struct partition_call call;
+    struct file_call *file_call; /* instead */
+};
+
+/* Encodes the call into the arena, which must last until it ends.  With a bucket, it first sets call->bucket.  Returns 0 if done()
+ * will be called.  DFS_ENOMEM, DFS_ETOOBIG, DFS_EINVAL. */
+int bucket_call_start(struct bucket_call *c, struct bucket_holders holders, S3__Call *call, struct arena *arena);
+/* Whether the last start has chosen the holder of a file system. */
+static inline bool bucket_call_is_about_files(const struct bucket_call *c)
+{
+    return c->file_call != NULL;
+}
+/* Ends the call without done(), if it is running.  The arena may be released afterwards. */
+void bucket_call_cancel(struct bucket_call *c);
+
+#endif
