@@ -1,5 +1,5 @@
 /* CopyObject.  A copy inside a bucket shares the body of its source, unless it needs another checksum, key or
- * collection. */
+ * collection.  A needle belongs to one file, so a file keeps its body only in a copy onto itself. */
 #include "gateway/s3/api/copy.h"
 
 #include "gateway/s3/api/admission.h"
@@ -76,7 +76,7 @@ static void on_source_bucket(struct s3_request *r, const S3__Bucket *bucket)
     s->extent.bucket = bucket;
     if (bucket == NULL)
         s3_fail(r, S3_NO_SUCH_BUCKET);
-    else if ((owner.n != 0 && !bytes_eq(owner, bytes_str(bucket->entry->owner))) || !s3_may_look_up(r, &read))
+    else if ((owner.n != 0 && !bytes_eq(owner, bytes_str(bucket->entry->owner))) || !s3_may_look_up(r, &read, &s->call))
         s3_fail(r, S3_ACCESS_DENIED);
     else
         s3_try_call(r, bucket, S3_CALL(GET_OBJECT, get_object, &s->call), on_source_object);
@@ -197,12 +197,12 @@ static void copy_content(struct s3_request *r)
 {
     const struct copy *c = r->state;
     const S3__Checksum *old = c->source.extent.object->checksum;
-    S3__ChecksumKind kind = c->checksum;
+    struct s3_storage how = {.storage_class = c->call.object->storage_class, .checksum = c->checksum, .key = c->key};
 
-    if (kind == S3__CHECKSUM_KIND__NO_CHECKSUM)
-        kind = s3_has_checksum(old) ? old->kind : S3__CHECKSUM_KIND__CRC64NVME; /* the default of AWS */
+    if (how.checksum == S3__CHECKSUM_KIND__NO_CHECKSUM)
+        how.checksum = s3_has_checksum(old) ? old->kind : S3__CHECKSUM_KIND__CRC64NVME; /* the default of AWS */
     s3_keep_alive(r, has_late_headers(r) ? NULL : put_early_headers);
-    s3_copy_content(r, &c->source.extent, c->call.object->storage_class, kind, c->key, commit_part);
+    s3_copy_content(r, &c->source.extent, how, commit_part);
 }
 
 static bool asks_for_same_body(const struct s3_request *r, const struct copy *c)
@@ -224,6 +224,8 @@ static bool can_share_body(const struct s3_request *r, const struct copy *c)
     const S3__Object *source = c->source.extent.object;
     bool is_composite = source->checksum != NULL && source->checksum->composite;
 
+    if (r->bucket->binding != NULL) /* new content would replace the inode, and part it from its other links */
+        return asks_for_same_body(r, c) && strcmp(c->source.call.key, r->key) == 0;
     return asks_for_same_body(r, c) && (!is_composite || source->size > S3_PART_MAX);
 }
 

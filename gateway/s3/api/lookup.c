@@ -13,10 +13,19 @@ bool s3_may_list(const struct s3_request *r, const S3__Bucket *bucket, const cha
     return s3_allows(r, &access);
 }
 
-/* A file has no ACL and no tags, so nothing that a lookup finds can give a right. */
-bool s3_may_look_up(const struct s3_request *r, const struct s3_access *read)
+/* A lookup of a file may recall a mount's leases, which a stranger must not be able to cause. */
+bool s3_may_look_up(const struct s3_request *r, const struct s3_access *read, S3__GetObject *get)
 {
-    return read->bucket->binding == NULL || s3_allows(r, read) || s3_may_list(r, read->bucket, read->key);
+    S3__Object public_object = S3__OBJECT__INIT;
+    struct s3_access hoped = *read;
+
+    hoped.is_preliminary = true;
+    if (read->bucket->binding == NULL || s3_allows(r, &hoped) || s3_may_list(r, read->bucket, read->key))
+        return true;
+    public_object.acl = S3__ACL__PUBLIC_READ;
+    hoped.object = &public_object;
+    get->needs_public_acl = true;
+    return s3_allows(r, &hoped);
 }
 
 /* The error says whether the request has met a delete marker. */
@@ -99,7 +108,7 @@ void s3_look_up_parts(struct s3_request *r, S3__GetObject *get, s3_result_step *
 
     if (state == NULL || !s3_version_argument(r, read.version, &get->version))
         return;
-    if (!s3_may_look_up(r, &read)) {
+    if (!s3_may_look_up(r, &read, get)) {
         s3_fail(r, S3_ACCESS_DENIED);
         return;
     }

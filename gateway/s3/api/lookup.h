@@ -16,9 +16,9 @@ void s3_set_attribute(struct s3_request *r, S3__Attribute attribute, const S3__O
 
 /* Whether the signer may learn that a key does not exist.  Others get AccessDenied for it. */
 bool s3_may_list(const struct s3_request *r, const S3__Bucket *bucket, const char *key);
-/* False if the key would be a file, and the signer gets AccessDenied whether it exists or not.  A lookup would occupy the holder of
- * the file system and recall the leases of its mounts, which a stranger must not be able to do.  `read` has no object. */
-bool s3_may_look_up(const struct s3_request *r, const struct s3_access *read);
+/* False if the key would be a file, and the signer gets AccessDenied whether it exists or not.  If only a public ACL could give
+ * the right, it sets get->needs_public_acl.  `read` has no object. */
+bool s3_may_look_up(const struct s3_request *r, const struct s3_access *read, S3__GetObject *get);
 
 enum s3_verdict { S3_PROCEED, S3_NOT_MODIFIED, S3_CONDITION_FAILS };
 

@@ -137,12 +137,13 @@ static void store_part(struct s3_request *r)
 {
     const struct part_upload *u = r->state;
     S3__ChecksumKind kind = u->upload->checksum != NULL ? u->upload->checksum->kind : S3__CHECKSUM_KIND__NO_CHECKSUM;
+    const struct s3_storage how = {.storage_class = u->upload->storage_class, .checksum = kind, .key = u->key, .is_part = true};
 
     if (u->is_copy) {
         s3_keep_alive(r, put_part_headers);
-        s3_copy_content(r, &u->source.extent, u->upload->storage_class, kind, u->key, commit_part);
+        s3_copy_content(r, &u->source.extent, how, commit_part);
     } else {
-        s3_store_content(r, u->upload->storage_class, kind, u->key, commit_part);
+        s3_store_content(r, how, commit_part);
     }
 }
 
@@ -199,7 +200,7 @@ static void start_part(struct s3_request *r, bool is_copy)
     u->call.key = r->key;
     u->call.upload = upload.id;
     upload.parts_after = u->number - 1;
-    upload.parts_limit = r->bucket->quota_bytes != 0 ? 1 : 0;
+    upload.parts_limit = r->bucket->quota_bytes != 0 || r->bucket->binding != NULL ? 1 : 0;
     s3_call(r, r->bucket, S3_CALL(GET_UPLOAD, get_upload, &upload), on_upload);
 }
 
@@ -330,6 +331,14 @@ static bool headers_match_upload(struct s3_request *r, const S3__Object *upload)
     return !checks_customer_key(r, upload) || s3_open_body_key(r, upload, false, &key);
 }
 
+/* A file is completed in many steps, which may take longer than a client waits for a byte. */
+static void complete(struct s3_request *r)
+{
+    if (r->bucket->binding != NULL)
+        s3_keep_alive(r, NULL);
+    s3_call(r, r->bucket, S3_CALL(COMPLETE_UPLOAD, complete_upload, r->state), on_completed);
+}
+
 /* The upload is gone if this request repeats one that has completed it. */
 static void check_upload(struct s3_request *r, S3__Result *result)
 {
@@ -337,7 +346,7 @@ static void check_upload(struct s3_request *r, S3__Result *result)
         s3_fail_with(r, result);
     else if (result->error == S3_NO_SUCH_UPLOAD ||
              (s3_authorize(r, NULL, result->object) && headers_match_upload(r, result->object)))
-        s3_call(r, r->bucket, S3_CALL(COMPLETE_UPLOAD, complete_upload, r->state), on_completed);
+        complete(r);
 }
 
 void s3_complete_upload(struct s3_request *r)

@@ -95,10 +95,10 @@ static void commit(struct s3_request *r, S3__Part *part)
 static void store_content(struct s3_request *r)
 {
     const struct put *p = r->state;
-    S3__ChecksumKind kind;
+    struct s3_storage how = {.storage_class = p->call.object->storage_class, .key = p->key};
 
-    if (s3_checksum_argument(r, &kind))
-        s3_store_content(r, p->call.object->storage_class, kind, p->key, commit);
+    if (s3_checksum_argument(r, &how.checksum))
+        s3_store_content(r, how, commit);
 }
 
 void s3_put_object(struct s3_request *r)

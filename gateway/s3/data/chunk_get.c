@@ -20,6 +20,7 @@
 #define HOLE_PIECE_BYTES (64u << 10)
 
 static void read_rest(struct chunk_get *g);
+static int open_local_blocks(struct chunk_get *g, struct bytes *piece);
 
 static uint32_t room(const struct chunk_get *g)
 {
@@ -70,7 +71,8 @@ static int on_head(struct object_op *op, const struct http_head *head)
     (void)head;
     if (op->size_bytes != g->needle_bytes)
         return DFS_ECORRUPT;
-    if (g->at == 0 && g->to == g->needle_bytes)
+    /* The blocks of a file have checksums.  That of the needle helps only while a mismatch can still be read again. */
+    if (g->at == 0 && g->to == g->needle_bytes && (g->form != CHUNK_BLOCKS || g->to <= g->window.bytes))
         g->has_promise = http_etag_crc(bytes_str(op->etag), &g->promised_crc);
     return 0;
 }
@@ -225,10 +227,16 @@ static void receive_in_turn(struct chunk_get *g)
 
 /* ---- reading from a file ---- */
 
+/* The room before a local piece, for the beginning of its first block. */
+static uint32_t local_margin(const struct chunk_get *g)
+{
+    return g->form == CHUNK_BLOCKS ? FS_STORED_BLOCK_BYTES : 0;
+}
+
 /* A chunk that fits into a window is received, because it is then verified before any of it is sent. */
 static bool start_local(struct chunk_get *g)
 {
-    if (g->form != CHUNK_NEEDLE || g->key != NULL || g->size <= WINDOW_BYTES_MAX)
+    if (g->form == CHUNK_INLINE || g->form == CHUNK_HOLE || g->key != NULL || g->size <= WINDOW_BYTES_MAX)
         return false;
     if (!local_get_start(&g->local, &g->fid, g->needle_bytes, g->from, g->to))
         return false;
@@ -238,6 +246,8 @@ static bool start_local(struct chunk_get *g)
         g->window.share = SHARE_READ;
         g->window.bytes = LOCAL_BUFFER_BYTES_MAX;
     }
+    g->window.bytes += local_margin(g);
+    g->split_block = BYTES_NONE;
     g->rc = memory_lease_start(&g->data->memory, &g->window);
     loop_timer_set(&g->stall, PAUSE_MAX_MS);
     return true;
@@ -248,10 +258,13 @@ static void continue_by_http(struct chunk_get *g)
     const struct local_get *l = &g->local;
 
     g->is_local = false;
-    g->offset = g->at = l->at;
-    g->left = g->to - g->at;
+    g->at = l->at - (uint32_t)g->split_block.n;
+    if (g->form != CHUNK_BLOCKS) {
+        g->offset = g->at;
+        g->left = g->to - g->at;
+    }
     g->has_handed = g->at != g->from;
-    g->has_promise = l->has_crc;
+    g->has_promise = l->has_crc && g->form != CHUNK_BLOCKS;
     g->crc = l->crc;
     g->promised_crc = l->stored_crc;
     loop_timer_cancel(&g->stall);
@@ -262,7 +275,10 @@ static void continue_by_http(struct chunk_get *g)
 static int next_local_piece(struct chunk_get *g, struct http_piece *out)
 {
     *out = (struct http_piece){0};
-    int rc = local_get_next(&g->local, g->window.buffer, g->window.bytes, &out->mem);
+    if (g->split_block.n != 0)
+        g->split_block.p = memmove(g->window.buffer, g->split_block.p, g->split_block.n);
+    uint32_t margin = local_margin(g);
+    int rc = local_get_next(&g->local, g->window.buffer + margin, g->window.bytes - margin, &out->mem);
 
     if (rc == DFS_EUNAVAILABLE) {
         continue_by_http(g);
@@ -270,7 +286,7 @@ static int next_local_piece(struct chunk_get *g, struct http_piece *out)
         return g->rc != 0 ? g->rc : DFS_EAGAIN;
     }
     loop_timer_set(&g->stall, PAUSE_MAX_MS);
-    return rc;
+    return rc == 0 && g->form == CHUNK_BLOCKS ? open_local_blocks(g, &out->mem) : rc;
 }
 
 /* ---- the chunks of files ---- */
@@ -348,6 +364,25 @@ static int open_blocks(struct chunk_get *g, char *stored, uint32_t stored_bytes,
     }
     fs_blocks_read(stored, 0, stored, bytes);
     *out = bytes_of(stored + skipped, min_u64(bytes - skipped, g->left));
+    return 0;
+}
+
+/* A local piece is several blocks long unless it is the last, but its ends are those of the volume server's own blocks. */
+static int open_local_blocks(struct chunk_get *g, struct bytes *piece)
+{
+    char *stored = g->window.buffer + (piece->p - g->window.buffer) - g->split_block.n;
+    uint32_t available = (uint32_t)(g->split_block.n + piece->n);
+    uint32_t whole = fs_stored_bytes(content_of_blocks(g, available));
+
+    CHECK(whole > 0);
+    memmove(stored, g->window.buffer, g->split_block.n);
+    g->split_block = bytes_of(stored + whole, available - whole);
+    int rc = open_blocks(g, stored, whole, piece);
+
+    if (rc != 0)
+        return rc;
+    g->offset += (uint32_t)piece->n;
+    g->left -= (uint32_t)piece->n;
     return 0;
 }
 

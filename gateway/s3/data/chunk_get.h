@@ -35,6 +35,7 @@ struct chunk_get {
     uint32_t handed, released, filled; /* in the window: the owner has had, may have, and will later have the bytes before these */
     uint32_t crc, promised_crc;
     uint32_t mismatches;
+    struct bytes split_block; /* in the window: the beginning of the block in which the last local piece has ended */
     int rc;
     bool has_promise, has_handed, is_paused, is_awaited, is_local;
     struct s3_turn turn;

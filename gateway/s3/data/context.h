@@ -4,6 +4,7 @@
 
 #include "gateway/s3/base/gateway.h"
 #include "gateway/s3/data/chunk_memory.h"
+#include "gateway/s3/data/file_targets.h"
 #include "gateway/s3/data/hash_pool.h"
 #include "gateway/s3/data/master_keys.h"
 #include "gateway/s3/load/congestion.h"
@@ -33,6 +34,7 @@ struct s3_data {
     struct data_budgets *budgets;
     struct writer writer;
     struct grant_pool grants;
+    struct file_targets files;
     struct chunk_memory memory;
     struct s3_turns reads, writes;
     struct s3_congestion congestion;

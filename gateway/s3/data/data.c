@@ -59,6 +59,7 @@ int s3_data_new(struct s3_gateway *g, struct s3_data **out)
     d->gateway = g;
     d->writer.client = g->objects;
     grant_pool_init(&d->grants, &d->writer, &g->partitions, &s3_grant_service, &g->partitions);
+    file_targets_init(&d->files, g);
     if (g->main != NULL) {
         d->budgets = g->main->data->budgets;
         d->keys = g->main->data->keys;
@@ -82,7 +83,28 @@ int s3_data_new(struct s3_gateway *g, struct s3_data **out)
 
 void s3_data_stop(struct s3_data *d, void (*stopped)(void *arg), void *arg)
 {
-    grant_pool_stop(&d->grants, stopped, arg);
+    file_targets_stop_with(&d->files, &d->grants, stopped, arg);
+}
+
+struct quota_lookup {
+    void (*next)(struct s3_request *r, uint64_t bytes);
+};
+
+static void pass_quota_left(struct s3_request *r, const struct file_target *target, void *arg)
+{
+    const struct quota_lookup *lookup = arg;
+
+    lookup->next(r, target->quota_left_bytes);
+}
+
+void s3_find_quota_left(struct s3_request *r, bool is_exact, void (*next)(struct s3_request *r, uint64_t bytes))
+{
+    struct quota_lookup *lookup = s3_alloc(r, sizeof *lookup);
+
+    if (lookup == NULL)
+        return;
+    lookup->next = next;
+    file_targets_find(&r->gateway->data->files, r, is_exact, pass_quota_left, lookup);
 }
 
 void s3_data_free(struct s3_data *d)
@@ -95,6 +117,7 @@ void s3_data_free(struct s3_data *d)
     s3_turns_release(&d->writes);
     s3_congestion_release(&d->congestion);
     grant_pool_release(&d->grants);
+    file_targets_release(&d->files);
     loop_signal_release(&d->has_evicted);
     if (d->budgets == &d->own_budgets) {
         memory_budget_release(&d->budgets->chunks);

@@ -33,11 +33,20 @@ void s3_put_cipher_headers(struct s3_request *r, const S3__Object *object);
 /* The part has size, md5, checksum and chunks, and is in the request's arena.  Its grants stay open until the request ends. */
 typedef void s3_part_step(struct s3_request *r, S3__Part *part);
 
-/* Stores the request's content in its bucket's collection for that class.  Verifies content_sha256, Content-MD5 and the
- * checksum in a header or trailer.  If `checksum` is not NO_CHECKSUM, the part gets one of that kind, and the request
- * may not name another. */
-void s3_store_content(struct s3_request *r, S3__StorageClass storage_class, S3__ChecksumKind checksum,
-                      const struct s3_body_key *key, s3_part_step *next);
+/* How content is to be stored. */
+struct s3_storage {
+    S3__StorageClass storage_class;
+    S3__ChecksumKind checksum; /* unless it is NO_CHECKSUM, the part gets one of that kind, and the request may not name another */
+    const struct s3_body_key *key;
+    bool is_part; /* of a multipart upload */
+};
+
+/* Stores the request's content in its bucket's collection for that class, or as the content of a file if the bucket has a binding.
+ * Verifies content_sha256, Content-MD5 and the checksum in a header or trailer. */
+void s3_store_content(struct s3_request *r, struct s3_storage how, s3_part_step *next);
+/* For a bucket with a binding: finds the bytes that the quotas of its files have left, or UINT64_MAX if there is none.  Unless it
+ * is to be exact, the number may be a second old, and `next` may be called before this returns. */
+void s3_find_quota_left(struct s3_request *r, bool is_exact, void (*next)(struct s3_request *r, uint64_t bytes));
 /* Receives the request's body into `document`, and verifies the same.  x-amz-checksum-* is not verified for
  * CompleteMultipartUpload, where it describes the object. */
 void s3_receive_document(struct s3_request *r, s3_step *next);
@@ -53,8 +62,7 @@ struct s3_extent {
 /* Responds with the extent.  When its first bytes have been read and verified, begin() calls s3_begin() and adds the headers.  A
  * later failure closes the connection.  If the object is a file that is overwritten before then, outdated() is called instead. */
 void s3_send_content(struct s3_request *r, const struct s3_extent *from, s3_step *begin, s3_step *outdated);
-/* Stores a copy of the extent in the same way. */
-void s3_copy_content(struct s3_request *r, const struct s3_extent *from, S3__StorageClass storage_class,
-                     S3__ChecksumKind checksum, const struct s3_body_key *key, s3_part_step *next);
+/* Stores a copy of the extent in the same way.  *from must last as long as the request. */
+void s3_copy_content(struct s3_request *r, const struct s3_extent *from, struct s3_storage how, s3_part_step *next);
 
 #endif

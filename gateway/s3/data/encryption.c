@@ -128,9 +128,11 @@ bool s3_new_body_key(struct s3_request *r, S3__Object *object, struct s3_body_ke
     object->cipher = NULL;
     if (!check_method(r, method, is_customers))
         return false;
+    if (r->bucket->binding != NULL && (is_customers || method.p != NULL))
+        return s3_failf(r, S3_NOT_IMPLEMENTED, "A bucket that serves the files of a file system cannot encrypt them.");
     if (is_customers && r->bucket->customer_keys == S3__CUSTOMER_KEYS__BLOCKED)
         return s3_failf(r, S3_ACCESS_DENIED, "The bucket's encryption settings block uploads with a customer's key (SSE-C).");
-    if (!is_customers && method.p == NULL && !r->bucket->encrypts)
+    if (!is_customers && method.p == NULL && (!r->bucket->encrypts || r->bucket->binding != NULL))
         return true;
     if (!is_customers && r->gateway->data->keys.count == 0)
         return s3_failf(r, S3_NOT_IMPLEMENTED, "SSE-S3 is not available, because the gateway was started without -s3.keyFile.");

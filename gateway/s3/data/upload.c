@@ -1,24 +1,27 @@
 /* Cuts the content of a request or of a copy into chunks, and takes each through its stages: fill, hash, encrypt, write.
+ * The chunk of a file is spread into blocks instead of being encrypted, and each attempt to write it seals those.
  *
  * Two chunks are under way, or more while the writes wait for a long link and memory is ample.
- * Hashing follows the filling, and runs beside the write unless the chunk is to be encrypted.
+ * Hashing follows the filling, and runs beside the write unless the chunk is to be changed in place.
  * A chunk may begin in a small buffer, and move to larger ones as its bytes arrive.  It can be preempted while it waits for those,
  * and once filled it needs nothing that another request holds, so waiting for a buffer cannot deadlock.  advance() starts whatever
  * can start, and every event ends in it. */
 #include <sodium.h>
 #include <stdlib.h>
 
+#include "gateway/fs/base/format.h"
 #include "gateway/s3/auth/payload.h"
-#include "gateway/s3/base/bucket_collections.h"
-#include "gateway/s3/base/call.h"
+#include "gateway/s3/base/catalog.h"
 #include "gateway/s3/data/body_reader.h"
 #include "gateway/s3/data/context.h"
 #include "gateway/s3/data/data.h"
+#include "gateway/s3/data/destination.h"
 #include "gateway/s3/load/counts.h"
 #include "gateway/s3/load/limits.h"
 #include "gateway/s3/load/waits.h"
 #include "gateway/service/chunk_put.h"
 #include "needle/check.h"
+#include "needle/crc.h"
 #include "needle/err.h"
 #include "needle/s3_chunk.h"
 #include "net/sys/loop_check.h"
@@ -47,6 +50,7 @@
 #define REVIEW_MS (MEMORY_CLAIM_MS / 2) /* of an upload that waits for a buffer or for a write */
 
 _Static_assert(S3_CHUNK_BYTES / FRAME_BYTES * FRAME_STORED_BYTES <= S3_SUMMED_BYTES_MAX, "a full chunk has block checksums");
+_Static_assert(S3_CHUNK_BYTES <= FS_NEEDLE_BYTES, "a chunk fits into the needle of a file");
 
 /* A chunk of the part.  It is in the request's arena. */
 struct listed_chunk {
@@ -87,7 +91,8 @@ struct upload {
     struct s3_request *request; /* NULL once that has ended */
     struct s3_data *data;
     s3_part_step *next;
-    const char *collection;     /* in the request's bucket */
+    S3__Part *part; /* once it is complete */
+    const struct s3_destination *destination;
     struct body_reader *source; /* of a copy */
     struct http_piece unused;   /* of the source's last piece */
     uint64_t bytes, bytes_max;
@@ -96,7 +101,8 @@ struct upload {
     uint32_t hashed_chunks;
     uint32_t jobs; /* on other threads */
     struct listed_chunk *chunks, **last_chunk;
-    bool is_encrypted, is_slow, is_blocked, is_hashing, has_all, is_verified, has_stopped;
+    enum stored_form form; /* that of the destination, which a thread may outlive */
+    bool is_slow, is_blocked, is_hashing, has_all, is_verified, has_stopped;
     struct s3_body_key key;
     uint64_t next_nonce;
     struct digests digests;
@@ -128,7 +134,7 @@ static bool may_follow(enum slot_state from, enum slot_state to)
     case SLOT_WRITING:
         return from == SLOT_READY;
     case SLOT_WRITTEN:
-        return from == SLOT_WRITING;
+        return from == SLOT_WRITING || from == SLOT_FILLED; /* the latter for inline bytes */
     }
     return false;
 }
@@ -137,8 +143,8 @@ static void set_state(struct slot *s, enum slot_state next)
 {
     CHECK(may_follow(s->state, next));
     CHECK(s->hashed <= s->filled && s->filled <= s->capacity);
-    if (next == SLOT_READY) /* no chunk skips its encryption */
-        CHECK(s->upload->is_encrypted == (s->state == SLOT_FILLED || s->state == SLOT_ENCRYPTING));
+    if (next == SLOT_READY) /* no chunk skips its encryption or its blocks */
+        CHECK((s->upload->form != STORED_PLAIN) == (s->state == SLOT_FILLED || s->state == SLOT_ENCRYPTING));
     if (next == SLOT_FREE) /* no byte is dropped */
         CHECK(s->filled == 0 || (s->state == SLOT_WRITTEN && s->hashed == s->filled));
     if (s->state == SLOT_WAITING)
@@ -167,11 +173,6 @@ static struct slot *filling_slot(struct upload *u)
     struct slot *s = slot_of_chunk(u, u->chunk_count);
 
     return s != NULL && s->state == SLOT_FILLING ? s : NULL;
-}
-
-static uint32_t needle_bytes(const struct upload *u, uint32_t content_bytes)
-{
-    return u->is_encrypted ? cipher_stored_bytes(content_bytes) : content_bytes;
 }
 
 /* ---- ending ---- */
@@ -217,14 +218,23 @@ static void free_if_unused(struct upload *u)
     free(u);
 }
 
+/* A chunk that has found no room is deleted only when its grant has been returned.  If the holder of a file system has rejected a
+ * commit with 503, it may have closed a grant, which must not fail the client's next attempt too. */
+static bool should_retire_grants(const struct upload *u)
+{
+    enum s3_error error = u->request->error;
+
+    return error == S3_INSUFFICIENT_STORAGE || (error == S3_SERVICE_UNAVAILABLE && u->form == STORED_IN_BLOCKS && u->part != NULL);
+}
+
 static void on_request_ended(struct s3_cleanup *cleanup)
 {
     struct upload *u = CONTAINER_OF(cleanup, struct upload, cleanup);
 
     stop(u);
     for (struct listed_chunk *c = u->chunks; c != NULL; c = c->next) {
-        if (c->id.grant != NULL && u->request->error == S3_INSUFFICIENT_STORAGE)
-            granted_id_failed(&c->id, false); /* the chunk is deleted only when its grant has been returned */
+        if (c->id.grant != NULL && should_retire_grants(u))
+            granted_id_failed(&c->id, false);
         granted_id_release(&c->id);
     }
     u->request = NULL;
@@ -235,6 +245,25 @@ static void fail(struct upload *u, enum s3_error error)
 {
     stop(u);
     s3_fail(u->request, error);
+}
+
+static bool has_same_binding(const S3__Bucket *before, const S3__Bucket *now)
+{
+    return now->binding != NULL && now->binding->file_system == before->binding->file_system &&
+           now->binding->subvolume == before->binding->subvolume;
+}
+
+/* The holder of a file system does not know its buckets, so it would accept a file from one that has lost its binding. */
+static void commit_if_still_bound(struct s3_request *r, const S3__Bucket *now)
+{
+    struct upload *u = r->receiver;
+
+    if (now == NULL || now->entry->id != r->bucket->entry->id)
+        s3_fail(r, S3_NO_SUCH_BUCKET);
+    else if (!has_same_binding(r->bucket, now))
+        s3_failf(r, S3_SERVICE_UNAVAILABLE, "The bucket no longer serves the same files. Try again.");
+    else
+        u->next(r, u->part);
 }
 
 static void finish(struct upload *u)
@@ -261,7 +290,11 @@ static void finish(struct upload *u)
         checksum->value = (ProtobufCBinaryData){type->bytes, u->digests.checksum_value};
         part->checksum = checksum;
     }
-    u->next(r, part);
+    u->part = part;
+    if (u->form == STORED_IN_BLOCKS)
+        s3_find_bucket(r, r->bucket_name, commit_if_still_bound);
+    else
+        u->next(r, part);
 }
 
 /* ---- filling ---- */
@@ -306,11 +339,11 @@ static void close_chunk(struct slot *s)
     }
     s3__chunk__init(&s->listed->chunk);
     s->listed->chunk.size = s->filled;
-    s->listed->chunk.nonce = s->nonce = u->is_encrypted ? u->next_nonce++ : 0;
+    s->listed->chunk.nonce = s->nonce = u->form == STORED_ENCRYPTED ? u->next_nonce++ : 0;
     *u->last_chunk = s->listed;
     u->last_chunk = &s->listed->next;
     u->chunk_count++;
-    set_state(s, u->is_encrypted ? SLOT_FILLED : SLOT_READY);
+    set_state(s, u->form != STORED_PLAIN ? SLOT_FILLED : SLOT_READY);
     memory_lease_filled(&u->data->memory, &s->buffer->lease);
 }
 
@@ -387,12 +420,6 @@ static void on_preempted(struct memory_lease *l)
     s3_leave(r);
 }
 
-/* Such an upload is kept out of the buffers and the turns that the uploads to other collections need. */
-static bool is_collection_failing(const struct upload *u)
-{
-    return grant_pool_fails_apart(&u->data->grants, u->collection);
-}
-
 /* Chooses the next buffer of a chunk, for which so many further bytes have arrived.  Only a client that has filled its first buffer
  * quickly, or has sent SLOW_BYTES_MAX, gets room for the whole chunk while memory is scarce. */
 static enum memory_share choose_buffer(const struct slot *s, size_t arrived, uint32_t *room)
@@ -405,7 +432,7 @@ static enum memory_share choose_buffer(const struct slot *s, size_t arrived, uin
         *room = (uint32_t)min_u64(FIRST_BYTES_MAX, s->capacity);
         return SHARE_NONE;
     }
-    if (!may_be_short(u) || is_collection_failing(u))
+    if (!may_be_short(u) || s3_destination_fails_apart(u->destination))
         return SHARE_SLOW;
     if (!u->is_slow)
         return u->bytes_max <= SMALL_BYTES_MAX ? SHARE_SMALL : SHARE_LARGE;
@@ -431,7 +458,7 @@ static void request_buffer(struct slot *s, size_t arrived)
     b->lease = (struct memory_lease){.granted = on_buffer_granted, .preempted = on_preempted};
     b->lease.tenant = tenant_id(u->request->tenant);
     b->lease.share = choose_buffer(s, arrived, &b->room);
-    b->lease.bytes = needle_bytes(u, b->room);
+    b->lease.bytes = s3_destination_needle_bytes(u->destination, b->room);
     set_state(s, SLOT_WAITING);
     if (memory_lease_start(&u->data->memory, &b->lease) != DFS_EAGAIN)
         move_to_larger_buffer(s);
@@ -444,7 +471,7 @@ static void add_to_chunk(struct slot *s, uint32_t n)
     struct upload *u = s->upload;
 
     CHECK(s->state == SLOT_FILLING && n <= s->buffer->room - s->filled);
-    if (!u->is_encrypted)
+    if (u->form == STORED_PLAIN)
         s3_block_sums_add(&s->sums, bytes_of(s->buffer->lease.buffer + s->filled, n));
     s->filled += n;
     u->bytes += n;
@@ -618,10 +645,7 @@ static void adapt_window(struct upload *u, uint64_t write_ms)
 static void fail_write(struct upload *u, enum s3_error error)
 {
     stop(u);
-    if (error == S3_INSUFFICIENT_STORAGE && u->collection[0] != '\0')
-        s3_failf(u->request, error, "The collection '%s' is out of space.", u->collection);
-    else
-        s3_fail(u->request, error);
+    s3_destination_fail(u->destination, u->request, error);
 }
 
 static void on_written(struct chunk_put *p, int rc, struct granted_id id)
@@ -646,22 +670,70 @@ static void on_written(struct chunk_put *p, int rc, struct granted_id id)
     s3_leave(r);
 }
 
+/* The checksums of the blocks cover the needle's key, which is new for each attempt. */
+static void seal_blocks(struct chunk_put *p, const struct fid *fid)
+{
+    struct slot *s = CONTAINER_OF(p, struct slot, put);
+
+    fs_blocks_seal(s->buffer->lease.buffer, s->filled, fid->key);
+    p->crc = crc32c(0, p->needle.p, p->needle.n);
+}
+
 static void start_write(struct s3_turn *turn)
 {
     struct slot *s = CONTAINER_OF(turn, struct slot, turn);
-    struct upload *u = s->upload;
+    const struct s3_destination *d = s->upload->destination;
 
-    s->put.partition = u->request->bucket->entry->partition;
-    s->put.collection = u->collection;
-    s->put.tenant = u->request->tenant;
-    s->put.needle = bytes_of(s->buffer->lease.buffer, needle_bytes(u, s->filled));
-    s->put.headers = s3_block_sums_header(&s->sums);
+    s->put.partition = d->partition;
+    s->put.collection = d->collection;
+    s->put.tenant = s->upload->request->tenant;
+    s->put.needle = bytes_of(s->buffer->lease.buffer, s3_destination_needle_bytes(d, s->filled));
     s->put.has_crc = true;
-    s->put.crc = s->sums.crc;
-    s->put.date_s = S3_CHUNK_DATE_S;
+    if (d->form == STORED_IN_BLOCKS) {
+        s->put.prepare = seal_blocks;
+        s->put.date_s = FS_NEEDLE_DATE_S;
+    } else {
+        s->put.headers = s3_block_sums_header(&s->sums);
+        s->put.crc = s->sums.crc;
+        s->put.date_s = S3_CHUNK_DATE_S;
+    }
     s->put.patience_ms = S3_OUTAGE_MS;
     s->put.done = on_written;
-    chunk_put_start(&u->data->grants, &s->put);
+    chunk_put_start(d->grants, &s->put);
+}
+
+/* The bytes travel in the commit, and are stored in the file's row. */
+static void keep_inline(struct slot *s)
+{
+    char *data = arena_text(&s->upload->request->arena, bytes_of(s->buffer->lease.buffer, s->filled));
+
+    if (data == NULL) {
+        fail(s->upload, S3_SLOW_DOWN);
+        return;
+    }
+    s->listed->chunk.data = (ProtobufCBinaryData){s->filled, (uint8_t *)data};
+    set_state(s, SLOT_WRITTEN);
+}
+
+/* Gives a hashed chunk the form in which it is stored.  Spreading its blocks takes less time than a wait for a thread. */
+static void transform_chunk(struct slot *s)
+{
+    struct upload *u = s->upload;
+
+    if (u->destination->may_be_inline && u->has_all && u->chunk_count == 1 && u->bytes <= FS_INLINE_BYTES) {
+        keep_inline(s);
+    } else if (u->form == STORED_IN_BLOCKS) {
+        s3_destination_spread_blocks(s->buffer->lease.buffer, s->filled);
+        set_state(s, SLOT_READY);
+    } else if (u->bytes <= INLINE_BYTES_MAX) {
+        encrypt_chunk(&s->encryption);
+        set_state(s, SLOT_READY);
+    } else {
+        set_state(s, SLOT_ENCRYPTING);
+        s->encryption = (struct work){.run = encrypt_chunk, .done = on_encrypted};
+        u->jobs++;
+        hash_pool_run(&u->data->hashes, &s->encryption);
+    }
 }
 
 static void advance_slot(struct slot *s)
@@ -669,15 +741,8 @@ static void advance_slot(struct slot *s)
     struct upload *u = s->upload;
     bool is_hashed = s->hashed == s->filled;
 
-    if (s->state == SLOT_FILLED && is_hashed && u->bytes <= INLINE_BYTES_MAX) {
-        encrypt_chunk(&s->encryption);
-        set_state(s, SLOT_READY);
-    } else if (s->state == SLOT_FILLED && is_hashed) {
-        set_state(s, SLOT_ENCRYPTING);
-        s->encryption = (struct work){.run = encrypt_chunk, .done = on_encrypted};
-        u->jobs++;
-        hash_pool_run(&u->data->hashes, &s->encryption);
-    }
+    if (s->state == SLOT_FILLED && is_hashed)
+        transform_chunk(s);
     if (s->state == SLOT_READY && s->cipher_rc != 0) {
         fail(u, S3_SLOW_DOWN);
     } else if (s->state == SLOT_READY && s3_drop_if_timed_out(u->request)) {
@@ -686,7 +751,7 @@ static void advance_slot(struct slot *s)
         set_state(s, SLOT_WRITING);
         s->sent_ms = now_ms(u);
         s->turn = (struct s3_turn){.request = u->request, .granted = start_write};
-        if (is_collection_failing(u) || s3_turn_take(&u->data->writes, &s->turn, s->filled))
+        if (s3_destination_fails_apart(u->destination) || s3_turn_take(&u->data->writes, &s->turn, s->filled))
             start_write(&s->turn);
     } else if (s->state == SLOT_WRITTEN && is_hashed) {
         release_slot(s);
@@ -724,14 +789,14 @@ static void review_waits(void *arg)
     struct upload *u = arg;
     struct s3_request *r = u->request;
     struct chunk_memory *memory = &u->data->memory;
-    uint32_t hash = s3_collection_hash(u->collection);
-    bool is_stalled = grant_pool_is_stalled(&u->data->grants, u->collection);
+    uint32_t hash = u->destination->hash;
+    bool is_stalled = s3_destination_is_stalled(u->destination);
     bool must_yield = false;
 
     for (uint32_t i = 0; i < u->slot_count; i++) {
         const struct slot *s = u->slots[i];
 
-        if (s->state == SLOT_WAITING && !is_stalled && !is_collection_failing(u))
+        if (s->state == SLOT_WAITING && !is_stalled && !s3_destination_fails_apart(u->destination))
             chunk_memory_claim(memory, s->larger->lease.share, hash);
         if (s->state == SLOT_WRITING && is_stalled)
             must_yield |= chunk_memory_is_claimed(memory, s->buffer->lease.share, hash);
@@ -825,66 +890,87 @@ static void end_body(struct s3_request *r)
     advance(r->receiver);
 }
 
-static struct upload *new_upload(struct s3_request *r, S3__StorageClass storage_class, uint64_t bytes_max,
-                                 const struct s3_body_key *key, s3_part_step *next)
+/* What is known before the destination.  It is in the request's arena. */
+struct upload_plan {
+    struct s3_destination destination;
+    struct s3_storage how;
+    const struct s3_extent *source; /* of a copy */
+    s3_part_step *next;
+};
+
+static struct upload *new_upload(struct s3_request *r, const struct upload_plan *plan)
 {
-    if (r->bucket->binding != NULL) {
-        s3_failf(r, S3_NOT_IMPLEMENTED, S3_FILES_ARE_READ_ONLY);
-        return NULL;
-    }
-    struct upload *u = bytes_max <= S3_PART_MAX ? calloc(1, sizeof *u) : NULL;
+    struct upload *u = calloc(1, sizeof *u);
 
     CHECK_NO_OTHER_LOOP(r->gateway->loop);
     if (u == NULL) {
-        s3_fail(r, bytes_max <= S3_PART_MAX ? S3_SLOW_DOWN : S3_ENTITY_TOO_LARGE);
+        s3_fail(r, S3_SLOW_DOWN);
         return NULL;
     }
     u->cleanup.run = on_request_ended;
     u->request = r;
     u->data = r->gateway->data;
-    u->next = next;
-    u->collection = s3_collection_for(r->bucket, storage_class);
-    u->bytes_max = bytes_max;
+    u->next = plan->next;
+    u->destination = &plan->destination;
+    u->form = plan->destination.form;
+    u->bytes_max = plan->destination.bytes_max;
     u->window = WINDOW_MIN;
     u->last_chunk = &u->chunks;
     u->hash = (struct hash_job){.digests = &u->digests, .done = on_hashed};
     loop_timer_init(&u->review, r->gateway->loop, review_waits, u);
-    if (key != NULL) {
-        u->is_encrypted = true;
-        u->key = *key;
+    if (u->form == STORED_ENCRYPTED) {
+        u->key = *plan->how.key;
         u->next_nonce = rand_u64();
     }
     s3_add_cleanup(r, &u->cleanup);
-    u->data->hashes.upload_count += bytes_max > INLINE_BYTES_MAX;
-    uint64_t known_bytes = bytes_max < S3_PART_MAX ? bytes_max : 0;
-
-    if (bytes_max != 0)
-        grant_pool_prepare(&u->data->grants, u->collection, r->bucket->entry->partition, known_bytes);
+    r->receiver = u;
+    u->data->hashes.upload_count += u->bytes_max > INLINE_BYTES_MAX;
     return u;
 }
 
-void s3_store_content(struct s3_request *r, S3__StorageClass storage_class, S3__ChecksumKind checksum,
-                      const struct s3_body_key *key, s3_part_step *next)
+static void begin_upload(struct s3_request *r, struct s3_destination *d)
 {
     static const struct s3_sink sink = {.take = take_body, .end = end_body, .room = offer_room, .filled = on_room_filled};
+    const struct upload_plan *plan = CONTAINER_OF(d, struct upload_plan, destination);
+    struct upload *u = new_upload(r, plan);
+
+    if (u == NULL || (plan->source == NULL && !digests_expect(&u->digests, r, true)))
+        return;
+    if (!digests_begin(&u->digests, r, true, plan->how.checksum))
+        return;
+    if (plan->source == NULL) {
+        s3_receive_body(r, &sink);
+        return;
+    }
+    u->source = body_reader_start(r, plan->source, on_source_ready, u);
+    if (u->source != NULL)
+        read_source(u);
+}
+
+static void plan_upload(struct s3_request *r, struct upload_plan wanted, uint64_t bytes_max)
+{
+    if (bytes_max > S3_PART_MAX) {
+        s3_fail(r, S3_ENTITY_TOO_LARGE);
+        return;
+    }
+    struct upload_plan *plan = s3_alloc(r, sizeof *plan);
+
+    if (plan == NULL)
+        return;
+    *plan = wanted;
+    s3_destination_find(&plan->destination, r, &plan->how, bytes_max, begin_upload);
+}
+
+void s3_store_content(struct s3_request *r, struct s3_storage how, s3_part_step *next)
+{
     const struct http_head *head = &r->http->head;
     uint64_t bound = head->has_length && !head->chunked ? min_u64(head->content_length, S3_PART_MAX) : S3_PART_MAX;
     uint64_t bytes_max = r->content_length != S3_LENGTH_UNKNOWN ? r->content_length : bound;
-    struct upload *u = new_upload(r, storage_class, bytes_max, key, next);
 
-    r->receiver = u;
-    if (u != NULL && digests_expect(&u->digests, r, true) && digests_begin(&u->digests, r, true, checksum))
-        s3_receive_body(r, &sink);
+    plan_upload(r, (struct upload_plan){.how = how, .next = next}, bytes_max);
 }
 
-void s3_copy_content(struct s3_request *r, const struct s3_extent *from, S3__StorageClass storage_class, S3__ChecksumKind checksum,
-                     const struct s3_body_key *key, s3_part_step *next)
+void s3_copy_content(struct s3_request *r, const struct s3_extent *from, struct s3_storage how, s3_part_step *next)
 {
-    struct upload *u = new_upload(r, storage_class, from->length, key, next);
-
-    if (u == NULL || !digests_begin(&u->digests, r, true, checksum))
-        return;
-    u->source = body_reader_start(r, from, on_source_ready, u);
-    if (u->source != NULL)
-        read_source(u);
+    plan_upload(r, (struct upload_plan){.how = how, .source = from, .next = next}, from->length);
 }
