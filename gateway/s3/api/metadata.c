@@ -7,27 +7,9 @@
 #include "gateway/s3/api/tags.h"
 #include "gateway/s3/base/bucket_collections.h"
 #include "gateway/s3/base/checksum.h"
+#include "gateway/s3/base/metadata_rules.h"
 #include "needle/check.h"
 #include "net/text/ascii.h"
-
-#define USER_PREFIX BYTES_LIT("x-amz-meta-")
-#define REDIRECT_HEADER "x-amz-website-redirect-location"
-#define STORED_HEADER_BYTES_MAX 8192u /* of all names and values */
-
-/* The headers that are stored besides user metadata. */
-static const struct content_header {
-    const char *stored, *sent, *override, *fallback;
-    bool is_for_caches;
-} content_headers[] = {
-    {"content-type", "Content-Type", "response-content-type", "binary/octet-stream", false},
-    {"content-encoding", "Content-Encoding", "response-content-encoding", NULL, false},
-    {"content-language", "Content-Language", "response-content-language", NULL, false},
-    {"content-disposition", "Content-Disposition", "response-content-disposition", NULL, false},
-    {"cache-control", "Cache-Control", "response-cache-control", NULL, true},
-    {"expires", "Expires", "response-expires", NULL, true},
-    {REDIRECT_HEADER, REDIRECT_HEADER, NULL, NULL, false},
-};
-#define CONTENT_HEADERS (sizeof content_headers / sizeof content_headers[0])
 
 /* ---- from a request ---- */
 
@@ -57,14 +39,6 @@ S3__Object *s3_new_object(struct s3_request *r)
         !s3_take_locks(r, object))
         return NULL;
     return object;
-}
-
-static bool is_stored(const struct http_header *h)
-{
-    for (size_t i = 0; i < CONTENT_HEADERS; i++)
-        if (bytes_ieq(h->name, bytes_str(content_headers[i].stored)))
-            return h->value.n != 0;
-    return bytes_has_iprefix(h->name, USER_PREFIX);
 }
 
 static S3__Pair *find_header(const S3__Object *object, struct bytes name)
@@ -116,43 +90,36 @@ static bool add_header(struct s3_request *r, S3__Object *object, const struct ht
 
 bool s3_take_headers(struct s3_request *r, S3__Object *object)
 {
-    size_t count = 0, bytes = 0, user_bytes = 0;
+    struct s3_header_tally tally = {0};
     const struct http_header *h;
+    const char *message;
 
-    for (uint32_t at = 0; (h = s3_next_header(r, &at)) != NULL;) {
-        if (!is_stored(h))
-            continue;
-        if (!http_is_token(h->name) || !http_is_value(h->value)) /* the HTTP parser has not seen those of a link or a form */
-            return s3_failf(r, S3_INVALID_ARGUMENT, "The metadata has a character that is not allowed in an HTTP header.");
-        count++;
-        bytes += h->name.n + h->value.n;
-        if (bytes_has_iprefix(h->name, USER_PREFIX))
-            user_bytes += h->name.n - USER_PREFIX.n + h->value.n;
-    }
-    if (user_bytes > S3_METADATA_MAX)
-        return s3_fail(r, S3_METADATA_TOO_LARGE);
-    if (bytes > STORED_HEADER_BYTES_MAX)
-        return s3_failf(r, S3_METADATA_TOO_LARGE, "The headers to be stored are larger than 8 KB.");
-    if (count == 0)
+    for (uint32_t at = 0; (h = s3_next_header(r, &at)) != NULL;)
+        if (s3_header_is_stored(h->name, h->value))
+            s3_header_tally_add(&tally, h->name, h->value);
+    enum s3_error error = s3_header_tally_error(&tally, &message);
+    if (error != S3_OK)
+        return message[0] != '\0' ? s3_failf(r, error, "%s", message) : s3_fail(r, error);
+    if (tally.count == 0)
         return true;
-    if ((object->headers = s3_alloc(r, count * sizeof(S3__Pair *))) == NULL)
+    if ((object->headers = s3_alloc(r, tally.count * sizeof(S3__Pair *))) == NULL)
         return false;
     for (uint32_t at = 0; (h = s3_next_header(r, &at)) != NULL;)
-        if (is_stored(h) && !add_header(r, object, h))
+        if (s3_header_is_stored(h->name, h->value) && !add_header(r, object, h))
             return false;
     return true;
 }
 
 bool s3_copy_headers(struct s3_request *r, S3__Object *object, const S3__Object *source)
 {
-    const struct http_header redirect = {BYTES_LIT(REDIRECT_HEADER), s3_header(r, REDIRECT_HEADER)};
+    const struct http_header redirect = {BYTES_LIT(S3_REDIRECT_HEADER), s3_header(r, S3_REDIRECT_HEADER)};
 
     if (redirect.value.n > S3_METADATA_MAX)
         return s3_fail(r, S3_METADATA_TOO_LARGE);
     if ((object->headers = s3_alloc(r, (source->n_headers + 1) * sizeof(S3__Pair *))) == NULL)
         return false;
     for (size_t i = 0; i < source->n_headers; i++)
-        if (strcmp(source->headers[i]->name, REDIRECT_HEADER) != 0)
+        if (strcmp(source->headers[i]->name, S3_REDIRECT_HEADER) != 0)
             object->headers[object->n_headers++] = source->headers[i];
     return redirect.value.n == 0 || add_header(r, object, &redirect);
 }
@@ -192,7 +159,7 @@ const char *s3_storage_class_name(const S3__Object *object)
     return name != NULL ? name : s3_class_name(S3__STORAGE_CLASS__STANDARD);
 }
 
-static const char *override_of(const struct s3_request *r, const struct content_header *h)
+static const char *override_of(const struct s3_request *r, const struct s3_content_header *h)
 {
     const char *value = r->params.count != 0 && h->override != NULL ? s3_param(r, h->override) : NULL;
     return value != NULL && value[0] != '\0' ? value : NULL;
@@ -200,19 +167,19 @@ static const char *override_of(const struct s3_request *r, const struct content_
 
 bool s3_check_overrides(struct s3_request *r)
 {
-    for (size_t i = 0; i < CONTENT_HEADERS; i++) {
-        const char *value = override_of(r, &content_headers[i]);
+    for (size_t i = 0; i < S3_CONTENT_HEADERS; i++) {
+        const char *value = override_of(r, &s3_content_headers[i]);
         if (value != NULL && r->signer == NULL)
             return s3_failf(r, S3_INVALID_REQUEST, "An anonymous request cannot override the headers of its response.");
         if (value != NULL && !http_is_value(bytes_str(value)))
-            return s3_failf(r, S3_INVALID_ARGUMENT, "%s has a control character.", content_headers[i].override);
+            return s3_failf(r, S3_INVALID_ARGUMENT, "%s has a control character.", s3_content_headers[i].override);
     }
     return true;
 }
 
 void s3_put_stored_headers(struct s3_request *r, const S3__Object *object, bool is_not_modified)
 {
-    for (const struct content_header *h = content_headers; h < content_headers + CONTENT_HEADERS; h++) {
+    for (const struct s3_content_header *h = s3_content_headers; h < s3_content_headers + S3_CONTENT_HEADERS; h++) {
         const char *value = override_of(r, h);
         if (value == NULL) {
             const S3__Pair *pair = find_header(object, bytes_str(h->stored));
@@ -224,6 +191,6 @@ void s3_put_stored_headers(struct s3_request *r, const S3__Object *object, bool 
     if (object->storage_class != S3__STORAGE_CLASS__STANDARD && !is_not_modified)
         http_reply_header(r->http, "x-amz-storage-class", bytes_str(s3_storage_class_name(object)));
     for (size_t i = 0; i < object->n_headers && !is_not_modified; i++)
-        if (bytes_has_iprefix(bytes_str(object->headers[i]->name), USER_PREFIX))
+        if (bytes_has_iprefix(bytes_str(object->headers[i]->name), S3_USER_PREFIX))
             http_reply_header(r->http, object->headers[i]->name, bytes_str(object->headers[i]->value));
 }

@@ -1,46 +1,14 @@
 /* Parses, validates and writes tags. */
 #include "gateway/s3/api/tags.h"
 
-#include <stdlib.h>
-
 #include "gateway/s3/api/arguments.h"
-#include "needle/utf8.h"
 #include "net/text/ascii.h"
-
-#define TAG_NAME_CHARACTERS_MAX 128u
-#define TAG_VALUE_CHARACTERS_MAX 256u
-
-static bool is_tag_text(const char *text, size_t characters_max)
-{
-    size_t left = strlen(text), characters = 0;
-
-    for (size_t n; left > 0; text += n, left -= n, characters++) {
-        n = utf8_length((const unsigned char *)text, left);
-        if (n == 0 || (n == 1 && !ascii_is_alnum(*text) && strchr(" +-=._:/@", *text) == NULL))
-            return false;
-    }
-    return characters <= characters_max;
-}
-
-static int compare_names(const void *a, const void *b)
-{
-    return strcmp((*(S3__Pair *const *)a)->name, (*(S3__Pair *const *)b)->name);
-}
 
 static bool sort_and_validate(struct s3_request *r, S3__Pair **tags, size_t count)
 {
-    qsort(tags, count, sizeof(S3__Pair *), compare_names);
-    for (size_t i = 0; i < count; i++) {
-        const char *name = tags[i]->name;
-        if (name[0] == '\0' || !is_tag_text(name, TAG_NAME_CHARACTERS_MAX) || strncmp(name, "aws:", 4) == 0)
-            return s3_failf(r, S3_INVALID_TAG,
-                            "A tag's key must have 1 to 128 letters, digits, spaces or +-=._:/@, and no prefix aws:.");
-        if (!is_tag_text(tags[i]->value, TAG_VALUE_CHARACTERS_MAX))
-            return s3_failf(r, S3_INVALID_TAG, "A tag's value must have at most 256 letters, digits, spaces or +-=._:/@.");
-        if (i > 0 && strcmp(name, tags[i - 1]->name) == 0)
-            return s3_failf(r, S3_INVALID_TAG, "Two tags have the same key.");
-    }
-    return true;
+    const char *message = s3_tags_check(tags, count);
+
+    return message == NULL || s3_failf(r, S3_INVALID_TAG, "%s", message);
 }
 
 /* Returns a new tag at the end of an array that has room for `limit`. */

@@ -2,9 +2,9 @@
 #ifndef DFS_GATEWAY_S3_API_TAGS_H
 #define DFS_GATEWAY_S3_API_TAGS_H
 
+#include "gateway/s3/base/metadata_rules.h"
 #include "gateway/s3/base/xml.h"
 
-#define S3_OBJECT_TAGS_MAX 10u
 #define S3_BUCKET_TAGS_MAX 50u
 
 /* Parses a <Tagging> document with at most `limit` tags.  The tags are sorted by name. */

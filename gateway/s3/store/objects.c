@@ -2,6 +2,7 @@
 
 #include "gateway/journal/injected_bugs.h"
 #include "gateway/s3/base/etag.h"
+#include "gateway/s3/base/metadata_rules.h"
 #include "gateway/s3/base/object_key.h"
 #include "gateway/s3/store/bodies.h"
 #include "gateway/s3/store/events.h"
@@ -185,17 +186,6 @@ static int set_retention(struct s3_txn *t, S3__Object *object, const S3__SetObje
     return 0;
 }
 
-static bool has_expected_tags(const S3__Object *object, const S3__SetObject *set)
-{
-    if (object->n_tags != set->n_expected_tags)
-        return false;
-    for (size_t i = 0; i < object->n_tags; i++)
-        if (strcmp(object->tags[i]->name, set->expected_tags[i]->name) != 0 ||
-            strcmp(object->tags[i]->value, set->expected_tags[i]->value) != 0)
-            return false;
-    return true;
-}
-
 int s3_serve_set_object(struct s3_txn *t, const S3__Call *call)
 {
     const S3__SetObject *set = call->set_object;
@@ -209,7 +199,7 @@ int s3_serve_set_object(struct s3_txn *t, const S3__Call *call)
         rc = find_object(t, set->key, set->version, &v);
     if (rc != 0)
         return rc;
-    if (set->expects_tags && !has_expected_tags(v.object, set))
+    if (!s3_has_expected_tags(v.object, set))
         return s3_txn_reject(t, S3_SERVICE_UNAVAILABLE, "The object's tags have changed during the request. Try again.");
     switch (set->attribute) {
     case S3__ATTRIBUTE__OBJECT_TAGS:
