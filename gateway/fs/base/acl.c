@@ -99,6 +99,15 @@ uint32_t fs_acl_mode(struct bytes acl)
     return entry_at(acl, 0).rights << OWNER_SHIFT | entry_at(acl, last - 1).rights << GROUP_SHIFT | entry_at(acl, last).rights;
 }
 
+uint32_t fs_acl_plain_mode(struct bytes acl)
+{
+    size_t group = 1;
+
+    while (entry_at(acl, group).tag != ACL_GROUP_OBJ)
+        group++;
+    return fs_acl_mode(acl) & (S_IRWXU | entry_at(acl, group).rights << GROUP_SHIFT | S_IRWXO);
+}
+
 static void set_rights(char *acl, size_t index, uint32_t rights)
 {
     uint16_t encoded = htole16((uint16_t)(rights & S_IRWXO));

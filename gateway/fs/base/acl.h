@@ -34,6 +34,8 @@ bool fs_acl_is_valid(struct bytes acl);
 bool fs_acl_is_minimal(struct bytes acl);
 /* The nine bits of the mode that correspond to it. */
 uint32_t fs_acl_mode(struct bytes acl);
+/* The same, but with the effective rights of the owning group instead of the mask. */
+uint32_t fs_acl_plain_mode(struct bytes acl);
 /* Changes it as chmod() does. */
 void fs_acl_set_mode(char *acl, size_t bytes, uint32_t mode);
 /* Whether a user without capabilities has all the rights of `needed`, which combines R_OK, W_OK and X_OK. */

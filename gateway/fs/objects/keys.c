@@ -4,15 +4,12 @@
 
 #include "gateway/fs/store/lease_checks.h"
 #include "gateway/s3/base/object_key.h"
-#include "net/md5.h"
-
-#define LAST_DATE_S INT64_C(253402300799) /* the end of the year 9999, after which S3's formats have no date */
 
 int object_reject(struct object_txn *o, enum s3_error error, const char *message)
 {
     o->result.error = error;
     o->result.message = (char *)message;
-    return 0;
+    return FS_OBJECT_REJECTED;
 }
 
 uint64_t object_root(const struct object_txn *o)
@@ -61,77 +58,84 @@ int object_load(struct object_txn *o, const struct fs_name *name, struct fs_node
         return rc;
     if ((*out)->inode->subvolume != o->call->subvolume || ((*out)->inode->mode & S_IFMT) != name->type)
         return DFS_ECORRUPT;
-    return fs_leases_admit_inode(o->txn, *out);
+    return o->ignores_leases ? 0 : fs_leases_admit_inode(o->txn, *out);
 }
 
-/* out->id is 0 unless the directory has that name, and it is visible. */
-static int find_visible(struct object_txn *o, uint64_t directory, struct bytes name, struct fs_name *out)
+/* ---- keys ---- */
+
+enum s3_error object_key_error(const char *key)
 {
-    bool is_visible = false;
-    int rc = fs_leases_admit_directory(o->txn, directory, o->call->subvolume);
+    return key[0] != '\0' ? s3_key_error(key) : S3_INVALID_ARGUMENT;
+}
+
+bool object_take_name(struct bytes *key, struct bytes *name)
+{
+    const char *slash = memchr(key->p, '/', key->n);
+
+    *name = bytes_of(key->p, slash != NULL ? (size_t)(slash - key->p) : key->n);
+    size_t taken_bytes = name->n + (slash != NULL);
+
+    *key = bytes_of(key->p + taken_bytes, key->n - taken_bytes);
+    return slash != NULL;
+}
+
+static int look_up(struct object_txn *o, uint64_t directory, struct bytes name, struct fs_name *out, bool *is_visible)
+{
+    int rc = o->ignores_leases ? 0 : fs_leases_admit_directory(o->txn, directory, o->call->subvolume);
 
     if (rc == 0)
         rc = object_read_name(o, directory, name, out);
-    if (rc == 0 && out->id != 0)
-        rc = object_name_is_visible(o, out, &is_visible);
-    if (!is_visible)
-        out->id = 0;
-    return rc;
+    if (rc != 0 || out->id == 0)
+        return rc;
+    return object_name_is_visible(o, out, is_visible);
+}
+
+int object_walk(struct object_txn *o, struct bytes key, struct object_place *out)
+{
+    struct fs_name entry = {.id = object_root(o)};
+
+    do {
+        struct bytes name;
+        bool is_visible = false;
+
+        *out = (struct object_place){.directory = entry.id, .rest = key};
+        bool is_directory = object_take_name(&key, &name);
+        int rc = look_up(o, out->directory, name, &entry, &is_visible);
+
+        if (rc != 0 || entry.id == 0)
+            return rc;
+        out->is_blocked = !is_visible || S_ISDIR(entry.type) != is_directory;
+        if (out->is_blocked)
+            return 0;
+    } while (key.n != 0);
+    return object_load(o, &entry, &out->node);
+}
+
+struct fs_node *object_at(const struct object_place *place)
+{
+    return place->node != NULL && !fs_node_is_implicit(place->node) ? place->node : NULL;
 }
 
 int object_find(struct object_txn *o, struct bytes key, struct fs_node **out)
 {
-    struct fs_name name = {.id = object_root(o)};
+    struct object_place place;
+    int rc = object_walk(o, key, &place);
 
-    *out = NULL;
-    do {
-        const char *slash = memchr(key.p, '/', key.n);
-        size_t name_bytes = slash != NULL ? (size_t)(slash - key.p) : key.n;
-        size_t taken_bytes = name_bytes + (slash != NULL);
-        int rc = find_visible(o, name.id, bytes_of(key.p, name_bytes), &name);
-
-        if (rc != 0 || name.id == 0 || S_ISDIR(name.type) != (slash != NULL))
-            return rc;
-        key = bytes_of(key.p + taken_bytes, key.n - taken_bytes);
-    } while (key.n != 0);
-    return object_load(o, &name, out);
+    *out = rc == 0 ? object_at(&place) : NULL;
+    return rc;
 }
 
-/* ---- objects ---- */
-
-/* The key of a directory has no content, and so the MD5 of no bytes. */
-static void compute_etag(const struct object_txn *o, const struct fs_node *n, uint8_t out[MD5_BYTES])
+int object_require(struct object_txn *o, const char *key, const S3__VersionId *version, struct fs_node **out)
 {
-    char identity[3 * sizeof(uint64_t)];
-    struct md5 md5;
+    enum s3_error error = object_key_error(key);
 
-    md5_init(&md5);
-    if (S_ISREG(n->inode->mode)) {
-        be64_put(identity, o->txn->call->file_system);
-        be64_put(identity + 8, n->id);
-        be64_put(identity + 16, n->stored_data_version);
-        md5_update(&md5, bytes_of(identity, sizeof identity));
-    }
-    md5_final(&md5, out);
-}
+    if (error != S3_OK)
+        return object_reject(o, error, "");
+    if (version != NULL && !version->is_null)
+        return object_reject(o, S3_NO_SUCH_VERSION, "");
+    int rc = object_find(o, bytes_str(key), out);
 
-S3__Object *object_describe(struct object_txn *o, const struct fs_node *n)
-{
-    S3__Object *object = arena_message(&o->txn->arena, &s3__object__descriptor);
-    uint8_t *etag = arena_alloc(&o->txn->arena, MD5_BYTES);
-
-    if (object == NULL || etag == NULL)
-        return NULL;
-    compute_etag(o, n, etag);
-    object->md5 = (ProtobufCBinaryData){.len = MD5_BYTES, .data = etag};
-    object->time_s = n->inode->mtime_s < 0 ? 0 : min_u64((uint64_t)n->inode->mtime_s, LAST_DATE_S);
-    object->owner = o->call->owner;
-    object->is_null = true;
-    object->version = n->stored_data_version;
-    if (S_ISREG(n->inode->mode)) {
-        object->size = n->inode->size;
-        object->parts = 1; /* so that no client takes the ETag for the MD5 of the content */
-        object->body = n->id;
-    }
-    return object;
+    if (rc != 0 || *out != NULL)
+        return rc;
+    return object_reject(o, version != NULL ? S3_NO_SUCH_VERSION : S3_NO_SUCH_KEY, "");
 }

@@ -1,5 +1,5 @@
-/* Which names of a file system are keys of a bucket, and the objects that stand for their inodes.  The conventions of
- * gateway/fs/store/txn.h apply.  An error of S3 is part of a result, so a function that has set one returns 0. */
+/* Which names of a file system are keys of a bucket, and which inodes they lead to.  The conventions of
+ * gateway/fs/store/txn.h apply.  A function that has set an error of S3 returns FS_OBJECT_REJECTED. */
 #ifndef DFS_GATEWAY_FS_OBJECTS_KEYS_H
 #define DFS_GATEWAY_FS_OBJECTS_KEYS_H
 
@@ -13,9 +13,18 @@ struct object_txn {
     const Fs__ObjectCall *call;
     S3__Result result;
     Fs__ObjectResult *response; /* gets `result` in the end */
+    bool ignores_leases;        /* lookups recall none, and so may miss buffered changes */
 };
 
-/* Sets the result's error.  The message is static, and empty for the error's usual text.  Returns 0. */
+/* How far the names of the file system lead along a key.  The texts are views of the key. */
+struct object_place {
+    uint64_t directory;   /* the last that exists above the key */
+    struct bytes rest;    /* of the key, below that directory */
+    struct fs_node *node; /* the file or directory at the key, even an implicit one; or NULL */
+    bool is_blocked;      /* the first name of `rest` is hidden, or is of the other type */
+};
+
+/* Sets the result's error.  The message is static, and empty for the error's usual text.  Returns FS_OBJECT_REJECTED. */
 int object_reject(struct object_txn *o, enum s3_error error, const char *message);
 /* The directory at the top of the bucket. */
 uint64_t object_root(const struct object_txn *o);
@@ -27,10 +36,18 @@ int object_read_name(struct object_txn *o, uint64_t directory, struct bytes name
 int object_name_is_visible(struct object_txn *o, const struct fs_name *name, bool *out);
 /* Loads the inode of a visible name.  FS_LEASED. */
 int object_load(struct object_txn *o, const struct fs_name *name, struct fs_node **out);
-/* The file that has the key, or the directory if the key ends with a slash; or NULL.  FS_LEASED. */
+/* Takes the first name from a key, and its slash.  Returns whether it had one, and so is that of a directory. */
+bool object_take_name(struct bytes *key, struct bytes *name);
+/* The key is not empty.  FS_LEASED. */
+int object_walk(struct object_txn *o, struct bytes key, struct object_place *out);
+/* The inode at the place, unless that is implicit; or NULL. */
+struct fs_node *object_at(const struct object_place *place);
+/* The same for a key.  FS_LEASED. */
 int object_find(struct object_txn *o, struct bytes key, struct fs_node **out);
+/* The same for a key and a version that a call names, which it rejects unless there is such an object. */
+int object_require(struct object_txn *o, const char *key, const S3__VersionId *version, struct fs_node **out);
 
-/* The object for a file or a directory, as a list shows it.  NULL: memory has run out. */
-S3__Object *object_describe(struct object_txn *o, const struct fs_node *n);
+/* What an ordinary bucket would say about the key. */
+enum s3_error object_key_error(const char *key);
 
 #endif

@@ -2,6 +2,7 @@
  * of such a prefix, so a page costs about as many rows as it has items. */
 #include "gateway/fs/objects/lists.h"
 
+#include "gateway/fs/objects/attributes.h"
 #include "gateway/fs/objects/levels.h"
 #include "gateway/s3/base/object_key.h"
 
@@ -121,6 +122,7 @@ static int add_object(struct walk *w, const struct fs_name *name)
 
     if (object == NULL)
         return DFS_ENOMEM;
+    object->acl = S3__ACL__PRIVATE; /* a list has none */
     return add_item(w, view(&w->key), object);
 }
 
@@ -166,6 +168,25 @@ static int visit_earlier(struct walk *w, const struct fs_name *name)
     return descend(w, name->id);
 }
 
+static int enter(struct walk *w, const struct fs_name *name)
+{
+    w->steps += LEVEL_STEPS;
+    return descend(w, name->id);
+}
+
+/* For a name that no common prefix stands for. */
+static int is_implicit(struct walk *w, const struct fs_name *name, bool *out)
+{
+    struct fs_node *n;
+
+    if (!S_ISDIR(name->type))
+        return 0;
+    int rc = object_load(w->objects, name, &n);
+
+    *out = rc == 0 && fs_node_is_implicit(n);
+    return fs_txn_defer(w->objects->txn, rc);
+}
+
 /* For an entry whose key is `low`.  After FS_LEASED it has added no item. */
 static int visit(struct walk *w, const struct fs_name *name)
 {
@@ -175,20 +196,25 @@ static int visit(struct walk *w, const struct fs_name *name)
     w->steps++;
     if (rc != 0 || !is_listed)
         return rc;
+    struct bytes prefix = common_prefix(w);
+    bool has_no_item = false;
+
+    if (prefix.n == 0)
+        rc = is_implicit(w, name, &has_no_item);
+    if (rc != 0)
+        return rc;
+    if (has_no_item)
+        return enter(w, name);
     if (w->room == 0) {
         w->objects->result.is_truncated = true;
         w->level = NULL;
         return 0;
     }
-    struct bytes prefix = common_prefix(w);
-
     w->room--;
     if (prefix.n != 0)
         return add_common_prefix(w, prefix);
-    if (S_ISDIR(name->type)) {
-        w->steps += LEVEL_STEPS;
-        rc = descend(w, name->id);
-    }
+    if (S_ISDIR(name->type))
+        rc = enter(w, name);
     if (rc != 0)
         return rc;
     return add_object(w, name);
@@ -259,7 +285,7 @@ int object_serve_list(struct object_txn *o, const S3__List *list)
 
     if (position.n > PATH_BYTES_MAX || o->call->listed > limit || (position.n != 0 && s3_key_order(position, w.prefix) < 0))
         return EINVAL;
-    if (limit == 0 || w.prefix.n > S3_KEY_MAX || list->listing == S3__LISTING__UPLOADS)
+    if (limit == 0 || w.prefix.n > S3_KEY_MAX)
         return 0;
     w.room = limit - o->call->listed;
     if (position.n != 0)

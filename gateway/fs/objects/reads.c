@@ -1,9 +1,10 @@
 /* The chunks of a file are its extents and the holes between them. */
 #include "gateway/fs/objects/reads.h"
 
+#include "gateway/fs/objects/attributes.h"
+#include "gateway/fs/objects/parts.h"
 #include "gateway/fs/store/extents.h"
 #include "gateway/s3/base/object_key.h"
-#include "net/http/http_util.h"
 
 #define CHUNKS_MAX 256u /* of one result */
 
@@ -109,23 +110,6 @@ static int add_only_chunk(struct fs_txn *t, const struct fs_node *n, S3__Object 
     return object->chunk != NULL ? 0 : DFS_ENOMEM;
 }
 
-/* The type follows the key, because the names of a file with hard links may have different extensions. */
-static int add_content_type(struct fs_txn *t, struct bytes key, S3__Object *object)
-{
-    struct bytes type = http_mime_by_ext(http_name_ext(key));
-
-    if (type.n == 0)
-        return 0;
-    S3__Pair *header = arena_message(&t->arena, &s3__pair__descriptor);
-    char *value = arena_text(&t->arena, type);
-
-    if (header == NULL || value == NULL)
-        return DFS_ENOMEM;
-    header->name = (char *)"content-type";
-    header->value = value;
-    return txn_append(&t->rows, &object->headers, &object->n_headers, header);
-}
-
 static int respond_only_part(struct object_txn *o, const S3__Object *object)
 {
     S3__Part *part = arena_message(&o->txn->arena, &s3__part__descriptor);
@@ -137,40 +121,52 @@ static int respond_only_part(struct object_txn *o, const S3__Object *object)
     return txn_append(&o->txn->rows, &o->result.parts, &o->result.n_parts, part);
 }
 
-static int respond_object(struct object_txn *o, const S3__GetObject *get, const struct fs_node *n)
+static int respond_parts(struct object_txn *o, const S3__GetObject *get, const struct fs_node *n, const S3__Object *object)
 {
-    S3__Object *object = object_describe(o, n);
+    bool lists_first = get->parts_limit != 0 && get->parts_after == 0 && object->parts != 0;
+    const S3__Object *stamp = object_read_stamp(o, n);
 
-    if (object == NULL)
+    if (stamp == NULL)
         return DFS_ENOMEM;
-    o->result.object = object;
-    if (S_ISDIR(n->inode->mode))
-        return 0;
-    int rc = add_only_chunk(o->txn, n, object);
+    if (stamp->parts != 0)
+        return object_respond_parts(o, get, n, stamp->parts);
+    if (get->part_number > 1)
+        return object_reject(o, S3_INVALID_PART, "The object has no such part.");
+    return get->part_number != 0 || lists_first ? respond_only_part(o, object) : 0;
+}
 
-    if (rc == 0)
-        rc = add_content_type(o->txn, bytes_str(get->key), object);
-    if (rc == 0 && (get->part_number != 0 || (get->parts_limit != 0 && get->parts_after == 0)))
-        rc = respond_only_part(o, object);
-    return rc;
+/* A stranger must not be able to recall leases.  No mount can make an object public, so this look misses no right. */
+static int require_public_acl(struct object_txn *o, const char *key)
+{
+    struct fs_node *n = NULL;
+
+    o->ignores_leases = true;
+    int rc = object_key_error(key) == S3_OK ? object_find(o, bytes_str(key), &n) : 0;
+
+    o->ignores_leases = false;
+    if (rc != 0)
+        return rc;
+    if (n == NULL)
+        return object_reject(o, S3_ACCESS_DENIED, "");
+    const S3__Object *stamp = object_read_stamp(o, n);
+
+    if (stamp == NULL)
+        return DFS_ENOMEM;
+    return stamp->acl != S3__ACL__PRIVATE ? 0 : object_reject(o, S3_ACCESS_DENIED, "");
 }
 
 int object_serve_get(struct object_txn *o, const S3__GetObject *get)
 {
-    enum s3_error error = get->key[0] != '\0' ? s3_key_error(get->key) : S3_INVALID_ARGUMENT;
     struct fs_node *n;
+    int rc = get->needs_public_acl ? require_public_acl(o, get->key) : 0;
 
-    if (error != S3_OK)
-        return object_reject(o, error, "");
-    if (get->version != NULL && !get->version->is_null)
-        return object_reject(o, S3_NO_SUCH_VERSION, "");
-    int rc = object_find(o, bytes_str(get->key), &n);
-
-    if (rc != 0)
+    if (rc == 0)
+        rc = object_require(o, get->key, get->version, &n);
+    if (rc == 0)
+        rc = object_describe_fully(o, n, bytes_str(get->key), &o->result.object);
+    if (rc == 0)
+        rc = add_only_chunk(o->txn, n, o->result.object);
+    if (rc != 0 || (get->part_number == 0 && get->parts_limit == 0))
         return rc;
-    if (n == NULL)
-        return object_reject(o, get->version != NULL ? S3_NO_SUCH_VERSION : S3_NO_SUCH_KEY, "");
-    if (get->part_number > 1)
-        return object_reject(o, S3_INVALID_PART, "The object has no such part.");
-    return respond_object(o, get, n);
+    return respond_parts(o, get, n, o->result.object);
 }

@@ -92,12 +92,20 @@ int fs_acl_follow_mode(struct fs_txn *t, struct fs_node *n)
     return derive_access_acl(t, n, old, old);
 }
 
+int fs_acl_copy(struct fs_txn *t, const struct fs_node *from, struct fs_node *n)
+{
+    struct bytes acl;
+    int rc = fs_acl_load(t, from, FS_ACL_ACCESS, &acl);
+
+    return rc != 0 ? rc : replace(t, n, FS_ACL_ACCESS, BYTES_NONE, acl);
+}
+
 /* What a command restores must get only the ACLs that it had. */
 int fs_acl_inherit(struct fs_txn *t, const struct fs_node *directory, struct fs_node *n, uint32_t masked_bits)
 {
     struct bytes inherited;
 
-    if (t->client == 0 || S_ISLNK(n->inode->mode))
+    if ((t->client == 0 && !fs_txn_is_for_bucket(t)) || S_ISLNK(n->inode->mode))
         return 0;
     int rc = fs_acl_load(t, directory, FS_ACL_DEFAULT, &inherited);
     if (rc != 0 || inherited.n == 0)

@@ -9,7 +9,9 @@
 int fs_acl_load(struct fs_txn *t, const struct fs_node *n, enum fs_acl_type type, struct bytes *out);
 /* Changes the access ACL, if there is one, to agree with the inode's new mode. */
 int fs_acl_follow_mode(struct fs_txn *t, struct fs_node *n);
-/* Applies the directory's default ACL, if there is one, to an inode that a mount has just created.  See Create.masked_bits. */
+/* Gives a new inode the access ACL of another with the same permissions, if that has one. */
+int fs_acl_copy(struct fs_txn *t, const struct fs_node *from, struct fs_node *n);
+/* Applies the directory's default ACL, if there is one, to a new inode of a mount or a bucket.  See Create.masked_bits. */
 int fs_acl_inherit(struct fs_txn *t, const struct fs_node *directory, struct fs_node *n, uint32_t masked_bits);
 /* Adds the access ACL of the result's first inode to the result. */
 int fs_acl_respond(struct fs_txn *t);

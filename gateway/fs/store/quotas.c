@@ -19,7 +19,7 @@ static uint64_t dead_bytes(const Fs__InodeRow *row)
 
 uint64_t fs_inode_cost(const Fs__InodeRow *row)
 {
-    uint64_t cost = FS_INODE_COST + row->inode->target.len + row->entries * FS_NAME_COST + row->content_cost;
+    uint64_t cost = FS_INODE_COST + row->inode->target.len + row->stamp.len + row->entries * FS_NAME_COST + row->content_cost;
 
     cost += (uint64_t)row->inode->xattrs * FS_XATTR_COST + row->xattr_name_bytes + row->xattr_value_bytes;
     if (row->inode->links == 0)
@@ -117,12 +117,14 @@ bool fs_account_has_changed(const struct fs_account *a)
 
 static bool ignores_quotas(const struct fs_txn *t)
 {
-    return t->call != NULL && t->call->ignores_quotas && t->client == 0 && t->key == NULL;
+    return t->call != NULL && t->call->ignores_quotas && t->client == 0 && t->key == NULL && !fs_txn_is_for_bucket(t);
 }
 
 /* A mount can always remove and truncate.  A command restores what an older release may have stored without a limit. */
 static bool is_metadata_limited(const struct fs_txn *t)
 {
+    if (fs_txn_is_for_bucket(t))
+        return !t->only_removes;
     if (t->client == 0)
         return false;
     Fs__Call__OpCase op = t->call->op_case;
@@ -218,7 +220,8 @@ bool fs_account_overruns_trash(struct fs_txn *t, const struct fs_account *a)
         return true;
     /* A fast writer could fill the store before the grace has ended. */
     uint64_t room_bytes = fs_collection_scarcest(t, row)->space.room_bytes;
-    bool must_wait = t->client != 0 && size > FS_METADATA_BASE_BYTES && size / 2 > room_bytes;
+    bool can_wait = t->client != 0 || fs_txn_is_for_bucket(t);
+    bool must_wait = can_wait && size > FS_METADATA_BASE_BYTES && size / 2 > room_bytes;
 
     t->result.awaits_room = must_wait;
     return must_wait;

@@ -200,7 +200,10 @@ static void reject(struct fs_txn *t, int error)
     Fs__Result result = FS__RESULT__INIT;
 
     map_discard(t->rows.map);
-    result.error = (uint32_t)error;
+    if (error == FS_OBJECT_REJECTED)
+        result.object_result = t->result.object_result;
+    else
+        result.error = (uint32_t)error;
     result.lease_wait_ms = t->result.lease_wait_ms;
     result.directory_lease = t->result.directory_lease;
     result.buffering = t->result.buffering;

@@ -1,10 +1,12 @@
 /* Keeps the inodes and counters that a transaction has read, and writes those that it has changed. */
 #include "gateway/fs/store/txn.h"
 
+#include "gateway/fs/base/injected_bugs.h"
 #include "gateway/fs/store/lease_checks.h"
 #include "gateway/fs/store/placement.h"
 #include "gateway/fs/store/quotas.h"
 #include "gateway/fs/store/subvolume_rows.h"
+#include "gateway/fs/store/xattrs.h"
 #include "gateway/journal/pin_scope.h"
 #include "gateway/journal/space.h"
 #include "needle/check.h"
@@ -49,10 +51,15 @@ int fs_both(int first, int second)
     return first == 0 || second == DFS_EAGAIN ? second : first;
 }
 
+bool fs_txn_has_room_for(const struct fs_txn *t, size_t bytes)
+{
+    return t->unwritten_bytes < UNWRITTEN_BYTES_MAX && map_room(t->rows.map) >= t->unwritten_bytes + STEP_BYTES + bytes &&
+           t->arena.total < ARENA_MAX / 4;
+}
+
 bool fs_txn_has_room(const struct fs_txn *t)
 {
-    return t->unwritten_bytes < UNWRITTEN_BYTES_MAX && map_room(t->rows.map) >= t->unwritten_bytes + STEP_BYTES &&
-           t->arena.total < ARENA_MAX / 4;
+    return fs_txn_has_room_for(t, 0);
 }
 
 uint64_t fs_txn_version(struct fs_txn *t)
@@ -262,7 +269,7 @@ int fs_txn_respond_usage(struct fs_txn *t)
     return respond_subvolume_usage(t);
 }
 
-/* Only the mounts of keys are stopped, and not for the trash that removed subvolumes are.  EDQUOT. */
+/* Only buckets and the mounts of keys are stopped, and not for the trash that removed subvolumes are.  EDQUOT. */
 static int limit_trash(struct fs_txn *t, const struct fs_account *account)
 {
     struct row_key k;
@@ -271,11 +278,12 @@ static int limit_trash(struct fs_txn *t, const struct fs_account *account)
 
     if (!fs_account_overruns_trash(t, account))
         return 0;
+    bool is_stopped = t->key != NULL || fs_txn_is_for_bucket(t);
     int rc = 0;
 
-    if (t->key != NULL)
+    if (is_stopped)
         rc = txn_scan(&t->rows, row_begin(&k, FS_ROW_REMOVAL), &cursor);
-    if (t->key != NULL && rc == 0)
+    if (is_stopped && rc == 0)
         rc = map_next(cursor, &key, &value);
     if (rc == 0)
         t->result.awaits_room = false;
@@ -448,11 +456,20 @@ static void note_writer(const struct fs_txn *t, struct fs_node *n)
     n->row->writer_since = buffers ? n->inode->version : 0;
 }
 
+/* An undo brings back the keys that a bucket has had, and no others. */
+static bool keeps_directories_implicit(const struct fs_txn *t)
+{
+    return t->call == NULL || fs_txn_is_for_bucket(t) || t->call->op_case == FS__CALL__OP_UNDO;
+}
+
 void fs_node_change(struct fs_txn *t, struct fs_node *n)
 {
+    bool is_implicit = fs_node_is_implicit(n) && keeps_directories_implicit(t);
+
     fs_node_save(t, n);
     note_writer(t, n);
     n->inode->version = fs_txn_version(t);
+    n->row->implicit_version = is_implicit ? n->inode->version : 0;
     if (t->call != NULL) {
         n->inode->ctime_s = t->call->time_s;
         n->inode->ctime_ns = t->call->time_ns;
@@ -497,6 +514,17 @@ static void store_overwritten_version(const struct fs_txn *t, const struct fs_no
         return;
     if (n->has_overwritten || n->row->content != n->stored_content || n->inode->size < n->stored_size)
         n->row->overwritten_version = n->inode->version;
+}
+
+/* What S3 has said about a file does not hold for another content.  Clients would trust an old checksum or mtime in its headers. */
+static int drop_stamp(struct fs_txn *t, struct fs_node *n)
+{
+    if (!S_ISREG(n->inode->mode) || n->is_new || n->is_removed || has_same_data(n) || !t->system->has_buckets)
+        return 0;
+    if (INJECTED(FS_BUG_KEEPS_STAMP))
+        return 0;
+    n->row->stamp = (ProtobufCBinaryData){0};
+    return fs_xattr_write(t, n, BYTES_LIT(FS_S3_HEADERS_XATTR), BYTES_NONE);
 }
 
 Fs__Inode *fs_node_describe(struct fs_txn *t, const struct fs_node *n)
@@ -598,12 +626,14 @@ static void count_node(Fs__Counters *c, const struct fs_node *n, uint64_t root)
         count_metadata(c, n->inode->links, (int64_t)fs_inode_cost(n->row));
 }
 
-static int write_node(struct fs_txn *t, const struct fs_node *n)
+static int write_node(struct fs_txn *t, struct fs_node *n)
 {
     struct row_key k;
     struct bytes key = row_of_number(&k, FS_ROW_INODE, n->id);
     int rc = fs_txn_load_counters(t);
 
+    if (rc == 0)
+        rc = drop_stamp(t, n);
     if (rc != 0)
         return rc;
     count_node(t->counters, n, FS_ROOT_ID);
@@ -653,7 +683,7 @@ int fs_txn_finish(struct fs_txn *t, int rc)
 {
     if (t->has_missed)
         return DFS_EAGAIN;
-    for (const struct fs_node *n = t->first_changed; n != NULL && rc == 0; n = n->next_changed)
+    for (struct fs_node *n = t->first_changed; n != NULL && rc == 0; n = n->next_changed)
         rc = write_node(t, n);
     if (rc == 0 && t->counters != NULL)
         rc = save_counters(t);

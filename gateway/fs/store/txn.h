@@ -27,6 +27,9 @@
 #include "net/load/rate_limit.h"
 #include "net/load/tenant_load.h"
 
+/* An ObjectCall has failed with the S3 error in its object_result.  Its writes are discarded, but the Result has no error. */
+#define FS_OBJECT_REJECTED ENOMSG
+
 enum fs_job {
     FS_JOB_GRANTS,
     FS_JOB_GARBAGE,
@@ -35,7 +38,8 @@ enum fs_job {
     FS_JOB_SPACE,
     FS_JOB_SUBVOLUMES,
     FS_JOB_SUBVOLUME_SURVEY,
-    FS_JOB_SUBVOLUME_TRASH
+    FS_JOB_SUBVOLUME_TRASH,
+    FS_JOB_UPLOADS
 };
 
 /* When each client was heard last.  The times are those of clock_mono_ms(). */
@@ -136,6 +140,7 @@ struct fs_txn {
     Fs__Client *client_row;    /* of that client, or NULL */
     bool has_changed_client;   /* fs_buffering_update_row() must write that row */
     bool is_backlog;           /* its mount has confirmed the changes, so neither a lack of space nor a limit rejects them */
+    bool only_removes;         /* a bucket's call deletes or aborts, which no limit on metadata prevents */
     struct fs_batch batch;
     uint64_t subvolume;     /* that a mount's call is about, or 0 */
     uint64_t reserve_bytes; /* what this transaction adds to the holder's */
@@ -161,6 +166,18 @@ struct fs_txn {
 static inline uint64_t fs_confinement(const struct fs_txn *t)
 {
     return t->key != NULL && t->key->subvolume != 0 ? t->key->subvolume : t->holder->scope;
+}
+
+/* Such a call has no client and no key, but none of a command's privileges. */
+static inline bool fs_txn_is_for_bucket(const struct fs_txn *t)
+{
+    return t->call != NULL && t->call->op_case == FS__CALL__OP_OBJECT_CALL;
+}
+
+/* Whether it is a directory that exists only as the parent of a bucket's keys. */
+static inline bool fs_node_is_implicit(const struct fs_node *n)
+{
+    return n->row->implicit_version != 0 && n->row->implicit_version == n->inode->version;
 }
 
 /* The scope of the needles of a subvolume, or for 0 of the files outside all subvolumes (gateway/journal/pin_scope.h). */
@@ -198,6 +215,8 @@ int fs_txn_defer(struct fs_txn *t, int rc);
 int fs_both(int first, int second);
 /* Whether a transaction that works in steps may take a further one, which writes up to 64 KiB. */
 bool fs_txn_has_room(const struct fs_txn *t);
+/* The same for a step that writes so many bytes more. */
+bool fs_txn_has_room_for(const struct fs_txn *t, size_t bytes);
 
 /* These read and write the row of `system`. */
 int fs_txn_load_system(struct fs_txn *t);

@@ -107,6 +107,38 @@ int fs_xattr_replace(struct fs_txn *t, struct fs_node *n, struct bytes name, str
     return store(t, &x, name, value.n != 0 ? &value : NULL);
 }
 
+static int read_of_node(struct fs_txn *t, const struct fs_node *n, struct bytes name, struct xattr *out)
+{
+    struct bytes key = row_of_key(&out->key, FS_ROW_XATTR, n->id, name);
+    int rc = n->inode->xattrs != 0 ? map_get(t->rows.map, key, &out->value) : DFS_ENOTFOUND;
+
+    out->exists = rc == 0;
+    if (!out->exists)
+        out->value = BYTES_NONE;
+    return rc == DFS_ENOTFOUND ? 0 : rc;
+}
+
+int fs_xattr_read(struct fs_txn *t, const struct fs_node *n, struct bytes name, struct bytes *out)
+{
+    struct xattr x;
+    int rc = read_of_node(t, n, name, &x);
+
+    *out = x.value;
+    return rc;
+}
+
+int fs_xattr_write(struct fs_txn *t, struct fs_node *n, struct bytes name, struct bytes value)
+{
+    struct xattr x = {.node = n};
+    int rc = read_of_node(t, n, name, &x);
+
+    if (rc != 0 || bytes_eq(x.value, value))
+        return rc;
+    if (value.n > x.value.n && fs_space_rejects_names(t))
+        return ENOSPC;
+    return store(t, &x, name, value.n != 0 ? &value : NULL);
+}
+
 int fs_serve_set_xattr(struct fs_txn *t)
 {
     const Fs__SetXattr *set = t->call->set_xattr;

@@ -4,11 +4,19 @@
 
 #include "gateway/fs/store/txn.h"
 
+/* The metadata of the object that stands for the inode in a bucket; see gateway/fs/objects/attributes.h. */
+#define FS_S3_HEADERS_XATTR "user.s3.headers"
+#define FS_S3_TAGS_XATTR    "user.s3.tags"
+
 /* The calls of net/pb/fs.proto. */
 int fs_serve_get_xattr(struct fs_txn *t);
 int fs_serve_set_xattr(struct fs_txn *t);
 /* Sets an xattr whose present value the caller has read.  An empty value stands for its absence.  ENOSPC; in a full store only if
  * it grows. */
 int fs_xattr_replace(struct fs_txn *t, struct fs_node *n, struct bytes name, struct bytes old, struct bytes value);
+/* *out is empty if the inode has no such xattr.  An inode without any costs no read. */
+int fs_xattr_read(struct fs_txn *t, const struct fs_node *n, struct bytes name, struct bytes *out);
+/* Like fs_xattr_replace(), but it reads the present value itself, and leaves the inode alone if that is the same. */
+int fs_xattr_write(struct fs_txn *t, struct fs_node *n, struct bytes name, struct bytes value);
 
 #endif

@@ -1,0 +1,27 @@
+/* The object that stands for an inode.  Its ETag, checksum, owner, ACL and class are in the inode's stamp, which only S3 writes.
+ * Its headers and tags are xattrs in the form of a URL's query, which mounts may write too.  The conventions of keys.h apply. */
+#ifndef DFS_GATEWAY_FS_OBJECTS_ATTRIBUTES_H
+#define DFS_GATEWAY_FS_OBJECTS_ATTRIBUTES_H
+
+#include "gateway/fs/objects/keys.h"
+
+/* A copy of the stamp, which is empty if the inode has none.  It has an md5 only if S3 has written the content.  NULL: memory has
+ * run out. */
+S3__Object *object_read_stamp(struct object_txn *o, const struct fs_node *n);
+/* Replaces the stamp by those fields of the object, and changes the inode. */
+int object_write_stamp(struct object_txn *o, struct fs_node *n, const S3__Object *object);
+
+/* The object without its headers and tags.  NULL: memory has run out. */
+S3__Object *object_describe(struct object_txn *o, const struct fs_node *n);
+/* The same with them.  An xattr that no request could have written counts as absent.  The key may imply a content type. */
+int object_describe_fully(struct object_txn *o, const struct fs_node *n, struct bytes key, S3__Object **out);
+
+/* These two sort that field of the object, and reject the call if it is invalid. */
+int object_check_headers(struct object_txn *o, S3__Object *object);
+int object_check_tags(struct object_txn *o, S3__Object *object);
+/* Replaces the tags by those of the object.  ENOSPC. */
+int object_write_tags(struct object_txn *o, struct fs_node *n, const S3__Object *object);
+/* The same for the stamp, the headers and the tags. */
+int object_write_attributes(struct object_txn *o, struct fs_node *n, const S3__Object *object);
+
+#endif
