@@ -1,49 +1,18 @@
 #include "gateway/s3/store/bodies.h"
 
-#include "gateway/s3/base/checksum.h"
+#include "gateway/s3/base/parts.h"
 #include "gateway/s3/store/grants.h"
 #include "gateway/s3/store/sweep.h"
 
-bool checksum_is_whole(const S3__Checksum *checksum)
-{
-    const struct checksum_type *type = checksum_type(checksum->kind);
-
-    return type != NULL && checksum->value.len == type->bytes;
-}
-
 /* ---- writing ---- */
-
-/* Such a field may describe the content, and this release would neither store it in the right row nor limit its size. */
-static bool has_unknown_fields(const S3__Part *part)
-{
-    for (size_t i = 0; i < part->n_chunks; i++)
-        if (part->chunks[i]->base.n_unknown_fields != 0)
-            return true;
-    return part->base.n_unknown_fields != 0 || (part->checksum != NULL && part->checksum->base.n_unknown_fields != 0);
-}
 
 int part_accept(struct s3_txn *t, S3__Part *part)
 {
-    uint64_t size = 0;
+    int rc = s3_part_check(part);
 
-    if (part->size > S3_PART_MAX)
-        return S3_ENTITY_TOO_LARGE;
-    if (part->checksum != NULL && part->checksum->kind == S3__CHECKSUM_KIND__NO_CHECKSUM)
-        part->checksum = NULL;
-    if (has_unknown_fields(part))
-        return S3_NOT_IMPLEMENTED;
-    if (part->md5.len != MD5_BYTES || part->n_chunks > S3_PART_CHUNKS_MAX)
-        return S3_INVALID_ARGUMENT;
-    if (part->checksum != NULL && (!checksum_is_whole(part->checksum) || part->checksum->composite))
-        return S3_INVALID_ARGUMENT;
-    for (size_t i = 0; i < part->n_chunks; i++) {
-        if (part->chunks[i]->size == 0 || part->chunks[i]->size > S3_CHUNK_BYTES)
-            return S3_INVALID_ARGUMENT;
-        size += part->chunks[i]->size;
-    }
-    if (size != part->size)
-        return S3_INVALID_ARGUMENT;
-    int rc = grants_take(t, part->chunks, part->n_chunks);
+    if (rc != 0)
+        return rc;
+    rc = grants_take(t, part->chunks, part->n_chunks);
     for (size_t i = 0; i < part->n_chunks; i++)
         part->chunks[i]->grant = 0;
     part->born = map_born(t->map);

@@ -8,9 +8,6 @@
 
 #define LOCATE_CHUNKS_MAX 256u
 
-/* Whether a checksum has a known kind and a value of that kind's length. */
-bool checksum_is_whole(const S3__Checksum *checksum);
-
 /* Checks a part that a call has brought, and takes its chunks out of their grants. */
 int part_accept(struct s3_txn *t, S3__Part *part);
 /* Writes the two rows of an accepted part. */

@@ -1,7 +1,7 @@
 #include "gateway/s3/store/uploads.h"
 
 #include "gateway/s3/base/bucket_collections.h"
-#include "gateway/s3/base/checksum.h"
+#include "gateway/s3/base/parts.h"
 #include "gateway/s3/store/bodies.h"
 #include "gateway/s3/store/objects.h"
 #include "gateway/s3/store/versions.h"
@@ -61,11 +61,8 @@ int s3_serve_create_upload(struct s3_txn *t, const S3__Call *call)
         rc = s3_txn_load_usage(t);
     if (rc != 0)
         return rc;
-    const struct checksum_type *type = upload->checksum != NULL ? checksum_type(upload->checksum->kind) : NULL;
-    if (type == NULL)
-        upload->checksum = NULL;
-    else if (upload->checksum->value.len != 0 || (!upload->checksum->composite && !type->is_crc))
-        return s3_txn_reject(t, S3_INVALID_REQUEST, "Only a CRC can be a checksum of the full object.");
+    if (!s3_upload_accept_checksum(upload))
+        return s3_txn_reject(t, S3_INVALID_REQUEST, S3_NO_FULL_CHECKSUM);
     upload->body = map_unique(t->map);
     upload->time_s = t->rows.date_ms / 1000;
     t->usage->uploads++;
@@ -109,8 +106,8 @@ int s3_serve_put_part(struct s3_txn *t, const S3__Call *call)
     int rc = find_upload(t, bytes_str(put->key), put->upload, &upload);
     if (rc != 0)
         return rc;
-    if (upload->checksum != NULL && (part->checksum == NULL || part->checksum->kind != upload->checksum->kind))
-        return s3_txn_reject(t, S3_INVALID_REQUEST, "The part's checksum algorithm is not that of the upload.");
+    if (!s3_part_suits_upload(part, upload))
+        return s3_txn_reject(t, S3_INVALID_REQUEST, S3_OTHER_ALGORITHM);
     rc = encryption_check(t, upload, put->is_restored ? FROM_BACKUP : FROM_PARTS); /* the upload could not be completed */
     if (rc == 0)
         rc = s3_txn_load_usage(t);
@@ -137,34 +134,11 @@ int s3_serve_put_part(struct s3_txn *t, const S3__Call *call)
 
 /* ---- completing ---- */
 
-static bool binary_eq(ProtobufCBinaryData a, ProtobufCBinaryData b)
-{
-    return bytes_eq(bytes_of(a.data, a.len), bytes_of(b.data, b.len));
-}
-
-static bool has_checksum(const S3__Checksum *c)
-{
-    return c != NULL && c->kind != S3__CHECKSUM_KIND__NO_CHECKSUM;
-}
-
-/* Whether `stored` is the checksum that the caller expects, if it expects any. */
-static bool checksum_matches(const S3__Checksum *expected, const S3__Checksum *stored)
-{
-    if (!has_checksum(expected))
-        return true;
-    return stored != NULL && expected->kind == stored->kind && binary_eq(expected->value, stored->value);
-}
-
 /* Reads the stored parts that the call lists.  It goes on after DFS_EAGAIN, so that all blocks are fetched together. */
 static int read_listed(struct s3_txn *t, const S3__CompleteUpload *c, S3__Part **parts)
 {
     bool waits = false;
 
-    for (size_t i = 1; i < c->n_parts; i++)
-        if (c->parts[i]->number <= c->parts[i - 1]->number)
-            return S3_INVALID_PART_ORDER;
-    if (c->parts[c->n_parts - 1]->number > S3_PARTS_MAX)
-        return S3_INVALID_PART;
     for (size_t i = 0; i < c->n_parts; i++) {
         struct row_key k;
         int rc = s3_txn_get(t, row_of_part(&k, ROW_PART, t->bucket_id, c->upload, c->parts[i]->number), &s3__part__descriptor,
@@ -177,105 +151,33 @@ static int read_listed(struct s3_txn *t, const S3__CompleteUpload *c, S3__Part *
     return waits ? DFS_EAGAIN : 0;
 }
 
-static int check_listed(const S3__CompleteUpload *c, S3__Part *const *parts)
-{
-    for (size_t i = 0; i < c->n_parts; i++) {
-        const S3__Part *part = parts[i];
-
-        if (part != NULL && (part->md5.len != MD5_BYTES || (part->checksum != NULL && !checksum_is_whole(part->checksum))))
-            return DFS_ECORRUPT;
-        if (part == NULL || !binary_eq(part->md5, c->parts[i]->md5) || !checksum_matches(c->parts[i]->checksum, part->checksum))
-            return S3_INVALID_PART;
-    }
-    for (size_t i = 0; i + 1 < c->n_parts; i++)
-        if (parts[i]->size < S3_PART_MIN)
-            return S3_ENTITY_TOO_SMALL;
-    return 0;
-}
-
-/* The checksum of the parts' MD5s, or of their checksums, one after the other. */
-static int digest_parts(struct s3_txn *t, S3__Part *const *parts, size_t count, const S3__Checksum *of, ProtobufCBinaryData *out)
-{
-    S3__ChecksumKind kind = of != NULL ? of->kind : S3__CHECKSUM_KIND__MD5;
-    size_t each = checksum_type(kind)->bytes;
-    char *joined = arena_array(&t->arena, count, each);
-
-    *out = (ProtobufCBinaryData){.len = each, .data = arena_alloc(&t->arena, CHECKSUM_BYTES_MAX)};
-    if (joined == NULL || out->data == NULL)
-        return DFS_ENOMEM;
-    for (size_t i = 0; i < count; i++)
-        memcpy(joined + i * each, of != NULL ? parts[i]->checksum->value.data : parts[i]->md5.data, each);
-    return checksum_of(kind, bytes_of(joined, count * each), out->data);
-}
-
-/* Computes the checksum that was chosen when the upload was created, or else the one that the call expects. */
-static int sum_parts(struct s3_txn *t, const S3__CompleteUpload *c, S3__Part *const *parts, S3__Object *object)
-{
-    if (object->checksum == NULL && !has_checksum(c->checksum))
-        return 0;
-    const S3__Checksum *chosen = object->checksum != NULL ? object->checksum : c->checksum;
-    const struct checksum_type *type = checksum_type(chosen->kind);
-    if (type == NULL)
-        return S3_NOT_IMPLEMENTED;
-    for (size_t i = 0; i < c->n_parts; i++)
-        if (parts[i]->checksum == NULL || parts[i]->checksum->kind != chosen->kind)
-            return s3_txn_reject(t, S3_INVALID_REQUEST, "The parts were not uploaded with this checksum algorithm.");
-    S3__Checksum *sum = arena_message(&t->arena, &s3__checksum__descriptor);
-    if (sum == NULL)
-        return DFS_ENOMEM;
-    sum->kind = chosen->kind;
-    sum->composite = chosen->composite || !type->is_crc;
-    object->checksum = sum;
-    if (sum->composite)
-        return digest_parts(t, parts, c->n_parts, sum, &sum->value);
-    sum->value = parts[0]->checksum->value;
-    for (size_t i = 1; i < c->n_parts; i++)
-        checksum_combine(sum->kind, sum->value.data, parts[i]->checksum->value.data, parts[i]->size);
-    return 0;
-}
-
 /* Turns the upload's row into the object's, and writes the part list. */
 static int assemble(struct s3_txn *t, const S3__CompleteUpload *c, S3__Part *const *parts, S3__Object *object)
 {
-    char *list = arena_array(&t->arena, c->n_parts, PART_LIST_ENTRY_BYTES);
+    struct s3_completion completion = {.arena = &t->arena, .call = c, .parts = parts};
     struct row_key k;
+    int rc = s3_completion_assemble(&completion, object);
 
-    if (list == NULL)
-        return DFS_ENOMEM;
-    object->parts = (uint32_t)c->n_parts;
-    object->size = 0;
-    for (uint32_t i = 0; i < object->parts; i++) {
-        object->size += parts[i]->size;
-        part_list_set(list, i, c->parts[i]->number, object->size);
-    }
-    if (c->has_size && c->size != object->size)
-        return s3_txn_reject(t, S3_INVALID_REQUEST, "The parts do not add up to the announced size.");
-    map_put(t->map, row_of_pair(&k, ROW_PART_LIST, t->bucket_id, c->upload), bytes_of(list, c->n_parts * PART_LIST_ENTRY_BYTES));
-    int rc = digest_parts(t, parts, c->n_parts, NULL, &object->md5);
-    if (rc == 0)
-        rc = sum_parts(t, c, parts, object);
-    return rc == 0 && !checksum_matches(c->checksum, object->checksum) ? S3_BAD_DIGEST : rc;
+    if (rc != 0)
+        return completion.message != NULL ? s3_txn_reject(t, rc, completion.message) : rc;
+    map_put(t->map, row_of_pair(&k, ROW_PART_LIST, t->bucket_id, c->upload), completion.list);
+    return 0;
 }
 
 /* A client that has lost the response repeats the call.  It succeeds again while the object has the upload's body. */
 static int complete_again(struct s3_txn *t, const S3__CompleteUpload *c)
 {
     struct version v;
-    ProtobufCBinaryData md5;
     int rc = version_find(t, bytes_str(c->key), NULL, &v);
 
     if (rc != 0)
         return rc;
-    if (v.object == NULL || v.object->body != c->upload || v.object->parts != c->n_parts)
+    if (v.object == NULL || v.object->body != c->upload)
         return S3_NO_SUCH_UPLOAD;
-    for (size_t i = 0; i < c->n_parts; i++)
-        if (c->parts[i]->md5.len != MD5_BYTES)
-            return S3_NO_SUCH_UPLOAD;
-    rc = digest_parts(t, c->parts, c->n_parts, NULL, &md5);
-    if (rc != 0 || !binary_eq(md5, v.object->md5))
-        return rc != 0 ? rc : S3_NO_SUCH_UPLOAD;
-    object_respond(t, v.object);
-    return checksum_matches(c->checksum, v.object->checksum) ? 0 : S3_BAD_DIGEST;
+    rc = s3_completion_compare(&t->arena, c, v.object);
+    if (rc == 0)
+        object_respond(t, v.object);
+    return rc;
 }
 
 int upload_complete(struct s3_txn *t, const S3__CompleteUpload *c, S3__Object **object)
@@ -294,9 +196,11 @@ int upload_complete(struct s3_txn *t, const S3__CompleteUpload *c, S3__Object **
     if (*object == NULL)
         *object = upload;
     (*object)->body = upload->body;
-    rc = read_listed(t, c, parts);
+    rc = s3_completion_check_order(c);
     if (rc == 0)
-        rc = check_listed(c, parts);
+        rc = read_listed(t, c, parts);
+    if (rc == 0)
+        rc = s3_completion_check_parts(c, parts);
     if (rc == 0)
         rc = close_upload(t, key, upload, c->n_parts);
     if (rc == 0)
