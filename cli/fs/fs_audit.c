@@ -1,4 +1,4 @@
-/* The inodes and the garbage queue come first, and say what the other rows must add up to.  Each other row is subtracted from such
+/* The inodes, the uploads and the garbage queue come first, and say what the other rows must add up to.  Each other row is subtracted from such
  * a balance, and all balances must be 0 in the end.
  *
  * The balances are in paged arrays.  A pointer to an inode is therefore valid only until the next one is looked up, which
@@ -14,7 +14,8 @@
 #include "cli/journal/content_check.h"
 #include "gateway/fs/base/acl.h"
 #include "gateway/fs/base/fs_collection.h"
-#include "gateway/fs/store/rows.h"
+#include "gateway/fs/store/upload_rows.h"
+#include "gateway/s3/base/part_list.h"
 #include "gateway/service/grants.h"
 #include "needle/array.h"
 #include "needle/err.h"
@@ -31,10 +32,10 @@
 #define NAME_PIECE_BYTES 32u
 
 const struct fs_audit_range fs_audit_ranges[FS_AUDIT_RANGES] = {
-    {"s", "t"}, {"v", "w"}, {"n", "o"}, {"g", "h"}, {"", "g"}, {"h", "n"}, {"o", "s"}, {"t", "v"}, {"w", ""},
+    {"s", "t"}, {"v", "w"}, {"n", "p"}, {"g", "h"}, {"", "g"}, {"h", "n"}, {"p", "s"}, {"t", "v"}, {"w", ""},
 };
 _Static_assert(FS_ROW_SYSTEM == 's' && FS_ROW_SUBVOLUME == 'v' && FS_ROW_INODE == 'n' && FS_ROW_GARBAGE == 'g' &&
-                   FS_ROW_NEEDLE == 'd' && FS_ROW_EXTENT == 'x',
+                   FS_ROW_UPLOAD == 'o' && FS_ROW_NEEDLE == 'd' && FS_ROW_PART == 'm' && FS_ROW_EXTENT == 'x',
                "the ranges give these rows in this order");
 
 struct audit_inode {
@@ -58,8 +59,10 @@ struct audit_content {
     uint64_t queued_ends;                            /* the ends in those rows, less those of the extents */
     uint64_t trash_ms, trash_number;                 /* of a truncation */
     bool lacks_queue_row;
-    enum { OF_FILE, OF_TRUNCATION, BEING_DELETED } use;
+    enum { OF_FILE, OF_TRUNCATION, OF_UPLOAD, BEING_DELETED } use;
     bool has_wrong_extent; /* it overlaps another one, or contradicts the rows of the needles */
+    bool has_part_list;
+    int32_t parts; /* a balance: those that the list names, or else those that have extents, less their summaries */
 };
 
 struct audit_needle {
@@ -282,6 +285,31 @@ static int take_inode(struct fs_audit *a, struct row *r)
     return add_content(a, n.id, row, NULL);
 }
 
+static int take_upload(struct fs_audit *a, struct row *r)
+{
+    struct fs_upload_name name;
+    Fs__UploadRow *row;
+    int rc = fs_upload_key_decode(r->key, &name);
+
+    if (rc == 0)
+        rc = fs_upload_row_decode(&r->arena, name.id, r->value, &row);
+    if (rc != 0)
+        return rc;
+    struct audit_content content = {.number = name.id,
+                                    .size = row->content->inode->size,
+                                    .live_bytes = row->bytes,
+                                    .needle_bytes = row->content->needle_bytes,
+                                    .inline_bytes = row->content->inline_bytes,
+                                    .use = OF_UPLOAD};
+
+    subvolume_audit_count_upload(&a->subvolumes, name.subvolume, row->bytes);
+    if (subvolume_audit_is_removed(&a->subvolumes, name.subvolume))
+        a->counted.trash_bytes += row->bytes;
+    else
+        a->counted.bytes += row->bytes;
+    return paged_array_append(&a->contents, &content, sizeof content);
+}
+
 static int take_garbage(struct fs_audit *a, struct row *r)
 {
     struct fs_garbage g;
@@ -434,7 +462,28 @@ static int take_needle(struct fs_audit *a, struct row *r)
     return paged_array_append(&a->needles, &needle, sizeof needle);
 }
 
-/* A needle that an extent names is never an orphan, even if its own row is lost. */
+/* For an extent of a file or of a part.  A needle that it names is never an orphan, even if its own row is lost.  `content` may be
+ * NULL. */
+static void take_bytes(struct fs_audit *a, struct audit_content *content, const Fs__ExtentRow *row)
+{
+    struct fid fid = {0};
+
+    if (row->needle != NULL) {
+        fid = fs_needle_fid(row->needle);
+        (void)needle_inventory_mark(a->inventory, &fid, 1);
+    }
+    if (content == NULL)
+        return;
+    content->live_bytes -= row->length;
+    if (row->needle == NULL)
+        return;
+    struct audit_needle *needle = edit_needle(a, content->number, &fid);
+
+    content->has_wrong_extent |= needle == NULL || needle->cookie != fid.cookie || needle->size != row->needle->size;
+    if (needle != NULL)
+        needle->live_bytes -= row->length;
+}
+
 static int take_extent(struct fs_audit *a, struct row *r)
 {
     struct fs_extent e;
@@ -443,31 +492,66 @@ static int take_extent(struct fs_audit *a, struct row *r)
     if (rc != 0)
         return rc;
     struct audit_content *content = edit_content(a, e.content);
-    struct fid fid = {0};
-    if (e.row->needle != NULL) {
-        fid = fs_needle_fid(e.row->needle);
-        (void)needle_inventory_mark(a->inventory, &fid, 1);
-    }
+
+    take_bytes(a, content, e.row);
     if (content == NULL && is_judged(a))
         add_finding(a, FAULT_ROWS, 0, NULL, "has an extent of the content %" PRIu64 ", which no file has", e.content);
     if (content == NULL)
         return 0;
     content->has_wrong_extent |= e.start < content->end;
     content->end = e.end;
-    content->live_bytes -= e.row->length;
+    content->inline_bytes -= e.row->data.len;
     if (e.row->is_deferred) {
         content->deferred_bytes -= e.row->length;
         content->queued_ends -= e.end;
     }
-    if (e.row->needle == NULL) {
-        content->inline_bytes -= e.row->length;
-        return 0;
-    }
-    struct audit_needle *needle = edit_needle(a, e.content, &fid);
+    return 0;
+}
 
-    content->has_wrong_extent |= needle == NULL || needle->cookie != fid.cookie || needle->size != e.row->needle->size;
-    if (needle != NULL)
-        needle->live_bytes -= e.row->length;
+static int take_part_extents(struct fs_audit *a, struct audit_content *content, struct row *r)
+{
+    Fs__PartExtents *part;
+    int rc = fs_part_extents_decode(&r->arena, r->value, &part);
+
+    if (rc != 0)
+        return rc;
+    for (size_t i = 0; i < part->n_extents; i++)
+        take_bytes(a, content, part->extents[i]);
+    if (content != NULL && !content->has_part_list)
+        content->parts++;
+    return 0;
+}
+
+static int take_part_list(struct audit_content *content, struct bytes value)
+{
+    struct part_list list;
+    int rc = part_list_open(value, &list);
+
+    if (rc != 0)
+        return rc;
+    content->has_part_list = true;
+    content->parts += (int32_t)list.count;
+    return 0;
+}
+
+static int take_part(struct fs_audit *a, struct row *r)
+{
+    struct fs_part_name name;
+    int rc = fs_part_key_decode(r->key, &name);
+
+    if (rc != 0)
+        return rc;
+    struct audit_content *content = edit_content(a, name.content);
+
+    if (content == NULL && is_judged(a))
+        add_finding(a, FAULT_ROWS, 0, NULL, "has a part of the content %" PRIu64 ", which no file or upload has", name.content);
+    if (name.kind == FS_PART_EXTENTS)
+        return take_part_extents(a, content, r);
+    if (content == NULL)
+        return 0;
+    if (name.kind == FS_PART_LIST)
+        return take_part_list(content, r->value);
+    content->parts--;
     return 0;
 }
 
@@ -522,6 +606,8 @@ static int take_other_row(struct fs_audit *a, struct row *r)
         return take_needle(a, r);
     case FS_ROW_EXTENT:
         return take_extent(a, r);
+    case FS_ROW_PART:
+        return take_part(a, r);
     case FS_ROW_DEFERRED:
         return take_deferred_extent(a, r);
     case FS_ROW_QUEUE:
@@ -565,6 +651,8 @@ static int take_row(struct fs_audit *a, struct row *r)
         return subvolume_audit_row(&a->subvolumes, &r->arena, r->key, r->value);
     case FS_ROW_INODE:
         return is_judged(a) ? take_inode(a, r) : a->system != NULL ? 0 : DFS_ECORRUPT;
+    case FS_ROW_UPLOAD:
+        return is_judged(a) ? take_upload(a, r) : 0;
     case FS_ROW_GARBAGE:
         return is_judged(a) ? take_garbage(a, r) : 0;
     default:
@@ -618,9 +706,19 @@ static void judge_inode(struct fs_audit *a, const struct audit_inode *n)
         find_cycle(a, n->id);
 }
 
+/* During a completion, the parts that it is about to drop still have their summaries. */
+static bool has_wrong_parts(const struct audit_content *c)
+{
+    return c->use == OF_UPLOAD && c->has_part_list ? c->parts > 0 : c->parts != 0;
+}
+
 static void judge_content(struct fs_audit *a, const struct audit_content *c, const struct audit_content *previous)
 {
-    const char *which = c->use == OF_TRUNCATION ? "had, before a truncation," : "has";
+    static const char *const verbs[] = {[OF_FILE] = "has",
+                                        [OF_TRUNCATION] = "had, before a truncation,",
+                                        [OF_UPLOAD] = "has a multipart upload with",
+                                        [BEING_DELETED] = "had"};
+    const char *which = verbs[c->use];
 
     if (c->number != 0 && previous->number == c->number)
         add_finding(a, FAULT_ROWS, max_u64(c->inode, previous->inode), NULL, "shares its content with another file");
@@ -632,6 +730,8 @@ static void judge_content(struct fs_audit *a, const struct audit_content *c, con
         add_finding(a, FAULT_COUNTERS, c->inode, NULL, "%s a wrong count of the bytes in its extents or needles", which);
     else if (c->queued_bytes != 0 || c->queued_ends != 0 || c->lacks_queue_row)
         add_finding(a, FAULT_ROWS, c->inode, NULL, "%s deferred writes that differ from their queue", which);
+    else if (has_wrong_parts(c))
+        add_finding(a, FAULT_ROWS, c->inode, NULL, "%s rows of parts that contradict each other", which);
 }
 
 struct counters_text {
@@ -722,7 +822,10 @@ void fs_audit_report_missing(struct fs_audit *a, const struct fid_list *missing)
         struct fid fid = fid_of(d);
         const struct audit_content *content = fid_list_has(missing, &fid) ? edit_content(a, d->content) : NULL;
 
-        if (content != NULL)
+        if (content != NULL && content->use == OF_UPLOAD)
+            add_finding(a, FAULT_MISSING, 0, &fid, "has lost the needle %s, of the multipart upload %016" PRIx64,
+                        needle_name_of(&fid).text, content->number);
+        else if (content != NULL)
             add_finding(a, FAULT_MISSING, content->inode, &fid, "has lost the needle %s%s", needle_name_of(&fid).text,
                         content->use == OF_TRUNCATION ? ", of its content from before a truncation" : "");
     }

@@ -148,6 +148,14 @@ void subvolume_audit_count(struct subvolume_audit *a, uint64_t subvolume, uint64
     }
 }
 
+void subvolume_audit_count_upload(struct subvolume_audit *a, uint64_t subvolume, uint64_t bytes)
+{
+    struct audited_subvolume *s = follow(a, subvolume);
+
+    if (s != NULL)
+        s->counted.bytes += bytes;
+}
+
 const char *subvolume_audit_collection(const struct subvolume_audit *a, uint64_t subvolume, const char *inherited)
 {
     const struct audited_subvolume *s = search(a, subvolume);

@@ -15,6 +15,8 @@ struct subvolume_audit {
 int subvolume_audit_row(struct subvolume_audit *a, struct arena *arena, struct bytes key, struct bytes value);
 /* Counts an inode, or the content of a truncation.  The subvolume may be 0. */
 void subvolume_audit_count(struct subvolume_audit *a, uint64_t subvolume, uint64_t inode, uint64_t bytes, bool is_trash);
+/* The same for the parts of a multipart upload. */
+void subvolume_audit_count_upload(struct subvolume_audit *a, uint64_t subvolume, uint64_t bytes);
 /* The collection that it names, in its normal form, or else `inherited`.  The subvolume may be 0. */
 const char *subvolume_audit_collection(const struct subvolume_audit *a, uint64_t subvolume, const char *inherited);
 /* Whether it exists, and is not ACTIVE. */

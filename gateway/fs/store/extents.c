@@ -102,7 +102,7 @@ int fs_content_add_needle(struct fs_content *c, const Fs__Needle *needle, uint32
     return txn_put(&c->txn->rows, fs_needle_key(&k, content_number(c), &fid), &row->base);
 }
 
-static int release_needle(struct fs_content *c, struct fid fid, uint32_t bytes)
+int fs_content_release_needle(struct fs_content *c, struct fid fid, uint32_t bytes)
 {
     struct fs_txn *t = c->txn;
     struct row_key k;
@@ -159,7 +159,7 @@ static int cut(struct fs_content *c, const struct fs_extent *e, uint64_t start, 
         c->node->row->new_extents++;
     c->node->inode->live_bytes -= bytes;
     if (e->row->needle != NULL)
-        return release_needle(c, fs_needle_fid(e->row->needle), bytes);
+        return fs_content_release_needle(c, fs_needle_fid(e->row->needle), bytes);
     c->node->row->inline_bytes -= bytes;
     if (e->row->is_deferred)
         fs_deferred_subtract(c->txn, c->node->row, bytes);

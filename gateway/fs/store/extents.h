@@ -20,6 +20,8 @@ struct fs_content {
 
 /* Stores the row of a needle of which extents are about to name, or have just named, so many bytes. */
 int fs_content_add_needle(struct fs_content *c, const Fs__Needle *needle, uint32_t live_bytes);
+/* Takes so many live bytes from a needle, and retires it if it has no others. */
+int fs_content_release_needle(struct fs_content *c, struct fid fid, uint32_t bytes);
 /* Puts a valid extent at `offset`, in place of what is there, and raises the size to its end.  `needle` is NULL if it has data.
  * E2BIG. */
 int fs_content_write(struct fs_content *c, uint64_t offset, const Fs__Extent *extent, const Fs__Needle *needle);

@@ -2,6 +2,7 @@
 #include "gateway/fs/store/holder.h"
 
 #include "gateway/fs/store/clients.h"
+#include "gateway/fs/store/open_uploads.h"
 #include "gateway/fs/store/space_sweep.h"
 #include "gateway/fs/store/subvolume_survey.h"
 #include "gateway/fs/store/subvolume_sweep.h"
@@ -62,6 +63,8 @@ static int run_job(struct fs_txn *t, enum fs_job job, struct sweep_step *step)
         return fs_clients_sweep(t, step);
     if (job == FS_JOB_SUBVOLUME_SURVEY)
         return fs_subvolume_survey(t, step);
+    if (job == FS_JOB_UPLOADS)
+        return fs_uploads_sweep(t, step);
     t->rows.now_ms = sweep_expiry_time_ms(t->holder->store->undo_days);
     if (job == FS_JOB_GARBAGE)
         return fs_trash_sweep(t, step);
@@ -120,6 +123,7 @@ int fs_holder_start(struct fs_holder *h, struct map *map)
                  [FS_JOB_SUBVOLUMES] = "delete the removed subvolumes",
                  [FS_JOB_SUBVOLUME_SURVEY] = "find the fullest subvolumes",
                  [FS_JOB_SUBVOLUME_TRASH] = "sweep the trash of subvolumes",
+                 [FS_JOB_UPLOADS] = "abort idle uploads",
                  [FS_JOB_SPACE] = "watch the free space"},
         .sums_bytes = max_u64(sizeof(struct fs_report), sizeof(struct fullest_subvolumes)),
         .step = fs_holder_step,

@@ -120,7 +120,7 @@ int fs_name_decode(struct bytes key, struct bytes value, struct fs_name *out)
     return fs_check_name(out->name) == 0 && fs_is_valid_mode(out->type) ? 0 : DFS_ECORRUPT;
 }
 
-static bool is_valid_extent(const Fs__ExtentRow *r, uint64_t end)
+bool fs_is_valid_extent(const Fs__ExtentRow *r, uint64_t end)
 {
     if (r == NULL || r->length == 0 || r->length > end || end > FS_FILE_BYTES_MAX)
         return false;
@@ -138,7 +138,7 @@ int fs_extent_decode(struct arena *a, struct bytes key, struct bytes value, stru
     Fs__ExtentRow *r = arena_unpack(a, &fs__extent_row__descriptor, value);
     uint64_t end = be64_get(key.p + ROW_HEAD_BYTES);
 
-    if (!is_valid_extent(r, end))
+    if (!fs_is_valid_extent(r, end))
         return verdict(a, false);
     *out = (struct fs_extent){.content = be64_get(key.p + 1), .start = end - r->length, .end = end, .row = r};
     return 0;

@@ -1,6 +1,7 @@
 /* Deletes a tree from its leaves up, so all invariants hold after each step.  A step works on one subvolume. */
 #include "gateway/fs/store/subvolume_sweep.h"
 
+#include "gateway/fs/store/open_uploads.h"
 #include "gateway/fs/store/subvolume_rows.h"
 #include "gateway/fs/store/trash.h"
 #include "net/sys/clock.h"
@@ -91,13 +92,15 @@ static int delete_tree(struct fs_txn *t, Fs__Subvolume *row, struct fs_node *roo
     return rc;
 }
 
-/* The rows of the subvolume go last, because its inodes and its trash are counted there.  FS_UNFINISHED. */
+/* The rows of the subvolume go last, because its inodes, uploads and trash are counted there.  FS_UNFINISHED. */
 static int delete_subvolume(struct fs_txn *t, struct sweep_step *step, struct fs_subvolume *s)
 {
     uint32_t budget = 4 * step->limit;
     struct fs_node *root;
     int rc = fs_node_follow(t, s->row->id, &root);
 
+    if (rc == 0)
+        rc = fs_uploads_abort_all(t, s->row->id, &budget);
     if (rc == 0)
         rc = delete_tree(t, s->row, root, &budget);
     if (rc != 0)
@@ -137,9 +140,12 @@ static int sweep_removal(struct fs_txn *t, struct sweep_step *step, struct bytes
     if (s->row->state == FS__STATE__SWEEPING)
         return delete_subvolume(t, step, s);
     uint64_t wait_ms = fs_trash_wait_ms(t, step, s->row->removed_ms);
+    uint32_t budget = step->limit;
     bool is_last_resort = false;
 
-    if (wait_ms != 0)
+    if (fs_space_longest_full_ms(t) >= FS_LAST_RESORT_MS) /* the search finds only the needles of inodes */
+        rc = fs_uploads_abort_all(t, s->row->id, &budget);
+    if (rc == 0 && wait_ms != 0)
         rc = fs_search_removal(t, step, s->row, &is_last_resort);
     if (rc != 0)
         return rc;

@@ -316,7 +316,8 @@ static int delete_rows(struct fs_txn *t, struct sweep_step *step)
                                              FS_ROW_LOCK_INDEX,     FS_ROW_CLIENT,        FS_ROW_GARBAGE,
                                              FS_ROW_COUNTERS,       FS_ROW_KEY,           FS_ROW_QUEUE,
                                              FS_ROW_DEFERRED,       FS_ROW_SUBVOLUME,     FS_ROW_SUBVOLUME_COUNTERS,
-                                             FS_ROW_SUBVOLUME_NAME, FS_ROW_SUBVOLUME_KEY, FS_ROW_REMOVAL};
+                                             FS_ROW_SUBVOLUME_NAME, FS_ROW_SUBVOLUME_KEY, FS_ROW_REMOVAL,
+                                             FS_ROW_UPLOAD,         FS_ROW_PART};
     struct row_key k;
     uint32_t budget = step->limit;
     int rc = 0;

@@ -84,9 +84,13 @@ static int delete_remains(struct fs_txn *t, const Fs__Garbage *g, uint32_t *budg
     const struct {
         enum fs_row_type type;
         uint64_t number;
-    } prefixes[] = {{.type = FS_ROW_EXTENT, .number = g->content}, {.type = FS_ROW_DEFERRED, .number = g->content},
-                    {.type = FS_ROW_NEEDLE, .number = g->content}, {.type = FS_ROW_XATTR, .number = g->inode},
-                    {.type = FS_ROW_LOCKS, .number = g->inode},    {.type = FS_ROW_LOCK_INDEX, .number = g->client}};
+    } prefixes[] = {{.type = FS_ROW_EXTENT, .number = g->content},
+                    {.type = FS_ROW_DEFERRED, .number = g->content},
+                    {.type = FS_ROW_PART, .number = t->system->has_buckets ? g->content : 0},
+                    {.type = FS_ROW_NEEDLE, .number = g->content},
+                    {.type = FS_ROW_XATTR, .number = g->inode},
+                    {.type = FS_ROW_LOCKS, .number = g->inode},
+                    {.type = FS_ROW_LOCK_INDEX, .number = g->client}};
     struct row_key k;
     int rc = 0;
 
@@ -96,7 +100,7 @@ static int delete_remains(struct fs_txn *t, const Fs__Garbage *g, uint32_t *budg
     return rc;
 }
 
-static int discard(struct fs_txn *t, uint64_t subvolume, uint64_t inode, Fs__InodeRow *row, uint32_t *budget)
+int fs_trash_discard(struct fs_txn *t, uint64_t subvolume, uint64_t inode, Fs__InodeRow *row, uint32_t *budget)
 {
     const Fs__Garbage *g = FS_MESSAGE(Garbage, garbage, .kind = FS__GARBAGE__KIND__REMAINS, .inode = inode, .content = row->content,
                                       .subvolume = fs_scope_of(subvolume));
@@ -170,7 +174,7 @@ static int add_entry(struct fs_txn *t, uint64_t time_ms, const Fs__Garbage *entr
 int fs_trash_bypass(struct fs_txn *t, struct fs_node *n, uint32_t *budget)
 {
     fs_node_remove(t, n);
-    return discard(t, n->inode->subvolume, n->id, n->row, budget);
+    return fs_trash_discard(t, n->inode->subvolume, n->id, n->row, budget);
 }
 
 int fs_trash_keep(struct fs_txn *t, struct fs_node *n, const Fs__Garbage *lost)
@@ -207,10 +211,10 @@ int fs_trash_content(struct fs_txn *t, struct fs_node *n)
         bypasses = bypasses_trash(t, n, n->row->name.len, true);
     fs_content_copy(old, n->row);
     fs_content_copy(n->row, FS_MESSAGE(InodeRow, inode_row, .inode = empty));
-    if (!has_extents)
+    if (!has_extents && (old->content == 0 || !t->system->has_buckets)) /* otherwise it may have the rows of parts */
         return 0;
-    if (bypasses)
-        return discard(t, n->inode->subvolume, 0, old, &budget);
+    if (!has_extents || bypasses)
+        return fs_trash_discard(t, n->inode->subvolume, 0, old, &budget);
     n->row->restored_ms = 0;
     n->row->restored_number = 0;
     int rc = count_content(t, n->inode->subvolume, old->inode->live_bytes, 1);
@@ -259,7 +263,7 @@ int fs_trash_purge(struct fs_txn *t, const struct fs_garbage *g, uint32_t *budge
         rc = fs_trash_take(t, g);
         if (rc != 0)
             return rc;
-        return discard(t, g->row->subvolume, 0, g->row->truncated, budget);
+        return fs_trash_discard(t, g->row->subvolume, 0, g->row->truncated, budget);
     }
     rc = fs_trash_load_inode(t, g, &n);
     if (rc == ESTALE)
@@ -272,7 +276,7 @@ int fs_trash_purge(struct fs_txn *t, const struct fs_garbage *g, uint32_t *budge
     rc = fs_trash_take(t, g);
     if (rc != 0)
         return rc;
-    return discard(t, n->inode->subvolume, n->id, n->row, budget);
+    return fs_trash_discard(t, n->inode->subvolume, n->id, n->row, budget);
 }
 
 /* ---- the sweep ---- */
