@@ -1,11 +1,7 @@
 /* Cuts the content of a request or of a copy into chunks, and takes each through its stages: fill, hash, encrypt, write.
  * The chunk of a file is spread into blocks instead of being encrypted, and each attempt to write it seals those.
- *
- * Two chunks are under way, or more while the writes wait for a long link and memory is ample.
  * Hashing follows the filling, and runs beside the write unless the chunk is to be changed in place.
- * A chunk may begin in a small buffer, and move to larger ones as its bytes arrive.  It can be preempted while it waits for those,
- * and once filled it needs nothing that another request holds, so waiting for a buffer cannot deadlock.  advance() starts whatever
- * can start, and every event ends in it. */
+ * chunk_admission.h decides when a chunk may take bytes.  advance() starts whatever can start, and every event ends in it. */
 #include <sodium.h>
 #include <stdlib.h>
 
@@ -13,106 +9,21 @@
 #include "gateway/s3/auth/payload.h"
 #include "gateway/s3/base/catalog.h"
 #include "gateway/s3/data/body_reader.h"
-#include "gateway/s3/data/context.h"
-#include "gateway/s3/data/data.h"
-#include "gateway/s3/data/destination.h"
+#include "gateway/s3/data/chunk_admission.h"
 #include "gateway/s3/load/counts.h"
 #include "gateway/s3/load/limits.h"
 #include "gateway/s3/load/waits.h"
-#include "gateway/service/chunk_put.h"
 #include "needle/check.h"
 #include "needle/crc.h"
 #include "needle/err.h"
-#include "needle/s3_chunk.h"
 #include "net/sys/loop_check.h"
 #include "net/sys/rand.h"
 
-/* The window is the number of chunks that may be under way.  It grows while their writes take between these two times.  Quicker
- * writes keep up with the hashing, and slower ones wait in a queue, which further chunks would only lengthen. */
-#define WINDOW_MIN     2u
-#define WINDOW_MAX     8u
-#define QUICK_WRITE_MS 25u
-#define SLOW_WRITE_MS  2500u
-
 #define INLINE_BYTES_MAX (64u << 10)  /* a body up to this size is hashed and encrypted on the loop */
-#define SMALL_BYTES_MAX  (256u << 10) /* of a body in SHARE_SMALL */
 #define HASH_BYTES_MIN   (256u << 10) /* that are worth a job while more is arriving */
-#define FIRST_BYTES_MAX  (16u << 10)  /* of a buffer outside the pool */
-#define SLOW_BYTES_MAX   (512u << 10) /* of a buffer in SHARE_SLOW, while chunks may be short */
-
-/* How long an upload may fill a buffer while others wait. */
-#define PAUSE_MS          100u /* without a byte */
-#define FIRST_FILL_MS     250u /* its bytes add to that */
-#define FILL_BYTES_PER_MS 1024u
-#define FILL_MS           2000u
-#define LAST_FILL_MS      60000u /* when no further chunk may be short */
-
-#define REVIEW_MS (MEMORY_CLAIM_MS / 2) /* of an upload that waits for a buffer or for a write */
 
 _Static_assert(S3_CHUNK_BYTES / FRAME_BYTES * FRAME_STORED_BYTES <= S3_SUMMED_BYTES_MAX, "a full chunk has block checksums");
 _Static_assert(S3_CHUNK_BYTES <= FS_NEEDLE_BYTES, "a chunk fits into the needle of a file");
-
-/* A chunk of the part.  It is in the request's arena. */
-struct listed_chunk {
-    S3__Chunk chunk;
-    struct granted_id id;
-    struct listed_chunk *next;
-};
-
-enum slot_state { SLOT_FREE, SLOT_WAITING, SLOT_FILLING, SLOT_FILLED, SLOT_ENCRYPTING, SLOT_READY, SLOT_WRITING, SLOT_WRITTEN };
-
-struct chunk_buffer {
-    struct memory_lease lease;
-    struct slot *slot;
-    uint32_t room; /* bytes of content */
-};
-
-/* A chunk that is under way. */
-struct slot {
-    struct upload *upload;
-    enum slot_state state;
-    uint32_t chunk_index; /* in the part, unless the slot is free */
-    struct chunk_buffer buffers[2];
-    struct chunk_buffer *buffer, *larger; /* the one with the content, and the one that SLOT_WAITING waits for */
-    uint64_t granted_ms, sent_ms;
-    uint32_t capacity, filled, hashed; /* bytes of content */
-    uint64_t nonce;
-    int cipher_rc;
-    struct s3_block_sums sums; /* of the needle */
-    struct listed_chunk *listed;
-    struct work encryption;
-    struct s3_turn turn;
-    struct chunk_put put;
-};
-
-/* It outlives its request until no thread uses it. */
-struct upload {
-    struct s3_cleanup cleanup;
-    struct s3_request *request; /* NULL once that has ended */
-    struct s3_data *data;
-    s3_part_step *next;
-    S3__Part *part; /* once it is complete */
-    const struct s3_destination *destination;
-    struct body_reader *source; /* of a copy */
-    struct http_piece unused;   /* of the source's last piece */
-    uint64_t bytes, bytes_max;
-    bool is_limited;      /* it waits for the limits */
-    uint32_t chunk_count; /* that have been filled */
-    uint32_t hashed_chunks;
-    uint32_t jobs; /* on other threads */
-    struct listed_chunk *chunks, **last_chunk;
-    enum stored_form form; /* that of the destination, which a thread may outlive */
-    bool is_slow, is_blocked, is_hashing, has_all, is_verified, has_stopped;
-    struct s3_body_key key;
-    uint64_t next_nonce;
-    struct digests digests;
-    struct hash_job hash;
-    struct loop_timer review;
-    uint32_t window, slot_count;
-    struct slot *slots[WINDOW_MAX]; /* they are large, so each is allocated when it is first needed */
-};
-
-static void continue_upload(struct upload *u);
 
 static bool may_follow(enum slot_state from, enum slot_state to)
 {
@@ -139,7 +50,7 @@ static bool may_follow(enum slot_state from, enum slot_state to)
     return false;
 }
 
-static void set_state(struct slot *s, enum slot_state next)
+void upload_set_state(struct slot *s, enum slot_state next)
 {
     CHECK(may_follow(s->state, next));
     CHECK(s->hashed <= s->filled && s->filled <= s->capacity);
@@ -151,28 +62,7 @@ static void set_state(struct slot *s, enum slot_state next)
         s3_queue_leave(s->upload->request);
     if (next == SLOT_WAITING)
         s3_queue_enter(s->upload->request);
-    bool needs_review = (next == SLOT_WAITING || next == SLOT_WRITING) && s->capacity > FIRST_BYTES_MAX;
-
-    if (needs_review && !loop_timer_pending(&s->upload->review))
-        loop_timer_set(&s->upload->review, REVIEW_MS);
     s->state = next;
-}
-
-/* NULL if the chunk is not under way. */
-static struct slot *slot_of_chunk(struct upload *u, uint32_t chunk_index)
-{
-    for (uint32_t i = 0; i < u->slot_count; i++)
-        if (u->slots[i]->state != SLOT_FREE && u->slots[i]->chunk_index == chunk_index)
-            return u->slots[i];
-    return NULL;
-}
-
-/* NULL unless the open chunk has a buffer, and waits for no other. */
-static struct slot *filling_slot(struct upload *u)
-{
-    struct slot *s = slot_of_chunk(u, u->chunk_count);
-
-    return s != NULL && s->state == SLOT_FILLING ? s : NULL;
 }
 
 /* ---- ending ---- */
@@ -241,10 +131,10 @@ static void on_request_ended(struct s3_cleanup *cleanup)
     free_if_unused(u);
 }
 
-static void fail(struct upload *u, enum s3_error error)
+void upload_fail(struct upload *u, enum s3_error error)
 {
     stop(u);
-    s3_fail(u->request, error);
+    s3_destination_fail(u->destination, u->request, error);
 }
 
 static bool has_same_binding(const S3__Bucket *before, const S3__Bucket *now)
@@ -276,7 +166,7 @@ static void finish(struct upload *u)
 
     CHECK(u->has_all && u->is_verified && u->hashed_chunks == u->chunk_count);
     if (part == NULL || chunks == NULL || (type != NULL && checksum == NULL)) {
-        fail(u, S3_SLOW_DOWN);
+        upload_fail(u, S3_SLOW_DOWN);
         return;
     }
     stop(u);
@@ -299,32 +189,13 @@ static void finish(struct upload *u)
 
 /* ---- filling ---- */
 
-/* Returns a free slot, or NULL for lack of memory. */
-static struct slot *obtain_slot(struct upload *u)
-{
-    for (uint32_t i = 0; i < u->slot_count; i++)
-        if (u->slots[i]->state == SLOT_FREE)
-            return u->slots[i];
-    CHECK(u->slot_count < WINDOW_MAX);
-    struct slot *s = calloc(1, sizeof *s);
-    if (s == NULL)
-        return NULL;
-    s->upload = u;
-    s->buffer = &s->buffers[0];
-    s->larger = &s->buffers[1];
-    s->buffer->slot = s->larger->slot = s;
-    u->slots[u->slot_count++] = s;
-    return s;
-}
-
 static void release_slot(struct slot *s)
 {
     memory_lease_end(&s->upload->data->memory, &s->buffer->lease);
-    set_state(s, SLOT_FREE);
+    upload_set_state(s, SLOT_FREE);
 }
 
-/* Nothing is added to the chunk any more. */
-static void close_chunk(struct slot *s)
+void upload_close_chunk(struct slot *s)
 {
     struct upload *u = s->upload;
 
@@ -334,7 +205,7 @@ static void close_chunk(struct slot *s)
         return;
     }
     if ((s->listed = arena_alloc(&u->request->arena, sizeof *s->listed)) == NULL) {
-        fail(u, S3_SLOW_DOWN);
+        upload_fail(u, S3_SLOW_DOWN);
         return;
     }
     s3__chunk__init(&s->listed->chunk);
@@ -343,125 +214,8 @@ static void close_chunk(struct slot *s)
     *u->last_chunk = s->listed;
     u->last_chunk = &s->listed->next;
     u->chunk_count++;
-    set_state(s, u->form != STORED_PLAIN ? SLOT_FILLED : SLOT_READY);
+    upload_set_state(s, u->form != STORED_PLAIN ? SLOT_FILLED : SLOT_READY);
     memory_lease_filled(&u->data->memory, &s->buffer->lease);
-}
-
-static uint64_t now_ms(const struct upload *u)
-{
-    return loop_now_ms(u->data->gateway->loop);
-}
-
-/* Whether the part's row has room for the rest of the content if the chunk that is being filled ends now. */
-static bool may_be_short(const struct upload *u)
-{
-    return u->chunk_count + 2 + (u->bytes_max - u->bytes) / S3_CHUNK_BYTES <= S3_PART_CHUNKS_MAX;
-}
-
-/* A client that stalls or trickles soon loses a buffer that was sized for a fast one. */
-static void set_deadline(struct slot *s)
-{
-    const struct upload *u = s->upload;
-    struct memory_lease *l = &s->buffer->lease;
-
-    if (l->share == SHARE_SLOW) {
-        l->deadline_ms = s->granted_ms + (may_be_short(u) ? FILL_MS : LAST_FILL_MS);
-        return;
-    }
-    l->deadline_ms = s->granted_ms + min_u64(FIRST_FILL_MS + s->filled / FILL_BYTES_PER_MS, FILL_MS);
-    if (u->source == NULL)
-        l->deadline_ms = min_u64(l->deadline_ms, now_ms(u) + PAUSE_MS);
-}
-
-/* No thread uses the smaller buffer, because only the last one of an open chunk is hashed. */
-static void move_to_larger_buffer(struct slot *s)
-{
-    struct chunk_buffer *smaller = s->buffer;
-
-    if (s->larger->lease.buffer == NULL) {
-        fail(s->upload, S3_SLOW_DOWN);
-        return;
-    }
-    s->buffer = s->larger;
-    s->larger = smaller;
-    if (s->filled != 0)
-        memcpy(s->buffer->lease.buffer, smaller->lease.buffer, s->filled);
-    memory_lease_end(&s->upload->data->memory, &smaller->lease);
-    set_state(s, SLOT_FILLING);
-    s->granted_ms = now_ms(s->upload);
-    set_deadline(s);
-}
-
-static void on_buffer_granted(struct memory_lease *l)
-{
-    struct slot *s = CONTAINER_OF(l, struct chunk_buffer, lease)->slot;
-    struct s3_request *r = s->upload->request;
-
-    s3_enter(r);
-    move_to_larger_buffer(s);
-    continue_upload(s->upload);
-    s3_leave(r);
-}
-
-/* The bytes so far become a short chunk, so that the buffer is free once they are written. */
-static void on_preempted(struct memory_lease *l)
-{
-    struct slot *s = CONTAINER_OF(l, struct chunk_buffer, lease)->slot;
-    struct upload *u = s->upload;
-    struct s3_request *r = u->request;
-
-    s3_enter(r);
-    u->is_slow = true;
-    if (may_be_short(u))
-        close_chunk(s);
-    else
-        fail(u, S3_REQUEST_TIMEOUT);
-    continue_upload(u);
-    s3_leave(r);
-}
-
-/* Chooses the next buffer of a chunk, for which so many further bytes have arrived.  Only a client that has filled its first buffer
- * quickly, or has sent SLOW_BYTES_MAX, gets room for the whole chunk while memory is scarce. */
-static enum memory_share choose_buffer(const struct slot *s, size_t arrived, uint32_t *room)
-{
-    const struct upload *u = s->upload;
-    uint64_t needed = min_u64(s->filled + arrived, s->capacity), doubled = max_u64(needed, UINT64_C(2) * s->filled);
-
-    *room = s->capacity;
-    if (needed <= FIRST_BYTES_MAX) {
-        *room = (uint32_t)min_u64(FIRST_BYTES_MAX, s->capacity);
-        return SHARE_NONE;
-    }
-    if (!may_be_short(u) || s3_destination_fails_apart(u->destination))
-        return SHARE_SLOW;
-    if (!u->is_slow)
-        return u->bytes_max <= SMALL_BYTES_MAX ? SHARE_SMALL : SHARE_LARGE;
-    if (doubled > SLOW_BYTES_MAX || chunk_memory_is_ample(&u->data->memory, SHARE_LARGE))
-        return SHARE_LARGE;
-    *room = (uint32_t)min_u64(doubled, s->capacity);
-    return SHARE_SLOW;
-}
-
-static void request_buffer(struct slot *s, size_t arrived)
-{
-    struct upload *u = s->upload;
-    struct chunk_buffer *b = s->larger;
-
-    if (s->state == SLOT_FREE) {
-        s->chunk_index = u->chunk_count;
-        s->capacity = (uint32_t)min_u64(u->bytes_max - u->bytes, S3_CHUNK_BYTES);
-        s->filled = s->hashed = 0;
-        s3_block_sums_init(&s->sums);
-    } else if (s->buffer->lease.share == SHARE_NONE) {
-        u->is_slow |= now_ms(u) - s->granted_ms >= PAUSE_MS;
-    }
-    b->lease = (struct memory_lease){.granted = on_buffer_granted, .preempted = on_preempted};
-    b->lease.tenant = tenant_id(u->request->tenant);
-    b->lease.share = choose_buffer(s, arrived, &b->room);
-    b->lease.bytes = s3_destination_needle_bytes(u->destination, b->room);
-    set_state(s, SLOT_WAITING);
-    if (memory_lease_start(&u->data->memory, &b->lease) != DFS_EAGAIN)
-        move_to_larger_buffer(s);
 }
 
 /* Counts n bytes that have been put behind the others in the buffer.  The body's last chunk is closed only at its end, which may
@@ -475,47 +229,11 @@ static void add_to_chunk(struct slot *s, uint32_t n)
         s3_block_sums_add(&s->sums, bytes_of(s->buffer->lease.buffer + s->filled, n));
     s->filled += n;
     u->bytes += n;
-    s3_limits_spend(u->request, n);
     if (u->source != NULL)
         s3_count_copied(u->request, n);
-    set_deadline(s);
-    if (s->filled == s->capacity && u->bytes < u->bytes_max) {
-        u->is_slow = false;
-        close_chunk(s);
-    }
-}
-
-/* Whether the open chunk can take bytes, or a new one may begin.  If not, an event of some slot will follow. */
-static bool may_fill(struct upload *u)
-{
-    uint32_t under_way = 0;
-
-    if (u->is_limited)
-        return false;
-    if (slot_of_chunk(u, u->chunk_count) != NULL)
-        return filling_slot(u) != NULL;
-    for (uint32_t i = 0; i < u->slot_count; i++)
-        under_way += u->slots[i]->state != SLOT_FREE;
-    return under_way < WINDOW_MIN || (under_way < u->window && chunk_memory_is_ample(&u->data->memory, SHARE_LARGE));
-}
-
-static void on_within_limits(void *arg)
-{
-    struct upload *u = arg;
-
-    u->is_limited = false;
-    continue_upload(u);
-}
-
-/* Returns how many of the bytes that have arrived may be taken now.  An upload that waits for a limit counts as slow, so it gets
- * small buffers, and loses them to others that wait. */
-static size_t allowed_bytes(struct upload *u, size_t arrived)
-{
-    size_t allowed = s3_limits_allow(u->request, arrived, on_within_limits, u);
-
-    u->is_limited = allowed == 0;
-    u->is_slow |= u->is_limited;
-    return allowed;
+    chunk_admission_note_filled(s, n);
+    if (s->filled == s->capacity && u->bytes < u->bytes_max)
+        upload_close_chunk(s);
 }
 
 /* Returns how many bytes it has taken. */
@@ -524,28 +242,18 @@ static size_t fill(struct upload *u, struct bytes in)
     size_t taken = 0;
 
     if (in.n > u->bytes_max - u->bytes)
-        fail(u, S3_ENTITY_TOO_LARGE);
+        upload_fail(u, S3_ENTITY_TOO_LARGE);
     while (taken < in.n && !u->has_stopped) {
-        struct slot *s = filling_slot(u);
-        size_t allowed = may_fill(u) ? allowed_bytes(u, in.n - taken) : 0;
+        struct slot *s;
+        uint32_t n = chunk_admit(u, in.n - taken, &s);
 
-        if (allowed == 0) {
+        if (n == 0) {
             u->is_blocked = true;
             break;
         }
-        if (s == NULL)
-            s = obtain_slot(u);
-        if (s == NULL) {
-            fail(u, S3_SLOW_DOWN);
-        } else if (s->state == SLOT_FREE || s->filled == s->buffer->room) {
-            request_buffer(s, allowed);
-        } else {
-            uint32_t n = (uint32_t)min_u64(allowed, s->buffer->room - s->filled);
-
-            memcpy(s->buffer->lease.buffer + s->filled, in.p + taken, n);
-            taken += n;
-            add_to_chunk(s, n);
-        }
+        memcpy(s->buffer->lease.buffer + s->filled, in.p + taken, n);
+        taken += n;
+        add_to_chunk(s, n);
     }
     return taken;
 }
@@ -556,7 +264,7 @@ static void end_content(struct upload *u)
 
     u->has_all = true;
     if (!u->has_stopped && s != NULL)
-        close_chunk(s);
+        upload_close_chunk(s);
 }
 
 /* ---- hashing, encrypting and writing ---- */
@@ -573,7 +281,7 @@ static void on_job_done(struct upload *u)
         return;
     }
     s3_enter(r);
-    continue_upload(u);
+    upload_continue(u);
     s3_leave(r);
 }
 
@@ -630,22 +338,8 @@ static void on_encrypted(struct work *w)
 {
     struct slot *s = CONTAINER_OF(w, struct slot, encryption);
 
-    set_state(s, SLOT_READY);
+    upload_set_state(s, SLOT_READY);
     on_job_done(s->upload);
-}
-
-static void adapt_window(struct upload *u, uint64_t write_ms)
-{
-    if (write_ms > QUICK_WRITE_MS && write_ms < SLOW_WRITE_MS)
-        u->window = (uint32_t)min_u64(u->window + WINDOW_MIN, WINDOW_MAX);
-    else if (u->window > WINDOW_MIN)
-        u->window--;
-}
-
-static void fail_write(struct upload *u, enum s3_error error)
-{
-    stop(u);
-    s3_destination_fail(u->destination, u->request, error);
 }
 
 static void on_written(struct chunk_put *p, int rc, struct granted_id id)
@@ -657,16 +351,16 @@ static void on_written(struct chunk_put *p, int rc, struct granted_id id)
     s3_enter(r);
     if (rc == 0)
         s3_turn_done(&s->upload->data->writes, &s->turn);
-    adapt_window(s->upload, now_ms(s->upload) - s->sent_ms);
-    set_state(s, SLOT_WRITTEN);
+    chunk_admission_note_written(s);
+    upload_set_state(s, SLOT_WRITTEN);
     s->listed->id = id;
     chunk->volume = id.fid.volume_id;
     chunk->key = id.fid.key;
     chunk->cookie = id.fid.cookie;
     chunk->grant = id.grant_id;
     if (rc != 0)
-        fail_write(s->upload, s3_error_of_cause(rc, rc == DFS_ENOSPC ? chunk_put_trouble(&s->put) : NULL));
-    continue_upload(s->upload);
+        upload_fail(s->upload, s3_error_of_cause(rc, rc == DFS_ENOSPC ? chunk_put_trouble(&s->put) : NULL));
+    upload_continue(s->upload);
     s3_leave(r);
 }
 
@@ -708,11 +402,11 @@ static void keep_inline(struct slot *s)
     char *data = arena_text(&s->upload->request->arena, bytes_of(s->buffer->lease.buffer, s->filled));
 
     if (data == NULL) {
-        fail(s->upload, S3_SLOW_DOWN);
+        upload_fail(s->upload, S3_SLOW_DOWN);
         return;
     }
     s->listed->chunk.data = (ProtobufCBinaryData){s->filled, (uint8_t *)data};
-    set_state(s, SLOT_WRITTEN);
+    upload_set_state(s, SLOT_WRITTEN);
 }
 
 /* Gives a hashed chunk the form in which it is stored.  Spreading its blocks takes less time than a wait for a thread. */
@@ -724,12 +418,12 @@ static void transform_chunk(struct slot *s)
         keep_inline(s);
     } else if (u->form == STORED_IN_BLOCKS) {
         s3_destination_spread_blocks(s->buffer->lease.buffer, s->filled);
-        set_state(s, SLOT_READY);
+        upload_set_state(s, SLOT_READY);
     } else if (u->bytes <= INLINE_BYTES_MAX) {
         encrypt_chunk(&s->encryption);
-        set_state(s, SLOT_READY);
+        upload_set_state(s, SLOT_READY);
     } else {
-        set_state(s, SLOT_ENCRYPTING);
+        upload_set_state(s, SLOT_ENCRYPTING);
         s->encryption = (struct work){.run = encrypt_chunk, .done = on_encrypted};
         u->jobs++;
         hash_pool_run(&u->data->hashes, &s->encryption);
@@ -744,14 +438,12 @@ static void advance_slot(struct slot *s)
     if (s->state == SLOT_FILLED && is_hashed)
         transform_chunk(s);
     if (s->state == SLOT_READY && s->cipher_rc != 0) {
-        fail(u, S3_SLOW_DOWN);
+        upload_fail(u, S3_SLOW_DOWN);
     } else if (s->state == SLOT_READY && s3_drop_if_timed_out(u->request)) {
         stop(u);
     } else if (s->state == SLOT_READY) {
-        set_state(s, SLOT_WRITING);
-        s->sent_ms = now_ms(u);
-        s->turn = (struct s3_turn){.request = u->request, .granted = start_write};
-        if (s3_destination_fails_apart(u->destination) || s3_turn_take(&u->data->writes, &s->turn, s->filled))
+        upload_set_state(s, SLOT_WRITING);
+        if (chunk_admit_write(s, start_write))
             start_write(&s->turn);
     } else if (s->state == SLOT_WRITTEN && is_hashed) {
         release_slot(s);
@@ -780,36 +472,6 @@ static void advance(struct upload *u)
         finish(u);
 }
 
-/* ---- stalled collections ---- */
-
-/* The buffers that an upload took before its collection stalled would be kept for S3_OUTAGE_MS.  So it fails early if
- * an upload to a working collection waits for them. */
-static void review_waits(void *arg)
-{
-    struct upload *u = arg;
-    struct s3_request *r = u->request;
-    struct chunk_memory *memory = &u->data->memory;
-    uint32_t hash = u->destination->hash;
-    bool is_stalled = s3_destination_is_stalled(u->destination);
-    bool must_yield = false;
-
-    for (uint32_t i = 0; i < u->slot_count; i++) {
-        const struct slot *s = u->slots[i];
-
-        if (s->state == SLOT_WAITING && !is_stalled && !s3_destination_fails_apart(u->destination))
-            chunk_memory_claim(memory, s->larger->lease.share, hash);
-        if (s->state == SLOT_WRITING && is_stalled)
-            must_yield |= chunk_memory_is_claimed(memory, s->buffer->lease.share, hash);
-        if (s->state == SLOT_WAITING || s->state == SLOT_WRITING)
-            loop_timer_set(&u->review, REVIEW_MS);
-    }
-    if (!must_yield)
-        return;
-    s3_enter(r);
-    fail_write(u, s3_error_of_cause(DFS_EUNAVAILABLE, NULL));
-    s3_leave(r);
-}
-
 /* ---- the two sources of content ---- */
 
 static void read_source(struct upload *u)
@@ -826,7 +488,7 @@ static void read_source(struct upload *u)
         } else if (rc == 1) {
             end_content(u);
         } else {
-            fail(u, body_reader_error(u->source));
+            upload_fail(u, body_reader_error(u->source));
         }
     }
     advance(u);
@@ -842,11 +504,10 @@ static void on_source_ready(void *arg)
     s3_leave(r);
 }
 
-/* Advances, and asks for more content if there is room for it again. */
-static void continue_upload(struct upload *u)
+void upload_continue(struct upload *u)
 {
     advance(u);
-    if (u->has_stopped || !u->is_blocked || !may_fill(u))
+    if (u->has_stopped || !u->is_blocked || !chunk_admission_is_open(u))
         return;
     u->is_blocked = false;
     if (u->source != NULL)
@@ -914,10 +575,9 @@ static struct upload *new_upload(struct s3_request *r, const struct upload_plan 
     u->destination = &plan->destination;
     u->form = plan->destination.form;
     u->bytes_max = plan->destination.bytes_max;
-    u->window = WINDOW_MIN;
     u->last_chunk = &u->chunks;
     u->hash = (struct hash_job){.digests = &u->digests, .done = on_hashed};
-    loop_timer_init(&u->review, r->gateway->loop, review_waits, u);
+    chunk_admission_init(u);
     if (u->form == STORED_ENCRYPTED) {
         u->key = *plan->how.key;
         u->next_nonce = rand_u64();
