@@ -516,6 +516,14 @@ static void store_overwritten_version(const struct fs_txn *t, const struct fs_no
         n->row->overwritten_version = n->inode->version;
 }
 
+/* A restore or a clone writes the xattrs of a new file before its content. */
+static bool is_copying(const struct fs_txn *t)
+{
+    if (t->call == NULL || t->client != 0)
+        return false;
+    return t->call->op_case == FS__CALL__OP_COMMIT || t->call->op_case == FS__CALL__OP_RESIZE;
+}
+
 /* What S3 has said about a file does not hold for another content.  Clients would trust an old checksum or mtime in its headers. */
 static int drop_stamp(struct fs_txn *t, struct fs_node *n)
 {
@@ -524,7 +532,7 @@ static int drop_stamp(struct fs_txn *t, struct fs_node *n)
     if (INJECTED(FS_BUG_KEEPS_STAMP))
         return 0;
     n->row->stamp = (ProtobufCBinaryData){0};
-    return fs_xattr_write(t, n, BYTES_LIT(FS_S3_HEADERS_XATTR), BYTES_NONE);
+    return is_copying(t) ? 0 : fs_xattr_write(t, n, BYTES_LIT(FS_S3_HEADERS_XATTR), BYTES_NONE);
 }
 
 Fs__Inode *fs_node_describe(struct fs_txn *t, const struct fs_node *n)

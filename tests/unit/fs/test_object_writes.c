@@ -333,10 +333,22 @@ static void only_a_change_of_content_drops_the_stamp(void **state)
     assert_string_equal(etag("g"), uploaded);
     assert_string_equal(object->headers[0]->value, "a&b=c+d %\xc3\xa9");
     assert_string_equal(object->owner, "alice");
+    rig.client = rig_register(false);
     rig_write(inode->id, 10, 1, 1, 0);
     object = get("g")->object;
     assert_true(object->parts == 1 && object->acl == S3__ACL__PRIVATE && object->n_headers == 0 && object->n_tags == 1);
     assert_string_equal(object->owner, "owner");
+}
+
+static void a_restored_file_keeps_its_headers(void **state)
+{
+    uint64_t file = rig_make(top, "f", S_IFREG);
+
+    (void)state;
+    set_xattr(file, FS_S3_HEADERS_XATTR, BYTES_LIT("content-type=text/csv"));
+    rig_write(file, 0, 10, 1, 0);
+    RIG_CALL(RESIZE, Resize, resize, .inode = file, .size = 20);
+    assert_int_equal(get("f")->object->n_headers, 1);
 }
 
 static void invalid_xattrs_count_as_absent(void **state)
@@ -515,6 +527,7 @@ int main(void)
         TEST(the_largest_calls_fit_in_a_transaction),
         TEST(conditions_see_the_changes_of_a_mount),
         TEST(only_a_change_of_content_drops_the_stamp),
+        TEST(a_restored_file_keeps_its_headers),
         TEST(invalid_xattrs_count_as_absent),
         TEST(a_copy_onto_itself_keeps_the_content),
         TEST(an_acl_needs_no_upload_and_obeys_the_block),
