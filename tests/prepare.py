@@ -11,7 +11,7 @@ from kit.fs.data_programs import data_python, mpich_files
 from kit.fs.ganesha import ganesha_files
 from kit.image.chart import helm_binary
 from kit.release import BEFORE_SETS, COMMIT, released_program, released_program_with_mount
-from kit.s3.programs import boto3_directory
+from kit.s3.programs import boto3_directory, duckdb_directory
 from kit.system import FIXTURES, ROOT, Unsupported, built_preload, ruff_binary, schema_tools, weed_binary
 from kit.vdisk.guest import IS_POSSIBLE, guest_files
 
@@ -40,6 +40,7 @@ if tier not in steps.GATE_TIERS:
     for commit in '89539989', '9bbc4100':
         released_program_with_mount(commit)
     boto3_directory()
+    duckdb_directory()
     data_python()
     mpich_files()
     if IS_POSSIBLE:

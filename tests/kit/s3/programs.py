@@ -27,6 +27,11 @@ def arrow_directory():
     return venv_with('arrow', 'pyarrow', '27.0.0', 'deltalake==1.7.0') + '/bin'
 
 
+def duckdb_directory():
+    """The directory of a `python3` that has DuckDB, and its extension for S3 as a package.  DuckDB verifies the extension's signature."""
+    return venv_with('duckdb', 'duckdb', '1.5.5', 'duckdb-extension-httpfs==1.5.5', pip_options=['--no-compile']) + '/bin'
+
+
 def installed_directory(program):
     """The directory of a program on the PATH."""
     if not shutil.which(program):
