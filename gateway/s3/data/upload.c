@@ -2,6 +2,8 @@
  * The chunk of a file is spread into blocks instead of being encrypted, and each attempt to write it seals those.
  * Hashing follows the filling, and runs beside the write unless the chunk is to be changed in place.
  * chunk_admission.h decides when a chunk may take bytes.  advance() starts whatever can start, and every event ends in it. */
+#include "gateway/s3/data/upload.h"
+
 #include <sodium.h>
 #include <stdlib.h>
 
