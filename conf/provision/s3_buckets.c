@@ -3,6 +3,7 @@
 #include <strings.h>
 
 #include "conf/provision/s3_reader.h"
+#include "gateway/fs/base/call.h"
 #include "gateway/s3/base/bucket_collections.h"
 #include "gateway/s3/base/lifecycle.h"
 #include "net/cluster/derived_collection.h"
@@ -66,6 +67,49 @@ static int read_no_rules(const struct line *l)
     return s3_declare_setting(l->reader, (S3__Setting)l->setting->detail, l->where);
 }
 
+/* ---- files ---- */
+
+static bool is_name_of_files(const char *text)
+{
+    char name[FS_SYSTEM_NAME_MAX + 1] = "";
+    size_t length = strcspn(text, "/");
+
+    if (length >= sizeof name)
+        return false;
+    memcpy(name, text, length);
+    return fs_is_valid_name(name) && (text[length] == '\0' || fs_is_valid_subvolume_name(text + length + 1));
+}
+
+static int read_files(const struct line *l)
+{
+    struct s3_declaration *d = s3_section_of(l->reader);
+    char *where = NULL;
+
+    if (!is_name_of_files(l->value))
+        return mistake(l->where, "`fs` must be a file system such as team, a subvolume such as team/web, or none");
+    int rc = s3_keep_text(l->reader, bytes_str(l->where), &where);
+
+    d->files_where = where;
+    return rc | s3_keep_text(l->reader, bytes_str(strcmp(l->value, "none") != 0 ? l->value : ""), &d->files);
+}
+
+/* Rules have sections of their own, so the holder rejects those. */
+static int check_files(const struct s3_declaration *d)
+{
+    const S3__Bucket *values = d->values;
+    bool has_collection = false;
+
+    if (d->files == NULL || d->files[0] == '\0')
+        return 0;
+    for (size_t i = 0; i < values->n_collections; i++)
+        has_collection |= !collection_is_none(values->collections[i]->value);
+    if (values->quota_bytes != 0 || has_collection)
+        return mistake(d->files_where, "with `fs`, the quota and the collection are those of the file system");
+    if (values->lock_enabled || values->versioning == S3__VERSIONING__ENABLED)
+        return mistake(d->files_where, "a bucket with `fs` cannot have versioning or object lock");
+    return 0;
+}
+
 /* ---- object lock ---- */
 
 /* The line of the retention is the one that a weakening is reported for. */
@@ -117,6 +161,8 @@ static int end_bucket(void *reader)
     struct s3_declaration *d = s3_section_of(reader);
     S3__Bucket *values = d->values;
 
+    if (check_files(d) != 0)
+        return -1;
     if (values->lock_mode != S3__LOCK_MODE__UNLOCKED && !values->lock_enabled)
         return mistake(d->settings[S3__SETTING__LOCK], "`retention` needs `objectLock = true`");
     if (!values->lock_enabled)
@@ -131,6 +177,7 @@ static int end_bucket(void *reader)
 static const struct setting bucket_settings[] = {
     {"public", read_public, 0, SETTING_ONCE},
     {"quota", read_quota, 0, SETTING_ONCE},
+    {"fs", read_files, 0, SETTING_ONCE},
     {"versioning", read_versioning, 0, SETTING_ONCE},
     {"objectLock", read_object_lock, 0, SETTING_ONCE},
     {"retention", read_retention, 0, SETTING_ONCE},

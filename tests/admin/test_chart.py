@@ -29,7 +29,7 @@ DECLARED = {
     **LEAST, 'replicas': 3, 'volumeServers': 1,
     'buckets': [{'name': 'photos', 'objectLock': True, 'retention': 'compliance 1y', 'lifecycle': [RULE], 'cors': [CORS]},
                 {'name': 'site', 'policy': json.loads(policy(allow('s3:GetObject', 'site/*', Principal='*'))), 'lifecycle': []},
-                {'name': 'plain', 'policy': {}, 'cors': []}],
+                {'name': 'plain', 'policy': {}, 'cors': [], 'fs': 'home'}],
     'users': [{**USER, 'policy': POLICY}, {**USER, 'name': 'true', 'id': '007', 'read': ['*'], 'create': True}],
     'roles': [{'name': 'reader', 'trust': 'app', 'read': ['photos', 'site']},
               {'name': 'ci', 'issuer': 'https://issuer.example.org', 'audience': 'dfs', 'subject': 'repo:team/*', 'own': ['*']}],
@@ -77,7 +77,7 @@ def dfs_accepts_the_variables(c):
     c.equal("a policy survives Kubernetes' expansion", json.loads(environment['POLICY_OF_USERS_0']), POLICY)
     lines = environment['DFS_S3_PROVISION_TEXT'].splitlines() + environment['DFS_FS_PROVISION_TEXT'].splitlines()
     expected = {f'prefix = "{RULE["prefix"]}"', 'expireDays = 1048576', '[lifecycle photos 1e3]', 'id = "007"', 'maxAgeSeconds = 0',
-                'files = 10000000', '[fs 010]', 'cors = none'}
+                'files = 10000000', '[fs 010]', 'cors = none', 'fs = "home"'}
     c.equal('texts stay text, and numbers whole', expected - set(lines), set())
 
 
@@ -105,6 +105,7 @@ def a_wrong_value_fails_with_its_name(c):
     for name, values in (('rootPassword', {'rootPassword': ''}), ('rootPassword', {'rootPassword': 'password\n'}),
                          ('cluster.secret', {'cluster': {'secret': ''}}), ('replicas', {'replicas': 2}), ('replica', {'replica': 3}),
                          ('buckets', bucket(name='a]\n[key x')), ('buckets', bucket(name='a..b')), ('quota', bucket(quota=1048576)),
+                         ('fs', bucket(fs='a/b/c')),
                          ('objectLock', bucket(retention='governance 1d')), ('versioning', bucket(objectLock=True, versioning=False)),
                          ('retention', bucket(objectLock=True, retention='compliance 101y')),
                          ('prefix', bucket(lifecycle=[{**RULE, 'prefix': 'a"\n[key x]'}])), ('expireDays', bucket(lifecycle=[{'name': 'r'}])),

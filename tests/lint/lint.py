@@ -172,7 +172,7 @@ DIRECTORY_MAY_INCLUDE = {
     'gateway/s3/base': {*S3_BASE, 'gateway/fs/base/call.h'},
     'gateway/s3/data': {*S3_BASE, 'gateway', 'gateway/fs/base', 'gateway/s3/auth/payload.h', 'gateway/s3/load'},
     'gateway/s3/load': {*S3_BASE, 'gateway'},
-    'gateway/s3/provision': {*S3_BASE, 'gateway/s3/api/operations.h', 'gateway/s3/auth'},
+    'gateway/s3/provision': {*S3_BASE, 'gateway/fs/base/call.h', 'gateway/s3/api/operations.h', 'gateway/s3/auth'},
     'gateway/s3/store': {*S3_BASE, 'gateway/s3/auth/policy.h'},
     'gateway/s3/ui': set(),
     'gateway/fs/fuse': {'gateway/fs/base/acl.h', 'gateway/fs/mount/mount.h'},

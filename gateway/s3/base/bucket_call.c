@@ -24,7 +24,7 @@ static void on_file_call_done(struct file_call *call, int rc, struct bytes respo
 }
 
 /* Even a gateway calls the file systems as a tool does, and only once it has such a bucket. */
-static int open_file_systems(struct bucket_holders holders)
+int bucket_holders_open_file_systems(struct bucket_holders holders)
 {
     const struct partitions_options options = {
         .client = holders.client, .name = FS_SERVICE, .waits_out_outages = holders.waits_out_outages};
@@ -35,7 +35,7 @@ static int open_file_systems(struct bucket_holders holders)
 static int start_file_call(struct bucket_call *c, struct bucket_holders holders, struct arena *arena)
 {
     c->file_call = arena_alloc(arena, sizeof *c->file_call);
-    int rc = c->file_call != NULL ? open_file_systems(holders) : DFS_ENOMEM;
+    int rc = c->file_call != NULL ? bucket_holders_open_file_systems(holders) : DFS_ENOMEM;
 
     if (rc != 0)
         return rc;

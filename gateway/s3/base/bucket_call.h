@@ -21,6 +21,9 @@ static inline struct bucket_holders s3_holders_of(struct s3_gateway *g)
         .client = g->journals, .buckets = g->partitions, .file_systems = &g->file_systems, .waits_out_outages = true};
 }
 
+/* Sets *holders.file_systems, unless that has been done.  bucket_call_start() does it itself.  DFS_ENOMEM. */
+int bucket_holders_open_file_systems(struct bucket_holders holders);
+
 /* The caller zeroes it once, sets the public members, and keeps it and the bucket until done() or bucket_call_cancel(). */
 struct bucket_call {
     const S3__Bucket *bucket; /* or NULL, and the call then goes to `partition` */

@@ -87,8 +87,9 @@ static void write_next_setting(struct provisioner *p, const S3__Result *unused)
 {
     S3__SetBucket set = S3__SET_BUCKET__INIT;
 
+    (void)unused;
     if (p->differing == 0) {
-        provision_finish(p, unused);
+        provision_complete_binding(p);
         return;
     }
     set.setting = (S3__Setting)__builtin_ctz(p->differing);
@@ -248,6 +249,8 @@ static void on_bucket(struct provisioner *p, const S3__Result *result)
 {
     S3__Bucket bucket = *p->item->values;
 
+    if (provision_prepare_binding(p, result->bucket, result->usage))
+        return;
     bucket.entry = p->entry;
     if (bucket.versioning == S3__VERSIONING__SUSPENDED)
         bucket.versioning = S3__VERSIONING__OFF;
@@ -265,6 +268,8 @@ static void on_bucket_entry(struct provisioner *p, const S3__Result *result)
 {
     S3__AddEntry add = S3__ADD_ENTRY__INIT;
 
+    if (result->error == S3_NO_SUCH_BUCKET && provision_prepare_binding(p, NULL, NULL))
+        return;
     add.name = p->item->bucket;
     add.partitions = partitions_view(p->gateway->partitions).count;
     if (result->error == S3_NO_SUCH_BUCKET && must_check_collections(p, NULL))

@@ -29,6 +29,8 @@ struct s3_declaration {
     const char *settings[S3_SETTINGS];
     bool is_for_all_buckets;        /* the key's policy stands for `right`, and is empty if that is none */
     struct s3_declared_rule *rules; /* one for each of values->lifecycle */
+    char *files;                    /* that a bucket serves: NAME or NAME/DIR, "" for none, or NULL if that is not declared */
+    const char *files_where;
 };
 
 /* Zeroed, it is empty.  The items are sorted by kind, so that each comes after those that it names. */

@@ -27,6 +27,7 @@ void provision_report(struct provisioner *p, const char *why)
 {
     struct s3_gateway *g = p->gateway;
 
+    p->progress.has_failed = true;
     if (provision_passes_report(&p->passes, p->where, why))
         snprintf(g->unprovisioned, sizeof g->unprovisioned, "%s: %.*s", p->passes.subject,
                  (int)(sizeof g->unprovisioned - PROVISION_SUBJECT_MAX - sizeof ": "), why);
@@ -210,6 +211,7 @@ void provisioner_free(struct provisioner *p)
     if (p == NULL)
         return;
     background_call_cancel(&p->call);
+    partition_cancel(&p->file_call);
     register_call_cancel(&p->choice);
     provision_passes_release(&p->passes);
     arena_release(&p->arena);

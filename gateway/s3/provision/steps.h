@@ -8,14 +8,19 @@
 #include "gateway/s3/base/error.h"
 #include "gateway/s3/provision/provisioner.h"
 #include "gateway/service/provision_passes.h"
+#include "net/pb/fs.pb-c.h"
 
 typedef void provision_step(struct provisioner *p, const S3__Result *result);
+typedef void provision_file_step(struct provisioner *p, const Fs__Result *result);
 
 /* The state of one declaration.  It is zeroed for the next one, but not by provision_again(). */
 struct provision_progress {
     uint32_t valid_collections; /* how many of a bucket's pairs the masters have accepted */
     bool may_name_collections;  /* all of them, and the gateways know collections */
     uint32_t right_index;       /* of a key or a role: its rights among the earlier declarations have been lowered */
+    S3__Binding binding;        /* that a bucket is to get */
+    bool has_found_files;       /* so `binding` is complete, and is still to be stored */
+    bool has_failed;            /* a failure has been reported */
 };
 
 struct provisioner {
@@ -43,6 +48,8 @@ struct provisioner {
     enum s3_error expected; /* the only error that `next` handles itself */
     bool is_call_optional;  /* `next` also handles a holder that does not know the call */
     provision_step *next;
+    struct partition_call file_call; /* to the service of file systems, instead of `call` */
+    provision_file_step *next_for_files;
 };
 
 /* Calls the bucket's partition, or the first one if that is NULL, and continues with `next`.  Any error but `expected` is reported.
@@ -77,6 +84,13 @@ void provision_set_right(struct provisioner *p, uint64_t bucket, S3__Right right
 /* lowering.c.  Lowers those stored rights of the key or role that exceed the declared ones, and begins the declaration again.
  * False: that has been done, or it declares no such right. */
 bool provision_lower_rights(struct provisioner *p);
+
+/* bindings.c.  Finds the files that the bucket is to serve, or ends its binding, and begins the declaration again.  False: nothing
+ * of that is left to do.  `stored` and `usage` are NULL for a bucket that does not exist. */
+bool provision_prepare_binding(struct provisioner *p, const S3__Bucket *stored, const S3__Usage *usage);
+/* Binds the bucket to the files that were found, if any, and ends the declaration.  After a failure it binds nothing, because the
+ * setting that has failed may be the one that keeps the files private. */
+void provision_complete_binding(struct provisioner *p);
 
 /* The first step for each kind of declaration: keys.c has three of them, and buckets.c the last. */
 void provision_key(struct provisioner *p);
