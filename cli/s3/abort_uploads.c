@@ -14,7 +14,7 @@ struct tally {
 
 struct aborting {
     struct command_run *run;
-    const S3__BucketEntry *bucket;
+    struct bucket_client bucket;
     uint64_t until_s;
     struct tally aborted, kept;
 };
@@ -30,7 +30,7 @@ static int find_recent_part(struct aborting *a, S3__Upload upload, bool *is_acti
         struct arena arena = {0};
         S3__Result *page = NULL;
 
-        rc = holder_call(&a->run->client, &arena, a->bucket, S3_CALL(GET_UPLOAD, get_upload, &upload), &page);
+        rc = bucket_client_call(&a->bucket, &arena, S3_CALL(GET_UPLOAD, get_upload, &upload), &page);
         has_more = rc == 0 && page->is_truncated && page->n_parts > 0;
         for (size_t i = 0; rc == 0 && i < page->n_parts; i++) {
             *is_active |= page->parts[i]->time_s > a->until_s;
@@ -52,7 +52,7 @@ static int visit_upload(struct aborting *a, const S3__Item *item)
     int rc = find_recent_part(a, upload, &is_active);
 
     if (rc == 0 && !is_active && !a->run->options->dry_run)
-        rc = holder_call(&a->run->client, &arena, a->bucket, S3_CALL(ABORT_UPLOAD, abort_upload, &upload), NULL);
+        rc = bucket_client_call(&a->bucket, &arena, S3_CALL(ABORT_UPLOAD, abort_upload, &upload), NULL);
     arena_release(&arena);
     if (rc == S3_NO_SUCH_UPLOAD) /* its client has completed or aborted it meanwhile */
         return 0;
@@ -90,7 +90,7 @@ static int visit_all(struct aborting *a)
         S3__Result *page = NULL;
 
         arena_release(&arenas[turn]);
-        rc = holder_call(&a->run->client, &arenas[turn], a->bucket, S3_CALL(LIST, list, &list), &page);
+        rc = bucket_client_call(&a->bucket, &arenas[turn], S3_CALL(LIST, list, &list), &page);
         if (rc == 0)
             rc = visit_page(a, page);
         if (rc != 0 || !page->is_truncated || page->n_items == 0)
@@ -123,9 +123,12 @@ static void print_outcome(const struct aborting *a)
 
 int abort_uploads(struct command_run *run, const S3__BucketEntry *bucket, uint64_t until_s)
 {
-    struct aborting a = {.run = run, .bucket = bucket, .until_s = until_s};
+    struct aborting a = {.run = run, .until_s = until_s};
+
+    bucket_client_init(&a.bucket, &run->client, &run->arena, bucket);
     int rc = visit_all(&a);
 
+    bucket_client_close(&a.bucket);
     if (rc != 0)
         return rc;
     jsonw_put_u64(&run->json, run->options->dry_run ? "WouldAbort" : "Aborted", a.aborted.uploads);

@@ -185,6 +185,7 @@ static int take_settings(struct row *r, struct audit_bucket *bucket)
     if (!bucket->exists) {
         snprintf(bucket->name, sizeof bucket->name, "%s", settings->entry->name);
         bucket->generation = settings->entry->generation;
+        bucket->has_binding = settings->binding != NULL && r->key.p[0] == ROW_BUCKET;
         bucket->may_lack_names = settings->may_lack_names && r->key.p[0] == ROW_BUCKET;
         for (unsigned i = 0; i < S3_STORAGE_CLASSES; i++)
             bucket->collection_hashes[i] = s3_collection_hash(s3_collection_for(settings, (S3__StorageClass)i));

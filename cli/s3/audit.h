@@ -14,6 +14,7 @@ struct audit_bucket {
     char name[S3_BUCKET_NAME_MAX + 1]; /* "" if no row has it */
     bool exists, is_deleted;
     bool may_lack_names; /* see Bucket in s3.proto */
+    bool has_binding;
     uint32_t generation;
     S3__Usage stored, counted;
     uint64_t queued_trash; /* its trash rows according to the garbage queue */

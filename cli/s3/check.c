@@ -38,6 +38,7 @@ struct check {
     struct audit_entry *entries; /* the list of buckets, in the order of their ids */
     size_t entry_count;
     bool has_all_rows; /* otherwise no needle can be called an orphan */
+    bool files_are_unreachable;
 
     /* The partition that is being checked. */
     uint32_t partition;
@@ -353,6 +354,30 @@ static void note_lacking_names(struct check *c, const struct audit_bucket *bucke
         note_doubtful(c, bucket->name);
 }
 
+/* ---- file buckets ---- */
+
+/* `dfs fs check` verifies the files themselves.  An outage delays the check only once, and no gateway runs during a restore. */
+static void check_binding(struct check *c, const struct audit_bucket *bucket)
+{
+    const struct check_subject subject = {.container = bucket->name};
+    S3__BucketEntry entry = entry_here(c, bucket->id);
+    struct arena arena = {0};
+    S3__Usage *usage;
+
+    if (c->is_restore || c->files_are_unreachable)
+        return;
+    int rc = holder_get_file_usage(&c->client, &arena, &entry, &usage);
+
+    arena_release(&arena);
+    if (rc == S3_INVALID_BUCKET_STATE) {
+        check_report_add(&c->report, FAULT_MISSING, subject, "bucket '%s' cannot serve its files: %s", bucket->name, last_error(c));
+    } else if (rc != 0 && rc != S3_NO_SUCH_BUCKET) {
+        check_report_add(&c->report, FAULT_UNVERIFIED, subject, "cannot check the bindings from bucket '%s' on: %s", bucket->name,
+                         last_error(c));
+        c->files_are_unreachable = true;
+    }
+}
+
 /* ---- partitions ---- */
 
 static int take_row(void *audit, struct bytes row, struct bytes value)
@@ -389,6 +414,8 @@ static int judge_partition(struct check *c)
         check_counters(c, &a->buckets.v[i]);
         if (a->buckets.v[i].may_lack_names)
             note_lacking_names(c, &a->buckets.v[i]);
+        if (a->buckets.v[i].has_binding)
+            check_binding(c, &a->buckets.v[i]);
         if (a->buckets.v[i].misplaced_bytes != 0)
             check_report_add_misplaced(&c->report, a->buckets.v[i].name, a->buckets.v[i].misplaced_bytes,
                                        a->buckets.v[i].misplaced_in);

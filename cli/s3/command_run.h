@@ -23,6 +23,7 @@ struct command_run {
     bool may_lack_name; /* bucket_name is also a subcommand */
     bool is_creation;   /* the command says `new` */
     bool is_usage_error;
+    bool files_are_unreachable; /* an earlier call to the file systems has failed */
 };
 
 #define command_fail(run, rc, ...) (journal_admin_fail(&(run)->client.admin, rc, __VA_ARGS__), (rc))

@@ -72,7 +72,8 @@ int holder_require_upgraded_gateways(struct partition_client *c, struct arena *a
     }
 }
 
-static int require_revision(struct partition_client *c, struct arena *arena, uint8_t revision, const char *otherwise)
+static int require_revision(struct partition_client *c, struct arena *arena, bool (*is_reached)(const S3__Result *gateways),
+                            const char *otherwise)
 {
     for (uint32_t attempts = 1;; attempts++) {
         S3__Result *result = NULL;
@@ -80,7 +81,7 @@ static int require_revision(struct partition_client *c, struct arena *arena, uin
 
         if (rc != 0 && rc != S3_NOT_IMPLEMENTED)
             return rc;
-        if (rc == 0 && (revision == S3_REVISION_FILES ? result->all_serve_files : result->all_know_collections))
+        if (rc == 0 && is_reached(result))
             return 0;
         if (attempts == S3_UPGRADE_CHECKS)
             return journal_admin_fail(&c->admin, S3_NOT_IMPLEMENTED, "%s", otherwise);
@@ -88,14 +89,24 @@ static int require_revision(struct partition_client *c, struct arena *arena, uin
     }
 }
 
+static bool all_know_collections(const S3__Result *gateways)
+{
+    return gateways->all_know_collections;
+}
+
 int holder_require_collections(struct partition_client *c, struct arena *arena)
 {
-    return require_revision(c, arena, S3_REVISION_COLLECTIONS, S3_IGNORES_COLLECTIONS);
+    return require_revision(c, arena, all_know_collections, S3_IGNORES_COLLECTIONS);
+}
+
+static bool all_serve_files(const S3__Result *gateways)
+{
+    return gateways->all_serve_files;
 }
 
 int holder_require_files(struct partition_client *c, struct arena *arena)
 {
-    return require_revision(c, arena, S3_REVISION_FILES,
+    return require_revision(c, arena, all_serve_files,
                             "an S3 gateway of an earlier release cannot serve files: upgrade all gateways");
 }
 
@@ -121,12 +132,17 @@ static void on_call_done(struct bucket_call *call, int rc, struct bytes response
     sync_finish(&b->outcome, rc);
 }
 
-int bucket_client_open(struct bucket_client *b, struct partition_client *c, struct arena *arena, const S3__BucketEntry *entry)
+void bucket_client_init(struct bucket_client *b, struct partition_client *c, struct arena *arena, const S3__BucketEntry *entry)
 {
-    S3__Result *result = NULL;
-    int rc = holder_call(c, arena, entry, S3_CALL(GET_BUCKET, get_bucket, &(S3__Empty)S3__EMPTY__INIT), &result);
+    *b = (struct bucket_client){.client = c, .arena = arena, .entry = entry};
+}
 
-    *b = (struct bucket_client){.client = c};
+static int read_settings(struct bucket_client *b)
+{
+    struct partition_client *c = b->client;
+    S3__Result *result = NULL;
+    int rc = holder_call(c, b->arena, b->entry, S3_CALL(GET_BUCKET, get_bucket, &(S3__Empty)S3__EMPTY__INIT), &result);
+
     if (rc != 0)
         return rc;
     if (result == NULL || result->bucket == NULL || result->bucket->entry == NULL)
@@ -135,7 +151,13 @@ int bucket_client_open(struct bucket_client *b, struct partition_client *c, stru
     return 0;
 }
 
-int bucket_client_call(struct bucket_client *b, struct arena *arena, S3__Call *call, S3__Result **out)
+int bucket_client_open(struct bucket_client *b, struct partition_client *c, struct arena *arena, const S3__BucketEntry *entry)
+{
+    bucket_client_init(b, c, arena, entry);
+    return read_settings(b);
+}
+
+static int follow_binding(struct bucket_client *b, struct arena *arena, S3__Call *call, S3__Result **out)
 {
     struct journal_admin *admin = &b->client->admin;
     const struct bucket_holders holders = {
@@ -151,6 +173,36 @@ int bucket_client_call(struct bucket_client *b, struct arena *arena, S3__Call *c
     if (rc != 0)
         return rc;
     return decode_result(b->client, arena, blocking.response, out);
+}
+
+/* The holder of a bucket that has a binding rejects the call, so only such a bucket costs a call for its settings. */
+int bucket_client_call(struct bucket_client *b, struct arena *arena, S3__Call *call, S3__Result **out)
+{
+    if (b->bucket != NULL)
+        return follow_binding(b, arena, call, out);
+    int rc = holder_call(b->client, arena, b->entry, call, out);
+
+    if (rc != S3_SERVICE_UNAVAILABLE)
+        return rc;
+    rc = read_settings(b);
+    return rc == 0 ? follow_binding(b, arena, call, out) : rc;
+}
+
+int holder_get_file_usage(struct partition_client *c, struct arena *arena, const S3__BucketEntry *entry, S3__Usage **out)
+{
+    struct bucket_client bucket;
+    S3__Result *result = NULL;
+    int rc = bucket_client_open(&bucket, c, arena, entry);
+
+    if (rc == 0)
+        rc = bucket_client_call(&bucket, arena, S3_CALL(GET_USAGE, get_usage, &(S3__Empty)S3__EMPTY__INIT), &result);
+    bucket_client_close(&bucket);
+    if (rc != 0)
+        return rc;
+    if (result == NULL || result->usage == NULL)
+        return journal_admin_fail(&c->admin, DFS_EPROTO, "the gateway's response is incomplete");
+    *out = result->usage;
+    return 0;
 }
 
 void bucket_client_close(struct bucket_client *b)

@@ -26,16 +26,24 @@ int holder_require_files(struct partition_client *c, struct arena *arena);
 /* Calls about the objects of one bucket, which follow its binding. */
 struct bucket_client {
     struct partition_client *client;
-    const S3__Bucket *bucket; /* borrowed; it has its entry */
+    const S3__Bucket *bucket; /* with its entry; NULL until the settings have been read */
 
     /* private */
+    struct arena *arena;
+    const S3__BucketEntry *entry;
     struct partitions *file_systems;
 };
 
-/* Reads the bucket's settings into the arena.  Call bucket_client_close() in any case.  S3_NO_SUCH_BUCKET. */
+/* Borrows its arguments until bucket_client_close().  A call that needs the bucket's settings reads them into the arena. */
+void bucket_client_init(struct bucket_client *b, struct partition_client *c, struct arena *arena, const S3__BucketEntry *entry);
+/* The same, but it reads them at once.  Call bucket_client_close() in any case.  S3_NO_SUCH_BUCKET. */
 int bucket_client_open(struct bucket_client *b, struct partition_client *c, struct arena *arena, const S3__BucketEntry *entry);
 int bucket_client_call(struct bucket_client *b, struct arena *arena, S3__Call *call, S3__Result **out);
 /* Also allowed for zeroed memory. */
 void bucket_client_close(struct bucket_client *b);
+
+/* The usage of the subvolume or file system that a bucket serves.  S3_INVALID_BUCKET_STATE: that is removed, or the binding is not
+ * complete. */
+int holder_get_file_usage(struct partition_client *c, struct arena *arena, const S3__BucketEntry *entry, S3__Usage **out);
 
 #endif

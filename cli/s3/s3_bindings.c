@@ -152,6 +152,21 @@ int s3_binding_set(struct command_run *run, const S3__BucketEntry *entry, S3__Bi
     return rc;
 }
 
+/* An outage delays a list of buckets only once. */
+const char *s3_binding_read_usage(struct command_run *run, S3__Result *result)
+{
+    int rc = DFS_EUNAVAILABLE;
+
+    if (result->bucket->binding == NULL)
+        return NULL;
+    if (!run->files_are_unreachable)
+        rc = holder_get_file_usage(&run->client, &run->arena, result->bucket->entry, &result->usage);
+    if (rc == S3_INVALID_BUCKET_STATE)
+        return "its files are removed, or the binding is not complete";
+    run->files_are_unreachable = rc != 0 && rc != S3_NO_SUCH_BUCKET;
+    return rc != 0 ? "its file system does not respond" : NULL;
+}
+
 /* The rule is that of DeleteBucket in gateway/s3/api/buckets.c. */
 int s3_binding_require_no_files(struct command_run *run, const S3__BucketEntry *entry)
 {

@@ -13,5 +13,8 @@ int s3_binding_find(struct command_run *run, S3__Binding **out);
 int s3_binding_set(struct command_run *run, const S3__BucketEntry *entry, S3__Binding *binding);
 /* DFS_EBUSY: the bucket has a binding, and lists a key. */
 int s3_binding_require_no_files(struct command_run *run, const S3__BucketEntry *entry);
+/* Puts the usage of the files into the result of GetBucket, if that has a binding.  Returns NULL, or why the usage is unknown,
+ * which is static.  It never fails the step. */
+const char *s3_binding_read_usage(struct command_run *run, S3__Result *result);
 
 #endif

@@ -478,7 +478,8 @@ static struct publicity {
     return (struct publicity){"no", "no"};
 }
 
-static void put_bucket(struct jsonw *w, const S3__Bucket *b, const S3__Usage *u)
+/* `unknown` is NULL, or says why the usage of its files is unknown. */
+static void put_bucket(struct jsonw *w, const S3__Bucket *b, const S3__Usage *u, const char *unknown)
 {
     jsonw_put_str(w, "Name", b->entry->name);
     jsonw_put_str(w, "Owner", b->entry->owner);
@@ -493,6 +494,8 @@ static void put_bucket(struct jsonw *w, const S3__Bucket *b, const S3__Usage *u)
     limit_put(w, (struct rate_limit){b->rate_bytes, b->iops});
     s3_collections_put(w, b);
     jsonw_put_str(w, "FileSystem", b->binding != NULL ? b->binding->name : "");
+    if (unknown != NULL)
+        jsonw_put_str(w, "FileSystemError", unknown);
     jsonw_put_u64(w, "Objects", u->objects);
     jsonw_put_u64(w, "Bytes", u->bytes);
     jsonw_put_u64(w, "OldVersions", u->old_objects);
@@ -508,14 +511,18 @@ static void print_usage(const char *what, uint64_t count, uint64_t bytes)
     printf("  %-13s %s (%s)\n", what, phrase_number(count).text, phrase_bytes(bytes).text);
 }
 
-static void print_bucket(const S3__Bucket *b, const S3__Usage *u, bool is_new)
+static void print_bucket(const S3__Bucket *b, const S3__Usage *u, const char *unknown, bool is_new)
 {
     printf("%sbucket '%s'\n", is_new ? "created the " : "", b->entry->name);
     printf("  %-13s %s, by '%s'\n", "created", phrase_time(b->entry->created_s).text, b->entry->owner);
     printf("  %-13s %s\n", "public", publicity_of(b).text);
     if (b->binding != NULL) {
         printf("  %-13s %s\n", "limit", limit_describe((struct rate_limit){b->rate_bytes, b->iops}).text);
-        printf("  %-13s those of fs://%s, read-only\n", "files", b->binding->name);
+        printf("  %-13s fs://%s\n", "serves", b->binding->name);
+        if (unknown != NULL)
+            printf("  %-13s unknown, because %s\n", "files", unknown);
+        else
+            print_usage("files", u->objects, u->bytes);
         return;
     }
     printf("  %-13s %s\n", "versioning", versioning_of(b));
@@ -642,10 +649,12 @@ static int apply_to_bucket(struct command_run *run)
         rc = publish(run, entry, binding);
     if (rc != 0 || (rc = read_bucket(run, entry, &result)) != 0)
         return rc;
-    put_bucket(&run->json, result->bucket, result->usage);
+    const char *unknown = s3_binding_read_usage(run, result);
+
+    put_bucket(&run->json, result->bucket, result->usage, unknown);
     jsonw_put_bool(&run->json, "IsNew", is_new);
     if (!run->options->json)
-        print_bucket(result->bucket, result->usage, is_new);
+        print_bucket(result->bucket, result->usage, unknown, is_new);
     report_pinned(run, entry);
     if (is_new && binding == NULL)
         report_creation(run);
@@ -713,11 +722,12 @@ static int list_bucket(struct command_run *run, const S3__BucketEntry *entry, in
     run->arena = (struct arena){0}; /* one arena cannot hold the settings of all buckets */
     int rc = read_bucket(run, entry, &result);
     if (rc == 0) {
+        const char *unknown = s3_binding_read_usage(run, result);
         const S3__Bucket *b = result->bucket;
         const S3__Usage *u = result->usage;
 
         jsonw_object(&run->json);
-        put_bucket(&run->json, b, u);
+        put_bucket(&run->json, b, u, unknown);
         jsonw_object_end(&run->json);
         if (!run->options->json) {
             printf(BUCKET_ROW, width, entry->name, phrase_number(u->objects).text,
@@ -726,7 +736,7 @@ static int list_bucket(struct command_run *run, const S3__BucketEntry *entry, in
                    publicity_of(b).word, entry->owner);
             s3_collections_print_brief(b);
             if (b->binding != NULL)
-                printf("  (serves fs://%s)", b->binding->name);
+                printf("  (serves fs://%s%s%s)", b->binding->name, unknown != NULL ? ", but " : "", unknown != NULL ? unknown : "");
             putchar('\n');
         }
     }

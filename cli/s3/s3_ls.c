@@ -108,11 +108,10 @@ static int list_objects(struct listing *l, const struct s3_address *address)
     struct arena arenas[2] = {0}; /* the position is in the previous page */
     S3__List list = S3__LIST__INIT;
     S3__BucketEntry *entry = NULL;
-    struct bucket_client bucket = {0};
+    struct bucket_client bucket;
     int rc = holder_get_entry(&l->client, &l->arena, address->bucket, &entry);
 
-    if (rc == 0)
-        rc = bucket_client_open(&bucket, &l->client, &l->arena, entry);
+    bucket_client_init(&bucket, &l->client, &l->arena, entry);
     list.prefix = (char *)address->key;
     list.limit = S3_PAGE_MAX;
     for (unsigned turn = 0; rc == 0; turn ^= 1) {

@@ -40,8 +40,24 @@ static void send_head(struct s3_request *r, S3__Result *result)
         s3_put_number(r, "x-dfs-public", result->bucket->public_get);
         s3_put_number(r, "x-dfs-trash-objects", u->trash_objects);
         s3_put_number(r, "x-dfs-trash-bytes", u->trash_bytes);
-        if (result->bucket->binding != NULL) /* its files are not counted here */
-            s3_put_number(r, "x-dfs-files", 1);
+    }
+    http_reply_bytes(r->http, BYTES_NONE);
+}
+
+/* The result has no usage if the files are removed. */
+static void send_head_of_files(struct s3_request *r, S3__Result *result)
+{
+    s3_begin(r, 200);
+    http_reply_header(r->http, "x-amz-bucket-region", bytes_str(region_of(r)));
+    s3_put_number(r, "x-dfs-files", 1);
+    s3_put_number(r, "x-dfs-public", r->bucket->public_get);
+    if (result->error == S3_OK && result->usage != NULL) {
+        const S3__Usage *u = result->usage;
+
+        s3_put_number(r, "x-dfs-objects", u->objects);
+        s3_put_number(r, "x-dfs-bytes", u->bytes);
+        s3_put_number(r, "x-dfs-used-bytes", u->bytes);
+        s3_put_number(r, "x-dfs-quota-bytes", result->quota_left_bytes != UINT64_MAX ? u->bytes + result->quota_left_bytes : 0);
     }
     http_reply_bytes(r->http, BYTES_NONE);
 }
@@ -49,10 +65,12 @@ static void send_head(struct s3_request *r, S3__Result *result)
 /* Some clients send HeadBucket before every operation, so only a request that asks for the usage costs a call. */
 void s3_head_bucket(struct s3_request *r)
 {
-    if (r->signer != NULL && bytes_ieq(s3_header(r, "x-dfs-usage"), BYTES_LIT("true")))
-        s3_call(r, r->bucket, S3_CALL(GET_BUCKET, get_bucket, &(S3__Empty)S3__EMPTY__INIT), send_head);
-    else
+    if (r->signer == NULL || !bytes_ieq(s3_header(r, "x-dfs-usage"), BYTES_LIT("true")))
         send_head(r, NULL);
+    else if (r->bucket->binding != NULL)
+        s3_try_call(r, r->bucket, S3_CALL(GET_USAGE, get_usage, &(S3__Empty)S3__EMPTY__INIT), send_head_of_files);
+    else
+        s3_call(r, r->bucket, S3_CALL(GET_BUCKET, get_bucket, &(S3__Empty)S3__EMPTY__INIT), send_head);
 }
 
 void s3_get_location(struct s3_request *r)

@@ -58,14 +58,12 @@ static bool is_about_trash(const S3__Call *call)
 }
 
 /* A sender that has cached the bucket from before its binding, or is of release 0.6.0, must not find it empty.  A download that
- * has begun before may end, and a bucket with a binding really has no uploads. */
+ * has begun before may end. */
 int binding_check_call(struct s3_txn *t, const S3__Call *call)
 {
     const S3__Binding *binding = t->bucket->binding;
 
     if (binding == NULL || call->op_case == S3__CALL__OP_LOCATE)
-        return 0;
-    if (call->op_case == S3__CALL__OP_LIST && call->list->listing == S3__LISTING__UPLOADS)
         return 0;
     if (s3_call_follows_binding(call))
         return s3_txn_reject(t, S3_SERVICE_UNAVAILABLE, "The bucket now serves the files of a file system. Try again.");

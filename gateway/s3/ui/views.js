@@ -96,8 +96,8 @@ async function fillUsage(bucket, [ objects, size, quota, trash ], badge, signal)
         const number = name => Number(header('x-dfs-' + name)), other = number('used-bytes') - number('bytes');
         if (number('public'))
             badge.append('public');
-        if (number('files')) {
-            objects.append('files of a file system');
+        if (number('files') && !header('x-dfs-objects')) {
+            objects.append('its files are unavailable');
             return;
         }
         objects.append(countText(number('objects')));
@@ -105,7 +105,10 @@ async function fillUsage(bucket, [ objects, size, quota, trash ], badge, signal)
         if (other > 0)
             size.append(element('small', {}, `+ ${sizeText(other)} in old versions and open uploads`));
         const deleted = number('trash-objects');
-        trash.append(deleted > 0 ? `${countText(deleted)} (${sizeText(number('trash-bytes'))})` : 'empty');
+        if (number('files'))
+            trash.append('in its file system');
+        else
+            trash.append(deleted > 0 ? `${countText(deleted)} (${sizeText(number('trash-bytes'))})` : 'empty');
         if (number('quota-bytes') === 0) {
             quota.append('none');
             return;
