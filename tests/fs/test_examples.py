@@ -3,6 +3,7 @@
 as a reader types them.  Needs root, FUSE and rsync."""
 import os
 import random
+import shlex
 import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
@@ -10,6 +11,7 @@ from kit.checks import Checks, arguments, run_cases
 from kit.fs import acls, trees
 from kit.fs.mounts import isolate
 from kit.manual import commands, shell
+from kit.s3 import programs
 from kit.system import temp_dir
 
 o = arguments(__doc__)
@@ -46,8 +48,13 @@ def the_manual_mounts_a_subvolume(c):
 
 
 def the_manual_serves_files_by_s3(c):
-    text = follow(commands('docs/file-buckets.md', 'Bind a bucket') + 'umount web')
-    c.ok('the bucket lists the file', 'notes/h.txt' in text and 'the script has ended' in text, text)
+    lines = commands('docs/file-buckets.md', 'Bind a bucket')
+    c.equal('it takes six commands', lines.count('\n'), 6)
+    script = ('PATH=$PWD:$PATH\nuntil curl -sf http://127.0.0.1:8333/-/ready; do sleep 0.1; done\n'
+              f'. data/dfs.s3/admin.env; mkdir mnt\n{lines}umount mnt')
+    client = [*programs.isolated(programs.boto3_directory(), temp_dir()), 'bash', '-ec', script]
+    text = follow(commands('docs/getting-started.md', 'Start a server') + shlex.join(client))
+    c.ok('the content goes both ways', 'HELLO\n' in text and 'the script has ended' in text, text)
 
 
 def the_manual_moves_an_export(c):
