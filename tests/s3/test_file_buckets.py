@@ -16,7 +16,7 @@ from kit.fs.calls import OPEN
 from kit.fs.faults import DrivenMount
 from kit.fs.servers import FsGateway
 from kit.release import released_program
-from kit.s3.client import MIB, document, etag_of, tagging
+from kit.s3.client import MIB, document, etag_of
 from kit.s3.file_buckets import FileBucketServer
 from kit.s3.servers import S3Gateway, S3Server
 from kit.system import temp_dir
@@ -337,13 +337,11 @@ def a_download_begins_again(c):
 
 # ---- bindings ----
 
-def only_mounts_change_the_files(c):
+def other_features_are_rejected(c):
     with bound('fixed') as m:
         m.write_file('f', b'old')
     lifecycle = {'Rule': {'Status': 'Enabled', 'Prefix': '', 'Expiration': {'Days': 1}}}
     for what, response in {
-            'PUT': s3.put('fixed', 'f', b'new'), 'DELETE': s3.delete('fixed', 'f'), 'a copy': s3.copy('fixed', 'g', 'fixed', 'f'),
-            'an upload': s3.post('fixed', 'f', uploads=''), 'tags': s3.put('fixed', 'f', tagging({'a': 'b'}), tagging=''),
             'versioning': s3.put('fixed', '', document('VersioningConfiguration', {'Status': 'Enabled'}), versioning=''),
             'lifecycle rules': s3.put('fixed', '', document('LifecycleConfiguration', lifecycle), lifecycle='')}.items():
         c.equal(what, response.status, 501)
@@ -403,9 +401,10 @@ def an_outage_is_no_absence(c):
         client.put(client.create_bucket('plain'), 'k', b'k').must()
         c.equal('before', client.get('home', 'f').body, b'f')
         stranger = apart.new_key('stranger', plain='write')
+        client.put('home', '', document('PublicAccessBlockConfiguration', {'IgnorePublicAcls': 'true'}), publicAccessBlock='').must()
         holder.kill()
         with apart.client(None) as anonymous, apart.client(stranger) as other:
-            c.equal('a sender without a right does not reach the file system',
+            c.equal('a sender who can have no right does not reach the file system',
                     (anonymous.get('home', 'f').status, other.copy('plain', 'c', 'home', 'f').status), (403, 403))
         c.equal('an ordinary bucket works', client.get('plain', 'k').body, b'k')
         with apart.client(timeout=60) as patient:
@@ -432,6 +431,6 @@ with FileBucketServer(o.dfs, ['-s3.loops=2']).up() as server, server.client() as
     run_cases(checks, [every_layout_is_read, a_damaged_needle_is_an_error, an_etag_follows_the_content, no_key_leaves_the_subvolume,
                        lists_equal_those_of_an_ordinary_bucket, a_list_passes_hidden_names, buffered_changes_are_seen,
                        a_download_has_one_version, a_missing_needle_mixes_no_versions, a_download_follows_the_cleaner, a_download_begins_again,
-                       only_mounts_change_the_files, a_binding_is_checked, a_removed_subvolume_is_no_empty_bucket,
+                       other_features_are_rejected, a_binding_is_checked, a_removed_subvolume_is_no_empty_bucket,
                        an_outage_is_no_absence, a_binding_needs_upgraded_gateways])
 checks.done()

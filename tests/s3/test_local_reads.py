@@ -18,6 +18,7 @@ from kit import dat
 from kit.checks import Checks, arguments, run_cases
 from kit.client import NoResponse, ask, metric
 from kit.s3.client import MIB
+from kit.s3.file_buckets import FileBucketServer
 from kit.s3.servers import S3Cluster, S3Server
 from kit.system import run, temp_dir
 from kit.tls import TlsDirectory
@@ -31,14 +32,18 @@ LAST = DATA[-CHUNK:]
 
 
 @contextlib.contextmanager
-def serving(*options, scheme='http'):
+def serving(*options, scheme='http', has_files=False):
     site = TlsDirectory(o.dfs) if scheme == 'https' else None
     if site:
         options += f'-s3.cert.file={site.path("tls/node.crt")}', f'-s3.key.file={site.path("tls/node.key")}'
-    server = S3Server(o.dfs, [*OPTIONS, *options])
+    server = (FileBucketServer if has_files else S3Server)(o.dfs, [*OPTIONS, *options])
     server.tls = site.trust if site else None
     with server.up(), server.client() as s3:
         s3.create_bucket(B)
+        if has_files:
+            server.must('fs', 'create', 'team')
+            server.must('s3', 'bucket', B, '-fs=team')
+            server.wait('the binding', lambda: s3.put(B, 'a/../b').status == 400)
         s3.put(B, 'key', DATA).must()
         yield server, s3
 
@@ -105,8 +110,8 @@ def kept_in_cache(server, s3):
         yield
 
 
-def cached_chunks_need_no_request(c, scheme):
-    with serving(scheme=scheme) as (server, s3), kept_in_cache(server, s3):
+def cached_chunks_need_no_request(c, scheme, has_files=False):
+    with serving(scheme=scheme, has_files=has_files) as (server, s3), kept_in_cache(server, s3):
         c.equal('a GET', outcome_of_get(s3), 'right')
         for first, last in ((1, CHUNK - 2), (CHUNK - MIB + 3, 2 * CHUNK + MIB), (len(DATA) - MIB, len(DATA) - 1)):
             c.ok(f'the range {first}-{last}', s3.get(B, 'key', {'Range': f'bytes={first}-{last}'}).body == DATA[first:last + 1])
@@ -159,6 +164,13 @@ def a_read_outlasts_the_cache(c, scheme):
             corrupt(server, LAST)
             evict(server)
             c.equal('they are also corrupt on disk', finish(), 'incomplete')
+
+
+def the_needles_of_files_are_read_in_the_same_way(c):
+    cached_chunks_need_no_request(c, 'http', has_files=True)
+    with serving(has_files=True) as (server, s3), stalled_get(s3) as finish:
+        evict(server)
+        c.equal('the pages are evicted during a GET', finish(), 'right')
 
 
 def a_stalled_client_holds_no_file(c, scheme):
@@ -235,6 +247,7 @@ checks = Checks()
 if not reads_without_waiting():
     checks.skip_all('the file system of temporary files lacks RWF_NOWAIT')
 run_cases(checks, [several_loops_read_during_changes, (a_read_outlasts_the_cache, 'http'), (a_read_outlasts_the_cache, 'https')])
+run_cases(checks, [the_needles_of_files_are_read_in_the_same_way])
 if o.scale == 'full':
     for case in cached_chunks_need_no_request, a_changed_page_never_completes_a_response, a_stalled_client_holds_no_file:
         run_cases(checks, [(case, 'http'), (case, 'https')])
