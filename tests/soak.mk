@@ -89,6 +89,7 @@ soak-s3-clients: dfs deps-soak
 	@python3 tests/s3/soak_clients.py
 	@python3 tests/s3/soak_applications.py
 	@python3 tests/s3/soak_credentials.py
+	@python3 tests/s3/soak_file_buckets.py
 
 soak-s3-minio: dfs
 	@python3 tests/s3/conformance/minio_go.py

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
-"""OpenTofu, Hadoop S3A, PyIceberg and the AWS SDKs with their default settings, directly and through nginx with TLS.  Each begins with
-its recipe in docs/s3.md.  Needs root.  They are installed first, and then run in a network that has only loopback."""
+"""OpenTofu, Hadoop S3A, PyIceberg and the AWS SDKs with their default settings, directly, through nginx with TLS, and on a file bucket.
+Each begins with its recipe in docs/s3.md.  Needs root.  They are installed first, and then run in a network that has only loopback."""
 import os
 import pathlib
 import shutil
@@ -93,5 +93,6 @@ checks = Checks()
 clients = Clients(checks, o.dfs, INSTALLERS)
 CASES = [(terraform,), (hadoop,), (iceberg, 'pyarrow.PyArrowFileIO'), (iceberg, 'fsspec.FsspecFileIO'),
          (sdk, 'java'), (sdk, 'go'), (sdk, 'javascript')]
-run_cases(checks, [(case, route, *more) for case, *more in CASES for route in ('http', 'nginx')])
+run_cases(checks, [(case, route, *more) for case, *more in CASES for route in ('http', 'nginx', 'files')
+                   if (case, route) != (terraform, 'files')])  # it creates buckets of its own
 checks.done()

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
-"""Other people's S3 clients with their default settings, with and without TLS.  Each begins with its recipe in docs/s3.md.
-Needs root and FUSE.  The clients are installed first, and then run in a network that has only loopback."""
+"""Other people's S3 clients with their default settings, with and without TLS, and on a file bucket.  Each begins with its recipe in
+docs/s3.md.  Needs root and FUSE.  The clients are installed first, and then run in a network that has only loopback."""
 import concurrent.futures
 import contextlib
 import hashlib
@@ -276,6 +276,6 @@ def a_node_is_killed_under_boto3(c, role):
 checks = Checks()
 clients = Clients(checks, o.dfs, INSTALLERS)
 CLIENTS = [aws, rclone, rclone_from_another_server, s3cmd, s5cmd, mc, restic, s3fs, docker_registry, pyarrow, deltalake]
-run_cases(checks, [boto3, *((client, scheme) for client in CLIENTS for scheme in ('http', 'https')),
+run_cases(checks, [boto3, *((client, scheme) for client in CLIENTS for scheme in ('http', 'https', 'files')),
                    (a_node_is_killed_under_boto3, 'follower'), (a_node_is_killed_under_boto3, 'leader')])
 checks.done()

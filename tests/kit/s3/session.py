@@ -14,6 +14,7 @@ import time
 from kit.client import metric
 from kit.manual import commands
 from kit.s3 import programs
+from kit.s3.file_buckets import FileBucketServer
 from kit.s3.needles import check
 from kit.s3.proxies import Nginx
 from kit.s3.servers import S3Server
@@ -46,16 +47,17 @@ class Clients:
 
 
 class Session:
-    """A new server with the bucket `photos`, and a client's home directory.  The route is 'http', 'https', or 'nginx', which is the
-    manual's proxy with TLS in front of a gateway without."""
+    """A new server with the bucket `photos`, and a client's home directory.  The route is 'http', 'https', 'nginx', which is the
+    manual's proxy with TLS in front of a gateway without, or 'files', in which the bucket serves the subvolume team/photos by HTTP."""
 
     def __init__(self, c, dfs, client, directory, route, options):
         self.c, self.home, self.metrics = c, pathlib.Path(temp_dir()), f'127.0.0.1:{free_port()}'
-        self.route, self.stack, self.site = route, contextlib.ExitStack(), TlsDirectory(dfs) if route != 'http' else None
+        self.route, self.stack, self.site = route, contextlib.ExitStack(), TlsDirectory(dfs) if route in ('https', 'nginx') else None
         self.words, options = programs.isolated(directory, self.home), ['-s3.metricsPort=' + self.metrics.partition(':')[2], *options]
         if route == 'https':
             options += [f'-s3.cert.file={self.site.path("tls/node.crt")}', f'-s3.key.file={self.site.path("tls/node.key")}']
-        self.server = S3Server(dfs, options + ['-s3.trustedProxies=127.0.0.1'] * (route == 'nginx'))
+        kind = FileBucketServer if route == 'files' else S3Server
+        self.server = kind(dfs, options + ['-s3.trustedProxies=127.0.0.1'] * (route == 'nginx'))
         self.server.tls = self.site.trust if route == 'https' else None
         self.words += programs.admin_of(self.server)
         if self.site:
@@ -63,6 +65,9 @@ class Session:
 
     def __enter__(self):
         self.stack.enter_context(self.server).up().must('s3', 'bucket', 'photos')
+        if self.route == 'files':
+            self.server.must('fs', 'create', 'team')
+            self.server.bind_new('photos')
         if self.route == 'nginx':
             proxy = self.stack.enter_context(Nginx(self.server, commands('docs/s3.md', 'Behind a proxy'), self.site))
             self.words.append('AWS_ENDPOINT_URL=https://' + proxy.s3)
@@ -73,6 +78,8 @@ class Session:
             if error is None:
                 self.c.equal('no request got a server error', [s for s in (500, 501, 503) if self.requests(code=s)], [])
                 self.c.ok('dfs s3 check finds nothing', (report := check(self.server))['Clean'], report)
+                if self.route == 'files':
+                    self.c.ok('nor does dfs fs check', (result := self.server.command('fs', 'check', 'team'))[0] == 0, result)
         if not os.environ.get('KEEP'):
             run(['rm', '-rf', '--one-file-system', self.home, self.server.directory])
 

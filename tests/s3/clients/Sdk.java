@@ -11,6 +11,7 @@ import software.amazon.awssdk.services.s3.S3Client;
 import software.amazon.awssdk.services.s3.model.ChecksumMode;
 import software.amazon.awssdk.services.s3.model.NoSuchKeyException;
 import software.amazon.awssdk.services.s3.model.ObjectIdentifier;
+import software.amazon.awssdk.services.s3.model.S3Object;
 import software.amazon.awssdk.services.s3.presigner.S3Presigner;
 
 public class Sdk {
@@ -21,10 +22,23 @@ public class Sdk {
             throw new AssertionError(what);
     }
 
+    static void download(S3Client s3, Iterable<S3Object> objects) throws Exception {
+        for (var object : objects) {
+            Path file = Path.of("copy", object.key());
+            Files.createDirectories(file.getParent());
+            if (!object.key().endsWith("/"))
+                s3.getObject(b -> b.bucket(BUCKET).key(object.key()).checksumMode(ChecksumMode.ENABLED), file);
+        }
+    }
+
     public static void main(String[] arguments) throws Exception {
         Path photos = Path.of("photos");
         try (S3Client s3 = S3Client.create(); S3AsyncClient parts = S3AsyncClient.builder().multipartEnabled(true).build();
              S3Presigner presigner = S3Presigner.create()) {
+            if (Arrays.asList(arguments).contains("download")) {
+                download(s3, s3.listObjectsV2Paginator(b -> b.bucket(BUCKET)).contents());
+                return;
+            }
             for (Path file : Files.walk(photos).filter(Files::isRegularFile).toList())
                 s3.putObject(b -> b.bucket(BUCKET).key(photos.relativize(file).toString()), RequestBody.fromFile(file));
             parts.putObject(b -> b.bucket(BUCKET).key("moved"), photos.resolve("large")).join();
@@ -41,11 +55,7 @@ public class Sdk {
             require(Arrays.equals(link.openStream().readAllBytes(), "a+b=c&d".getBytes()), "a presigned link");
 
             for (var page : s3.listObjectsV2Paginator(b -> b.bucket(BUCKET))) {
-                for (var object : page.contents()) {
-                    Path file = Path.of("copy", object.key());
-                    Files.createDirectories(file.getParent());
-                    s3.getObject(b -> b.bucket(BUCKET).key(object.key()).checksumMode(ChecksumMode.ENABLED), file);
-                }
+                download(s3, page.contents());
                 List<ObjectIdentifier> keys = page.contents().stream().map(x -> ObjectIdentifier.builder().key(x.key()).build()).toList();
                 s3.deleteObjects(b -> b.bucket(BUCKET).delete(d -> d.objects(keys)));
             }
