@@ -1,5 +1,5 @@
-/* The inodes, the uploads and the garbage queue come first, and say what the other rows must add up to.  Each other row is subtracted from such
- * a balance, and all balances must be 0 in the end.
+/* The inodes, the uploads and the garbage queue come first, and say what the other rows must add up to.  Each other row is
+ * subtracted from such a balance, and all balances must be 0 in the end.
  *
  * The balances are in paged arrays.  A pointer to an inode is therefore valid only until the next one is looked up, which
  * add_finding() does too. */

@@ -30,6 +30,7 @@ struct bytes fs_part_key(struct row_key *k, uint64_t content, enum fs_part_row k
 /* The functions below validate a row on its own.  What they return is in the arena, or a view of the key.  DFS_ECORRUPT,
  * DFS_ENOMEM. */
 
+/* The key of its object is not empty, and its id is not 0. */
 int fs_upload_key_decode(struct bytes key, struct fs_upload_name *out);
 /* It has its content, with that id and with its inode. */
 int fs_upload_row_decode(struct arena *a, uint64_t id, struct bytes value, Fs__UploadRow **out);
@@ -39,6 +40,7 @@ struct fs_part_name {
     enum fs_part_row kind;
     uint32_t number;
 };
+/* Its number suits its kind. */
 int fs_part_key_decode(struct bytes key, struct fs_part_name *out);
 /* Each extent is valid, is not deferred, and has all of its needle if it has one. */
 int fs_part_extents_decode(struct arena *a, struct bytes value, Fs__PartExtents **out);

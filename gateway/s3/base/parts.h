@@ -25,6 +25,7 @@ bool s3_part_suits_upload(const S3__Part *part, const S3__Object *upload);
 
 /* The holder calls the next three in this order, for a list of 1 to S3_PARTS_MAX parts. */
 
+/* The numbers must ascend, up to S3_PARTS_MAX. */
 enum s3_error s3_completion_check_order(const S3__CompleteUpload *c);
 /* `parts` has the stored part for each that is listed, or NULL.  DFS_ECORRUPT. */
 int s3_completion_check_parts(const S3__CompleteUpload *c, S3__Part *const *parts);
