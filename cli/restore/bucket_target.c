@@ -277,8 +277,6 @@ int bucket_copy_open_target(struct worker *w, struct bucket_copy *b)
 
     if (c.settings == NULL)
         return DFS_ENOMEM;
-    if (b->source->binding != NULL)
-        return reject_files(w, b->source);
     *c.settings = settings_of(b);
     int rc = take_collection_option(&c);
     if (rc != 0)

@@ -135,6 +135,8 @@ static int open_source(struct worker *w, struct selection *s)
     if (w->run->options->lists_backup)
         b->from.is_prefix = true;
     int rc = open_bucket(w, b);
+    if (rc == 0 && b->source->binding != NULL)
+        return worker_reject(w, "this bucket served the files of a file system: use fs://%s instead", b->source->binding->name);
     if (rc == 0)
         rc = cursor_begin(b, ROW_OBJECT, &s->objects);
     if (rc == 0)
