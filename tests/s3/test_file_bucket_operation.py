@@ -1,0 +1,234 @@
+#!/usr/bin/env python3
+"""File buckets as an operator meets them: provisioning, usage, checks, quotas, limits, placement, undo, backups and downgrades.
+sim: yes"""
+import json
+import os
+import random
+import sys
+import time
+
+sys.path.insert(1, os.path.dirname(sys.path[0]))
+from kit.backup.mirror import Mirror
+from kit.checks import Checks, arguments, run_cases, seed_of
+from kit.client import ask
+from kit.cluster import ReplicaCluster
+from kit.fs.servers import FsGateway
+from kit.release import released_program
+from kit.s3.client import MIB, etag_of
+from kit.s3.file_buckets import FileBucketServer
+from kit.s3.needles import stored_needles
+from kit.s3.servers import S3Gateway, S3Server
+from kit.system import run, temp_dir
+from kit.wait import eventually
+
+o = arguments(__doc__)
+checks = Checks()
+rng = random.Random(seed_of('operation of file buckets'))
+CONTENT = rng.randbytes(300000)
+CACHE_S = 3  # after which a gateway has seen a bucket's new settings
+
+
+def json_of(endpoint, *words):
+    output = endpoint.command(*words, '-json')[1]
+    return json.JSONDecoder().raw_decode(output, output.index('{'))[0]
+
+
+def bindings(endpoint):
+    return {x['Name']: x['FileSystem'] for x in json_of(endpoint, 's3', 'bucket')['Buckets']}
+
+
+def usage_headers(bucket):
+    return s3.head(bucket, '', {'x-dfs-usage': 'true'}).must().headers
+
+
+def fails_with(c, what, text, endpoint, *words):
+    status, output = endpoint.command(*words)
+    c.ok(what, status != 0 and text in output, output)
+
+
+def declaring(masters, text):
+    return S3Gateway(o.dfs, masters, env={'DFS_S3_PROVISION_TEXT': text})
+
+
+# ---- provisioning ----
+
+def a_first_start_binds(c):
+    env = {'DFS_FS_PROVISION_TEXT': '[fs home]\n',
+           'DFS_S3_PROVISION_TEXT': '[bucket home]\nfs = home\n[key app]\nsecret = a-long-secret\nwrite = home\n'}
+    with FileBucketServer(o.dfs, env=env).up() as s, s.client() as client:
+        c.ok('the bucket serves the declared file system', eventually(lambda: bindings(s) == {'home': 'home'}), bindings(s))
+        client.put('home', 'f', CONTENT).must()
+        c.ok('an object is a file', 'f' in s.must('ls', 'fs://home').split())
+        c.equal('the key has its right', {x['Name']: len(x['Rights']) for x in json_of(s, 's3', 'key', 'list')['Keys']}['app'], 1)
+
+
+def a_declaration_is_checked(c):
+    for text, message in (('fs = a/b/c', '`fs` must be'), ('fs = team@monday', '`fs` must be'), ('fs = a\nquota = 1g', 'the quota'),
+                          ('fs = a\nversioning = true', 'cannot have versioning')):
+        status, output = run([o.dfs, 's3', '-master=' + server.masters, '-dir=' + temp_dir(), '-ip=127.0.0.1'],
+                             env={'DFS_S3_PROVISION_TEXT': f'[bucket abc]\n{text}\n'})
+        c.ok(repr(text), status != 0 and message in output, output)
+    with S3Server(o.dfs).up() as s, FsGateway(o.dfs, s.masters).up() as holder, s.client() as client, s.client(None) as anonymous:
+        holder.create('team')
+        holder.create('team/web')
+        client.put(client.create_bucket('used'), 'k').must()
+        for name in ('taken', 'freed'):
+            s.must('s3', 'bucket', name, '-fs=team')
+        site = '[bucket site]\nfs = team/web\npublic = true\n'
+        with declaring(s.masters, site + '[bucket used]\nfs = team\npublic = true\n[bucket taken]\nfs = team/web\n'
+                       '[bucket freed]\nfs = none\nquota = 1m\n[bucket early]\nfs = team/late\n').up() as gateway:
+            c.equal('the bindings', bindings(s), {'site': 'team/web', 'used': '', 'taken': 'team', 'freed': ''})
+            time.sleep(CACHE_S)
+            client.put('site', 'f', b'f').must()
+            c.equal('only the accepted one publishes', (anonymous.get('site', 'f').status, anonymous.get('used', 'k').status), (200, 403))
+            holder.create('team/late')
+            gateway.wait('the bucket of a late subvolume', lambda: bindings(s).get('early') == 'team/late')
+            gateway.end()
+        holder.kill()
+        with declaring(s.masters, site + '[bucket after]\n') as gateway:
+            began = time.monotonic()
+            gateway.up()
+            c.ok('a later start does not wait for the file systems', time.monotonic() - began < 4, time.monotonic() - began)
+        c.ok('nor does the list of buckets fail', 'does not respond' in s.must('s3', 'bucket'))
+        c.equal('but the check does', [x['Kind'] for x in json_of(s, 's3', 'check')['Findings']], ['Unverified'])
+
+
+# ---- commands and pages ----
+
+def the_usage_is_that_of_the_files(c):
+    server.bind_new('counted')
+    server.must('fs', 'set', 'team/counted', '-quota=1m')
+    empty = json_of(server, 's3', 'bucket', 'counted')['Objects']
+    for key in 'abc':
+        s3.put('counted', key, CONTENT).must()
+    shown = json_of(server, 's3', 'bucket', 'counted')
+    c.equal('the objects', shown['Objects'] - empty, 3)
+    c.ok('the bytes', 3 * len(CONTENT) <= shown['Bytes'] < MIB, shown)
+    c.equal('the list', [x['Bytes'] for x in json_of(server, 's3', 'bucket')['Buckets'] if x['Name'] == 'counted'], [shown['Bytes']])
+    c.equal('the web UI', [int(usage_headers('counted')['x-dfs-' + x]) for x in ('files', 'objects', 'bytes', 'quota-bytes')],
+            [1, shown['Objects'], shown['Bytes'], MIB])
+    c.equal("the subvolume's quota applies", s3.put('counted', 'd', CONTENT).code, 'QuotaExceeded')
+    c.equal('`dfs ls`', [json.loads(x)['key'] for x in server.must('ls', 's3://counted', '-json').splitlines()], list('abc'))
+
+
+def the_check_reports_removed_files(c):
+    s3.put(server.bind_new('checked'), 'f', CONTENT).must()
+    c.equal('both checks are clean', [server.command(x, 'check')[0] for x in ('s3', 'fs')], [0, 0])
+    server.must('fs', 'rm', 'team/checked', '-force')
+    fails_with(c, 'a removed subvolume', "bucket 'checked' cannot serve its files", server, 's3', 'check')
+    c.ok('the bucket says so', 'are removed' in json_of(server, 's3', 'bucket', 'checked')['FileSystemError'])
+    c.ok('the web UI gets no counts', 'x-dfs-objects' not in usage_headers('checked'))
+    server.must('undo', 'fs://team/checked')
+    c.equal('an undo ends the finding', server.command('s3', 'check')[0], 0)
+
+
+def open_uploads_are_aborted(c):
+    upload = s3.create_upload(server.bind_new('aborted'), 'k')
+    s3.put_part('aborted', 'k', upload, 1, CONTENT).must()
+    c.equal('a recent one is kept', json_of(server, 's3', 'bucket', 'abort', 'aborted')['Kept'], 1)
+    time.sleep(2)
+    c.equal('unless all are meant', json_of(server, 's3', 'bucket', 'abort', 'aborted', '-until=0s')['Aborted'], 1)
+    c.equal('it is gone', s3.put_part('aborted', 'k', upload, 2, b'x').code, 'NoSuchUpload')
+
+
+def a_deletion_is_undone(c):
+    server.bind_new('undone')
+    for key in ('d/kept', 'purged'):
+        s3.put('undone', key, CONTENT).must()
+        s3.delete('undone', key).must()
+    for command in ('undo', 'purge'):
+        fails_with(c, command + ' names the files', 'fs://team/undone', server, command, 's3://undone/purged')
+    server.must('purge', 'fs://team/undone/purged')
+    server.must('undo', 'fs://team/undone', '-since=1h')
+    c.equal('only what was not purged returns', [x for x in s3.keys('undone') if not x.endswith('/')], ['d/kept'])
+    c.equal('with its ETag', s3.get('undone', 'd/kept').headers.get('etag'), etag_of(CONTENT))
+
+
+def the_limit_is_that_of_the_bucket(c):
+    def seconds_for(count):
+        began = time.monotonic()
+        for _ in range(count):
+            s3.get('limited', 'f').must()
+        return time.monotonic() - began
+
+    s3.put(server.bind_new('limited'), 'f', b'f').must()
+    s3.create_bucket('ordinary')
+    server.must('fs', 'set', 'team/limited', '-iops=5')
+    time.sleep(CACHE_S)
+    c.ok("the subvolume's limit does not slow S3", (took := seconds_for(80)) < 5, took)
+    server.must('s3', 'bucket', 'limited', '-iops=5')
+    c.ok("the bucket's does", (took := seconds_for(80)) > 12, took)
+    rows = {x['Name']: x for x in json_of(server, 'top')['Rows']}
+    c.ok('top has its rate', 3 <= rows['bucket:limited']['ReadsPerSecond'] <= 7, rows)
+    c.ok('the status page has its load', b'bucket:limited' in ask(server.master, '/')[2])
+    server.wait('the sizes', lambda: b'#bucket=ordinary' in ask(server.master, '/')[2])
+    c.ok('but does not call it empty', b'#bucket=limited' not in ask(server.master, '/')[2])
+
+
+def the_placement_is_that_of_the_subvolume(c):
+    server.must('collection', 'set', 'fs@apart', '-replication=000')
+    server.must('fs', 'create', 'team/placed', '-collection=fs@apart')
+    server.must('s3', 'bucket', 'placed', '-fs=team/placed')
+    s3.put('placed', 'whole', CONTENT).must()
+    s3.put_multipart('placed', 'parts', [CONTENT])
+    c.equal('the needles of both objects', len(stored_needles(server, 'fs@apart')), 2)
+
+
+# ---- backups and releases ----
+
+def a_backup_has_the_objects(c):
+    with ReplicaCluster(o.dfs, servers=1).up(0) as s, FsGateway(o.dfs, s.masters).up() as holder, \
+            S3Gateway(o.dfs, s.masters).up() as gateway, gateway.client() as client:
+        holder.create('home')
+        gateway.must('s3', 'bucket', 'home', '-fs=home')
+        client.put('home', 'f', CONTENT, {'x-amz-meta-color': 'red'}).must()
+        upload = client.create_upload('home', 'open')
+        part = client.put_part('home', 'open', upload, 1, CONTENT).must().headers['etag']
+        plain, mirror = Mirror(o.dfs, s.masters), Mirror(o.dfs, s.masters)
+        plain.must()
+        first = mirror.add_point()
+        time.sleep(2)
+        client.delete('home', 'f').must()
+        mirror.add_point()
+        fails_with(c, 'a restore of objects names the files', 'fs://home', gateway, 'restore', str(plain.path), 's3://home/f')
+        gateway.must('restore', str(plain.path), 'fs://home/f')
+        found = client.get('home', 'f')
+        c.ok('which brings back content and metadata', (found.body, found.headers.get('x-amz-meta-color')) == (CONTENT, 'red'), found)
+    for what, restored in (('a backup', plain.restored()), ("a mirror's earlier point", mirror.restored(first))):
+        with restored as s, FsGateway(o.dfs, s.masters).up(), S3Gateway(o.dfs, s.masters).up() as gateway, gateway.client() as client:
+            found = client.get('home', 'f')
+            c.ok(what + ': the object', (found.body, found.headers.get('etag')) == (CONTENT, etag_of(CONTENT)), found)
+            client.complete('home', 'open', upload, [part]).must()
+            c.ok(what + ': the open upload', client.get('home', 'open').body == CONTENT)
+            c.equal(what + ': the checks', [gateway.command(x, 'check')[0] for x in ('s3', 'fs')], [0, 0])
+
+
+def a_cluster_without_a_binding_goes_back(c):
+    def install(program):
+        c.equal('the stop', s.end(), 0)
+        s.dfs = program
+        s.up()
+
+    older = released_program('9bbc4100')
+    with FileBucketServer(older).up() as s:
+        s.must('fs', 'create', 'team')
+        with s.client() as client:
+            client.put(client.create_bucket('old'), 'before', CONTENT).must()
+        install(o.dfs)
+        with s.client() as client:
+            client.put_multipart('old', 'after', [CONTENT])
+        fails_with(c, 'a binding that is rejected', 'only an empty one', s, 's3', 'bucket', 'old', '-fs=team')
+        s.must('s3', 'bucket', 'old', '-fs=none')
+        install(older)
+        with s.client() as client:
+            c.ok('the release reads the objects', all(client.get('old', x).body == CONTENT for x in ('before', 'after')))
+        s.must('fs', 'create', 'team/new')
+        c.equal('its checks', [s.command(x, 'check')[0] for x in ('s3', 'fs')], [0, 0])
+
+
+with FileBucketServer(o.dfs).up() as server, server.client() as s3:
+    server.must('fs', 'create', 'team')
+    run_cases(checks, [a_first_start_binds, a_declaration_is_checked, the_usage_is_that_of_the_files, the_check_reports_removed_files,
+                       open_uploads_are_aborted, a_deletion_is_undone, the_limit_is_that_of_the_bucket,
+                       the_placement_is_that_of_the_subvolume, a_backup_has_the_objects, a_cluster_without_a_binding_goes_back])
+checks.done()
