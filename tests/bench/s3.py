@@ -30,6 +30,7 @@ from s3_servers import KEY
 PHASE_S = 3
 SMALL, LARGE = 4096, 4 * MIB
 READ_OBJECTS, WRITTEN_OBJECTS = {SMALL: 1000, LARGE: 48}, {SMALL: 60000, LARGE: 4000}
+BUCKETS = [f'{use}{size}' for use in ('read', 'written') for size in (SMALL, LARGE)]
 LISTED_OBJECTS = 5000
 OUTAGE_S = 14
 OUTAGE_BUCKETS = 16
@@ -51,47 +52,77 @@ def benchmark(o, server, phase, bucket, *options):
             'client_ms': 1000 * (result['resources']['cpu_user_s'] + result['resources']['cpu_system_s']) / done['completed']}
 
 
-def comparison(o):
-    """The section of results.py.  All servers use one port, so that the requests need to be signed only once."""
-    address, heads = f'{servers.IP}:{o.setup.other}', pathlib.Path(temp_dir('dfs-bench-'))
+class Loads:
+    """The loads of wrk on BUCKETS.  All servers use one port, so that the requests need to be signed only once.  A measurement returns
+    (test, kind, figures)."""
 
-    def keys(count):
-        return [f'{i * 0x9e3779b1 % 2 ** 32:08x}' for i in range(max(8, round(count * o.scale)))]
+    def __init__(self, o):
+        self.o, self.address, self.heads = o, f'{servers.IP}:{o.setup.other}', pathlib.Path(temp_dir('dfs-bench-'))
 
-    def sign(test, method, bucket, names, size=None, query=None):
-        s3, headers = Client(address, KEY), {'content-length': size, 'x-amz-content-sha256': UNSIGNED}
-        (heads / test).write_bytes(b''.join(s3.prepare(method, bucket, name, headers=headers, query=query).head() for name in names))
+    def keys(self, count):
+        return [f'{i * 0x9e3779b1 % 2 ** 32:08x}' for i in range(max(8, round(count * self.o.scale)))]
 
-    def fill(size):
+    def sign(self, test, method, bucket, names, size=None, query=None):
+        s3, headers = Client(self.address, KEY), {'content-length': size, 'x-amz-content-sha256': UNSIGNED}
+        (self.heads / test).write_bytes(b''.join(s3.prepare(method, bucket, name, headers=headers, query=query).head() for name in names))
+
+    def sign_all(self):
+        """A signature is valid for 15 minutes."""
+        self.sign('list', 'GET', f'read{SMALL}', [''], query={'list-type': 2})
+        for name, size in ('4k', SMALL), ('4m', LARGE):
+            self.sign('get-' + name, 'GET', f'read{size}', self.keys(READ_OBJECTS[size]))
+            self.sign('put-' + name, 'PUT', f'written{size}', self.keys(WRITTEN_OBJECTS[size]), size)
+
+    def create_buckets(self):
+        with Client(self.address, KEY) as s3:
+            for bucket in BUCKETS:
+                s3.put(bucket).must()
+
+    def fill(self, size):
         def put(names):
-            with Client(address, KEY) as s3:
+            with Client(self.address, KEY) as s3:
                 for name in names:
                     s3.put(f'read{size}', name, os.urandom(size), {'x-amz-content-sha256': UNSIGNED}).must()
-        names = keys(READ_OBJECTS[size])
+        names = self.keys(READ_OBJECTS[size])
         with concurrent.futures.ThreadPoolExecutor(8) as pool:
             list(pool.map(put, (names[i::8] for i in range(8))))
         os.sync()
 
-    def load(server, test, connections, seconds, body_bytes=0, response_bytes=0):
+    def load(self, server, test, connections, seconds, body_bytes=0, response_bytes=0):
         block_devices.wait_until_quiet()
         before_s, before_bytes = server.cpu_s(), server.disk_read_bytes()
-        r = clients.wrk(o.setup, server, 's3.lua', connections, seconds, [heads / test, body_bytes], f'http://{address}')
+        r = clients.wrk(self.o.setup, server, 's3.lua', connections, seconds, [self.heads / test, body_bytes], f'http://{self.address}')
         block_devices.wait_until_quiet()
         if not r['requests_per_s'] or r['bytes_per_s'] < response_bytes * r['requests_per_s']:
             raise RuntimeError(f'{test} has not succeeded: {r}')
         return test, server.kind, {**clients.rate_of(r), 'cpu_ms': 1000 * (server.cpu_s() - before_s) / r['n'],
                                    'disk_share': response_bytes and (server.disk_read_bytes() - before_bytes) / r['n'] / response_bytes}
 
-    def put_large(server):
-        servers.pause(o.scale)
-        return load(server, 'put-4m', 8, max(2, round(3 * o.scale)), LARGE)
+    def get_small(self, server):
+        """After fill(SMALL), like list_small()."""
+        return self.load(server, 'get-4k', 64, 2 * self.o.scale, 0, SMALL)
 
-    def get_large(server):
-        fill(LARGE)
-        with Client(address, KEY) as s3:  # a server may have written them past the page cache, and may cache only a second read
-            for name in 2 * list(keys(READ_OBJECTS[LARGE])):
+    def list_small(self, server):
+        return self.load(server, 'list', 4, self.o.scale, 0, 100 * READ_OBJECTS[SMALL] * self.o.scale)
+
+    def put_small(self, server):
+        return self.load(server, 'put-4k', 64, 2 * self.o.scale, SMALL)
+
+    def put_large(self, server):
+        servers.pause(self.o.scale)
+        return self.load(server, 'put-4m', 8, max(2, round(3 * self.o.scale)), LARGE)
+
+    def get_large(self, server):
+        self.fill(LARGE)
+        with Client(self.address, KEY) as s3:  # a server may have written them past the page cache, and may cache only a second read
+            for name in 2 * self.keys(READ_OBJECTS[LARGE]):
                 s3.get(f'read{LARGE}', name).must()
-        return load(server, 'get-4m', 8, 2 * o.scale, 0, LARGE)
+        return self.load(server, 'get-4m', 8, 2 * self.o.scale, 0, LARGE)
+
+
+def comparison(o):
+    """The section of results.py."""
+    loads = Loads(o)
 
     def turn(kind):
         with contextlib.ExitStack() as stack:
@@ -101,26 +132,21 @@ def comparison(o):
                 stack.callback(server.stop)
             else:
                 server = stack.enter_context(s3_servers.running(kind, o.dfs, o.setup.other))
-                with Client(address, KEY) as s3:
-                    for bucket in f'read{SMALL}', f'read{LARGE}', f'written{SMALL}', f'written{LARGE}':
-                        s3.put(bucket).must()
-            fill(SMALL)
-            yield load(server, 'get-4k', 64, 2 * o.scale, 0, SMALL)
+                loads.create_buckets()
+            loads.fill(SMALL)
+            yield loads.get_small(server)
             if not is_floor:
-                yield load(server, 'list', 4, o.scale, 0, 100 * READ_OBJECTS[SMALL] * o.scale)
-            yield load(server, 'put-4k', 64, 2 * o.scale, SMALL)
+                yield loads.list_small(server)
+            yield loads.put_small(server)
             if not is_floor:
                 yield 'memory', kind, {'mib': server.rss_mb()}
             # After GETs, dfs would expect the uploads to be read too, and cache them.  nginx ends with PUTs, which then need no flush.
-            for large_load in (get_large, put_large) if is_floor else (put_large, get_large):
+            for large_load in (loads.get_large, loads.put_large) if is_floor else (loads.put_large, loads.get_large):
                 yield large_load(server)
 
     for number in range(o.rounds):
-        if number % 3 == 0:  # a signature is valid for 15 minutes
-            sign('list', 'GET', f'read{SMALL}', [''], query={'list-type': 2})
-            for name, size in ('4k', SMALL), ('4m', LARGE):
-                sign('get-' + name, 'GET', f'read{size}', keys(READ_OBJECTS[size]))
-                sign('put-' + name, 'PUT', f'written{size}', keys(WRITTEN_OBJECTS[size]), size)
+        if number % 3 == 0:
+            loads.sign_all()
         yield from report.in_turn(number, [*s3_servers.STARTS, 'nginx'], turn)
 
 

@@ -38,10 +38,10 @@ def ports(*names):
     return [f'-{name}={free_port()}' for name in names]
 
 
-def start_dfs(dfs, directory, port):
+def start_dfs(dfs, directory, port, *options):
     return Process([dfs, 'server', '-dir=data', f'-ip={IP}', f'-ip.bind={IP}', '-volume.max=100', '-s3', f'-s3.port={port}',
-                    *ports('master.port', 'master.port.grpc', 'volume.port', 'volume.port.grpc', 's3.port.peer')], directory, 'dfs',
-                    ENVIRONMENT)
+                    *ports('master.port', 'master.port.grpc', 'volume.port', 'volume.port.grpc', 's3.port.peer'), *options],
+                   directory, 'dfs', ENVIRONMENT)
 
 
 def start_weed(_dfs, directory, port):
@@ -82,10 +82,10 @@ def stores(address):
 
 
 @contextlib.contextmanager
-def running(kind, dfs, port=None):
-    """Yields a servers.Running whose `url` is the host and port of its S3 service."""
+def running(kind, dfs, port=None, options=()):
+    """Yields a servers.Running whose `url` is the host and port of its S3 service.  Only dfs takes further options."""
     directory, port = temp_dir('dfs-bench-'), port or free_port()
-    process = STARTS[kind](dfs, directory, port)
+    process = STARTS[kind](dfs, directory, port, *options)
     try:
         process.wait(kind, lambda: stores(f'{IP}:{port}'))
         yield servers.Running(kind, process, f'{IP}:{port}')
