@@ -36,6 +36,9 @@ enum fs_row_type {
     FS_ROW_SUBVOLUME_NAME = 't',     /* name NUL subvolume */
     FS_ROW_SUBVOLUME_KEY = 'z',      /* subvolume key */
     FS_ROW_REMOVAL = 'r',            /* time subvolume      the time is 0 once it is SWEEPING */
+    /* Only with has_buckets; see upload_rows.h. */
+    FS_ROW_UPLOAD = 'o', /* subvolume bucket key NUL content  UploadRow */
+    FS_ROW_PART = 'm',   /* content kind number               by enum fs_part_row */
 };
 
 #define FS_PAIR_KEY_BYTES   (ROW_HEAD_BYTES + 8u)
@@ -44,16 +47,6 @@ enum fs_row_type {
 #define FS_DEPTH_MAX        4096u      /* of the directories that one transaction walks up */
 #define FS_LOCKS_MAX        4096u      /* ranges on one inode */
 #define FS_XATTR_VALUES_MAX (1u << 20) /* bytes of all values of one inode */
-
-static inline struct bytes fs_bytes(ProtobufCBinaryData data)
-{
-    return bytes_of(data.data, data.len);
-}
-
-static inline ProtobufCBinaryData fs_binary(struct bytes b)
-{
-    return (ProtobufCBinaryData){.len = b.n, .data = (uint8_t *)b.p};
-}
 
 static inline struct fid fs_needle_fid(const Fs__Needle *needle)
 {
@@ -106,6 +99,8 @@ struct fs_extent {
     uint64_t content, start, end;
     Fs__ExtentRow *row;
 };
+/* Whether fs_extent_decode() would accept the row of an extent with that end. */
+bool fs_is_valid_extent(const Fs__ExtentRow *r, uint64_t end);
 /* The extent is not empty, and lies within its needle or has its data. */
 int fs_extent_decode(struct arena *a, struct bytes key, struct bytes value, struct fs_extent *out);
 
