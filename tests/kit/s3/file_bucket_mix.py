@@ -283,19 +283,19 @@ class Mix:
     def carry_out(self, key, send, change):
         send(self.any_client()).must()
         change(self.tree)
-        self.verify_change(key)
+        return key
 
     def put(self):
-        self.carry_out(*self.plan_put())
+        self.verify_change(self.carry_out(*self.plan_put()))
 
     def delete(self):
-        self.carry_out(*self.plan_delete())
+        self.verify_change(self.carry_out(*self.plan_delete()))
 
     def copy(self):
-        self.carry_out(*self.plan_copy())
+        self.verify_change(self.carry_out(*self.plan_copy()))
 
     def complete(self):
-        self.carry_out(*self.plan_completion())
+        self.verify_change(self.carry_out(*self.plan_completion()))
 
     def put_directory(self):
         key = self.rng.choice([self.any_directory(), self.free_path() + '/', self.free_path() + '/a/'])
@@ -329,9 +329,7 @@ class Mix:
         calls = self.any_mount(f'reads {path}')
         for _ in range(2):
             self.verify_file(calls, path)
-        _, send, change = self.rng.choice([self.plan_put, self.plan_delete])(path)
-        send(self.any_client()).must()
-        change(self.tree)
+        self.carry_out(*self.rng.choice([self.plan_put, self.plan_delete])(path))
         self.verify_file(calls, path)
 
     # ---- changes by mounts ----
