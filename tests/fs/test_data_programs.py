@@ -15,7 +15,7 @@ from kit.checks import Checks, arguments, run_cases
 from kit.fs.data_programs import data_python, mpich_files
 from kit.fs.mounts import isolate, mounted
 from kit.fs.servers import FsServer
-from kit.fs.traffic import MIB, fetched_mib, isolate_network, written_mib
+from kit.fs.traffic import MIB, fetched_mib, isolate_network, read_costs
 from kit.s3.client import ADMIN, Client
 from kit.s3.programs import OFFLINE
 from kit.s3.servers import S3Server
@@ -105,12 +105,11 @@ def session(prelude):
 
 
 def check_reader(c, code, path, expected, limit_mib):
-    before, results = written_mib(b), []
-    fetched = fetched_mib(lambda: results.append(python(code, path)))
-    asked = written_mib(b) - before
+    results = []
+    fetched, asked, loan = read_costs(b, lambda: results.append(python(code, path)))
     c.equal('the result', results, [expected])
-    c.ok('little more than the kernel asks for', fetched < 1.3 * asked, f'{fetched:.1f} MiB for {asked:.1f}')
-    c.ok('and a small part of the file', fetched < limit_mib, f'{fetched:.1f} of {path.stat().st_size / MIB:.1f} MiB')
+    c.ok('little more than the kernel asks for', fetched < 1.3 * asked + loan, f'{fetched:.1f} MiB for {asked:.1f}')
+    c.ok('and a small part of the file', fetched < limit_mib + loan, f'{fetched:.1f} of {path.stat().st_size / MIB:.1f} MiB')
     print(f'# {c.name}: {fetched:.1f} of {path.stat().st_size / MIB:.1f} MiB fetched, and {asked:.1f} asked for')
 
 

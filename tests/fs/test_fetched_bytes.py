@@ -6,12 +6,13 @@ import contextlib
 import os
 import random
 import sys
+import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases, seed_of
 from kit.fs.mounts import Mount, isolate, mounted, opened
 from kit.fs.servers import FsServer
-from kit.fs.traffic import MIB, drop_pages, fetched_mib, isolate_network, pinned_pages, written_mib
+from kit.fs.traffic import LOAN_MIB, MIB, drop_pages, fetched_mib, isolate_network, pinned_pages, read_costs
 from kit.wait import eventually
 
 o = arguments(__doc__)
@@ -62,10 +63,27 @@ def parts_of_a_file_cost_little_more_than_the_kernel_asks_for(c):
                 assert os.pread(fd, size, at) == TABLE[at:at + size]
     for name, pattern in patterns.items():
         drop_pages(b / 'table')
-        before = written_mib(b)
-        fetched = fetched_mib(read, *pattern)
-        asked = written_mib(b) - before
-        c.ok(name, 0.9 * asked < fetched < 1.3 * asked, f'{fetched:.1f} MiB for {asked:.1f}')
+        fetched, asked, loan = read_costs(b, read, *pattern)
+        c.ok(name, 0.9 * asked < fetched < 1.3 * asked + loan, f'{fetched:.1f} MiB for {asked:.1f}')
+
+
+def a_slow_stream_reads_further_ahead(c):
+    def read_beginning():
+        with opened(reader / 'stream', os.O_RDONLY) as fd, concurrent.futures.ThreadPoolExecutor(1) as pool:
+            assert os.pread(fd, 1, 0) == TABLE[:1]
+            server.freeze()
+            try:
+                rest = pool.submit(os.pread, fd, 12 * MIB, 0)
+                reader.wait_blocked()
+                time.sleep(0.2)
+            finally:
+                server.thaw()
+            assert rest.result() == TABLE[:12 * MIB]
+    (a / 'stream').write_bytes(TABLE)
+    with Mount(server, 'home') as reader:
+        fetched, asked, loan = read_costs(reader, read_beginning)
+    c.equal('it gets a loan', loan, LOAN_MIB)
+    c.ok('and uses it', 1.5 * asked < fetched < 1.3 * asked + loan, f'{fetched:.1f} MiB for {asked:.1f}')
 
 
 def pages_stay_until_the_content_changes(c, is_open):
@@ -124,7 +142,7 @@ def pages_stay_in_a_large_data_set(c):
 
 
 with FsServer(o.dfs).up() as server, mounted(server, server.create('home'), 2) as (a, b):
-    run_cases(checks, [parts_of_a_file_cost_little_more_than_the_kernel_asks_for,
+    run_cases(checks, [parts_of_a_file_cost_little_more_than_the_kernel_asks_for, a_slow_stream_reads_further_ahead,
                        *((pages_stay_until_the_content_changes, is_open) for is_open in (False, True)),
                        pages_stay_across_holders, pages_stay_in_a_large_data_set])
 checks.done()

@@ -19,6 +19,7 @@
 #define AHEAD_RANGES_MAX      64u
 #define AHEAD_FACTOR          4u          /* times what was read in sequence */
 #define DEFERRED_BYTES_MIN    (32u << 10) /* of a copy; each keeps its range in memory */
+#define LOAN_LOG_MS           86400000u   /* on hard disks it is the normal state */
 
 struct needle_range {
     struct mount *mount;
@@ -437,8 +438,14 @@ void read_ahead_clear(struct mount *m, struct read_ahead *ahead)
 
 void read_ahead_note(struct mount *m, struct read_ahead *ahead, const struct noted_read *r)
 {
+    static struct log_gate gate;
+    uint64_t debt_bytes = m->read_account.debt_bytes;
+    uint64_t suppressed;
+
     if (!read_window_note(&ahead->window, &m->read_account, r))
         drop_all(m, ahead);
+    if (m->read_account.debt_bytes > debt_bytes && log_every(&gate, LOAN_LOG_MS, &suppressed))
+        log_info("reads are slow, so the mount reads further ahead");
     while (ahead->range_count > 0 && TAILQ_FIRST(&ahead->ranges)->file_end + r->length <= r->offset)
         drop_first(m, ahead);
 }

@@ -550,8 +550,6 @@ static void on_holder_response(struct partition_call *call, int rc, struct bytes
 {
     struct operation *op = CONTAINER_OF(call, struct operation, call);
 
-    if (rc == 0)
-        read_account_note_call(&op->mount->read_account, mount_now_ms(op->mount) - op->sent_ms);
     take_response(op, rc, response, rc != 0 ? call->error : NULL);
 }
 

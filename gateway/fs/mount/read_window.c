@@ -1,6 +1,6 @@
 /* A window that only grows with its credit needs some 90 MiB of reads to reach its full size.  Two rules spare streams that time,
- * and neither creates credit: a thread that reads whole files takes its credit from one to the next, and a distant mount lends
- * some. */
+ * and neither creates credit: a thread that reads whole files takes its credit from one to the next, and the mount lends some to
+ * a sequence that has been slow.  Where the disks and the network are fast, a small window suffices, and nothing is lent. */
 #include "gateway/fs/mount/read_window.h"
 
 #include <string.h>
@@ -23,12 +23,6 @@ static int64_t earned_by(uint64_t bytes)
     return (int64_t)(bytes * EARNED_PERCENT / 100);
 }
 
-void read_account_note_call(struct read_account *a, uint64_t ms)
-{
-    if (a->round_trip_ms == 0 || ms < a->round_trip_ms)
-        a->round_trip_ms = (uint32_t)min_u64(ms + 1, UINT32_MAX);
-}
-
 /* ---- credit that outlasts a sequence ---- */
 
 /* Takes the window's credit, and returns what is left of it after the mount's debt. */
@@ -43,9 +37,15 @@ static uint64_t settle(struct read_window *w, struct read_account *a)
     return credit_bytes - repaid_bytes;
 }
 
+/* It has lost the time of one slow read for each MiB, which a rare delay does not add up to. */
+static bool is_slow(const struct read_window *w)
+{
+    return w->slow_ms >= READ_SLOW_MS * (w->sequential_bytes >> 20);
+}
+
 static void borrow(struct read_window *w, struct read_account *a)
 {
-    if (a->debt_bytes != 0 || a->round_trip_ms <= READ_FAR_MS)
+    if (a->debt_bytes != 0 || !is_slow(w))
         return;
     if (w->sequential_bytes <= LOAN_AFTER_BYTES || w->credit_bytes <= earned_by(LOAN_AFTER_BYTES))
         return;
@@ -139,6 +139,12 @@ bool read_window_note(struct read_window *w, struct read_account *a, const struc
     return continues;
 }
 
+void read_window_note_wait(struct read_window *w, uint64_t ms)
+{
+    if (ms >= READ_SLOW_MS)
+        w->slow_ms += ms;
+}
+
 /* ---- reading ahead ---- */
 
 /* A step is at least as long as a read, which would otherwise take two requests. */
@@ -173,4 +179,5 @@ void read_window_drop(struct read_window *w)
     memset(w->spans, 0, sizeof w->spans);
     w->ahead_offset = w->next_offset;
     w->sequential_bytes = 0;
+    w->slow_ms = 0;
 }

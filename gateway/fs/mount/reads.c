@@ -21,6 +21,7 @@ struct file_read {
     struct running_read running;
     struct assembly assembly;
     uint32_t length;
+    uint64_t began_ms;
     uint64_t position;       /* up to which the assembly has its extents */
     uint64_t committed_size; /* as of the last layout */
     uint32_t attempts;       /* that have failed; a later one does not trust the cache */
@@ -186,6 +187,7 @@ static void on_assembled(struct assembly *a)
     if (r->running.is_locating)
         return;
     if (a->rc == 0) {
+        read_window_note_wait(&r->op.handle->read_ahead.window, mount_now_ms(r->op.mount) - r->began_ms);
         respond(&r->op);
         return;
     }
@@ -282,6 +284,7 @@ static void begin_read(struct operation *op)
     }
     /* The buffered bytes are copied over the committed ones. */
     r->assembly.defers_copies = op->request->hand_over != NULL && r->length >= HAND_OVER_BYTES && !has_dirty;
+    r->began_ms = mount_now_ms(op->mount);
     r->position = offset;
     r->dirty_end = max_u64(commits_end(op->vnode), dirty_end(private_pages));
     const struct noted_read noted = {.offset = offset,

@@ -11,6 +11,7 @@ from kit.network import CLONE_NEWNET, sh
 
 MIB = 1 << 20
 QUIET_BYTES, QUIET_S = 50000, 0.25
+LOAN_MIB = 24
 
 
 def isolate_network():
@@ -42,6 +43,13 @@ def fetched_mib(function, *arguments):
 def written_mib(mount):
     """All that its process has written, which is mostly the responses to the kernel's reads."""
     return int(re.search(r'wchar: (\d+)', pathlib.Path(f'/proc/{mount.pid}/io').read_text())[1]) / MIB
+
+
+def read_costs(mount, function, *arguments):
+    """Returns the MiB that the call has fetched, that the kernel has asked for, and that the mount may add because its reads were slow."""
+    before = written_mib(mount)
+    fetched = fetched_mib(function, *arguments)
+    return fetched, written_mib(mount) - before, LOAN_MIB if 'reads further ahead' in mount.log_text() else 0
 
 
 @contextlib.contextmanager

@@ -10,7 +10,7 @@
 #define PAGE_BYTES   4096u
 #define FILE_BYTES   (256 * MIB)
 #define WINDOW_BYTES (24 * MIB)
-#define FAR_MS       30u
+#define SLOW_MS      30u
 #define SEEDS        500u
 
 /* A mount with one open file.  It counts pages by itself, and trusts the window only in what to fetch and to drop. */
@@ -21,6 +21,7 @@ static struct {
     bool has_page[FILE_BYTES / PAGE_BYTES];
     uint64_t first_page, end_page; /* outside of which it has none */
     uint64_t asked_bytes, fetched_bytes;
+    uint64_t wait_ms; /* of each read */
     uint64_t random;
 } rig;
 
@@ -44,11 +45,11 @@ static void drop_before(uint64_t page)
         rig.has_page[rig.first_page] = false;
 }
 
-static void start_mount(uint64_t seed, uint32_t round_trip_ms)
+static void start_mount(uint64_t seed, uint64_t wait_ms)
 {
     memset(&rig, 0, sizeof rig);
     rig.random = seed;
-    read_account_note_call(&rig.account, round_trip_ms);
+    rig.wait_ms = wait_ms;
 }
 
 static void open_file(uint64_t bytes)
@@ -88,6 +89,7 @@ static void read_at(uint64_t offset, uint64_t length)
     drop_before((offset - min_u64(offset, length)) / PAGE_BYTES);
     while (w->ahead_offset < rig.file_bytes && read_window_step(w, WINDOW_BYTES) != 0)
         fetch_ahead(w->ahead_offset, min_u64(w->ahead_offset + read_window_step(w, WINDOW_BYTES), rig.file_bytes));
+    read_window_note_wait(w, rig.wait_ms);
 }
 
 static void read_record(uint64_t offset, uint64_t bytes, uint64_t piece_bytes)
@@ -130,10 +132,10 @@ static void read_pattern(enum pattern pattern)
     }
 }
 
-static void check_bound(uint32_t round_trip_ms, uint64_t extra_bytes)
+static void check_bound(uint64_t wait_ms, uint64_t extra_bytes)
 {
     for (uint64_t seed = 1; seed <= SEEDS; seed++) {
-        start_mount(seed, round_trip_ms);
+        start_mount(seed, wait_ms);
         for (int i = 0; i < 6; i++) {
             if (i == 0 || draw(3) != 0)
                 open_file(draw(2) != 0 ? FILE_BYTES : draw_bytes(FILE_BYTES));
@@ -152,13 +154,13 @@ static void check_bound(uint32_t round_trip_ms, uint64_t extra_bytes)
 static void test_no_pattern_fetches_much_more_than_it_asks_for(void **state)
 {
     (void)state;
-    check_bound(0, 0);
+    check_bound(READ_SLOW_MS - 1, 0);
 }
 
-static void test_a_distant_mount_exceeds_that_by_one_loan_at_most(void **state)
+static void test_a_slow_mount_exceeds_that_by_one_loan_at_most(void **state)
 {
     (void)state;
-    check_bound(FAR_MS, READ_LOAN_BYTES);
+    check_bound(SLOW_MS, READ_LOAN_BYTES);
 }
 
 /* The kernel asks for up to 3 MiB around a record of 1 MiB. */
@@ -166,7 +168,7 @@ static void test_the_read_ahead_of_the_kernel_is_no_stream(void **state)
 {
     (void)state;
     for (uint64_t stride_bytes = 4 * MIB; stride_bytes <= 16 * MIB; stride_bytes += MIB) {
-        start_mount(0, FAR_MS);
+        start_mount(0, SLOW_MS);
         open_file(FILE_BYTES);
         for (uint64_t at = 0; at < FILE_BYTES; at += stride_bytes)
             read_record(at, 3 * MIB, MIB);
@@ -202,15 +204,27 @@ static void test_a_stream_gets_the_whole_window(void **state)
     }
 }
 
-static void test_a_distant_mount_gets_it_soon(void **state)
+static void test_a_slow_mount_gets_it_soon(void **state)
 {
     (void)state;
-    start_mount(0, FAR_MS);
+    start_mount(0, SLOW_MS);
     for (int i = 0; i < 4; i++)
         assert_in_range(bytes_until_full(MIB, false), 0, 6 * MIB);
 }
 
-static void test_so_does_a_reader_of_whole_files_until_it_leaves_one(void **state)
+static void test_a_rare_delay_does_not_make_a_mount_slow(void **state)
+{
+    (void)state;
+    start_mount(0, 0);
+    open_file(FILE_BYTES);
+    for (uint64_t at = 0; at < 64 * MIB; at += MIB) {
+        rig.wait_ms = at % (8 * MIB) == 0 ? 3 * READ_SLOW_MS : 1;
+        read_at(at, MIB);
+        assert_int_equal(rig.account.debt_bytes, 0);
+    }
+}
+
+static void test_a_reader_of_whole_files_keeps_it_until_it_leaves_one(void **state)
 {
     (void)state;
     start_mount(0, 0);
@@ -229,11 +243,12 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_no_pattern_fetches_much_more_than_it_asks_for),
-        cmocka_unit_test(test_a_distant_mount_exceeds_that_by_one_loan_at_most),
+        cmocka_unit_test(test_a_slow_mount_exceeds_that_by_one_loan_at_most),
         cmocka_unit_test(test_the_read_ahead_of_the_kernel_is_no_stream),
         cmocka_unit_test(test_a_stream_gets_the_whole_window),
-        cmocka_unit_test(test_a_distant_mount_gets_it_soon),
-        cmocka_unit_test(test_so_does_a_reader_of_whole_files_until_it_leaves_one),
+        cmocka_unit_test(test_a_slow_mount_gets_it_soon),
+        cmocka_unit_test(test_a_rare_delay_does_not_make_a_mount_slow),
+        cmocka_unit_test(test_a_reader_of_whole_files_keeps_it_until_it_leaves_one),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
