@@ -197,6 +197,23 @@ def a_failed_flush_fails_only_its_volume(c, size):
         c.equal('a power cut loses nothing that was acknowledged', array.expected.wrong(array.server.volume), [])
 
 
+def no_later_flush_hides_a_failed_one(c):
+    """The kernel reports an error once, and the next flush of the file succeeds.  One more write arrives during the failing flush."""
+    with Array() as array, array.disk.fault('spinning'):
+        array.run(spread(15, VOLUMES, [LARGE]))  # so that the next round waits for all six
+        array.results, array.began_ns = [], time.monotonic_ns()
+        writers = [*spread(6, VOLUMES, [LARGE]), ('b', [LARGE], SPINNING_FLUSH_S / 2)]
+        with array.running(writers) as jobs, contextlib.closing(simulation.BadFile(array.dats['b'], ['flushes fail'])) as bad:
+            while bad.failed_calls() == 0 and not all(job.done() for job in jobs):
+                time.sleep(0.0005)
+            failed_ns = time.monotonic_ns()
+            c.equal('one flush has failed', bad.failed_calls(), 1)
+        apart_ms = [abs(x.time_ns - failed_ns) / MS for x in array.changes('ac', [FLUSH])]
+        c.ok('the other volumes were in its round', sum(ms < 10 for ms in apart_ms) == 2, apart_ms)
+        c.equal('their writes succeed', array.statuses('ac'), {201})
+        c.ok('none of its own does', min(array.statuses('b')) >= 400, array.statuses('b'))
+
+
 def a_failed_write_spares_the_rest_of_its_round(c):
     with Array() as array, array.disk.fault('spinning'):
         array.run(spread(4, 'a', [LARGE] * 2) + spread(4, 'b', [LARGE] * 2))
@@ -242,7 +259,7 @@ run_cases(checks, [*((sixteen_writers_share_each_flush, size, names) for size in
                    a_straggler_waits_for_a_slower_replica,
                    *((two_groups_of_late_writers_merge, *groups) for groups in ((4, 4), (5, 3))),
                    (a_failed_flush_fails_only_its_volume, SMALL), (a_failed_flush_fails_only_its_volume, LARGE),
-                   a_failed_write_spares_the_rest_of_its_round,
+                   no_later_flush_hides_a_failed_one, a_failed_write_spares_the_rest_of_its_round,
                    (a_power_cut_at_every_step_loses_nothing, '-volume.writeCache=on'),
                    (a_power_cut_at_every_step_loses_nothing, '-volume.writeCache=off')])
 checks.done()
