@@ -111,13 +111,16 @@ def nbdkit_with(directory, *plugin, port=None):
 
 
 @contextlib.contextmanager
-def nbdkit(directory, size_bytes):
-    """nbdkit's file plugin on a preallocated file, which it keeps out of the page cache."""
+def nbdkit(directory, size_bytes, flushes=False):
+    """nbdkit's file plugin on a preallocated file, which it keeps out of the page cache.  With `flushes` it flushes every write."""
     image = os.path.join(directory, 'nbdkit.img')
+    plugin = ['file', image, 'cache=none']
+    if flushes:
+        plugin = ['--filter=fua', *plugin, 'fuamode=force']
     with open(image, 'wb') as f:
         os.posix_fallocate(f.fileno(), 0, size_bytes)
     try:
-        with nbdkit_with(directory, 'file', image, 'cache=none') as device:
+        with nbdkit_with(directory, *plugin) as device:
             yield device
     finally:
         os.unlink(image)

@@ -36,6 +36,9 @@ CURVE = """Sheepdog also publishes random reads against the hit ratio of its cac
 all reads hit, and sometimes less than without it below 80 %. Here fio's `nbd` engine reads 4 KiB at depth 10 from a disk of 512 MiB, and the
 size of the read cache sets the hit ratio. The cache and the volumes share one device, so a hit saves only the volume server's work.
 Figures are medians of three alternating rounds."""
+FLUSHING = """Sheepdog's sequential write runs once more, also beside an nbdkit that flushes every write as dfs does (`fuamode=force`). Figures
+are medians of five alternating rounds."""
+FLUSHING_ROUNDS = 5
 CELL_S, DISK_BYTES, CURVE_BYTES, CURVE_ROUNDS = 1, 4 * GIB, 512 * MIB, 3
 CUBEFS_PATTERNS = (('read', '128k'), ('write', '128k'), ('randread', '4k'), ('randwrite', '4k'))
 
@@ -138,6 +141,25 @@ def comparison(o):
         yield from report.in_rounds(1, ['dfs', 'nbdkit'], turn)
 
 
+def flushing_peer(setup, total_bytes):
+    """Separates the cost of the flushes from that of dfs."""
+    with contextlib.ExitStack() as stack:
+        server, gateway = stack.enter_context(block_devices.store(setup)), stack.enter_context(Gateway(setup))
+        devices, processes = {'dfs': gateway.create('flushed', GIB)}, {'dfs': [server, gateway]}
+        for kind, flushes in ('nbdkit', False), ('nbdkit with flushes', True):
+            devices[kind] = stack.enter_context(block_devices.nbdkit(temp_dir('dfs-bench-'), GIB, flushes))
+            processes[kind] = devices[kind].processes.values()
+        points = {kind: stack.enter_context(block_devices.ext4_on(device)) for kind, device in devices.items()}
+
+        def write(kind):
+            before_s = sum(x.cpu_s() for x in processes[kind])
+            rate = iozone.sequential_write(points[kind], '512k', total_bytes)
+            return rate, (sum(x.cpu_s() for x in processes[kind]) - before_s) * 1000 * MIB / total_bytes
+        rounds = [in_turn(points, write) for _ in range(FLUSHING_ROUNDS)]
+    rows = [(kind, *map(statistics.median, zip(*runs))) for kind, runs in zip(points, zip(*rounds))]
+    return [report.paragraph(FLUSHING), '', *report.table(('write 512 KiB', 'MiB/s', "servers' CPU, ms for each MiB"), rows)]
+
+
 def hit_ratio_curve(setup, total_bytes):
     """Several gateways read one snapshot, so that their runs can alternate."""
     sizes, percents = disks.Sizes(1), (0, 25, 50, 75, 125)
@@ -158,7 +180,7 @@ def hit_ratio_curve(setup, total_bytes):
             row('times the first; target 1', report.cell, lambda r, i: r[i]['iops'] / r[0]['iops'])]
 
 
-PARTS = on_ext4, hit_ratio_curve
+PARTS = on_ext4, flushing_peer, hit_ratio_curve
 
 
 def main():

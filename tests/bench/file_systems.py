@@ -196,7 +196,7 @@ def reference(o):
                              lambda s: lines(s, 180, 3, 15)])
 
 
-# ---- dfs alone ----
+# ---- parts with their own servers ----
 
 def large_directory(o, setup):
     """The small directories are in a file system of their own.  The kernel admits one create in a directory at a time, so 16 mounts fill
@@ -283,8 +283,21 @@ def floors(o, systems):
     return [report.paragraph(FLOORS.format(flush_ms=flush_ms, changes=1000 / flush_ms, files=500 / flush_ms, rate=rate))]
 
 
+def chunk_cache(o, setup):
+    """iozone's random reads, beside `weed mount` with and without its cache of chunks.  Without it, they take ten seconds."""
+    options = {'`weed mount`': [], '`weed mount -cacheCapacityMB=0`': ['-cacheCapacityMB=0']}
+    with contextlib.ExitStack() as stack:
+        shared_mounts.start_dfs(stack, setup)
+        systems = {'dfs': shared_mounts.dfs(stack, setup, 1)}
+        for number, name in enumerate(options if o.peers else (), 1):
+            systems[name] = shared_mounts.seaweedfs(stack, servers.Setup(setup.dfs, setup.build, setup.mport + 20 * number), 1, *options[name])
+        rounds = [in_turn(systems.values(), lambda s: iozone_lines(s, max(2, round(32 * o.scale)) * MIB, 1, 1)) for _ in range(3)]
+    return [Row(f"iozone's random reads a second on {name}", None, statistics.median(x['random read'] for x in runs), digits=0)
+            for name, runs in zip(systems, zip(*rounds))]
+
+
 COMPARISONS = floors, cubefs_table, iozone_table
-ALONE = large_directory, large_file, overwriting, failover
+ALONE = large_directory, large_file, overwriting, failover, chunk_cache
 
 
 def measure(o, setup):

@@ -39,3 +39,8 @@ def sequential(directory, record, file_bytes):
     """Returns the MiB/s of writing and of reading one file."""
     figures = run(directory, 1, '-r', record, '-s', f'{file_bytes >> 20}m', '-i', '0', '-i', '1')
     return figures['write'] / 1024, figures['read'] / 1024
+
+
+def sequential_write(directory, record, file_bytes):
+    """Returns the MiB/s of writing one new file, which is neither rewritten nor read."""
+    return run(directory, 1, '-r', record, '-s', f'{file_bytes >> 20}m', '-i', '0', '-+n')['write'] / 1024

@@ -71,7 +71,7 @@ def dfs(stack, setup, count, name='bench'):
         setup.dfs, 'mount', '-foreground', '-master', setup.master, name, point])
 
 
-def seaweedfs(stack, setup, count):
+def seaweedfs(stack, setup, count, *mount_options):
     setup.weed = weed_binary()
     stack.enter_context(block_devices.store(setup, 'weed'))
     port, grpc_port = free_port(), free_port()
@@ -80,7 +80,8 @@ def seaweedfs(stack, setup, count):
     stack.callback(filer.kill)
     servers.wait_for_port(grpc_port)
     return FileSystem('`weed mount`', stack, os.path.join(setup.data, 'v')).mount(count, lambda point: [
-        setup.weed, '-logdir', setup.data, 'mount', f'-filer={servers.IP}:{port}.{grpc_port}', f'-dir={point}', f'-cacheDir={point}.cache'])
+        setup.weed, '-logdir', setup.data, 'mount', f'-filer={servers.IP}:{port}.{grpc_port}', f'-dir={point}', f'-cacheDir={point}.cache',
+        *mount_options])
 
 
 def moosefs(stack, count):
