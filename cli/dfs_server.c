@@ -41,7 +41,7 @@
 #include "net/tls/handshake_slots.h"
 #include "net/tls/setup.h"
 #include "volume/engine/location/location_journal_dir.h"
-#include "volume/engine/tools/tools.h"
+#include "volume/tools/tools.h"
 
 struct process {
     const struct config *config; /* that of `dirs` */

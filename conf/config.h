@@ -14,7 +14,7 @@
 #include "gateway/nbd/nbd_options.h"
 #include "gateway/s3/s3_server_options.h"
 #include "master/master_server.h"
-#include "volume/engine/tools/tools.h"
+#include "volume/tools/tools.h"
 #include "volume/volume_server.h"
 
 #define SETTINGS_STACK_BYTES 65536u /* to be wiped after options were read: a key may be among them */

@@ -32,7 +32,7 @@ SUBJECTS_OF = {
     'net/tls/': ('security',),
     'volume/': ('http', 'storage'),
     'volume/encoding/': ('erasure',),
-    'volume/engine/backup/': ('mirror',),
+    'volume/backup/': ('mirror',),
     'volume/engine/coded/': ('erasure',),
     'volume/health/': ('monitoring',),
     'volume/repair/': ('repair',),

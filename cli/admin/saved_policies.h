@@ -3,7 +3,7 @@
 #define DFS_CLI_ADMIN_SAVED_POLICIES_H
 
 #include "master/raft/fsm_policies.h"
-#include "volume/engine/tools/tools.h"
+#include "volume/tools/tools.h"
 
 /* The hook save_policies of struct backup_hooks. */
 int saved_policies_update(const char *masters, const char *backup_dir, bool masters_have_policies);

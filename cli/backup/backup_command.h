@@ -2,7 +2,7 @@
 #ifndef DFS_CLI_BACKUP_BACKUP_COMMAND_H
 #define DFS_CLI_BACKUP_BACKUP_COMMAND_H
 
-#include "volume/engine/tools/tools.h"
+#include "volume/tools/tools.h"
 
 /* Returns the exit status. */
 int backup_command_run(const struct file_tool_options *o, int argc, char **argv);

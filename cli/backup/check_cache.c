@@ -8,7 +8,7 @@
 #include "needle/err.h"
 #include "needle/order.h"
 #include "net/sys/clock.h"
-#include "volume/engine/backup/key_runs.h"
+#include "volume/backup/key_runs.h"
 
 #define FULL_CHECK_S (30u * 86400u)
 

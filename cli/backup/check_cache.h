@@ -4,7 +4,7 @@
 #define DFS_CLI_BACKUP_CHECK_CACHE_H
 
 #include "gateway/journal/root.h"
-#include "volume/engine/backup/index_mark.h"
+#include "volume/backup/index_mark.h"
 
 /* Without needles, nothing is known about the journal. */
 struct checked_journal {

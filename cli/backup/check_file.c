@@ -9,7 +9,7 @@
 #include "needle/crc.h"
 #include "needle/err.h"
 #include "net/sys/disk.h"
-#include "volume/engine/backup/key_runs.h"
+#include "volume/backup/key_runs.h"
 
 #define MAGIC             "DFSCHECK"
 #define MAGIC_BYTES       8u

@@ -5,7 +5,7 @@
 
 #include <pthread.h>
 
-#include "volume/engine/tools/tools.h"
+#include "volume/tools/tools.h"
 
 struct lag_reporter {
     /* The caller zeroes it, and sets these. */

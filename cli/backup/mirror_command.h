@@ -2,7 +2,7 @@
 #ifndef DFS_CLI_BACKUP_MIRROR_COMMAND_H
 #define DFS_CLI_BACKUP_MIRROR_COMMAND_H
 
-#include "volume/engine/tools/tools.h"
+#include "volume/tools/tools.h"
 
 /* Whether the options or the backup directory call for tool_mirror() instead of tool_backup(). */
 bool mirror_is_wanted(const struct file_tool_options *o, int argc, char **argv);

@@ -13,7 +13,7 @@
 #include "needle/err.h"
 #include "net/sys/clock.h"
 #include "net/text/reporter.h"
-#include "volume/engine/backup/key_runs.h"
+#include "volume/backup/key_runs.h"
 
 #define MAP_MS_PER_GIB 1000u /* a block map is read in one step, so its timeout grows with the disk */
 #define MAP_MS_MAX     3600000u

@@ -6,7 +6,7 @@
 #include "cli/backup/check_cache.h"
 #include "cli/backup/pin_compare.h"
 #include "cli/journal/journal_admin.h"
-#include "volume/engine/tools/tools.h"
+#include "volume/tools/tools.h"
 
 /* The state is unusable, because a block or a table is missing, or the checkpoint cannot be read.  The value is stored. */
 #define LOST_STATE UINT32_MAX

@@ -4,7 +4,7 @@
 #define DFS_CLI_BACKUP_PIN_COMPARE_H
 
 #include "cli/journal/journal_admin.h"
-#include "volume/engine/tools/tools.h"
+#include "volume/tools/tools.h"
 
 /* The contents of which a backup lacks a needle, with 16 bytes for each.  Zeroed, it is empty.  The owner frees `v`. */
 struct damaged_contents {

@@ -7,7 +7,7 @@
 #include "cli/backup/check_file.h"
 #include "cli/backup/pin_job.h"
 #include "cli/journal/needles.h"
-#include "volume/engine/tools/tools.h"
+#include "volume/tools/tools.h"
 
 struct pin_set {
     /* The caller zeroes the set, and sets these. */

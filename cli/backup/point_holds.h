@@ -5,7 +5,7 @@
 #ifndef DFS_CLI_BACKUP_POINT_HOLDS_H
 #define DFS_CLI_BACKUP_POINT_HOLDS_H
 
-#include "volume/engine/tools/tools.h"
+#include "volume/tools/tools.h"
 
 #define JOURNAL_HOLDS_MAX 16u
 

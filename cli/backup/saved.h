@@ -16,8 +16,8 @@
 #define DFS_CLI_BACKUP_SAVED_H
 
 #include "gateway/journal/root.h"
-#include "volume/engine/backup/backup_reader.h"
-#include "volume/engine/tools/tools.h"
+#include "volume/backup/backup_reader.h"
+#include "volume/tools/tools.h"
 
 #define SAVED_JOURNALS_NAME      "dfs.journals"
 #define SAVED_JOURNALS_BYTES_MAX (480u << 20)

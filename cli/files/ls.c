@@ -18,7 +18,7 @@
 #include "net/text/json_print.h"
 #include "net/text/jsonw.h"
 #include "net/text/reporter.h"
-#include "volume/engine/tools/choice.h"
+#include "volume/tools/choice.h"
 
 #define TOOL "ls"
 #define SECOND_NS 1000000000ull

@@ -6,7 +6,7 @@
 #define DFS_CLI_JOURNAL_JOURNAL_TOOL_H
 
 #include "conf/tool_options.h"
-#include "volume/engine/tools/tools.h"
+#include "volume/tools/tools.h"
 
 /* argv: the names of disks or partitions; none means all. */
 int tool_journal_check(const struct tool_options *o, int argc, char **argv);

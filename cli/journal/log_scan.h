@@ -4,7 +4,7 @@
 #define DFS_CLI_JOURNAL_LOG_SCAN_H
 
 #include "cli/journal/needles.h"
-#include "volume/engine/tools/tools.h"
+#include "volume/tools/tools.h"
 
 struct found_needle {
     struct fid fid;

@@ -6,7 +6,7 @@
 #include "cli/nbd/open_disk.h"
 #include "gateway/nbd/disk_names.h"
 #include "net/text/progress.h"
-#include "volume/engine/backup/backup_reader.h"
+#include "volume/backup/backup_reader.h"
 
 /* The caller zeroes it, and sets the first six fields. */
 struct disk_copy {

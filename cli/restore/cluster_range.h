@@ -3,7 +3,7 @@
 #define DFS_CLI_RESTORE_CLUSTER_RANGE_H
 
 #include "cli/journal/journal_admin.h"
-#include "volume/engine/backup/backup_reader.h"
+#include "volume/backup/backup_reader.h"
 
 /* Fills the buffer, and waits out an outage for the client's timeout.  DFS_ECORRUPT: no replica has the range intact.  After any
  * error, a->error has one line.  Blocks; one thread at a time for each client. */

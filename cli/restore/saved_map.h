@@ -8,7 +8,7 @@
 #include "cli/journal/journal_admin.h"
 #include "gateway/map/merge.h"
 #include "gateway/service/arena.h"
-#include "volume/engine/backup/backup_reader.h"
+#include "volume/backup/backup_reader.h"
 
 struct saved_map;
 

@@ -72,18 +72,13 @@ ENGINE_FACE = {f'volume/engine/{name}.h' for name in (
     'volume_vif', 'json_trailer', 'checked_file',
     'store_entries',
     'replica/file_listing',
-    'tools/tools',
-    'backup/backup_reader',
-    'backup/index_mark',
-    'backup/key_runs',
-    'tools/choice',
     'injected_bugs',
     'damage_mark',
     'move/store_move',
     'shards/store_shards',
     'coded/store_coded',
     'coded/shard_source',
-)}
+)} | {f'volume/{name}.h' for name in ('backup/backup_reader', 'backup/index_mark', 'backup/key_runs', 'tools/choice', 'tools/tools')}
 # Plain values, which those headers include.
 ENGINE_VALUES = {f'volume/engine/{name}.h' for name in ('cluster_mark', 'needle_value', 'volume_info', 'writer_cmd')}
 # What a folder may include of its own module, folders or single headers; a folder always may include from itself.
@@ -116,8 +111,8 @@ DIRECTORY_MAY_INCLUDE = {
     'net/tls': {'net', 'net/auth/security_notes.h', 'net/auth/security_options.h', 'net/sys', 'net/text'},
     **{folder: {*SERVER_ORDER[:i]} | ENGINE_FACE for i, folder in enumerate(SERVER_ORDER)},
     **dict.fromkeys(ENGINE - {'volume/engine/map'}, ENGINE),
-    'volume/engine/backup': {*ENGINE, *(f'volume/engine/tools/{name}.h' for name in ('choice', 'console', 'tools'))},
-    'volume/engine/tools': {*ENGINE, 'volume/engine/backup/backup_dir.h', 'volume/engine/backup/catalog.h'},
+    'volume/backup': {*ENGINE, *(f'volume/tools/{name}.h' for name in ('choice', 'console', 'tools'))},
+    'volume/tools': {*ENGINE, 'volume/backup/backup_dir.h', 'volume/backup/catalog.h'},
     'volume/engine/map': {'volume/engine/epoch.h', 'volume/engine/needle_value.h'},
     'master': {'master/adoption/adoption.h', 'master/api/follower_ids.h', 'master/assign', 'master/raft', 'master/health',
                'master/heartbeat', 'master/journals', 'master/coding/coding.h', 'master/inventory/inventory.h', 'master/policy',
@@ -726,7 +721,8 @@ def reachable(uses, path):
 
 
 def in_engine(path):
-    return path.startswith('volume/engine/')
+    """Backup and the tools work on the files of volumes without a server, so they are behind the same wall."""
+    return path.startswith(('volume/engine/', 'volume/backup/', 'volume/tools/'))
 
 
 def check_walls(t):

@@ -6,7 +6,7 @@ from kit.legacy_volumes import crc32c
 from kit.system import run
 from kit.wait import PATIENCE_S
 
-POINT_HEAD_BYTES, POINT_VOLUME_BYTES, POINT_COUNT_AT, POINT_JOURNALS_LENGTH_AT = 72, 32, 12, 64  # volume/engine/backup/point_file.h
+POINT_HEAD_BYTES, POINT_VOLUME_BYTES, POINT_COUNT_AT, POINT_JOURNALS_LENGTH_AT = 72, 32, 12, 64  # volume/backup/point_file.h
 
 
 class Mode:

@@ -8,8 +8,8 @@
 #include "net/sys/clock.h"
 #include "net/sys/disk.h"
 #include "tests/unit/engine/unit.h"
-#include "volume/engine/backup/backup_lookup.h"
-#include "volume/engine/backup/key_runs.h"
+#include "volume/backup/backup_lookup.h"
+#include "volume/backup/key_runs.h"
 
 #define VOLUMES 3u
 #define KEYS    200u

@@ -1,0 +1,324 @@
+/* Collects the volume list, the cluster id and the health findings from the leader. */
+#include "volume/backup/catalog.h"
+
+#include <jansson.h>
+#include <stdlib.h>
+
+#include "needle/array.h"
+#include "needle/check.h"
+#include "needle/err.h"
+#include "needle/order.h"
+#include "net/client/master_start.h"
+#include "net/health/findings.h"
+#include "net/sys/clock.h"
+#include "net/tls/tls.h"
+
+#define TIMEOUT_MS          10000u
+#define STEP_MS             500u
+#define STARTING_TRIES      40
+#define FINDINGS_LAG_MS     2000u
+#define VERSION_OF_SETS     2
+#define VERSION_OF_JOURNALS 4
+#define VERSION_OF_POLICIES 5
+
+static int find_leader(struct catalog *k)
+{
+    struct sync_client *client;
+    int rc = survey_find_master(k->masters, TIMEOUT_MS, true, &k->leader);
+
+    snprintf(k->why, sizeof k->why, "%s", k->leader.why);
+    if (rc == 0)
+        rc = sync_client_new(k->leader.name, TIMEOUT_MS, false, &client, k->why);
+    if (rc == 0) {
+        sync_client_free(k->client);
+        k->client = client;
+    }
+    return rc;
+}
+
+/* ---- the volumes ---- */
+
+static int take_disk(struct catalog *k, const MasterPb__DiskInfo *disk)
+{
+    struct backup_volume *more = reallocarray(k->volumes, k->count + disk->n_volume_infos + 1, sizeof *more);
+
+    if (more == NULL)
+        return DFS_ENOMEM;
+    k->volumes = more;
+    k->has_shards |= disk->n_ec_shard_infos > 0;
+    for (size_t i = 0; i < disk->n_volume_infos; i++) {
+        const MasterPb__VolumeInformationMessage *v = disk->volume_infos[i];
+
+        more[k->count] = (struct backup_volume){.id = v->id, .bytes[ARRIVAL_DAT] = v->size};
+        if (v->id == 0 || collection_name_text(bytes_str(v->collection), more[k->count++].collection) != 0)
+            return DFS_EPROTO;
+        if (v->id > k->ids.max_volume_id)
+            k->ids.max_volume_id = v->id;
+    }
+    return 0;
+}
+
+static int take_server(void *arg, const MasterPb__DataNodeInfo *node, bool is_near)
+{
+    struct catalog *k = arg;
+    struct addr at;
+    int rc = 0;
+
+    k->servers++;
+    if (!ARRAY_RESERVE(k->listed_servers, k->server_cap, k->server_count + 1))
+        return DFS_ENOMEM;
+    if (addr_parse(bytes_str(node->address[0] != '\0' ? node->address : node->id), &at) == 0) {
+        at.grpc_port = node->grpc_port != 0 ? (uint16_t)node->grpc_port : at.grpc_port;
+        k->listed_servers[k->server_count++] = (struct catalog_server){at, is_near};
+    }
+    for (size_t d = 0; d < node->n_disk_infos && rc == 0; d++)
+        rc = node->disk_infos[d]->info != NULL ? take_disk(k, node->disk_infos[d]->info) : 0;
+    return rc;
+}
+
+static void merge_replicas(struct catalog *k)
+{
+    size_t replicas = k->count;
+
+    qsort(k->volumes, replicas, sizeof *k->volumes, backup_volume_compare);
+    k->count = 1;
+    for (size_t i = 1; i < replicas; i++)
+        if (k->volumes[i].id != k->volumes[k->count - 1].id)
+            k->volumes[k->count++] = k->volumes[i];
+}
+
+static int list_volumes(struct catalog *k)
+{
+    int rc = survey_each_server(&k->leader, k->caller, 0, take_server, k);
+
+    if (rc != 0 && k->servers == 0 && find_leader(k) == 0)
+        rc = survey_each_server(&k->leader, k->caller, 0, take_server, k);
+    snprintf(k->why, sizeof k->why, "%s", k->leader.why);
+    if (k->count > 0)
+        merge_replicas(k);
+    return rc;
+}
+
+/* A leader reports a volume as unknown only after every server has sent it a complete list. */
+static bool has_heard_all(struct catalog *k)
+{
+    for (int i = 0; i < STARTING_TRIES; i++) {
+        int rc = catalog_look_up(k, UINT32_MAX);
+
+        if (!dfs_err_retryable(rc))
+            return true;
+        clock_sleep_ms(STEP_MS);
+    }
+    return false;
+}
+
+/* Without replica sets the masters know that a directory or a .dat is missing, but not what was in it.  With them, the same holds
+ * for the finding about missing directories that names no server. */
+static bool hides_volumes(const json_t *finding, bool has_sets)
+{
+    struct bytes kind = bytes_str(survey_text(finding, "Kind"));
+
+    if (!has_sets && (bytes_eq(kind, bytes_str(finding_kind_name(FINDING_DIRECTORY_MISSING))) ||
+                      bytes_eq(kind, bytes_str(finding_kind_name(FINDING_BROKEN)))))
+        return true;
+    if (bytes_eq(kind, bytes_str(finding_kind_name(FINDING_DIRECTORY_MISSING))) && survey_text(finding, "Server")[0] == '\0')
+        return true;
+    return bytes_eq(bytes_str(survey_text(finding, "Severity")), bytes_str(severity_name(SEVERITY_UNREADABLE))) &&
+           !bytes_eq(kind, bytes_str(finding_kind_name(FINDING_CORRUPT))) &&
+           !bytes_eq(kind, bytes_str(finding_kind_name(FINDING_VDISK_REBUILD)));
+}
+
+/* Whether the finding only concerns volumes, all of which the Raft log lists. */
+static bool is_about_known_volumes(const json_t *finding)
+{
+    static const enum finding_kind kinds[] = {FINDING_UNREADABLE, FINDING_SERVER_DOWN, FINDING_DISK_FAILED, FINDING_BROKEN};
+    const char *kind = survey_text(finding, "Kind");
+
+    for (size_t i = 0; i < ARRAY_LEN(kinds); i++)
+        if (strcmp(kind, finding_kind_name(kinds[i])) == 0)
+            return true;
+    return strcmp(kind, finding_kind_name(FINDING_DIRECTORY_MISSING)) == 0 && survey_text(finding, "Server")[0] != '\0';
+}
+
+static void query_health(struct catalog *k)
+{
+    json_t *health = sync_get_json(k->client, &k->leader.addr, "/cluster/health", NULL);
+    const json_t *findings = json_object_get(health, "Findings");
+
+    for (size_t i = 0; i < json_array_size(findings); i++) {
+        const json_t *finding = json_array_get(findings, i);
+
+        if (!hides_volumes(finding, k->has_sets))
+            continue;
+        k->has_loss = true;
+        k->has_other_loss |= !k->has_sets || !is_about_known_volumes(finding);
+        k->lacks_volumes |= strcmp(survey_text(finding, "Kind"), finding_kind_name(FINDING_FS_LOST)) != 0;
+    }
+    json_decref(health);
+}
+
+static int compare_ids(const void *id, const void *volume)
+{
+    uint32_t a = *(const uint32_t *)id, b = ((const struct backup_volume *)volume)->id;
+
+    return (a > b) - (a < b);
+}
+
+static void note_offline_collection(struct catalog *k, const char *name)
+{
+    size_t used = strlen(k->offline_collections);
+    char collection[COLLECTION_NAME_MAX + 1], quoted[COLLECTION_NAME_MAX + sizeof ", ''"];
+
+    if (name[0] == '\0' || collection_name_text(bytes_str(name), collection) != 0)
+        return;
+    snprintf(quoted, sizeof quoted, ", '%s'", collection);
+    const char *alone = quoted + strlen(", ");
+    const char *added = used > 0 ? quoted : alone;
+
+    if (strstr(k->offline_collections, alone) == NULL && used + strlen(added) < sizeof k->offline_collections)
+        memcpy(k->offline_collections + used, added, strlen(added) + 1);
+}
+
+void catalog_report_collections(const struct catalog *k, struct console *c)
+{
+    if (k->offline_collections[0] != '\0')
+        console_error(c, "these collections have volumes that cannot be saved now: %s", k->offline_collections);
+}
+
+/* Looks for volumes that the Raft log has and the list lacks.  The leader's counts and findings do not show these at once after a
+ * start, an election or the loss of a server. */
+static void find_unlisted(struct catalog *k)
+{
+    uint32_t after = 0;
+
+    do {
+        char target[sizeof "/vol/ls?state=unavailable&after=4294967295"];
+
+        snprintf(target, sizeof target, "/vol/ls?state=unavailable&after=%u", after);
+        json_t *page = sync_get_json(k->client, &k->leader.addr, target, NULL);
+        const json_t *volumes = json_object_get(page, "Volumes");
+
+        for (size_t i = 0; i < json_array_size(volumes); i++) {
+            uint32_t id = (uint32_t)json_integer_value(json_object_get(json_array_get(volumes, i), "Id"));
+
+            note_offline_collection(k, survey_text(json_array_get(volumes, i), "Collection"));
+            if (k->count > 0 && bsearch(&id, k->volumes, k->count, sizeof *k->volumes, compare_ids) != NULL)
+                continue;
+            k->has_loss = k->lacks_volumes = true;
+            if (ARRAY_RESERVE(k->unlisted, k->unlisted_cap, k->unlisted_count + 1))
+                k->unlisted[k->unlisted_count++] = id;
+        }
+        uint32_t next = (uint32_t)strtoul(survey_text(page, "Next"), NULL, 10);
+        json_decref(page);
+        after = next > after ? next : 0;
+    } while (after != 0);
+}
+
+bool catalog_is_unavailable(const struct catalog *k, uint32_t volume_id)
+{
+    return k->unlisted_count > 0 && bsearch(&volume_id, k->unlisted, k->unlisted_count, sizeof *k->unlisted, order_by_u32) != NULL;
+}
+
+void catalog_recheck_loss(struct catalog *k)
+{
+    if (k->rechecked || k->has_sets)
+        return;
+    k->rechecked = true;
+    clock_sleep_ms(FINDINGS_LAG_MS);
+    query_health(k);
+}
+
+int catalog_open(struct catalog *k, const char *masters)
+{
+    *k = (struct catalog){.masters = masters};
+    masters_await_port(masters, 0);
+    int rc = grpc_caller_new(TLS_GRPC_CLIENT, &k->caller);
+    if (rc == 0)
+        rc = find_leader(k);
+    if (rc != 0)
+        return rc;
+    const json_t *status = k->leader.status;
+    snprintf(k->ids.cluster_id, sizeof k->ids.cluster_id, "%s", survey_text(status, "TopologyId"));
+    k->ids.key_ceiling = strtoull(survey_text(json_object_get(status, "Group"), "KeyCeiling"), NULL, 10);
+    k->ids.max_volume_id = (uint32_t)json_integer_value(json_object_get(status, "MaxVolumeId"));
+    k->unavailable = (uint64_t)json_integer_value(json_object_get(json_object_get(status, "Copies"), "Unavailable"));
+    json_int_t feature_version = json_integer_value(json_object_get(json_object_get(status, "Group"), "Level"));
+    k->has_sets = feature_version >= VERSION_OF_SETS;
+    k->has_journals = feature_version >= VERSION_OF_JOURNALS;
+    k->has_policies = feature_version >= VERSION_OF_POLICIES;
+    k->starting = !has_heard_all(k);
+    query_health(k);
+    rc = list_volumes(k);
+    if (rc == 0 && k->has_sets)
+        find_unlisted(k);
+    return rc;
+}
+
+void catalog_close(struct catalog *k)
+{
+    grpc_caller_stop(k->caller);
+    grpc_caller_free(k->caller);
+    sync_client_free(k->client);
+    json_decref(k->leader.status);
+    json_decref(k->emptied);
+    free(k->volumes);
+    free(k->listed_servers);
+    free(k->unlisted);
+}
+
+int catalog_locate(struct catalog *k, uint32_t volume_id, struct addr out[CATALOG_REPLICAS_MAX], size_t *count)
+{
+    struct master_lookup l = {.volume_id = volume_id, .no_wait = true};
+    int rc = sync_lookup(k->client, &l);
+
+    if (rc != 0 && rc != DFS_ENOTFOUND && find_leader(k) == 0)
+        rc = sync_lookup(k->client, &l);
+    snprintf(k->why, sizeof k->why, "%s", rc != 0 && rc != DFS_ENOTFOUND ? l.error : "");
+    for (*count = 0; rc == 0 && *count < l.count; ++*count)
+        out[*count] = *l.places[l.count - 1 - *count]; /* the best one first */
+    return rc == DFS_ENOTFOUND && !l.is_unknown ? DFS_EUNAVAILABLE : rc;
+}
+
+int catalog_look_up(struct catalog *k, uint32_t volume_id)
+{
+    struct addr replicas[CATALOG_REPLICAS_MAX];
+    size_t count;
+
+    return catalog_locate(k, volume_id, replicas, &count);
+}
+
+/* Older masters and those of SeaweedFS do not know the route.  A master that rejects the request may have records all the same. */
+static int fetch_emptied(struct catalog *k)
+{
+    struct addr leader = k->leader.addr;
+    struct sync_request request = {.addr = &leader, .method = HTTP_GET, .target = "/vol/emptied"};
+    struct sync_answer answer;
+    int rc = addr_look_up(&leader);
+
+    if (rc == 0)
+        rc = sync_call(k->client, &request, &answer);
+    if (rc != 0)
+        return rc;
+    bool is_denied = answer.status == 401 || answer.status == 403;
+    bool is_busy = answer.status == 408 || answer.status == 429 || answer.status >= 500;
+
+    if (answer.status == 200)
+        k->emptied = json_loadb(answer.body, answer.body_n, 0, NULL);
+    else if (!is_denied && !is_busy)
+        k->emptied = json_null();
+    sync_answer_release(&answer);
+    if (k->emptied != NULL)
+        return 0;
+    return is_denied ? DFS_EDENIED : DFS_EUNAVAILABLE;
+}
+
+int catalog_was_emptied(struct catalog *k, uint32_t volume_id, bool *out)
+{
+    int rc = k->emptied == NULL ? fetch_emptied(k) : 0;
+    const json_t *ids = json_object_get(k->emptied, "Volumes");
+
+    *out = false;
+    for (size_t i = 0; i < json_array_size(ids) && !*out; i++)
+        *out = json_integer_value(json_array_get(ids, i)) == volume_id;
+    return rc;
+}

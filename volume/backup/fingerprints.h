@@ -1,0 +1,15 @@
+/* Ties the files of a backup without recovery points to its last run.  Each has its own checksum, so an older version of one would
+ * pass, and a restore would silently give old data.  dfs.backup therefore keeps a fingerprint of the volumes' metadata, and one of
+ * each saved file.  A recovery point does the same by listing its volumes.  These functions block. */
+#ifndef DFS_VOLUME_BACKUP_FINGERPRINTS_H
+#define DFS_VOLUME_BACKUP_FINGERPRINTS_H
+
+#include "volume/backup/backup_dir.h"
+
+/* Sets the fingerprints in s->info, at the end of a run.  It reads s->volumes again.  What cannot be read gets none. */
+void fingerprints_take(struct backup_dir *s);
+/* Prints which files differ from their fingerprints, and leaves the exit status as it is.  Volumes that are missing or unreadable
+ * are left to the caller. */
+void fingerprints_compare(const struct backup_dir *s, struct console *c);
+
+#endif
