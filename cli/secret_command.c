@@ -8,7 +8,7 @@
 #include "cli/fs/fs_admin.h"
 #include "cli/journal/needles.h"
 #include "cli/journal/partition_client.h"
-#include "gateway/map/partitions/secrets.h"
+#include "gateway/map/peer/secrets.h"
 #include "gateway/s3/auth/session.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"

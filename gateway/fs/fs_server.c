@@ -14,7 +14,7 @@
 #include "gateway/fs/objects/objects.h"
 #include "gateway/fs/relay/relay.h"
 #include "gateway/fs/store/store.h"
-#include "gateway/map/partitions/relays.h"
+#include "gateway/map/relays/relays.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/health/process_metrics.h"

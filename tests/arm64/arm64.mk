@@ -8,7 +8,7 @@ ARM64_MAKE = $(SUBMAKE) B=$(ARM64) CC="aarch64-linux-gnu-gcc --sysroot=$(CURDIR)
 	LDFLAGS=-Wl,-rpath-link,$(ARM64_SYSROOT)/usr/lib/aarch64-linux-gnu
 # The tests of stored formats, checksums, ciphers and parsers.
 ARM64_TESTS := $(basename $(wildcard tests/unit/needle/test_*.c)) $(addprefix tests/unit/, \
-	encoding/test_encoder engine/test_block_sums fs/test_key_file journal/test_root map/test_formats map/test_peer_message \
+	encoding/test_encoder engine/test_block_sums fs/test_key_file journal/test_root map/test_formats peer/test_peer_message \
 	net/test_grpc_wire net/test_gzip net/test_http_parse net/test_http_util net/test_md5 net/test_multipart \
 	net/test_tokens s3/test_checksum s3/test_cipher s3/test_signature)
 ARM64_BIN := $(ARM64_TESTS:%=$(ARM64)/%)

@@ -83,6 +83,8 @@ ENGINE_FACE = {f'volume/engine/{name}.h' for name in (
 ENGINE_VALUES = {f'volume/engine/{name}.h' for name in ('cluster_mark', 'needle_value', 'volume_info', 'writer_cmd')}
 # What a folder may include of its own module, folders or single headers; a folder always may include from itself.
 TENANT_LOAD = {'gateway/client_load.h', 'gateway/tenant_sizes.h', 'gateway/throttles.h'}
+# What a service may use of the peer port and the relays.
+PEER_FACE = {'gateway/map/peer/peer_buffer.h', 'gateway/map/peer/senders.h', 'gateway/map/relays/relays.h'}
 S3_BASE = {*TENANT_LOAD, 'gateway/journal', 'gateway/map', 'gateway/map/partitions', 'gateway/s3/base', 'gateway/service'}
 DIRECTORY_MAY_INCLUDE = {
     'needle': set(),
@@ -158,7 +160,10 @@ DIRECTORY_MAY_INCLUDE = {
     'gateway/journal': set(),
     'gateway/core': {*TENANT_LOAD, 'gateway/journal'},
     'gateway/map': {'gateway/journal'},
-    'gateway/map/partitions': {'gateway/buffer_pool.h', 'gateway/journal', 'gateway/map'},
+    'gateway/map/partitions': {'gateway/journal', 'gateway/map', 'gateway/map/peer', 'gateway/map/relays/relays.h'},
+    'gateway/map/peer': {'gateway/buffer_pool.h', 'gateway/map', 'gateway/map/partitions/partitions.h', 'gateway/map/partitions/state.h',
+                         'gateway/map/relays/relays.h'},
+    'gateway/map/relays': {'gateway/map/partitions/partitions.h', 'gateway/map/partitions/state.h', 'gateway/map/peer/peer_request.h'},
     'gateway/service': {'gateway/journal', 'gateway/map', 'gateway/map/partitions'},
     'gateway/s3': {*S3_BASE, 'gateway/core', 'gateway/s3/api', 'gateway/s3/auth', 'gateway/s3/data', 'gateway/s3/load', 'gateway/s3/store',
                    'gateway/s3/provision', 'gateway/s3/ui'},
@@ -173,16 +178,17 @@ DIRECTORY_MAY_INCLUDE = {
     'gateway/fs/fuse': {'gateway/fs/base/acl.h', 'gateway/fs/mount/mount.h'},
     'gateway/fs/base': {'gateway/service', 'gateway/throttles.h'},
     'gateway/fs/relay': {'gateway/fs/base', 'gateway/fs/store/store.h', 'gateway/journal', 'gateway/map/partitions', 'gateway/service',
-                         *TENANT_LOAD},
-    'gateway/fs/store': {*TENANT_LOAD, 'gateway/fs/base', 'gateway/journal', 'gateway/map', 'gateway/map/partitions', 'gateway/service'},
+                         *PEER_FACE, *TENANT_LOAD},
+    'gateway/fs/store': {*TENANT_LOAD, 'gateway/fs/base', 'gateway/journal', 'gateway/map', 'gateway/map/partitions', 'gateway/service',
+                         *PEER_FACE},
     'gateway/fs/objects': {'gateway/fs/base/injected_bugs.h', 'gateway/fs/store', 'gateway/s3/base/call.h', 'gateway/s3/base/error.h',
                            'gateway/s3/base/etag.h', 'gateway/s3/base/gateway.h', 'gateway/s3/base/metadata_rules.h',
                            'gateway/s3/base/object_key.h', 'gateway/s3/base/part_list.h', 'gateway/s3/base/parts.h',
                            'gateway/s3/base/public_access.h', 'gateway/service/grants.h'},
     'gateway/fs/mount': {'gateway/buffer_pool.h', 'gateway/fs/base', 'gateway/fs/store/store.h', 'gateway/journal', 'gateway/map/partitions',
-                         'gateway/service'},
+                         'gateway/service', *PEER_FACE},
     'gateway/fs': {'gateway/core', 'gateway/fs/base', 'gateway/fs/relay', 'gateway/fs/store', 'gateway/journal', 'gateway/map/partitions',
-                   'gateway/fs/objects/objects.h', 'gateway/service', *TENANT_LOAD},
+                   'gateway/fs/objects/objects.h', 'gateway/service', *PEER_FACE, *TENANT_LOAD},
     'gateway/nbd': {'gateway', 'gateway/core', 'gateway/journal', 'gateway/nbd/vdisk'},
     'gateway/nbd/vdisk': {'gateway', 'gateway/journal'},
     'cli': {'cli/admin', 'cli/csi', 'cli/files', 'cli/fs', 'cli/journal', 'cli/backup', 'cli/nbd', 'cli/restore', 'cli/s3', 'cli/undo'},

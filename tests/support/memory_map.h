@@ -9,7 +9,7 @@
 #include "gateway/map/capacity.h"
 #include "gateway/map/events.h"
 #include "gateway/map/map.h"
-#include "gateway/map/partitions/senders.h"
+#include "gateway/map/peer/senders.h"
 #include "needle/check.h"
 #include "needle/err.h"
 

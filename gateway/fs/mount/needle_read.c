@@ -7,7 +7,7 @@
 #include "gateway/fs/mount/pace.h"
 #include "gateway/fs/mount/relayed_call.h"
 #include "gateway/journal/fetch.h"
-#include "gateway/map/partitions/peer_buffer.h"
+#include "gateway/map/peer/peer_buffer.h"
 #include "needle/check.h"
 #include "net/sys/log.h"
 

@@ -5,7 +5,7 @@
 
 #include <sys/queue.h>
 
-#include "gateway/map/partitions/relays.h"
+#include "gateway/map/relays/relays.h"
 #include "net/pb/fs.pb-c.h"
 
 struct routes;

@@ -5,7 +5,7 @@
 
 #include "gateway/fs/base/call.h"
 #include "gateway/fs/base/task.h"
-#include "gateway/map/partitions/relays.h"
+#include "gateway/map/relays/relays.h"
 #include "net/site.h"
 
 enum candidates { NEAR_REPLICA_HOST, NEAR_ANY_HOST, FAR_REPLICA_HOST, FAR_ANY_HOST };

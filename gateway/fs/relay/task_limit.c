@@ -2,7 +2,7 @@
  * due, so the task passes when it comes back. */
 #include "gateway/fs/relay/task_limit.h"
 
-#include "gateway/map/partitions/senders.h"
+#include "gateway/map/peer/senders.h"
 #include "needle/crc.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"

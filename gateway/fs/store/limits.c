@@ -8,7 +8,7 @@
 #include "gateway/fs/base/reservations.h"
 #include "gateway/fs/store/store.h"
 #include "gateway/fs/store/subvolume_rows.h"
-#include "gateway/map/partitions/senders.h"
+#include "gateway/map/peer/senders.h"
 #include "net/sys/clock.h"
 #include "net/sys/rand.h"
 

@@ -4,8 +4,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "gateway/map/partitions/relays.h"
 #include "gateway/map/partitions/state.h"
+#include "gateway/map/relays/relays.h"
 #include "needle/check.h"
 #include "needle/err.h"
 

@@ -5,7 +5,7 @@
 
 #include <stdlib.h>
 
-#include "gateway/map/partitions/relays.h"
+#include "gateway/map/relays/relays.h"
 #include "needle/array.h"
 #include "needle/check.h"
 #include "needle/err.h"

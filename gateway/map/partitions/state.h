@@ -1,5 +1,5 @@
-/* The state of a set of partitions, and the functions by which the files of this directory call each other.  Private to this
- * directory; the loop of the journal client. */
+/* The state of a set of partitions, and the functions by which the files of this directory, ../peer and ../relays call each other.
+ * Private to these three; the loop of the journal client. */
 #ifndef DFS_GATEWAY_MAP_PARTITIONS_STATE_H
 #define DFS_GATEWAY_MAP_PARTITIONS_STATE_H
 
@@ -9,9 +9,9 @@
 #include "gateway/journal/failure_report.h"
 #include "gateway/journal/root_ops.h"
 #include "gateway/map/partitions/home.h"
-#include "gateway/map/partitions/peer_message.h"
-#include "gateway/map/partitions/replay_filter.h"
-#include "gateway/map/partitions/secrets.h"
+#include "gateway/map/peer/peer_message.h"
+#include "gateway/map/peer/replay_filter.h"
+#include "gateway/map/peer/secrets.h"
 #include "needle/hash_table.h"
 #include "net/client/resolver.h"
 #include "net/http/http_server.h"

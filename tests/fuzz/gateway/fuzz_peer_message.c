@@ -1,6 +1,6 @@
 /* The messages on a gateway's peer port.  The input is tried as a whole message, as the body of a correctly sealed one, and as a
  * list of members.  What decodes must encode to the same bytes. */
-#include "gateway/map/partitions/peer_message.h"
+#include "gateway/map/peer/peer_message.h"
 #include "needle/check.h"
 #include "net/sys/rand.h"
 

@@ -1,4 +1,4 @@
-"""Requests to a gateway's peer port with the key of a file system, also those that no mount sends.  gateway/map/partitions/DESIGN.md has
+"""Requests to a gateway's peer port with the key of a file system, also those that no mount sends.  gateway/map/peer/DESIGN.md has
 the format, and net/pb/fs.proto the numbers of the fields."""
 import contextlib
 import ctypes

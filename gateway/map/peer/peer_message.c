@@ -1,5 +1,5 @@
 /* Encodes, seals, opens and decodes the messages of the peer port. */
-#include "gateway/map/partitions/peer_message.h"
+#include "gateway/map/peer/peer_message.h"
 
 #include <sodium.h>
 #include <stdlib.h>

@@ -1,7 +1,7 @@
 /* The gateways that run the tasks of a tool with a key in place of the holder.  A relay is only a shortcut: whatever fails
  * there is sent to the holder, and no failure of a relay delays other calls.  The loop of the partitions. */
-#ifndef DFS_GATEWAY_MAP_PARTITIONS_RELAYS_H
-#define DFS_GATEWAY_MAP_PARTITIONS_RELAYS_H
+#ifndef DFS_GATEWAY_MAP_RELAYS_RELAYS_H
+#define DFS_GATEWAY_MAP_RELAYS_RELAYS_H
 
 #include "gateway/map/partitions/partitions.h"
 

@@ -1,6 +1,6 @@
 /* Listens at the peer port, and runs the entries of the requests that reach the main loop. */
-#include "gateway/map/partitions/peer_request.h"
-#include "gateway/map/partitions/senders.h"
+#include "gateway/map/peer/peer_request.h"
+#include "gateway/map/peer/senders.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/health/request_results.h"

@@ -1,7 +1,7 @@
 /* A request at the peer port, from its first byte to its response.  peer_server.c runs the entries of those on the main
  * loop, and task_server.c those on a relay loop.  Private to this directory; the loop of the request's connection. */
-#ifndef DFS_GATEWAY_MAP_PARTITIONS_PEER_REQUEST_H
-#define DFS_GATEWAY_MAP_PARTITIONS_PEER_REQUEST_H
+#ifndef DFS_GATEWAY_MAP_PEER_PEER_REQUEST_H
+#define DFS_GATEWAY_MAP_PEER_PEER_REQUEST_H
 
 #include "gateway/map/partitions/state.h"
 

@@ -1,8 +1,8 @@
 /* Recognizes a message that has been seen before, with bounded memory.  It remembers the messages of two *windows*.  A sender
  * names the window that it has last been told, so a message that is too old to be remembered, or was meant for another process, is
  * rejected too.  Any thread. */
-#ifndef DFS_GATEWAY_MAP_PARTITIONS_REPLAY_FILTER_H
-#define DFS_GATEWAY_MAP_PARTITIONS_REPLAY_FILTER_H
+#ifndef DFS_GATEWAY_MAP_PEER_REPLAY_FILTER_H
+#define DFS_GATEWAY_MAP_PEER_REPLAY_FILTER_H
 
 #include <pthread.h>
 

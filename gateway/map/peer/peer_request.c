@@ -1,10 +1,10 @@
 /* Receives and opens a request at the peer port, counts its memory, and responds when all its entries have a result. */
-#include "gateway/map/partitions/peer_request.h"
+#include "gateway/map/peer/peer_request.h"
 
 #include <stdatomic.h>
 
-#include "gateway/map/partitions/relays.h"
-#include "gateway/map/partitions/senders.h"
+#include "gateway/map/peer/senders.h"
+#include "gateway/map/relays/relays.h"
 #include "needle/check.h"
 #include "needle/err.h"
 

@@ -1,11 +1,11 @@
 /* The messages on the peer port: a header and a list of entries, sealed with the secret of the service.  DESIGN.md has the format.
  * The thread of the pool that has their buffers. */
-#ifndef DFS_GATEWAY_MAP_PARTITIONS_PEER_MESSAGE_H
-#define DFS_GATEWAY_MAP_PARTITIONS_PEER_MESSAGE_H
+#ifndef DFS_GATEWAY_MAP_PEER_PEER_MESSAGE_H
+#define DFS_GATEWAY_MAP_PEER_PEER_MESSAGE_H
 
 #include "gateway/map/partitions/partitions.h"
-#include "gateway/map/partitions/peer_buffer.h"
-#include "gateway/map/partitions/peer_cipher.h"
+#include "gateway/map/peer/peer_buffer.h"
+#include "gateway/map/peer/peer_cipher.h"
 #include "net/text/text_buffer.h"
 
 #define PEER_ROUTE        "/partitions"

@@ -1,6 +1,6 @@
 /* XChaCha20-Poly1305 and AES-256-GCM, as the peer port uses them.  DESIGN.md gives the reasons.  Pure; any thread. */
-#ifndef DFS_GATEWAY_MAP_PARTITIONS_PEER_CIPHER_H
-#define DFS_GATEWAY_MAP_PARTITIONS_PEER_CIPHER_H
+#ifndef DFS_GATEWAY_MAP_PEER_PEER_CIPHER_H
+#define DFS_GATEWAY_MAP_PEER_PEER_CIPHER_H
 
 #include <stdbool.h>
 #include <stdint.h>

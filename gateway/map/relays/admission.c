@@ -1,6 +1,6 @@
 /* The holder's side of a PEER_ADMIT, from another gateway or from this one. */
-#include "gateway/map/partitions/relays.h"
 #include "gateway/map/partitions/state.h"
+#include "gateway/map/relays/relays.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"

@@ -3,8 +3,8 @@
 
 #include <sodium.h>
 
-#include "gateway/map/partitions/peer_cipher.h"
-#include "gateway/map/partitions/peer_message.h"
+#include "gateway/map/peer/peer_cipher.h"
+#include "gateway/map/peer/peer_message.h"
 #include "needle/err.h"
 #include "net/sys/rand.h"
 

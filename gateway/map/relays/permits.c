@@ -4,8 +4,8 @@
  * that has once existed can authenticate, so a stranger adds no entry. */
 #include <stdlib.h>
 
-#include "gateway/map/partitions/relays.h"
 #include "gateway/map/partitions/state.h"
+#include "gateway/map/relays/relays.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"

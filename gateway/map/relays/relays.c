@@ -1,11 +1,11 @@
 /* Probes the relays of a tool, keeps their state, and sends tasks to them. */
-#include "gateway/map/partitions/relays.h"
+#include "gateway/map/relays/relays.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "gateway/map/partitions/relay_speed.h"
 #include "gateway/map/partitions/state.h"
+#include "gateway/map/relays/relay_speed.h"
 #include "needle/check.h"
 #include "needle/err.h"
 

@@ -1,5 +1,5 @@
 /* Compares the better of one relay's last two tasks with the worse of another's, so that one outlier changes nothing. */
-#include "gateway/map/partitions/relay_speed.h"
+#include "gateway/map/relays/relay_speed.h"
 
 #include "needle/bytes.h"
 #include "needle/check.h"

@@ -1,6 +1,6 @@
 /* Seals and opens short texts with libsodium, and long ones with OpenSSL.  OpenSSL's nonces are too short to be chosen at random,
  * so each long text has a key of its own, which is derived from the secret and the nonce. */
-#include "gateway/map/partitions/peer_cipher.h"
+#include "gateway/map/peer/peer_cipher.h"
 
 #include <openssl/err.h>
 #include <openssl/evp.h>

@@ -1,5 +1,5 @@
 /* Counts the references to a pooled buffer. */
-#include "gateway/map/partitions/peer_buffer.h"
+#include "gateway/map/peer/peer_buffer.h"
 
 #include "needle/bytes.h"
 #include "needle/check.h"

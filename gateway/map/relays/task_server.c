@@ -1,6 +1,6 @@
 /* Serves the requests of a relay loop: starts each task under a permit that the holder has given within the last second. */
-#include "gateway/map/partitions/peer_request.h"
-#include "gateway/map/partitions/relays.h"
+#include "gateway/map/peer/peer_request.h"
+#include "gateway/map/relays/relays.h"
 #include "needle/check.h"
 #include "needle/err.h"
 

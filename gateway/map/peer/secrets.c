@@ -1,4 +1,4 @@
-#include "gateway/map/partitions/secrets.h"
+#include "gateway/map/peer/secrets.h"
 
 #include <sodium.h>
 

@@ -1,4 +1,4 @@
-#include "gateway/map/partitions/replay_filter.h"
+#include "gateway/map/peer/replay_filter.h"
 
 #include <sodium.h>
 #include <stdlib.h>

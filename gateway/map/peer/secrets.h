@@ -1,9 +1,9 @@
 /* The label of a service, with its secrets, and the steps by which those are rotated.  DESIGN.md has the format and the rules.
  * Pure, except for the randomness of a new secret; any thread. */
-#ifndef DFS_GATEWAY_MAP_PARTITIONS_SECRETS_H
-#define DFS_GATEWAY_MAP_PARTITIONS_SECRETS_H
+#ifndef DFS_GATEWAY_MAP_PEER_SECRETS_H
+#define DFS_GATEWAY_MAP_PEER_SECRETS_H
 
-#include "gateway/map/partitions/peer_message.h"
+#include "gateway/map/peer/peer_message.h"
 
 #define LABEL_BYTES_MAX (16u + 2u * PEER_SECRET_BYTES)
 

@@ -1,6 +1,6 @@
 /* What a service may know about the senders of the requests that it serves.  The loop that serves the request. */
-#ifndef DFS_GATEWAY_MAP_PARTITIONS_SENDERS_H
-#define DFS_GATEWAY_MAP_PARTITIONS_SENDERS_H
+#ifndef DFS_GATEWAY_MAP_PEER_SENDERS_H
+#define DFS_GATEWAY_MAP_PEER_SENDERS_H
 
 #include "gateway/map/partitions/partitions.h"
 

@@ -1,7 +1,7 @@
 /* The memory of the peer port's messages.  A service and its clients use it too, so that the contents of a file are neither copied
  * between buffers nor faulted in for each message.  The loop of the partitions, or a relay loop. */
-#ifndef DFS_GATEWAY_MAP_PARTITIONS_PEER_BUFFER_H
-#define DFS_GATEWAY_MAP_PARTITIONS_PEER_BUFFER_H
+#ifndef DFS_GATEWAY_MAP_PEER_PEER_BUFFER_H
+#define DFS_GATEWAY_MAP_PEER_PEER_BUFFER_H
 
 #include <stddef.h>
 

@@ -1,5 +1,5 @@
 /* No message is admitted twice, however many others come between. */
-#include "gateway/map/partitions/replay_filter.h"
+#include "gateway/map/peer/replay_filter.h"
 #include "net/sys/rand.h"
 #include "tests/unit/bench/unit.h"
 

@@ -1,6 +1,6 @@
 /* Tells a relay that is much slower than another from one that only has more to do.  Pure; any thread. */
-#ifndef DFS_GATEWAY_MAP_PARTITIONS_RELAY_SPEED_H
-#define DFS_GATEWAY_MAP_PARTITIONS_RELAY_SPEED_H
+#ifndef DFS_GATEWAY_MAP_RELAYS_RELAY_SPEED_H
+#define DFS_GATEWAY_MAP_RELAYS_RELAY_SPEED_H
 
 #include <stdbool.h>
 #include <stdint.h>
