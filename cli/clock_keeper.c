@@ -14,7 +14,7 @@
 #include "needle/crc.h"
 #include "needle/err.h"
 #include "net/client/master_survey.h"
-#include "net/sys/clock_checkpoint.h"
+#include "net/clock/clock_checkpoint.h"
 #include "net/sys/disk.h"
 #include "net/sys/work.h"
 

@@ -1,4 +1,4 @@
-/* Starts the guard of a daemon's wall clock (net/sys/cluster_clock.h).  For a master, it also keeps the guard's checkpoint in
+/* Starts the guard of a daemon's wall clock (net/clock/cluster_clock.h).  For a master, it also keeps the guard's checkpoint in
  * the file `raft/clock` of the master's directory.  Main thread. */
 #ifndef DFS_CLI_CLOCK_KEEPER_H
 #define DFS_CLI_CLOCK_KEEPER_H

@@ -14,9 +14,9 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "needle/order.h"
+#include "net/clock/possible_times.h"
 #include "net/mux.h"
 #include "net/sys/log.h"
-#include "net/sys/possible_times.h"
 #include "net/tls/tls.h"
 
 #define DELETE_TIMEOUT_MS 10000u

@@ -8,10 +8,10 @@
 
 #include "needle/array.h"
 #include "needle/err.h"
+#include "net/clock/cluster_clock.h"
+#include "net/clock/possible_times.h"
 #include "net/sys/clock.h"
-#include "net/sys/cluster_clock.h"
 #include "net/sys/log.h"
-#include "net/sys/possible_times.h"
 
 #define REQUESTS_MAX (2u * JOURNAL_PINS_MAX)
 #define UNDO_PINS_MAX (JOURNAL_PINS_MAX / 4) /* so that frequent rollbacks leave room for snapshots and backups */

@@ -7,7 +7,7 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
-#include "net/sys/cluster_clock.h"
+#include "net/clock/cluster_clock.h"
 #include "net/wrong_clocks.h"
 
 struct register_exchange {

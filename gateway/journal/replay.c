@@ -12,8 +12,8 @@
 #include "needle/array.h"
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/clock/possible_times.h"
 #include "net/sys/log.h"
-#include "net/sys/possible_times.h"
 #include "net/tls/tls.h"
 
 #define SEARCHES 32u

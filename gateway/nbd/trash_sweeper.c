@@ -14,9 +14,9 @@
 #include "needle/array.h"
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/clock/cluster_clock.h"
 #include "net/cluster/earlier_collections.h"
 #include "net/sys/clock.h"
-#include "net/sys/cluster_clock.h"
 #include "net/sys/log.h"
 
 #define DAY_MS         86400000.0

@@ -8,8 +8,8 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "needle/verify.h"
+#include "net/clock/cluster_clock.h"
 #include "net/sys/clock.h"
-#include "net/sys/cluster_clock.h"
 #include "net/sys/log.h"
 
 #define STEP_ROWS  512u

@@ -77,7 +77,7 @@ struct sweep_step {
     bool has_failed_row;
 };
 
-/* The expiry time (net/sys/cluster_clock.h) for a trash that is kept for `undo_days`. */
+/* The expiry time (net/clock/cluster_clock.h) for a trash that is kept for `undo_days`. */
 uint64_t sweep_expiry_time_ms(double undo_days);
 /* A cursor over the rows that begin with `prefix`, from the step's position on. */
 int sweep_scan(struct map_txn *t, struct bytes prefix, const struct sweep_step *step, struct map_cursor **out);

@@ -8,7 +8,7 @@
 #include "master/journals/root_watch.h"
 #include "master/lookup.h"
 #include "needle/err.h"
-#include "net/sys/cluster_clock.h"
+#include "net/clock/cluster_clock.h"
 #include "net/wrong_clocks.h"
 
 static int status_of(int rc)

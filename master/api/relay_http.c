@@ -7,9 +7,9 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/auth/gate.h"
+#include "net/clock/cluster_clock.h"
 #include "net/http/http_client.h"
 #include "net/http/http_retry.h"
-#include "net/sys/cluster_clock.h"
 #include "net/text/ascii.h"
 
 /* Each relay task that is sent has a connection to itself, and an assign may wait there for a growth. */

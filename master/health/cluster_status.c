@@ -10,8 +10,8 @@
 #include "master/health/raft_findings.h"
 #include "master/health/replica_status.h"
 #include "master/master.h"
+#include "net/clock/cluster_clock.h"
 #include "net/page/html.h"
-#include "net/sys/cluster_clock.h"
 #include "net/text/reporter.h"
 #include "net/tls/setup.h"
 

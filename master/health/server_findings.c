@@ -12,9 +12,9 @@
 #include "master/sets/session.h"
 #include "master/topology/disk_report.h"
 #include "needle/err.h"
+#include "net/clock/cluster_clock.h"
 #include "net/health/advice.h"
 #include "net/health/events.h"
-#include "net/sys/cluster_clock.h"
 #include "net/wrong_clocks.h"
 
 /* A heartbeat that is this late counts as missed. */

@@ -9,10 +9,10 @@
 #include "master/master.h"
 #include "master/sets/controller.h"
 #include "needle/err.h"
+#include "net/clock/cluster_clock.h"
 #include "net/cluster/file_version.h"
 #include "net/pb/trash.pb-c.h"
 #include "net/sys/clock.h"
-#include "net/sys/cluster_clock.h"
 #include "net/sys/log.h"
 
 #define SETS_PER_STEP 1024u

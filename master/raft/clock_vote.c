@@ -3,7 +3,7 @@
 
 #include <stdio.h>
 
-#include "net/sys/cluster_clock.h"
+#include "net/clock/cluster_clock.h"
 #include "net/wrong_clocks.h"
 
 /* Releases up to 0.4.0 tell no time. */

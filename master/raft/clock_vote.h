@@ -1,4 +1,4 @@
-/* Compares the clocks of the masters (net/sys/CLOCKS.md).  Internal to this directory; runs on the Raft thread. */
+/* Compares the clocks of the masters (net/clock/CLOCKS.md).  Internal to this directory; runs on the Raft thread. */
 #ifndef DFS_MASTER_RAFT_CLOCK_VOTE_H
 #define DFS_MASTER_RAFT_CLOCK_VOTE_H
 

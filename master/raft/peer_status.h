@@ -52,7 +52,7 @@ struct peer_status {
         uint64_t you_have; /* leader only: a shorter log of your_id has lost entries, and must start empty */
         /* From FEATURE_SETS on: the sender's clock, and an echo of the last clock value received from your_incarnation. */
         uint64_t clock_ms, your_clock_ms;
-        /* Sent after the version, by releases after 0.4.0: its own time and its system clock (net/sys/cluster_clock.h). */
+        /* Sent after the version, by releases after 0.4.0: its own time and its system clock (net/clock/cluster_clock.h). */
         uint64_t own_time_ns, system_time_ns;
     } progress;
 };

@@ -9,9 +9,9 @@
 #include "master/raft/member_list.h"
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/clock/cluster_clock.h"
 #include "net/listener.h"
 #include "net/sys/clock.h"
-#include "net/sys/cluster_clock.h"
 #include "net/sys/log.h"
 #include "net/sys/sock.h"
 

@@ -6,9 +6,9 @@
 #include "master/master.h"
 #include "master/sets/soft_state.h"
 #include "needle/array.h"
+#include "net/clock/cluster_clock.h"
 #include "net/grpc/grpc.h"
 #include "net/local_peer.h"
-#include "net/sys/cluster_clock.h"
 #include "net/sys/sock.h"
 
 /* Returns 0 if the server has no stream, or has told no time. */

@@ -9,9 +9,9 @@
 #include "needle/array.h"
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/clock/cluster_clock.h"
 #include "net/grpc/pb_text.h"
 #include "net/sys/clock.h"
-#include "net/sys/cluster_clock.h"
 
 /* ---- one message ---- */
 

@@ -8,10 +8,10 @@
 
 #include "needle/check.h"
 #include "needle/crc.h"
+#include "net/clock/cluster_clock.h"
+#include "net/clock/credential_time.h"
 #include "net/keyring.h"
 #include "net/sys/clock.h"
-#include "net/sys/cluster_clock.h"
-#include "net/sys/credential_time.h"
 #include "net/text/ascii.h"
 #include "net/text/number_text.h"
 

@@ -9,9 +9,9 @@
 #include <stdio.h>
 
 #include "needle/err.h"
+#include "net/clock/credential_time.h"
 #include "net/submit.h"
 #include "net/sys/clock.h"
-#include "net/sys/credential_time.h"
 #include "net/text/ascii.h"
 
 /* The most ids that one assign returns.  Masters continue above the highest stored key, so any larger "_N" could exhaust the

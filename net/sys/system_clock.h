@@ -26,7 +26,7 @@ static inline uint64_t clock_round_offset_s(uint64_t offset_s)
     return (offset_s + 30) / 60 * 60;
 }
 
-/* Unix time by CLOCK_REALTIME, unguarded.  net/sys/CLOCKS.md lists its few uses. */
+/* Unix time by CLOCK_REALTIME, unguarded.  net/clock/CLOCKS.md lists its few uses. */
 uint64_t clock_system_ns(void);
 uint64_t clock_system_s(void);
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Wrong clocks where no majority of masters exists (net/sys/CLOCKS.md): a single node, and one master with separate servers.
+"""Wrong clocks where no majority of masters exists (net/clock/CLOCKS.md): a single node, and one master with separate servers.
 tier: slow
 sim: yes"""
 import os

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""No single wall clock deletes data, ends a lock or stops the cluster (net/sys/CLOCKS.md): three nodes with wrong clocks.
+"""No single wall clock deletes data, ends a lock or stops the cluster (net/clock/CLOCKS.md): three nodes with wrong clocks.
 sim: yes"""
 import os
 import sys

@@ -5,8 +5,8 @@
 #include <unistd.h>
 
 #include "needle/err.h"
+#include "net/clock/cluster_clock.h"
 #include "net/sys/clock.h"
-#include "net/sys/cluster_clock.h"
 #include "net/text/reporter.h"
 #include "volume/backup/backup_lookup.h"
 #include "volume/backup/outcome.h"

@@ -1,9 +1,9 @@
 /* A blob's TTL and undo run from the timestamp of a record, which must therefore reach the latest possible time
- * (net/sys/CLOCKS.md).  Any thread. */
+ * (net/clock/CLOCKS.md).  Any thread. */
 #ifndef DFS_VOLUME_ENGINE_LIFETIME_STAMP_H
 #define DFS_VOLUME_ENGINE_LIFETIME_STAMP_H
 
-#include "net/sys/possible_times.h"
+#include "net/clock/possible_times.h"
 
 /* This leaves a margin to the limits of stamp_is_credible() and append_time_is_plausible(). */
 #define LIFETIME_STAMP_AHEAD_MAX_NS (364 * NS_PER_S * 86400)

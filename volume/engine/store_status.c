@@ -4,8 +4,8 @@
 
 #include "needle/err.h"
 #include "needle/order.h"
+#include "net/clock/cluster_clock.h"
 #include "net/sys/clock.h"
-#include "net/sys/cluster_clock.h"
 #include "volume/engine/location/location_space.h"
 #include "volume/engine/store_expiry.h"
 #include "volume/engine/store_internal.h"

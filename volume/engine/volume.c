@@ -9,9 +9,9 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/clock/possible_times.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
-#include "net/sys/possible_times.h"
 #include "volume/engine/flush_mark.h"
 #include "volume/engine/location/disk_location.h"
 #include "volume/engine/open_files.h"

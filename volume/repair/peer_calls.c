@@ -4,8 +4,8 @@
 #include <stdlib.h>
 
 #include "needle/err.h"
+#include "net/clock/cluster_clock.h"
 #include "net/sys/clock.h"
-#include "net/sys/cluster_clock.h"
 #include "net/sys/log.h"
 #include "net/sys/thread.h"
 #include "volume/engine/coded/store_coded.h"

@@ -6,8 +6,8 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/clock/cluster_clock.h"
 #include "net/sys/clock.h"
-#include "net/sys/cluster_clock.h"
 #include "net/sys/log.h"
 #include "volume/maintenance/scrub.h"
 #include "volume/repair/fetch.h"

@@ -7,9 +7,9 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/clock/cluster_clock.h"
 #include "net/grpc/pb_text.h"
 #include "net/sys/clock.h"
-#include "net/sys/cluster_clock.h"
 #include "volume/base/budget.h"
 #include "volume/base/fence.h"
 #include "volume/base/node.h"

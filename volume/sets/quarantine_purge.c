@@ -3,9 +3,9 @@
 
 #include <stdlib.h>
 
+#include "net/clock/cluster_clock.h"
 #include "net/cluster/space_policy.h"
 #include "net/sys/clock.h"
-#include "net/sys/cluster_clock.h"
 #include "volume/engine/store_quarantine.h"
 #include "volume/engine/store_space.h"
 

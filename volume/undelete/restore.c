@@ -6,10 +6,10 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/clock/possible_times.h"
 #include "net/pb/trash.pb-c.h"
 #include "net/sys/clock.h"
 #include "net/sys/loop_call.h"
-#include "net/sys/possible_times.h"
 #include "volume/engine/lifetime_stamp.h"
 #include "volume/engine/trash/trash.h"
 #include "volume/grpc/access.h"

@@ -5,8 +5,8 @@
 
 #include "needle/err.h"
 #include "net/client/manifest.h"
+#include "net/clock/cluster_clock.h"
 #include "net/pb/trash.pb-c.h"
-#include "net/sys/cluster_clock.h"
 #include "net/sys/log.h"
 #include "net/sys/rand.h"
 #include "volume/base/budget.h"

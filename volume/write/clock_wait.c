@@ -2,7 +2,7 @@
 #include "volume/write/clock_wait.h"
 
 #include "needle/err.h"
-#include "net/sys/possible_times.h"
+#include "net/clock/possible_times.h"
 #include "volume/http/handlers.h"
 
 #define POLL_MS     50u

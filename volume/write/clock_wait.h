@@ -1,5 +1,5 @@
 /* Holds a client's write or delete of a blob while a jump ahead of this machine's clock awaits the masters' vote
- * (net/sys/CLOCKS.md).  By the earlier time it might lose its TTL and undo, and the later time would spread to all
+ * (net/clock/CLOCKS.md).  By the earlier time it might lose its TTL and undo, and the later time would spread to all
  * volumes even if it is outvoted.  The request's loop. */
 #ifndef DFS_VOLUME_WRITE_CLOCK_WAIT_H
 #define DFS_VOLUME_WRITE_CLOCK_WAIT_H

@@ -10,8 +10,8 @@
 #include "gateway/journal/pin_scope.h"
 #include "gateway/journal/space.h"
 #include "needle/check.h"
+#include "net/clock/possible_times.h"
 #include "net/sys/clock.h"
-#include "net/sys/possible_times.h"
 
 #define REPORT_MS           2000u /* the report is brought up to date at most this often */
 #define STEP_BYTES          (64u << 10)

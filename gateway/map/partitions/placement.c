@@ -9,8 +9,8 @@
 #include "needle/array.h"
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/clock/possible_times.h"
 #include "net/sys/clock.h"
-#include "net/sys/possible_times.h"
 #include "net/sys/rand.h"
 
 #define MEMBERS_MAX 1024u

@@ -5,8 +5,8 @@
 #include "gateway/map/partitions/state.h"
 #include "gateway/map/relabel.h"
 #include "needle/err.h"
+#include "net/clock/possible_times.h"
 #include "net/sys/clock.h"
-#include "net/sys/possible_times.h"
 
 #define IN_USE_MS 20000u /* an idle mount calls more often */
 #define IN_USE    "the old secret may still be in use at the gateway %s, whose log names such clients; -force drops it anyway"

@@ -5,7 +5,7 @@
 #include "gateway/s3/api/handlers.h"
 #include "gateway/s3/api/lookup.h"
 #include "gateway/s3/base/xml.h"
-#include "net/sys/possible_times.h"
+#include "net/clock/possible_times.h"
 
 #define MODE_HEADER "x-amz-object-lock-mode"
 #define DATE_HEADER "x-amz-object-lock-retain-until-date"

@@ -14,8 +14,8 @@
 #include "gateway/s3/base/error_fields.h"
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/clock/credential_time.h"
 #include "net/sys/clock.h"
-#include "net/sys/credential_time.h"
 #include "net/sys/system_clock.h"
 #include "net/text/ascii.h"
 

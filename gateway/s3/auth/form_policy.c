@@ -6,7 +6,7 @@
 #include "gateway/s3/base/names.h"
 #include "gateway/s3/base/xml.h"
 #include "needle/check.h"
-#include "net/sys/credential_time.h"
+#include "net/clock/credential_time.h"
 #include "net/text/ascii.h"
 
 #define FIELD(f, name) form_field((f), BYTES_LIT(name))

@@ -6,8 +6,8 @@
 
 #include "gateway/s3/base/names.h"
 #include "needle/check.h"
+#include "net/clock/credential_time.h"
 #include "net/http/http_util.h"
-#include "net/sys/credential_time.h"
 #include "net/sys/system_clock.h"
 #include "net/text/ascii.h"
 

@@ -3,7 +3,7 @@
 #include "gateway/map/capacity.h"
 #include "gateway/s3/base/wire.h"
 #include "gateway/s3/store/sweep.h"
-#include "net/sys/possible_times.h"
+#include "net/clock/possible_times.h"
 #include "net/text/text_buffer.h"
 
 #define SMALL_BUCKET_BYTES 256u /* of a row that is cheaper to decode whole than to copy */

@@ -7,7 +7,7 @@
 #include "gateway/s3/store/events.h"
 #include "gateway/s3/store/garbage_queue.h"
 #include "needle/check.h"
-#include "net/sys/cluster_clock.h"
+#include "net/clock/cluster_clock.h"
 
 /* On a full store, the rows that deletions add come out of the journal's reserve, and a purge needs some of that too.  Beyond the
  * first of these sizes small versions bypass the trash, and beyond the second no delete marker is added. */

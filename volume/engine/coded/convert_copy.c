@@ -6,8 +6,8 @@
 
 #include "needle/crc.h"
 #include "needle/err.h"
+#include "net/clock/cluster_clock.h"
 #include "net/sys/clock.h"
-#include "net/sys/cluster_clock.h"
 #include "net/sys/log.h"
 #include "volume/engine/coded/content.h"
 #include "volume/engine/injected_bugs.h"

@@ -12,10 +12,10 @@
 
 #include "needle/crc.h"
 #include "needle/err.h"
+#include "net/clock/possible_times.h"
 #include "net/cluster/uuid.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
-#include "net/sys/possible_times.h"
 #include "net/sys/thread.h"
 #include "volume/engine/location/location_journal_dir.h"
 #include "volume/engine/location/location_names.h"

@@ -6,8 +6,8 @@
 
 #include "needle/array.h"
 #include "needle/err.h"
+#include "net/clock/possible_times.h"
 #include "net/sys/clock.h"
-#include "net/sys/possible_times.h"
 #include "volume/engine/location/location_names.h"
 #include "volume/engine/store_internal.h"
 #include "volume/engine/taken_ids.h"

@@ -7,8 +7,8 @@
 #include <stdlib.h>
 
 #include "needle/err.h"
+#include "net/clock/cluster_clock.h"
 #include "net/sys/clock.h"
-#include "net/sys/cluster_clock.h"
 #include "net/sys/log.h"
 #include "volume/engine/epoch.h"
 #include "volume/engine/location/location_names.h"

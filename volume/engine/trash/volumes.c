@@ -6,9 +6,9 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/clock/possible_times.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
-#include "net/sys/possible_times.h"
 #include "volume/engine/replica/digest_state.h"
 #include "volume/engine/shards/shard_dir.h"
 #include "volume/engine/store_internal.h"

@@ -3,7 +3,7 @@
 #include <stdio.h>
 
 #include "needle/bytes.h"
-#include "net/sys/cluster_clock.h"
+#include "net/clock/cluster_clock.h"
 #include "net/text/ascii.h"
 
 /* The last two numbers appear only during a doubt.  Release 0.5.0 ignores them. */

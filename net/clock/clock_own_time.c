@@ -2,7 +2,7 @@
 #include <inttypes.h>
 
 #include "needle/bytes.h"
-#include "net/sys/clock_guard.h"
+#include "net/clock/clock_guard.h"
 #include "net/sys/log.h"
 
 /* Each change is trusted after as long a time as it skips, but after these times at the latest.  A jump ahead is usually

@@ -2,8 +2,8 @@
  * begins at the latest of them, and nothing expires before the earliest has reached its end (CLOCKS.md).
  *
  * Any thread.  These functions take a mutex only while a clock is wrong or has lately been corrected. */
-#ifndef DFS_NET_SYS_POSSIBLE_TIMES_H
-#define DFS_NET_SYS_POSSIBLE_TIMES_H
+#ifndef DFS_NET_CLOCK_POSSIBLE_TIMES_H
+#define DFS_NET_CLOCK_POSSIBLE_TIMES_H
 
 #include "net/sys/system_clock.h"
 

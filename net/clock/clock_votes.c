@@ -1,6 +1,6 @@
 /* Corrects the guard by the clocks of other processes: a master's votes, and a follower's readings. */
 #include "needle/bytes.h"
-#include "net/sys/clock_guard.h"
+#include "net/clock/clock_guard.h"
 
 /* If all masters agree on a downtime, they wait only for NTP to correct clocks that were wrong at the boot. */
 #define UNANIMOUS_WAIT_MAX_NS (300 * NS_PER_S)

@@ -1,6 +1,6 @@
 /* Derives the possible times, between which the present lies while clocks disagree. */
 #include "needle/bytes.h"
-#include "net/sys/clock_guard.h"
+#include "net/clock/clock_guard.h"
 
 /* For so long after a jump, the votes may rest on readings from before it.  Masters exchange theirs five times a
  * second.  That of a volume server needs a heartbeat, a sweep and a lease, which take up to 2.5 s in all. */

@@ -1,8 +1,8 @@
 /* What the guard of a master's clock (cluster_clock.h) keeps across a restart.  Any thread. */
-#ifndef DFS_NET_SYS_CLOCK_CHECKPOINT_H
-#define DFS_NET_SYS_CLOCK_CHECKPOINT_H
+#ifndef DFS_NET_CLOCK_CLOCK_CHECKPOINT_H
+#define DFS_NET_CLOCK_CLOCK_CHECKPOINT_H
 
-#include "net/sys/cluster_clock.h"
+#include "net/clock/cluster_clock.h"
 
 /* All zeros if the previous process has left none. */
 struct clock_checkpoint {

@@ -2,7 +2,7 @@
 #include <inttypes.h>
 
 #include "needle/bytes.h"
-#include "net/sys/clock_guard.h"
+#include "net/clock/clock_guard.h"
 #include "net/sys/log.h"
 
 /* A follower that has an agreed time waits for as long as the leader does, because the step may have been its own correction. */

@@ -8,10 +8,10 @@
 
 #include "needle/bytes.h"
 #include "needle/check.h"
-#include "net/sys/clock_checkpoint.h"
-#include "net/sys/credential_time.h"
+#include "net/clock/clock_checkpoint.h"
+#include "net/clock/credential_time.h"
+#include "net/clock/possible_times.h"
 #include "net/sys/log.h"
-#include "net/sys/possible_times.h"
 
 #define HOUR_S           3600
 #define DAY_S            86400

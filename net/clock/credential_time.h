@@ -1,7 +1,7 @@
-/* Dates and judges tokens, sessions, links and certificates while several times are possible (net/sys/CLOCKS.md).  A
+/* Dates and judges tokens, sessions, links and certificates while several times are possible (net/clock/CLOCKS.md).  A
  * fresh credential works by any of them, and one that had expired before a jump back stays expired.  Any thread. */
-#ifndef DFS_NET_SYS_CREDENTIAL_TIME_H
-#define DFS_NET_SYS_CREDENTIAL_TIME_H
+#ifndef DFS_NET_CLOCK_CREDENTIAL_TIME_H
+#define DFS_NET_CLOCK_CREDENTIAL_TIME_H
 
 #include <stdbool.h>
 #include <stdint.h>

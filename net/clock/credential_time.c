@@ -1,8 +1,8 @@
 /* Finds the possible time by which a credential was issued. */
-#include "net/sys/credential_time.h"
+#include "net/clock/credential_time.h"
 
 #include "needle/bytes.h"
-#include "net/sys/possible_times.h"
+#include "net/clock/possible_times.h"
 
 /* After a jump back, a credential without a date of issue is fresh if it ends within this part of the jump. */
 #define FRESH_JUMP_PARTS 4u

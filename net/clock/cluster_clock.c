@@ -1,5 +1,5 @@
 /* Owns the guard of this process: locks it, keeps its times running on the monotonic clock, and checks the rules after each use. */
-#include "net/sys/cluster_clock.h"
+#include "net/clock/cluster_clock.h"
 
 #include <inttypes.h>
 #include <pthread.h>
@@ -7,9 +7,9 @@
 
 #include "needle/bytes.h"
 #include "needle/check.h"
-#include "net/sys/clock_guard.h"
+#include "net/clock/clock_guard.h"
+#include "net/clock/possible_times.h"
 #include "net/sys/log.h"
-#include "net/sys/possible_times.h"
 
 static struct clock_guard guard;
 

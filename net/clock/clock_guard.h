@@ -1,10 +1,10 @@
 /* The state behind cluster_clock.h, and the rules of CLOCKS.md as functions of it.  They read no clock.  Private to this directory;
  * cluster_clock.c calls them under its lock. */
-#ifndef DFS_NET_SYS_CLOCK_GUARD_H
-#define DFS_NET_SYS_CLOCK_GUARD_H
+#ifndef DFS_NET_CLOCK_CLOCK_GUARD_H
+#define DFS_NET_CLOCK_CLOCK_GUARD_H
 
 #include "needle/bytes.h"
-#include "net/sys/clock_checkpoint.h"
+#include "net/clock/clock_checkpoint.h"
 
 /* Expiry waits for so long at most.  A downtime is usually real, and a step is not. */
 #define STEP_WAIT_MAX_NS      (86400 * NS_PER_S)

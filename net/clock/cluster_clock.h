@@ -2,8 +2,8 @@
  * wrong clock deletes data, ends a lock or stops the cluster.  CLOCKS.md has the rules.
  *
  * There is one guard in a process.  Until it is started, both times are the system clock.  Any thread. */
-#ifndef DFS_NET_SYS_CLUSTER_CLOCK_H
-#define DFS_NET_SYS_CLUSTER_CLOCK_H
+#ifndef DFS_NET_CLOCK_CLUSTER_CLOCK_H
+#define DFS_NET_CLOCK_CLUSTER_CLOCK_H
 
 #include "net/sys/system_clock.h"
 
