@@ -3,8 +3,8 @@
 
 #include <stddef.h>
 
-#define QUICK_MS      100u /* such a put is never slow */
-#define SLOW_FACTOR   4u
+#include "net/load/peer_speed.h"
+
 #define SLOW_PUTS_MIN 4u
 #define COMPARABLE_MS 15000u /* an older put may have met another load */
 
@@ -17,7 +17,7 @@ static const struct timed_put *find_comparable(const struct put_history *h, cons
 
 static void judge(struct put_history *h, const struct timed_put *other, uint32_t took_ms, uint64_t now_ms)
 {
-    bool is_quick = took_ms <= QUICK_MS || (other != NULL && took_ms / SLOW_FACTOR <= other->took_ms);
+    bool is_quick = !slow_rule_applies(&slow_among_equals, took_ms, other != NULL ? other->took_ms : 0);
 
     if (is_quick || now_ms >= h->last_slow_ms + SLOW_FORGET_MS)
         h->slow_puts = 0;

@@ -9,9 +9,8 @@
 #include "needle/err.h"
 #include "net/address_forms.h"
 #include "net/client/master_lists.h"
-#include "net/client/read_times.h"
+#include "net/client/peer_health.h"
 #include "net/client/resolver.h"
-#include "net/client/server_loads.h"
 #include "net/clock/cluster_clock.h"
 #include "net/health/placement_error.h"
 #include "net/health/quota_error.h"
@@ -30,11 +29,10 @@
 #define HTTPS_PORT    443
 #define FORGET_MIN_MS 1000u
 #define REFRESH_FAR_MS 10000u /* a volume in use that has no near replica is looked up again, because one may have returned */
-#define SILENT_SERVERS_MAX 8u
-#define PROBE_MS           2000u /* a probe on a broken connection must not hold up the next one */
 #define LIST_RETRY_MS      200u  /* a new list is tried again while some of its names do not resolve */
 #define NAME_RETRY_MS      5000u /* and a name server is asked again for such a name */
-#define DISTRUST_MS        600000u /* a server that was silent takes no turns as the primary for so long */
+
+_Static_assert(MASTER_PLACES_MAX <= PEER_HEALTH_SORT_MAX, "all places of a volume can be sorted");
 
 /* What is known of one volume, or being asked. */
 struct places {
@@ -67,14 +65,8 @@ struct master_client {
     uint64_t hopeless_until_ms; /* an outage is not waited out until then */
     struct resolver *resolver;
     struct places *places[PLACE_BUCKETS];
-    struct read_times read_times;
-    struct server_loads loads;
+    struct peer_health health;
     const char *preferred_host; /* or NULL */
-    struct silent_server {
-        const struct addr *addr;
-        uint64_t until_ms;
-        struct http_call *probe;
-    } silent[SILENT_SERVERS_MAX];
 };
 
 static struct places *places_find(struct master_client *m, uint32_t volume_id)
@@ -499,15 +491,6 @@ static void take_primaries(struct master_client *m, const struct master_assign *
             p->primaries[p->primary_count++] = server;
 }
 
-/* Only this client may be cut off from it, and each further try would cost a timeout. */
-static bool was_silent_lately(const struct master_client *m, const struct addr *server)
-{
-    for (const struct silent_server *s = m->silent; s < m->silent + SILENT_SERVERS_MAX; s++)
-        if (s->addr == server)
-            return s->until_ms != 0 && loop_now_ms(m->o.loop) < s->until_ms + DISTRUST_MS;
-    return false;
-}
-
 const struct addr *master_client_next_primary(struct master_client *m, uint32_t volume_id, const struct addr *assigned)
 {
     struct places *p = places_find(m, volume_id);
@@ -522,10 +505,10 @@ const struct addr *master_client_next_primary(struct master_client *m, uint32_t 
     for (uint32_t i = 0; i < p->primary_count; i++) {
         const struct addr *server = p->primaries[(p->primary_turn + i) % p->primary_count];
 
-        if (!was_silent_lately(m, server))
+        if (!peer_health_is_distrusted(&m->health, server, loop_now_ms(m->o.loop)))
             usable[count++] = server;
     }
-    server_loads_sort(&m->loads, usable, count);
+    peer_health_sort_by_work(&m->health, usable, count);
     return count > 0 ? usable[count - 1] : assigned;
 }
 
@@ -566,10 +549,7 @@ static void on_assigned(struct master_question *q, int rc, int status)
 
 bool master_client_has_silent_server(const struct master_client *m)
 {
-    for (uint32_t i = 0; i < SILENT_SERVERS_MAX; i++)
-        if (loop_now_ms(m->o.loop) < m->silent[i].until_ms)
-            return true;
-    return false;
+    return peer_health_has_silent(&m->health, loop_now_ms(m->o.loop));
 }
 
 int master_assign_start(struct master_client *m, struct master_assign *a)
@@ -613,46 +593,17 @@ static bool places_fresh(const struct master_client *m, const struct places *p)
 
 void master_client_mark_silent(struct master_client *m, const struct addr *server)
 {
-    uint32_t slot = 0; /* the server's own, or else the oldest */
-
-    for (uint32_t i = 1; i < SILENT_SERVERS_MAX && m->silent[slot].addr != server; i++)
-        if (m->silent[i].addr == server || m->silent[i].until_ms < m->silent[slot].until_ms)
-            slot = i;
-    if (m->silent[slot].addr != server && m->silent[slot].probe != NULL)
-        http_call_cancel(m->silent[slot].probe);
-    m->silent[slot].addr = server;
-    m->silent[slot].until_ms = loop_now_ms(m->o.loop) + MASTER_OUTAGE_MS;
-}
-
-static void on_probed(void *arg, struct http_call *call, int rc, int status)
-{
-    struct silent_server *s = arg;
-
-    (void)call;
-    s->probe = NULL;
-    if (rc == 0 && status == 200)
-        s->until_ms = 0;
+    peer_health_mark_silent(&m->health, server, loop_now_ms(m->o.loop) + MASTER_OUTAGE_MS);
 }
 
 void master_client_probe(struct master_client *m, const struct addr *server)
 {
-    static const struct http_call_ops ops = {.on_done = on_probed};
-
-    for (struct silent_server *s = m->silent; s < m->silent + SILENT_SERVERS_MAX; s++) {
-        struct http_call_request request = {
-            .addr = server, .method = HTTP_HEAD, .target = BYTES_LIT("/healthz"), .deadline_ms = PROBE_MS, .ops = &ops, .arg = s};
-
-        if (s->addr == server && s->probe == NULL && http_call_start(m->o.http, &request, &s->probe) != 0)
-            s->probe = NULL;
-    }
+    peer_health_probe(&m->health, m->o.http, server);
 }
 
 bool master_client_is_silent(const struct master_client *m, const struct addr *server)
 {
-    for (uint32_t i = 0; i < SILENT_SERVERS_MAX; i++)
-        if (m->silent[i].addr == server)
-            return loop_now_ms(m->o.loop) < m->silent[i].until_ms;
-    return false;
+    return server != NULL && peer_health_is_silent(&m->health, server, loop_now_ms(m->o.loop));
 }
 
 const struct addr *master_client_local_replica(struct master_client *m, uint32_t volume_id)
@@ -697,7 +648,7 @@ static void sort_by_site(const struct places *p, const struct addr **servers, ui
     for (uint32_t i = 0; i < count; i++)
         if (servers[i] == local || !is_far(p, servers[i]))
             near |= 1u << i;
-    read_times_sort(&m->read_times, servers, count, near, loop_now_ms(m->o.loop));
+    peer_health_sort_by_site(&m->health, servers, count, near, loop_now_ms(m->o.loop));
 }
 
 static void put_preferred_host_last(const struct master_client *m, const struct addr **servers, uint32_t count)
@@ -737,7 +688,7 @@ static uint32_t shuffle_places(const struct places *p, const struct addr *out[MA
             out[silent++] = server;
         }
     }
-    server_loads_sort(&p->client->loads, out + silent, p->count - silent);
+    peer_health_sort_by_work(&p->client->health, out + silent, p->count - silent);
     put_preferred_host_last(p->client, out + silent, p->count - silent);
 
     uint32_t count = put_local_last(p, out);
@@ -777,14 +728,9 @@ bool master_client_is_far(struct master_client *m, uint32_t volume_id, const str
     return p != NULL && is_far(p, server);
 }
 
-struct read_times *master_client_read_times(struct master_client *m)
+struct peer_health *master_client_health(struct master_client *m)
 {
-    return &m->read_times;
-}
-
-struct server_loads *master_client_loads(struct master_client *m)
-{
-    return &m->loads;
+    return &m->health;
 }
 
 void master_client_forget(struct master_client *m, uint32_t volume_id)

@@ -41,8 +41,7 @@
 
 struct master_call;
 struct master_client;
-struct read_times;
-struct server_loads;
+struct peer_health;
 
 struct master_client_options {
     struct loop *loop;
@@ -163,15 +162,13 @@ struct master_lookup {
 const char *master_wrong_port_text(int status, struct bytes body);
 
 /* The places of the volume, which callers take from the end.  Silent servers are in front, and the others are sorted by site
- * (read_times.h), then by their outstanding work, and then by chance.
+ * (peer_health.h), then by their outstanding work, and then by chance.
  * Returns how many; 0 when they are not known, and must be looked up. */
 uint32_t master_client_places(struct master_client *m, uint32_t volume_id, const struct addr *out[MASTER_PLACES_MAX]);
 /* Whether the last lookup of the volume has placed the server in another site than that of this process. */
 bool master_client_is_far(struct master_client *m, uint32_t volume_id, const struct addr *server);
-/* Where readers note how long their reads take.  It is valid as long as the client. */
-struct read_times *master_client_read_times(struct master_client *m);
-/* Where requests are noted while they are outstanding.  It is valid as long as the client. */
-struct server_loads *master_client_loads(struct master_client *m);
+/* Where requests note their work and their times.  It is valid as long as the client. */
+struct peer_health *master_client_health(struct master_client *m);
 /* done is called once, never inside: 0 (the places are known then), DFS_ENOTFOUND (nobody has the volume), or as above.  Negative:
  * not started. */
 int master_lookup_start(struct master_client *m, struct master_lookup *l);

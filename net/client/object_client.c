@@ -9,7 +9,6 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/client/object_attempt.h"
-#include "net/client/read_times.h"
 #include "net/client/timing.h"
 #include "net/http/http_retry.h"
 #include "net/local_store.h"
@@ -76,7 +75,7 @@ static void start_timing(struct object_op *op)
     if (!site_is_set() || masters == NULL || !object_is_read(op))
         return;
     op->timed_since_ms = loop_now_ms(op->client->loop);
-    read_times_note_start(master_client_read_times(masters), op->addr, op->timed_since_ms);
+    peer_health_note_read_start(master_client_health(masters), op->addr, op->timed_since_ms);
 }
 
 /* Ends the timing, because the attempt has ended, or the rest of its duration would depend on the caller. */
@@ -87,13 +86,13 @@ static void end_timing(struct object_op *op, bool has_failed)
     op->timed_since_ms = 0;
     if (since_ms == 0 || op->abort_rc != 0)
         return;
-    struct read_times *times = master_client_read_times(op->client->masters);
+    struct peer_health *health = master_client_health(op->client->masters);
     uint64_t now_ms = loop_now_ms(op->client->loop);
 
     if (has_failed)
-        read_times_note_failure(times, op->addr, since_ms, now_ms);
+        peer_health_note_failed_read(health, op->addr, since_ms, now_ms);
     else
-        read_times_note_response(times, op->addr, op->got_bytes, since_ms, now_ms);
+        peer_health_note_read(health, op->addr, op->got_bytes, since_ms, now_ms);
 }
 
 static void add_load(struct object_op *op)
@@ -103,13 +102,7 @@ static void add_load(struct object_op *op)
     for (uint32_t i = 0; i < op->req.body_count; i++)
         bytes += op->req.body[i].n;
     if (op->client->masters != NULL)
-        op->load = server_loads_add(master_client_loads(op->client->masters), op->addr, bytes);
-}
-
-static void remove_load(struct object_op *op)
-{
-    if (op->client->masters != NULL)
-        server_loads_remove(master_client_loads(op->client->masters), &op->load);
+        op->load = peer_health_add_work(master_client_health(op->client->masters), op->addr, bytes);
 }
 
 static int on_attempt_body(void *arg, struct http_call *call, struct bytes in)
@@ -329,7 +322,7 @@ static void on_attempt_done(void *arg, struct http_call *call, int rc, int statu
 {
     struct object_op *op = arg;
 
-    remove_load(op);
+    peer_health_remove_work(&op->load);
     op->resends += http_call_waits(call);
     op->silence_ms = http_call_longest_silence_ms(call);
     bool succeeded = object_attempt_finish(op, rc, status), is_404 = op->call_rc == 0 && status == 404;

@@ -21,7 +21,7 @@
  *   volume, the assign is repeated.  If only the response was lost, the content stays under the abandoned id, unreferenced.
  * - A write without an id (`submit`) that a server rejects or redirects is repeated at once with an assign, whatever `retries`
  *   says.  If it gets no response, it counts as an attempt like any other, and op->fid is zero.
- * - Other operations try each replica, the near ones first (read_times.h), and wait for a Retry-After of the last one.  If all
+ * - Other operations try each replica, the near ones first (peer_health.h), and wait for a Retry-After of the last one.  If all
  *   fail, the volume is looked up again, unless that has just been done, and the next round begins.
  * - A replica whose server has recently timed out is tried last, unless `retries` is 0.
  * - A response that is marked as stale is not accepted.  The other replicas are tried, whatever `retries` says; if none is up to
@@ -43,7 +43,7 @@
 #include "net/client/call_reason.h"
 #include "net/client/id_pool.h"
 #include "net/client/master_client.h"
-#include "net/client/server_loads.h"
+#include "net/client/peer_health.h"
 #include "net/client/submit_servers.h"
 #include "net/http/http_client.h"
 #include "net/sys/loop.h"
@@ -218,7 +218,7 @@ struct object_op {
     uint32_t replica_count;
     uint32_t timeout_ms, retries_max; /* the client's, or those of the retry policy */
     uint64_t started_ms, progress_ms, wake_ms;
-    struct server_load load;  /* what this attempt adds to the work of its server */
+    struct peer_work load;    /* what this attempt adds to the work of its server */
     uint64_t timed_since_ms;  /* the start of this attempt; 0: it is not timed, or the caller has paused it */
     uint64_t outage_ms;       /* when it first met an outage; 0: it has not */
     const struct addr *stale_at; /* the server that sent a stale response in this round, or NULL */

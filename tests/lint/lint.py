@@ -98,7 +98,7 @@ DIRECTORY_MAY_INCLUDE = {
     'net/client': {'net/cluster/uuid.h', 'net/health/advice.h', 'net/health/findings.h',
                    'net', 'net/auth/tokens.h', 'net/grpc/grpc_caller.h', 'net/health/placement_error.h', 'net/health/quota_error.h',
                    'net/tls/tls.h',
-                   'net/clock', 'net/http', 'net/pb', 'net/sys', 'net/text'},
+                   'net/clock', 'net/http', 'net/load/peer_speed.h', 'net/pb', 'net/sys', 'net/text'},
     'net/clock': {'net/sys', 'net/text/ascii.h'},
     'net/cluster': {'net/addr.h', 'net/cookie.h', 'net/http/http_util.h', 'net/pb', 'net/sys', 'net/text', 'net/version.h',
                     'net/load/rate_limit.h'},

@@ -12,7 +12,7 @@
 
 #include "needle/fid.h"
 #include "net/auth/gate.h"
-#include "net/client/read_times.h"
+#include "net/client/peer_health.h"
 #include "net/http/cluster_key.h"
 #include "net/http/http_client.h"
 #include "net/http/http_server.h"
@@ -66,7 +66,7 @@ struct vs_loop {
     struct rollback_queue *rollbacks;
     struct peer_watch *watch;
     uint32_t early_sends; /* uploads that are being sent to the peers while they arrive */
-    struct read_times read_times; /* of proxied reads */
+    struct peer_health peers; /* the servers to which it proxies reads */
     struct no_fan_out {
         const struct peer *peer; /* it has ignored a request to pass a write on: volume/replica/fan_out.h */
         uint64_t until_ms;

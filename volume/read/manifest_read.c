@@ -106,7 +106,7 @@ static int choose_replica(struct manifest_read *g, const struct volume_locations
     struct data_path *s = g->op->l->data;
     if (at->count == 0)
         return DFS_EUNAVAILABLE;
-    const struct volume_location *order[READ_TIMES_SERVERS_MAX];
+    const struct volume_location *order[PEER_HEALTH_SORT_MAX];
     uint32_t others = g->reader.op.retries == 0 ? source_order(g->op->l, at, order) : 0;
     if (others > 0) /* a first try */
         g->replica = (uint32_t)(order[others - 1] - at->v);

@@ -219,9 +219,9 @@ static void note_read_time(struct proxy *p, bool has_failed)
     if (p->asked_ms == 0)
         return;
     if (has_failed)
-        read_times_note_failure(&p->l->read_times, asked, p->asked_ms, now_ms);
+        peer_health_note_failed_read(&p->l->peers, asked, p->asked_ms, now_ms);
     else
-        read_times_note_response(&p->l->read_times, asked, 0, p->asked_ms, now_ms);
+        peer_health_note_read(&p->l->peers, asked, 0, p->asked_ms, now_ms);
     p->asked_ms = 0;
 }
 
@@ -325,7 +325,7 @@ static void try_next(struct proxy *p)
         struct addr addr = p->left[--p->left_count];
         p->in_doubt++;
         p->asked_ms = loop_now_ms(p->l->loop);
-        read_times_note_start(&p->l->read_times, &addr, p->asked_ms);
+        peer_health_note_read_start(&p->l->peers, &addr, p->asked_ms);
         p->relay.request = p->r;
         p->relay.on_head = on_relay_head;
         p->relay.on_failed = on_relay_failed;
@@ -341,7 +341,7 @@ static void try_next(struct proxy *p)
 static void send_away(struct proxy *p, int status, const struct volume_locations *at)
 {
     struct http_req *r = p->r;
-    const struct volume_location *order[READ_TIMES_SERVERS_MAX];
+    const struct volume_location *order[PEER_HEALTH_SORT_MAX];
     uint32_t count = source_order(p->l, at, order);
     if (count == 0) {
         give_up(p);
@@ -369,7 +369,7 @@ static void fetch_away(struct proxy *p, const struct volume_locations *at)
         give_up(p);
         return;
     }
-    const struct volume_location *order[READ_TIMES_SERVERS_MAX];
+    const struct volume_location *order[PEER_HEALTH_SORT_MAX];
     uint32_t count = source_order(p->l, at, order);
     for (uint32_t i = 0; i < count; i++)
         if ((p->why != PROXY_IN_DOUBT && p->why != PROXY_DOUBTED_RECORD) || !sets_is_silent(s->sets, order[i]->url))

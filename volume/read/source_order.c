@@ -8,7 +8,7 @@
 #include "net/sys/rand.h"
 #include "volume/sets/sets_read.h"
 
-_Static_assert(VOLUME_LOOKUP_LOCATIONS_MAX <= READ_TIMES_SERVERS_MAX && SET_MEMBERS_MAX <= READ_TIMES_SERVERS_MAX,
+_Static_assert(VOLUME_LOOKUP_LOCATIONS_MAX <= PEER_HEALTH_SORT_MAX && SET_MEMBERS_MAX <= PEER_HEALTH_SORT_MAX,
                "all locations of a volume can be sorted");
 
 static const struct volume_location *location_of(const struct addr *addr)
@@ -16,10 +16,9 @@ static const struct volume_location *location_of(const struct addr *addr)
     return (const struct volume_location *)(const void *)((const char *)addr - offsetof(struct volume_location, addr));
 }
 
-uint32_t source_order(struct vs_loop *l, const struct volume_locations *at,
-                      const struct volume_location *out[READ_TIMES_SERVERS_MAX])
+uint32_t source_order(struct vs_loop *l, const struct volume_locations *at, const struct volume_location *out[PEER_HEALTH_SORT_MAX])
 {
-    const struct addr *servers[READ_TIMES_SERVERS_MAX] = {0};
+    const struct addr *servers[PEER_HEALTH_SORT_MAX] = {0};
     uint32_t count = 0, near = 0;
 
     for (uint32_t i = 0; i < at->count; i++) {
@@ -36,7 +35,7 @@ uint32_t source_order(struct vs_loop *l, const struct volume_locations *at,
         if (site_is_near(v->data_center) && !sets_is_silent(l->data->sets, v->url))
             near |= 1u << i;
     }
-    read_times_sort(&l->read_times, servers, count, near, loop_now_ms(l->loop));
+    peer_health_sort_by_site(&l->peers, servers, count, near, loop_now_ms(l->loop));
     for (uint32_t i = 0; i < count; i++)
         out[i] = location_of(servers[i]);
     return count;

@@ -5,8 +5,8 @@
 #include "volume/http/handlers.h"
 
 /* Writes pointers to the locations other than this server, and returns their number.  The best one is last: the order is random,
- * apart from the preference for near servers that respond (net/client/read_times.h). */
+ * apart from the preference for near servers that respond (net/client/peer_health.h). */
 uint32_t source_order(struct vs_loop *l, const struct volume_locations *at,
-                      const struct volume_location *out[READ_TIMES_SERVERS_MAX]);
+                      const struct volume_location *out[PEER_HEALTH_SORT_MAX]);
 
 #endif

@@ -5,15 +5,21 @@
 #include <stdlib.h>
 
 #include "gateway/map/partitions/state.h"
-#include "gateway/map/relays/relay_speed.h"
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/load/peer_speed.h"
 
 #define PROBE_BACKOFF ((struct backoff){.first_ms = 1000, .limit_ms = 60000})
 #define KEEP_MS       600000u /* without a reference, so that a later route needs no probe */
 /* A relay may fail only some tasks, such as those that need a master.  So a success resets its backoff only when it has been
  * usable for this long. */
 #define RECOVERY_MS   10000u
+#define TIMED_BYTES   (256u << 10) /* the time of a smaller task is mostly latency */
+
+struct relay_speed {
+    struct peer_speed tasks;
+    uint64_t trial_ms; /* then a slow relay gets a task again */
+};
 
 struct relay {
     struct partitions *set;
@@ -216,12 +222,16 @@ static struct relay_speed *speed_of(struct relay *r, bool is_write)
 /* One quick relay must not attract the tasks of all.  The quickest is never slow. */
 static bool is_slower_than_most(struct relay *r, struct relay *const *relays, uint32_t count, bool is_write)
 {
+    const struct relay_speed *speed = speed_of(r, is_write);
+    uint64_t best_ms = peer_speed_best_ms(&speed->tasks, &slow_among_equals);
     uint32_t quicker = 0;
 
+    if (now_ms(r) >= speed->trial_ms)
+        return false;
     for (uint32_t i = 0; i < count; i++) {
-        uint64_t bound_ms = relay_speed_bound_ms(speed_of(relays[i], is_write));
+        uint64_t other_ms = peer_speed_worst_ms(&speed_of(relays[i], is_write)->tasks, &slow_among_equals);
 
-        if (relays[i]->is_usable && relay_speed_is_slow(speed_of(r, is_write), bound_ms, now_ms(r)))
+        if (relays[i]->is_usable && slow_rule_applies(&slow_among_equals, best_ms, other_ms))
             quicker++;
     }
     return 2 * quicker >= count;
@@ -313,15 +323,25 @@ static bool is_fault_of_relay(int rc)
     }
 }
 
+/* The task has shared its relay with others, so its time is that of all their bytes. */
+static void note_speed(const struct relay_exchange *x)
+{
+    struct relay *r = x->call->relay;
+    struct relay_speed *speed = speed_of(r, x->call->data.n != 0);
+    uint64_t took_ms = now_ms(r) - x->began_ms;
+
+    peer_speed_note(&speed->tasks, max_u64(x->outstanding_bytes, r->outstanding_bytes), took_ms);
+    speed->trial_ms = now_ms(r) + slow_rule_pause_ms(&slow_among_equals, took_ms);
+}
+
 static void note_success(const struct relay_exchange *x)
 {
-    const struct relay_call *c = x->call;
-    struct relay *r = c->relay;
-    uint64_t outstanding_bytes = max_u64(x->outstanding_bytes, r->outstanding_bytes);
+    struct relay *r = x->call->relay;
 
     if (r->is_usable && now_ms(r) >= r->usable_since_ms + RECOVERY_MS)
         r->failures = 0;
-    relay_speed_note(speed_of(r, c->data.n != 0), c->load_bytes, outstanding_bytes, x->began_ms, now_ms(r));
+    if (x->call->load_bytes >= TIMED_BYTES)
+        note_speed(x);
 }
 
 static void free_exchange(struct relay_exchange *x)

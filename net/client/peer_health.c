@@ -1,0 +1,261 @@
+/* A hash table of fixed size.  A server's row is among the WAYS that follow its key, and never moves. */
+#include "net/client/peer_health.h"
+
+#include <string.h>
+#include <xxhash.h>
+
+#include "needle/check.h"
+#include "net/http/http_client.h"
+
+#define WAYS          16u
+#define PROBE_MS      2000u /* a probe on a broken connection must not hold up the next one */
+#define DISTRUST_MS   600000u
+#define REQUEST_BYTES (64u << 10) /* what a request counts for, apart from its bytes */
+#define FAILURE_MS    500u        /* a failure counts as a read that takes at least this long */
+#define READS_KEPT_MS 30000u
+
+/* ---- rows ---- */
+
+static uint64_t key_of(const struct addr *server)
+{
+    const char *name = addr_name(server);
+
+    return XXH3_64bits_withSeed(name, strlen(name), server->port);
+}
+
+/* PEER_HEALTH_ROWS if the key has no row. */
+static uint32_t index_of(const struct peer_health *h, uint64_t key)
+{
+    for (uint32_t way = 0; way < WAYS; way++) {
+        uint32_t i = (key + way) % PEER_HEALTH_ROWS;
+
+        if (h->rows[i].key == key)
+            return i;
+    }
+    return PEER_HEALTH_ROWS;
+}
+
+/* An empty row if the server has none. */
+static const struct peer_row *view_row(const struct peer_health *h, const struct addr *server)
+{
+    static const struct peer_row empty;
+    uint32_t i = index_of(h, key_of(server));
+
+    return i < PEER_HEALTH_ROWS ? &h->rows[i] : &empty;
+}
+
+/* NULL if the server has none. */
+static struct peer_row *find_row(struct peer_health *h, const struct addr *server)
+{
+    uint32_t i = index_of(h, key_of(server));
+
+    return i < PEER_HEALTH_ROWS ? &h->rows[i] : NULL;
+}
+
+static uint64_t distrusted_until_ms(const struct peer_row *r)
+{
+    return r->silent_until_ms != 0 ? r->silent_until_ms + DISTRUST_MS : 0;
+}
+
+static uint64_t timed_until_ms(const struct peer_row *r)
+{
+    return r->reads.count != 0 ? r->noted_ms + READS_KEPT_MS : 0;
+}
+
+/* A request or a probe points to its row, which therefore cannot be given away. */
+static uint64_t needed_until_ms(const struct peer_row *r)
+{
+    if (r->work != 0 || r->probe != NULL)
+        return UINT64_MAX;
+    return max_u64(distrusted_until_ms(r), timed_until_ms(r));
+}
+
+/* Finds the server's row, or gives it the least needed one.  NULL if all that it could have are in use. */
+static struct peer_row *take_row(struct peer_health *h, const struct addr *server)
+{
+    uint64_t key = key_of(server);
+    uint32_t own = index_of(h, key);
+    struct peer_row *spare = NULL;
+    uint64_t least_ms = UINT64_MAX;
+
+    if (own < PEER_HEALTH_ROWS)
+        return &h->rows[own];
+    for (uint32_t way = 0; way < WAYS; way++) {
+        struct peer_row *r = &h->rows[(key + way) % PEER_HEALTH_ROWS];
+
+        if (needed_until_ms(r) < least_ms) {
+            least_ms = needed_until_ms(r);
+            spare = r;
+        }
+    }
+    if (spare != NULL)
+        *spare = (struct peer_row){.key = key};
+    return spare;
+}
+
+/* ---- silence ---- */
+
+void peer_health_mark_silent(struct peer_health *h, const struct addr *server, uint64_t until_ms)
+{
+    struct peer_row *r = take_row(h, server);
+
+    if (r != NULL)
+        r->silent_until_ms = until_ms;
+}
+
+static void on_probed(void *arg, struct http_call *call, int rc, int status)
+{
+    struct peer_row *r = arg;
+
+    (void)call;
+    r->probe = NULL;
+    if (rc == 0 && status == 200)
+        r->silent_until_ms = 0;
+}
+
+void peer_health_probe(struct peer_health *h, struct http_client *http, const struct addr *server)
+{
+    static const struct http_call_ops ops = {.on_done = on_probed};
+    struct peer_row *r = find_row(h, server);
+
+    if (r == NULL || r->silent_until_ms == 0 || r->probe != NULL)
+        return;
+    struct http_call_request request = {
+        .addr = server, .method = HTTP_HEAD, .target = BYTES_LIT("/healthz"), .deadline_ms = PROBE_MS, .ops = &ops, .arg = r};
+
+    if (http_call_start(http, &request, &r->probe) != 0)
+        r->probe = NULL;
+}
+
+bool peer_health_is_silent(const struct peer_health *h, const struct addr *server, uint64_t now_ms)
+{
+    return now_ms < view_row(h, server)->silent_until_ms;
+}
+
+bool peer_health_has_silent(const struct peer_health *h, uint64_t now_ms)
+{
+    for (uint32_t i = 0; i < PEER_HEALTH_ROWS; i++)
+        if (now_ms < h->rows[i].silent_until_ms)
+            return true;
+    return false;
+}
+
+bool peer_health_is_distrusted(const struct peer_health *h, const struct addr *server, uint64_t now_ms)
+{
+    return now_ms < distrusted_until_ms(view_row(h, server));
+}
+
+/* ---- outstanding work ---- */
+
+struct peer_work peer_health_add_work(struct peer_health *h, const struct addr *server, uint64_t bytes)
+{
+    struct peer_work w = {.row = take_row(h, server), .amount = min_u64(bytes, UINT32_MAX) + REQUEST_BYTES};
+
+    if (w.row != NULL)
+        w.row->work += w.amount;
+    return w;
+}
+
+void peer_health_remove_work(struct peer_work *w)
+{
+    if (w->row != NULL) {
+        CHECK(w->row->work >= w->amount);
+        w->row->work -= w->amount;
+    }
+    *w = (struct peer_work){0};
+}
+
+/* A stable sort that puts the highest cost first. */
+static void sort_by_cost(const struct addr **servers, uint64_t *costs, uint32_t count)
+{
+    for (uint32_t sorted = 1; sorted < count; sorted++) {
+        const struct addr *server = servers[sorted];
+        uint64_t cost = costs[sorted];
+        uint32_t at = sorted;
+
+        for (; at > 0 && costs[at - 1] < cost; at--) {
+            servers[at] = servers[at - 1];
+            costs[at] = costs[at - 1];
+        }
+        servers[at] = server;
+        costs[at] = cost;
+    }
+}
+
+void peer_health_sort_by_work(const struct peer_health *h, const struct addr **servers, uint32_t count)
+{
+    uint64_t costs[PEER_HEALTH_SORT_MAX];
+
+    CHECK(count <= PEER_HEALTH_SORT_MAX);
+    for (uint32_t i = 0; i < count; i++)
+        costs[i] = view_row(h, servers[i])->work;
+    sort_by_cost(servers, costs, count);
+}
+
+/* ---- the speed of reads ---- */
+
+void peer_health_note_read_start(struct peer_health *h, const struct addr *server, uint64_t now_ms)
+{
+    struct peer_row *r = find_row(h, server);
+
+    if (r != NULL)
+        r->asked_ms = now_ms;
+}
+
+static void note_read(struct peer_health *h, const struct addr *server, uint64_t bytes, uint64_t took_ms, uint64_t now_ms)
+{
+    struct peer_row *r = take_row(h, server);
+
+    if (r == NULL)
+        return;
+    if (now_ms >= timed_until_ms(r))
+        r->reads = (struct peer_speed){0};
+    peer_speed_note(&r->reads, bytes, took_ms);
+    r->noted_ms = now_ms;
+}
+
+void peer_health_note_read(struct peer_health *h, const struct addr *server, uint64_t bytes, uint64_t started_ms, uint64_t now_ms)
+{
+    note_read(h, server, bytes, now_ms - started_ms, now_ms);
+}
+
+void peer_health_note_failed_read(struct peer_health *h, const struct addr *server, uint64_t started_ms, uint64_t now_ms)
+{
+    note_read(h, server, 0, max_u64(now_ms - started_ms, FAILURE_MS), now_ms);
+}
+
+/* 0 if the server has had too few reads lately. */
+static uint64_t best_read_ms(const struct peer_row *r, uint64_t now_ms)
+{
+    return now_ms < timed_until_ms(r) ? peer_speed_best_ms(&r->reads, &slow_against_far) : 0;
+}
+
+static bool is_avoided(const struct peer_row *near, uint64_t far_ms, uint64_t now_ms)
+{
+    uint64_t near_ms = best_read_ms(near, now_ms);
+    uint64_t trial_ms = max_u64(near->asked_ms, near->noted_ms) + slow_rule_pause_ms(&slow_against_far, near_ms);
+
+    return slow_rule_applies(&slow_against_far, near_ms, far_ms) && now_ms < trial_ms;
+}
+
+void peer_health_sort_by_site(const struct peer_health *h, const struct addr **servers, uint32_t count, uint32_t near,
+                              uint64_t now_ms)
+{
+    enum { COST_NEAR, COST_FAR, COST_SLOW };
+    uint64_t costs[PEER_HEALTH_SORT_MAX];
+    uint64_t far_ms = UINT64_MAX;
+
+    CHECK(count <= PEER_HEALTH_SORT_MAX);
+    if (near == 0 || (uint32_t)__builtin_popcount(near) == count)
+        return;
+    for (uint32_t i = 0; i < count; i++)
+        if ((near >> i & 1) == 0)
+            far_ms = min_u64(far_ms, best_read_ms(view_row(h, servers[i]), now_ms));
+    for (uint32_t i = 0; i < count; i++) {
+        if ((near >> i & 1) == 0)
+            costs[i] = COST_FAR;
+        else
+            costs[i] = is_avoided(view_row(h, servers[i]), far_ms, now_ms) ? COST_SLOW : COST_NEAR;
+    }
+    sort_by_cost(servers, costs, count);
+}
