@@ -9,10 +9,10 @@
 #define DFS_MASTER_PLANNED_STOPS_H
 
 #include "master/raft/raft_cluster.h"
+#include "net/cluster/planned_stop_limit.h"
 
-#define PLANNED_STOP_MAX_S 86400u
 /* The other half is left to the locks of administrators. */
-#define PLANNED_STOPS_MAX  (FSM_LOCKS_MAX / 2)
+#define PLANNED_STOPS_MAX (FSM_LOCKS_MAX / 2)
 
 struct master_server;
 

@@ -3,9 +3,9 @@
 
 #include "cli/admin/admin_call.h"
 #include "cli/admin/tool_run.h"
+#include "net/cluster/planned_stop_limit.h"
 
-#define TOOL                "ok-to-stop"
-#define PLANNED_STOP_MAX_MS (24u * 3600 * 1000)
+#define TOOL "ok-to-stop"
 
 static int add_nodes(struct admin_target *target, int argc, char **argv)
 {
@@ -32,7 +32,7 @@ int tool_ok_to_stop(const struct tool_options *o, int argc, char **argv)
         return tool_usage(TOOL, "name nodes as host:port or by their hosts, or give -rack or -dataCenter");
     if (o->cancel && o->planned_stop_ms > 0)
         return tool_usage(TOOL, "specify -for or -cancel, not both");
-    if (o->planned_stop_ms > PLANNED_STOP_MAX_MS)
+    if (o->planned_stop_ms > PLANNED_STOP_MAX_S * 1000)
         return tool_usage(TOOL, "-for must be at most 24h: drain a node that stays away for longer");
     int status = add_nodes(&target, argc, argv);
 
