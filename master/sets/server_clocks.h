@@ -1,5 +1,5 @@
-/* The clocks of the volume servers, as their heartbeats on the Attend stream report them (net/clock/CLOCKS.md).  Runs on the master's
- * loop. */
+/* The clocks of the volume servers, as their heartbeats on the Attend stream report them (net/clock/CLOCKS.md).  Runs on the
+ * master's loop. */
 #ifndef DFS_MASTER_SETS_SERVER_CLOCKS_H
 #define DFS_MASTER_SETS_SERVER_CLOCKS_H
 

@@ -7,10 +7,10 @@
 #include "net/clock/clock_checkpoint.h"
 
 /* Expiry waits for so long at most.  A downtime is usually real, and a step is not. */
-#define STEP_WAIT_MAX_NS      (86400 * NS_PER_S)
-#define DOWNTIME_WAIT_MAX_NS  (3600 * NS_PER_S)
+#define STEP_WAIT_MAX_NS     (86400 * NS_PER_S)
+#define DOWNTIME_WAIT_MAX_NS (3600 * NS_PER_S)
 /* A shorter downtime is trusted at once.  This includes the age of the checkpoint. */
-#define DOWNTIME_MIN_NS       (300 * NS_PER_S)
+#define DOWNTIME_MIN_NS      (300 * NS_PER_S)
 
 /* Unix times; zeros if it is empty. */
 struct time_span {

@@ -14,8 +14,8 @@
 
 struct file_tool_options {
     const char *masters;
-    const char *dirs, *master_dir; /* for restore: a comma-separated list, and one directory or "" */
-    const char *volumes;           /* "3,7-12"; "" = all */
+    const char *dirs, *master_dir;         /* for restore: a comma-separated list, and one directory or "" */
+    const char *volumes;                   /* "3,7-12"; "" = all */
     const char *keep, *every, *seeds, *at; /* as on the command line; "" = not given */
     uint64_t at_s;                         /* `at` in Unix seconds; 0 = the newest recovery point */
     uint64_t keep_s, every_s;              /* parsed; 0 = not given */
@@ -96,9 +96,9 @@ struct point_holds {
 
 /* Which state a journal gets in a recovery point. */
 struct pin_terms {
-    bool holds_back; /* a volume with their metadata is outdated, so all journals keep their previous states */
-    bool awaits_volumes; /* a volume is outdated, so a journal that lacks needles waits for it */
-    bool is_overdue; /* a state that may be damaged is better than no point at all */
+    bool holds_back;      /* a volume with their metadata is outdated, so all journals keep their previous states */
+    bool awaits_volumes;  /* a volume is outdated, so a journal that lacks needles waits for it */
+    bool is_overdue;      /* a state that may be damaged is better than no point at all */
     bool has_gone_volume; /* the previous point has a volume of the journals' collections that the cluster no longer has */
     bool has_error;       /* this run has failed to pin or copy something */
     struct backup_lookup *lookup;
@@ -152,8 +152,8 @@ struct restore_volume {
     uint32_t id;
     const char *collection;
     struct replica_placement placement;
-    bool expires_soon; /* by its TTL, so that its server may never report it */
-    bool is_lost;      /* one of its files is missing or truncated */
+    bool expires_soon;   /* by its TTL, so that its server may never report it */
+    bool is_lost;        /* one of its files is missing or truncated */
     bool is_written_off; /* and the operator has accepted that */
 };
 

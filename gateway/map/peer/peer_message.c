@@ -8,7 +8,7 @@
 #include "needle/err.h"
 #include "net/sys/rand.h"
 
-#define VERSION 1u
+#define VERSION      1u
 #define KEY_VERSION  (0x8000u | VERSION) /* the header has the id of a key in place of the sender */
 #define OFFERS_AES   0x8000u             /* in the partition of a response, which release 0.4.0 ignores */
 #define USES_AES     0x80000000u         /* in the length, which release 0.4.0 then rejects without doubting the secret */

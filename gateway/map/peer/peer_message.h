@@ -11,9 +11,9 @@
 #define PEER_ROUTE        "/partitions"
 #define PEER_TASK_ROUTE   "/tasks"
 #define PEER_HEADER_BYTES 56u
-#define PEER_ENTRY_BYTES 24u /* without the payload */
-#define PEER_ENTRIES_MAX 64u
-#define PEER_BODY_MAX (MAP_RESPONSE_MAX + PEER_ENTRIES_MAX * PEER_ENTRY_BYTES)
+#define PEER_ENTRY_BYTES  24u /* without the payload */
+#define PEER_ENTRIES_MAX  64u
+#define PEER_BODY_MAX     (MAP_RESPONSE_MAX + PEER_ENTRIES_MAX * PEER_ENTRY_BYTES)
 
 enum peer_entry_kind {
     /* In a request. */
@@ -98,12 +98,12 @@ struct peer_reader {
     struct buffer_pool *pool;
     const uint8_t *secret;
     const struct peer_header *request;
-    bool accepts_keys; /* if the header names a key, `secret` then points to the secret of that */
+    bool accepts_keys;           /* if the header names a key, `secret` then points to the secret of that */
     const uint8_t *other_secret; /* is tried after `secret`, unless it is NULL */
 
     struct peer_header header;
-    size_t head_bytes; /* of the header, so far */
-    size_t body_bytes; /* with the tag; 0 until the header is known */
+    size_t head_bytes;             /* of the header, so far */
+    size_t body_bytes;             /* with the tag; 0 until the header is known */
     const uint8_t *matched_secret; /* the one of those two that has opened the header */
     struct peer_buffer *body;      /* has the payloads */
 

@@ -169,8 +169,8 @@ static void open_session(struct served_request *q, struct served_call *c, const 
     struct partition *part = q->part;
 
     if (entry->ticket.counter != part->challenge) {
-        peer_request_add_response(q,
-                     (struct peer_entry){.kind = PEER_CHALLENGE, .position = entry->position, .ticket.counter = part->challenge});
+        peer_request_add_response(
+            q, (struct peer_entry){.kind = PEER_CHALLENGE, .position = entry->position, .ticket.counter = part->challenge});
         return;
     }
     part->challenge = rand_u64();
@@ -192,10 +192,10 @@ static void locate(struct served_request *q, uint32_t position)
     if (q->part->tenure != TENURE_HELD)
         want(q->part);
     peer_request_add_response(q, (struct peer_entry){.kind = PEER_RESULT,
-                                        .rc = list.failed ? DFS_ENOMEM : 0,
-                                        .position = position,
-                                        .ticket = holder,
-                                        .payload = bytes_of(list.data, list.len)});
+                                                     .rc = list.failed ? DFS_ENOMEM : 0,
+                                                     .position = position,
+                                                     .ticket = holder,
+                                                     .payload = bytes_of(list.data, list.len)});
     text_release(&list);
 }
 
