@@ -4,8 +4,10 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
+#include "gateway/fs/mount/batch.h"
 #include "gateway/fs/mount/cleaning.h"
 #include "gateway/fs/mount/destinations.h"
+#include "gateway/fs/mount/held_writes.h"
 #include "gateway/fs/mount/needle_write.h"
 #include "gateway/fs/mount/pace.h"
 #include "gateway/fs/mount/vnodes.h"
@@ -19,22 +21,6 @@
 #define EARLY_OPEN_BYTES   (2 * FS_NEEDLE_BYTES)
 #define EARLY_BATCH_BYTES  (512u << 10)
 #define EARLY_WRITES_BYTES (16u << 20)
-
-struct batch {
-    struct vnode *vnode;
-    struct destination *charged; /* with its memory; the one that the file had when the batch was opened */
-    uint64_t number, serial;     /* within its file, and within the mount */
-    enum { BATCH_OPEN, BATCH_STORING, BATCH_READY, BATCH_HELD } state; /* a file has only held ones, or none */
-    bool appends;
-    bool is_deferred;       /* its bytes go into the commit, although they end beyond FS_INLINE_BYTES */
-    uint64_t append_offset; /* at which the mount expects its first byte */
-    int error;              /* of storing it */
-    uint64_t opened_ms;
-    uint32_t charged_bytes, counted_bytes; /* its shares of mount.buffered_bytes and open_file.dirty_bytes */
-    struct pace_share paced;
-    struct needle_write write;
-    TAILQ_ENTRY(batch) link, open_link, all_link;
-};
 
 struct commit {
     struct operation op;
@@ -118,7 +104,7 @@ static void note_oldest(struct open_file *f)
         f->writers = (struct file_writers){0};
 }
 
-static void free_batch(struct mount *m, struct batch *b)
+void batch_free(struct mount *m, struct batch *b)
 {
     end_opening(m, b);
     needle_write_reset(&b->write);
@@ -482,6 +468,25 @@ uint64_t commits_bytes_beyond(const struct vnode *v, uint64_t offset)
 
 /* ---- the end of batches ---- */
 
+void batch_hold(struct mount *m, struct batch *b)
+{
+    end_opening(m, b);
+    needle_write_reset(&b->write);
+    TAILQ_REMOVE(&m->all_batches, b, all_link);
+    account(m, b, 0);
+    b->state = BATCH_HELD;
+    b->error = 0;
+    recharge(m, b);
+}
+
+void batch_retry(struct mount *m, struct batch *b)
+{
+    CHECK(b->state == BATCH_HELD);
+    account(m, b, 0);
+    give_numbers(m, b);
+    store(m, b);
+}
+
 /* The serial number up to which all batches of the mount have ended. */
 static uint64_t done_serial(const struct mount *m)
 {
@@ -490,20 +495,19 @@ static uint64_t done_serial(const struct mount *m)
     return oldest != NULL ? oldest->serial - 1 : m->last_serial;
 }
 
-static void end_hold(struct mount *m, struct open_file *f)
+void batches_end_hold(struct mount *m, struct open_file *f)
 {
     if (f->hold.error != 0)
         TAILQ_REMOVE(&m->held_files, f, hold.link);
     f->hold.error = 0;
 }
 
-/* Frees the first so many batches, and resumes the operations that need not wait any longer. */
-static void finish_batches(struct mount *m, struct vnode *v, uint32_t count)
+void batches_finish(struct mount *m, struct vnode *v, uint32_t count)
 {
     struct open_file *f = v->file;
 
     for (; count > 0 && !TAILQ_EMPTY(&f->batches); count--)
-        free_batch(m, TAILQ_FIRST(&f->batches));
+        batch_free(m, TAILQ_FIRST(&f->batches));
     if (TAILQ_EMPTY(&f->batches) || f->hold.error != 0)
         f->done_batch = f->last_batch;
     else
@@ -513,7 +517,7 @@ static void finish_batches(struct mount *m, struct vnode *v, uint32_t count)
         f->dirty_size = 0;
         f->unsent.mask = 0;
         f->commits_singly = false;
-        end_hold(m, f);
+        batches_end_hold(m, f);
         f->hold = (struct write_hold){0};
     }
     operations_resume(&f->flush_waiters, f->done_batch);
@@ -524,9 +528,8 @@ static void finish_batches(struct mount *m, struct vnode *v, uint32_t count)
             operations_resume(&d->throttled, 0);
 }
 
-/* Visits the ranges of the file from that offset on, in a batch that has no appends. */
-static void visit_ranges(struct mount *m, const struct batch *b, uint64_t offset,
-                         void (*visit)(struct lost_writes *l, uint64_t inode, uint64_t start, uint64_t end))
+void batch_visit_ranges(struct mount *m, const struct batch *b, uint64_t offset,
+                        void (*visit)(struct lost_writes *l, uint64_t inode, uint64_t start, uint64_t end))
 {
     for (uint32_t i = 0; i < b->write.data.range_count && !b->appends; i++) {
         const struct dirty_range *r = &b->write.data.ranges[i];
@@ -541,18 +544,13 @@ static void finish_committed(struct mount *m, struct vnode *v, uint32_t count)
     const struct batch *b = TAILQ_FIRST(&v->file->batches);
 
     for (uint32_t i = 0; i < count && m->lost.count > 0; i++) {
-        visit_ranges(m, b, 0, lost_writes_remove);
+        batch_visit_ranges(m, b, 0, lost_writes_remove);
         b = TAILQ_NEXT(b, link);
     }
-    finish_batches(m, v, count);
+    batches_finish(m, v, count);
 }
 
-static bool has_appends(const struct open_file *f)
-{
-    return f->last_append_batch > f->done_batch;
-}
-
-static void note_failure(const struct vnode *v, int error, const char *consequence)
+void batches_note_failure(const struct vnode *v, int error, const char *consequence)
 {
     static struct log_gate gate;
     uint64_t suppressed;
@@ -567,13 +565,13 @@ static void note_failure(const struct vnode *v, int error, const char *consequen
 /* Appends have no known range, but they come only from local programs. */
 static void report_loss(struct mount *m, struct vnode *v, int error)
 {
-    bool is_reported_once = m->export == NULL || has_appends(v->file);
+    bool is_reported_once = m->export == NULL || batches_have_appends(v->file);
     struct mount_handle *h;
     const struct batch *b;
 
     TAILQ_FOREACH (b, &v->file->batches, link)
         if (m->export != NULL && b->number <= v->file->last_accepted_batch)
-            visit_ranges(m, b, 0, lost_writes_add);
+            batch_visit_ranges(m, b, 0, lost_writes_add);
     if (is_reported_once)
         v->unreported_error = error;
     LIST_FOREACH (h, &v->file->handles, link) {
@@ -588,13 +586,13 @@ void commits_fail(struct mount *m, struct vnode *v, int error)
 {
     if (!vnode_is_dirty(v))
         return;
-    note_failure(v, error, "");
+    batches_note_failure(v, error, "");
     report_loss(m, v, error);
     m->last_commit_error = error;
     if (v->file->commit != NULL)
         v->file->commit->batch_count = 0;
     vnode_outdate(m, v);
-    finish_batches(m, v, UINT32_MAX);
+    batches_finish(m, v, UINT32_MAX);
 }
 
 void commits_fail_buffered(struct mount *m, struct vnode *v, int error)
@@ -625,84 +623,7 @@ int commits_take_error(const struct mount *m, struct mount_handle *h)
 void commits_drop(struct mount *m, struct vnode *v)
 {
     while (vnode_is_dirty(v))
-        free_batch(m, TAILQ_FIRST(&v->file->batches));
-}
-
-/* ---- held batches ---- */
-
-/* An append must not be repeated after an unknown outcome, and reads could not place it. */
-static bool may_hold(const struct mount *m, const struct vnode *v, int error)
-{
-    bool may_pass = error == EDQUOT || error == ENOSPC || error == EIO || error == EACCES || error == EROFS;
-
-    return may_pass && m->export != NULL && !m->is_stopping && v->links != 0 && !has_appends(v->file);
-}
-
-static void hold_batch(struct mount *m, struct batch *b)
-{
-    end_opening(m, b);
-    needle_write_reset(&b->write);
-    TAILQ_REMOVE(&m->all_batches, b, all_link);
-    account(m, b, 0);
-    b->state = BATCH_HELD;
-    b->error = 0;
-    recharge(m, b);
-}
-
-/* Writes that wait for their commit get the error, and changes of attributes that have joined it are sent alone. */
-static void hold_or_fail(struct mount *m, struct vnode *v, int error)
-{
-    struct open_file *f = v->file;
-
-    CHECK(f->commit == NULL && f->hold.error == 0);
-    if (!may_hold(m, v, error)) {
-        commits_fail(m, v, error);
-        return;
-    }
-    note_failure(v, error, "; the export keeps those that it has accepted, and tries again");
-    for (struct batch *b = TAILQ_FIRST(&f->batches), *next; b != NULL; b = next) {
-        next = TAILQ_NEXT(b, link);
-        if (b->number > f->last_accepted_batch || b->write.data.range_count == 0)
-            free_batch(m, b);
-        else
-            hold_batch(m, b);
-    }
-    f->hold.error = error;
-    f->hold.version = 0;
-    TAILQ_INSERT_HEAD(&m->held_files, f, hold.link);
-    f->unsent.mask &= FS_SET_MTIME;
-    f->dirty_size = commits_end(v);
-    vnode_outdate(m, v);
-    finish_batches(m, v, 0);
-}
-
-void commits_retry_held(struct mount *m, struct vnode *v)
-{
-    struct batch *b;
-
-    end_hold(m, v->file);
-    TAILQ_FOREACH (b, &v->file->batches, link) {
-        CHECK(b->state == BATCH_HELD);
-        account(m, b, 0);
-        give_numbers(m, b);
-        store(m, b);
-    }
-    v->file->last_accepted_batch = v->file->last_batch;
-    commits_advance(m, v);
-}
-
-void commits_truncate_held(struct mount *m, struct vnode *v, uint64_t size)
-{
-    for (struct batch *b = TAILQ_FIRST(&v->file->batches), *next; b != NULL; b = next) {
-        CHECK(b->state == BATCH_HELD);
-        next = TAILQ_NEXT(b, link);
-        visit_ranges(m, b, size, lost_writes_add);
-        dirty_truncate(&b->write.data, size);
-        if (b->write.data.range_count == 0)
-            free_batch(m, b);
-    }
-    v->file->dirty_size = commits_end(v);
-    finish_batches(m, v, 0);
+        batch_free(m, TAILQ_FIRST(&v->file->batches));
 }
 
 /* ---- committing ---- */
@@ -795,7 +716,7 @@ static void on_committed(struct operation *op, const struct outcome *outcome)
         v->buffered_writes = 0;
     if (outcome->error == 0 && outcome->result->inodes[0]->version < v->version) /* reads have put the batches over newer bytes */
         vnode_outdate(m, v);
-    if (has_appends(v->file)) /* they may end beyond the size that the kernel was given for them */
+    if (batches_have_appends(v->file)) /* they may end beyond the size that the kernel was given for them */
         vnode_outdate(m, v);
     if (c->batch_count == 0)
         vnode_outdate(m, v);
@@ -804,7 +725,7 @@ static void on_committed(struct operation *op, const struct outcome *outcome)
     else
         error = prepare_retry(c, outcome->error);
     if (error != 0)
-        hold_or_fail(m, v, error);
+        held_writes_hold_or_fail(m, v, error);
     if (outcome->error == 0)
         cleaning_consider(m, v, outcome->result->cleaning);
     commits_advance(m, v);
@@ -876,7 +797,7 @@ void commits_advance(struct mount *m, struct vnode *v)
         (f->is_cleaning_overdue && !f->may_commit_while_overdue))
         return;
     if (first->error != 0) {
-        hold_or_fail(m, v, first->error);
+        held_writes_hold_or_fail(m, v, first->error);
         return;
     }
     struct commit *c = new_commit(m, v);

@@ -55,10 +55,6 @@ void commits_fail(struct mount *m, struct vnode *v, int error);
 void commits_fail_buffered(struct mount *m, struct vnode *v, int error);
 /* Only drops them, after all operations were freed. */
 void commits_drop(struct mount *m, struct vnode *v);
-/* Stores and commits the batches of a file whose writes are held. */
-void commits_retry_held(struct mount *m, struct vnode *v);
-/* Drops their bytes from `size` on.  Those count as lost until the caller knows that the file was truncated. */
-void commits_truncate_held(struct mount *m, struct vnode *v, uint64_t size);
 /* The errno for an fsync() whose commits have ended.  As in Linux, a failure reaches each handle that was open then, and a later
  * one if no fsync() has reported it yet.  On an export it reaches all, for as long as the writes are missing. */
 int commits_take_error(const struct mount *m, struct mount_handle *h);

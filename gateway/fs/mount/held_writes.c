@@ -2,12 +2,77 @@
  * the usage allows it, and then ever more rarely. */
 #include "gateway/fs/mount/held_writes.h"
 
+#include "gateway/fs/mount/batch.h"
 #include "gateway/fs/mount/commits.h"
 #include "gateway/fs/mount/vnodes.h"
+#include "needle/check.h"
 #include "net/sys/backoff.h"
 
 #define CHECKS_PER_TICK 32u
 #define RETRY_BACKOFF   ((struct backoff){.first_ms = 500, .limit_ms = 30000})
+
+/* ---- held batches ---- */
+
+/* An append must not be repeated after an unknown outcome, and reads could not place it. */
+static bool may_hold(const struct mount *m, const struct vnode *v, int error)
+{
+    bool may_pass = error == EDQUOT || error == ENOSPC || error == EIO || error == EACCES || error == EROFS;
+
+    return may_pass && m->export != NULL && !m->is_stopping && v->links != 0 && !batches_have_appends(v->file);
+}
+
+/* Writes that wait for their commit get the error, and changes of attributes that have joined it are sent alone. */
+void held_writes_hold_or_fail(struct mount *m, struct vnode *v, int error)
+{
+    struct open_file *f = v->file;
+
+    CHECK(f->commit == NULL && f->hold.error == 0);
+    if (!may_hold(m, v, error)) {
+        commits_fail(m, v, error);
+        return;
+    }
+    batches_note_failure(v, error, "; the export keeps those that it has accepted, and tries again");
+    for (struct batch *b = TAILQ_FIRST(&f->batches), *next; b != NULL; b = next) {
+        next = TAILQ_NEXT(b, link);
+        if (b->number > f->last_accepted_batch || b->write.data.range_count == 0)
+            batch_free(m, b);
+        else
+            batch_hold(m, b);
+    }
+    f->hold.error = error;
+    f->hold.version = 0;
+    TAILQ_INSERT_HEAD(&m->held_files, f, hold.link);
+    f->unsent.mask &= FS_SET_MTIME;
+    f->dirty_size = commits_end(v);
+    vnode_outdate(m, v);
+    batches_finish(m, v, 0);
+}
+
+static void retry_held(struct mount *m, struct vnode *v)
+{
+    struct batch *b;
+
+    batches_end_hold(m, v->file);
+    TAILQ_FOREACH (b, &v->file->batches, link)
+        batch_retry(m, b);
+    v->file->last_accepted_batch = v->file->last_batch;
+    commits_advance(m, v);
+}
+
+/* Drops the bytes from `size` on.  Those count as lost until the caller knows that the file was truncated. */
+static void truncate_held(struct mount *m, struct vnode *v, uint64_t size)
+{
+    for (struct batch *b = TAILQ_FIRST(&v->file->batches), *next; b != NULL; b = next) {
+        CHECK(b->state == BATCH_HELD);
+        next = TAILQ_NEXT(b, link);
+        batch_visit_ranges(m, b, size, lost_writes_add);
+        dirty_truncate(&b->write.data, size);
+        if (b->write.data.range_count == 0)
+            batch_free(m, b);
+    }
+    v->file->dirty_size = commits_end(v);
+    batches_finish(m, v, 0);
+}
 
 /* ---- the usage ---- */
 
@@ -37,7 +102,7 @@ static void retry_if_promising(struct operation *op, const Fs__Usage *usage)
     hold->tries++;
     hold->next_try_ms = mount_now_ms(op->mount) + backoff_ms(RETRY_BACKOFF, hold->tries);
     hold->tried_left_bytes = left_bytes;
-    commits_retry_held(op->mount, op->vnode);
+    retry_held(op->mount, op->vnode);
 }
 
 /* ---- other hosts ---- */
@@ -55,7 +120,7 @@ static void drop_if_overtaken(struct mount *m, struct vnode *v)
     bool has_own_mtime = is_same_time(v->mtime, hold->mtime) || is_same_time(v->mtime, v->file->unsent.mtime);
 
     if (v->emptied_version > version) {
-        commits_truncate_held(m, v, 0);
+        truncate_held(m, v, 0);
         vnode_outdate(m, v);
     } else if (v->links == 0 || !has_own_mtime) {
         commits_fail(m, v, hold->error);
@@ -75,7 +140,7 @@ void held_writes_yield(struct mount *m, struct vnode *v, const struct mount_attr
         f->unsent.mtime = a->mtime;
     }
     if (a->sets_size)
-        commits_truncate_held(m, v, a->size);
+        truncate_held(m, v, a->size);
 }
 
 /* ---- checks ---- */

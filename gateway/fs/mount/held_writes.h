@@ -11,6 +11,9 @@ static inline int held_writes_error(const struct vnode *v)
     return v != NULL && v->file != NULL ? v->file->hold.error : 0;
 }
 
+/* After a commit has failed with that errno: holds the file's batches if the mount is exported and the error may pass, and
+ * otherwise calls commits_fail().  The vnode has a reference. */
+void held_writes_hold_or_fail(struct mount *m, struct vnode *v, int error);
 /* Like commits_await(), but if the file then has held or lost writes, it also finds out whether that can end now, and
  * waits for the outcome.  It replaces the operation's prepared call. */
 void held_writes_settle(struct operation *op, operation_step *resume);
