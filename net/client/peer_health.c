@@ -1,11 +1,9 @@
 /* A hash table of fixed size.  A server's row is among the WAYS that follow its key, and never moves. */
 #include "net/client/peer_health.h"
 
-#include <string.h>
-#include <xxhash.h>
-
 #include "needle/check.h"
 #include "net/http/http_client.h"
+#include "net/sys/rand.h"
 
 #define WAYS          16u
 #define PROBE_MS      2000u /* a probe on a broken connection must not hold up the next one */
@@ -16,11 +14,14 @@
 
 /* ---- rows ---- */
 
+/* It does not use xxHash, because programs that only link the client do not have that library (net/DESIGN.md). */
 static uint64_t key_of(const struct addr *server)
 {
-    const char *name = addr_name(server);
+    uint64_t key = rand_mix64(server->port);
 
-    return XXH3_64bits_withSeed(name, strlen(name), server->port);
+    for (const char *p = addr_name(server); *p != '\0'; p++)
+        key = rand_mix64(key ^ (unsigned char)*p);
+    return key;
 }
 
 /* PEER_HEALTH_ROWS if the key has no row. */
