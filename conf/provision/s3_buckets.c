@@ -93,7 +93,7 @@ static int read_files(const struct line *l)
     return rc | s3_keep_text(l->reader, bytes_str(strcmp(l->value, "none") != 0 ? l->value : ""), &d->files);
 }
 
-/* Rules have sections of their own, so the holder rejects those. */
+/* Rules have sections of their own, so the provisioner rejects those. */
 static int check_files(const struct s3_declaration *d)
 {
     const S3__Bucket *values = d->values;

@@ -219,6 +219,9 @@ def a_cluster_without_a_binding_goes_back(c):
             client.put_multipart('old', 'after', [CONTENT])
         fails_with(c, 'a binding that is rejected', 'only an empty one', s, 's3', 'bucket', 'old', '-fs=team')
         s.must('s3', 'bucket', 'old', '-fs=none')
+        with declaring(s.masters, '[bucket ruled]\nfs = team\n[lifecycle ruled r]\nexpireDays = 1\n').up() as gateway:
+            c.ok('a declared one that is rejected', gateway.says('cannot have lifecycle rules'), gateway.log_text())
+            gateway.end()
         install(older)
         with s.client() as client:
             c.ok('the release reads the objects', all(client.get('old', x).body == CONTENT for x in ('before', 'after')))

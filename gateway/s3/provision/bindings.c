@@ -3,12 +3,14 @@
 #include <stdio.h>
 
 #include "gateway/fs/base/call.h"
+#include "gateway/s3/base/binding_rules.h"
 #include "gateway/s3/provision/steps.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"
 
 #define CALL_TIMEOUT_MS 5000u /* an outage of the file systems must not hold up the other declarations for long */
+#define NOT_EMPTY       "it has objects or open uploads, and only an empty bucket can serve files"
 
 /* The file systems may be starting and provisioning at the same time. */
 static void wait_or_fail(struct provisioner *p, const char *why)
@@ -39,8 +41,8 @@ static void call_files(struct provisioner *p, Fs__Call *call, provision_file_ste
     uint64_t now_ns = clock_wall_ns();
 
     call->file_system = p->progress.binding.file_system;
-    call->time_s = (int64_t)(now_ns / 1000000000);
-    call->time_ns = (uint32_t)(now_ns % 1000000000);
+    call->time_s = (int64_t)(now_ns / NS_PER_S);
+    call->time_ns = (uint32_t)(now_ns % NS_PER_S);
     p->next_for_files = next;
     p->file_call = (struct partition_call){.index = p->progress.binding.partition,
                                            .request = arena_pack(&p->arena, &call->base),
@@ -135,6 +137,12 @@ static bool names_files(const struct s3_declaration *d)
     return d->files != NULL && d->files[0] != '\0';
 }
 
+/* `usage` may be NULL. */
+static bool has_content(const S3__Usage *usage)
+{
+    return usage != NULL && (usage->objects != 0 || usage->uploads != 0);
+}
+
 static void store_binding(struct provisioner *p, S3__Binding *binding, provision_step *next)
 {
     S3__BindBucket bind = S3__BIND_BUCKET__INIT;
@@ -158,8 +166,8 @@ bool provision_prepare_binding(struct provisioner *p, const S3__Bucket *stored, 
         store_binding(p, NULL, provision_again);
     } else if (present != NULL) {
         provision_fail(p, "it serves other files; end that first, with `fs = none`");
-    } else if (usage != NULL && (usage->objects != 0 || usage->uploads != 0)) {
-        provision_fail(p, "it has objects or open uploads, and only an empty bucket can serve files");
+    } else if (has_content(usage)) {
+        provision_fail(p, NOT_EMPTY);
     } else {
         s3__binding__init(&p->progress.binding);
         p->progress.binding.name = p->item->files;
@@ -177,6 +185,19 @@ static void on_enabled(struct provisioner *p, const Fs__Result *result)
         provision_fail(p, strerror((int)result->error));
 }
 
+/* The new format of the file system ends downgrades, so it is not set for a bucket whose holder would reject the binding. */
+static void on_final_settings(struct provisioner *p, const S3__Result *result)
+{
+    const char *why = result->bucket != NULL ? s3_objection_to_binding(result->bucket) : dfs_err_text(DFS_EPROTO);
+
+    if (why != NULL)
+        provision_fail(p, why);
+    else if (has_content(result->usage))
+        provision_fail(p, NOT_EMPTY);
+    else
+        call_files(p, FS_CALL(ENABLE_BUCKETS, enable_buckets, FS_MESSAGE(EnableBuckets, enable_buckets)), on_enabled);
+}
+
 void provision_complete_binding(struct provisioner *p)
 {
     if (!p->progress.has_found_files || p->progress.has_failed) {
@@ -184,5 +205,5 @@ void provision_complete_binding(struct provisioner *p)
         return;
     }
     p->where = p->item->files_where;
-    call_files(p, FS_CALL(ENABLE_BUCKETS, enable_buckets, FS_MESSAGE(EnableBuckets, enable_buckets)), on_enabled);
+    provision_call(p, p->entry, S3_CALL(GET_BUCKET, get_bucket, &(S3__Empty)S3__EMPTY__INIT), S3_OK, on_final_settings);
 }

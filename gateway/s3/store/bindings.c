@@ -1,33 +1,12 @@
 /* Keeps a bucket that serves files from having anything of its own. */
 #include "gateway/s3/store/bindings.h"
 
+#include "gateway/s3/base/binding_rules.h"
 #include "gateway/s3/base/call.h"
-
-#define REJECTION(feature) "A bucket that serves the files of a file system cannot have " feature "."
-
-/* NULL if it has none. */
-static const char *unsupported_setting(const S3__Bucket *b)
-{
-    if (b->lock_enabled)
-        return REJECTION("object lock");
-    if (b->versioning != S3__VERSIONING__OFF)
-        return REJECTION("versioning");
-    if (b->encrypts)
-        return REJECTION("default encryption");
-    if (b->n_lifecycle != 0)
-        return REJECTION("lifecycle rules");
-    if (b->n_notifications != 0)
-        return REJECTION("notifications");
-    if (b->quota_bytes != 0)
-        return REJECTION("a quota of its own");
-    if (b->n_collections != 0)
-        return REJECTION("a collection of its own");
-    return NULL;
-}
 
 int binding_check_settings(struct s3_txn *t, const S3__Bucket *bucket)
 {
-    const char *message = bucket->binding != NULL ? unsupported_setting(bucket) : NULL;
+    const char *message = bucket->binding != NULL ? s3_objection_to_binding(bucket) : NULL;
 
     return message != NULL ? s3_txn_reject(t, S3_NOT_IMPLEMENTED, message) : 0;
 }
