@@ -27,7 +27,7 @@ RULE = {'name': '1e3', 'prefix': "old logs, #1 'ü'/", 'tags': {'keep': 'no', 'a
 CORS = {'name': 'site', 'origins': ['https://*.example.org', '*'], 'methods': ['GET', 'PUT'], 'exposeHeaders': ['ETag'], 'maxAgeSeconds': 0}
 DECLARED = {
     **LEAST, 'replicas': 3, 'volumeServers': 1,
-    'buckets': [{'name': 'photos', 'objectLock': True, 'retention': 'compliance 1y', 'lifecycle': [RULE], 'cors': [CORS]},
+    'buckets': [{'name': 'photos', 'objectLock': True, 'retention': 'compliance 1y', 'fs': 'none', 'lifecycle': [RULE], 'cors': [CORS]},
                 {'name': 'site', 'policy': json.loads(policy(allow('s3:GetObject', 'site/*', Principal='*'))), 'lifecycle': []},
                 {'name': 'plain', 'policy': {}, 'cors': [], 'fs': 'home'}],
     'users': [{**USER, 'policy': POLICY}, {**USER, 'name': 'true', 'id': '007', 'read': ['*'], 'create': True}],
@@ -105,7 +105,8 @@ def a_wrong_value_fails_with_its_name(c):
     for name, values in (('rootPassword', {'rootPassword': ''}), ('rootPassword', {'rootPassword': 'password\n'}),
                          ('cluster.secret', {'cluster': {'secret': ''}}), ('replicas', {'replicas': 2}), ('replica', {'replica': 3}),
                          ('buckets', bucket(name='a]\n[key x')), ('buckets', bucket(name='a..b')), ('quota', bucket(quota=1048576)),
-                         ('fs', bucket(fs='a/b/c')),
+                         ('buckets', bucket(fs='a/b/c')), ('serves files', bucket(fs='home', quota='1g')),
+                         ('serves files', bucket(fs='home', versioning=True)), ('serves files', bucket(fs='home', lifecycle=[RULE])),
                          ('objectLock', bucket(retention='governance 1d')), ('versioning', bucket(objectLock=True, versioning=False)),
                          ('retention', bucket(objectLock=True, retention='compliance 101y')),
                          ('prefix', bucket(lifecycle=[{**RULE, 'prefix': 'a"\n[key x]'}])), ('expireDays', bucket(lifecycle=[{'name': 'r'}])),

@@ -29,6 +29,9 @@
 {{- if and .objectLock (hasKey . "versioning") (not .versioning) }}
 {{- fail (printf "buckets: %s has objectLock, and so must have versioning" .name) }}
 {{- end }}
+{{- if and (ne (.fs | default "none") "none") (or .versioning .objectLock .lifecycle (regexMatch "[1-9]" (.quota | default ""))) }}
+{{- fail (printf "buckets: %s serves files, and so cannot have a quota, versioning, objectLock or lifecycle rules" .name) }}
+{{- end }}
 {{- range .lifecycle }}
 {{- $rule := printf "buckets: the lifecycle rule %s of %s" .name $bucket.name }}
 {{- if not (or .expireDays .noncurrentDays .uploadDays .expireMarkers) }}
