@@ -17,6 +17,7 @@ SUBJECTS_OF = {
     'conf/security/': ('security',),
     'gateway/': ('disks', 's3'),
     'gateway/fs/': ('fs',),
+    'gateway/fs/objects/': ('fs', 's3'),
     'gateway/nbd/': ('disks',),
     'gateway/s3/': ('s3',),
     'master/': ('masters',),
