@@ -55,7 +55,7 @@ def write_settings(server, job):
 def output_of(job, names):
     if not names:
         return ''
-    return run([o.python, '-m', 'pytest', '-q', '-rA', '--tb=short', '--show-capture=no', '-p', 'no:cacheprovider', *names], 3600,
+    return run([o.python, '-m', 'pytest', '-q', '-rpfE', '--tb=short', '--show-capture=no', '-p', 'no:cacheprovider', *names], 3600,
                o.suite / 's3tests/functional', {**environment, 'S3TEST_CONF': str(directory / f'settings{job}')})[1]
 
 
