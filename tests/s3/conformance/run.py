@@ -2,7 +2,8 @@
 """Runs the tests of ceph/s3-tests that cover what dfs implements, on one `dfs server -s3`.  core.txt names those of buckets, objects,
 uploads, lists, signatures and CORS, and extended.txt those of versioning, lifecycle, locks, policies and encryption.  migration.txt
 names those of Signature Version 2 and storage classes.  The names are those of the suite's commit 8f0ae7b.  The exit status is 0 if exactly
-the tests of EXPECTED_FAILURES fail.  With --file-buckets those of KEY_CONFLICTS fail instead, and those that ask for a refused feature."""
+the tests of EXPECTED_FAILURES fail.  With --file-buckets those of KEY_CONFLICTS and DIRECTORIES_WITH_CONTENT fail instead, and those that
+ask for a refused feature."""
 import argparse
 import concurrent.futures
 import configparser
@@ -23,6 +24,9 @@ DAY_S = '10'  # of lifecycle rules
 EXPECTED_FAILURES = {f'test_s3.py::test_copy_part_enc[{source}-sse-c-STANDARD-STANDARD-8388608]' for source in ('sse-s3', 'sse-c')}
 # They store both `foo/bar` and `foo/bar/xyzzy`.
 KEY_CONFLICTS = {f'test_s3.py::test_bucket_{name}_delimiter_basic' for name in ('list', 'listv2')}
+# They store bytes under a key that ends with a slash.  A directory cannot keep them, so the PUT gets 400.
+DIRECTORIES_WITH_CONTENT = {'test_s3.py::test_bucket_list_delimiter_not_skip_special',
+                            *(f'test_s3.py::test_bucket_{name}_delimiter_prefix_ends_with_delimiter' for name in ('list', 'listv2'))}
 # It asks for encryption without boto3, so binding.py does not see the 501.
 REFUSED_FORM = 'test_s3.py::test_encryption_sse_c_post_object_authenticated_request'
 
@@ -81,7 +85,7 @@ with kind(o.dfs, [f'-s3.keyFile={directory}/keys'], {'DFS_TEST_S3_DAY_S': DAY_S}
             refused = failed & {REFUSED_FORM, *re.findall(r'^REFUSED \S*?(test_\w+\.py::\S+)', output, re.M)}
         print(f'# {path.name}: {len(names) - len(failed)} of {len(names)} pass, and {len(refused)} need a refused feature; '
               f'failed: {sorted(failed - refused)}')
-        expected = KEY_CONFLICTS if o.file_buckets else EXPECTED_FAILURES
+        expected = KEY_CONFLICTS | DIRECTORIES_WITH_CONTENT if o.file_buckets else EXPECTED_FAILURES
         c.ok(path.name, failed - refused == names & expected, ''.join(x.partition('short test summary')[0][-5000:] for x in outputs))
     c.equal('the server ends', gateway.end(), 0)
 c.done()
