@@ -50,8 +50,7 @@ def the_manual_mounts_a_subvolume(c):
 def the_manual_serves_files_by_s3(c):
     lines = commands('docs/file-buckets.md', 'Bind a bucket')
     c.equal('it takes six commands', lines.count('\n'), 6)
-    script = ('PATH=$PWD:$PATH\nuntil curl -sf http://127.0.0.1:8333/-/ready; do sleep 0.1; done\n'
-              f'. data/dfs.s3/admin.env; mkdir mnt\n{lines}umount mnt')
+    script = f'PATH=$PWD:$PATH; . data/dfs.s3/admin.env; mkdir mnt\n{lines}umount mnt'
     client = [*programs.isolated(programs.boto3_directory(), temp_dir()), 'bash', '-ec', script]
     text = follow(commands('docs/getting-started.md', 'Start a server') + shlex.join(client))
     c.ok('the content goes both ways', 'HELLO\n' in text and 'the script has ended' in text, text)

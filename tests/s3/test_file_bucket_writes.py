@@ -150,7 +150,6 @@ def needles_go_to_the_collection_of_the_subvolume(c):
 def the_limits_of_the_bucket_apply(c):
     bucket = server.bind_new('limited')
     server.must('s3', 'bucket', bucket, '-rate=1m')
-    time.sleep(1.1)  # a gateway caches the bucket
     content, began = rng.randbytes(4 * MIB), time.monotonic()
     s3.put(bucket, 'k', content).must()
     c.ok('the upload is paced', time.monotonic() - began > 2)
@@ -162,7 +161,6 @@ def the_limits_of_the_bucket_apply(c):
 def an_upload_does_not_outlast_its_binding(c):
     def unbind():
         server.must('s3', 'bucket', bucket, '-fs=none')
-        time.sleep(1.1)  # a gateway caches the bucket
 
     bucket = server.bind_new('unbound')
     c.equal('the upload', put_around(s3, bucket, 'k', bytes(100_000), unbind).status, 503)

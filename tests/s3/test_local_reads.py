@@ -43,7 +43,6 @@ def serving(*options, scheme='http', has_files=False):
         if has_files:
             server.must('fs', 'create', 'team')
             server.must('s3', 'bucket', B, '-fs=team')
-            server.wait('the binding', lambda: s3.put(B, 'a/../b').status == 400)
         s3.put(B, 'key', DATA).must()
         yield server, s3
 
@@ -167,7 +166,8 @@ def a_read_outlasts_the_cache(c, scheme):
 
 
 def the_needles_of_files_are_read_in_the_same_way(c):
-    cached_chunks_need_no_request(c, 'http', has_files=True)
+    if o.scale == 'full':
+        cached_chunks_need_no_request(c, 'http', has_files=True)
     with serving(has_files=True) as (server, s3), stalled_get(s3) as finish:
         evict(server)
         c.equal('the pages are evicted during a GET', finish(), 'right')
