@@ -50,7 +50,7 @@ int fs_placement_change(struct fs_txn *t, const char *name, const Fs__Counters *
         return DFS_ENOMEM;
     next->collection = (char *)name;
     *placement = next;
-    if (c->files + c->trash_files != 0) {
+    if (c->files + c->trash_files != 0 || c->bytes != 0) { /* the parts of an upload belong to no file */
         int rc = list_earlier(t, old, next);
 
         if (rc != 0)

@@ -463,6 +463,18 @@ static void empty_uploads_count_as_metadata(void **state)
     assert_int_equal(error, EDQUOT);
 }
 
+/* Otherwise the trash and the cleaner would never make room in the collection that has the parts. */
+static void a_change_of_collection_remembers_that_of_the_parts(void **state)
+{
+    (void)state;
+    put_part(create(KEY), 1, 10, 1);
+    const Fs__Result *r =
+        RIG_CALL(SET_COLLECTION, SetCollection, set_collection, .subvolume = subvolume, .collection = (char *)"fs@fast");
+
+    assert_int_equal(r->error, 0);
+    assert_int_equal(r->subvolumes[0]->placement->n_earlier, 1);
+}
+
 static void a_full_store_takes_only_the_abort(void **state)
 {
     uint64_t id = create(KEY);
@@ -626,6 +638,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(the_largest_lists_and_parts_fit_in_transactions, set_up, tear_down),
         cmocka_unit_test_setup_teardown(parts_count_toward_the_quota, set_up, tear_down),
         cmocka_unit_test_setup_teardown(empty_uploads_count_as_metadata, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(a_change_of_collection_remembers_that_of_the_parts, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_full_store_takes_only_the_abort, set_up, tear_down),
         cmocka_unit_test_setup_teardown(the_sweep_aborts_only_idle_uploads, set_up, tear_down),
         cmocka_unit_test_setup_teardown(uploads_go_and_return_with_their_subvolume, set_up, tear_down),
