@@ -306,7 +306,7 @@ int object_describe_fully(struct object_txn *o, const struct fs_node *n, struct 
 
     if (object == NULL)
         return DFS_ENOMEM;
-    bool is_of_mount = S_ISREG(n->inode->mode) && object->md5.len == 0;
+    bool is_written_by_mount = S_ISREG(n->inode->mode) && object->md5.len == 0;
 
     if (!complete_stamp(o, n, object))
         return DFS_ENOMEM;
@@ -315,7 +315,7 @@ int object_describe_fully(struct object_txn *o, const struct fs_node *n, struct 
 
     if (rc == 0)
         rc = read_tags(o->txn, n, object);
-    if (rc != 0 || !is_of_mount)
+    if (rc != 0 || !is_written_by_mount)
         return rc;
     return add_content_type(o->txn, key, object);
 }

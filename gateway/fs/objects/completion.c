@@ -11,8 +11,8 @@
 
 #define STEP_EXTENTS 512u /* after so many, a step takes no further part */
 
-/* For a code of gateway/s3/base/parts.h.  The message may be NULL. */
-static int take_verdict(struct object_txn *o, int rc, const char *message)
+/* `rc` is a result of gateway/s3/base/parts.h, which is positive for an error of S3.  The message may be NULL. */
+static int reject_if_s3_error(struct object_txn *o, int rc, const char *message)
 {
     return rc > 0 ? object_reject(o, (enum s3_error)rc, message != NULL ? message : "") : rc;
 }
@@ -45,7 +45,7 @@ static int assemble(struct object_txn *o, const S3__CompleteUpload *call, S3__Ob
     if (rc == 0)
         rc = s3_completion_assemble(&completion, object);
     *list = completion.list;
-    return take_verdict(o, rc, completion.message);
+    return reject_if_s3_error(o, rc, completion.message);
 }
 
 /* It also checks the target, so that a completion which is bound to fail leaves the upload as it is. */
@@ -86,7 +86,7 @@ static int resume(struct object_txn *o, const S3__CompleteUpload *call, const st
         return object_reject(o, S3_OPERATION_ABORTED, "The completion of the upload has begun with another list of parts.");
     if (rc == 0 && call->has_size && call->size != u->object->size)
         return object_reject(o, S3_INVALID_REQUEST, S3_OTHER_SIZE);
-    return take_verdict(o, rc, NULL);
+    return reject_if_s3_error(o, rc, NULL);
 }
 
 /* ---- the extents ---- */
@@ -136,12 +136,10 @@ static int place_parts(struct fs_txn *t, struct fs_upload *u, struct part_list l
 static int publish(struct object_txn *o, const S3__CompleteUpload *call, struct object_upload *u)
 {
     const Fs__UploadRow *row = u->stored.row;
-    Fs__Inode *inode = row->content->inode;
+    uint64_t size = row->content->inode->size;
 
-    if (inode->size != u->object->size || inode->size != row->bytes)
+    if (size != u->object->size || size != row->bytes)
         return DFS_ECORRUPT;
-    inode->mtime_s = o->txn->call->time_s;
-    inode->mtime_ns = o->txn->call->time_ns;
     int rc = fs_upload_close(o->txn, &u->stored);
 
     if (rc != 0)
@@ -166,7 +164,7 @@ static int complete_again(struct object_txn *o, const S3__CompleteUpload *call)
     rc = s3_completion_compare(&o->txn->arena, call, object);
     if (rc == 0)
         o->result.object = object;
-    return take_verdict(o, rc, NULL);
+    return reject_if_s3_error(o, rc, NULL);
 }
 
 static int take_step(struct object_txn *o, const S3__CompleteUpload *call, struct object_upload *u)

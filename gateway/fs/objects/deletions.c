@@ -10,7 +10,7 @@
 #define NAME_REMOVAL_BYTES    384u /* the most that the removal of a name writes, apart from three copies of that name */
 #define PREFETCHED_MAX        256u /* about as many keys as one transaction deletes */
 
-/* Each directory has one name, which its row records. */
+/* Removes the name, and the implicit directories that this empties.  A directory has only one name, which its row records. */
 static int remove_with_parents(struct object_txn *o, const struct object_place *place)
 {
     struct bytes rest = place->rest, name;
@@ -45,7 +45,7 @@ static int make_implicit(struct object_txn *o, struct fs_node *directory)
 }
 
 /* Sets the item's error, or what it says about a deleted object. */
-static int judge(struct object_txn *o, const S3__Deletion *deletion, const struct fs_node *n, S3__Item *item)
+static int check_conditions(struct object_txn *o, const S3__Deletion *deletion, const struct fs_node *n, S3__Item *item)
 {
     S3__Object *object = object_describe(o, n);
 
@@ -76,7 +76,7 @@ static int delete_key(struct object_txn *o, const S3__Deletion *deletion, S3__It
     bool is_object = object_at(&place) != NULL;
 
     if (is_object)
-        rc = judge(o, deletion, place.node, item);
+        rc = check_conditions(o, deletion, place.node, item);
     if (rc != 0 || item->error != S3_OK)
         return rc;
     if (place.node->row->entries == 0)

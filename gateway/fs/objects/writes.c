@@ -180,8 +180,8 @@ static int respond(struct object_txn *o, const struct fs_node *n)
     return o->result.object != NULL ? 0 : DFS_ENOMEM;
 }
 
-/* Makes the inode the object, as of now. */
-static int dedicate(struct object_txn *o, struct fs_node *n, const S3__Object *object)
+/* Gives the inode the object's stamp, headers and tags, and the present time.  A directory becomes a key. */
+static int store_metadata(struct object_txn *o, struct fs_node *n, const S3__Object *object)
 {
     int rc = check_acl(o, object->acl);
 
@@ -215,7 +215,7 @@ int object_publish(struct object_txn *o, const char *key, const S3__Conditions *
         fs_content_copy(n->row, content);
         n->row->new_extents = 0; /* the cleaner could not lay them out better */
     }
-    return dedicate(o, n, object);
+    return store_metadata(o, n, object);
 }
 
 static int put_part(struct object_txn *o, const S3__PutObject *put)
@@ -262,7 +262,7 @@ static int copy_onto_itself(struct object_txn *o, const S3__PutObject *put)
     put->object->md5 = stamp->md5;
     put->object->parts = stamp->parts;
     put->object->checksum = stamp->checksum;
-    return dedicate(o, n, put->object);
+    return store_metadata(o, n, put->object);
 }
 
 int object_serve_put(struct object_txn *o, const S3__PutObject *put)
