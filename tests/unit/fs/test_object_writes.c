@@ -5,6 +5,7 @@
 #include <linux/posix_acl.h>
 #include <linux/posix_acl_xattr.h>
 
+#include "gateway/fs/store/quotas.h"
 #include "gateway/fs/store/xattrs.h"
 #include "gateway/s3/base/etag.h"
 #include "gateway/s3/base/gateway.h"
@@ -483,6 +484,24 @@ static void empty_objects_meet_the_limit_on_metadata(void **state)
     delete_key("0");
 }
 
+static void a_trash_beyond_the_free_space_stops_replacements(void **state)
+{
+    const uint32_t quota_bytes = 1u << 20;
+    const Fs__Result *r = NULL;
+
+    (void)state;
+    RIG_CALL(SET_QUOTA, SetQuota, set_quota, .sets_bytes = true, .bytes = quota_bytes);
+    rig.holder.base.space.room_bytes = UINT64_C(4) * quota_bytes;
+    for (uint32_t i = 0; i < 100 && (r == NULL || r->error == 0); i++)
+        r = rig_try_s3(S3_CALL(PUT_OBJECT, put_object, rig_new_put("f", 1, quota_bytes)));
+    assert_true(r->error == EDQUOT && r->awaits_room);
+    rig.now_ms += FS_EXCESS_GRACE_MS;
+    r = rig_try_s3(S3_CALL(PUT_OBJECT, put_object, rig_new_put("f", 1, quota_bytes)));
+    assert_true(r->error == EDQUOT && !r->awaits_room);
+    delete_key("f");
+    assert_string_equal(keys(), "");
+}
+
 static void a_full_store_takes_only_deletions(void **state)
 {
     S3__PutObject *call = rig_new_put("g", 1, 10);
@@ -512,6 +531,70 @@ static void a_put_waits_for_a_lease_on_its_directory(void **state)
     assert_int_equal(put("d/f", 0), S3_OK);
 }
 
+/* A mount that buffers gets an exclusive lease on that directory of the bucket, by creating a file there. */
+static void lease_exclusively(const char *name)
+{
+    uint64_t directory = inode_at(top, name)->id;
+    struct rig_mount mount;
+    Fs__Call *call = FS_CALL(GET_INODE, get_inode, FS_MESSAGE(GetInode, get_inode, .inode = directory));
+
+    rig_mount(&mount, 0, true);
+    for (uint32_t i = 0; i < 10; i++) {
+        rig.now_ms += FS_LEASE_MS / 2;
+        rig_pass(FS_JOB_SPACE);
+        fs_periods_note_commit(&rig.holder.periods);
+        RIG_CALL_AS(&mount, POLL, Poll, poll, .census = 0);
+    }
+    call->directory_request = FS_MESSAGE(DirectoryRequest, directory_request, .directory = directory);
+    rig_call_as(&mount, call);
+    const Fs__Result *r =
+        RIG_CALL_AS(&mount, CREATE, Create, create, .directory = directory, .name = rig_text("new"), .mode = S_IFREG);
+
+    assert_true(r->buffering != NULL && r->buffering->n_directories != 0);
+}
+
+static void deletions_before_an_exclusive_lease_count(void **state)
+{
+    S3__Deletion *deletions[] = {deletion("free/f"), deletion("leased/f"), deletion("free/g")};
+    S3__DeleteObjects rest = S3__DELETE_OBJECTS__INIT;
+
+    (void)state;
+    for (size_t i = 0; i < ARRAY_LEN(deletions); i++)
+        put(deletions[i]->key, 1);
+    lease_exclusively("leased");
+    assert_int_equal(delete_all(deletions, ARRAY_LEN(deletions))->n_items, 1);
+    assert_int_equal(get("free/f")->error, S3_NO_SUCH_KEY);
+    rest.deletions = deletions + 1;
+    rest.n_deletions = 2;
+    assert_int_equal(rig_try_s3(S3_CALL(DELETE_OBJECTS, delete_objects, &rest))->error, FS_LEASED);
+    assert_int_equal(get("free/g")->error, S3_OK);
+}
+
+static Fs__Result *try_get_if_public(const char *key)
+{
+    S3__GetObject call = S3__GET_OBJECT__INIT;
+
+    call.key = (char *)key;
+    call.needs_public_acl = true;
+    return rig_try_s3(S3_CALL(GET_OBJECT, get_object, &call));
+}
+
+static void a_stranger_recalls_a_lease_only_for_a_public_object(void **state)
+{
+    (void)state;
+    put("d/private", 1);
+    rig_put(with_metadata(rig_new_put("d/public", 1, 1)));
+    assert_int_equal(rig_s3_result(try_get_if_public("d/public"))->error, S3_OK);
+    lease_exclusively("d");
+    uint64_t position = rig.holder.feed.position;
+
+    assert_int_equal(rig_s3_result(try_get_if_public("d/private"))->error, S3_ACCESS_DENIED);
+    assert_int_equal(rig_s3_result(try_get_if_public("d/missing"))->error, S3_ACCESS_DENIED);
+    assert_int_equal(rig.holder.feed.position, position);
+    assert_int_equal(try_get_if_public("d/public")->error, FS_LEASED);
+    assert_true(rig.holder.feed.position > position);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 int main(void)
@@ -535,8 +618,11 @@ int main(void)
         TEST(the_group_gets_no_rights_of_the_mask),
         TEST(the_quota_counts_a_replacement_once),
         TEST(empty_objects_meet_the_limit_on_metadata),
+        TEST(a_trash_beyond_the_free_space_stops_replacements),
         TEST(a_full_store_takes_only_deletions),
         TEST(a_put_waits_for_a_lease_on_its_directory),
+        TEST(deletions_before_an_exclusive_lease_count),
+        TEST(a_stranger_recalls_a_lease_only_for_a_public_object),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
