@@ -3,6 +3,8 @@
 #include "gateway/fs/store/acls.h"
 #include "gateway/fs/store/names.h"
 
+#define LAST_INODE_BYTES (128u << 10) /* more than the ACLs, headers and tags of an object take */
+
 /* The group bits of a directory with an ACL are its mask, which may allow more than the owning group has. */
 static int read_plain_mode(struct fs_txn *t, const struct fs_node *directory, uint32_t *out)
 {
@@ -68,6 +70,8 @@ int object_make_inode(struct object_txn *o, const struct object_place *place, st
         rc = create_in(o->txn, directory, name, is_directory, out);
         if (rc != 0 || rest.n == 0)
             return rc;
+        if (map_room(o->txn->rows.map) < o->txn->unwritten_bytes + LAST_INODE_BYTES) /* each directory may inherit two ACLs */
+            return object_reject(o, S3_KEY_TOO_LONG, "The key needs too many new directories. Create some of them first.");
         directory = *out;
         directory->row->implicit_version = directory->inode->version;
     }

@@ -433,6 +433,31 @@ static void a_new_file_follows_its_parent_and_a_replacement_the_old_one(void **s
     assert_true(rig_inode(f->id)->links == 0 && rig_inode(f->id)->size == 1);
 }
 
+static void inherited_acls_limit_the_new_directories(void **state)
+{
+    enum { ENTRIES = 500 };
+    struct {
+        struct posix_acl_xattr_header header;
+        struct posix_acl_xattr_entry entries[ENTRIES];
+    } acl = {.header.a_version = htole32(POSIX_ACL_XATTR_VERSION)};
+    char key[S3_KEY_MAX] = "";
+
+    (void)state;
+    for (uint32_t i = 0; i < ENTRIES; i++)
+        acl.entries[i] = (struct posix_acl_xattr_entry){htole16(ACL_USER), htole16(7), htole32(i)};
+    acl.entries[0].e_tag = htole16(ACL_USER_OBJ);
+    acl.entries[ENTRIES - 3].e_tag = htole16(ACL_GROUP_OBJ);
+    acl.entries[ENTRIES - 2].e_tag = htole16(ACL_MASK);
+    acl.entries[ENTRIES - 1].e_tag = htole16(ACL_OTHER);
+    set_xattr(top, FS_DEFAULT_ACL_XATTR, bytes_of(&acl, sizeof acl));
+    for (size_t i = 0; i < 300; i++)
+        key[i] = i % 2 == 0 ? 'd' : '/';
+    assert_int_equal(put(key, 0), S3_KEY_TOO_LONG);
+    assert_null(inode_at(top, "d"));
+    assert_int_equal(put(key + 150, 0), S3_OK);
+    assert_int_equal(put(key, 0), S3_OK);
+}
+
 static void the_group_gets_no_rights_of_the_mask(void **state)
 {
     (void)state;
@@ -615,6 +640,7 @@ int main(void)
         TEST(a_copy_onto_itself_keeps_the_content),
         TEST(an_acl_needs_no_upload_and_obeys_the_block),
         TEST(a_new_file_follows_its_parent_and_a_replacement_the_old_one),
+        TEST(inherited_acls_limit_the_new_directories),
         TEST(the_group_gets_no_rights_of_the_mask),
         TEST(the_quota_counts_a_replacement_once),
         TEST(empty_objects_meet_the_limit_on_metadata),
