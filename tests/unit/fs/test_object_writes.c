@@ -563,7 +563,7 @@ static void lease_exclusively(const char *name)
     struct rig_mount mount;
     Fs__Call *call = FS_CALL(GET_INODE, get_inode, FS_MESSAGE(GetInode, get_inode, .inode = directory));
 
-    rig_mount(&mount, 0, true);
+    rig_mount(&mount, top, true);
     for (uint32_t i = 0; i < 10; i++) {
         rig.now_ms += FS_LEASE_MS / 2;
         rig_pass(FS_JOB_SPACE);
