@@ -167,20 +167,6 @@ def a_straggler_waits_for_a_slower_replica(c):
         c.ok('its flush begins only when they are back', wait_ms >= 25, wait_ms)
 
 
-def two_groups_of_late_writers_merge(c, first, second):
-    """Each writer returns 30 ms after its flush, and a little later than the one before it.  The second group begins during a flush."""
-    repeats = 8
-
-    def writer(number, delay_s):
-        time.sleep(delay_s)
-        array.write('a', [LARGE] * repeats, 0.03 + number * 0.0005)
-    with Array() as array, array.disk.fault('spinning'), concurrent.futures.ThreadPoolExecutor(first + second) as pool:
-        list(pool.map(writer, range(first + second), [0] * first + [0.08] * second))
-        c.equal('all writes succeed', array.statuses(), {201})
-        flushes = len(array.changes('a', [FLUSH]))
-        c.ok('they soon share every flush', flushes <= repeats + 2, flushes)
-
-
 def a_failed_flush_fails_only_its_volume(c, size):
     with Array() as array, array.disk.fault('spinning'):
         array.run(spread(9, VOLUMES, [size]))
@@ -257,7 +243,6 @@ run_cases(checks, [*((sixteen_writers_share_each_flush, size, names) for size in
                    (a_small_write_beside_large_ones, 'a', 2), (a_small_write_beside_large_ones, 'b', 1),
                    (writers_that_return_slowly_are_not_awaited, SMALL, 10), (writers_that_return_slowly_are_not_awaited, LARGE, 70),
                    a_straggler_waits_for_a_slower_replica,
-                   *((two_groups_of_late_writers_merge, *groups) for groups in ((4, 4), (5, 3))),
                    (a_failed_flush_fails_only_its_volume, SMALL), (a_failed_flush_fails_only_its_volume, LARGE),
                    no_later_flush_hides_a_failed_one, a_failed_write_spares_the_rest_of_its_round,
                    (a_power_cut_at_every_step_loses_nothing, '-volume.writeCache=on'),

@@ -38,8 +38,6 @@ void flush_round_arrived(struct flush_rounds *r, const struct needle_write *w)
     if (writers->expected == 0 || !has_writer(w))
         return;
     writers->expected--;
-    if (writers->returned_ns < writers->answered_ns)
-        writers->returned_ns = w->queued_ns;
     if (w->queued_ns > writers->answered_ns + EXPECTED_FOR_NS)
         writers->expected = 0;
 }
@@ -201,13 +199,11 @@ static uint64_t round_end_ns(const struct flush_rounds *r, enum round_kind kind)
     if (writers->expected == 0)
         return 0;
     uint64_t flush_took_ns = writers->answered_ns - writers->flush_ns;
-    /* The wait for the first writer says nothing about how fast the others follow it. */
-    uint64_t filling_since_ns = max_u64(round.began_ns, writers->returned_ns);
-    uint64_t idle_since_ns = min_u64(round.wrote_ns, filling_since_ns + round.bytes * DISK_NS_PER_BYTE);
+    uint64_t idle_since_ns = min_u64(round.wrote_ns, round.began_ns + round.bytes * DISK_NS_PER_BYTE);
     uint64_t end_ns = idle_since_ns + min_u64(flush_took_ns / PAUSE_PART, PAUSE_MAX_NS);
-    bool awaits_late_writers = round.queued_ns < writers->answered_ns && round.writes <= writers->expected;
+    bool awaits_most_writers = round.queued_ns < writers->answered_ns && round.writes < writers->expected;
 
-    if (awaits_late_writers)
+    if (awaits_most_writers)
         end_ns = max_u64(end_ns, writers->answered_ns + flush_took_ns);
     return min_u64(end_ns, round.deadline_ns);
 }
