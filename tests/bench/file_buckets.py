@@ -32,8 +32,8 @@ FILES, ORDINARY, BASELINE, WEED, MINIO = 'file bucket', 'ordinary bucket', 'base
 TARGETS = {'put-4m': ('PUT of 4 MiB', 0.8), 'get-4m': ('GET of 4 MiB', 0.6), 'put-4k': ('PUT of 4 KiB', 0.6), 'get-4k': ('GET of 4 KiB', 0.6),
            'list': ('a cached list of 1,000', 0.2)}
 LINK_TARGETS = {'put-links': ('PUT of 4 MiB', 0.9), 'get-links': ('GET of 4 MiB', 0.9)}
-MOUNT_LOADS = {'create': 'empty files created', 'write': 'files of 4 KiB written and flushed', 'read': 'those read by another mount',
-               'stream-write': 'MiB written to one file', 'stream-read': 'those read by another mount'}
+MOUNT_LOADS = {'create': 'empty files created', 'write': 'files of 4 KiB written and flushed', 'read': 'those files read by another mount',
+               'stream-write': 'MiB written to one file', 'stream-read': 'those MiB read by another mount'}
 BASELINE_TARGET = 0.95
 MOUNT_PROCESSES, MOUNT_FILES, STREAM_MIB = 4, 1000, 256
 QUIET_SHARE = 0.1  # of the usual wait for background work, which the time of a whole run does not allow
