@@ -264,7 +264,7 @@ static void warn_if_settings_differ(const struct creation *c)
 
 static int reject_files(struct worker *w, const S3__Bucket *bucket)
 {
-    return worker_fail(w, "the bucket '%s' serves the files of a file system: use fs://%s instead", bucket->entry->name,
+    return worker_fail(w, "the bucket '%s' serves the files of a file system: use fs://%s/KEY instead", bucket->entry->name,
                        bucket->binding->name);
 }
 

@@ -136,7 +136,7 @@ static int open_source(struct worker *w, struct selection *s)
         b->from.is_prefix = true;
     int rc = open_bucket(w, b);
     if (rc == 0 && b->source->binding != NULL)
-        return worker_reject(w, "this bucket served the files of a file system: use fs://%s instead", b->source->binding->name);
+        return worker_reject(w, "this bucket served the files of a file system: use fs://%s/KEY instead", b->source->binding->name);
     if (rc == 0)
         rc = cursor_begin(b, ROW_OBJECT, &s->objects);
     if (rc == 0)

@@ -49,7 +49,7 @@ int binding_check_call(struct s3_txn *t, const S3__Call *call)
     if (!is_about_trash(call))
         return 0;
     const char *message =
-        arena_printf(&t->arena, "The bucket serves the files of a file system. Use fs://%s instead.", binding->name);
+        arena_printf(&t->arena, "The bucket serves the files of a file system. Use fs://%s/KEY instead.", binding->name);
 
     return message != NULL ? s3_txn_reject(t, S3_INVALID_BUCKET_STATE, message) : DFS_ENOMEM;
 }
