@@ -524,6 +524,24 @@ static bool is_copying(const struct fs_txn *t)
     return t->call->op_case == FS__CALL__OP_COMMIT || t->call->op_case == FS__CALL__OP_RESIZE;
 }
 
+/* The inode has its new version already, so only the row and its counts are left to change. */
+static int remove_headers(struct fs_txn *t, const struct fs_node *n)
+{
+    struct bytes name = BYTES_LIT(FS_S3_HEADERS_XATTR);
+    struct row_key k;
+    struct bytes key = row_of_key(&k, FS_ROW_XATTR, n->id, name);
+    struct bytes value;
+    int rc = n->inode->xattrs != 0 ? map_get(t->rows.map, key, &value) : DFS_ENOTFOUND;
+
+    if (rc != 0)
+        return rc == DFS_ENOTFOUND ? 0 : rc;
+    n->inode->xattrs--;
+    n->row->xattr_name_bytes -= (uint32_t)name.n + 1;
+    n->row->xattr_value_bytes -= (uint32_t)value.n;
+    map_delete(t->rows.map, key);
+    return 0;
+}
+
 /* What S3 has said about a file does not hold for another content.  Clients would trust an old checksum or mtime in its headers. */
 static int drop_stamp(struct fs_txn *t, struct fs_node *n)
 {
@@ -532,7 +550,7 @@ static int drop_stamp(struct fs_txn *t, struct fs_node *n)
     if (INJECTED(FS_BUG_KEEPS_STAMP))
         return 0;
     n->row->stamp = (ProtobufCBinaryData){0};
-    return is_copying(t) ? 0 : fs_xattr_write(t, n, BYTES_LIT(FS_S3_HEADERS_XATTR), BYTES_NONE);
+    return is_copying(t) ? 0 : remove_headers(t, n);
 }
 
 Fs__Inode *fs_node_describe(struct fs_txn *t, const struct fs_node *n)
