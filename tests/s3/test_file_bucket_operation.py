@@ -179,27 +179,27 @@ def the_placement_is_that_of_the_subvolume(c):
 def a_backup_has_the_objects(c):
     with ReplicaCluster(o.dfs, servers=1).up(0) as s, FsGateway(o.dfs, s.masters).up() as holder, \
             S3Gateway(o.dfs, s.masters).up() as gateway, gateway.client() as client:
-        holder.create('home')
-        gateway.must('s3', 'bucket', 'home', '-fs=home')
-        client.put('home', 'f', CONTENT, {'x-amz-meta-color': 'red'}).must()
-        upload = client.create_upload('home', 'open')
-        part = client.put_part('home', 'open', upload, 1, CONTENT).must().headers['etag']
+        holder.create('site')
+        gateway.must('s3', 'bucket', 'site', '-fs=site')
+        client.put('site', 'f', CONTENT, {'x-amz-meta-color': 'red'}).must()
+        upload = client.create_upload('site', 'open')
+        part = client.put_part('site', 'open', upload, 1, CONTENT).must().headers['etag']
         plain, mirror = Mirror(o.dfs, s.masters), Mirror(o.dfs, s.masters)
         plain.must()
         first = mirror.add_point()
         time.sleep(2)
-        client.delete('home', 'f').must()
+        client.delete('site', 'f').must()
         mirror.add_point()
-        fails_with(c, 'a restore of objects names the files', 'fs://home', gateway, 'restore', str(plain.path), 's3://home/f')
-        gateway.must('restore', str(plain.path), 'fs://home/f')
-        found = client.get('home', 'f')
+        fails_with(c, 'a restore of objects names the files', 'fs://site', gateway, 'restore', str(plain.path), 's3://site/f')
+        gateway.must('restore', str(plain.path), 'fs://site/f')
+        found = client.get('site', 'f')
         c.ok('which brings back content and metadata', (found.body, found.headers.get('x-amz-meta-color')) == (CONTENT, 'red'), found)
     for what, restored in (('a backup', plain.restored()), ("a mirror's earlier point", mirror.restored(first))):
         with restored as s, FsGateway(o.dfs, s.masters).up(), S3Gateway(o.dfs, s.masters).up() as gateway, gateway.client() as client:
-            found = client.get('home', 'f')
+            found = client.get('site', 'f')
             c.ok(what + ': the object', (found.body, found.headers.get('etag')) == (CONTENT, etag_of(CONTENT)), found)
-            client.complete('home', 'open', upload, [part]).must()
-            c.ok(what + ': the open upload', client.get('home', 'open').body == CONTENT)
+            client.complete('site', 'open', upload, [part]).must()
+            c.ok(what + ': the open upload', client.get('site', 'open').body == CONTENT)
             c.equal(what + ': the checks', [gateway.command(x, 'check')[0] for x in ('s3', 'fs')], [0, 0])
 
 
