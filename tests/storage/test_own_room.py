@@ -64,7 +64,7 @@ def garbage_counts_as_stored(c):
 def holes_do_not_count_as_stored(c):
     with server(64) as (s, stack):
         objects, node = Objects(s, stack), s.volume_nodes[0]
-        assert all(objects.write(n if n % 2 else 0, 8) for n in range(24))  # a volume without live objects would be vacuumed
+        assert all(objects.write(n if n % 4 else 0, 8) for n in range(24))  # with 30 % of garbage, a vacuum could remove the holes
         Blobs(s, stack).append(free_bytes(node) - 4 * MIB)
         s.must('purge', 's3://data')
 
