@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "master/adoption/step.h"
+#include "master/repair/repair.h"
 #include "master/sets/controller.h"
 #include "needle/array.h"
 #include "needle/check.h"
@@ -259,6 +260,8 @@ static bool advance(struct round *r, const struct adoption_volume *v)
     struct adoption_step s;
 
     decide(r, v, &s);
+    if (s.awaits_replicas)
+        repair_skip_delay(m->repair, v->id);
     if (s.kind != ADOPTION_CALLS && s.kind != ADOPTION_COMMITS)
         return s.kind != ADOPTION_IS_IDLE;
     struct adoption_task *task = id_table_get(&m->adoption.tasks, v->id, sizeof *task);

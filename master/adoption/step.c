@@ -277,6 +277,12 @@ static bool is_complete(const struct set_view *view)
     return in_sync >= view->wanted && !(view->set.flags & SET_IS_UNCONFIRMED);
 }
 
+static void wait_for_replicas(struct adoption_step *s)
+{
+    wait_for(s, "its replica set is being completed");
+    s->awaits_replicas = true;
+}
+
 static void decide_after_commit(struct master_server *m, const struct adoption_volume *v, const struct adoption_task *task,
                                 const char *absent, struct adoption_step *s)
 {
@@ -306,7 +312,7 @@ static void decide_after_commit(struct master_server *m, const struct adoption_v
     else if (has_closed_replica(&view))
         decide_opening_without_mark(m, v, task, &view, s);
     else if (!is_complete(&view))
-        wait_for(s, "its replica set is being completed");
+        wait_for_replicas(s);
     else
         FOREACH_HOLDER (h, v)
             if (h->node->up)

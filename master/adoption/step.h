@@ -53,6 +53,7 @@ struct adoption_step {
     uint32_t server_count;
     struct replica_placement replication; /* of ADOPTION_OPEN */
     uint64_t encoded_ns;                  /* of ADOPTION_COMMITS */
+    bool awaits_replicas;                 /* of ADOPTION_WAITS: the planner has yet to complete the replica set */
     char why[ADOPTION_WHY_MAX];           /* of waiting or being blocked: a clause */
 };
 

@@ -4,6 +4,7 @@
 #define DFS_MASTER_REPAIR_REPAIR_H
 
 #include <stdbool.h>
+#include <stdint.h>
 
 struct master_server;
 struct repair;
@@ -14,5 +15,8 @@ int repair_new(struct master_server *m, struct repair **out);
 void repair_free(struct repair *r);
 /* The Raft cluster's view or state has changed; after controller_update(). */
 void repair_update(struct repair *r);
+/* The caller knows that the replicas which this volume lacks have never existed, so the planner need not wait for them to appear.
+ * It still waits for members that are offline.  This ends the present wait only. */
+void repair_skip_delay(struct repair *r, uint32_t volume_id);
 
 #endif

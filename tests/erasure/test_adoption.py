@@ -224,6 +224,19 @@ def held_shards_that_the_log_does_not_know_are_not_adopted_again(c):
         c.ok('the adoption is refused', is_blocked(s, 'adopted before'))
 
 
+def a_new_leader_does_not_wait_for_replicas_that_never_existed(c):
+    """The second server comes only after the restart, so the old leader cannot have begun the second replica."""
+    with ReplicaCluster(o.dfs, servers=1) as s:
+        files = with_deletes(s.volume_nodes, 7)
+        s.up(feature_version=0)
+        s.wait('the replica to be open', lambda: 'being completed' in ' '.join(adopt(s).get('Story', [])))
+        s[0].restart()
+        s.wait('the new leader to count it', lambda: s.ask_leader('/cluster/status').get('Copies', {}).get('Lacking'))
+        s.add_server().start()
+        finish(s)
+        check_adopted(c, s, 7, files)
+
+
 def crashes_do_not_stop_it(c):
     """The leader, and then a holder, is killed as soon as the disks show a step."""
     with ReplicaCluster(o.dfs, masters=3, servers=4) as s:
@@ -261,5 +274,6 @@ run_cases(checks, [both_layouts_are_adopted, a_drained_holder_does_not_bring_a_d
                    a_leftover_dat_is_not_taken_for_the_replica_of_a_crashed_decoding,
                    the_shards_stay_until_a_replica_without_its_mark_is_open,
                    a_dat_that_is_newer_than_the_shards_stays, a_record_that_cannot_be_reconstructed_stops_it,
-                   held_shards_that_the_log_does_not_know_are_not_adopted_again, crashes_do_not_stop_it], at_once=3)
+                   held_shards_that_the_log_does_not_know_are_not_adopted_again,
+                   a_new_leader_does_not_wait_for_replicas_that_never_existed, crashes_do_not_stop_it], at_once=3)
 checks.done()

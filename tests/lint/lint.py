@@ -124,7 +124,7 @@ DIRECTORY_MAY_INCLUDE = {
                    'master/vacuum', 'master/inventory/inventory.h', 'master/policy', 'master/topology/collection_totals.h',
                    'master/topology/disk_name.h', 'master/topology/legacy_shards.h', 'master/journals/open_failures.h',
                    'master/journals/root_watch.h'},
-    'master/adoption': {'master', 'master/sets/controller.h', 'master/topology'},
+    'master/adoption': {'master', 'master/repair/repair.h', 'master/sets/controller.h', 'master/topology'},
     'master/assign': {'master', 'master/policy/derived.h', 'master/policy/spill_limit.h', 'master/policy/tiers.h',
                       'master/raft/fsm_origin.h', 'master/sets/controller.h', 'master/topology'},
     'master/coding': {'master', 'master/policy', 'master/repair', 'master/sets', 'master/topology'},
