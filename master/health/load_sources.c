@@ -7,7 +7,6 @@
 #include "needle/array.h"
 #include "needle/label.h"
 #include "needle/order.h"
-#include "net/health/findings_format.h"
 #include "net/http/http_util.h"
 
 #define SOURCES_MAX      16384u
@@ -71,18 +70,13 @@ static void store(struct load_sources *all, struct load_source *source, struct b
     all->v[at] = *source;
 }
 
-void load_sources_take_server(struct load_sources *all, const char *address, struct bytes health, uint64_t now_ms)
+void load_sources_take_server(struct load_sources *all, const char *address, const json_t *health, uint64_t now_ms)
 {
     struct load_source source = {.heard_ms = now_ms};
-
-    if (health.n > FINDINGS_JSON_MAX)
-        return;
-    json_t *document = json_loadb(health.p, health.n, 0, NULL);
-    const json_t *report = json_object_get(document, LOAD_REPORT_MEMBER);
+    const json_t *report = json_object_get(health, LOAD_REPORT_MEMBER);
 
     snprintf(source.name, sizeof source.name, "%s", address);
     store(all, &source, bytes_of(json_string_value(report), json_string_length(report)));
-    json_decref(document);
 }
 
 void load_sources_take_gateway(struct load_sources *all, const struct http_params *params, uint64_t now_ms)

@@ -6,6 +6,7 @@
 #include "net/load/load_report.h"
 
 struct http_params;
+struct json_t;
 
 struct load_source {
     char name[ADDR_TEXT_MAX + 48]; /* the address of a volume server, or "S3 gateway ADDRESS" */
@@ -24,7 +25,7 @@ struct load_sources {
 
 /* These take the report out of a volume server's health report, or out of the parameters of /gateway/report.  It is
  * lost if memory is lacking. */
-void load_sources_take_server(struct load_sources *all, const char *address, struct bytes health, uint64_t now_ms);
+void load_sources_take_server(struct load_sources *all, const char *address, const struct json_t *health, uint64_t now_ms);
 void load_sources_take_gateway(struct load_sources *all, const struct http_params *params, uint64_t now_ms);
 /* NULL if there is none.  Valid until the next report. */
 const struct load_source *load_sources_find(const struct load_sources *all, const char *name);

@@ -71,19 +71,19 @@ static void compare_clocks(struct data_node *n, struct findings *report, uint64_
         log_warning("%s", f.what);
 }
 
-struct traffic node_health_take(struct data_node *n, struct bytes json, uint32_t peer_list, const struct loop *loop)
+struct traffic node_health_take(struct data_node *n, const struct json_t *json, uint32_t peer_list, const struct loop *loop)
 {
     struct findings *report = malloc(sizeof *report);
     struct traffic increase = {0};
 
-    if (report != NULL && node_health_of(n) != NULL && findings_parse(json, loop_wall_s(loop), report) == 0) {
+    if (report != NULL && node_health_of(n) != NULL && findings_take(json, loop_wall_s(loop), report) == 0) {
         compare_clocks(n, report, loop_wall_s(loop));
         if (!node_health_is_current(n) || n->health->dirs.unlisted[0].id[0] != '\0')
-            dir_history_parse(json, &n->health->dirs);
+            dir_history_take(json, &n->health->dirs);
         if (node_health_is_current(n))
             increase = traffic_since(&report->traffic, &n->health->traffic);
         else
-            own_daemons_parse(json, &n->health->daemons);
+            own_daemons_take(json, &n->health->daemons);
         keep(n, report, peer_list, loop_now_ms(loop));
         n->has_failed_disk = false;
         n->has_journal_dir_fault = false;

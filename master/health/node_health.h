@@ -39,9 +39,9 @@ struct node_health {
 struct node_health *node_health_of(struct data_node *n);
 /* Whether a health report has arrived on the server's current heartbeat stream. */
 bool node_health_is_current(const struct data_node *n);
-/* Stores the health report of a heartbeat; one that cannot be parsed is ignored.  Returns the traffic since the previous
+/* Stores the health report of a heartbeat; one that is NULL or invalid is ignored.  Returns the traffic since the previous
  * report on the same stream. */
-struct traffic node_health_take(struct data_node *n, struct bytes json, uint32_t peer_list, const struct loop *loop);
+struct traffic node_health_take(struct data_node *n, const struct json_t *json, uint32_t peer_list, const struct loop *loop);
 
 /* Whether the server's heartbeats are on time at this moment. */
 bool node_health_is_heard(const struct master_server *m, const struct data_node *n);

@@ -4,6 +4,7 @@
  * neither volumes nor has_no_volumes changes nothing.  The stream's end takes the node down at once; so do three missed beats.
  *
  * Every master takes the streams of servers that talk to all masters.  Other servers are sent on to the leader. */
+#include <jansson.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -31,6 +32,7 @@
 #include "needle/superblock.h"
 #include "net/cluster/heartbeat_digest.h"
 #include "net/grpc/grpc.h"
+#include "net/health/findings_format.h"
 #include "net/pb/master.pb-c.h"
 #include "net/sys/log.h"
 
@@ -495,6 +497,18 @@ static void take_heartbeat(struct master_server *m, struct data_node *n, const M
     assign_retry(m);
 }
 
+static void take_health_report(struct master_server *m, struct data_node *n, const MasterPb__Heartbeat *hb)
+{
+    if (hb->health_check.len > FINDINGS_JSON_MAX)
+        return;
+    json_t *report = json_loadb((const char *)hb->health_check.data, hb->health_check.len, 0, NULL);
+    struct traffic served = node_health_take(n, report, hb->peer_list, m->loop);
+
+    master_page_add_traffic(m->page, INTERFACE_BLOBS, &served);
+    load_sources_take_server(master_page_load(m->page), n->url, report, loop_now_ms(m->loop));
+    json_decref(report);
+}
+
 static void take_message(struct grpc_call *call, struct bytes message)
 {
     struct master_server *m = master_of_call(call);
@@ -510,15 +524,10 @@ static void take_message(struct grpc_call *call, struct bytes message)
     /* Before a node is bound, a beat without an address (SeaweedFS's report of shards) says nothing. */
     if (n == NULL && hb->ip[0] != '\0')
         n = bind_node(m, call, hb);
-    if (n != NULL && hb->health_check.len > 0) {
-        struct bytes health = bytes_of(hb->health_check.data, hb->health_check.len);
-        struct traffic served = node_health_take(n, health, hb->peer_list, m->loop);
-
-        master_page_add_traffic(m->page, INTERFACE_BLOBS, &served);
-        load_sources_take_server(master_page_load(m->page), n->url, health, loop_now_ms(m->loop));
-    } else if (n != NULL && review(m, n, hb) && follow_directories(m, n, hb)) {
+    if (n != NULL && hb->health_check.len > 0)
+        take_health_report(m, n, hb);
+    else if (n != NULL && review(m, n, hb) && follow_directories(m, n, hb))
         take_heartbeat(m, n, hb);
-    }
     protobuf_c_message_free_unpacked(&hb->base, NULL);
 }
 

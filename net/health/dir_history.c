@@ -18,12 +18,11 @@ static void copy_unlisted(const json_t *object, struct dir_history_unlisted *out
     copy_text(json_object_get(object, DIR_HISTORY_PATH), out->path, sizeof out->path);
 }
 
-void dir_history_parse(struct bytes report, struct dir_history *out)
+void dir_history_take(const json_t *report, struct dir_history *out)
 {
-    json_t *document = json_loadb(report.p, report.n, 0, NULL);
-    const json_t *ids = json_object_get(document, DIR_HISTORY_JOURNAL_IDS);
-    const json_t *emptied = json_object_get(document, DIR_HISTORY_EMPTIED);
-    const json_t *unlisted = json_object_get(document, DIR_HISTORY_UNLISTED);
+    const json_t *ids = json_object_get(report, DIR_HISTORY_JOURNAL_IDS);
+    const json_t *emptied = json_object_get(report, DIR_HISTORY_EMPTIED);
+    const json_t *unlisted = json_object_get(report, DIR_HISTORY_UNLISTED);
 
     for (size_t i = 0; i < DIR_HISTORY_IDS_MAX; i++) {
         copy_text(json_array_get(ids, i), out->journal_ids[i], sizeof out->journal_ids[i]);
@@ -31,7 +30,6 @@ void dir_history_parse(struct bytes report, struct dir_history *out)
     }
     out->emptied_count = (uint32_t)json_array_size(emptied);
     copy_text(json_array_get(emptied, 0), out->emptied, sizeof out->emptied);
-    json_decref(document);
 }
 
 bool dir_history_has_journal_dir(const struct dir_history *h, const char *uuid)

@@ -7,7 +7,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "needle/bytes.h"
+struct json_t;
 
 /* The keys of two arrays of strings in the report. */
 #define DIR_HISTORY_JOURNAL_IDS "JournalDirIds"
@@ -35,7 +35,7 @@ struct dir_history {
 };
 
 /* What the report lacks, as that of an earlier release does, is left empty. */
-void dir_history_parse(struct bytes report, struct dir_history *out);
+void dir_history_take(const struct json_t *report, struct dir_history *out);
 /* Whether the directory with that id is or was a journal directory. */
 bool dir_history_has_journal_dir(const struct dir_history *h, const char *uuid);
 

@@ -31,10 +31,9 @@ void own_daemons_json(struct jsonw *w)
     jsonw_object_end(w);
 }
 
-void own_daemons_parse(struct bytes report, struct own_daemons *out)
+void own_daemons_take(const json_t *report, struct own_daemons *out)
 {
-    json_t *document = json_loadb(report.p, report.n, 0, NULL);
-    const json_t *daemons = json_object_get(document, REPORT_KEY);
+    const json_t *daemons = json_object_get(report, REPORT_KEY);
 
     out->is_known = json_is_object(daemons);
     for (size_t i = 0; i < OWN_DAEMONS; i++) {
@@ -42,5 +41,4 @@ void own_daemons_parse(struct bytes report, struct own_daemons *out)
 
         (void)snprintf(out->addresses[i], ADDR_TEXT_MAX, "%s", address != NULL ? address : "");
     }
-    json_decref(document);
 }

@@ -5,6 +5,7 @@
 
 #include "net/addr.h"
 
+struct json_t;
 struct jsonw;
 
 enum own_daemon { OWN_MASTER, OWN_S3, OWN_FS, OWN_NBD, OWN_DAEMONS };
@@ -20,7 +21,7 @@ void own_daemons_add(enum own_daemon daemon, const char *address);
 const char *own_daemons_address(enum own_daemon daemon);
 /* Adds the recorded daemons to the open object of a report.  Any thread. */
 void own_daemons_json(struct jsonw *w);
-/* Reads them from a report, which may be any bytes.  Any thread. */
-void own_daemons_parse(struct bytes report, struct own_daemons *out);
+/* Reads them from a report, which may be any JSON value.  Any thread. */
+void own_daemons_take(const struct json_t *report, struct own_daemons *out);
 
 #endif
