@@ -5,7 +5,7 @@
 
 #include "master/health/file_count.h"
 #include "master/health/probes.h"
-#include "master/topology/data_node.h"
+#include "master/topology/rack_census.h"
 #include "net/health/dir_history.h"
 #include "net/health/findings.h"
 #include "net/health/own_daemons.h"
@@ -23,6 +23,7 @@ struct node_health {
     uint64_t unrebuildable_bytes;     /* of its replicas, by its last trial in rebuild_room.c */
     bool clock_off;                   /* in its last report */
     uint8_t domains[2];               /* its data center and its rack, as the current count of site_loss.c numbers them */
+    struct domain_name lost_domain;   /* while it is offline: its rack or data center if all of that is down, or else "" */
     struct node_probe probe;
     uint64_t report_ms;    /* when its last report arrived */
     uint64_t report_up_ms; /* the fields below belong to the stream that began then */

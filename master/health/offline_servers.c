@@ -83,8 +83,7 @@ static void set_origin(struct finding *f, const struct domain_name *name)
     (void)snprintf(f->origin, sizeof f->origin, "%.*s", (int)sizeof f->origin - 1, name->text);
 }
 
-/* `domain` is the lost rack or data center that the server is in, or "". */
-static void report_down(const struct cluster_check *e, const struct data_node *n, const struct domain_name *domain)
+static void report_down(const struct cluster_check *e, const struct data_node *n)
 {
     struct finding f = finding_of(FINDING_SERVER_DOWN, SEVERITY_AT_RISK, n->url);
     struct absence a = absence_of(e, n);
@@ -94,8 +93,8 @@ static void report_down(const struct cluster_check *e, const struct data_node *n
         return;
     if (f.severity != SEVERITY_FINE)
         say_remedy(e, &f);
-    if (domain->text[0] != '\0') {
-        set_origin(&f, domain);
+    if (n->health->lost_domain.text[0] != '\0') {
+        set_origin(&f, &n->health->lost_domain);
         f.follows = FAULT_DOMAIN;
     }
     findings_add(e->out, &f);
@@ -224,29 +223,21 @@ static void report_domains(const struct cluster_check *e, const struct rack_cens
     }
 }
 
-static void claim_findings_about(const struct data_node *n, const struct domain_name *name, struct findings *all)
+static void claim_findings_about(const struct data_node *n, struct findings *all)
 {
     for (struct finding *f = all->list; f < all->list + all->count; f++) {
         const char *place = f->origin[0] != '\0' ? f->origin : f->server;
 
         if (f->kind != FINDING_SERVER_DOWN && (strcmp(place, n->url) == 0 || strcmp(place, n->addr.host) == 0))
-            set_origin(f, name);
+            set_origin(f, &n->health->lost_domain);
     }
 }
 
 void offline_servers_claim_findings(const struct cluster_check *e)
 {
-    struct rack_census census = take_census(e->master);
-
-    for (const struct data_node *n = e->master->topology.nodes; census.count > 0 && n != NULL; n = n->next) {
-        if (!is_offline(e->master, n))
-            continue;
-        struct domain_name name = lost_domain_of(&census, n);
-
-        if (name.text[0] != '\0')
-            claim_findings_about(n, &name, e->out);
-    }
-    rack_census_release(&census);
+    TOPOLOGY_FOREACH_NODE (n, &e->master->topology)
+        if (is_offline(e->master, n) && n->health->lost_domain.text[0] != '\0')
+            claim_findings_about(n, e->out);
 }
 
 /* ---- planned stops ---- */
@@ -279,9 +270,8 @@ void check_offline_servers(const struct cluster_check *e)
     TOPOLOGY_FOREACH_NODE (n, &e->master->topology) {
         if (!is_offline(e->master, n))
             continue;
-        struct domain_name domain = lost_domain_of(&census, n);
-
-        report_down(e, n, &domain);
+        n->health->lost_domain = lost_domain_of(&census, n);
+        report_down(e, n);
     }
     rack_census_release(&census);
     report_never_seen(e);

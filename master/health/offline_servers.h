@@ -7,7 +7,8 @@
 
 /* Adds those findings. */
 void check_offline_servers(const struct cluster_check *e);
-/* Makes a lost rack or data center the origin of the findings about its hosts.  Call it just before findings_group(). */
+/* Makes each rack or data center that check_offline_servers() has found lost the origin of the findings about its hosts.  Call it
+ * in the same step of the loop, just before findings_group(). */
 void offline_servers_claim_findings(const struct cluster_check *e);
 
 #endif
