@@ -67,6 +67,8 @@ struct health {
     struct loop_timer timer;
     uint64_t due_ms; /* of the next list */
     struct file_count files, counting;
+    bool lacks_replicas;      /* the planner had an under-replicated volume at the last list */
+    uint64_t lack_changed_ms; /* when that last began or ended */
     struct findings shown, next;
     uint64_t reuse_until_ms; /* of `shown` */
     uint64_t rest_until_ms;  /* the same limit for the timer, which also retries growths */
@@ -252,10 +254,36 @@ static void measure_disk_types(const struct topology *t, struct capacity *c)
         c->type_count = 0;
 }
 
+/* Returns whether this step has completed a count. */
+static bool step_count(struct health *h)
+{
+    if (!file_count_step(&h->counting, h->master, h->sites))
+        return false;
+    h->files = h->counting;
+    h->counting = (struct file_count){0};
+    return true;
+}
+
+/* The verdict follows the planner, and the summary the count, so the count must not wait for the timer when replicas are lost or
+ * all are back.  Returns whether the last count began after that, which in a large cluster takes several steps. */
+static bool count_follows_planner(struct health *h, const struct repair_stats *c)
+{
+    bool lacks_replicas = c != NULL && c->with[TRAIT_UNDER_REPLICATED] > 0;
+
+    if (lacks_replicas != h->lacks_replicas) {
+        h->lacks_replicas = lacks_replicas;
+        h->lack_changed_ms = loop_now_ms(h->master->loop);
+        (void)step_count(h);
+    }
+    return h->files.began_ms >= h->lack_changed_ms;
+}
+
 static void check_all(struct health *h, uint64_t now_s, struct write_dry_run *writes)
 {
     struct master_server *m = h->master;
     const struct repair_stats *c = planner_ready(m->repair) ? &m->repair->repair_stats : NULL;
+    bool is_count_current = count_follows_planner(h, c);
+    bool is_verified = is_count_current && c != NULL && c->with[TRAIT_UNVERIFIED] + c->with[TRAIT_INCONSISTENT] == 0;
     struct cluster_check e = {m, c, &h->files, now_s, &h->next};
     char overview[FINDING_TEXT_MAX] = "";
     struct reporter in_overview = finding_reporter(overview, now_s);
@@ -297,8 +325,7 @@ static void check_all(struct health *h, uint64_t now_s, struct write_dry_run *wr
         mirror_reports_clear(&h->mirrors);
     }
     if (known && e.out->verdict != SEVERITY_UNREADABLE)
-        file_count_say(e.files, &m->topology, e.out, c != NULL && c->with[TRAIT_UNVERIFIED] + c->with[TRAIT_INCONSISTENT] == 0,
-                       overview);
+        file_count_say(e.files, &m->topology, e.out, is_verified, overview);
     coding_say_summary(m, &in_overview);
     if (redundant.text[0] != '\0' && e.out->verdict == SEVERITY_FINE)
         finding_say(overview, "Any one of the %s may fail.", redundant.text);
@@ -485,12 +512,8 @@ static void on_timer(void *arg)
 
     if (h->counting.cursor == 0 && update_presence(m))
         invalidate(h);
-    counted = file_count_step(&h->counting, m, h->sites);
+    counted = step_count(h);
     loop_timer_set(&h->timer, !counted ? BETWEEN_SLICES_MS : settling ? SETTLING_EVERY_MS : EVERY_MS);
-    if (counted) {
-        h->files = h->counting;
-        h->counting = (struct file_count){0};
-    }
     if (counted || now_ms >= h->due_ms) {
         h->due_ms = now_ms + 2 * EVERY_MS;
         if (now_ms >= h->rest_until_ms) {

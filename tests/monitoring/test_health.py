@@ -21,10 +21,10 @@ from kit import dat
 from kit.checks import Checks, arguments, run_cases
 from kit.client import BINARY, ask, json_of, metric, raw
 from kit.cluster import Cluster, ReplicaCluster
-from kit.health import AT_RISK, UNREADABLE, HealthCheck, with_tls
+from kit.health import AT_RISK, FINE, UNREADABLE, HealthCheck, with_tls
 from kit.process import Process
 from kit.system import preload, run, small_disk, temp_dir
-from kit.wait import eventually
+from kit.wait import PATIENCE_S, eventually
 
 o = arguments(__doc__)
 SLOW_DISK, SHIFT_CLOCK = preload('slow_disk'), preload('shift_clock')
@@ -113,6 +113,22 @@ def a_replica_is_missing(c):
         health.expect(AT_RISK, 'folder_gone few_copies no_writes', f'{emptied.volume} has restarted without',
                       '1 volume with 5 blobs is under-replicated')
         health.fine('All 5 blobs have 2 verified replicas.', server=emptied.restart().volume)
+
+
+def a_wiped_server_gets_its_replica_back(c):
+    """Looks every 10 ms, because an operator's script goes on at the first report that is fine."""
+    with store(1, 3).up() as s:
+        health, (_, volume) = HealthCheck(c, s), fill(s, replication='002')
+        health.fine('All 5 blobs have 3 verified replicas.')
+        wiped, kept, _ = s.converge().servers()
+        wiped.wipe()
+        s.wait('the loss', lambda: 'All 5 blobs have 2 ' in health.status()[1])
+        wiped.start()
+        end = time.monotonic() + PATIENCE_S
+        while (report := s[0].get('/cluster/health'))['Status'] != FINE and time.monotonic() < end:
+            time.sleep(0.01)
+        c.equal('the replica is complete by then', wiped.content(volume), kept.content(volume))
+        c.ok('and the summary counts it', report['Summary'].startswith('All 5 blobs have 3 '), report)
 
 
 def an_old_replica_returns(c):
@@ -374,7 +390,7 @@ CASES = [*((a_server_is_down, i) for i in range(3)), a_server_stands_still_and_i
          *((a_disk_is_slow, mode) for mode in ('group', 'paced', 'none')), a_disk_hangs, requests_are_logged, old_knowledge_is_called_old,
          *((the_last_replica_goes_under_its_server, kind) for kind in ('folder_gone', 'broken')),
          a_disk_is_not_mounted, a_certificate_ends]
-CASES += [a_master_is_given_up, an_empty_directory_is_read_only, a_volume_is_being_made]
+CASES += [a_master_is_given_up, an_empty_directory_is_read_only, a_volume_is_being_made, a_wiped_server_gets_its_replica_back]
 run_cases(checks, CASES, at_once=len(CASES))
 if HealthCheck.seconds:
     print(f'{len(HealthCheck.seconds)} changes were told after {max(HealthCheck.seconds):.1f} s at most')
