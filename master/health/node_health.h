@@ -5,7 +5,7 @@
 
 #include "master/health/file_count.h"
 #include "master/health/probes.h"
-#include "master/topology/data_node.h"
+#include "master/topology/rack_census.h"
 #include "net/health/dir_history.h"
 #include "net/health/findings.h"
 #include "net/health/own_daemons.h"
@@ -23,6 +23,7 @@ struct node_health {
     uint64_t unrebuildable_bytes;     /* of its replicas, by its last trial in rebuild_room.c */
     bool clock_off;                   /* in its last report */
     uint8_t domains[2];               /* its data center and its rack, as the current count of site_loss.c numbers them */
+    struct domain_name lost_domain;   /* while it is offline: its rack or data center if all of that is down, or else "" */
     struct node_probe probe;
     uint64_t report_ms;    /* when its last report arrived */
     uint64_t report_up_ms; /* the fields below belong to the stream that began then */
@@ -39,9 +40,9 @@ struct node_health {
 struct node_health *node_health_of(struct data_node *n);
 /* Whether a health report has arrived on the server's current heartbeat stream. */
 bool node_health_is_current(const struct data_node *n);
-/* Stores the health report of a heartbeat; one that cannot be parsed is ignored.  Returns the traffic since the previous
+/* Stores the health report of a heartbeat; one that is NULL or invalid is ignored.  Returns the traffic since the previous
  * report on the same stream. */
-struct traffic node_health_take(struct data_node *n, struct bytes json, uint32_t peer_list, const struct loop *loop);
+struct traffic node_health_take(struct data_node *n, const struct json_t *json, uint32_t peer_list, const struct loop *loop);
 
 /* Whether the server's heartbeats are on time at this moment. */
 bool node_health_is_heard(const struct master_server *m, const struct data_node *n);
