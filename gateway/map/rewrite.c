@@ -99,31 +99,30 @@ static bool frees_inputs_before(const struct lsm_rewrite *w, struct bytes key)
     return passed > 0 && (passed == span.count || lsm_compare(inputs[passed]->first, last) > 0);
 }
 
-static uint64_t table_bytes(const struct lsm_rewrite *w)
+static uint64_t table_bytes(const struct lsm_rewrite *w, uint64_t target_bytes)
 {
     const struct lsm_builder *b = &w->builder;
     uint64_t usual = w->map->cache->sizes.table_bytes;
 
     if (is_flush(w) && journal_is_full(w->map->journal))
         return min_u64(usual, LSM_FULL_WRITE_BYTES);
-    return lsm_table_may_grow(b->entries, b->index.out.n) ? lsm_table_target_bytes(w->map, w->level) : usual;
+    return lsm_table_may_grow(b->entries, b->index.out.n) ? target_bytes : usual;
 }
 
 /* A table also ends before it overlaps many tables of the next level, which bounds the work of its own compaction. */
-static bool must_end_before(const struct lsm_rewrite *w, struct bytes key)
+static bool must_end_before(const struct lsm_rewrite *w, struct bytes key, uint64_t target_bytes)
 {
     const struct lsm_level *next = next_level(w);
 
-    return w->builder.data.out.n >= table_bytes(w) || frees_inputs_before(w, key) ||
+    return w->builder.data.out.n >= table_bytes(w, target_bytes) || frees_inputs_before(w, key) ||
            (next != NULL && w->overlapped_end < next->count && lsm_compare(next->v[w->overlapped_end]->first, key) <= 0);
 }
 
-static int add_entry(struct lsm_rewrite *w, const struct lsm_entry *e)
+static int add_entry(struct lsm_rewrite *w, const struct lsm_entry *e, uint64_t target_bytes)
 {
     const struct lsm_sizes *sizes = &w->map->cache->sizes;
     const struct lsm_level *next = next_level(w);
     struct lsm_buffer *blob = &w->builder.data.out;
-    uint64_t target_bytes = lsm_table_target_bytes(w->map, w->level);
 
     /* One allocation, with room for the index and the filter, spares the copies and the holes in the heap that growing leaves. */
     if (!ARRAY_RESERVE(blob->p, blob->cap, target_bytes + target_bytes / 8))
@@ -138,13 +137,14 @@ static int add_entry(struct lsm_rewrite *w, const struct lsm_entry *e)
 /* Adds entries until the time is over (0), the table is complete (DFS_EFULL), or the merge fails or ends. */
 static int fill_table(struct lsm_rewrite *w, struct lsm_merge *merge, uint64_t end_ns)
 {
+    uint64_t target_bytes = lsm_table_target_bytes(w->map, w->level);
     struct bytes last = BYTES_NONE;
     const struct lsm_entry *e;
     int rc;
 
     for (uint32_t count = 1; (rc = lsm_merge_next(merge, &e)) == 0; count++) {
         if (!e->is_tombstone || may_be_below(w, e->key))
-            rc = w->builder.entries > 0 && must_end_before(w, e->key) ? DFS_EFULL : add_entry(w, e);
+            rc = w->builder.entries > 0 && must_end_before(w, e->key, target_bytes) ? DFS_EFULL : add_entry(w, e, target_bytes);
         if (rc != 0)
             break;
         last = e->key;
