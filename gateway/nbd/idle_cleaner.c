@@ -70,18 +70,12 @@ static struct disk_room room_of(struct idle_cleaner *ic, const struct journal_re
     return disk_rooms_get(&ic->rooms, reg->collection, now_ms(ic));
 }
 
-static bool next_earlier(const struct idle_cleaner *ic, const char **cursor, char out[JOURNAL_NAME_MAX])
-{
-    return earlier_collections_next(cursor, ic->call.collections.data, out);
-}
-
 static uint64_t least_room_of(struct idle_cleaner *ic, const struct journal_register *reg)
 {
-    uint64_t room_bytes = room_of(ic, reg).state.room_bytes;
-    char name[JOURNAL_NAME_MAX];
+    uint64_t room_bytes = UINT64_MAX;
 
-    for (const char *at = reg->earlier_collections; next_earlier(ic, &at, name);)
-        room_bytes = min_u64(room_bytes, disk_rooms_get(&ic->rooms, name, now_ms(ic)).state.room_bytes);
+    DISK_COLLECTIONS_EACH (c, reg, ic->call.collections.data)
+        room_bytes = min_u64(room_bytes, disk_rooms_get(&ic->rooms, c.name, now_ms(ic)).state.room_bytes);
     return room_bytes;
 }
 
@@ -109,12 +103,10 @@ static bool wastes_needed_space(const struct journal_usage *usage, struct space_
 
 static bool needs_cleaning(struct idle_cleaner *ic, const struct journal_register *reg)
 {
-    char name[JOURNAL_NAME_MAX];
-
-    for (const char *at = reg->earlier_collections; next_earlier(ic, &at, name);)
-        if (wastes_needed_space(&reg->usage, disk_rooms_get(&ic->rooms, name, now_ms(ic)).state))
+    DISK_COLLECTIONS_EACH (c, reg, ic->call.collections.data)
+        if (wastes_needed_space(&reg->usage, disk_rooms_get(&ic->rooms, c.name, now_ms(ic)).state))
             return true;
-    return wastes_needed_space(&reg->usage, room_of(ic, reg).state);
+    return false;
 }
 
 static bool is_skipped(struct idle_cleaner *ic, const struct journal_register *reg)
@@ -243,24 +235,18 @@ static void continue_visit(struct idle_cleaner *ic)
 
 /* ---- a round ---- */
 
-static void make_room_in(struct idle_cleaner *ic, const char *collection, bool has_full_disk)
-{
-    struct disk_room room = disk_rooms_get(&ic->rooms, collection, now_ms(ic));
-    bool is_short = room.short_since_ms != 0 && now_ms(ic) >= room.short_since_ms + SHORTAGE_MS;
-
-    /* The next round asks for a room that is awaited, and must come soon. */
-    ic->least_room_bytes = min_u64(ic->least_room_bytes, room.is_awaited ? 0 : room.state.room_bytes);
-    if (is_short || has_full_disk)
-        trash_sweeper_make_room(ic->sweeper, collection);
-}
-
 static void make_room_for(struct idle_cleaner *ic, const struct journal_register *reg)
 {
-    char name[JOURNAL_NAME_MAX];
+    DISK_COLLECTIONS_EACH (c, reg, ic->call.collections.data) {
+        struct disk_room room = disk_rooms_get(&ic->rooms, c.name, now_ms(ic));
+        bool is_short = room.short_since_ms != 0 && now_ms(ic) >= room.short_since_ms + SHORTAGE_MS;
+        bool is_present = c.name == reg->collection;
 
-    make_room_in(ic, reg->collection, disk_loops_is_full(ic->exports->loops, reg->id));
-    for (const char *at = reg->earlier_collections; next_earlier(ic, &at, name);)
-        make_room_in(ic, name, false);
+        /* The next round asks for a room that is awaited, and must come soon. */
+        ic->least_room_bytes = min_u64(ic->least_room_bytes, room.is_awaited ? 0 : room.state.room_bytes);
+        if (is_short || (is_present && disk_loops_is_full(ic->exports->loops, reg->id)))
+            trash_sweeper_make_room(ic->sweeper, c.name);
+    }
 }
 
 static void on_page(struct register_call *call, int rc)

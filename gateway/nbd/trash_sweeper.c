@@ -260,10 +260,9 @@ static bool is_short(const struct trash_sweeper *s, const char *collection)
 static enum benefit benefit_of(const struct trash_sweeper *s, const struct journal_register *reg)
 {
     bool is_present_short = is_short(s, reg->collection);
-    char name[JOURNAL_NAME_MAX];
 
-    for (const char *at = reg->earlier_collections; earlier_collections_next(&at, s->call.collections.data, name);)
-        if (is_short(s, name) != is_present_short)
+    DISK_COLLECTIONS_EACH (c, reg, s->call.collections.data)
+        if (is_short(s, c.name) != is_present_short)
             return BENEFIT_UNKNOWN;
     return is_present_short ? BENEFIT_CERTAIN : BENEFIT_NONE;
 }

@@ -13,4 +13,14 @@ void earlier_collections_change(char list[JOURNAL_NAME_MAX], const char *previou
  * `base` is the name of the base.  Returns false at the end. */
 bool earlier_collections_next(const char **cursor, const char *base, char out[JOURNAL_NAME_MAX]);
 
+struct collection_cursor {
+    const char *name, *rest;
+    char earlier[JOURNAL_NAME_MAX];
+};
+
+/* Sets c.name to reg->collection, and then to each earlier collection of that register. */
+#define DISK_COLLECTIONS_EACH(c, reg, base)                                                                                        \
+    for (struct collection_cursor c = {.name = (reg)->collection, .rest = (reg)->earlier_collections}; (c).name != NULL;           \
+         (c).name = earlier_collections_next(&(c).rest, base, (c).earlier) ? (c).earlier : NULL)
+
 #endif

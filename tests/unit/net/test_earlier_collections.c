@@ -41,10 +41,23 @@ static void the_oldest_entries_make_room(void **state)
     assert_string_equal(list, wanted);
 }
 
+static void the_present_collection_comes_before_the_earlier_ones(void **state)
+{
+    const struct journal_register reg = {.collection = "dfs-data@a", .earlier_collections = "@ab@"};
+    char seen[JOURNAL_NAME_MAX] = "";
+    int length = 0;
+
+    (void)state;
+    DISK_COLLECTIONS_EACH (c, &reg, "dfs-data")
+        length += snprintf(seen + length, sizeof seen - (size_t)length, "(%s)", c.name);
+    assert_string_equal(seen, "(dfs-data@a)(dfs-data@ab)()");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {cmocka_unit_test(a_change_lists_each_other_collection_once),
-                                       cmocka_unit_test(the_oldest_entries_make_room)};
+                                       cmocka_unit_test(the_oldest_entries_make_room),
+                                       cmocka_unit_test(the_present_collection_comes_before_the_earlier_ones)};
 
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
