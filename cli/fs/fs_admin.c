@@ -11,6 +11,8 @@
 #define POLL_MS          100u
 #define GATEWAYS_WAIT_MS 30000u
 
+#define NO_FS_GATEWAY_YET "no file system gateway has started yet; `dfs server -fs` runs one"
+
 int fs_admin_open(struct fs_admin *a, const char *tool, const struct tool_options *o)
 {
     *a = (struct fs_admin){0};
@@ -83,15 +85,9 @@ static int exchange(struct fs_admin *a, const Fs__Entry *entry, Fs__Call *call, 
     struct bytes request = arena_pack(&a->arena, &call->base);
     if (request.p == NULL)
         return fs_admin_fail(a, DFS_ENOMEM, "%s", dfs_err_text(DFS_ENOMEM));
-    for (uint64_t waited_ms = 0;; waited_ms += POLL_MS) {
+    do
         rc = partition_client_call(&a->client, entry != NULL ? entry->partition : 0, request, fs_call_changes(call), &response);
-        if (rc != DFS_ENOTFOUND || a->first_start_ms < POLL_MS)
-            break;
-        journal_admin_explain_wait(&a->client.admin, waited_ms,
-                                   "no file system gateway has started yet; `dfs server -fs` runs one");
-        clock_sleep_ms(POLL_MS);
-        a->first_start_ms -= POLL_MS;
-    }
+    while (rc == DFS_ENOTFOUND && a->awaits_gateway && journal_admin_wait_for_gateway(&a->client.admin, NO_FS_GATEWAY_YET));
     if (rc != 0)
         return rc;
     *out = arena_unpack(&a->arena, &fs__result__descriptor, response);

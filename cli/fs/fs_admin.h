@@ -12,9 +12,8 @@
 
 struct fs_admin {
     struct partition_client client;
-    struct arena arena; /* has the results; the caller may release it between calls */
-    /* For so long, calls wait for the first start of a gateway, which a script may have begun just now.  The caller may set it. */
-    uint32_t first_start_ms;
+    struct arena arena;  /* has the results; the caller may release it between calls */
+    bool awaits_gateway; /* calls wait for the first start of a gateway; the caller may set it */
 };
 
 /* tool: such as "fs create".  It and the options are borrowed until the close, and *a must not move.  Sends nothing yet.  Returns

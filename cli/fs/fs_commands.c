@@ -28,7 +28,6 @@
 
 #define CREATE_ATTEMPTS 3u
 #define SUBVOLUME_MODE  0755u
-#define FIRST_START_MS  10000u
 
 static int out_of_memory(struct command_run *run)
 {
@@ -213,7 +212,7 @@ static int create_file_system(struct command_run *run)
                    .quota_files = run->options->quota_files, .format = run->options->fs_format);
 
     run->admin.client.admin.first_contact_ms = run->options->timeout_ms; /* the cluster may have been started just now */
-    run->admin.first_start_ms = (uint32_t)min_u64(run->options->timeout_ms, FIRST_START_MS);
+    run->admin.awaits_gateway = true;
     create->collection = fs_collection_for_call(run->options->collection);
     int rc = fs_placement_check(&run->admin, create->collection);
 

@@ -20,16 +20,18 @@
 #include "net/sys/clock.h"
 #include "net/sys/rand.h"
 
-#define TOOL_LEASE_MS 5000u /* others wait this long after a tool was killed */
+#define TOOL_LEASE_MS    5000u /* others wait this long after a tool was killed */
 #define FIRST_CONTACT_MS 5000u
 #define STARTING_MS      15000u /* for a master that responds, but has no leader or no volume server yet */
 #define QUIET_WAIT_MS    5000u
 #define BRIEF_WAIT_MS    2000u
-#define STARTUP_MS 15000u /* until its volume servers have registered, a cluster seems to have no space */
-#define POLL_MS 200u
-#define RESEND_MS 1000u
-#define SILENT_MS 3000u /* since the last renewal */
-#define LISTED_MAX 65536u
+#define GATEWAY_START_MS 10000u
+#define GATEWAY_POLL_MS  100u
+#define STARTUP_MS       15000u /* until its volume servers have registered, a cluster seems to have no space */
+#define POLL_MS          200u
+#define RESEND_MS        1000u
+#define SILENT_MS        3000u /* since the last renewal */
+#define LISTED_MAX       65536u
 #define MAP_CACHE_BYTES  (16u << 20)
 
 /* A journal that this process opens, with its disk, with its map, or with neither. */
@@ -115,13 +117,18 @@ static void announce_wait(struct journal_admin *a, const char *why)
     a->has_announced_wait = true;
 }
 
-void journal_admin_explain_wait(struct journal_admin *a, uint64_t waited_ms, const char *why)
+bool journal_admin_wait_for_gateway(struct journal_admin *a, const char *why)
 {
-    if (waited_ms < BRIEF_WAIT_MS)
-        return;
-    if (a->first_wait_ms == 0)
-        a->first_wait_ms = clock_mono_ms() - waited_ms;
-    announce_wait(a, why);
+    if (a->gateway_waited_ms >= min_u64(a->timeout_ms, GATEWAY_START_MS))
+        return false;
+    if (a->gateway_waited_ms >= BRIEF_WAIT_MS) {
+        if (a->first_wait_ms == 0)
+            a->first_wait_ms = clock_mono_ms() - a->gateway_waited_ms;
+        announce_wait(a, why);
+    }
+    clock_sleep_ms(GATEWAY_POLL_MS);
+    a->gateway_waited_ms += GATEWAY_POLL_MS;
+    return true;
 }
 
 static void announce_silent_holder(struct journal_admin *a, const struct journal_register *reg, uint64_t lease_left_ms)

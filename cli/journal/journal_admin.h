@@ -31,7 +31,7 @@ struct journal_admin {
     /* private */
     const char *tool, *masters;
     bool has_contact, has_announced_wait;
-    uint64_t first_wait_ms;
+    uint64_t first_wait_ms, gateway_waited_ms;
 };
 
 /* tool: such as "nbd rm".  It and `masters` are borrowed until the close.  After a failure there is nothing to close. */
@@ -39,8 +39,9 @@ int journal_admin_open(struct journal_admin *a, const char *tool, const char *ma
 void journal_admin_close(struct journal_admin *a);
 /* Sets `error` and returns rc. */
 int journal_admin_fail(struct journal_admin *a, int rc, const char *fmt, ...) __attribute__((format(printf, 3, 4)));
-/* For a caller that has been polling for waited_ms: says once why, to a terminal after 2 s and to a log after 5 s. */
-void journal_admin_explain_wait(struct journal_admin *a, uint64_t waited_ms, const char *why);
+/* Pauses between two attempts, because a script may have started the first gateway just now.  Returns false once all pauses add
+ * up to the timeout or to 10 s.  Says once `why`, to a terminal after 2 s and to a log after 5 s. */
+bool journal_admin_wait_for_gateway(struct journal_admin *a, const char *why);
 
 /* Runs the call, and repeats it while its outcome is unknown.  Sets call->done and call->arg. */
 int journal_admin_call(struct journal_admin *a, struct register_call *call);

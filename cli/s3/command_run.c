@@ -12,20 +12,7 @@
 #include "net/sys/clock.h"
 #include "net/text/json_print.h"
 
-#define FIRST_START_MS 10000u
-#define POLL_MS        100u
-
 #define NOT_UPGRADED_YET "not all S3 gateways are known to be upgraded yet"
-
-bool command_wait_for_start(struct command_run *run, const char *why)
-{
-    if (run->waited_ms >= min_u64(run->options->timeout_ms, FIRST_START_MS))
-        return false;
-    journal_admin_explain_wait(&run->client.admin, run->waited_ms, why);
-    clock_sleep_ms(POLL_MS);
-    run->waited_ms += POLL_MS;
-    return true;
-}
 
 /* A holder that has just taken over cannot tell for a few seconds that all gateways are upgraded. */
 static bool is_temporary(const struct command_run *run, int rc)
@@ -39,7 +26,8 @@ int command_call(struct command_run *run, const S3__BucketEntry *bucket, S3__Cal
 
     do
         rc = holder_call(&run->client, &run->arena, bucket, request, out);
-    while (is_temporary(run, rc) && command_wait_for_start(run, rc == DFS_ENOTFOUND ? NO_GATEWAY_YET : NOT_UPGRADED_YET));
+    while (is_temporary(run, rc) &&
+           journal_admin_wait_for_gateway(&run->client.admin, rc == DFS_ENOTFOUND ? NO_GATEWAY_YET : NOT_UPGRADED_YET));
     if (rc <= 0)
         return rc == DFS_ENOTFOUND ? DFS_EUNAVAILABLE : rc;
     if (rc == S3_INVALID_ACCESS_KEY_ID)

@@ -6,6 +6,8 @@
 #include "conf/tool_options.h"
 #include "net/text/jsonw.h"
 
+#define NO_GATEWAY_YET "no S3 gateway is ready yet; `dfs server -s3` runs one"
+
 /* A step returns 0, or a code with one line in client.admin.error. */
 struct command_run {
     const struct tool_options *options;
@@ -17,7 +19,6 @@ struct command_run {
     struct partition_client client;
     struct arena arena; /* has the results */
     struct jsonw json;
-    uint32_t waited_ms;
     bool has_changed;   /* something that gateways may have cached */
     bool is_upgraded;   /* every gateway was, earlier in this run */
     bool may_lack_name; /* bucket_name is also a subcommand */
@@ -34,10 +35,6 @@ int command_run_step(const char *tool, struct command_run *run, int (*step)(stru
 int command_call(struct command_run *run, const S3__BucketEntry *bucket, S3__Call *request, S3__Result **out);
 /* Removes the key or role run->key_name.  The caller prints the line for people. */
 int command_remove_key(struct command_run *run);
-/* A script may run a command right after it has started the first gateway.  Returns false once it has waited long enough.
- * A longer wait prints `why`. */
-bool command_wait_for_start(struct command_run *run, const char *why);
-#define NO_GATEWAY_YET "no S3 gateway is ready yet; `dfs server -s3` runs one"
 /* Reads a text file of up to `max` bytes into the run's arena, as s3_file_content() with a final NUL.  An empty one is an error. It
  * needs no open client. */
 int command_read_file(struct command_run *run, const char *path, size_t max, struct bytes *out);

@@ -404,7 +404,7 @@ static int choose_owner(struct command_run *run, char **key_id)
 
         if (rc != 0 || (*key_id = id_of_an_admin(keys)) != NULL)
             return rc;
-    } while (command_wait_for_start(run, "there is no admin key yet"));
+    } while (journal_admin_wait_for_gateway(&run->client.admin, "there is no admin key yet"));
     return command_fail(run, DFS_ENOTFOUND, "there is no admin key that could own the bucket: run `dfs s3 key new admin -admin`");
 }
 

@@ -61,7 +61,7 @@ static int store_target(struct command_run *run)
     run->client.admin.first_contact_ms = run->options->timeout_ms; /* the cluster may have been started just now */
     do
         rc = holder_require_upgraded_gateways(&run->client, &run->arena);
-    while (rc == DFS_ENOTFOUND && command_wait_for_start(run, NO_GATEWAY_YET));
+    while (rc == DFS_ENOTFOUND && journal_admin_wait_for_gateway(&run->client.admin, NO_GATEWAY_YET));
     put.target = &t->target;
     put.replaces = run->options->force;
     if (rc == 0)
