@@ -1,4 +1,9 @@
-/* Corrects the guard by the clocks of other processes: a master's votes, and a follower's readings. */
+/* Corrects the guard by the clocks of other processes: a master's votes, and a follower's readings.
+ *
+ * A process cannot tell by itself whether its clock is wrong or much time has passed.  If it trusted a clock that is ahead, it
+ * would delete data whose TTL, trash period or retention has not ended.  If it never trusted one, it would keep a wrong time after
+ * a real pause.  So a time is agreed only if a majority of the clocks, and at least two, have it.  While no time is agreed, the
+ * earliest of the other clocks limits expiry, because a late deletion costs only space.  CLOCKS.md has all the rules. */
 #include "needle/bytes.h"
 #include "net/clock/clock_guard.h"
 
