@@ -1,7 +1,6 @@
 /* Encodes and decodes the messages of /journal.  One table per struct lists its fields for both directions and both formats. */
 #include "net/cluster/journal_message.h"
 
-#include <inttypes.h>
 #include <jansson.h>
 #include <stdio.h>
 
@@ -9,20 +8,14 @@
 #include "needle/err.h"
 #include "net/http/http_util.h"
 #include "net/text/ascii.h"
+#include "net/text/fields.h"
 #include "net/text/number_text.h"
 
 #define FIELD_NAME_MAX 48u
 
-enum field_type { FIELD_U32, FIELD_U64, FIELD_FLAG, FIELD_ID, FIELD_FID, FIELD_NAME, FIELD_TEXT };
-
-/* A table ends with a row that has no name. */
-struct field {
-    const char *name;
-    enum field_type type;
-    size_t offset, size;
-};
-
-#define FIELD(owner, member, name, type) {name, FIELD_##type, offsetof(struct owner, member), sizeof((struct owner *)NULL)->member}
+/* A user may choose any quota.  It is lowered to the maximum, because a decoder would reject the whole renewal. */
+#define FIELD(owner, member, name, type)                                                                                           \
+    FIELD_OF(owner, member, name, type, .max = FIELD_##type == FIELD_U64 ? JOURNAL_NUMBER_END - 1 : 0)
 #define USAGE_FIELDS(owner)                                                                                                        \
     FIELD(owner, usage.size_bytes, "sizeBytes", U64), FIELD(owner, usage.live_bytes, "liveBytes", U64),                            \
         FIELD(owner, usage.stored_bytes, "storedBytes", U64), FIELD(owner, usage.pinned_bytes, "pinnedBytes", U64),                \
@@ -283,99 +276,6 @@ static int result_of_word(const char *word)
     return results[i].rc;
 }
 
-/* ---- one field as text ---- */
-
-static bool is_printable(char c)
-{
-    return c >= ' ' && c <= '~';
-}
-
-/* Returns "" for a field that is zero. */
-static const char *field_format(const struct field *f, const void *owner, char buffer[FID_TEXT_MAX])
-{
-    const void *at = (const char *)owner + f->offset;
-    uint64_t number = 0;
-
-    buffer[0] = '\0';
-    switch (f->type) {
-    case FIELD_NAME:
-    case FIELD_TEXT:
-        return at;
-    case FIELD_FID:
-        if (((const struct fid *)at)->volume_id != 0)
-            fid_format(at, buffer);
-        return buffer;
-    case FIELD_FLAG:
-        return *(const bool *)at ? "true" : "";
-    case FIELD_U32:
-        number = *(const uint32_t *)at;
-        break;
-    case FIELD_U64: /* a user may choose any quota, and a decoder would reject the whole renewal */
-        number = min_u64(*(const uint64_t *)at, JOURNAL_NUMBER_END - 1);
-        break;
-    case FIELD_ID:
-        number = *(const uint64_t *)at;
-        break;
-    }
-    if (number != 0)
-        snprintf(buffer, FID_TEXT_MAX, f->type == FIELD_ID ? "%016" PRIx64 : "%" PRIu64, number);
-    return buffer;
-}
-
-static bool parse_id(struct bytes text, uint64_t *out)
-{
-    for (size_t i = 0; i < text.n; i++) {
-        int digit = ascii_hex(text.p[i]);
-
-        if (digit < 0)
-            return false;
-        *out = *out << 4 | (uint64_t)digit;
-    }
-    return text.n <= 2 * sizeof *out;
-}
-
-/* A text that is too long is truncated, because it is only shown to people. */
-static bool parse_text(const struct field *f, struct bytes text, char *out)
-{
-    bool intact = text.n < f->size;
-
-    for (size_t i = 0; i < text.n && i < f->size - 1; i++) {
-        intact &= is_printable(text.p[i]);
-        out[i] = is_printable(text.p[i]) ? text.p[i] : '?';
-    }
-    return intact || f->type == FIELD_TEXT;
-}
-
-/* The field must be zero before.  Returns false if the text is not a value of the field. */
-static bool field_parse(const struct field *f, struct bytes text, void *owner)
-{
-    void *at = (char *)owner + f->offset;
-    uint64_t number = 0;
-
-    if (text.n == 0)
-        return true;
-    switch (f->type) {
-    case FIELD_NAME:
-    case FIELD_TEXT:
-        return parse_text(f, text, at);
-    case FIELD_FID:
-        return fid_parse(text, at) == 0;
-    case FIELD_FLAG:
-        *(bool *)at = bytes_eq(text, BYTES_LIT("true"));
-        return *(bool *)at || bytes_eq(text, BYTES_LIT("false"));
-    case FIELD_ID:
-        return parse_id(text, at);
-    case FIELD_U32:
-        if (!bytes_u64(text, &number) || number > UINT32_MAX)
-            return false;
-        *(uint32_t *)at = (uint32_t)number;
-        return true;
-    case FIELD_U64:
-        return bytes_u64(text, at) && *(uint64_t *)at < JOURNAL_NUMBER_END;
-    }
-    return false;
-}
-
 /* ---- requests ---- */
 
 static void put_form(struct text_buffer *out, const char *prefix, const struct field *fields, const void *owner)
@@ -509,6 +409,7 @@ int journal_request_decode(const struct http_params *form, struct journal_messag
 
 /* ---- responses ---- */
 
+/* Unlike in fields_put(), a flag is a string, and an empty text is left out. */
 static void put_members(struct jsonw *w, const struct field *fields, const void *owner)
 {
     for (const struct field *f = fields; f->name != NULL; f++) {
@@ -592,7 +493,7 @@ void journal_response_encode(const struct journal_message *m, struct jsonw *w)
     jsonw_object_end(w);
 }
 
-/* object may be NULL. */
+/* Unlike in fields_get(), any field may be missing, and may be a string or an integer.  object may be NULL. */
 static bool get_members(const json_t *object, const struct field *fields, void *owner)
 {
     for (const struct field *f = fields; f->name != NULL; f++) {
