@@ -6,6 +6,7 @@
 
 #include "cli/admin/admin_call.h"
 #include "cli/admin/tool_run.h"
+#include "master/policy/settings.h"
 #include "master/restore/policy_file.h"
 #include "needle/err.h"
 #include "net/health/file_error.h"
@@ -38,33 +39,15 @@ static int parse_setting(const char *key, const json_t *value, struct collection
 {
     struct bytes text = json_is_string(value) ? bytes_str(json_string_value(value)) : BYTES_NONE;
 
-    if (strcmp(key, "Replication") == 0) {
-        p->fields |= POLICY_REPLICATION;
-        return text.n != 0 ? replica_placement_parse(text, &p->replication) : DFS_EPROTO;
-    }
-    if (strcmp(key, "Disk") == 0) {
-        p->fields |= POLICY_DISK;
-        disk_type_name(text, p->disk);
-        return text.n != 0 ? 0 : DFS_EPROTO;
-    }
-    if (strcmp(key, "ColdDisk") == 0) {
-        p->fields |= POLICY_COLD_DISK;
-        disk_type_name(text, p->cold_disk);
-        return text.n != 0 ? 0 : DFS_EPROTO;
-    }
-    if (strcmp(key, "ColdAfterSeconds") == 0) {
-        p->fields |= POLICY_COLD_AFTER;
-        p->cold_after_s = (uint32_t)json_integer_value(value);
-        return json_is_integer(value) && json_integer_value(value) == p->cold_after_s ? 0 : DFS_EPROTO;
-    }
-    if (strcmp(key, "Ttl") == 0) {
-        p->fields |= POLICY_TTL;
-        return ttl_parse(text, &p->ttl) == 0 && !ttl_is_none(p->ttl) ? 0 : DFS_EPROTO;
-    }
-    if (strcmp(key, "QuotaBytes") == 0) {
-        p->fields |= POLICY_QUOTA;
-        p->quota_bytes = (uint64_t)json_integer_value(value);
-        return json_integer_value(value) > 0 ? 0 : DFS_EPROTO;
+    for (const struct policy_setting *s = policy_settings; s->bit != 0; s++) {
+        if (strcmp(key, s->field.name) != 0)
+            continue;
+        p->fields |= s->bit;
+        if (!field_get(value, &s->field, p))
+            return s->bit == POLICY_REPLICATION && text.n != 0 ? DFS_EINVAL : DFS_EPROTO;
+        bool is_empty = json_is_string(value) && text.n == 0;
+
+        return is_empty || (policy_void_settings(p) & s->bit) != 0 ? DFS_EPROTO : 0;
     }
     return strcmp(key, "UsedBytes") == 0 ? 0 : parse_code_setting(key, value, text, p);
 }

@@ -8,9 +8,9 @@
 #include "master/policy/derived.h"
 #include "master/policy/effect.h"
 #include "master/policy/redundancy.h"
+#include "master/policy/settings.h"
 #include "master/policy/weakening.h"
 #include "master/repair/conversion_progress.h"
-#include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/log.h"
 #include "net/text/ascii.h"
@@ -27,79 +27,25 @@ struct policy_request {
 
 /* ---- parsing ---- */
 
-static bool parse_replication(struct bytes text, struct collection_policy *p)
-{
-    return replica_placement_parse(text, &p->replication) == 0;
-}
-
-static bool parse_disk(struct bytes text, struct collection_policy *p)
-{
-    disk_type_name(text, p->disk);
-    return true;
-}
-
-static bool parse_cold_disk(struct bytes text, struct collection_policy *p)
-{
-    disk_type_name(text, p->cold_disk);
-    return true;
-}
-
-static bool parse_cold_after(struct bytes text, struct collection_policy *p)
-{
-    uint64_t seconds;
-
-    if (!bytes_u64(text, &seconds) || seconds > UINT32_MAX)
-        return false;
-    p->cold_after_s = (uint32_t)seconds;
-    return true;
-}
-
-static bool parse_ttl(struct bytes text, struct collection_policy *p)
-{
-    return ttl_parse(text, &p->ttl) == 0;
-}
-
-static bool parse_quota(struct bytes text, struct collection_policy *p)
-{
-    return bytes_u64(text, &p->quota_bytes);
-}
-
-static const struct {
-    const char *name;
-    enum policy_field field;
-    bool (*parse)(struct bytes text, struct collection_policy *p);
-    const char *expected;
-} settings[] = {
-    {"replication", POLICY_REPLICATION, parse_replication, "three digits such as 001"},
-    {"disk", POLICY_DISK, parse_disk, "a disk type such as ssd"},
-    {"coldDisk", POLICY_COLD_DISK, parse_cold_disk, "a disk type such as hdd"},
-    {"coldAfter", POLICY_COLD_AFTER, parse_cold_after, "a number of seconds"},
-    {"ttl", POLICY_TTL, parse_ttl, "1..255 with a unit m, h, d, w, M or y"},
-    {"quota", POLICY_QUOTA, parse_quota, "a number of bytes"},
-};
-
 /* Returns false after it has responded with an error. */
 static bool parse_settings(struct master_req *q, struct policy_change *change)
 {
-    for (size_t i = 0; i < ARRAY_LEN(settings); i++) {
-        struct bytes text = http_params_get(&q->params, settings[i].name);
+    for (const struct policy_setting *s = policy_settings; s->bit != 0; s++) {
+        struct bytes text = http_params_get(&q->params, s->parameter);
 
         if (text.p == NULL)
             continue;
-        change->replaces |= settings[i].field;
+        change->replaces |= s->bit;
         if (bytes_eq(text, BYTES_LIT("none")))
             continue;
-        change->to.fields |= settings[i].field;
-        if (text.n == 0 || !settings[i].parse(text, &change->to)) {
-            master_reply_rejected(q, 400, "parameter", "invalid %s '%.*s': use %s, or none", settings[i].name,
-                                  BYTES_SHOWN(text, 40), settings[i].expected);
+        change->to.fields |= s->bit;
+        if (text.n == 0 || !field_parse(&s->field, text, &change->to)) {
+            master_reply_rejected(q, 400, "parameter", "invalid %s '%.*s': use %s, or none", s->parameter, BYTES_SHOWN(text, 40),
+                                  s->expected);
             return false;
         }
     }
-    if (ttl_is_none(change->to.ttl))
-        change->to.fields &= ~(uint32_t)POLICY_TTL;
-    if (change->to.quota_bytes == 0)
-        change->to.fields &= ~(uint32_t)POLICY_QUOTA;
+    change->to.fields &= ~policy_void_settings(&change->to);
     return true;
 }
 

@@ -11,6 +11,7 @@
 #include "master/inventory/list_page.h"
 #include "master/inventory/volume_severity.h"
 #include "master/master.h"
+#include "master/policy/settings.h"
 #include "master/raft/raft_cluster.h"
 #include "master/sets/controller.h"
 #include "master/sets/set_view.h"
@@ -289,22 +290,9 @@ static __attribute__((format(printf, 2, 3))) void add_item(char *list, const cha
 
 static void describe_policy(const struct collection_policy *p, char *out)
 {
-    char value[TTL_TEXT_MAX];
-
-    if (policy_sets(p, POLICY_REPLICATION)) {
-        replica_placement_format(p->replication, value);
-        add_item(out, "replication %s", value);
-    }
-    if (policy_sets(p, POLICY_DISK))
-        add_item(out, "disk %s", disk_type_shown(p->disk));
-    if (policy_sets(p, POLICY_COLD_DISK))
-        add_item(out, "cold disk %s", disk_type_shown(p->cold_disk));
-    if (policy_sets(p, POLICY_COLD_AFTER))
-        add_item(out, "cold after %s", phrase_span(p->cold_after_s).text);
-    if (policy_sets(p, POLICY_TTL))
-        add_item(out, "ttl %.*s", (int)ttl_format(p->ttl, value), value);
-    if (policy_sets(p, POLICY_QUOTA))
-        add_item(out, "quota %s", phrase_bytes(p->quota_bytes).text);
+    for (const struct policy_setting *s = policy_settings; s->bit != 0; s++)
+        if (policy_sets(p, s->bit))
+            add_item(out, "%s %s", s->label, policy_setting_phrase(s, p).text);
 }
 
 /* The page has no "ok" beside "under-replicated". */

@@ -5,8 +5,8 @@
 
 #include "master/master.h"
 #include "master/policy/derived.h"
+#include "master/policy/settings.h"
 #include "master/topology/collection_totals.h"
-#include "needle/check.h"
 #include "needle/err.h"
 
 #define PLACEMENT_FIELDS (POLICY_REPLICATION | POLICY_DISK)
@@ -26,27 +26,6 @@ static bool find_disk_type(const struct master_server *m, const struct collectio
 }
 
 /* ---- computing ---- */
-
-static uint32_t changed_settings(const struct collection_policy *a, const struct collection_policy *b)
-{
-    uint32_t changed = (a->fields ^ b->fields) & POLICY_SETTINGS;
-
-    if (replica_placement_to_byte(a->replication) != replica_placement_to_byte(b->replication))
-        changed |= POLICY_REPLICATION;
-    if (strcmp(a->disk, b->disk) != 0)
-        changed |= POLICY_DISK;
-    if (strcmp(a->cold_disk, b->cold_disk) != 0)
-        changed |= POLICY_COLD_DISK;
-    if (a->cold_after_s != b->cold_after_s)
-        changed |= POLICY_COLD_AFTER;
-    if (ttl_to_u32(a->ttl) != ttl_to_u32(b->ttl))
-        changed |= POLICY_TTL;
-    if (a->quota_bytes != b->quota_bytes)
-        changed |= POLICY_QUOTA;
-    if (!code_policy_equal(&a->code, &b->code))
-        changed |= POLICY_CODE;
-    return changed;
-}
 
 static int count_conversion(struct volume_layout *l, void *arg)
 {
@@ -100,7 +79,7 @@ void policy_effect_of(struct master_server *m, const struct policy_change *chang
     *out = (struct policy_effect){.after = fsm_policies_preview(&state->policies, change)};
     if (before != NULL)
         out->before = *before;
-    out->changed = changed_settings(&out->before, &out->after);
+    out->changed = policy_differences(&out->before, &out->after);
     out->offline_volumes = max_u64(fsm_sets_count(&state->sets, out->after.hash), usage.volumes) - usage.volumes;
     out->exists = usage.volumes + out->offline_volumes > 0;
     out->used_bytes = policy_enforces(m, before, POLICY_QUOTA) ? quota_usage(m, before) : usage.bytes;
@@ -271,24 +250,15 @@ static void describe_settings(const struct policy_effect *e, bool is_applied, co
 {
     const struct collection_policy *p = &e->after;
     const char *has = e->changed == 0 || is_applied ? "has" : "would have";
-    char replication[4] = "", ttl[TTL_TEXT_MAX], text[512] = "";
-    struct phrase quota = phrase_bytes(p->quota_bytes), code = phrase_code(&p->code);
-    struct phrase cold_after = phrase_span(p->cold_after_s);
-    const struct {
-        enum policy_field field;
-        const char *name, *value;
-    } settings[] = {{POLICY_REPLICATION, "replication", replication}, {POLICY_DISK, "disk type", disk_type_shown(p->disk)},
-                    {POLICY_COLD_DISK, "cold disk type", disk_type_shown(p->cold_disk)},
-                    {POLICY_COLD_AFTER, "cold after", cold_after.text},
-                    {POLICY_TTL, "ttl", ttl}, {POLICY_QUOTA, "quota", quota.text}, {POLICY_CODE, "code", code.text}};
+    char text[512] = "";
     size_t n = 0;
 
-    replica_placement_format(p->replication, replication);
-    ttl_format(p->ttl, ttl);
-    for (size_t i = 0; i < ARRAY_LEN(settings); i++)
-        if (policy_sets(p, settings[i].field))
-            n += (size_t)snprintf(text + n, sizeof text - n, "%s%s %s", n == 0 ? "" : ", ", settings[i].name,
-                                  settings[i].value);
+    for (const struct policy_setting *setting = policy_settings; setting->bit != 0; setting++)
+        if (policy_sets(p, setting->bit))
+            n += (size_t)snprintf(text + n, sizeof text - n, "%s%s %s", n == 0 ? "" : ", ", setting->noun,
+                                  policy_setting_phrase(setting, p).text);
+    if (policy_sets(p, POLICY_CODE))
+        n += (size_t)snprintf(text + n, sizeof text - n, "%scode %s", n == 0 ? "" : ", ", phrase_code(&p->code).text);
     if (n == 0)
         reportf(s, "Collection '%s' %s no policy.", p->collection, has);
     else

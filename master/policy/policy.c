@@ -5,6 +5,7 @@
 
 #include "master/health/raft_findings.h"
 #include "master/master.h"
+#include "master/policy/settings.h"
 #include "master/topology/collection_totals.h"
 #include "needle/array.h"
 #include "needle/err.h"
@@ -79,29 +80,22 @@ static void put_code(const struct code_policy *code, struct jsonw *w)
     jsonw_put_u64(w, "QuietSeconds", code->quiet_s);
 }
 
+static void put_settings(const struct master_server *m, const struct collection_policy *p, uint32_t which, struct jsonw *w)
+{
+    for (const struct policy_setting *s = policy_settings; s->bit != 0; s++)
+        if ((s->bit & which) != 0 && policy_enforces(m, p, s->bit))
+            field_put(w, &s->field, p);
+}
+
 void policy_json(struct master_server *m, const struct collection_policy *p, struct jsonw *w)
 {
-    char replication[4], ttl[TTL_TEXT_MAX];
-
     jsonw_put_object(w, "Policy");
-    if (policy_sets(p, POLICY_REPLICATION)) {
-        replica_placement_format(p->replication, replication);
-        jsonw_put_str(w, "Replication", replication);
-    }
-    if (policy_sets(p, POLICY_DISK))
-        jsonw_put_str(w, "Disk", disk_type_shown(p->disk));
-    if (policy_sets(p, POLICY_COLD_DISK))
-        jsonw_put_str(w, "ColdDisk", disk_type_shown(p->cold_disk));
-    if (policy_sets(p, POLICY_COLD_AFTER))
-        jsonw_put_u64(w, "ColdAfterSeconds", p->cold_after_s);
-    if (policy_enforces(m, p, POLICY_TTL))
-        jsonw_put_string(w, "Ttl", bytes_of(ttl, ttl_format(p->ttl, ttl)));
+    put_settings(m, p, POLICY_SETTINGS & ~POLICY_QUOTA, w);
     if (policy_enforces(m, p, POLICY_CODE))
         put_code(&p->code, w);
-    if (policy_enforces(m, p, POLICY_QUOTA)) {
-        jsonw_put_u64(w, "QuotaBytes", p->quota_bytes);
+    put_settings(m, p, POLICY_QUOTA, w);
+    if (policy_enforces(m, p, POLICY_QUOTA))
         jsonw_put_u64(w, "UsedBytes", quota_usage(m, p));
-    }
     jsonw_object_end(w);
 }
 

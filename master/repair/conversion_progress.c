@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "master/policy/settings.h"
 #include "master/repair/cold.h"
 #include "master/repair/planner.h"
 #include "needle/order.h"
@@ -50,9 +51,7 @@ static struct conversion *find(const struct conversions *all, uint64_t hash)
 
 static bool same_goal(const struct collection_policy *a, const struct collection_policy *b)
 {
-    return ((a->fields ^ b->fields) & (POLICY_REPLICATION | POLICY_DISK | POLICY_COLD)) == 0 &&
-           strcmp(a->disk, b->disk) == 0 && strcmp(a->cold_disk, b->cold_disk) == 0 && a->cold_after_s == b->cold_after_s &&
-           replica_placement_to_byte(a->replication) == replica_placement_to_byte(b->replication);
+    return (policy_differences(a, b) & (POLICY_REPLICATION | POLICY_DISK | POLICY_COLD)) == 0;
 }
 
 static bool layout_differs(const struct collection_policy *p, const struct volume_layout *l)

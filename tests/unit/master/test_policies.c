@@ -8,6 +8,7 @@
 #include <cmocka.h>
 
 #include "master/policy/quota.h"
+#include "master/policy/settings.h"
 #include "master/raft/fsm.h"
 #include "master/restore/policy_file.h"
 #include "needle/crc.h"
@@ -157,6 +158,47 @@ static void offline_volumes_count_against_a_quota(void **state)
     }
 }
 
+/* The names and texts are those that programs and other releases rely on. */
+static void each_setting_keeps_its_texts(void **state)
+{
+    static const struct {
+        const char *parameter, *value, *json, *shown;
+    } cases[] = {
+        {"replication", "12", "{\"Replication\":\"012\"}", "012"},
+        {"disk", "SSD", "{\"Disk\":\"ssd\"}", "ssd"},
+        {"coldDisk", "tape", "{\"ColdDisk\":\"tape\"}", "tape"},
+        {"coldAfter", "259200", "{\"ColdAfterSeconds\":259200}", "3 days"},
+        {"ttl", "3d", "{\"Ttl\":\"3d\"}", "3d"},
+        {"quota", "5000000000", "{\"QuotaBytes\":5000000000}", "4.6 GiB"},
+    };
+    const struct policy_setting *s = policy_settings;
+
+    (void)state;
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++, s++) {
+        struct collection_policy p = {0}, back = {0};
+        json_t *object = json_loads(cases[i].json, 0, NULL);
+        struct bytes text;
+        struct jsonw w;
+
+        assert_string_equal(s->parameter, cases[i].parameter);
+        assert_true(field_parse(&s->field, bytes_str(cases[i].value), &p));
+        assert_string_equal(policy_setting_phrase(s, &p).text, cases[i].shown);
+        jsonw_init(&w, false);
+        jsonw_object(&w);
+        field_put(&w, &s->field, &p);
+        jsonw_object_end(&w);
+        assert_int_equal(jsonw_done(&w, &text), 0);
+        assert_true(bytes_eq(text, bytes_str(cases[i].json)));
+        assert_int_equal(policy_differences(&p, &back), s->bit);
+        assert_true(field_get(json_object_get(object, s->field.name), &s->field, &back));
+        assert_int_equal(policy_differences(&p, &back), 0);
+        assert_false(field_get(json_true(), &s->field, &back));
+        json_decref(object);
+        jsonw_release(&w);
+    }
+    assert_int_equal(s->bit, 0);
+}
+
 #define TEST(f) cmocka_unit_test_setup_teardown(f, enable, teardown)
 
 int main(void)
@@ -167,6 +209,7 @@ int main(void)
         TEST(a_change_touches_only_its_fields),
         TEST(their_number_is_limited_and_a_snapshot_has_all),
         TEST(offline_volumes_count_against_a_quota),
+        TEST(each_setting_keeps_its_texts),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
