@@ -9,8 +9,33 @@
 #include "needle/err.h"
 #include "needle/replica_placement.h"
 #include "net/http/http_util.h"
+#include "net/text/fields.h"
 
-#define JSON_INTEGER_MAX INT64_MAX
+static const struct field plan_fields[] = {
+    FIELD_OF(record_plan, jobs, "jobs", U32, .max = RECORD_JOBS_MAX),
+    FIELD_OF(record_plan, record_bytes, "record_bytes", U64, .max = RECORD_BYTES_MAX),
+    FIELD_OF(record_plan, needle_bytes, "needle_bytes", U64, .max = RECORD_BYTES_MAX),
+    FIELD_OF(record_plan, file_bytes, "file_bytes", U64),
+    FIELD_OF(record_plan, read_percent, "read_percent", U32, .max = 100),
+    FIELD_OF(record_plan, seed, "seed", U64),
+    {0},
+};
+
+static const struct field write_fields[] = {
+    FIELD_OF(agent_plan, collection, "collection", STRING),
+    FIELD_OF(agent_plan, replication, "replication", STRING),
+    FIELD_OF(agent_plan, fsync, "fsync", FLAG),
+    FIELD_OF(agent_plan, no_verify, "no_verify", FLAG),
+    {0},
+};
+
+static const struct field order_fields[] = {
+    FIELD_OF(agent_order, jobs, "jobs", U32, .max = RECORD_JOBS_MAX),
+    FIELD_OF(agent_order, seconds, "seconds", REAL, .max = RECORD_RUNTIME_MAX_MS / 1000),
+    FIELD_OF(agent_order, once, "once", FLAG),
+    FIELD_OF(agent_order, start_ns, "start_ns", U64),
+    {0},
+};
 
 void agent_plan_put(struct jsonw *w, const struct agent_plan *p)
 {
@@ -19,17 +44,9 @@ void agent_plan_put(struct jsonw *w, const struct agent_plan *p)
     jsonw_put_str(w, "session", p->session);
     jsonw_put_object(w, "plan");
     jsonw_put_str(w, "rw", record_rw_name(p->plan.rw));
-    jsonw_put_u64(w, "jobs", p->plan.jobs);
-    jsonw_put_u64(w, "record_bytes", p->plan.record_bytes);
-    jsonw_put_u64(w, "needle_bytes", p->plan.needle_bytes);
-    jsonw_put_u64(w, "file_bytes", p->plan.file_bytes);
-    jsonw_put_u64(w, "read_percent", p->plan.read_percent);
-    jsonw_put_u64(w, "seed", p->plan.seed);
+    fields_put(w, plan_fields, &p->plan);
     jsonw_object_end(w);
-    jsonw_put_str(w, "collection", p->collection);
-    jsonw_put_str(w, "replication", p->replication);
-    jsonw_put_bool(w, "fsync", p->fsync);
-    jsonw_put_bool(w, "no_verify", p->no_verify);
+    fields_put(w, write_fields, p);
     jsonw_object_end(w);
 }
 
@@ -38,10 +55,7 @@ void agent_order_put(struct jsonw *w, const struct agent_order *o)
     jsonw_object(w);
     jsonw_put_str(w, "session", o->session);
     jsonw_put_str(w, "step", record_step_name(o->step));
-    jsonw_put_u64(w, "jobs", o->jobs);
-    jsonw_put_double(w, "seconds", o->seconds);
-    jsonw_put_bool(w, "once", o->once);
-    jsonw_put_u64(w, "start_ns", o->start_ns);
+    fields_put(w, order_fields, o);
     jsonw_object_end(w);
 }
 
@@ -55,144 +69,99 @@ void agent_end_put(struct jsonw *w, const struct agent_end *e)
 
 /* ---- back ---- */
 
-/* The first field that is missing or wrong is remembered; what is read after it is zero. */
-struct fields {
-    const json_t *object;
-    const char *bad;
-};
-
-static uint64_t get_u64(struct fields *f, const char *key, uint64_t max)
+static struct bytes text_at(const json_t *object, const char *key)
 {
-    const json_t *v = json_object_get(f->object, key);
-    json_int_t n = json_integer_value(v);
-
-    if (f->bad == NULL && (!json_is_integer(v) || n < 0 || (uint64_t)n > max))
-        f->bad = key;
-    return f->bad == NULL ? (uint64_t)n : 0;
+    return bytes_str(json_string_value(json_object_get(object, key)));
 }
 
-static bool get_bool(struct fields *f, const char *key)
+static bool get_session(const json_t *doc, char out[AGENT_SESSION_MAX])
 {
-    const json_t *v = json_object_get(f->object, key);
+    struct bytes text = text_at(doc, "session");
 
-    if (f->bad == NULL && !json_is_boolean(v))
-        f->bad = key;
-    return f->bad == NULL && json_is_true(v);
+    if (text.n == 0 || text.n >= AGENT_SESSION_MAX || !name_is_safe(text))
+        return false;
+    memcpy(out, text.p, text.n + 1);
+    return true;
 }
 
-static struct bytes get_text(struct fields *f, const char *key, size_t max)
+/* Each of the next three returns the name of the first field that is missing or wrong, or NULL. */
+static const char *get_plan(const json_t *doc, void *out)
 {
-    const json_t *v = json_object_get(f->object, key);
-    size_t n = json_string_length(v);
+    const json_t *plan = json_object_get(doc, "plan");
+    struct agent_plan *p = out;
+    struct replica_placement rp;
 
-    if (f->bad == NULL && (!json_is_string(v) || n > max || strlen(json_string_value(v)) != n))
-        f->bad = key;
-    return f->bad == NULL ? bytes_of(json_string_value(v), n) : bytes_of("", 0);
+    if (json_integer_value(json_object_get(doc, "protocol")) != AGENT_PROTOCOL)
+        return "protocol";
+    if (!get_session(doc, p->session))
+        return "session";
+    const struct field *bad = fields_get(doc, write_fields, p);
+
+    if (bad != NULL)
+        return bad->name;
+    if (!name_is_safe(bytes_str(p->collection)))
+        return "collection";
+    if (replica_placement_parse(bytes_str(p->replication), &rp) != 0)
+        return "replication";
+    if (record_rw_parse(text_at(plan, "rw"), &p->plan.rw) != 0)
+        return "rw";
+    bad = fields_get(plan, plan_fields, &p->plan);
+    return bad != NULL ? bad->name : NULL;
 }
 
-static void copy_text(struct bytes from, char *out)
+static const char *get_order(const json_t *doc, void *out)
 {
-    memcpy(out, from.p, from.n);
-    out[from.n] = '\0';
+    struct agent_order *o = out;
+
+    if (!get_session(doc, o->session))
+        return "session";
+    if (record_step_parse(text_at(doc, "step"), &o->step) != 0)
+        return "step";
+    const struct field *bad = fields_get(doc, order_fields, o);
+
+    if (bad != NULL && bad->type == FIELD_REAL && fields_get(doc, bad + 1, o) != NULL) /* "seconds" is named last */
+        bad = fields_get(doc, bad + 1, o);
+    return bad != NULL ? bad->name : o->jobs == 0 ? "jobs" : NULL;
 }
 
-static void get_session(struct fields *f, char out[AGENT_SESSION_MAX])
+static const char *get_end(const json_t *doc, void *out)
 {
-    struct bytes text = get_text(f, "session", AGENT_SESSION_MAX - 1);
+    const json_t *keep = json_object_get(doc, "keep");
+    struct agent_end *e = out;
 
-    if (f->bad == NULL && (text.n == 0 || !name_is_safe(text)))
-        f->bad = "session";
-    copy_text(text, out);
+    e->keep = json_is_true(keep);
+    return !get_session(doc, e->session) ? "session" : !json_is_boolean(keep) ? "keep" : NULL;
 }
 
-static int outcome(const struct fields *f, char error[RECORD_ERROR_MAX])
+static int parse(struct bytes body, const char *(*get)(const json_t *doc, void *out), void *out, char error[RECORD_ERROR_MAX])
 {
-    if (f->bad == NULL)
-        return 0;
-    snprintf(error, RECORD_ERROR_MAX, "field '%s' is missing, or not what it should be", f->bad);
-    return DFS_EINVAL;
-}
+    json_t *doc = json_loadb(body.p, body.n, JSON_REJECT_DUPLICATES, NULL);
+    bool is_object = json_is_object(doc);
+    const char *bad = is_object ? get(doc, out) : NULL;
 
-static json_t *load_object(struct bytes body, char error[RECORD_ERROR_MAX])
-{
-    json_error_t why;
-    json_t *doc = json_loadb((const char *)body.p, body.n, JSON_REJECT_DUPLICATES, &why);
-
-    if (json_is_object(doc))
-        return doc;
     json_decref(doc);
-    snprintf(error, RECORD_ERROR_MAX, "not a JSON object");
-    return NULL;
-}
-
-static void get_plan(struct fields *f, struct record_plan *p)
-{
-    if (record_rw_parse(get_text(f, "rw", 16), &p->rw) != 0 && f->bad == NULL)
-        f->bad = "rw";
-    p->jobs = (uint32_t)get_u64(f, "jobs", RECORD_JOBS_MAX);
-    p->record_bytes = get_u64(f, "record_bytes", RECORD_BYTES_MAX);
-    p->needle_bytes = get_u64(f, "needle_bytes", RECORD_BYTES_MAX);
-    p->file_bytes = get_u64(f, "file_bytes", JSON_INTEGER_MAX);
-    p->read_percent = (uint32_t)get_u64(f, "read_percent", 100);
-    p->seed = get_u64(f, "seed", JSON_INTEGER_MAX);
+    if (!is_object)
+        snprintf(error, RECORD_ERROR_MAX, "not a JSON object");
+    else if (bad != NULL)
+        snprintf(error, RECORD_ERROR_MAX, "field '%s' is missing, or not what it should be", bad);
+    return is_object && bad == NULL ? 0 : DFS_EINVAL;
 }
 
 int agent_plan_parse(struct bytes body, struct agent_plan *out, char error[RECORD_ERROR_MAX])
 {
-    json_t *doc = load_object(body, error);
-    struct fields f = {.object = doc}, inner;
     struct agent_plan p = {0};
-    struct replica_placement rp;
-    int rc;
 
-    if (doc == NULL)
+    if (parse(body, get_plan, &p, error) != 0 || record_plan_check(&p.plan, error) != 0)
         return DFS_EINVAL;
-    if (get_u64(&f, "protocol", JSON_INTEGER_MAX) != AGENT_PROTOCOL && f.bad == NULL)
-        f.bad = "protocol";
-    get_session(&f, p.session);
-    copy_text(get_text(&f, "collection", AGENT_NAME_MAX - 1), p.collection);
-    copy_text(get_text(&f, "replication", sizeof p.replication - 1), p.replication);
-    p.fsync = get_bool(&f, "fsync");
-    p.no_verify = get_bool(&f, "no_verify");
-    if (f.bad == NULL && !name_is_safe(bytes_str(p.collection)))
-        f.bad = "collection";
-    if (f.bad == NULL && replica_placement_parse(bytes_str(p.replication), &rp) != 0)
-        f.bad = "replication";
-    inner = (struct fields){json_object_get(doc, "plan"), f.bad};
-    get_plan(&inner, &p.plan);
-    rc = outcome(&inner, error);
-    json_decref(doc);
-    if (rc == 0 && record_plan_check(&p.plan, error) != 0)
-        rc = DFS_EINVAL;
-    if (rc == 0)
-        *out = p;
-    return rc;
+    *out = p;
+    return 0;
 }
 
 int agent_order_parse(struct bytes body, struct agent_order *out, char error[RECORD_ERROR_MAX])
 {
-    json_t *doc = load_object(body, error);
-    struct fields f = {.object = doc};
     struct agent_order o = {0};
-    const json_t *seconds;
-    int rc;
+    int rc = parse(body, get_order, &o, error);
 
-    if (doc == NULL)
-        return DFS_EINVAL;
-    get_session(&f, o.session);
-    if (record_step_parse(get_text(&f, "step", 32), &o.step) != 0 && f.bad == NULL)
-        f.bad = "step";
-    o.jobs = (uint32_t)get_u64(&f, "jobs", RECORD_JOBS_MAX);
-    o.once = get_bool(&f, "once");
-    o.start_ns = get_u64(&f, "start_ns", JSON_INTEGER_MAX);
-    seconds = json_object_get(doc, "seconds");
-    o.seconds = json_number_value(seconds);
-    if (f.bad == NULL && (!json_is_number(seconds) || !(o.seconds >= 0 && o.seconds <= RECORD_RUNTIME_MAX_MS / 1e3)))
-        f.bad = "seconds";
-    if (f.bad == NULL && o.jobs == 0)
-        f.bad = "jobs";
-    rc = outcome(&f, error);
-    json_decref(doc);
     if (rc == 0)
         *out = o;
     return rc;
@@ -200,17 +169,9 @@ int agent_order_parse(struct bytes body, struct agent_order *out, char error[REC
 
 int agent_end_parse(struct bytes body, struct agent_end *out, char error[RECORD_ERROR_MAX])
 {
-    json_t *doc = load_object(body, error);
-    struct fields f = {.object = doc};
     struct agent_end e = {0};
-    int rc;
+    int rc = parse(body, get_end, &e, error);
 
-    if (doc == NULL)
-        return DFS_EINVAL;
-    get_session(&f, e.session);
-    e.keep = get_bool(&f, "keep");
-    rc = outcome(&f, error);
-    json_decref(doc);
     if (rc == 0)
         *out = e;
     return rc;

@@ -17,6 +17,12 @@ static struct agent_plan a_plan(void)
     };
 }
 
+static void assert_text(struct bytes got, const char *want)
+{
+    if (!bytes_eq(got, bytes_str(want)))
+        fail_msg("got '%.*s', want '%s'", (int)got.n, got.p, want);
+}
+
 static void test_plan(void **state)
 {
     struct agent_plan p = a_plan(), q;
@@ -29,6 +35,9 @@ static void test_plan(void **state)
     agent_plan_put(&w, &p);
     assert_int_equal(jsonw_done(&w, &text), 0);
     assert_true(text.n < AGENT_BODY_MAX);
+    assert_text(text, "{\"protocol\":1,\"session\":\"9f0e8d7c6b5a4938\",\"plan\":{\"rw\":\"randrw\",\"jobs\":64,\"record_bytes\":4096,"
+                      "\"needle_bytes\":4096,\"file_bytes\":67108864,\"read_percent\":80,\"seed\":9223372036854775807},"
+                      "\"collection\":\"benchmark\",\"replication\":\"001\",\"fsync\":true,\"no_verify\":false}");
     assert_int_equal(agent_plan_parse(text, &q, error), 0);
     assert_string_equal(q.session, p.session);
     assert_string_equal(q.collection, p.collection);
@@ -56,6 +65,7 @@ static void test_order_and_end(void **state)
     jsonw_init(&w, false);
     agent_order_put(&w, &o);
     assert_int_equal(jsonw_done(&w, &text), 0);
+    assert_text(text, "{\"session\":\"s1\",\"step\":\"random-mix\",\"jobs\":16,\"seconds\":2.5,\"once\":true,\"start_ns\":123456789012345}");
     assert_int_equal(agent_order_parse(text, &q, error), 0);
     assert_string_equal(q.session, "s1");
     assert_true(q.step == o.step && q.jobs == 16 && q.seconds == 2.5 && q.once && q.start_ns == o.start_ns);

@@ -184,10 +184,41 @@ static void test_bad_documents(void **state)
     latency_release(&all);
 }
 
+/* Agents and clients of different releases work together. */
+static void test_text_stays(void **state)
+{
+    static const char want[] = "{\"o\":{\"seconds\":0.5,\"started_unix_s\":1,\"user_s\":2,\"system_s\":3,\"busiest_loop\":4,"
+                               "\"jobs_s\":5,\"jobs_sum\":6,\"jobs_min\":7,\"jobs_max\":8,\"jobs\":9,\"loops\":10,"
+                               "\"ran_out\":false,\"gave_up\":true,\"read\":{\"seconds\":11,\"completed\":0,\"failed\":12,"
+                               "\"corrupt\":13,\"retries\":14,\"bytes\":15,\"verify_s\":-1,\"first_error\":\"\",\"latency\":";
+    struct record_outcome o, there;
+    struct run_phase *p = &o.sides[RECORD_READS];
+    struct jsonw w;
+    struct bytes text;
+
+    (void)state;
+    assert_int_equal(record_outcome_init(&o), 0);
+    o.seconds = 0.5, o.started_unix_s = 1, o.user_s = 2, o.system_s = 3, o.busiest_loop = 4, o.jobs_s = 5, o.jobs_sum = 6;
+    o.jobs_min = 7, o.jobs_max = 8, o.jobs = 9, o.loops = 10, o.gave_up = true;
+    p->seconds = 11, p->failed = 12, p->corrupt = 13, p->retries = 14, p->bytes = 15, p->verify_s = RUN_UNKNOWN;
+    assert_int_equal(pass_on(&o, &there), 0);
+    jsonw_init(&w, false);
+    jsonw_object(&w);
+    assert_int_equal(record_outcome_put(&w, "o", &there), 0);
+    jsonw_object_end(&w);
+    assert_int_equal(jsonw_done(&w, &text), 0);
+    assert_true(text.n > strlen(want));
+    assert_memory_equal(text.p, want, strlen(want));
+    jsonw_release(&w);
+    record_outcome_release(&there);
+    record_outcome_release(&o);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_merged_is_as_one), cmocka_unit_test(test_moves_into_a_result), cmocka_unit_test(test_bad_documents),
+        cmocka_unit_test(test_text_stays),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
