@@ -143,7 +143,7 @@ void field_put(struct jsonw *w, const struct field *f, const void *record)
     char buffer[FID_TEXT_MAX];
 
     if (f->type == FIELD_U32 || f->type == FIELD_U64)
-        jsonw_put_u64(w, f->name, field_number(f, record));
+        jsonw_put_u64(w, f->name, min_u64(field_number(f, record), INT64_MAX));
     else if (f->type == FIELD_REAL)
         jsonw_put_double(w, f->name, *(const double *)at);
     else if (f->type == FIELD_FLAG)

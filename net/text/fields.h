@@ -51,7 +51,8 @@ const char *field_format(const struct field *f, const void *record, char buffer[
 /* The field must be zero before, and stays so for an empty text.  Returns false if the text is not a value of the field. */
 bool field_parse(const struct field *f, struct bytes text, void *record);
 
-/* Write one field, or all of a table, as members of the open JSON object. */
+/* Write one field, or all of a table, as members of the open JSON object.  An integer above INT64_MAX is lowered to that,
+ * because many JSON parsers, ours included, would reject the whole document. */
 void field_put(struct jsonw *w, const struct field *f, const void *record);
 void fields_put(struct jsonw *w, const struct field *fields, const void *record);
 /* The field must be zero before.  Returns false if the JSON value is NULL, of another type, or not a value of the field. */

@@ -242,6 +242,16 @@ def an_old_master_is_named(c):
         c.ok('the feature version stays', s.ask_leader('/vol/sets').get('Level', 0) < 5)
 
 
+def a_huge_quota_does_not_stop_backups(c):
+    with ReplicaCluster(o.dfs, servers=1).up(0) as s:
+        s.put(b'x', '000', 'collection=photos')
+        set_policy(s, 'photos', '-replication=000')
+        s.wait('the quota', lambda: ask(s[0].master, f'/col/policy?collection=photos&quota={2**64 - 1}&apply=true', 'POST')[0] == 200)
+        c.equal('the quota is shown as a number that JSON parsers accept', policy_of(s, 'photos')['QuotaBytes'], 2**63 - 1)
+        status, said = dfs(s, 'backup', temp_dir())
+        c.ok('the backup can read the policies', status == 0, said)
+
+
 def the_first_format_is_opened(c):
     directory = temp_dir()
     master = Master(o.dfs, directory, wait=False).abort()
@@ -259,5 +269,5 @@ run_cases(checks, [wrong_changes_are_rejected_in_one_line, the_policy_governs_ev
                    a_quota_stops_every_upload_and_nothing_else, a_backup_carries_the_policies, the_manual_works,
                    disks_and_buckets_follow_a_replication,
                    the_gateway_collections_take_no_limits, a_quota_from_before_s3_does_not_stop_it, an_old_master_is_named,
-                   the_first_format_is_opened], at_once=4)
+                   the_first_format_is_opened, a_huge_quota_does_not_stop_backups], at_once=4)
 checks.done()
