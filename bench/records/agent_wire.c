@@ -84,11 +84,10 @@ static bool get_session(const json_t *doc, char out[AGENT_SESSION_MAX])
     return true;
 }
 
-/* Each of the next three returns the name of the first field that is missing or wrong, or NULL. */
-static const char *get_plan(const json_t *doc, void *out)
+/* Each of the next three returns the name of a field that is missing or wrong, or NULL. */
+static const char *get_plan(const json_t *doc, struct agent_plan *p)
 {
     const json_t *plan = json_object_get(doc, "plan");
-    struct agent_plan *p = out;
     struct replica_placement rp;
 
     if (json_integer_value(json_object_get(doc, "protocol")) != AGENT_PROTOCOL)
@@ -109,49 +108,61 @@ static const char *get_plan(const json_t *doc, void *out)
     return bad != NULL ? bad->name : NULL;
 }
 
-static const char *get_order(const json_t *doc, void *out)
+static const char *get_order(const json_t *doc, struct agent_order *o)
 {
-    struct agent_order *o = out;
-
     if (!get_session(doc, o->session))
         return "session";
     if (record_step_parse(text_at(doc, "step"), &o->step) != 0)
         return "step";
     const struct field *bad = fields_get(doc, order_fields, o);
 
-    if (bad != NULL && bad->type == FIELD_REAL && fields_get(doc, bad + 1, o) != NULL) /* "seconds" is named last */
-        bad = fields_get(doc, bad + 1, o);
-    return bad != NULL ? bad->name : o->jobs == 0 ? "jobs" : NULL;
+    if (bad != NULL)
+        return bad->name;
+    return o->jobs == 0 ? "jobs" : NULL;
 }
 
-static const char *get_end(const json_t *doc, void *out)
+static const char *get_end(const json_t *doc, struct agent_end *e)
 {
     const json_t *keep = json_object_get(doc, "keep");
-    struct agent_end *e = out;
 
+    if (!get_session(doc, e->session))
+        return "session";
+    if (!json_is_boolean(keep))
+        return "keep";
     e->keep = json_is_true(keep);
-    return !get_session(doc, e->session) ? "session" : !json_is_boolean(keep) ? "keep" : NULL;
+    return NULL;
 }
 
-static int parse(struct bytes body, const char *(*get)(const json_t *doc, void *out), void *out, char error[RECORD_ERROR_MAX])
+static int reject_field(const char *name, char error[RECORD_ERROR_MAX])
+{
+    snprintf(error, RECORD_ERROR_MAX, "field '%s' is missing, or not what it should be", name);
+    return DFS_EINVAL;
+}
+
+static json_t *load_object(struct bytes body, char error[RECORD_ERROR_MAX])
 {
     json_t *doc = json_loadb(body.p, body.n, JSON_REJECT_DUPLICATES, NULL);
-    bool is_object = json_is_object(doc);
-    const char *bad = is_object ? get(doc, out) : NULL;
 
+    if (json_is_object(doc))
+        return doc;
     json_decref(doc);
-    if (!is_object)
-        snprintf(error, RECORD_ERROR_MAX, "not a JSON object");
-    else if (bad != NULL)
-        snprintf(error, RECORD_ERROR_MAX, "field '%s' is missing, or not what it should be", bad);
-    return is_object && bad == NULL ? 0 : DFS_EINVAL;
+    snprintf(error, RECORD_ERROR_MAX, "not a JSON object");
+    return NULL;
 }
 
 int agent_plan_parse(struct bytes body, struct agent_plan *out, char error[RECORD_ERROR_MAX])
 {
+    json_t *doc = load_object(body, error);
     struct agent_plan p = {0};
 
-    if (parse(body, get_plan, &p, error) != 0 || record_plan_check(&p.plan, error) != 0)
+    if (doc == NULL)
+        return DFS_EINVAL;
+    const char *bad = get_plan(doc, &p);
+
+    json_decref(doc);
+    if (bad != NULL)
+        return reject_field(bad, error);
+    if (record_plan_check(&p.plan, error) != 0)
         return DFS_EINVAL;
     *out = p;
     return 0;
@@ -159,20 +170,32 @@ int agent_plan_parse(struct bytes body, struct agent_plan *out, char error[RECOR
 
 int agent_order_parse(struct bytes body, struct agent_order *out, char error[RECORD_ERROR_MAX])
 {
+    json_t *doc = load_object(body, error);
     struct agent_order o = {0};
-    int rc = parse(body, get_order, &o, error);
 
-    if (rc == 0)
-        *out = o;
-    return rc;
+    if (doc == NULL)
+        return DFS_EINVAL;
+    const char *bad = get_order(doc, &o);
+
+    json_decref(doc);
+    if (bad != NULL)
+        return reject_field(bad, error);
+    *out = o;
+    return 0;
 }
 
 int agent_end_parse(struct bytes body, struct agent_end *out, char error[RECORD_ERROR_MAX])
 {
+    json_t *doc = load_object(body, error);
     struct agent_end e = {0};
-    int rc = parse(body, get_end, &e, error);
 
-    if (rc == 0)
-        *out = e;
-    return rc;
+    if (doc == NULL)
+        return DFS_EINVAL;
+    const char *bad = get_end(doc, &e);
+
+    json_decref(doc);
+    if (bad != NULL)
+        return reject_field(bad, error);
+    *out = e;
+    return 0;
 }

@@ -9,7 +9,8 @@
 
 /* Seconds of one outcome that are sent: a day of them. */
 #define SERIES_MAX 90000u
-#define REAL_MAX   UINT64_C(1000000000000000000)
+/* The largest real number that is accepted.  It can be converted to an integer. */
+#define REAL_MAX UINT64_C(1000000000000000000)
 
 static const struct field outcome_fields[] = {
     FIELD_OF(record_outcome, seconds, "seconds", REAL, .max = REAL_MAX),
@@ -103,7 +104,9 @@ static int read_side(const json_t *o, struct run_phase *p, uint64_t *long_budget
     int rc;
 
     run_text_set(p->first_error, sizeof p->first_error, error);
-    if (fields_get(o, side_fields, p) != NULL || error == NULL || !json_is_array(series) || json_array_size(series) > SERIES_MAX)
+    if (fields_get(o, side_fields, p) != NULL)
+        return DFS_ECORRUPT;
+    if (error == NULL || !json_is_array(series) || json_array_size(series) > SERIES_MAX)
         return DFS_ECORRUPT;
     rc = run_histogram_read(json_object_get(o, "latency"), &p->latency, long_budget, &why);
     if (rc == 0 && p->latency.count != p->completed)
@@ -117,8 +120,10 @@ static int read_side(const json_t *o, struct run_phase *p, uint64_t *long_budget
 int record_outcome_read(const json_t *json, struct record_outcome *o)
 {
     uint64_t long_budget = RUN_LONG_SAMPLES_MAX;
-    int rc = fields_get(json, outcome_fields, o) == NULL ? 0 : DFS_ECORRUPT;
+    int rc = 0;
 
+    if (fields_get(json, outcome_fields, o) != NULL)
+        return DFS_ECORRUPT;
     for (int i = 0; i < RECORD_SIDES && rc == 0; i++)
         rc = read_side(json_object_get(json, o->sides[i].name), &o->sides[i], &long_budget);
     return rc;

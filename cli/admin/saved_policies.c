@@ -13,8 +13,9 @@
 #include "net/text/reporter.h"
 
 /* The master sends "Code" before its details. */
-static int parse_code_setting(const char *key, const json_t *value, struct bytes text, struct collection_policy *p)
+static int parse_code_setting(const char *key, const json_t *value, struct collection_policy *p)
 {
+    struct bytes text = bytes_str(json_string_value(value));
     json_int_t number = json_integer_value(value);
     bool fits = number >= 0 && number <= UINT32_MAX;
 
@@ -34,22 +35,25 @@ static int parse_code_setting(const char *key, const json_t *value, struct bytes
     return fits && code_policy_is_valid(&p->code) ? 0 : DFS_EPROTO;
 }
 
+static int parse_plain_setting(const struct policy_setting *s, const json_t *value, struct collection_policy *p)
+{
+    if (json_is_string(value) && json_string_length(value) == 0)
+        return DFS_EPROTO;
+    if (!field_get(value, &s->field, p))
+        return DFS_EPROTO;
+    if ((policy_disabled_settings(p) & s->bit) != 0)
+        return DFS_EPROTO;
+    p->fields |= s->bit;
+    return 0;
+}
+
 /* One member of the object `Policy`.  DFS_EVERSION: this version does not know it, and the backup would lose it. */
 static int parse_setting(const char *key, const json_t *value, struct collection_policy *p)
 {
-    struct bytes text = json_is_string(value) ? bytes_str(json_string_value(value)) : BYTES_NONE;
-
-    for (const struct policy_setting *s = policy_settings; s->bit != 0; s++) {
-        if (strcmp(key, s->field.name) != 0)
-            continue;
-        p->fields |= s->bit;
-        if (!field_get(value, &s->field, p))
-            return s->bit == POLICY_REPLICATION && text.n != 0 ? DFS_EINVAL : DFS_EPROTO;
-        bool is_empty = json_is_string(value) && text.n == 0;
-
-        return is_empty || (policy_void_settings(p) & s->bit) != 0 ? DFS_EPROTO : 0;
-    }
-    return strcmp(key, "UsedBytes") == 0 ? 0 : parse_code_setting(key, value, text, p);
+    for (const struct policy_setting *s = policy_settings; s->bit != 0; s++)
+        if (strcmp(key, s->field.name) == 0)
+            return parse_plain_setting(s, value, p);
+    return strcmp(key, "UsedBytes") == 0 ? 0 : parse_code_setting(key, value, p);
 }
 
 static int parse_policies(const json_t *list, struct fsm_policies *out)

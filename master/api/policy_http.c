@@ -45,7 +45,7 @@ static bool parse_settings(struct master_req *q, struct policy_change *change)
             return false;
         }
     }
-    change->to.fields &= ~policy_void_settings(&change->to);
+    change->to.fields &= ~policy_disabled_settings(&change->to);
     return true;
 }
 

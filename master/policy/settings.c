@@ -2,19 +2,47 @@
 #include "master/policy/settings.h"
 
 #include <stdio.h>
-
-#define MEMBER(...) FIELD_OF(collection_policy, __VA_ARGS__)
+#include <string.h>
 
 const struct policy_setting policy_settings[] = {
-    {POLICY_REPLICATION, MEMBER(replication, "Replication", REPLICATION), "replication", "three digits such as 001", "replication",
-     "replication", NULL},
-    {POLICY_DISK, MEMBER(disk, "Disk", DISK_TYPE), "disk", "a disk type such as ssd", "disk type", "disk", NULL},
-    {POLICY_COLD_DISK, MEMBER(cold_disk, "ColdDisk", DISK_TYPE), "coldDisk", "a disk type such as hdd", "cold disk type",
-     "cold disk", NULL},
-    {POLICY_COLD_AFTER, MEMBER(cold_after_s, "ColdAfterSeconds", U32), "coldAfter", "a number of seconds", "cold after",
-     "cold after", phrase_span},
-    {POLICY_TTL, MEMBER(ttl, "Ttl", TTL), "ttl", "1..255 with a unit m, h, d, w, M or y", "ttl", "ttl", NULL},
-    {POLICY_QUOTA, MEMBER(quota_bytes, "QuotaBytes", U64), "quota", "a number of bytes", "quota", "quota", phrase_bytes},
+    {.bit = POLICY_REPLICATION,
+     .field = FIELD_OF(collection_policy, replication, "Replication", REPLICATION),
+     .parameter = "replication",
+     .expected = "three digits such as 001",
+     .noun = "replication",
+     .label = "replication"},
+    {.bit = POLICY_DISK,
+     .field = FIELD_OF(collection_policy, disk, "Disk", DISK_TYPE),
+     .parameter = "disk",
+     .expected = "a disk type such as ssd",
+     .noun = "disk type",
+     .label = "disk"},
+    {.bit = POLICY_COLD_DISK,
+     .field = FIELD_OF(collection_policy, cold_disk, "ColdDisk", DISK_TYPE),
+     .parameter = "coldDisk",
+     .expected = "a disk type such as hdd",
+     .noun = "cold disk type",
+     .label = "cold disk"},
+    {.bit = POLICY_COLD_AFTER,
+     .field = FIELD_OF(collection_policy, cold_after_s, "ColdAfterSeconds", U32),
+     .parameter = "coldAfter",
+     .expected = "a number of seconds",
+     .noun = "cold after",
+     .label = "cold after",
+     .phrase = phrase_span},
+    {.bit = POLICY_TTL,
+     .field = FIELD_OF(collection_policy, ttl, "Ttl", TTL),
+     .parameter = "ttl",
+     .expected = "1..255 with a unit m, h, d, w, M or y",
+     .noun = "ttl",
+     .label = "ttl"},
+    {.bit = POLICY_QUOTA,
+     .field = FIELD_OF(collection_policy, quota_bytes, "QuotaBytes", U64),
+     .parameter = "quota",
+     .expected = "a number of bytes",
+     .noun = "quota",
+     .label = "quota",
+     .phrase = phrase_bytes},
     {0},
 };
 
@@ -29,6 +57,7 @@ struct phrase policy_setting_phrase(const struct policy_setting *s, const struct
     return out;
 }
 
+/* The bytes after the end of a string may differ.  The other types of the table have no padding. */
 static bool is_equal(const struct field *f, const struct collection_policy *a, const struct collection_policy *b)
 {
     const char *of_a = (const char *)a + f->offset, *of_b = (const char *)b + f->offset;
@@ -43,10 +72,18 @@ uint32_t policy_differences(const struct collection_policy *a, const struct coll
     for (const struct policy_setting *s = policy_settings; s->bit != 0; s++)
         if (!is_equal(&s->field, a, b))
             differences |= s->bit;
-    return differences | (code_policy_equal(&a->code, &b->code) ? 0 : POLICY_CODE);
+    if (!code_policy_equal(&a->code, &b->code))
+        differences |= POLICY_CODE;
+    return differences;
 }
 
-uint32_t policy_void_settings(const struct collection_policy *p)
+uint32_t policy_disabled_settings(const struct collection_policy *p)
 {
-    return (ttl_is_none(p->ttl) ? POLICY_TTL : 0) | (p->quota_bytes == 0 ? POLICY_QUOTA : 0);
+    uint32_t disabled = 0;
+
+    if (ttl_is_none(p->ttl))
+        disabled |= POLICY_TTL;
+    if (p->quota_bytes == 0)
+        disabled |= POLICY_QUOTA;
+    return disabled;
 }

@@ -25,6 +25,6 @@ struct phrase policy_setting_phrase(const struct policy_setting *s, const struct
 /* The settings, including the code, that only one of the policies has, or that have different values (enum policy_field). */
 uint32_t policy_differences(const struct collection_policy *a, const struct collection_policy *b);
 /* The settings whose value means "none", so that a policy must not set them (enum policy_field). */
-uint32_t policy_void_settings(const struct collection_policy *p);
+uint32_t policy_disabled_settings(const struct collection_policy *p);
 
 #endif

@@ -13,7 +13,9 @@
 
 static uint64_t number_max(const struct field *f)
 {
-    return f->max != 0 ? f->max : f->type == FIELD_U32 ? UINT32_MAX : UINT64_MAX;
+    if (f->max != 0)
+        return f->max;
+    return f->type == FIELD_U32 ? UINT32_MAX : UINT64_MAX;
 }
 
 uint64_t field_number(const struct field *f, const void *record)
@@ -87,12 +89,19 @@ static bool parse_id(struct bytes text, uint64_t *out)
     return text.n <= 2 * sizeof *out;
 }
 
+static bool allows_character(const struct field *f, char c)
+{
+    if (f->type == FIELD_STRING)
+        return c != '\0';
+    return c >= ' ' && c <= '~';
+}
+
 static bool parse_text(const struct field *f, struct bytes text, char *out)
 {
     bool intact = text.n < f->size;
 
     for (size_t i = 0; i < text.n && i < f->size - 1; i++) {
-        bool is_kept = f->type == FIELD_STRING ? text.p[i] != '\0' : text.p[i] >= ' ' && text.p[i] <= '~';
+        bool is_kept = allows_character(f, text.p[i]);
 
         intact &= is_kept;
         out[i] = is_kept ? text.p[i] : '?';
@@ -110,9 +119,11 @@ bool field_parse(const struct field *f, struct bytes text, void *record)
     switch (f->type) {
     case FIELD_U32:
     case FIELD_U64:
-        return bytes_u64(text, &number) && set_number(f, number, at);
+        if (!bytes_u64(text, &number))
+            return false;
+        return set_number(f, number, at);
     case FIELD_REAL:
-        break;
+        return false;
     case FIELD_FLAG:
         *(bool *)at = bytes_eq(text, BYTES_LIT("true"));
         return *(bool *)at || bytes_eq(text, BYTES_LIT("false"));
@@ -158,6 +169,26 @@ void fields_put(struct jsonw *w, const struct field *fields, const void *record)
         field_put(w, f, record);
 }
 
+static bool get_integer(const json_t *value, const struct field *f, void *at)
+{
+    json_int_t number = json_integer_value(value);
+
+    if (!json_is_integer(value) || number < 0)
+        return false;
+    return set_number(f, (uint64_t)number, at);
+}
+
+/* jansson has no value that is infinite or not a number. */
+static bool get_real(const json_t *value, const struct field *f, double *out)
+{
+    double number = json_number_value(value);
+
+    if (!json_is_number(value) || number < f->min || number > (double)number_max(f))
+        return false;
+    *out = number;
+    return true;
+}
+
 bool field_get(const json_t *value, const struct field *f, void *record)
 {
     void *at = (char *)record + f->offset;
@@ -165,15 +196,16 @@ bool field_get(const json_t *value, const struct field *f, void *record)
     switch (f->type) {
     case FIELD_U32:
     case FIELD_U64:
-        return json_is_integer(value) && json_integer_value(value) >= 0 && set_number(f, (uint64_t)json_integer_value(value), at);
+        return get_integer(value, f, at);
     case FIELD_REAL:
-        *(double *)at = json_number_value(value);
-        return json_is_number(value) && *(double *)at >= f->min && *(double *)at <= (double)number_max(f);
+        return get_real(value, f, at);
     case FIELD_FLAG:
         *(bool *)at = json_is_true(value);
         return json_is_boolean(value);
     default:
-        return json_is_string(value) && field_parse(f, bytes_of(json_string_value(value), json_string_length(value)), record);
+        if (!json_is_string(value))
+            return false;
+        return field_parse(f, bytes_of(json_string_value(value), json_string_length(value)), record);
     }
 }
 
@@ -182,7 +214,9 @@ const struct field *fields_get(const json_t *object, const struct field *fields,
     for (const struct field *f = fields; f->name != NULL; f++) {
         const json_t *value = json_object_get(object, f->name);
 
-        if (value == NULL ? !f->is_optional : !field_get(value, f, record))
+        if (value == NULL && f->is_optional)
+            continue;
+        if (!field_get(value, f, record))
             return f;
     }
     return NULL;
