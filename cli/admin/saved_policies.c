@@ -6,14 +6,16 @@
 
 #include "cli/admin/admin_call.h"
 #include "cli/admin/tool_run.h"
+#include "master/policy/settings.h"
 #include "master/restore/policy_file.h"
 #include "needle/err.h"
 #include "net/health/file_error.h"
 #include "net/text/reporter.h"
 
 /* The master sends "Code" before its details. */
-static int parse_code_setting(const char *key, const json_t *value, struct bytes text, struct collection_policy *p)
+static int parse_code_setting(const char *key, const json_t *value, struct collection_policy *p)
 {
+    struct bytes text = bytes_str(json_string_value(value));
     json_int_t number = json_integer_value(value);
     bool fits = number >= 0 && number <= UINT32_MAX;
 
@@ -33,40 +35,25 @@ static int parse_code_setting(const char *key, const json_t *value, struct bytes
     return fits && code_policy_is_valid(&p->code) ? 0 : DFS_EPROTO;
 }
 
+static int parse_plain_setting(const struct policy_setting *s, const json_t *value, struct collection_policy *p)
+{
+    if (json_is_string(value) && json_string_length(value) == 0)
+        return DFS_EPROTO;
+    if (!field_get(value, &s->field, p))
+        return DFS_EPROTO;
+    if ((policy_disabled_settings(p) & s->bit) != 0)
+        return DFS_EPROTO;
+    p->fields |= s->bit;
+    return 0;
+}
+
 /* One member of the object `Policy`.  DFS_EVERSION: this version does not know it, and the backup would lose it. */
 static int parse_setting(const char *key, const json_t *value, struct collection_policy *p)
 {
-    struct bytes text = json_is_string(value) ? bytes_str(json_string_value(value)) : BYTES_NONE;
-
-    if (strcmp(key, "Replication") == 0) {
-        p->fields |= POLICY_REPLICATION;
-        return text.n != 0 ? replica_placement_parse(text, &p->replication) : DFS_EPROTO;
-    }
-    if (strcmp(key, "Disk") == 0) {
-        p->fields |= POLICY_DISK;
-        disk_type_name(text, p->disk);
-        return text.n != 0 ? 0 : DFS_EPROTO;
-    }
-    if (strcmp(key, "ColdDisk") == 0) {
-        p->fields |= POLICY_COLD_DISK;
-        disk_type_name(text, p->cold_disk);
-        return text.n != 0 ? 0 : DFS_EPROTO;
-    }
-    if (strcmp(key, "ColdAfterSeconds") == 0) {
-        p->fields |= POLICY_COLD_AFTER;
-        p->cold_after_s = (uint32_t)json_integer_value(value);
-        return json_is_integer(value) && json_integer_value(value) == p->cold_after_s ? 0 : DFS_EPROTO;
-    }
-    if (strcmp(key, "Ttl") == 0) {
-        p->fields |= POLICY_TTL;
-        return ttl_parse(text, &p->ttl) == 0 && !ttl_is_none(p->ttl) ? 0 : DFS_EPROTO;
-    }
-    if (strcmp(key, "QuotaBytes") == 0) {
-        p->fields |= POLICY_QUOTA;
-        p->quota_bytes = (uint64_t)json_integer_value(value);
-        return json_integer_value(value) > 0 ? 0 : DFS_EPROTO;
-    }
-    return strcmp(key, "UsedBytes") == 0 ? 0 : parse_code_setting(key, value, text, p);
+    for (const struct policy_setting *s = policy_settings; s->bit != 0; s++)
+        if (strcmp(key, s->field.name) == 0)
+            return parse_plain_setting(s, value, p);
+    return strcmp(key, "UsedBytes") == 0 ? 0 : parse_code_setting(key, value, p);
 }
 
 static int parse_policies(const json_t *list, struct fsm_policies *out)
