@@ -102,7 +102,7 @@ static void on_moved(struct partition_call *call, int rc, struct bytes response)
     if (rc == 0)
         result = arena_unpack(&c->batch.arena, &fs__result__descriptor, response);
     if (result != NULL && result->error == FS_GRANT_CLOSED && c->batch.id.grant != NULL)
-        granted_id_failed(&c->batch.id, false);
+        granted_id_failed(&c->batch.id);
     end_batch(c, rc);
 }
 

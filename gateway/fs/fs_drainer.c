@@ -158,7 +158,7 @@ static void on_drained(struct partition_call *call, int rc, struct bytes respons
     if (rc == 0)
         rc = decode_result(&w->round, response, &result);
     if (rc == DFS_ECHANGED)
-        granted_id_failed(&t->id, false);
+        granted_id_failed(&t->id);
     if (rc == 0) {
         w->drainer->drained_bytes += t->bytes;
         w->is_due_again = result->has_more;

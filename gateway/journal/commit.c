@@ -61,7 +61,7 @@ static void on_abandoned(struct writer_put *p, const struct fid *fid)
     struct journal *j = CONTAINER_OF(p, struct journal, commit.put);
 
     journal_discard_now(j, fid, true);
-    ranges_give_up(j, fid->volume_id, p->server);
+    ranges_give_up(j, fid->volume_id);
 }
 
 static void put(struct journal *j, void (*done)(struct writer_put *p, int rc))

@@ -432,14 +432,13 @@ static struct range *pick(struct journal *j, const struct range_write *w)
     return best;
 }
 
-void ranges_give_up(struct journal *j, uint32_t volume_id, const struct addr *server)
+void ranges_give_up(struct journal *j, uint32_t volume_id)
 {
-    bool is_silent = master_client_is_silent(j->client->objects->masters, server);
     struct range *next;
 
     for (struct range *r = TAILQ_FIRST(&j->ranges.own); r != NULL; r = next) {
         next = TAILQ_NEXT(r, link);
-        if (r->ids.first.volume_id == volume_id || (r->server == server && is_silent))
+        if (r->ids.first.volume_id == volume_id || master_client_is_silent(j->client->objects->masters, r->server))
             give_up(j, r);
     }
 }
@@ -487,7 +486,7 @@ static void on_sent(struct writer_send *s, int rc)
     }
     if (r->supply == SUPPLY_SSD && !r->has_failed)
         ssd_note_failure(j, true);
-    ranges_give_up(j, r->ids.first.volume_id, r->server);
+    ranges_give_up(j, r->ids.first.volume_id);
     CHECK(r->has_failed);
     if (rc == DFS_ENOSPC && s->uses_reserve && w->user->is_optional) {
         CHECK(w->kind == RANGE_BLOBS);

@@ -327,9 +327,8 @@ bool ranges_are_many(const struct journal *j);
 void ranges_apply_checkpoint(struct journal *j);
 /* Drops the ranges that are no longer needed, and lists the others in j->root. */
 void ranges_list(struct journal *j);
-/* After a failed write: stops using the ranges of that volume, and those of its server if that is silent.  Each would otherwise
- * cost a timeout of its own. */
-void ranges_give_up(struct journal *j, uint32_t volume_id, const struct addr *server);
+/* After a failed write: stops using the ranges of that volume, and of silent servers.  Each would cost a timeout of its own. */
+void ranges_give_up(struct journal *j, uint32_t volume_id);
 /* Stops using and ordering the ranges of the data collection, after the writer has got another one. */
 void ranges_leave_collection(struct journal *j);
 /* Prepares a write of w->user's payload. */

@@ -1,5 +1,5 @@
 /* Gets ids and writes needles, for one journal or for the bodies of S3 objects.  An id is written at most once: after a failure the
- * caller takes another.  The writer learns which volume to avoid, how long a write may take, and whether the store is full.
+ * caller takes another.  The writer learns how long a write may take, and whether the store is full.
  * The client's loop.  Every operation is zeroed before its first use, and a cancel ends it without done(). */
 #ifndef DFS_GATEWAY_JOURNAL_WRITER_H
 #define DFS_GATEWAY_JOURNAL_WRITER_H
@@ -26,14 +26,12 @@ struct writer {
     /* private */
     uint32_t rejected_for_space; /* writes in a row */
     uint32_t slowest_ms;         /* the longest silence within the recent writes */
-    uint32_t avoided_volume;
-    uint64_t avoided_until_ms;
 };
 
 /* Makes later assigns for data name that derived collection, or with "" the base again. */
 void writer_use_collection(struct writer *w, const char *derived);
 
-/* One assign.  It is repeated a few times if the master names a volume or server that has just failed. */
+/* One assign.  It is repeated a few times if the master names a volume that master_client_avoids(). */
 struct writer_assign {
     bool is_data; /* for the data collection, not the log */
     uint32_t count;
@@ -124,8 +122,7 @@ struct writer_put {
     void (*order_id)(struct writer_put *p);
     bool (*is_final)(struct writer_put *p, int rc);
 
-    struct fid fid; /* and the server, of the last attempt */
-    const struct addr *server;
+    struct fid fid; /* of the last attempt */
     uint64_t started_ms;
     bool is_running;
 

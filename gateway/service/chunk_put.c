@@ -25,8 +25,7 @@ static bool is_final(struct writer_put *put, int rc)
 
     if (log_every(&gate, GRANT_TROUBLE_LOG_MS, &more))
         log_warning("a write of %s has failed: %s", p->pool->service->chunk, chunk_put_trouble(p));
-    grant_target_note_failure(p->target);
-    granted_id_failed(&p->claim.id, rc == DFS_ETIMEOUT || rc == DFS_EUNAVAILABLE || rc == DFS_ECLOSED);
+    granted_id_note_write(&p->claim.id, rc);
     granted_id_release(&p->claim.id);
     return rc == DFS_EDENIED || (rc == DFS_ENOSPC && ++p->rejections == REJECTIONS_MAX);
 }
@@ -36,7 +35,7 @@ static void on_put(struct writer_put *put, int rc)
     struct chunk_put *p = CONTAINER_OF(put, struct chunk_put, put);
 
     if (rc == 0)
-        grant_target_note_success(p->target);
+        granted_id_note_write(&p->claim.id, 0);
     finish(p, rc == 0 || rc == DFS_EDENIED ? rc : p->rejections == REJECTIONS_MAX ? DFS_ENOSPC : DFS_EUNAVAILABLE);
 }
 

@@ -3,8 +3,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* A failure that no other attempt has followed for so long says nothing about the next write. */
-#define FAILURE_KEPT_MS 30000u
+#define STALL_MS        2000u
+#define FAILURE_KEPT_MS 30000u /* a failure that no other attempt has followed for so long says nothing about the next write */
 
 struct failing_collection {
     LIST_ENTRY(failing_collection) link;
@@ -56,45 +56,37 @@ void failing_collections_init(struct failing_collections *f)
 
 void failing_collections_release(struct failing_collections *f)
 {
-    for (struct failing_collection *c = LIST_FIRST(&f->all), *next; c != NULL; c = next) {
-        next = LIST_NEXT(c, link);
-        free(c);
-    }
+    find_entry(f, "", UINT64_MAX); /* by then all have expired */
     pthread_mutex_destroy(&f->lock);
 }
 
-void failing_collections_note_failure(struct failing_collections *f, const char *collection, uint64_t now_ms)
+void failing_collections_note(struct failing_collections *f, const char *collection, int rc, uint64_t now_ms)
 {
-    pthread_mutex_lock(&f->lock);
-    struct failing_collection *c = find_entry(f, collection, now_ms);
-
-    if (c != NULL)
-        c->last_ms = now_ms;
-    else
-        add_entry(f, collection, now_ms);
-    pthread_mutex_unlock(&f->lock);
-}
-
-void failing_collections_note_success(struct failing_collections *f, const char *collection, uint64_t now_ms)
-{
-    if (f->count == 0)
+    if (rc == 0 && f->count == 0)
         return;
     pthread_mutex_lock(&f->lock);
     struct failing_collection *c = find_entry(f, collection, now_ms);
 
-    if (c != NULL)
+    if (c != NULL && rc == 0)
         remove_entry(f, c);
+    else if (c != NULL)
+        c->last_ms = now_ms;
+    else if (rc != 0)
+        add_entry(f, collection, now_ms);
     pthread_mutex_unlock(&f->lock);
 }
 
-uint64_t failing_collections_since_ms(struct failing_collections *f, const char *collection, uint64_t now_ms)
+enum collection_writes failing_collections_get(struct failing_collections *f, const char *collection, uint64_t now_ms)
 {
+    enum collection_writes writes = WRITES_WORK;
+
     if (f->count == 0)
-        return 0;
+        return writes;
     pthread_mutex_lock(&f->lock);
     const struct failing_collection *c = find_entry(f, collection, now_ms);
-    uint64_t since_ms = c != NULL ? c->first_ms : 0;
 
+    if (c != NULL)
+        writes = now_ms < c->first_ms + STALL_MS ? WRITES_FAIL : WRITES_ARE_STALLED;
     pthread_mutex_unlock(&f->lock);
-    return since_ms;
+    return writes;
 }

@@ -90,6 +90,17 @@ static bool is_named(const struct grant_target *t)
     return t != &t->pool->base;
 }
 
+/* Its name in the record of failures.  A pool may not know the name of the base collection yet. */
+static const char *key_of(const struct grant_target *t)
+{
+    return is_named(t) ? t->writer->collections.data : "";
+}
+
+static void note_result(const struct grant_target *t, int rc)
+{
+    failing_collections_note(&t->pool->shared->failures, key_of(t), rc, loop_now_ms(t->pool->loop));
+}
+
 static bool is_stopping(const struct grant_supply *s)
 {
     return s->pool->stop_by_ms != 0;
@@ -276,7 +287,7 @@ static void open_failed(struct grant_supply *s, int rc, const char *why)
         loop_timer_set(&s->widening, 0);
     if (!TAILQ_EMPTY(&s->usable)) /* the claims have only waited for a wider stripe */
         return;
-    grant_target_note_failure(s->target);
+    note_result(s->target, rc);
     if (rc == DFS_ENOSPC || rc == DFS_EDENIED || rc == DFS_EINVAL)
         end_claims(s, rc);
 }
@@ -644,30 +655,6 @@ void grant_target_release(struct grant_target *t)
     t->released_ms = loop_now_ms(t->pool->loop);
 }
 
-/* A pool may not know the name of the base collection yet. */
-static const char *key_of(const struct grant_target *t)
-{
-    return is_named(t) ? t->writer->collections.data : "";
-}
-
-/* 0 if it is not failing, or if t is NULL. */
-static uint64_t failing_since_ms(const struct grant_target *t)
-{
-    if (t == NULL)
-        return 0;
-    return failing_collections_since_ms(&t->pool->shared->failures, key_of(t), loop_now_ms(t->pool->loop));
-}
-
-void grant_target_note_failure(struct grant_target *t)
-{
-    failing_collections_note_failure(&t->pool->shared->failures, key_of(t), loop_now_ms(t->pool->loop));
-}
-
-void grant_target_note_success(struct grant_target *t)
-{
-    failing_collections_note_success(&t->pool->shared->failures, key_of(t), loop_now_ms(t->pool->loop));
-}
-
 /* ---- the pool ---- */
 
 static struct grant_supply *supply_in_need(struct grant_target *t, uint32_t partition)
@@ -701,16 +688,21 @@ bool grant_pool_has_id(struct grant_pool *p, const char *collection, uint32_t pa
     return s != NULL && !TAILQ_EMPTY(&s->usable);
 }
 
+static enum collection_writes writes_to(struct grant_pool *p, const char *collection)
+{
+    const struct grant_target *t = find_target(p, collection);
+
+    return t != NULL ? failing_collections_get(&p->shared->failures, key_of(t), loop_now_ms(p->loop)) : WRITES_WORK;
+}
+
 bool grant_pool_fails_apart(struct grant_pool *p, const char *collection)
 {
-    return grant_pool_has_named(p) && failing_since_ms(find_target(p, collection)) != 0;
+    return grant_pool_has_named(p) && writes_to(p, collection) != WRITES_WORK;
 }
 
 bool grant_pool_is_stalled(struct grant_pool *p, const char *collection)
 {
-    uint64_t since_ms = failing_since_ms(find_target(p, collection));
-
-    return since_ms != 0 && loop_now_ms(p->loop) >= since_ms + GRANT_STALL_MS;
+    return writes_to(p, collection) == WRITES_ARE_STALLED;
 }
 
 static void note_large_claim(struct grant_supply *s, uint32_t bytes)
@@ -779,11 +771,11 @@ void id_claim_cancel(struct id_claim *c)
     c->waits_at = NULL;
 }
 
-static void retire_failed(struct grant_supply *s, const struct granted_id *id, bool is_server_lost)
+static void retire_failed(struct grant_supply *s, uint32_t volume_id)
 {
     for (struct open_grant *g = TAILQ_FIRST(&s->usable), *next; g != NULL; g = next) {
         next = TAILQ_NEXT(g, usable_link);
-        if (g->first.volume_id == id->fid.volume_id || (is_server_lost && g->server == id->server)) {
+        if (g->first.volume_id == volume_id || master_client_is_silent(s->pool->writer->client->masters, g->server)) {
             g->has_failed = true;
             retire(g);
         }
@@ -791,7 +783,7 @@ static void retire_failed(struct grant_supply *s, const struct granted_id *id, b
 }
 
 /* Other collections keep their grants: a server may be silent only because the disks of this one hang. */
-void granted_id_failed(const struct granted_id *id, bool is_server_lost)
+void granted_id_failed(const struct granted_id *id)
 {
     struct grant_target *t = id->grant->supply->target;
 
@@ -800,7 +792,14 @@ void granted_id_failed(const struct granted_id *id, bool is_server_lost)
     id->grant->has_failed = true;
     for (uint32_t i = 0; i < PARTITIONS_MAX; i++)
         if (t->supplies[i] != NULL)
-            retire_failed(t->supplies[i], id, is_server_lost);
+            retire_failed(t->supplies[i], id->fid.volume_id);
+}
+
+void granted_id_note_write(const struct granted_id *id, int rc)
+{
+    note_result(id->grant->supply->target, rc);
+    if (rc != 0)
+        granted_id_failed(id);
 }
 
 void granted_id_release(struct granted_id *id)

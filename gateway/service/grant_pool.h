@@ -15,7 +15,6 @@
 
 #define GRANT_TROUBLE_LOG_MS 10000u /* between two messages about the same kind of failure */
 #define GRANT_TARGETS_MAX    512u   /* twice the named collections that a cluster can have at one time */
-#define GRANT_STALL_MS       2000u  /* of failures without a success, after which a collection counts as stalled */
 
 /* What the holder has responded to an OpenGrant or an UpdateGrants. */
 struct grant_result {
@@ -118,10 +117,6 @@ void grant_pool_release(struct grant_pool *p);
 struct grant_target *grant_pool_hold_target(struct grant_pool *p, const char *collection);
 /* After the holder's claim has ended.  Its ids stay valid.  Does nothing with NULL. */
 void grant_target_release(struct grant_target *t);
-/* A write or an assign in its collection has failed. */
-void grant_target_note_failure(struct grant_target *t);
-/* A write in its collection has succeeded. */
-void grant_target_note_success(struct grant_target *t);
 
 /* Claims for that collection and partition will follow, for about so many bytes, or 0 if that is unknown. */
 void grant_pool_prepare(struct grant_pool *p, const char *collection, uint32_t partition, uint64_t bytes);
@@ -129,7 +124,7 @@ void grant_pool_prepare(struct grant_pool *p, const char *collection, uint32_t p
 bool grant_pool_has_id(struct grant_pool *p, const char *collection, uint32_t partition);
 /* Whether writes to the collection are failing, and the pool also serves others, which they should not delay. */
 bool grant_pool_fails_apart(struct grant_pool *p, const char *collection);
-/* Whether the last write or assign in the collection has failed recently, and none has succeeded for GRANT_STALL_MS. */
+/* Whether writes to the collection are stalled (failing_collections.h), whatever else the pool serves. */
 bool grant_pool_is_stalled(struct grant_pool *p, const char *collection);
 /* Whether it, or a pool that shares its failures, has been asked for another collection than the base. */
 static inline bool grant_pool_has_named(const struct grant_pool *p)
@@ -141,9 +136,10 @@ int id_claim_start(struct grant_target *t, struct id_claim *c);
 /* Ends the wait without done().  Does nothing if the claim is not waiting. */
 void id_claim_cancel(struct id_claim *c);
 
-/* A write under the id has failed, so no further id of its volume is handed out; nor of its server in that collection,
- * if the server has not responded. */
-void granted_id_failed(const struct granted_id *id, bool is_server_lost);
+/* The id has turned out to be unusable.  Its collection hands out no further id of that volume, nor of a silent server. */
+void granted_id_failed(const struct granted_id *id);
+/* Notes the result of a write under the id for its collection.  An error includes granted_id_failed(). */
+void granted_id_note_write(const struct granted_id *id, int rc);
 /* The id has been committed, or never will be.  Does nothing if there is no id. */
 void granted_id_release(struct granted_id *id);
 

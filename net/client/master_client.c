@@ -596,9 +596,29 @@ void master_client_mark_silent(struct master_client *m, const struct addr *serve
     peer_health_mark_silent(&m->health, server, loop_now_ms(m->o.loop) + MASTER_OUTAGE_MS);
 }
 
-void master_client_probe(struct master_client *m, const struct addr *server)
+void master_client_probe(struct master_client *m, uint32_t volume_id, const struct addr *primary)
 {
-    peer_health_probe(&m->health, m->o.http, server);
+    const struct addr *replicas[MASTER_PLACES_MAX];
+
+    if (master_client_places(m, volume_id, replicas) != 1)
+        peer_health_probe(&m->health, m->o.http, primary);
+}
+
+void master_client_note_write(struct master_client *m, uint32_t volume_id, const struct addr *primary, int rc, int call_rc)
+{
+    peer_health_avoid_volume(&m->health, volume_id, rc != 0 ? loop_now_ms(m->o.loop) + MASTER_OUTAGE_MS : 0);
+    if (call_rc == DFS_ETIMEOUT || call_rc == DFS_EUNAVAILABLE)
+        master_client_mark_silent(m, primary);
+    if (call_rc == DFS_ETIMEOUT)
+        master_client_probe(m, volume_id, primary);
+}
+
+bool master_client_avoids(struct master_client *m, uint32_t volume_id, const struct addr *primary)
+{
+    const struct addr *replicas[MASTER_PLACES_MAX];
+
+    return peer_health_avoids(&m->health, volume_id, primary, loop_now_ms(m->o.loop)) ||
+           (master_client_places(m, volume_id, replicas) > 0 && master_client_is_silent(m, replicas[0]));
 }
 
 bool master_client_is_silent(const struct master_client *m, const struct addr *server)

@@ -179,9 +179,14 @@ void master_client_forget(struct master_client *m, uint32_t volume_id);
 
 /* Notes that a request to a server which the masters have named has timed out.  It counts as silent for MASTER_OUTAGE_MS. */
 void master_client_mark_silent(struct master_client *m, const struct addr *server);
-/* Asks a silent server for its health, and ends its silence if it responds with 200.  For a write that has timed out: its primary
- * may only have waited for a peer. */
-void master_client_probe(struct master_client *m, const struct addr *server);
+/* Asks a silent primary for its health, and ends its silence if it responds with 200: it may only have waited for a peer, or its
+ * link may be back.  Does nothing if the volume is known to have no other replica. */
+void master_client_probe(struct master_client *m, uint32_t volume_id, const struct addr *primary);
+/* Notes the result of a write, and that of its HTTP call.  After a failure the volume is avoided for MASTER_OUTAGE_MS, or until a
+ * write to it succeeds.  A primary that has timed out or could not be reached also counts as silent. */
+void master_client_note_write(struct master_client *m, uint32_t volume_id, const struct addr *primary, int rc, int call_rc);
+/* Whether a writer should ask for other ids: the volume is avoided, or that primary or a known replica is silent. */
+bool master_client_avoids(struct master_client *m, uint32_t volume_id, const struct addr *primary);
 /* Whether the server counts as silent. */
 bool master_client_is_silent(const struct master_client *m, const struct addr *server);
 /* Whether any server does.  Assigns then omit the site. */

@@ -1,4 +1,4 @@
-/* A hash table of fixed size.  A server's row is among the WAYS that follow its key, and never moves. */
+/* A hash table of fixed size.  A row is among the WAYS that follow its key, and never moves. */
 #include "net/client/peer_health.h"
 
 #include "needle/check.h"
@@ -36,19 +36,19 @@ static uint32_t index_of(const struct peer_health *h, uint64_t key)
     return PEER_HEALTH_ROWS;
 }
 
-/* An empty row if the server has none. */
-static const struct peer_row *view_row(const struct peer_health *h, const struct addr *server)
+/* An empty row if the key has none. */
+static const struct peer_row *view_row(const struct peer_health *h, uint64_t key)
 {
     static const struct peer_row empty;
-    uint32_t i = index_of(h, key_of(server));
+    uint32_t i = index_of(h, key);
 
     return i < PEER_HEALTH_ROWS ? &h->rows[i] : &empty;
 }
 
-/* NULL if the server has none. */
-static struct peer_row *find_row(struct peer_health *h, const struct addr *server)
+/* NULL if the key has none. */
+static struct peer_row *find_row(struct peer_health *h, uint64_t key)
 {
-    uint32_t i = index_of(h, key_of(server));
+    uint32_t i = index_of(h, key);
 
     return i < PEER_HEALTH_ROWS ? &h->rows[i] : NULL;
 }
@@ -68,19 +68,18 @@ static uint64_t needed_until_ms(const struct peer_row *r)
 {
     if (r->work != 0 || r->probe != NULL)
         return UINT64_MAX;
-    return max_u64(distrusted_until_ms(r), timed_until_ms(r));
+    return max_u64(r->avoided_until_ms, max_u64(distrusted_until_ms(r), timed_until_ms(r)));
 }
 
-/* Finds the server's row, or gives it the least needed one.  NULL if all that it could have are in use. */
-static struct peer_row *take_row(struct peer_health *h, const struct addr *server)
+/* Finds the key's row, or gives it the least needed one.  NULL if all that it could have are in use. */
+static struct peer_row *take_row(struct peer_health *h, uint64_t key)
 {
-    uint64_t key = key_of(server);
-    uint32_t own = index_of(h, key);
+    struct peer_row *own = find_row(h, key);
     struct peer_row *spare = NULL;
     uint64_t least_ms = UINT64_MAX;
 
-    if (own < PEER_HEALTH_ROWS)
-        return &h->rows[own];
+    if (own != NULL)
+        return own;
     for (uint32_t way = 0; way < WAYS; way++) {
         struct peer_row *r = &h->rows[(key + way) % PEER_HEALTH_ROWS];
 
@@ -94,11 +93,11 @@ static struct peer_row *take_row(struct peer_health *h, const struct addr *serve
     return spare;
 }
 
-/* ---- silence ---- */
+/* ---- failures ---- */
 
 void peer_health_mark_silent(struct peer_health *h, const struct addr *server, uint64_t until_ms)
 {
-    struct peer_row *r = take_row(h, server);
+    struct peer_row *r = take_row(h, key_of(server));
 
     if (r != NULL)
         r->silent_until_ms = until_ms;
@@ -117,7 +116,7 @@ static void on_probed(void *arg, struct http_call *call, int rc, int status)
 void peer_health_probe(struct peer_health *h, struct http_client *http, const struct addr *server)
 {
     static const struct http_call_ops ops = {.on_done = on_probed};
-    struct peer_row *r = find_row(h, server);
+    struct peer_row *r = find_row(h, key_of(server));
 
     if (r == NULL || r->silent_until_ms == 0 || r->probe != NULL)
         return;
@@ -130,7 +129,7 @@ void peer_health_probe(struct peer_health *h, struct http_client *http, const st
 
 bool peer_health_is_silent(const struct peer_health *h, const struct addr *server, uint64_t now_ms)
 {
-    return now_ms < view_row(h, server)->silent_until_ms;
+    return now_ms < view_row(h, key_of(server))->silent_until_ms;
 }
 
 bool peer_health_has_silent(const struct peer_health *h, uint64_t now_ms)
@@ -143,14 +142,27 @@ bool peer_health_has_silent(const struct peer_health *h, uint64_t now_ms)
 
 bool peer_health_is_distrusted(const struct peer_health *h, const struct addr *server, uint64_t now_ms)
 {
-    return now_ms < distrusted_until_ms(view_row(h, server));
+    return now_ms < distrusted_until_ms(view_row(h, key_of(server)));
+}
+
+void peer_health_avoid_volume(struct peer_health *h, uint32_t volume_id, uint64_t until_ms)
+{
+    struct peer_row *r = until_ms != 0 ? take_row(h, volume_id) : find_row(h, volume_id);
+
+    if (r != NULL)
+        r->avoided_until_ms = until_ms;
+}
+
+bool peer_health_avoids(const struct peer_health *h, uint32_t volume_id, const struct addr *server, uint64_t now_ms)
+{
+    return now_ms < view_row(h, volume_id)->avoided_until_ms || peer_health_is_silent(h, server, now_ms);
 }
 
 /* ---- outstanding work ---- */
 
 struct peer_work peer_health_add_work(struct peer_health *h, const struct addr *server, uint64_t bytes)
 {
-    struct peer_work w = {.row = take_row(h, server), .amount = min_u64(bytes, UINT32_MAX) + REQUEST_BYTES};
+    struct peer_work w = {.row = take_row(h, key_of(server)), .amount = min_u64(bytes, UINT32_MAX) + REQUEST_BYTES};
 
     if (w.row != NULL)
         w.row->work += w.amount;
@@ -189,7 +201,7 @@ void peer_health_sort_by_work(const struct peer_health *h, const struct addr **s
 
     CHECK(count <= PEER_HEALTH_SORT_MAX);
     for (uint32_t i = 0; i < count; i++)
-        costs[i] = view_row(h, servers[i])->work;
+        costs[i] = view_row(h, key_of(servers[i]))->work;
     sort_by_cost(servers, costs, count);
 }
 
@@ -197,7 +209,7 @@ void peer_health_sort_by_work(const struct peer_health *h, const struct addr **s
 
 void peer_health_note_read_start(struct peer_health *h, const struct addr *server, uint64_t now_ms)
 {
-    struct peer_row *r = find_row(h, server);
+    struct peer_row *r = find_row(h, key_of(server));
 
     if (r != NULL)
         r->asked_ms = now_ms;
@@ -205,7 +217,7 @@ void peer_health_note_read_start(struct peer_health *h, const struct addr *serve
 
 static void note_read(struct peer_health *h, const struct addr *server, uint64_t bytes, uint64_t took_ms, uint64_t now_ms)
 {
-    struct peer_row *r = take_row(h, server);
+    struct peer_row *r = take_row(h, key_of(server));
 
     if (r == NULL)
         return;
@@ -251,12 +263,12 @@ void peer_health_sort_by_site(const struct peer_health *h, const struct addr **s
         return;
     for (uint32_t i = 0; i < count; i++)
         if ((near >> i & 1) == 0)
-            far_ms = min_u64(far_ms, best_read_ms(view_row(h, servers[i]), now_ms));
+            far_ms = min_u64(far_ms, best_read_ms(view_row(h, key_of(servers[i])), now_ms));
     for (uint32_t i = 0; i < count; i++) {
         if ((near >> i & 1) == 0)
             costs[i] = COST_FAR;
         else
-            costs[i] = is_avoided(view_row(h, servers[i]), far_ms, now_ms) ? COST_SLOW : COST_NEAR;
+            costs[i] = is_avoided(view_row(h, key_of(servers[i])), far_ms, now_ms) ? COST_SLOW : COST_NEAR;
     }
     sort_by_cost(servers, costs, count);
 }

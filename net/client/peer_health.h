@@ -1,5 +1,6 @@
 /* What one client knows of the volume servers that it uses, in one row for each: whether the server is silent, how long its latest
- * reads took, and how much work the client has outstanding there.  The client orders the replicas of a volume by that.
+ * reads took, and how much work the client has outstanding there.  The client orders the replicas of a volume by that.  A
+ * volume to which a write has failed gets a row too, because the error does not tell which of its servers is at fault.
  *
  * A server is identified by its name and its port, so no address is borrowed beyond a call.  One without a row counts as healthy
  * and idle.  Times are those of loop_now_ms().  Embedded in its owner, zeroed before use.  One thread. */
@@ -20,16 +21,17 @@ struct http_client;
 /* Private. */
 struct peer_health {
     struct peer_row {
-        uint64_t key; /* a hash of the server's name and port */
+        uint64_t key; /* a hash of the server's name and port, or the volume's id */
         uint64_t work;
         uint64_t silent_until_ms;    /* 0 if it has never been silent, or has responded to a probe since */
+        uint64_t avoided_until_ms;   /* the only member that a volume uses */
         struct http_call *probe;     /* or NULL */
         uint64_t asked_ms, noted_ms; /* when a read last began, and when one last ended */
         struct peer_speed reads;
     } rows[PEER_HEALTH_ROWS];
 };
 
-/* ---- silence ---- */
+/* ---- failures ---- */
 
 /* Notes that a request to the server has timed out, so that it counts as silent until that time. */
 void peer_health_mark_silent(struct peer_health *h, const struct addr *server, uint64_t until_ms);
@@ -43,6 +45,10 @@ bool peer_health_has_silent(const struct peer_health *h, uint64_t now_ms);
 /* Whether it is silent, or was within the last ten minutes.  Only this client may be cut off from it, and each further try would
  * cost a timeout. */
 bool peer_health_is_distrusted(const struct peer_health *h, const struct addr *server, uint64_t now_ms);
+/* Makes new writes avoid the volume until that time, or with 0 no longer. */
+void peer_health_avoid_volume(struct peer_health *h, uint32_t volume_id, uint64_t until_ms);
+/* Whether the volume is avoided, or the server is silent. */
+bool peer_health_avoids(const struct peer_health *h, uint32_t volume_id, const struct addr *server, uint64_t now_ms);
 
 /* ---- outstanding work ---- */
 

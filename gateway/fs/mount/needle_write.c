@@ -234,7 +234,7 @@ void needle_write_move(struct needle_write *to, struct needle_write *from)
 void needle_write_note_closed(const struct needle_write *w)
 {
     if (w->id.grant != NULL)
-        granted_id_failed(&w->id, false);
+        granted_id_failed(&w->id);
 }
 
 static int describe_needle(const struct needle_write *w, struct extent_list *list)

@@ -126,7 +126,7 @@ static void on_request_ended(struct s3_cleanup *cleanup)
     stop(u);
     for (struct listed_chunk *c = u->chunks; c != NULL; c = c->next) {
         if (c->id.grant != NULL && should_retire_grants(u))
-            granted_id_failed(&c->id, false);
+            granted_id_failed(&c->id);
         granted_id_release(&c->id);
     }
     u->request = NULL;

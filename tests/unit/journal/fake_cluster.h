@@ -52,6 +52,7 @@ static struct {
     uint64_t deletes, root_bytes;   /* requests so far; the size of the last root */
     uint64_t reads, read_bytes, written_bytes;
     uint64_t read_retries;
+    bool is_avoided[1 + FAKE_VOLUMES]; /* the last write to that volume has failed */
 
     /* Faults. */
     uint32_t failure_percent;
@@ -454,20 +455,21 @@ const char *master_wrong_port_text(int status, struct bytes body)
     return NULL;
 }
 
-uint32_t master_client_places(struct master_client *m, uint32_t volume_id, const struct addr *out[MASTER_PLACES_MAX])
-{
-    (void)m, (void)volume_id, (void)out;
-    return 0;
-}
-
 void master_client_forget(struct master_client *m, uint32_t volume_id)
 {
     (void)m, (void)volume_id;
 }
 
-void master_client_mark_silent(struct master_client *m, const struct addr *server)
+void master_client_note_write(struct master_client *m, uint32_t volume_id, const struct addr *primary, int rc, int call_rc)
 {
-    (void)m, (void)server;
+    (void)m, (void)primary, (void)call_rc;
+    fake.is_avoided[volume_id] = rc != 0;
+}
+
+bool master_client_avoids(struct master_client *m, uint32_t volume_id, const struct addr *primary)
+{
+    (void)m, (void)primary;
+    return fake.is_avoided[volume_id] || fake.is_silent;
 }
 
 bool master_client_has_silent_server(const struct master_client *m)
@@ -476,9 +478,9 @@ bool master_client_has_silent_server(const struct master_client *m)
     return false;
 }
 
-void master_client_probe(struct master_client *m, const struct addr *server)
+void master_client_probe(struct master_client *m, uint32_t volume_id, const struct addr *primary)
 {
-    (void)m, (void)server;
+    (void)m, (void)volume_id, (void)primary;
 }
 
 const struct addr *master_client_local_replica(struct master_client *m, uint32_t volume_id)

@@ -265,8 +265,8 @@ static void test_probe_ends_silence(void **state)
     assert_true(addr_parse(bytes_str(master_text(dead_port(), 0)), &dead) == 0 && addr_look_up(&dead) == 0);
     master_client_mark_silent(client, &dead);
     master_client_mark_silent(client, &healthy);
-    master_client_probe(client, &dead);
-    master_client_probe(client, &healthy);
+    master_client_probe(client, 1, &dead);
+    master_client_probe(client, 1, &healthy);
     loop_timer_init(&timer, loop, stop_loop, loop);
     while (master_client_is_silent(client, &healthy)) {
         loop_timer_set(&timer, 5);
@@ -276,6 +276,34 @@ static void test_probe_ends_silence(void **state)
     canned_stop(&m);
     assert_string_equal(canned_asked(&m, 0), "HEAD /healthz HTTP/1.1");
     loop_timer_release(&timer);
+    client_end();
+}
+
+static void test_failed_writes_are_avoided(void **state)
+{
+    (void)state;
+    struct addr one, other;
+    client_start("127.0.0.1:80", false);
+    assert_int_equal(addr_parse(BYTES_LIT("127.0.0.1:8081"), &one), 0);
+    assert_int_equal(addr_parse(BYTES_LIT("127.0.0.1:8082"), &other), 0);
+
+    /* A rejection concerns the volume, whichever primary is named next, and no other volume of the server. */
+    master_client_note_write(client, 1, &one, DFS_EPROTO, 0);
+    master_client_note_write(client, 2, &one, DFS_EPROTO, 0);
+    assert_true(master_client_avoids(client, 1, &other) && master_client_avoids(client, 2, &other));
+    assert_false(master_client_avoids(client, 3, &one));
+    assert_false(master_client_has_silent_server(client));
+
+    master_client_note_write(client, 1, &other, 0, 0);
+    assert_false(master_client_avoids(client, 1, &one));
+    assert_true(master_client_avoids(client, 2, &one));
+
+    /* However many volumes fail, they do not take the row of a silent server. */
+    master_client_note_write(client, 3, &one, DFS_EUNAVAILABLE, DFS_EUNAVAILABLE);
+    for (uint32_t volume_id = 10; volume_id < 1000; volume_id++)
+        master_client_note_write(client, volume_id, &other, DFS_EPROTO, 0);
+    assert_true(master_client_avoids(client, 4, &one));
+    assert_false(master_client_avoids(client, 4, &other));
     client_end();
 }
 
@@ -302,6 +330,7 @@ int main(void)
         cmocka_unit_test(test_no_master), cmocka_unit_test(test_refusal),
         cmocka_unit_test(test_answer_without_end), cmocka_unit_test(test_lookup), cmocka_unit_test(test_bad_masters),
         cmocka_unit_test(test_polling_ignores_retry_after), cmocka_unit_test(test_probe_ends_silence),
+        cmocka_unit_test(test_failed_writes_are_avoided),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
