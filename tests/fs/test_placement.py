@@ -15,7 +15,7 @@ sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit import simulation
 from kit.backup.parts import PartSource
 from kit.checks import Checks, arguments, run_cases
-from kit.fs.faults import DrivenMount
+from kit.fs.faults import DrivenMount, test_program
 from kit.fs.placement import FAST, IN_SLOW, ON_HDD, ON_SSD, SLOW, TwoTypes, marked
 from kit.fs.relays import LARGE_BUFFER, RelayGateway
 from kit.fs.servers import FsGateway
@@ -31,8 +31,11 @@ PROMPT_S = 3
 
 
 @contextlib.contextmanager
-def team(*options, **shape):
-    with TwoTypes(o.dfs, **shape).up() as s:
+def team(*options, mistake='', **shape):
+    s = TwoTypes(o.dfs, **shape)
+    if mistake:
+        s.gateway.dfs, s.gateway.env = test_program(o.dfs, 'mistaken'), {'MISTAKE': mistake}
+    with s.up():
         s.gateway.create('team', *options)
         s.gateway.create('team/db', f'-collection={FAST}')
         s.gateway.create('team/web')
@@ -189,15 +192,20 @@ def an_offline_collection_stops_only_its_own_writers(c):
         c.equal('nothing has spilled over', [s.places('db'), s.wait('the drain', lambda: s.places('waiting'))], [ON_SSD] * 2)
 
 
-def stalled_mounts_leave_the_gateway_its_memory(c):
+def stalled_mounts_leave_the_gateway_its_memory(c, mistake=''):
     """Together they send more than the 192 MiB that a gateway has for large requests with keys."""
     def stream(calls, number):
         with calls.opened(f'stream{number}', os.O_CREAT | os.O_WRONLY | os.O_DIRECT):
             for offset in range(0, 28 << 20, len(piece)):
                 calls.write(piece, offset)
 
+    def write_other(calls):
+        with calls.opened('large', os.O_CREAT | os.O_WRONLY | os.O_DIRECT):
+            for offset in range(0, 4 << 20, len(piece)):
+                calls.write(marked('web', len(piece)), offset)
+
     piece = marked('db', 512 * KIB)
-    with team(ssds=2, hdds=2) as s, concurrent.futures.ThreadPoolExecutor(8) as pool:
+    with team(ssds=2, hdds=2, mistake=mistake) as s, concurrent.futures.ThreadPoolExecutor(9) as pool:
         key = s.new_key('team/db')
         writers = [mount(s, 'team/db', key, **LARGE_BUFFER).connect() for _ in range(8)]
         other = mount(s, 'team/web', s.new_key('team/web'), **LARGE_BUFFER).connect()
@@ -206,17 +214,19 @@ def stalled_mounts_leave_the_gateway_its_memory(c):
             node.freeze()
         streams = [pool.submit(stream, calls, number) for number, calls in enumerate(writers)]
         time.sleep(7)
-        began = time.monotonic()
-        with other.opened('large', os.O_CREAT | os.O_WRONLY | os.O_DIRECT):
-            for offset in range(0, 4 << 20, len(piece)):
-                other.write(marked('web', len(piece)), offset)
-        c.ok('another tenant writes at once', time.monotonic() - began < 1, time.monotonic() - began)
+        others = pool.submit(write_other, other)
+        concurrent.futures.wait([others], timeout=1)
+        c.equal('whether another tenant writes at once', others.done(), not mistake)
         c.ok('they wait', not any(future.done() for future in streams))
         for node in s.ssd_nodes:
             node.thaw()
-        c.equal('and lose nothing', [future.exception() for future in streams], [None] * 8)
+        c.equal('and lose nothing', [future.exception() for future in [*streams, others]], [None] * 9)
         with writers[0].opened('stream7', os.O_RDONLY | os.O_DIRECT):
             c.ok('the content', writers[0].read_direct(27 << 20) == piece[:128 * KIB])
+
+
+def without_the_stall_watch_they_use_it_up(c):
+    stalled_mounts_leave_the_gateway_its_memory(c, 'no_stall_watch')
 
 
 def a_quota_does_not_wait_for_another_collection(c):
@@ -317,6 +327,7 @@ if not simulation.ACTIVE:
 run_cases(checks, [every_mount_writes_to_the_collection_of_the_subvolume, the_gateway_rewrites_into_the_same_collection,
                    copies_go_to_the_collection_of_their_target, a_subvolume_stays_on_its_disks_after_a_repair,
                    an_offline_collection_stops_only_its_own_writers, stalled_mounts_leave_the_gateway_its_memory,
+                   without_the_stall_watch_they_use_it_up,
                    a_quota_does_not_wait_for_another_collection, a_full_collection_stops_only_its_own_writers,
                    commands_check_and_show_the_collection, an_older_gateway_prevents_the_first_use])
 checks.done()

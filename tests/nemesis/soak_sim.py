@@ -89,11 +89,11 @@ MISTAKES = {mistake: name for name, mistakes in {
     'fs': 'close_does_not_wait no_invalidation opens_old_name appends_at_own_size no_fence new_ticket drain_replaces_newer '
           'no_drain no_directory_recall keeps_data_version'}.items() for mistake in mistakes.split()}
 # The search leaves these bugs to test_injected_journal_bugs.py, test_s3_events.py, test_mirror.py, test_ssd.py,
-# test_injected_fs_bugs.py, test_file_buckets.py, test_file_bucket_differential.py and test_crash.c.
+# test_injected_fs_bugs.py, test_file_buckets.py, test_file_bucket_differential.py, fs/test_placement.py and test_crash.c.
 UNSEARCHED_MISTAKES = ('ignores_fence', 'writes_unclaimed', 'resumes_blindly', 'remove_when_sent', 'loss_not_counted', 'copy_before_pin',
                        'reuse_any_pin', 'no_tombstones', 'compact_to_newest', 'ssd_no_fsync', 'ssd_full_is_stored', 'publishes_early',
                        'fsync_skips_backlog', 'reads_do_not_recall', 'reads_pass_takeover', 'keeps_stamp', 'keeps_empty_parents',
-                       'ignores_conditions')
+                       'ignores_conditions', 'no_stall_watch')
 
 
 def run_one(name):

@@ -20,6 +20,7 @@ enum fs_bug_kind {
     FS_BUG_KEEPS_STAMP,          /* a mount's change of the content leaves the ETag and the headers of an upload */
     FS_BUG_KEEPS_EMPTY_PARENTS,  /* a DELETE leaves the implicit directories that it has emptied */
     FS_BUG_IGNORES_CONDITIONS,   /* a conditional PUT always succeeds */
+    FS_BUG_NO_STALL_WATCH,       /* the holder keeps the data of all writes to a stalled collection */
 };
 
 #endif

@@ -10,6 +10,7 @@
 #include "gateway/fs/base/format.h"
 #include "gateway/fs/base/fs_tenant.h"
 #include "gateway/fs/base/id_source.h"
+#include "gateway/fs/base/injected_bugs.h"
 #include "gateway/fs/base/task.h"
 #include "gateway/fs/relay/route.h"
 #include "gateway/fs/relay/stall_watch.h"
@@ -458,7 +459,7 @@ static void watch_write(struct task *t, struct grant_pool *pool)
     struct fs_relay *r = t->relay;
 
     r->has_collections |= grant_pool_has_named(pool);
-    if (!is_at_holder(t) || !r->has_collections)
+    if (!is_at_holder(t) || !r->has_collections || INJECTED(FS_BUG_NO_STALL_WATCH))
         return;
     t->watched = (struct watched_write){
         .pool = pool,
