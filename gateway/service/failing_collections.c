@@ -3,7 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define STALL_MS        2000u
+#define STALL_MS        2000u  /* of failures without a success, after which a collection counts as stalled */
 #define FAILURE_KEPT_MS 30000u /* a failure that no other attempt has followed for so long says nothing about the next write */
 
 struct failing_collection {
@@ -56,7 +56,10 @@ void failing_collections_init(struct failing_collections *f)
 
 void failing_collections_release(struct failing_collections *f)
 {
-    find_entry(f, "", UINT64_MAX); /* by then all have expired */
+    for (struct failing_collection *c = LIST_FIRST(&f->all), *next; c != NULL; c = next) {
+        next = LIST_NEXT(c, link);
+        free(c);
+    }
     pthread_mutex_destroy(&f->lock);
 }
 
