@@ -222,7 +222,7 @@ def all_steps(root, build, asan, tsan):
     s += [Step('nemesis/soak_sim', ['python3', os.path.join(root, 'tests/nemesis/soak_sim.py'), '--dfs', dfs, '--seeds', '0'])]
     s += [Step('real/' + x.name, x.argv, {'SIM': '0'}, 'full') for x in s if x.name.removeprefix('nemesis/test_') in NEMESES]
     s += [Step(f'{x.name}_{release}', x.argv, {'FROM': release}, 'full') for x in s if x.name == 'upgrade/test_package_upgrade'
-          for release in ('0.2.0', '0.3.0', '0.4.0')]
+          for release in ('0.2.0', '0.3.0', '0.4.0', '0.5.0')]
     return s + sanitizer_steps(root, asan, tsan)
 
 

@@ -47,7 +47,7 @@ spec:
         - operator: Exists
       containers:
         - name: dfs
-          image: dfs:0.6.0 # as in kubernetes.yaml
+          image: dfs:0.7.0 # as in kubernetes.yaml
           args: [csi, node, -nodeId=$(NODE), -cgroupDir=/cgroup, /registry/dfs.csi.sock]
           workingDir: /
           env:
@@ -98,7 +98,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
         - name: dfs
-          image: dfs:0.6.0 # as in kubernetes.yaml
+          image: dfs:0.7.0 # as in kubernetes.yaml
           args: [csi, controller, /csi/csi.sock]
           envFrom:
             - secretRef: {name: dfs}

@@ -82,7 +82,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: dfs
-          image: "dfs:0.6.0"
+          image: "dfs:0.7.0"
           imagePullPolicy: IfNotPresent
           envFrom:
             - secretRef: {name: "dfs"}

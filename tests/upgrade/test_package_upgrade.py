@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
-"""Three nodes with the installed package of release 0.5.0, journal directories, keys and TLS follow docs/upgrading.md, while clients write
+"""Three nodes with the installed package of release 0.6.0, journal directories, keys and TLS follow docs/upgrading.md, while clients write
 and read blobs, S3 objects, a virtual disk, and two mounts of the old release.  The first node is also downgraded once.  No acknowledged
-write is lost, and the new features work afterwards.  FROM names an earlier release: 0.4.0, 0.3.0 without journal directories,
-or 0.2.0, which also has no mounts.
+write is lost, and the new features work afterwards.  FROM names an earlier release: 0.5.0, 0.4.0, 0.3.0 without journal
+directories, or 0.2.0, which also has no mounts.
 tier: full"""
 import concurrent.futures
 import json
@@ -25,8 +25,8 @@ from kit.systemd.container import Container, output
 from kit.systemd.deployment import INI, Hosts, bring, call, copy_keys, fetch, released_package, trust, write
 from kit.wait import wait_for
 
-OLD = os.environ.get('FROM', '0.5.0')
-OLD_COMMIT = {'0.2.0': '0961982d', '0.3.0': 'db243ccb', '0.4.0': 'c2cc18f6', '0.5.0': '89539989'}[OLD]
+OLD = os.environ.get('FROM', '0.6.0')
+OLD_COMMIT = {'0.2.0': '0961982d', '0.3.0': 'db243ccb', '0.4.0': 'c2cc18f6', '0.5.0': '89539989', '0.6.0': '9bbc4100'}[OLD]
 HAS_MOUNTS = OLD != '0.2.0'
 HAS_JOURNAL_DIRS = OLD not in ('0.2.0', '0.3.0')
 SOCKET = '/run/dfs-nbd/socket'
