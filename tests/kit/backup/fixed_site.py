@@ -88,9 +88,9 @@ class FixedSite(FixedCluster):
         self[-1].mdir = None
         return self
 
-    def use_both_types(self) -> 'FixedSite':
-        """Each node also has the SSD `ssd`."""
-        for node in self.nodes:
+    def use_both_types(self, first: int = 0) -> 'FixedSite':
+        """Each node from that index on also has the SSD `ssd`."""
+        for node in self.nodes[first:]:
             node.options += [f'-dir={node.data},{self.root}/{node.name}/ssd', '-volume.disk=hdd,ssd']
         return self
 
