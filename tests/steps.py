@@ -221,6 +221,9 @@ def all_steps(root, build, asan, tsan):
     # Without seeds, the search only checks that it can start, and that it knows every injected bug.
     s += [Step('nemesis/soak_sim', ['python3', os.path.join(root, 'tests/nemesis/soak_sim.py'), '--dfs', dfs, '--seeds', '0'])]
     s += [Step('real/' + x.name, x.argv, {'SIM': '0'}, 'full') for x in s if x.name.removeprefix('nemesis/test_') in NEMESES]
+    s += [step for x in s if x.name == 'upgrade/test_upgrade_under_load'
+          for step in (Step(x.name + '_0.5.0', x.argv, {'FROM': '0.5.0'}, x.tier, x.only_computes),
+                       Step('real/' + x.name, x.argv, {'SIM': '0'}, 'full'))]
     s += [Step(f'{x.name}_{release}', x.argv, {'FROM': release}, 'full') for x in s if x.name == 'upgrade/test_package_upgrade'
           for release in ('0.2.0', '0.3.0', '0.4.0', '0.5.0')]
     return s + sanitizer_steps(root, asan, tsan)

@@ -253,6 +253,7 @@ def new_features():
     c.equal('no note about versions', [f for f in status['Findings'] if f['Kind'] == 'versions'], [])
     first.type('dfs fs create team/project -quota 1g; dfs fs snapshot team/project@first; dfs fs check team')
     c.equal('a mount with a key', first.type('umount /mnt/team; mount /mnt/team; cat /mnt/team/h.txt'), 'hello')
+    first.type('dfs fs set team -format 3; dfs s3 bucket site -fs team/project')
     first.type('dfs s3 role new tables -trust app; dfs backup backup -keep 1d; dfs s3 check')
     disk.connection.disconnect()
     first.type('dfs nbd release vm1; dfs nbd rename vm1 web1; dfs nbd rm web1; dfs undo nbd://web1')

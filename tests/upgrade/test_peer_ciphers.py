@@ -18,7 +18,7 @@ o = arguments(__doc__)
 checks = Checks()
 isolate(checks)
 SIZES = 16000, 17000, 100000, (5 << 20) + 1
-RELEASES = {'0.4.0': 'c2cc18f6', '0.5.0': '89539989'}
+RELEASES = {'0.4.0': 'c2cc18f6', '0.5.0': '89539989', '0.6.0': '9bbc4100'}
 
 
 def check_copies(c, what, writer, reader):

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
-"""Six nodes of release 0.5.0, with keys, TLS and journal directories, follow docs/upgrading.md: they are upgraded and then
-downgraded, in random orders.  Meanwhile clients use blobs, S3, a disk, and two keyed mounts of 0.5.0, which stay mounted with an open file.
-No request fails, and every acknowledged write is read back.  test_package_upgrade.py has the package and the kernel's mounts.
+"""Six nodes of release 0.6.0, with keys, TLS and journal directories, follow docs/upgrading.md: they are upgraded and then
+downgraded, in random orders.  Meanwhile clients use blobs, S3, a disk, and two keyed mounts of that release, which stay mounted with an open
+file.  No request fails, and every acknowledged write is read back.  FROM=0.5.0 begins at that release.  With SIM=0 the mounts are the kernel's.
 tier: slow
 sim: yes"""
 import contextlib
@@ -14,6 +14,7 @@ sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit import pace, simulation
 from kit.backup.mirror import Mirror
 from kit.checks import Checks, arguments, run_cases, seed_of
+from kit.fs.mounts import isolate
 from kit.life import clients
 from kit.life.cluster import LifeCluster
 from kit.network import make_network
@@ -21,9 +22,10 @@ from kit.release import released_program_with_mount
 from kit.security.deployment import secured
 from kit.system import run
 
-FEATURE_VERSION_OF_OLD = 7
+RELEASE = os.environ.get('FROM', '0.6.0')
+COMMIT, FEATURE_VERSION_OF_OLD = {'0.5.0': ('89539989', 7), '0.6.0': ('9bbc4100', 9)}[RELEASE]
 THINK_S, STEPS_PER_RESTART = 0.7, 2
-LARGE_BYTES = 400 << 10  # a mount of this version would send such a write through a relay; the driver takes 512 KiB
+LARGE_BYTES = 400 << 10  # such a file passes through a relay, and such an object gets block checksums; the driver takes 512 KiB
 
 
 class SixNodes(LifeCluster):
@@ -31,7 +33,8 @@ class SixNodes(LifeCluster):
 
     def new_node(self, rack):
         node = super().new_node(rack)
-        node.options.remove('-fs.loops=1')  # 0.5.0 lacks it
+        if RELEASE == '0.5.0':
+            node.options.remove('-fs.loops=1')
         node.options.append(f'-volume.journalDir={node.directory}/journal')
         return node
 
@@ -58,6 +61,11 @@ class Guest(clients.Guest):
             self.gateway.dfs = self.program
             self.restart()
         super().step()
+
+
+class Objects(clients.Objects):
+    def size(self):
+        return LARGE_BYTES if self.rng.random() < 0.1 else super().size()
 
 
 class Mounts(clients.Load):
@@ -90,6 +98,15 @@ class Mounts(clients.Load):
         self.check('log', self.logged)
 
 
+def use_limits_and_collections(s):
+    """They take the cluster to the highest feature version of 0.6.0.  The limits are far above the load."""
+    for command in ('nbd', 'set', clients.DISK), ('s3', 'bucket', clients.BUCKET):
+        s.until(*command, '-rate=100m')
+    for base, *command in ('s3', 's3', 'bucket', clients.BUCKET), ('fs', 'fs', 'set', clients.FILE_SYSTEM):
+        s.until('collection', 'set', f'{base}@team', '-replication=002')
+        s.until(*command, f'-collection={base}@team')
+
+
 def release_of(program):
     return run([program, 'version'])[1].split()[1]
 
@@ -100,7 +117,9 @@ def new_clients(s, rng):
     s.until('fs', 'create', clients.FILE_SYSTEM)
     s.must('nbd', 'create', '-size=1g', clients.DISK)
     s.wait('all gateways', lambda: s.command('status')[1].count('6 gateways') == 2)
-    loads = [kind(s, rng, THINK_S) for kind in (clients.Blobs, clients.Objects, Guest, Mounts)]
+    if RELEASE != '0.5.0':
+        use_limits_and_collections(s)
+    loads = [kind(s, rng, THINK_S) for kind in (clients.Blobs, Objects, Guest, Mounts)]
     for load in loads:
         load.restart()
     return loads
@@ -137,7 +156,7 @@ def change_release(c, s, loads, backup, program, rng):
             s.install(node, program)
             await_progress(s, loads)
         backup.dfs = guest.program = program
-        backup.add_point()
+        backup.add_point('1h', '-verify')
         await_progress(s, loads)
     c.equal('the releases of the nodes', s.releases(), {release_of(program)})
     c.equal('the NBD gateway', guest.gateway.dfs, program)
@@ -148,8 +167,9 @@ def change_release(c, s, loads, backup, program, rng):
         print(f'# {load}: {len(load.written)} writes, {load.retries} retries, longest request {load.longest_s:.1f} s')
     c.equal('every acknowledged write is read back', failures_of(loads), [])
     c.equal('the mounts of the old release still run',
-            [x.mount.p.poll() is None and x.mount.program.startswith(os.path.dirname(OLD)) for x in mounts.mounts], [True] * 2)
-    for command in 'journal check', 's3 check', 'fs check':
+            [x.mount.p.poll() is None and any(word.startswith(os.path.dirname(OLD)) for word in x.mount.argv) for x in mounts.mounts],
+            [True] * 2)
+    for command in 'scrub', 'journal check', 's3 check', 'fs check':
         status, output = s.command(*command.split())
         c.ok(command, status == 0, output)
 
@@ -171,7 +191,8 @@ def there_and_back(c):
         backup.add_point()
         s.stage = 'the upgrade'
         change_release(c.named(s.stage), s, loads, backup, o.dfs, rng)
-        s.must('balance', '-auto=on')
+        if RELEASE == '0.5.0':
+            s.must('balance', '-auto=on')
         read_on_new_mount(c, s, loads[-1], rng)
         s.stage = 'the downgrade'
         change_release(c.named(s.stage), s, loads, backup, OLD, rng)
@@ -180,9 +201,9 @@ def there_and_back(c):
 o = arguments(__doc__)
 checks, seed = Checks(), seed_of('upgrade of six nodes')
 if not simulation.ACTIVE:
-    checks.skip_all('its hosts and its mounts exist only in the simulation')
+    isolate(checks)
 try:
-    OLD = released_program_with_mount('89539989')
+    OLD = released_program_with_mount(COMMIT)
 except LookupError as why:
     checks.skip_all(why)
 run_cases(checks, [there_and_back])

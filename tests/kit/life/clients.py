@@ -6,9 +6,9 @@ import threading
 import time
 import types
 
-from kit import client, nbd
+from kit import client, nbd, simulation
 from kit.client import BINARY, NoResponse, json_of
-from kit.fs.faults import DrivenMount
+from kit.fs.faults import DrivenMount, KernelMount
 from kit.system import temp_dir
 
 ATTEMPT_S, REQUEST_MAX_S, RETRY_S = 5, 60, 1
@@ -178,7 +178,11 @@ class Mount(Load):
         key_file = os.path.join(temp_dir(), 'mount.key')
         self.s.must('fs', 'key', 'new', FILE_SYSTEM, f'-keyFile={key_file}')
         first = types.SimpleNamespace(dfs=self.s.dfs, masters=self.s.masters)
-        self.mount, self.calls = self.s.on_new_host(DrivenMount(first, FILE_SYSTEM, {'MOUNT_KEY_FILE': key_file})), None
+        if simulation.ACTIVE:
+            mount = DrivenMount(first, FILE_SYSTEM, {'MOUNT_KEY_FILE': key_file})
+        else:
+            mount = KernelMount(first, FILE_SYSTEM, [f'-keyFile={key_file}'])
+        self.mount, self.calls = self.s.on_new_host(mount), None
 
     def restart(self):
         if self.calls:
