@@ -6,7 +6,7 @@
 #include "gateway/fs/store/placement.h"
 #include "gateway/fs/store/quotas.h"
 #include "gateway/fs/store/subvolume_rows.h"
-#include "gateway/fs/store/xattrs.h"
+#include "gateway/fs/store/xattr_rows.h"
 #include "gateway/journal/pin_scope.h"
 #include "gateway/journal/space.h"
 #include "needle/check.h"
@@ -527,19 +527,12 @@ static bool is_copying(const struct fs_txn *t)
 /* The inode has its new version already, so only the row and its counts are left to change. */
 static int remove_headers(struct fs_txn *t, const struct fs_node *n)
 {
-    struct bytes name = BYTES_LIT(FS_S3_HEADERS_XATTR);
-    struct row_key k;
-    struct bytes key = row_of_key(&k, FS_ROW_XATTR, n->id, name);
-    struct bytes value;
-    int rc = n->inode->xattrs != 0 ? map_get(t->rows.map, key, &value) : DFS_ENOTFOUND;
+    struct fs_xattr_row x;
+    int rc = fs_xattr_row_read(t->rows.map, n->id, n->row, BYTES_LIT(FS_S3_HEADERS_XATTR), &x);
 
-    if (rc != 0)
-        return rc == DFS_ENOTFOUND ? 0 : rc;
-    n->inode->xattrs--;
-    n->row->xattr_name_bytes -= (uint32_t)name.n + 1;
-    n->row->xattr_value_bytes -= (uint32_t)value.n;
-    map_delete(t->rows.map, key);
-    return 0;
+    if (rc != 0 || !x.exists)
+        return rc;
+    return fs_xattr_row_store(t->rows.map, n->row, &x, NULL);
 }
 
 /* What S3 has said about a file does not hold for another content.  Clients would trust an old checksum or mtime in its headers. */

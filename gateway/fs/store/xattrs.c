@@ -1,13 +1,11 @@
-/* Reads and writes xattrs.  The inode counts their bytes, which limits what a listing has to read. */
+/* Checks what a call may do to an xattr, and changes its inode with it. */
 #include "gateway/fs/store/xattrs.h"
 
 #include "gateway/fs/store/space.h"
 
 struct xattr {
     struct fs_node *node;
-    struct row_key key;
-    struct bytes value;
-    bool exists;
+    struct fs_xattr_row row;
 };
 
 static int find(struct fs_txn *t, uint64_t inode, struct bytes name, struct xattr *out)
@@ -16,8 +14,8 @@ static int find(struct fs_txn *t, uint64_t inode, struct bytes name, struct xatt
         return ERANGE;
     if (memchr(name.p, '\0', name.n) != NULL)
         return EINVAL;
-    int rc = map_get(t->rows.map, row_of_key(&out->key, FS_ROW_XATTR, inode, name), &out->value);
-    out->exists = rc == 0;
+    int rc = map_get(t->rows.map, row_of_key(&out->row.key, FS_ROW_XATTR, inode, name), &out->row.value);
+    out->row.exists = rc == 0;
     return fs_both(fs_node_load(t, inode, &out->node), rc == DFS_ENOTFOUND ? 0 : rc);
 }
 
@@ -66,62 +64,33 @@ int fs_serve_get_xattr(struct fs_txn *t)
         return rc;
     if (get->name.len == 0)
         return list_names(t, x.node);
-    if (!x.exists)
+    if (!x.row.exists)
         return ENODATA;
-    t->result.value = fs_binary(x.value);
+    t->result.value = fs_binary(x.row.value);
     return 0;
 }
 
 /* A NULL value removes it. */
-static int store(struct fs_txn *t, const struct xattr *x, struct bytes name, const struct bytes *value)
+static int store(struct fs_txn *t, struct fs_node *n, const struct fs_xattr_row *x, const struct bytes *value)
 {
-    Fs__InodeRow *row = x->node->row;
-    struct bytes key = bytes_of(x->key.p, x->key.n);
-
-    fs_node_change(t, x->node);
-    if (x->exists) {
-        row->inode->xattrs--;
-        row->xattr_name_bytes -= (uint32_t)name.n + 1;
-        row->xattr_value_bytes -= (uint32_t)x->value.n;
-    }
-    if (value == NULL) {
-        map_delete(t->rows.map, key);
-        return 0;
-    }
-    row->inode->xattrs++;
-    row->xattr_name_bytes += (uint32_t)name.n + 1;
-    row->xattr_value_bytes += (uint32_t)value->n;
-    if (row->xattr_name_bytes > FS_XATTR_BYTES_MAX || row->xattr_value_bytes > FS_XATTR_VALUES_MAX)
-        return ENOSPC;
-    map_put(t->rows.map, key, *value);
-    return 0;
+    fs_node_change(t, n);
+    return fs_xattr_row_store(t->rows.map, n->row, x, value);
 }
 
 int fs_xattr_replace(struct fs_txn *t, struct fs_node *n, struct bytes name, struct bytes old, struct bytes value)
 {
-    struct xattr x = {.node = n, .value = old, .exists = old.n != 0};
+    struct fs_xattr_row x = {.value = old, .exists = old.n != 0};
 
     if (value.n > old.n && fs_space_rejects_names(t))
         return ENOSPC;
     row_of_key(&x.key, FS_ROW_XATTR, n->id, name);
-    return store(t, &x, name, value.n != 0 ? &value : NULL);
-}
-
-static int read_of_node(struct fs_txn *t, const struct fs_node *n, struct bytes name, struct xattr *out)
-{
-    struct bytes key = row_of_key(&out->key, FS_ROW_XATTR, n->id, name);
-    int rc = n->inode->xattrs != 0 ? map_get(t->rows.map, key, &out->value) : DFS_ENOTFOUND;
-
-    out->exists = rc == 0;
-    if (!out->exists)
-        out->value = BYTES_NONE;
-    return rc == DFS_ENOTFOUND ? 0 : rc;
+    return store(t, n, &x, value.n != 0 ? &value : NULL);
 }
 
 int fs_xattr_read(struct fs_txn *t, const struct fs_node *n, struct bytes name, struct bytes *out)
 {
-    struct xattr x;
-    int rc = read_of_node(t, n, name, &x);
+    struct fs_xattr_row x;
+    int rc = fs_xattr_row_read(t->rows.map, n->id, n->row, name, &x);
 
     *out = x.value;
     return rc;
@@ -129,14 +98,14 @@ int fs_xattr_read(struct fs_txn *t, const struct fs_node *n, struct bytes name, 
 
 int fs_xattr_write(struct fs_txn *t, struct fs_node *n, struct bytes name, struct bytes value)
 {
-    struct xattr x = {.node = n};
-    int rc = read_of_node(t, n, name, &x);
+    struct fs_xattr_row x;
+    int rc = fs_xattr_row_read(t->rows.map, n->id, n->row, name, &x);
 
     if (rc != 0 || bytes_eq(x.value, value))
         return rc;
     if (value.n > x.value.n && fs_space_rejects_names(t))
         return ENOSPC;
-    return store(t, &x, name, value.n != 0 ? &value : NULL);
+    return store(t, n, &x, value.n != 0 ? &value : NULL);
 }
 
 int fs_serve_set_xattr(struct fs_txn *t)
@@ -149,9 +118,9 @@ int fs_serve_set_xattr(struct fs_txn *t)
     int rc = find(t, set->inode, fs_bytes(set->name), &x);
     if (rc != 0)
         return rc;
-    if (x.exists && set->must_be_new)
+    if (x.row.exists && set->must_be_new)
         return EEXIST;
-    if (!x.exists && (set->must_exist || set->removes))
+    if (!x.row.exists && (set->must_exist || set->removes))
         return ENODATA;
     if (!set->removes && fs_space_rejects_names(t))
         return ENOSPC;
@@ -159,5 +128,5 @@ int fs_serve_set_xattr(struct fs_txn *t)
         x.node->inode->has_capability = !set->removes;
     const struct bytes value = fs_bytes(set->value);
 
-    return store(t, &x, fs_bytes(set->name), set->removes ? NULL : &value);
+    return store(t, x.node, &x.row, set->removes ? NULL : &value);
 }

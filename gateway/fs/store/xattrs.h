@@ -3,10 +3,7 @@
 #define DFS_GATEWAY_FS_STORE_XATTRS_H
 
 #include "gateway/fs/store/txn.h"
-
-/* The metadata of the object that stands for the inode in a bucket; see gateway/fs/objects/attributes.h. */
-#define FS_S3_HEADERS_XATTR "user.s3.headers"
-#define FS_S3_TAGS_XATTR    "user.s3.tags"
+#include "gateway/fs/store/xattr_rows.h"
 
 /* The calls of net/pb/fs.proto. */
 int fs_serve_get_xattr(struct fs_txn *t);
