@@ -185,7 +185,7 @@ DIRECTORY_MAY_INCLUDE = {
     'gateway/fs/objects': {'gateway/fs/base/injected_bugs.h', 'gateway/fs/store', 'gateway/s3/base/call.h', 'gateway/s3/base/error.h',
                            'gateway/s3/base/etag.h', 'gateway/s3/base/gateway.h', 'gateway/s3/base/metadata_rules.h',
                            'gateway/s3/base/object_key.h', 'gateway/s3/base/part_list.h', 'gateway/s3/base/parts.h',
-                           'gateway/s3/base/public_access.h', 'gateway/service/grants.h'},
+                           'gateway/s3/base/percent_encoding.h', 'gateway/s3/base/public_access.h', 'gateway/service/grants.h'},
     'gateway/fs/mount': {'gateway/buffer_pool.h', 'gateway/fs/base', 'gateway/fs/store/store.h', 'gateway/journal', 'gateway/map/partitions',
                          'gateway/service', *PEER_FACE},
     'gateway/fs': {'gateway/core', 'gateway/fs/base', 'gateway/fs/relay', 'gateway/fs/store', 'gateway/journal', 'gateway/map/partitions',

@@ -3,13 +3,14 @@
 #include "gateway/fs/store/xattrs.h"
 #include "gateway/s3/base/metadata_rules.h"
 #include "gateway/s3/base/parts.h"
+#include "gateway/s3/base/percent_encoding.h"
 #include "net/http/http_util.h"
 #include "net/md5.h"
 #include "net/text/ascii.h"
 
 #define LAST_DATE_S  INT64_C(253402300799) /* the end of the year 9999, after which S3's formats have no date */
 #define PAIRS_MAX    1024u                 /* more than the limits on their sizes allow */
-#define ESCAPE_BYTES 3u
+#define KEPT_IN_PAIR "/:@,"                /* a query needs no escape for these, and content types stay readable */
 
 struct pairs {
     S3__Pair **list;
@@ -57,41 +58,21 @@ int object_write_stamp(struct object_txn *o, struct fs_node *n, const S3__Object
 
 /* ---- queries ---- */
 
-static char *append_escaped(char *end, const char *text)
-{
-    static const char digits[] = "0123456789ABCDEF";
-
-    for (; *text != '\0'; text++) {
-        if (ascii_is_alnum(*text) || strchr("-._~/:@,", *text) != NULL) {
-            *end++ = *text;
-            continue;
-        }
-        *end++ = '%';
-        *end++ = digits[(uint8_t)*text >> 4];
-        *end++ = digits[(uint8_t)*text & 0xf];
-    }
-    return end;
-}
-
 static int write_pairs(struct fs_txn *t, struct fs_node *n, const char *xattr, struct pairs pairs)
 {
-    size_t room = 1;
+    struct text_buffer query = {0};
 
-    for (size_t i = 0; i < pairs.count; i++)
-        room += ESCAPE_BYTES * (strlen(pairs.list[i]->name) + strlen(pairs.list[i]->value)) + strlen("&=");
-    char *query = arena_alloc(&t->arena, room);
-    char *end = query;
-
-    if (query == NULL)
-        return DFS_ENOMEM;
     for (size_t i = 0; i < pairs.count; i++) {
         if (i != 0)
-            *end++ = '&';
-        end = append_escaped(end, pairs.list[i]->name);
-        *end++ = '=';
-        end = append_escaped(end, pairs.list[i]->value);
+            text_append(&query, BYTES_LIT("&"));
+        s3_append_encoded(&query, pairs.list[i]->name, KEPT_IN_PAIR);
+        text_append(&query, BYTES_LIT("="));
+        s3_append_encoded(&query, pairs.list[i]->value, KEPT_IN_PAIR);
     }
-    return fs_xattr_write(t, n, bytes_str(xattr), bytes_of(query, (size_t)(end - query)));
+    int rc = query.failed ? DFS_ENOMEM : fs_xattr_write(t, n, bytes_str(xattr), bytes_of(query.data, query.len));
+
+    text_release(&query);
+    return rc;
 }
 
 /* DFS_EINVAL. */

@@ -5,6 +5,7 @@
 #include "gateway/s3/base/checksum.h"
 #include "gateway/s3/base/etag.h"
 #include "gateway/s3/base/lifecycle.h"
+#include "gateway/s3/base/percent_encoding.h"
 #include "gateway/s3/data/data.h"
 #include "net/text/ascii.h"
 #include "net/text/number_text.h"
@@ -117,22 +118,6 @@ void s3_write_etag(struct xml_writer *w, ProtobufCBinaryData md5, uint32_t parts
     xml_raw(w, BYTES_LIT("<ETag>&quot;"));
     xml_raw(w, bytes_of(etag.p + 1, etag.n - 2));
     xml_raw(w, BYTES_LIT("&quot;</ETag>"));
-}
-
-void s3_append_encoded(struct text_buffer *t, const char *text, const char *kept)
-{
-    const char *plain = text;
-
-    for (; *text != '\0'; text++) {
-        char c = *text, escape[3];
-        if (ascii_is_alnum(c) || c == '-' || c == '.' || c == '_' || c == '~' || strchr(kept, c) != NULL)
-            continue;
-        text_append(t, bytes_of(plain, (size_t)(text - plain)));
-        ascii_put_percent(escape, c);
-        text_append(t, bytes_of(escape, sizeof escape));
-        plain = text + 1;
-    }
-    text_append(t, bytes_of(plain, (size_t)(text - plain)));
 }
 
 const char *s3_object_url(struct s3_request *r)

@@ -29,8 +29,6 @@ void s3_write_checksum_kind(struct xml_writer *w, const S3__Checksum *c);
 /* <ETag>. */
 void s3_write_etag(struct xml_writer *w, ProtobufCBinaryData md5, uint32_t parts);
 
-/* Appends text in which all but unreserved characters and those in `kept` are percent-encoded. */
-void s3_append_encoded(struct text_buffer *t, const char *text, const char *kept);
 /* The URL of the request's key.  NULL after an error response. */
 const char *s3_object_url(struct s3_request *r);
 

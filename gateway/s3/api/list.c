@@ -3,6 +3,7 @@
 #include "gateway/s3/api/fields.h"
 #include "gateway/s3/api/handlers.h"
 #include "gateway/s3/api/metadata.h"
+#include "gateway/s3/base/percent_encoding.h"
 #include "gateway/s3/base/public_access.h"
 #include "net/text/ascii.h"
 #include "net/text/number_text.h"

@@ -6,6 +6,7 @@
 #include "gateway/s3/api/metadata.h"
 #include "gateway/s3/auth/auth.h"
 #include "gateway/s3/base/etag.h"
+#include "gateway/s3/base/percent_encoding.h"
 #include "gateway/s3/data/data.h"
 
 struct put {

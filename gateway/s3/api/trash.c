@@ -6,6 +6,7 @@
 #include "gateway/s3/api/arguments.h"
 #include "gateway/s3/api/fields.h"
 #include "gateway/s3/auth/auth.h"
+#include "gateway/s3/base/percent_encoding.h"
 #include "gateway/s3/base/xml.h"
 
 /* The id of a row is its time, followed by its number. */
