@@ -70,7 +70,7 @@ int object_make_inode(struct object_txn *o, const struct object_place *place, st
         rc = create_in(o->txn, directory, name, is_directory, out);
         if (rc != 0 || rest.n == 0)
             return rc;
-        if (map_room(o->txn->rows.map) < o->txn->unwritten_bytes + LAST_INODE_BYTES) /* each directory may inherit two ACLs */
+        if (!fs_txn_can_write(o->txn, LAST_INODE_BYTES)) /* each directory may inherit two ACLs */
             return object_reject(o, S3_KEY_TOO_LONG, "The key needs too many new directories. Create some of them first.");
         directory = *out;
         directory->row->implicit_version = directory->inode->version;

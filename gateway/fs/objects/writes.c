@@ -82,10 +82,8 @@ static int check_conditions(struct object_txn *o, const struct fs_node *n, const
 
 static int find_target(struct object_txn *o, const char *key, const S3__Conditions *conditions, struct object_place *out)
 {
-    int rc = object_check_new_key(o, key);
+    int rc = object_walk(o, bytes_str(key), out);
 
-    if (rc == 0)
-        rc = object_walk(o, bytes_str(key), out);
     if (rc != 0)
         return rc;
     if (out->is_blocked)
@@ -96,8 +94,9 @@ static int find_target(struct object_txn *o, const char *key, const S3__Conditio
 int object_check_target(struct object_txn *o, const char *key, const S3__Conditions *conditions)
 {
     struct object_place unused;
+    int rc = object_check_new_key(o, key);
 
-    return find_target(o, key, conditions, &unused);
+    return rc != 0 ? rc : find_target(o, key, conditions, &unused);
 }
 
 /* ---- content ---- */

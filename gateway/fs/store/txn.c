@@ -51,10 +51,14 @@ int fs_both(int first, int second)
     return first == 0 || second == DFS_EAGAIN ? second : first;
 }
 
+bool fs_txn_can_write(const struct fs_txn *t, size_t bytes)
+{
+    return map_room(t->rows.map) >= t->unwritten_bytes + bytes;
+}
+
 bool fs_txn_has_room_for(const struct fs_txn *t, size_t bytes)
 {
-    return t->unwritten_bytes < UNWRITTEN_BYTES_MAX && map_room(t->rows.map) >= t->unwritten_bytes + STEP_BYTES + bytes &&
-           t->arena.total < ARENA_MAX / 4;
+    return t->unwritten_bytes < UNWRITTEN_BYTES_MAX && fs_txn_can_write(t, STEP_BYTES + bytes) && t->arena.total < ARENA_MAX / 4;
 }
 
 bool fs_txn_has_room(const struct fs_txn *t)

@@ -217,6 +217,8 @@ int fs_both(int first, int second);
 bool fs_txn_has_room(const struct fs_txn *t);
 /* The same for a step that writes so many bytes more. */
 bool fs_txn_has_room_for(const struct fs_txn *t, size_t bytes);
+/* Whether so many bytes still fit beside the changed inodes.  This is the only limit of work that cannot be split into steps. */
+bool fs_txn_can_write(const struct fs_txn *t, size_t bytes);
 
 /* These read and write the row of `system`. */
 int fs_txn_load_system(struct fs_txn *t);
