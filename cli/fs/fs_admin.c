@@ -73,13 +73,11 @@ static bool is_complete(const Fs__Call *call, const Fs__Result *r)
 
 static int exchange(struct fs_admin *a, const Fs__Entry *entry, Fs__Call *call, Fs__Result **out)
 {
-    uint64_t now_ns = clock_wall_ns();
     struct bytes response;
     int rc;
 
     call->file_system = entry != NULL ? entry->id : 0;
-    call->time_s = (int64_t)(now_ns / 1000000000);
-    call->time_ns = (uint32_t)(now_ns % 1000000000);
+    fs_call_set_time(call, clock_wall_ns());
     struct bytes request = arena_pack(&a->arena, &call->base);
     if (request.p == NULL)
         return fs_admin_fail(a, DFS_ENOMEM, "%s", dfs_err_text(DFS_ENOMEM));

@@ -1,5 +1,6 @@
 #include "cli/s3/holder_call.h"
 
+#include "gateway/s3/base/binding_search.h"
 #include "gateway/s3/base/bucket_call.h"
 #include "needle/check.h"
 #include "needle/err.h"
@@ -106,8 +107,7 @@ static bool all_serve_files(const S3__Result *gateways)
 
 int holder_require_files(struct partition_client *c, struct arena *arena)
 {
-    return require_revision(c, arena, all_serve_files,
-                            "an S3 gateway of an earlier release cannot serve files: upgrade all gateways");
+    return require_revision(c, arena, all_serve_files, BINDING_NEEDS_UPGRADE);
 }
 
 /* ---- buckets that may have a binding ---- */

@@ -5,7 +5,7 @@
 #include "cli/admin/tool_run.h"
 #include "cli/fs/fs_address.h"
 #include "cli/fs/fs_admin.h"
-#include "cli/fs/unfinished_clone.h"
+#include "gateway/s3/base/binding_search.h"
 #include "needle/err.h"
 #include "net/cluster/derived_collection.h"
 
@@ -50,51 +50,46 @@ static int close_admin(struct command_run *run, struct fs_admin *a, int rc)
     return rc;
 }
 
-static int find_subvolume(struct fs_admin *a, const Fs__Entry *entry, const char *name, uint64_t *id)
+/* Makes the call at the file system that the binding names, or at the list of them while it names none. */
+static int call_files(struct fs_admin *a, const S3__Binding *binding, Fs__Call *call, Fs__Result **out)
 {
-    Fs__Subvolume *subvolume;
-    uint64_t writer;
-    int rc = fs_admin_get_subvolume(a, entry, name, &subvolume);
+    Fs__Entry *entry = FS_MESSAGE(Entry, entry, .name = binding->name, .id = binding->file_system, .partition = binding->partition);
 
-    if (rc != 0)
-        return rc;
-    *id = subvolume->id;
-    rc = clone_mark_get(a, entry, subvolume->id, &writer);
-    if (rc == 0)
-        return fs_admin_fail(a, EBUSY, "'%s/%s' is a clone that is not complete yet", entry->name, name);
-    return rc == ENODATA ? 0 : rc;
+    return fs_admin_call(a, binding->partition != 0 ? entry : NULL, call, out);
 }
 
-static int find_files(struct fs_admin *a, const struct fs_address *address, S3__Binding *out)
+static int find_files(struct fs_admin *a, const char *name, S3__Binding *out)
 {
-    Fs__Entry *entry;
-    Fs__Result *gateways;
-    int rc = fs_admin_get_entry(a, address->name, &entry);
+    struct binding_search s;
 
-    if (rc == 0)
-        rc = fs_admin_require_active(a, entry);
-    if (rc == 0)
-        rc = fs_admin_check_gateways(a, &gateways);
-    if (rc != 0)
-        return rc;
-    if (!gateways->all_serve_objects)
-        return fs_admin_fail(a, ENOSYS, "a file system gateway of an earlier release cannot serve a bucket: upgrade all gateways");
-    out->file_system = entry->id;
-    out->partition = entry->partition;
-    if (address->path[0] == '\0')
-        return 0;
-    return find_subvolume(a, entry, address->path, &out->subvolume);
+    binding_search_begin(&s, name);
+    while (s.step != BINDING_FOUND) {
+        Fs__Result *result;
+        int rc;
+
+        if (s.step == BINDING_CHECK_GATEWAYS) /* it waits while a new holder cannot tell */
+            rc = fs_admin_check_gateways(a, &result);
+        else
+            rc = call_files(a, &s.binding, binding_search_call(&s), &result);
+        if (rc == DFS_ENOTFOUND)
+            return fs_admin_fail(a, rc, BINDING_NEEDS_GATEWAY);
+        if (rc < 0 || rc == FS_OCCUPIED)
+            return rc;
+        if (!binding_search_take(&s, result))
+            return fs_admin_fail(a, EINVAL, "%s", s.objection);
+    }
+    *out = s.binding;
+    return 0;
 }
 
 static int enable_buckets(struct command_run *run, const S3__Binding *binding)
 {
-    Fs__Entry *entry = FS_MESSAGE(Entry, entry, .name = binding->name, .id = binding->file_system, .partition = binding->partition);
     struct fs_admin a;
     int rc = open_admin(run, &a);
 
     if (rc != 0)
         return rc;
-    rc = fs_admin_call(&a, entry, FS_CALL(ENABLE_BUCKETS, enable_buckets, FS_MESSAGE(EnableBuckets, enable_buckets)), NULL);
+    rc = call_files(&a, binding, FS_CALL(ENABLE_BUCKETS, enable_buckets, FS_MESSAGE(EnableBuckets, enable_buckets)), NULL);
     return close_admin(run, &a, rc);
 }
 
@@ -114,7 +109,6 @@ int s3_binding_find(struct command_run *run, S3__Binding **out)
         return command_fail(run, DFS_EINVAL, "%s", fault);
     if (binding == NULL)
         return command_fail(run, DFS_ENOMEM, "out of memory");
-    binding->name = (char *)fs_address_skip_scheme(name);
     *out = binding;
     int rc = holder_require_files(&run->client, &run->arena);
 
@@ -122,7 +116,7 @@ int s3_binding_find(struct command_run *run, S3__Binding **out)
         rc = open_admin(run, &a);
     if (rc != 0)
         return rc;
-    rc = find_files(&a, &address, binding);
+    rc = find_files(&a, fs_address_skip_scheme(name), binding);
     return close_admin(run, &a, rc);
 }
 

@@ -69,11 +69,8 @@ static void on_response(struct partition_call *call, int rc, struct bytes respon
 /* entry: the file system that is called, or NULL for the list of them. */
 static void start_call(struct fs_provisioner *p, const Fs__Entry *entry, Fs__Call *call, int expected, step *next)
 {
-    uint64_t now_ns = clock_wall_ns();
-
     call->file_system = entry != NULL ? entry->id : 0;
-    call->time_s = (int64_t)(now_ns / 1000000000);
-    call->time_ns = (uint32_t)(now_ns % 1000000000);
+    fs_call_set_time(call, clock_wall_ns());
     p->expected = expected;
     p->next = next;
     p->call = (struct partition_call){.index = entry != NULL ? entry->partition : 0,

@@ -52,6 +52,13 @@ static inline ProtobufCBinaryData fs_binary(struct bytes b)
     return (ProtobufCBinaryData){.len = b.n, .data = (uint8_t *)b.p};
 }
 
+/* Sets the time that the call gives to the inodes that it changes, from Unix time in nanoseconds. */
+static inline void fs_call_set_time(Fs__Call *call, uint64_t unix_ns)
+{
+    call->time_s = (int64_t)(unix_ns / 1000000000);
+    call->time_ns = (uint32_t)(unix_ns % 1000000000);
+}
+
 /* The value for partition_call.changes. */
 static inline bool fs_call_changes(const Fs__Call *call)
 {

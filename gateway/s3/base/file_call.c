@@ -31,12 +31,8 @@ static int send_call(struct file_call *c)
     wrapped.position = fs_binary(bytes_of(c->position.data, c->position.len));
     wrapped.listed = c->listed;
     wrapped.blocks_acls = s3_public_block(c->bucket).blocks_acls;
-    if (c->changes) {
-        uint64_t now_ns = clock_wall_ns();
-
-        call->time_s = (int64_t)(now_ns / NS_PER_S);
-        call->time_ns = (uint32_t)(now_ns % NS_PER_S);
-    }
+    if (c->changes)
+        fs_call_set_time(call, clock_wall_ns());
     call->file_system = binding->file_system;
     call->uses_leases = true; /* otherwise one lease would pause all calls of this loop to the file system */
     arena_release(&c->packed);

@@ -1,7 +1,5 @@
 /* Binds a declared bucket to its files, with the checks of `dfs s3 bucket -fs`.  Unlike that command, it stores the binding last.
  * A stored one is then known to be complete, so later starts do not depend on the gateways for file systems. */
-#include <stdio.h>
-
 #include "gateway/fs/base/call.h"
 #include "gateway/s3/base/binding_rules.h"
 #include "gateway/s3/provision/steps.h"
@@ -27,7 +25,7 @@ static void on_response(struct partition_call *call, int rc, struct bytes respon
     if (rc == DFS_ETIMEOUT)
         provision_fail(p, call->error);
     else if (rc != 0)
-        wait_or_fail(p, call->error);
+        wait_or_fail(p, rc == DFS_ENOTFOUND ? BINDING_NEEDS_GATEWAY : call->error);
     else if (result == NULL)
         provision_fail(p, dfs_err_text(p->arena.failed ? DFS_ENOMEM : DFS_EPROTO));
     else
@@ -38,13 +36,12 @@ static void on_response(struct partition_call *call, int rc, struct bytes respon
 static void call_files(struct provisioner *p, Fs__Call *call, provision_file_step *next)
 {
     const struct bucket_holders holders = s3_holders_of(p->gateway);
-    uint64_t now_ns = clock_wall_ns();
+    const S3__Binding *binding = &p->progress.search.binding;
 
-    call->file_system = p->progress.binding.file_system;
-    call->time_s = (int64_t)(now_ns / NS_PER_S);
-    call->time_ns = (uint32_t)(now_ns % NS_PER_S);
+    call->file_system = binding->file_system;
+    fs_call_set_time(call, clock_wall_ns());
     p->next_for_files = next;
-    p->file_call = (struct partition_call){.index = p->progress.binding.partition,
+    p->file_call = (struct partition_call){.index = binding->partition,
                                            .request = arena_pack(&p->arena, &call->base),
                                            .changes = fs_call_changes(call),
                                            .timeout_ms = CALL_TIMEOUT_MS,
@@ -59,75 +56,29 @@ static void call_files(struct provisioner *p, Fs__Call *call, provision_file_ste
 
 /* ---- finding the files ---- */
 
-static void note_found(struct provisioner *p)
+static void on_search_result(struct provisioner *p, const Fs__Result *result)
 {
-    p->progress.has_found_files = true;
-    provision_again(p, NULL);
-}
+    struct binding_search *s = &p->progress.search;
 
-static void on_clone_mark(struct provisioner *p, const Fs__Result *result)
-{
-    if (result->error == ENODATA)
-        note_found(p);
-    else
-        provision_fail(p, result->error == 0 ? "its subvolume is a clone that is not complete yet" : strerror((int)result->error));
-}
-
-static void on_subvolume(struct provisioner *p, const Fs__Result *result)
-{
-    if (result->error != 0 || result->n_subvolumes != 1) {
-        provision_fail(p, "its subvolume does not exist; `dfs fs create` creates one");
-        return;
+    if (!binding_search_take(s, result)) {
+        if (s->is_temporary)
+            wait_or_fail(p, s->objection);
+        else
+            provision_fail(p, s->objection);
+    } else if (s->step != BINDING_FOUND) {
+        call_files(p, binding_search_call(s), on_search_result);
+    } else {
+        p->progress.has_found_files = true;
+        provision_again(p, NULL);
     }
-    p->progress.binding.subvolume = result->subvolumes[0]->id;
-    Fs__GetXattr *get =
-        FS_MESSAGE(GetXattr, get_xattr, .inode = p->progress.binding.subvolume, .name = fs_binary(BYTES_LIT(CLONE_MARK_XATTR)));
-
-    call_files(p, FS_CALL(GET_XATTR, get_xattr, get), on_clone_mark);
-}
-
-static void on_file_system(struct provisioner *p, const Fs__Result *result)
-{
-    char *slash = strchr(p->item->files, '/');
-
-    if (result->error != 0 || result->file_system == NULL || result->file_system->state != FS__STATE__ACTIVE)
-        wait_or_fail(p, "its file system is removed, or is not completely created; see `dfs fs ls`");
-    else if (slash == NULL)
-        note_found(p);
-    else
-        call_files(p, FS_CALL(GET_SUBVOLUME, get_subvolume, FS_MESSAGE(GetSubvolume, get_subvolume, .name = slash + 1)),
-                   on_subvolume);
-}
-
-static void on_entry(struct provisioner *p, const Fs__Result *result)
-{
-    if (result->error != 0 || result->entry == NULL) {
-        wait_or_fail(p, "its file system does not exist; `dfs fs create` or -fs.provision creates one");
-        return;
-    }
-    p->progress.binding.file_system = result->entry->id;
-    p->progress.binding.partition = result->entry->partition;
-    call_files(p, FS_CALL(GET_FILE_SYSTEM, get_file_system, FS_MESSAGE(GetFileSystem, get_file_system)), on_file_system);
-}
-
-static void on_file_gateways(struct provisioner *p, const Fs__Result *result)
-{
-    char name[FS_SYSTEM_NAME_MAX + 1];
-
-    if (!result->all_serve_objects) {
-        wait_or_fail(p, "a file system gateway of an earlier release cannot serve a bucket: upgrade all gateways");
-        return;
-    }
-    snprintf(name, sizeof name, "%.*s", (int)strcspn(p->item->files, "/"), p->item->files);
-    call_files(p, FS_CALL(GET_ENTRY, get_entry, FS_MESSAGE(GetEntry, get_entry, .name = name)), on_entry);
 }
 
 static void on_s3_gateways(struct provisioner *p, const S3__Result *result)
 {
     if (result->all_serve_files)
-        call_files(p, FS_CALL(CHECK_GATEWAYS, check_gateways, FS_MESSAGE(CheckGateways, check_gateways)), on_file_gateways);
+        call_files(p, binding_search_call(&p->progress.search), on_search_result);
     else
-        wait_or_fail(p, "an S3 gateway of an earlier release cannot serve files: upgrade all gateways");
+        wait_or_fail(p, BINDING_NEEDS_UPGRADE);
 }
 
 /* ---- the bucket ---- */
@@ -169,8 +120,7 @@ bool provision_prepare_binding(struct provisioner *p, const S3__Bucket *stored, 
     } else if (has_content(usage)) {
         provision_fail(p, NOT_EMPTY);
     } else {
-        s3__binding__init(&p->progress.binding);
-        p->progress.binding.name = p->item->files;
+        binding_search_begin(&p->progress.search, p->item->files);
         provision_call(p, NULL, S3_CALL(CHECK_GATEWAYS, check_gateways, &(S3__Empty)S3__EMPTY__INIT), S3_NOT_IMPLEMENTED,
                        on_s3_gateways);
     }
@@ -180,7 +130,7 @@ bool provision_prepare_binding(struct provisioner *p, const S3__Bucket *stored, 
 static void on_enabled(struct provisioner *p, const Fs__Result *result)
 {
     if (result->error == 0)
-        store_binding(p, &p->progress.binding, provision_finish);
+        store_binding(p, &p->progress.search.binding, provision_finish);
     else
         provision_fail(p, strerror((int)result->error));
 }

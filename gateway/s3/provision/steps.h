@@ -5,6 +5,7 @@
 
 #include "gateway/journal/register_client.h"
 #include "gateway/s3/base/background_call.h"
+#include "gateway/s3/base/binding_search.h"
 #include "gateway/s3/base/error.h"
 #include "gateway/s3/provision/provisioner.h"
 #include "gateway/service/provision_passes.h"
@@ -15,12 +16,12 @@ typedef void provision_file_step(struct provisioner *p, const Fs__Result *result
 
 /* The state of one declaration.  It is zeroed for the next one, but not by provision_again(). */
 struct provision_progress {
-    uint32_t valid_collections; /* how many of a bucket's pairs the masters have accepted */
-    bool may_name_collections;  /* all of them, and the gateways know collections */
-    uint32_t right_index;       /* of a key or a role: its rights among the earlier declarations have been lowered */
-    S3__Binding binding;        /* that a bucket is to get */
-    bool has_found_files;       /* so `binding` is complete, and is still to be stored */
-    bool has_failed;            /* a failure has been reported */
+    uint32_t valid_collections;   /* how many of a bucket's pairs the masters have accepted */
+    bool may_name_collections;    /* all of them, and the gateways know collections */
+    uint32_t right_index;         /* of a key or a role: its rights among the earlier declarations have been lowered */
+    struct binding_search search; /* for the files that a bucket is to serve */
+    bool has_found_files;         /* so the binding of that is complete, and is still to be stored */
+    bool has_failed;              /* a failure has been reported */
 };
 
 struct provisioner {
