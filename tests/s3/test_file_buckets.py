@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Buckets that serve the files of a file system.  fs/test_file_buckets.py has what needs a kernel.
 sim: yes"""
+import concurrent.futures
 import contextlib
 import json
 import os
@@ -16,7 +17,7 @@ from kit.fs.calls import OPEN
 from kit.fs.faults import DrivenMount
 from kit.fs.servers import FsGateway
 from kit.release import released_program
-from kit.s3.client import MIB, document, etag_of
+from kit.s3.client import MIB, document, etag_of, tagging
 from kit.s3.file_buckets import FileBucketServer
 from kit.s3.servers import S3Gateway, S3Server
 from kit.system import temp_dir
@@ -250,6 +251,37 @@ def buffered_changes_are_seen(c):
         c.equal('rounds that have missed a closed file', stale, [])
 
 
+def a_change_that_waits_ends_with_its_binding(c):
+    def send(request):
+        with server.client() as own:
+            return request(own)
+
+    with bound('leased', MOUNT_WRITEBACK='1') as m, concurrent.futures.ThreadPoolExecutor() as pool:
+        server.must('s3', 'bucket', 'leased-witness', '-fs=team/leased')
+        for key in ('d/kept', 'd/tagged', 'free/f', 'free/g'):
+            s3.put('leased', key).must()
+        upload = s3.create_upload('leased', 'd/new')
+        part = s3.put_part('leased', 'd/new', upload, 1, b'n').must().headers['etag']
+        for n in range(8):  # the mount gets the directory's exclusive lease
+            time.sleep(0.6)
+            m.write_file(f'd/busy{n}', b'b')
+        m.mount.freeze()
+        requests = {'the second step of a batch': lambda x: x.delete_many('leased', ['free/f', 'd/kept']),
+                    'a completion': lambda x: x.complete('leased', 'd/new', upload, [part]),
+                    'a PUT': lambda x: x.put('leased', 'd/put', b'p'),
+                    'a change of tags': lambda x: x.put('leased', 'd/tagged', tagging({'a': 'b'}), tagging='')}
+        futures = {what: pool.submit(send, request) for what, request in requests.items()}
+        time.sleep(3)  # the mount's shared leases end
+        c.equal('all wait for the lease', [what for what, x in futures.items() if x.done()], [])
+        server.must('s3', 'bucket', 'leased', '-fs=none')
+        m.mount.thaw()
+        for what, future in futures.items():
+            c.ok(what + ' fails', future.result().code in ('ServiceUnavailable', 'NoSuchUpload'), future.result())
+        keys = [x for x in s3.keys('leased-witness') if 'busy' not in x]
+        c.equal('only the first step has changed the files', keys, ['d/', 'd/kept', 'd/tagged', 'free/g'])
+        c.equal('and none has tags', s3.get('leased-witness', 'd/tagged', tagging='').rows('TagSet/Tag'), [])
+
+
 def scatter(m, name):
     """A file with more chunks than one call returns.  Only its last bytes say `old!`."""
     with m.opened(name, LARGE_FILE_FLAGS):
@@ -430,6 +462,7 @@ with FileBucketServer(o.dfs, ['-s3.loops=2']).up() as server, server.client() as
     server.must('fs', 'create', 'team')
     run_cases(checks, [every_layout_is_read, a_damaged_needle_is_an_error, an_etag_follows_the_content, no_key_leaves_the_subvolume,
                        lists_equal_those_of_an_ordinary_bucket, a_list_passes_hidden_names, buffered_changes_are_seen,
+                       a_change_that_waits_ends_with_its_binding,
                        a_download_has_one_version, a_missing_needle_mixes_no_versions, a_download_follows_the_cleaner, a_download_begins_again,
                        other_features_are_rejected, a_binding_is_checked, a_removed_subvolume_is_no_empty_bucket,
                        an_outage_is_no_absence, a_binding_needs_upgraded_gateways])

@@ -23,6 +23,18 @@ static void on_file_call_done(struct file_call *call, int rc, struct bytes respo
     c->done(c, rc, response);
 }
 
+static void before_change(struct file_call *call)
+{
+    struct bucket_call *c = call->arg;
+
+    c->confirm_binding(c);
+}
+
+void bucket_call_proceed(struct bucket_call *c)
+{
+    file_call_send(c->file_call);
+}
+
 /* Even a gateway calls the file systems as a tool does, and only once it has such a bucket. */
 int bucket_holders_open_file_systems(struct bucket_holders holders)
 {
@@ -45,6 +57,7 @@ static int start_file_call(struct bucket_call *c, struct bucket_holders holders,
                                        .request = c->call.request,
                                        .changes = c->call.changes,
                                        .timeout_ms = c->timeout_ms,
+                                       .before_send = c->call.changes && c->confirm_binding != NULL ? before_change : NULL,
                                        .done = on_file_call_done,
                                        .arg = c};
     return file_call_start(c->file_call);

@@ -31,6 +31,9 @@ struct bucket_call {
     uint32_t timeout_ms; /* for which it waits for a holder, a lease or room */
     /* As in struct partition_call.  It may free or restart the call. */
     void (*done)(struct bucket_call *c, int rc, struct bytes response);
+    /* May be NULL.  Called whenever a change is about to be sent to a file system, the first time inside bucket_call_start().  The
+     * call then waits for bucket_call_proceed() or bucket_call_cancel(). */
+    void (*confirm_binding)(struct bucket_call *c);
     const char *error;
 
     /* private */
@@ -41,6 +44,8 @@ struct bucket_call {
 /* Encodes the call into the arena, which must last until it ends.  With a bucket, it first sets call->bucket.  Returns 0 if done()
  * will be called.  DFS_ENOMEM, DFS_ETOOBIG, DFS_EINVAL. */
 int bucket_call_start(struct bucket_call *c, struct bucket_holders holders, S3__Call *call, struct arena *arena);
+/* Sends what confirm_binding() was asked about.  If that fails, it calls done() before it returns. */
+void bucket_call_proceed(struct bucket_call *c);
 /* Whether the last start has chosen the holder of a file system. */
 static inline bool bucket_call_is_about_files(const struct bucket_call *c)
 {

@@ -42,6 +42,8 @@ struct lookup {
     struct s3_request *request;
     void (*with_key)(struct s3_request *r, const S3__AccessKey *key);
     void (*with_bucket)(struct s3_request *r, const S3__Bucket *bucket);
+    void (*with_arg)(void *arg, const S3__Bucket *bucket);
+    void *arg;
     struct value *value;
     LIST_ENTRY(lookup) link;
     bool is_waiting;
@@ -182,8 +184,10 @@ static void pass_value(struct lookup *l, struct value *v)
         v->references++;
     if (l->with_key != NULL)
         l->with_key(l->request, v != NULL ? v->result->access_key : NULL);
-    else
+    else if (l->with_bucket != NULL)
         l->with_bucket(l->request, v != NULL ? v->result->bucket : NULL);
+    else
+        l->with_arg(l->arg, v != NULL ? v->result->bucket : NULL);
 }
 
 /* The requests may use, change or free any entry, so the list is the caller's own. */
@@ -387,6 +391,11 @@ void s3_find_key(struct s3_request *r, const char *id, void (*next)(struct s3_re
 void s3_find_bucket(struct s3_request *r, const char *name, void (*next)(struct s3_request *r, const S3__Bucket *bucket))
 {
     find(r, BUCKET, name, &(struct lookup){.with_bucket = next});
+}
+
+void s3_find_bucket_for(struct s3_request *r, const char *name, void (*next)(void *arg, const S3__Bucket *bucket), void *arg)
+{
+    find(r, BUCKET, name, &(struct lookup){.with_arg = next, .arg = arg});
 }
 
 static void refresh(struct s3_catalog *c, enum kind kind, const char *name)

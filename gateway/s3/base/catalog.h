@@ -21,6 +21,8 @@ void s3_catalog_free(struct s3_catalog *c);
  * request. */
 void s3_find_key(struct s3_request *r, const char *id, void (*next)(struct s3_request *r, const S3__AccessKey *key));
 void s3_find_bucket(struct s3_request *r, const char *name, void (*next)(struct s3_request *r, const S3__Bucket *bucket));
+/* The same for a caller whose state the request does not lead to. */
+void s3_find_bucket_for(struct s3_request *r, const char *name, void (*next)(void *arg, const S3__Bucket *bucket), void *arg);
 
 /* For a long request: fetches its bucket and key again if they have expired, so that a new limit applies to it. */
 void s3_catalog_refresh_limits(const struct s3_request *r);

@@ -90,13 +90,22 @@ static void finish_list(struct file_call *c, struct arena *arena, struct bytes h
 
 /* ---- repeating ---- */
 
-static void send_again(void *arg)
+void file_call_send(struct file_call *c)
 {
-    struct file_call *c = arg;
     int rc = send_call(c);
 
     if (rc != 0)
         fail(c, rc, NULL);
+}
+
+static void send_again(void *arg)
+{
+    struct file_call *c = arg;
+
+    if (c->before_send != NULL)
+        c->before_send(c);
+    else
+        file_call_send(c);
 }
 
 static void await_lease(struct file_call *c, uint32_t wait_ms)
@@ -181,6 +190,10 @@ int file_call_start(struct file_call *c)
     c->waits = 0;
     c->deadline_ms = loop_now_ms(c->loop) + c->timeout_ms;
     loop_timer_init(&c->pause, c->loop, send_again, c);
+    if (c->before_send != NULL) {
+        c->before_send(c);
+        return 0;
+    }
     int rc = send_call(c);
 
     if (rc != 0)

@@ -17,6 +17,8 @@ struct file_call {
     struct bytes request; /* a packed S3__Call */
     bool changes;         /* s3_call_changes() of that */
     uint32_t timeout_ms;  /* for which it waits for a holder, a lease or room */
+    /* May be NULL.  Called before each sending, the first too, which then waits for file_call_send() or file_call_cancel(). */
+    void (*before_send)(struct file_call *c);
     /* As in struct partition_call.  It may free or restart the call. */
     void (*done)(struct file_call *c, int rc, struct bytes response);
     void *arg;
@@ -34,6 +36,8 @@ struct file_call {
 
 /* Returns 0 if done() will be called.  DFS_ENOMEM, DFS_ETOOBIG, DFS_EINVAL. */
 int file_call_start(struct file_call *c);
+/* Follows before_send(), at once or later.  If it fails, it calls done() before it returns. */
+void file_call_send(struct file_call *c);
 /* Ends the call without done(), if it is running. */
 void file_call_cancel(struct file_call *c);
 

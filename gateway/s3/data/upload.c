@@ -9,7 +9,6 @@
 
 #include "gateway/fs/base/format.h"
 #include "gateway/s3/auth/payload.h"
-#include "gateway/s3/base/catalog.h"
 #include "gateway/s3/data/body_reader.h"
 #include "gateway/s3/data/chunk_admission.h"
 #include "gateway/s3/load/counts.h"
@@ -139,25 +138,6 @@ void upload_fail(struct upload *u, enum s3_error error)
     s3_destination_fail(u->destination, u->request, error);
 }
 
-static bool has_same_binding(const S3__Bucket *before, const S3__Bucket *now)
-{
-    return now->binding != NULL && now->binding->file_system == before->binding->file_system &&
-           now->binding->subvolume == before->binding->subvolume;
-}
-
-/* The holder of a file system does not know its buckets, so it would accept a file from one that has lost its binding. */
-static void commit_if_still_bound(struct s3_request *r, const S3__Bucket *now)
-{
-    struct upload *u = r->receiver;
-
-    if (now == NULL || now->entry->id != r->bucket->entry->id)
-        s3_fail(r, S3_NO_SUCH_BUCKET);
-    else if (!has_same_binding(r->bucket, now))
-        s3_failf(r, S3_SERVICE_UNAVAILABLE, "The bucket no longer serves the same files. Try again.");
-    else
-        u->next(r, u->part);
-}
-
 static void finish(struct upload *u)
 {
     struct s3_request *r = u->request;
@@ -183,10 +163,7 @@ static void finish(struct upload *u)
         part->checksum = checksum;
     }
     u->part = part;
-    if (u->form == STORED_IN_BLOCKS)
-        s3_find_bucket(r, r->bucket_name, commit_if_still_bound);
-    else
-        u->next(r, part);
+    u->next(r, part);
 }
 
 /* ---- filling ---- */
