@@ -5,11 +5,16 @@
 #include "cli/admin/tool_run.h"
 #include "cli/fs/fs_address.h"
 #include "cli/fs/fs_admin.h"
+#include "gateway/s3/base/binding_rules.h"
 #include "gateway/s3/base/binding_search.h"
+#include "gateway/s3/base/catalog.h"
 #include "needle/err.h"
 #include "net/cluster/derived_collection.h"
+#include "net/sys/clock.h"
 
 #define TOOL "s3 bucket"
+
+#define ABORT_TIMEOUT_MS 10000u /* an outage of the file systems must not delay the end of a binding for long */
 
 static bool names_files(const struct tool_options *o)
 {
@@ -122,7 +127,7 @@ int s3_binding_find(struct command_run *run, S3__Binding **out)
 
 /* ---- the bucket's side ---- */
 
-int s3_binding_set(struct command_run *run, const S3__BucketEntry *entry, S3__Binding *binding)
+static int store_binding(struct command_run *run, const S3__BucketEntry *entry, S3__Binding *binding)
 {
     S3__BindBucket bind = S3__BIND_BUCKET__INIT;
     S3__Result *result = NULL;
@@ -132,17 +137,63 @@ int s3_binding_set(struct command_run *run, const S3__BucketEntry *entry, S3__Bi
 
     if (rc == DFS_EBUSY && result != NULL)
         return command_fail(run, rc, "the bucket '%s' has objects or open uploads: only an empty one can serve files", entry->name);
-    if (rc != 0)
-        return rc;
-    run->has_changed = true;
-    if (binding == NULL)
-        return 0;
-    rc = enable_buckets(run, binding);
+    run->has_changed |= rc == 0;
+    return rc;
+}
+
+int s3_binding_set(struct command_run *run, const S3__BucketEntry *entry, S3__Binding *binding)
+{
+    int rc = store_binding(run, entry, binding);
+
+    if (rc == 0)
+        rc = enable_buckets(run, binding);
     if (rc == 0)
         tool_complain(TOOL,
                       "warning: whoever may read the bucket '%s' can read the files of '%s', whatever their modes are, and its "
                       "owners can publish them",
                       entry->name, binding->name);
+    return rc;
+}
+
+/* False: it has printed a warning.  Files that are removed need no abort. */
+static bool abort_or_warn(struct command_run *run, struct bucket_client *b)
+{
+    struct journal_admin *admin = &run->client.admin;
+    uint32_t timeout_ms = admin->timeout_ms;
+
+    admin->timeout_ms = (uint32_t)min_u64(timeout_ms, ABORT_TIMEOUT_MS);
+    int rc = bucket_client_call(b, &run->arena, S3_ABORT_ALL_UPLOADS, NULL);
+
+    admin->timeout_ms = timeout_ms;
+    if (rc == 0 || rc == S3_INVALID_BUCKET_STATE)
+        return true;
+    tool_complain(TOOL, "warning: " S3_UPLOADS_ARE_LEFT, b->bucket->entry->name, b->bucket->binding->name, admin->error);
+    return false;
+}
+
+/* The first abort lets an interrupted command be repeated.  The second is for what clients have begun until every gateway knew. */
+static int unbind(struct command_run *run, struct bucket_client *b)
+{
+    bool files_respond = abort_or_warn(run, b);
+    int rc = store_binding(run, b->bucket->entry, NULL);
+
+    if (rc == 0 && files_respond) {
+        clock_sleep_ms(S3_CATALOG_SETTLE_MS);
+        (void)abort_or_warn(run, b);
+    }
+    return rc;
+}
+
+int s3_binding_end(struct command_run *run, const S3__BucketEntry *entry)
+{
+    struct bucket_client bucket;
+    int rc = bucket_client_open(&bucket, &run->client, &run->arena, entry);
+
+    if (rc == 0 && bucket.bucket->binding != NULL)
+        rc = unbind(run, &bucket);
+    else if (rc == 0) /* an interrupted command may not have waited for the gateways */
+        run->has_changed = true;
+    bucket_client_close(&bucket);
     return rc;
 }
 
@@ -162,7 +213,7 @@ const char *s3_binding_read_usage(struct command_run *run, S3__Result *result)
 }
 
 /* The rule is that of DeleteBucket in gateway/s3/api/buckets.c. */
-int s3_binding_require_no_files(struct command_run *run, const S3__BucketEntry *entry)
+int s3_binding_prepare_removal(struct command_run *run, const S3__BucketEntry *entry)
 {
     S3__List list = S3__LIST__INIT;
     S3__Result *page = NULL;
@@ -172,6 +223,8 @@ int s3_binding_require_no_files(struct command_run *run, const S3__BucketEntry *
     list.limit = 1;
     if (rc == 0 && bucket.bucket->binding != NULL)
         rc = bucket_client_call(&bucket, &run->arena, S3_CALL(LIST, list, &list), &page);
+    if (rc == 0 && page != NULL && page->n_items == 0 && !run->options->dry_run)
+        rc = bucket_client_call(&bucket, &run->arena, S3_ABORT_ALL_UPLOADS, NULL);
     bucket_client_close(&bucket);
     if (rc == S3_NO_SUCH_BUCKET || rc == S3_INVALID_BUCKET_STATE)
         return 0;

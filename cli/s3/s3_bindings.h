@@ -9,10 +9,12 @@ const char *s3_binding_usage_error(const struct tool_options *o);
 /* Finds the files that -fs names, and checks that all gateways could serve them.  It changes nothing.  *out is in the run's arena,
  * or is NULL if the option is omitted or says none. */
 int s3_binding_find(struct command_run *run, S3__Binding **out);
-/* Gives the bucket that binding, or for NULL removes its own.  After an interruption it can be repeated. */
+/* Gives the bucket that binding.  After an interruption it can be repeated. */
 int s3_binding_set(struct command_run *run, const S3__BucketEntry *entry, S3__Binding *binding);
-/* DFS_EBUSY: the bucket has a binding, and lists a key. */
-int s3_binding_require_no_files(struct command_run *run, const S3__BucketEntry *entry);
+/* The same for removing its binding, if it has one.  It aborts the open uploads, or warns if it cannot. */
+int s3_binding_end(struct command_run *run, const S3__BucketEntry *entry);
+/* Aborts the open uploads of a bucket that has a binding, except with -dryRun.  DFS_EBUSY: it lists a key, and keeps them. */
+int s3_binding_prepare_removal(struct command_run *run, const S3__BucketEntry *entry);
 /* Puts the usage of the files into the result of GetBucket, if that has a binding.  Returns NULL, or why the usage is unknown,
  * which is static.  It never fails the step. */
 const char *s3_binding_read_usage(struct command_run *run, S3__Result *result);

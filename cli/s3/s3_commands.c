@@ -638,7 +638,7 @@ static int apply_to_bucket(struct command_run *run)
     if (rc == 0 && is_new)
         rc = create_bucket(run, &entry);
     if (rc == 0 && binding == NULL && run->options->file_system[0] != '\0') /* first, so that the bucket can get a quota */
-        rc = s3_binding_set(run, entry, NULL);
+        rc = s3_binding_end(run, entry);
     if (rc == 0 && sets_collection)
         rc = is_new ? change_setting(run, entry, S3__SETTING__COLLECTIONS) : change_collection(run, entry);
     if (rc == 0 && run->options->sets_quota)
@@ -675,7 +675,7 @@ static int remove_bucket(struct command_run *run)
     if (rc == DFS_ENOTFOUND)
         rc = command_call(run, bucket.entry, S3_CALL(CREATE_BUCKET, create_bucket, &bucket), &result);
     if (rc == 0)
-        rc = s3_binding_require_no_files(run, bucket.entry);
+        rc = s3_binding_prepare_removal(run, bucket.entry);
     if (rc == 0)
         rc = command_call(run, bucket.entry, S3_CALL(DELETE_BUCKET, delete_bucket, &(S3__Empty)S3__EMPTY__INIT), &result);
     if (rc != 0 && rc != DFS_ENOTFOUND) /* if the bucket was deleted before, only its entry is left */
@@ -703,7 +703,7 @@ static int rehearse_removal(struct command_run *run)
         return rc;
     rc = read_bucket(run, entry, &result);
     if (rc == 0 && result->bucket->binding != NULL)
-        rc = s3_binding_require_no_files(run, entry);
+        rc = s3_binding_prepare_removal(run, entry);
     if (rc != 0)
         return rc;
     if (result->usage->objects != 0 || result->usage->old_bytes != 0)

@@ -6,6 +6,7 @@
 #include "gateway/fs/store/extents.h"
 #include "gateway/fs/store/placement_rows.h"
 #include "gateway/fs/store/space.h"
+#include "gateway/fs/store/trash.h"
 #include "gateway/s3/base/parts.h"
 
 _Static_assert(S3_KEY_MAX <= FS_UPLOAD_KEY_MAX, "every key fits in a row's");
@@ -132,10 +133,23 @@ int object_serve_put_part(struct object_txn *o, uint64_t bucket, const S3__PutPa
     return fs_upload_save(o->txn, &u.stored);
 }
 
+/* The gateway repeats the call until no upload is left. */
+static int abort_all(struct object_txn *o, uint64_t bucket)
+{
+    uint32_t budget = FS_REMOVED_EXTENTS_MAX;
+    int rc = fs_uploads_abort_of_bucket(o->txn, o->call->subvolume, bucket, &budget);
+
+    o->response->has_more = rc == FS_UNFINISHED;
+    return o->response->has_more ? 0 : rc;
+}
+
 int object_serve_abort_upload(struct object_txn *o, uint64_t bucket, const S3__Upload *upload)
 {
     struct object_upload u;
     uint32_t budget = FS_REMOVED_EXTENTS_MAX;
+
+    if (upload->key[0] == '\0' && upload->id == 0)
+        return abort_all(o, bucket);
     int rc = find_upload(o, bucket, upload->key, upload->id, &u);
 
     if (rc != 0)

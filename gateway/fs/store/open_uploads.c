@@ -134,16 +134,13 @@ static int abort_row(struct fs_txn *t, struct bytes key, struct bytes value, uin
     return fs_txn_defer(t, fs_upload_abort(t, &u, budget));
 }
 
-int fs_uploads_abort_all(struct fs_txn *t, uint64_t subvolume, uint32_t *budget)
+/* FS_UNFINISHED. */
+static int abort_rows(struct fs_txn *t, struct bytes prefix, uint32_t *budget)
 {
-    struct row_key k;
     struct map_cursor *cursor;
     struct bytes key, value;
     bool stays;
-
-    if (!t->system->has_buckets)
-        return 0;
-    int rc = txn_scan(&t->rows, row_of_number(&k, FS_ROW_UPLOAD, subvolume), &cursor);
+    int rc = txn_scan(&t->rows, prefix, &cursor);
 
     while (rc == 0) {
         rc = map_next(cursor, &key, &value);
@@ -151,6 +148,20 @@ int fs_uploads_abort_all(struct fs_txn *t, uint64_t subvolume, uint32_t *budget)
             rc = abort_row(t, key, value, UINT64_MAX, budget, &stays);
     }
     return rc == DFS_ENOTFOUND ? 0 : rc;
+}
+
+int fs_uploads_abort_all(struct fs_txn *t, uint64_t subvolume, uint32_t *budget)
+{
+    struct row_key k;
+
+    return t->system->has_buckets ? abort_rows(t, row_of_number(&k, FS_ROW_UPLOAD, subvolume), budget) : 0;
+}
+
+int fs_uploads_abort_of_bucket(struct fs_txn *t, uint64_t subvolume, uint64_t bucket, uint32_t *budget)
+{
+    struct row_key k;
+
+    return abort_rows(t, fs_upload_prefix(&k, subvolume, bucket, BYTES_LIT("")), budget);
 }
 
 /* A new holder aborts none, because the clients may have been waiting for it. */

@@ -29,6 +29,8 @@ int fs_upload_abort(struct fs_txn *t, struct fs_upload *u, uint32_t *budget);
 
 /* Aborts the uploads of a subvolume.  FS_UNFINISHED. */
 int fs_uploads_abort_all(struct fs_txn *t, uint64_t subvolume, uint32_t *budget);
+/* The same for those of one bucket. */
+int fs_uploads_abort_of_bucket(struct fs_txn *t, uint64_t subvolume, uint64_t bucket, uint32_t *budget);
 /* A job of the sweep: aborts the uploads that are idle. */
 int fs_uploads_sweep(struct fs_txn *t, struct sweep_step *step);
 

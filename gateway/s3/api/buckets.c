@@ -7,6 +7,7 @@
 #include "gateway/s3/api/fields.h"
 #include "gateway/s3/api/tags.h"
 #include "gateway/s3/auth/auth.h"
+#include "gateway/s3/base/binding_rules.h"
 #include "gateway/s3/base/bucket_name.h"
 #include "gateway/s3/base/call.h"
 #include "gateway/s3/base/catalog.h"
@@ -353,15 +354,23 @@ static void delete_rows(struct s3_request *r)
     s3_try_call(r, r->bucket, S3_CALL(DELETE_BUCKET, delete_bucket, &nothing), on_rows_deleted);
 }
 
+static void on_uploads_aborted(struct s3_request *r, S3__Result *result)
+{
+    (void)result;
+    delete_rows(r);
+}
+
 /* Files that are removed with their subvolume do not keep the bucket. */
 static void on_first_file(struct s3_request *r, S3__Result *result)
 {
-    if (result->error != S3_OK && result->error != S3_INVALID_BUCKET_STATE)
+    if (result->error == S3_INVALID_BUCKET_STATE)
+        delete_rows(r);
+    else if (result->error != S3_OK)
         s3_fail_with(r, result);
     else if (result->n_items != 0)
         s3_fail(r, S3_BUCKET_NOT_EMPTY);
     else
-        delete_rows(r);
+        s3_call(r, r->bucket, S3_ABORT_ALL_UPLOADS, on_uploads_aborted);
 }
 
 /* The bucket's own holder cannot tell whether it has files.  One that a mount adds meanwhile is not lost, since none is removed. */

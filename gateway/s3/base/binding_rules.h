@@ -1,8 +1,16 @@
-/* Which settings a bucket may have if it serves the files of a file system.  Pure; any thread. */
+/* Which settings a bucket may have if it serves the files of a file system, and what the end of that needs.  Pure; any thread. */
 #ifndef DFS_GATEWAY_S3_BASE_BINDING_RULES_H
 #define DFS_GATEWAY_S3_BASE_BINDING_RULES_H
 
-#include "net/pb/s3.pb-c.h"
+#include "gateway/s3/base/call.h"
+
+/* The call that precedes the end of a binding, and the deletion of a bucket that has one.  Afterwards nobody could reach the open
+ * uploads, which count toward the quota of the files.  It lives until the end of the block. */
+#define S3_ABORT_ALL_UPLOADS S3_CALL(ABORT_UPLOAD, abort_upload, &(S3__Upload)S3__UPLOAD__INIT)
+/* A binding also ends if that call fails.  The format takes the names of the bucket and of its files, and the cause. */
+#define S3_UPLOADS_ARE_LEFT                                                                                                        \
+    "cannot abort the open uploads of the bucket '%s', so any that it has count toward the quota of '%s' for up to seven days, "   \
+    "or until it is bound and unbound again: %s"
 
 /* Returns NULL, or a static message that names a setting of the bucket which does not apply to files. */
 const char *s3_objection_to_binding(const S3__Bucket *b);

@@ -6,6 +6,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"
+#include "net/sys/log.h"
 
 #define CALL_TIMEOUT_MS 5000u /* an outage of the file systems must not hold up the other declarations for long */
 #define NOT_EMPTY       "it has objects or open uploads, and only an empty bucket can serve files"
@@ -102,6 +103,29 @@ static void store_binding(struct provisioner *p, S3__Binding *binding, provision
     provision_call(p, p->entry, S3_CALL(BIND_BUCKET, bind_bucket, &bind), S3_OK, next);
 }
 
+/* The binding ends in any case, because the file systems may be down permanently. */
+static void on_uploads_aborted(struct background_call *call, struct background_outcome *outcome)
+{
+    struct provisioner *p = CONTAINER_OF(call, struct provisioner, abort_call);
+
+    if (outcome->rc != 0)
+        log_warning(S3_UPLOADS_ARE_LEFT, p->entry->name, p->unbound->binding->name, outcome->error);
+    store_binding(p, NULL, provision_again);
+}
+
+static void end_binding(struct provisioner *p, const S3__Bucket *stored)
+{
+    p->unbound = provision_keep(p, stored->entry != NULL ? &stored->base : NULL);
+    if (p->unbound == NULL)
+        return;
+    p->entry = p->unbound->entry;
+    p->abort_call.done = on_uploads_aborted;
+    int rc = background_call_start_in(&p->abort_call, p->gateway, p->unbound, S3_ABORT_ALL_UPLOADS, CALL_TIMEOUT_MS);
+
+    if (rc != 0)
+        provision_fail(p, dfs_err_text(rc));
+}
+
 bool provision_prepare_binding(struct provisioner *p, const S3__Bucket *stored, const S3__Usage *usage)
 {
     const S3__Binding *present = stored != NULL ? stored->binding : NULL;
@@ -113,8 +137,8 @@ bool provision_prepare_binding(struct provisioner *p, const S3__Bucket *stored, 
     if (p->progress.has_found_files)
         return false;
     p->where = p->item->files_where;
-    if (!names_files(p->item)) {
-        store_binding(p, NULL, provision_again);
+    if (present != NULL && !names_files(p->item)) {
+        end_binding(p, stored);
     } else if (present != NULL) {
         provision_fail(p, "it serves other files; end that first, with `fs = none`");
     } else if (has_content(usage)) {

@@ -212,6 +212,7 @@ void provisioner_free(struct provisioner *p)
         return;
     background_call_cancel(&p->call);
     partition_cancel(&p->file_call);
+    background_call_cancel(&p->abort_call);
     register_call_cancel(&p->choice);
     provision_passes_release(&p->passes);
     arena_release(&p->arena);

@@ -51,6 +51,8 @@ struct provisioner {
     provision_step *next;
     struct partition_call file_call; /* to the service of file systems, instead of `call` */
     provision_file_step *next_for_files;
+    const S3__Bucket *unbound;         /* whose binding is about to end, in `arena` */
+    struct background_call abort_call; /* for its uploads, instead of `call` */
 };
 
 /* Calls the bucket's partition, or the first one if that is NULL, and continues with `next`.  Any error but `expected` is reported.

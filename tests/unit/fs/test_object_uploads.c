@@ -2,6 +2,7 @@
 #include "tests/unit/bench/unit.h"
 
 #include "gateway/fs/objects/objects.h"
+#include "gateway/fs/store/extents.h"
 #include "gateway/fs/store/open_uploads.h"
 #include "gateway/fs/store/trash.h"
 #include "gateway/s3/base/call.h"
@@ -381,6 +382,31 @@ static void an_abort_after_any_step_leaves_nothing(void **state)
 }
 
 /* Sends a call whose first run misses the block of that read.  Returns whether the call has so many reads. */
+static void all_uploads_of_one_bucket_are_aborted_in_steps(void **state)
+{
+    S3__Call *abort_all = S3_CALL(ABORT_UPLOAD, abort_upload, S3_NEW(upload));
+    uint32_t steps = 0;
+
+    (void)state;
+    long_upload();
+    for (uint32_t i = 0; i < FS_REMOVED_EXTENTS_MAX; i++)
+        create(KEY);
+    bucket++;
+    uint64_t kept = create(KEY);
+
+    put_part(kept, 1, 10, 1);
+    bucket--;
+    do {
+        memory_map.miss_at = 5;
+        steps++;
+    } while (send_call(abort_all).has_more);
+    assert_true(steps > 1);
+    assert_int_equal(rig_count(rig_rows(FS_ROW_UPLOAD)), 1);
+    assert_int_equal(counters()->bytes, 10);
+    bucket++;
+    assert_int_equal(get_upload(kept, 0, 0)->error, S3_OK);
+}
+
 static bool succeeds_with_miss(S3__Call *call, uint32_t read)
 {
     memory_map.miss_at = read;
@@ -634,6 +660,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_completion_survives_a_takeover_after_each_step, set_up, tear_down),
         cmocka_unit_test_setup_teardown(the_last_step_checks_the_conditions_again, set_up, tear_down),
         cmocka_unit_test_setup_teardown(an_abort_after_any_step_leaves_nothing, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(all_uploads_of_one_bucket_are_aborted_in_steps, set_up, tear_down),
         cmocka_unit_test_setup_teardown(any_read_may_miss_its_block, set_up, tear_down),
         cmocka_unit_test_setup_teardown(the_largest_lists_and_parts_fit_in_transactions, set_up, tear_down),
         cmocka_unit_test_setup_teardown(parts_count_toward_the_quota, set_up, tear_down),
