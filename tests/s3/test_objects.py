@@ -251,6 +251,21 @@ def tags_have_limits(c):
     c.equal('the tags of nothing', s3.put(B, 'no-tags', tagging({}), tagging='').outcome, (404, 'NoSuchKey'))
 
 
+def only_keys_keep_what_xml_forbids(c):
+    """The client's parser is strict."""
+    bucket, odd, shown = s3.create_bucket('forbidden'), '\x01\t\x1f\ufffd\ufffe\uffff', '\ufffd\t' + 4 * '\ufffd'
+    s3.put(bucket, 'tagged', TEXT, {'x-amz-tagging': quote('a\ufffe') + '=' + quote('\uffff\U0001ffff')}).must()
+    c.equal('a tag', s3.get(bucket, 'tagged', tagging='').rows('TagSet/Tag'), [{'Key': 'a\ufffd', 'Value': '\ufffd\U0001ffff'}])
+    missing = s3.get(bucket, odd)
+    c.equal('an error', (missing.code, missing.text('Key')), ('NoSuchKey', shown))
+    c.equal('a parameter', s3.get('', prefix=odd).text('Prefix'), shown)
+    s3.put(bucket, odd).must()
+    exact = '<Key>&#x01;&#x09;&#x1F;\ufffd\ufffe\uffff</Key>'.encode()
+    for what, response in (('a list', s3.get(bucket)), ('an upload', s3.post(bucket, odd, uploads=''))):
+        c.ok(f'{what} has the exact key, for lenient parsers', exact in response.must().body, response)
+    c.equal('and an encoded list for strict ones', s3.keys(bucket), [odd, 'tagged'])
+
+
 def a_batch_delete_reports_each_key(c):
     for key in ('batch/<&>', 'batch/ ', 'batch/kept', 'batch/last'):
         s3.put(B, key, TEXT).must()
@@ -273,6 +288,6 @@ with S3Server(o.dfs).up() as server, server.client() as s3:
     run_cases(checks, [an_object_is_stored_replaced_and_deleted, keys_are_never_cleaned, metadata_is_returned_as_it_was_given,
                        content_encoding_is_only_metadata, ranges_and_parts_are_selected, reads_have_conditions, writes_have_conditions,
                        a_bad_upload_is_rejected_before_its_body, storage_classes_are_reported, a_checksum_is_returned_only_on_request,
-                       tags_have_limits, a_batch_delete_reports_each_key, errors_have_the_elements_of_aws])
+                       tags_have_limits, only_keys_keep_what_xml_forbids, a_batch_delete_reports_each_key, errors_have_the_elements_of_aws])
     checks.equal('the server exits with 0', server.end(), 0)
 checks.done()

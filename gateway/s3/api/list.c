@@ -58,7 +58,7 @@ static void write_key_text(struct xml_writer *w, const struct list *l, const cha
     if (l->encodes)
         s3_append_encoded(&w->text, key, "/");
     else
-        xml_content(w, bytes_str(key));
+        xml_key_content(w, key);
 }
 
 static void write_key(struct xml_writer *w, const struct list *l, const char *name, const char *key)

@@ -27,7 +27,7 @@ static void begin_document(struct s3_request *r, struct xml_writer *w, const cha
 {
     xml_begin(w, root);
     xml_text(w, "Bucket", r->bucket_name);
-    xml_text(w, "Key", r->key);
+    xml_key(w, r->key);
 }
 
 /* ---- CreateMultipartUpload ---- */

@@ -65,7 +65,7 @@ static void respond_to_form(struct s3_request *r, const S3__Object *object)
     text_append(&w.text, BYTES_LIT(XML_DECLARATION "<PostResponse>"));
     xml_text(&w, "Location", url);
     xml_text(&w, "Bucket", r->bucket_name);
-    xml_text(&w, "Key", r->key);
+    xml_key(&w, r->key);
     s3_write_etag(&w, object->md5, 0);
     xml_send(r, &w);
 }

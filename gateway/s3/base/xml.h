@@ -63,8 +63,13 @@ void xml_reserve(struct xml_writer *w, size_t bytes);
 /* A tag alone. */
 void xml_open(struct xml_writer *w, const char *name);
 void xml_close(struct xml_writer *w, const char *name);
-/* Text alone.  It is escaped, and bytes that are not UTF-8 become U+FFFD. */
+/* Text alone.  It is escaped, and U+FFFD stands for each byte that is not UTF-8 and each character that XML 1.0 forbids. */
 void xml_content(struct xml_writer *w, struct bytes text);
+/* The same for a key or a part of one, which a client may send back, and which would name another object if it were changed.  So as
+ * at AWS, forbidden characters stay, and a strict parser then needs encoding-type=url. */
+void xml_key_content(struct xml_writer *w, const char *key);
+/* <Key>key</Key>, with the same rule. */
+void xml_key(struct xml_writer *w, const char *key);
 /* A whole element. */
 void xml_text(struct xml_writer *w, const char *name, const char *text);
 void xml_bytes(struct xml_writer *w, const char *name, struct bytes text);

@@ -11,6 +11,7 @@
 
 #define LAST_SECOND UINT64_C(253402300799) /* of the year 9999 */
 #define PLAIN_STEP_BYTES 16u
+#define REPLACEMENT_CHARACTER "\xef\xbf\xbd"
 
 static void begin(struct xml_writer *w, const char *root, struct bytes after_name)
 {
@@ -55,17 +56,27 @@ void xml_close(struct xml_writer *w, const char *name)
     xml_raw(w, BYTES_LIT(">"));
 }
 
-/* Like AWS, this writes a control character as a reference, although XML 1.0 allows only three of them.  A client that stores
- * such keys lists them with encoding-type=url. */
+/* Whether XML 1.0 excludes the valid character at p, even as a reference. */
+static bool is_forbidden(const unsigned char *p, size_t length)
+{
+    uint32_t c = utf8_decode(p, length);
+
+    return c < ' ' ? c != '\t' && c != '\n' && c != '\r' : c == 0xfffe || c == 0xffff;
+}
+
+static bool needs_escape(unsigned char c)
+{
+    return c < ' ' || c == '<' || c == '>' || c == '&';
+}
+
 static void put_escaped(struct xml_writer *w, unsigned char c)
 {
     const char reference[] = {'&', '#', 'x', "0123456789ABCDEF"[c >> 4], "0123456789ABCDEF"[c & 15], ';'};
 
-    xml_raw(w, c == '<'                 ? BYTES_LIT("&lt;")
-               : c == '>'               ? BYTES_LIT("&gt;")
-               : c == '&'               ? BYTES_LIT("&amp;")
-               : c == '\0' || c >= 0x80 ? BYTES_LIT("\xef\xbf\xbd")
-                                        : bytes_of(reference, sizeof reference));
+    xml_raw(w, c == '<'   ? BYTES_LIT("&lt;")
+               : c == '>' ? BYTES_LIT("&gt;")
+               : c == '&' ? BYTES_LIT("&amp;")
+                          : bytes_of(reference, sizeof reference));
 }
 
 /* Whether all of so many bytes are ASCII that needs no escape.  The compiler tests them at once. */
@@ -78,7 +89,7 @@ static bool is_plain(const unsigned char p[static PLAIN_STEP_BYTES])
     return special == 0;
 }
 
-void xml_content(struct xml_writer *w, struct bytes text)
+static void put_text(struct xml_writer *w, struct bytes text, bool keeps_forbidden)
 {
     const unsigned char *p = (const unsigned char *)text.p;
     size_t start = 0, i = 0;
@@ -86,18 +97,40 @@ void xml_content(struct xml_writer *w, struct bytes text)
     while (text.n - i >= PLAIN_STEP_BYTES && is_plain(p + i))
         i += PLAIN_STEP_BYTES;
     while (i < text.n) {
-        size_t n = p[i] >= 0x80 ? utf8_length(p + i, text.n - i) : p[i] >= ' ' && p[i] != '<' && p[i] != '>' && p[i] != '&';
+        size_t n = utf8_length(p + i, text.n - i);
+        bool is_replaced = n == 0 || (!keeps_forbidden && is_forbidden(p + i, n));
 
-        if (n != 0) {
+        if (!is_replaced && !needs_escape(p[i])) {
             i += n;
             continue;
         }
         xml_raw(w, bytes_of(p + start, i - start));
-        put_escaped(w, p[i]);
-        start = ++i;
+        if (is_replaced)
+            xml_raw(w, BYTES_LIT(REPLACEMENT_CHARACTER));
+        else
+            put_escaped(w, p[i]);
+        i += max_u64(n, 1);
+        start = i;
     }
     if (start < text.n)
         xml_raw(w, bytes_of(p + start, text.n - start));
+}
+
+void xml_content(struct xml_writer *w, struct bytes text)
+{
+    put_text(w, text, false);
+}
+
+void xml_key_content(struct xml_writer *w, const char *key)
+{
+    put_text(w, bytes_str(key), true);
+}
+
+void xml_key(struct xml_writer *w, const char *key)
+{
+    xml_open(w, "Key");
+    xml_key_content(w, key);
+    xml_close(w, "Key");
 }
 
 void xml_bytes(struct xml_writer *w, const char *name, struct bytes text)
