@@ -488,7 +488,9 @@ static inline size_t rig_audit_garbage(struct rig_audit *a, const struct memory_
     CHECK(fs_garbage_decode(&a->arena, r->key, r->value, &g) == 0);
     const Fs__InodeRow *row = rig_inode_row(a, g.row->inode);
     if (g.row->kind == FS__GARBAGE__KIND__INODE) {
-        if (row != NULL && (S_ISDIR(row->inode->mode) || row->trash_number == g.number))
+        if (g.row->key != NULL)
+            CHECK(row == NULL || (S_ISDIR(row->inode->mode) && row->trash_number != g.number));
+        else if (row != NULL && (S_ISDIR(row->inode->mode) || row->trash_number == g.number))
             CHECK(row->inode->links == 0 && row->trash_number == g.number && row->directory == g.row->directory);
     } else if (g.row->kind == FS__GARBAGE__KIND__CONTENT) {
         rig_audit_content(a, g.row->truncated);

@@ -2,6 +2,7 @@
 
 #include "gateway/fs/base/injected_bugs.h"
 #include "gateway/fs/objects/attributes.h"
+#include "gateway/fs/store/directory_keys.h"
 #include "gateway/fs/store/names.h"
 #include "gateway/s3/base/etag.h"
 #include "gateway/s3/base/gateway.h"
@@ -32,16 +33,6 @@ static int remove_with_parents(struct object_txn *o, const struct object_place *
         name = fs_bytes(n->row->name);
         parent = n->row->directory;
     }
-}
-
-/* The directory stays as the parent of its entries, and goes with the last. */
-static int make_implicit(struct object_txn *o, struct fs_node *directory)
-{
-    const S3__Object nothing = S3__OBJECT__INIT;
-    int rc = object_write_attributes(o, directory, &nothing);
-
-    directory->row->implicit_version = directory->inode->version;
-    return rc;
 }
 
 /* Sets the item's error, or what it says about a deleted object. */
@@ -81,7 +72,7 @@ static int delete_key(struct object_txn *o, const S3__Deletion *deletion, S3__It
         return rc;
     if (place.node->row->entries == 0)
         return remove_with_parents(o, &place);
-    return is_object ? make_implicit(o, place.node) : 0;
+    return is_object ? fs_directory_key_delete(o->txn, place.node) : 0; /* the directory goes with its last entry */
 }
 
 /* The key may take all its parents along. */
@@ -89,6 +80,8 @@ static bool has_room(const struct object_txn *o, const S3__DeleteObjects *d, con
 {
     size_t bytes = d->n_deletions * DELETION_RESULT_BYTES + NAME_REMOVAL_BYTES;
 
+    if (fs_name_ends_with(bytes_str(key), "/"))
+        bytes += FS_DIRECTORY_KEY_BYTES_MAX;
     for (; *key != '\0'; key++)
         bytes += *key == '/' ? NAME_REMOVAL_BYTES : 3;
     return fs_txn_has_room_for(o->txn, bytes);

@@ -30,7 +30,7 @@ uint64_t fs_inode_cost(const Fs__InodeRow *row)
 uint64_t fs_trash_cost(const Fs__Garbage *g)
 {
     if (g->kind != FS__GARBAGE__KIND__CONTENT)
-        return FS_TRASH_COST;
+        return FS_TRASH_COST + fs_directory_key_bytes(g->key);
     return FS_TRASH_COST + g->truncated->content_cost + dead_bytes(g->truncated);
 }
 

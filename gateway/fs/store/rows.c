@@ -198,6 +198,9 @@ int fs_client_decode_rights(struct bytes value, struct fs_client_rights *out)
 
 static bool is_valid_garbage(const Fs__Garbage *r, uint64_t time_ms)
 {
+    if (r->key != NULL && (r->kind != FS__GARBAGE__KIND__INODE || r->key->headers.len > FS_XATTR_BYTES_MAX ||
+                           r->key->tags.len > FS_XATTR_BYTES_MAX || r->key->stamp.len > FS_XATTR_BYTES_MAX))
+        return false;
     switch (r->kind) {
     case FS__GARBAGE__KIND__INODE:
         return time_ms != 0 && fs_check_name(fs_bytes(r->name)) == 0 && r->directory_mtime_ns < NS_PER_S;

@@ -60,6 +60,12 @@ static inline bool fs_name_ends_with(struct bytes name, const char *suffix)
     return name.n > n && memcmp(name.p + name.n - n, suffix, n) == 0;
 }
 
+/* 0 for NULL. */
+static inline size_t fs_directory_key_bytes(const Fs__DirectoryKey *key)
+{
+    return key != NULL ? key->stamp.len + key->headers.len + key->tags.len : 0;
+}
+
 /* Whether the counters have FS_FULL_PERCENT of one of the subvolume's quotas. */
 bool fs_subvolume_is_nearly_full(const Fs__Subvolume *s, const Fs__Counters *c);
 /* 0 for the name of a directory entry, and otherwise EINVAL or ENAMETOOLONG. */

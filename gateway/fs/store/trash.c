@@ -188,7 +188,7 @@ int fs_trash_keep(struct fs_txn *t, struct fs_node *n, const Fs__Garbage *lost)
 int fs_trash_name(struct fs_txn *t, struct fs_node *n, const Fs__Garbage *lost)
 {
     uint32_t budget = FS_REMOVED_EXTENTS_MAX;
-    bool bypasses = bypasses_trash(t, n, lost->name.len, n->inode->links == 0);
+    bool bypasses = bypasses_trash(t, n, lost->name.len + fs_directory_key_bytes(lost->key), n->inode->links == 0);
 
     if (n->inode->links != 0 && bypasses)
         return 0;

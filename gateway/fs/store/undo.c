@@ -3,6 +3,7 @@
 #include "gateway/fs/store/undo.h"
 
 #include "gateway/fs/store/clients.h"
+#include "gateway/fs/store/directory_keys.h"
 #include "gateway/fs/store/extents.h"
 #include "gateway/fs/store/lease_checks.h"
 #include "gateway/fs/store/names.h"
@@ -502,6 +503,61 @@ static int find_destination(struct walk *w, const struct fs_garbage *g, struct b
     return fs_name_read(w->txn, out->directory->id, fs_bytes(g->row->name), &out->name, &out->present);
 }
 
+/* Gives the key of an entry to the implicit directory that has its path.  One that an undo since this time has taken from the trash
+ * has been reported then.  FS_UNFINISHED. */
+static int give_key(struct walk *w, const struct fs_garbage *g, struct bytes path, struct fs_node *directory,
+                    const Fs__DirectoryKey *key)
+{
+    bool is_known = !w->is_single && directory->row->restored_ms >= w->since_ms;
+
+    if (!fs_txn_has_room_for(w->txn, fs_directory_key_bytes(key)))
+        return FS_UNFINISHED;
+    int rc = is_known ? 0 : report(w, g, path, directory->row, false, 0);
+
+    if (rc != 0 || w->is_dry)
+        return rc;
+    return fs_directory_key_restore(w->txn, directory, key);
+}
+
+/* `n` stays in the trash, and its entries return to `present`, which has taken its name. */
+static int merge_directory(struct walk *w, const struct fs_garbage *g, struct bytes path, const struct fs_node *n,
+                           struct fs_node *present)
+{
+    Fs__DirectoryKey *key;
+
+    if (fs_node_is_implicit(n) || !fs_node_is_implicit(present))
+        return 0;
+    int rc = fs_directory_key_read(w->txn, n, &key);
+
+    return rc != 0 ? rc : give_key(w, g, path, present, key);
+}
+
+/* Whether the directory of a key's entry is still at the same place, perhaps in the trash, and has got no new key. */
+static bool lacks_key(const struct fs_node *n, const struct fs_garbage *g)
+{
+    return S_ISDIR(n->inode->mode) && fs_node_is_implicit(n) && n->row->directory == g->row->directory &&
+           bytes_eq(fs_bytes(n->row->name), fs_bytes(g->row->name));
+}
+
+/* A directory that is in the trash has a later entry, which reports it in a dry run, or if it cannot return. */
+static int restore_key(struct walk *w, const struct fs_garbage *g, struct bytes path)
+{
+    struct fs_node *n, *directory = NULL;
+    int rc = fs_node_load(w->txn, g->row->inode, &n);
+
+    if (rc != 0 || !lacks_key(n, g))
+        return rc == ESTALE ? 0 : rc;
+    rc = find_ancestry(w, n->id);
+    if (rc == 0)
+        rc = restore_ancestors(w, &directory);
+    if (rc != 0 || directory == NULL || !fs_node_is_implicit(directory))
+        return is_reported(rc) ? 0 : rc;
+    rc = give_key(w, g, path, directory, g->row->key);
+    if (rc != 0 || w->is_dry)
+        return rc;
+    return fs_trash_take(w->txn, g);
+}
+
 static int restore_name(struct walk *w, const struct fs_garbage *g, struct bytes path)
 {
     struct fs_txn *t = w->txn;
@@ -521,7 +577,7 @@ static int restore_name(struct walk *w, const struct fs_garbage *g, struct bytes
         if (overwrites && has_older_state(w, to.name.restored_ms, to.name.restored_number, g))
             return 0;
         if (S_ISDIR(n->inode->mode) && S_ISDIR(to.present->inode->mode))
-            return 0;
+            return merge_directory(w, g, path, n, to.present);
         if (to.present == n && w->is_dry)
             return 0;
         if (to.present == n) /* it was linked there again */
@@ -600,6 +656,8 @@ static int restore(struct walk *w, const struct fs_garbage *g, struct bytes path
         return 0;
     if (g->row->kind == FS__GARBAGE__KIND__CONTENT)
         return restore_content(w, g, path);
+    if (g->row->key != NULL)
+        return restore_key(w, g, path);
     return restore_name(w, g, path);
 }
 

@@ -230,6 +230,102 @@ static void an_undo_brings_back_no_further_keys(void **state)
     assert_string_equal(etag("a/b/c"), before);
 }
 
+static void assert_has_metadata(const char *key)
+{
+    const S3__Object *object = get(key)->object;
+
+    assert_non_null(object);
+    assert_true(object->acl == S3__ACL__PUBLIC_READ && object->n_headers == 1 && object->n_tags == 1);
+    assert_string_equal(object->tags[0]->value, "a b");
+}
+
+static void an_undo_brings_back_the_keys_of_directories(void **state)
+{
+    static const char *const orders[][5] = {
+        {"d/", "d/a", "d/e/", "d/e/f", "d/z"}, {"d/a", "d/", "d/z", "d/e/f", "d/e/"}, {"d/e/", "d/z", "d/a", "d/", "d/e/f"}};
+
+    (void)state;
+    rig_put(with_metadata(rig_new_put("d/", 0, 0)));
+    rig_make(inode_at(top, "d")->id, "e", S_IFDIR);
+    put("d/a", 1);
+    put("d/e/f", 1);
+    put("d/z", 1);
+    for (size_t i = 0; i < ARRAY_LEN(orders); i++) {
+        rig.now_ms += 1000;
+        for (size_t k = 0; k < ARRAY_LEN(orders[i]); k++)
+            delete_key(orders[i][k]);
+        assert_null(inode_at(top, "d"));
+        rig_check();
+        assert_int_equal(rig_undo("web", rig.now_ms, true)->n_changes, 5);
+        assert_null(inode_at(top, "d"));
+        assert_int_equal(rig_undo_removals("web", rig.now_ms)->n_changes, 5);
+        assert_string_equal(keys(), "d/ d/a d/e/ d/e/f d/z ");
+        assert_has_metadata("d/");
+        assert_int_equal(rig_count(rig_rows(FS_ROW_GARBAGE)), 0);
+    }
+}
+
+static void the_key_alone_is_undone_or_purged(void **state)
+{
+    (void)state;
+    rig_put(with_metadata(rig_new_put("d/", 0, 0)));
+    put("d/f", 1);
+    delete_key("d/");
+    assert_int_equal(rig_undo("web/d", 0, true)->n_changes, 1);
+    assert_string_equal(keys(), "d/f ");
+    memory_map.is_full = true;
+    assert_int_equal(rig_undo("web/d", 0, false)->n_changes, 1);
+    memory_map.is_full = false;
+    assert_has_metadata("d/");
+    delete_key("d/");
+    put("d/", 0);
+    assert_int_equal(rig_undo("web", 1, false)->n_changes, 0);
+    assert_int_equal(get("d/")->object->n_tags, 0);
+    delete_key("d/");
+    rig_purge("web", false);
+    assert_int_equal(rig_count(rig_rows(FS_ROW_GARBAGE)), 0);
+    assert_string_equal(keys(), "d/f ");
+}
+
+static void a_key_returns_to_the_directory_that_has_taken_its_name(void **state)
+{
+    (void)state;
+    rig_put(with_metadata(rig_new_put("empty/", 0, 0)));
+    rig_put(with_metadata(rig_new_put("full/", 0, 0)));
+    put("full/old", 1);
+    delete_all((S3__Deletion *[]){deletion("empty/"), deletion("full/"), deletion("full/old")}, 3);
+    put("empty/new", 1);
+    put("full/new", 1);
+    assert_int_equal(rig_undo_removals("web", 1)->n_changes, 3);
+    assert_string_equal(keys(), "empty/ empty/new full/ full/new full/old ");
+    assert_has_metadata("empty/");
+    assert_has_metadata("full/");
+    assert_int_equal(rig_undo_removals("web", 1)->n_changes, 0);
+}
+
+static void the_largest_keys_of_directories_fit_in_transactions(void **state)
+{
+    enum { DIRECTORIES = 20 };
+    const struct bytes value = bytes_of(rig_alloc(FS_XATTR_BYTES_MAX, 1), FS_XATTR_BYTES_MAX);
+    S3__Deletion *deletions[DIRECTORIES];
+
+    (void)state;
+    for (size_t i = 0; i < DIRECTORIES; i++) {
+        uint64_t directory = rig_make(top, arena_printf(&rig.arena, "%zu", i), S_IFDIR);
+
+        rig_make(directory, "f", S_IFREG);
+        set_xattr(directory, FS_S3_HEADERS_XATTR, value);
+        set_xattr(directory, FS_S3_TAGS_XATTR, value);
+        deletions[i] = deletion(arena_printf(&rig.arena, "%zu/", i));
+    }
+    for (size_t done = 0; done < DIRECTORIES;)
+        done += delete_all(deletions + done, DIRECTORIES - done)->n_items;
+    assert_int_equal(rig_count(rig_rows(FS_ROW_XATTR)), 0);
+    rig_check();
+    assert_int_equal(rig_undo_removals("web", 1)->n_changes, DIRECTORIES);
+    assert_int_equal(rig_count(rig_rows(FS_ROW_XATTR)), 2 * DIRECTORIES);
+}
+
 static void bad_keys_change_nothing(void **state)
 {
     static const char *const invalid[] = {"/a", "a//b", "../a", "a/./b", "a/..", "new/"};
@@ -630,6 +726,10 @@ int main(void)
         TEST(a_marker_may_be_deleted_before_its_keys),
         TEST(an_implicit_directory_takes_no_place_in_a_page),
         TEST(an_undo_brings_back_no_further_keys),
+        TEST(an_undo_brings_back_the_keys_of_directories),
+        TEST(the_key_alone_is_undone_or_purged),
+        TEST(a_key_returns_to_the_directory_that_has_taken_its_name),
+        TEST(the_largest_keys_of_directories_fit_in_transactions),
         TEST(bad_keys_change_nothing),
         TEST(the_root_does_not_reach_into_subvolumes),
         TEST(the_largest_calls_fit_in_a_transaction),
