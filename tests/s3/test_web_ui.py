@@ -13,7 +13,7 @@ from kit.browser import Browser
 from kit.checks import Checks, arguments, run_cases
 from kit.client import ask
 from kit.s3.client import MIB, Key, multipart_etag_of, quote
-from kit.s3.servers import S3Server
+from kit.s3.file_buckets import FileBucketServer
 from kit.system import run, temp_dir
 
 o = arguments(__doc__)
@@ -362,6 +362,40 @@ def deleting_a_directory(c):
     c.ok('the command that was shown restores them', status == 0 and s3.keys('tree', 'dir/') == keys, output[-500:])
 
 
+def a_file_bucket(c):
+    def undo(command):
+        return run(['bash', '-ec', f'dfs() {{ "$0" "$@" -master={server.masters}; }}; {command}', o.dfs])
+
+    keys = ['data/', 'data/a', 'data/deep/b', 'empty/', "it's.txt"]
+    server.wait('the file system', lambda: server.command('fs', 'create', 'team')[0] == 0)
+    bucket = server.bind_new('web')
+    server.must('fs', 'set', 'team/web', '-quota=1m')
+    for key in keys:
+        s3.put(bucket, key, b'' if key.endswith('/') else b'text').must()
+    sign_in(server.new_key('editor', web='write'))
+    expect(c, 'tbody tr', 'of 1.0 MiB', 'in its file system')
+    b.look(c, 's3-file-bucket')
+    c.equal('its top', go(bucket), ['data/', 'empty/', "it's.txt"])
+    c.equal('a download', download("it's.txt")[1], b'text')
+    for directory, label in (('', "it's.txt"), ('empty/', 'empty/'), ('', 'the directory data/')):
+        go(bucket, directory)
+        click('Delete ' + label)
+        enter('#delete')
+        expect(c, '#done', 'Deleted')
+        c.ok(f'{label} is deleted', s3.keys(bucket) != keys)
+        result = undo(b.each('#done code', 'textContent')[0])
+        c.ok('the command that was shown restores it', result[0] == 0 and s3.keys(bucket) == keys, result)
+    b.look(c, 's3-files')
+    choose({'new': b'uploaded', 'data': b'in the way'})
+    expect(c, 'main', '1 not uploaded', 'new\t8 B')
+    b.look(c, 's3-file-conflict')
+    c.equal('an upload is a file', ('new' in server.must('ls', 'fs://team/web').split(), s3.get(bucket, 'new').body), (True, b'uploaded'))
+    c.equal('each file has one version', show('versions'), ['data/', 'empty/', "it's.txtcurrent", 'newcurrent'])
+    show('trash')
+    expect(c, '#error', 'fs://team/web')
+    b.look(c, 's3-file-trash')
+
+
 def pick(selector, value):
     b.value(f'document.querySelector({json.dumps(selector)}).value = {json.dumps(value)}')
     b.value(f'document.querySelector({json.dumps(selector)}).dispatchEvent(new Event("change"))')
@@ -466,12 +500,13 @@ def the_gateway_is_down(c):
 
 checks, downloads = Checks(), temp_dir()
 RESOLVER = f'--host-resolver-rules=MAP {HOST} 127.0.0.1, MAP * ~NOTFOUND, EXCLUDE 127.0.0.1'
-server = S3Server(o.dfs, ['-s3.partitions=2', f'-s3.domain={HOST}'], {'AWS_ACCESS_KEY_ID': ADMIN.id, 'AWS_SECRET_ACCESS_KEY': ADMIN.secret})
+server = FileBucketServer(o.dfs, ['-s3.partitions=2', f'-s3.domain={HOST}'],
+                          {'AWS_ACCESS_KEY_ID': ADMIN.id, 'AWS_SECRET_ACCESS_KEY': ADMIN.secret})
 with server.start(), server.client(ADMIN) as s3, Browser(RESOLVER) as b:
     server.wait('readiness', lambda: ask(server.s3, '/-/ready')[0] == 200)
     b.call('Browser.setDownloadBehavior', behavior='allowAndName', downloadPath=downloads)
     run_cases(checks, [routes, signing_in, buckets, names, pages, uploads, keys, settings_of_a_bucket, the_trash, versions,
-                       share_links, deleting_a_directory])
+                       share_links, deleting_a_directory, a_file_bucket])
     complaints = [x['entry']['text'] for x in b.reported('Log.entryAdded') if 'Content Security Policy' in x['entry']['text']]
     checks.equal('the page breaks none of its own rules', complaints, [])
     run_cases(checks, [a_stored_page, the_gateway_is_down])

@@ -50,7 +50,7 @@ static void send_head_of_files(struct s3_request *r, S3__Result *result)
 {
     s3_begin(r, 200);
     http_reply_header(r->http, "x-amz-bucket-region", bytes_str(region_of(r)));
-    s3_put_number(r, "x-dfs-files", 1);
+    http_reply_header(r->http, "x-dfs-files", bytes_str(r->bucket->binding->name));
     s3_put_number(r, "x-dfs-public", r->bucket->public_get);
     if (result->error == S3_OK && result->usage != NULL) {
         const S3__Usage *u = result->usage;

@@ -82,11 +82,11 @@ async function deleteWithProgress(bucket, prefix, tally) {
 
 const objectsText = count => `${countText(count)} ${count === 1 ? 'object' : 'objects'}`;
 
-function removeDirectory(bucket, prefix) {
+function removeDirectory(bucket, prefix, files) {
   const remedy = ['All objects below it are deleted. They can be restored from the trash, or with versioning from the versions.'];
   ask(['Delete the directory ', nameElement(prefix), '?'], remedy, 'Delete', async () => {
-    const tally = {deleted: 0, kept: 0}, since = client.now().toISOString().slice(0, 19) + 'Z';
-    const command = element('code', {className: 'name'}, `dfs undo -prefix -since ${since} ${shellWord(`s3://${bucket}/${prefix}`)}`);
+    const tally = {deleted: 0, kept: 0};
+    const command = element('code', {className: 'name'}, undoCommand({bucket, files}, prefix, true));
     await attempt(['Cannot delete all of ', nameElement(prefix)], async () => {
       await deleteWithProgress(bucket, prefix, tally);
       if (tally.kept > 0)

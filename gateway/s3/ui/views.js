@@ -54,10 +54,18 @@ function ask(question, remedy, verb, action, isGrave = true)
     $('#confirmation').showModal();
 }
 
+// The command that restores an object that is deleted now, or all below a directory.  `files` is what the bucket serves, if anything.
+function undoCommand({bucket, files}, key, isDirectory) {
+  const since = `-since ${client.now().toISOString().slice(0, 19)}Z `;
+  if (files)
+    return `dfs undo ${key.endsWith('/') ? since : ''}${shellWord(`fs://${files}/${key}`)}`;
+  return `dfs undo ${isDirectory ? '-prefix ' + since : ''}${shellWord(`s3://${bucket}/${key}`)}`;
+}
+
 // Asks whether to delete an object, or without a key the bucket.
-function remove(bucket, key) {
+function remove(bucket, key, files) {
   const subject = () => key === undefined ? ['the bucket ', nameElement(bucket)] : [nameElement(key)];
-  const command = 'dfs undo ' + shellWord(key === undefined ? `s3://${bucket}` : `s3://${bucket}/${key}`);
+  const command = key === undefined ? 'dfs undo ' + shellWord(`s3://${bucket}`) : undoCommand({bucket, files}, key, false);
   const remedy = [ 'It goes to the trash. While it is there, this command restores it: ', element('code', {}, command) ];
   ask([ 'Delete ', ...subject(), '?' ], remedy, 'Delete',
       () => attempt([ 'Cannot delete ', ...subject() ], async () => {
@@ -96,7 +104,7 @@ async function fillUsage(bucket, [ objects, size, quota, trash ], badge, signal)
         const number = name => Number(header('x-dfs-' + name)), other = number('used-bytes') - number('bytes');
         if (number('public'))
             badge.append('public');
-        if (number('files') && !header('x-dfs-objects')) {
+        if (header('x-dfs-files') && !header('x-dfs-objects')) {
             objects.append('its files are unavailable');
             return;
         }
@@ -105,7 +113,7 @@ async function fillUsage(bucket, [ objects, size, quota, trash ], badge, signal)
         if (other > 0)
             size.append(element('small', {}, `+ ${sizeText(other)} in old versions and open uploads`));
         const deleted = number('trash-objects');
-        if (number('files'))
+        if (header('x-dfs-files'))
             trash.append('in its file system');
         else
             trash.append(deleted > 0 ? `${countText(deleted)} (${sizeText(number('trash-bytes'))})` : 'empty');
@@ -154,18 +162,23 @@ function keyElement(key, directory) {
 
 const emptyText = ({prefix, directory}, text) => prefix !== directory ? 'No name begins with that.' : text;
 
+// The name of the file system or subvolume that the bucket serves.  It has none after an error, which the list reports.
+const filesOfBucket = (bucket, signal) =>
+    client.request('HEAD', {bucket, headers: {'x-dfs-usage': 'true'}, signal}).then(({header}) => header('x-dfs-files'), () => undefined);
+
 async function listObjects(place, signal) {
   const {bucket, prefix, directory, page} = place;
   const query = {'list-type': 2, 'encoding-type': 'url', 'max-keys': PAGE_ROWS, 'continuation-token': page, delimiter: '/', prefix};
-  const {xml} = await client.request('GET', {bucket, query, signal});
-  const directories = directoryRows(xml, place, path => [button('Delete', `the directory ${path}`, () => removeDirectory(bucket, path))]);
+  const [{xml}, files] = await Promise.all([client.request('GET', {bucket, query, signal}), filesOfBucket(bucket, signal)]);
+  const directories =
+      directoryRows(xml, place, path => [button('Delete', `the directory ${path}`, () => removeDirectory(bucket, path, files))]);
   const objects = Array.from(xml.querySelectorAll('Contents'), node => {
     const key = decodeURIComponent(textOf(node, 'Key'));
     return [
       [keyElement(key, directory)], [sizeText(Number(textOf(node, 'Size')))], [timeText(textOf(node, 'LastModified'))],
       [
         button('Download', key, () => download(bucket, key)), button('Share', key, () => share(bucket, key)),
-        button('Delete', key, () => remove(bucket, key)),
+        button('Delete', key, () => remove(bucket, key, files)),
       ],
     ];
   });
