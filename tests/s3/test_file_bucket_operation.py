@@ -91,6 +91,17 @@ def a_declaration_is_checked(c):
             c.ok('a later start does not wait for the file systems', time.monotonic() - began < 4, time.monotonic() - began)
         c.ok('nor does the list of buckets fail', 'does not respond' in s.must('s3', 'bucket'))
         c.equal('but the check does', [x['Kind'] for x in json_of(s, 's3', 'check')['Findings']], ['Unverified'])
+        c.ok('a binding still ends, with a warning', 'cannot abort the open uploads' in s.must('s3', 'bucket', 'taken', '-fs=none'))
+        with declaring(s.masters, '[bucket site]\nfs = none\n[bucket early]\nfs = none\n').up() as gateway:
+            c.ok('and so does a declared one', eventually(lambda: not any(bindings(s).values())), gateway.log_text())
+
+
+def the_missing_gateway_is_named(c):
+    advice = 'add -fs to the options of `dfs server`'
+    with S3Server(o.dfs).up() as s:
+        fails_with(c, 'by the command', advice, s, 's3', 'bucket', 'site', '-fs=team')
+        with declaring(s.masters, '[bucket site]\nfs = team\n').up() as gateway:
+            c.ok('and by provisioning', gateway.says(advice), gateway.log_text())
 
 
 # ---- commands and pages ----
@@ -105,8 +116,8 @@ def the_usage_is_that_of_the_files(c):
     c.equal('the objects', shown['Objects'] - empty, 3)
     c.ok('the bytes', 3 * len(CONTENT) <= shown['Bytes'] < MIB, shown)
     c.equal('the list', [x['Bytes'] for x in json_of(server, 's3', 'bucket')['Buckets'] if x['Name'] == 'counted'], [shown['Bytes']])
-    c.equal('the web UI', [int(usage_headers('counted')['x-dfs-' + x]) for x in ('files', 'objects', 'bytes', 'quota-bytes')],
-            [1, shown['Objects'], shown['Bytes'], MIB])
+    c.equal('the web UI', [usage_headers('counted')['x-dfs-' + x] for x in ('files', 'objects', 'bytes', 'quota-bytes')],
+            ['team/counted', str(shown['Objects']), str(shown['Bytes']), str(MIB)])
     c.equal("the subvolume's quota applies", s3.put('counted', 'd', CONTENT).code, 'QuotaExceeded')
     c.equal('`dfs ls`', [json.loads(x)['key'] for x in server.must('ls', 's3://counted', '-json').splitlines()], list('abc'))
 
@@ -131,6 +142,36 @@ def open_uploads_are_aborted(c):
     c.equal('it is gone', s3.put_part('aborted', 'k', upload, 2, b'x').code, 'NoSuchUpload')
 
 
+def uploads_end_with_their_binding(c):
+    def declare_none():
+        with declaring(server.masters, '[bucket ending]\nfs = none\n').up() as gateway:
+            gateway.end()
+
+    def begin(bucket):
+        upload = s3.create_upload(bucket, 'k')
+        s3.put_part(bucket, 'k', upload, 1, CONTENT).must()
+        return upload
+
+    def used_bytes():
+        return int(usage_headers('sharing')['x-dfs-bytes'])
+
+    other = begin(server.bind_new('sharing'))
+    before = used_bytes()
+    for what, end in (('-fs none', lambda: server.must('s3', 'bucket', 'ending', '-fs=none')), ('provisioning', declare_none),
+                      ('DeleteBucket', lambda: s3.delete('ending').must()),
+                      ('a removal', lambda: server.must('s3', 'bucket', 'remove', 'ending'))):
+        server.must('s3', 'bucket', 'ending', '-fs=team/sharing')
+        begin('ending')
+        server.must('s3', 'bucket', 'remove', 'ending', '-dryRun')
+        held = used_bytes()
+        end()
+        c.equal(f'{what} frees the quota', held - used_bytes(), len(CONTENT))
+    c.equal("another bucket's upload stays", (used_bytes(), s3.get('sharing', 'k', uploadId=other).status), (before, 200))
+    s3.put('sharing', 'f').must()
+    c.equal('a bucket with a file is not deleted', s3.delete('sharing').code, 'BucketNotEmpty')
+    c.equal('and keeps its upload', s3.get('sharing', 'k', uploadId=other).status, 200)
+
+
 def a_deletion_is_undone(c):
     server.bind_new('undone')
     for key in ('d/kept', 'purged'):
@@ -142,6 +183,16 @@ def a_deletion_is_undone(c):
     server.must('undo', 'fs://team/undone', '-since=1h')
     c.equal('only what was not purged returns', [x for x in s3.keys('undone') if not x.endswith('/')], ['d/kept'])
     c.equal('with its ETag', s3.get('undone', 'd/kept').headers.get('etag'), etag_of(CONTENT))
+
+
+def a_recursive_removal_is_undone(c):
+    bucket, keys = server.bind_new('tree'), ['d/', 'd/e/', 'd/e/f', 'd/implicit/f']
+    for key in keys:
+        s3.put(bucket, key, b'', {'x-amz-meta-name': key}).must()
+    s3.delete_many(bucket, keys).must()
+    c.equal('the check accepts the trash', server.command('fs', 'check', 'team')[0], 0)
+    server.must('undo', 'fs://team/tree/d', '-since=1h')
+    c.equal('every key returns with its metadata', [s3.head(bucket, x).headers.get('x-amz-meta-name') for x in s3.keys(bucket)], keys)
 
 
 def the_limit_is_that_of_the_bucket(c):
@@ -231,7 +282,8 @@ def a_cluster_without_a_binding_goes_back(c):
 
 with FileBucketServer(o.dfs).up() as server, server.client() as s3:
     server.must('fs', 'create', 'team')
-    run_cases(checks, [a_first_start_binds, a_declaration_is_checked, the_usage_is_that_of_the_files, the_check_reports_removed_files,
-                       open_uploads_are_aborted, a_deletion_is_undone, the_limit_is_that_of_the_bucket,
-                       the_placement_is_that_of_the_subvolume, a_backup_has_the_objects, a_cluster_without_a_binding_goes_back])
+    run_cases(checks, [a_first_start_binds, a_declaration_is_checked, the_missing_gateway_is_named, the_usage_is_that_of_the_files,
+                       the_check_reports_removed_files, open_uploads_are_aborted, uploads_end_with_their_binding, a_deletion_is_undone,
+                       a_recursive_removal_is_undone, the_limit_is_that_of_the_bucket, the_placement_is_that_of_the_subvolume,
+                       a_backup_has_the_objects, a_cluster_without_a_binding_goes_back])
 checks.done()
