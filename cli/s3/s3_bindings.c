@@ -5,11 +5,16 @@
 #include "cli/admin/tool_run.h"
 #include "cli/fs/fs_address.h"
 #include "cli/fs/fs_admin.h"
-#include "cli/fs/unfinished_clone.h"
+#include "gateway/s3/base/binding_rules.h"
+#include "gateway/s3/base/binding_search.h"
+#include "gateway/s3/base/catalog.h"
 #include "needle/err.h"
 #include "net/cluster/derived_collection.h"
+#include "net/sys/clock.h"
 
 #define TOOL "s3 bucket"
+
+#define ABORT_TIMEOUT_MS 10000u /* an outage of the file systems must not delay the end of a binding for long */
 
 static bool names_files(const struct tool_options *o)
 {
@@ -50,51 +55,46 @@ static int close_admin(struct command_run *run, struct fs_admin *a, int rc)
     return rc;
 }
 
-static int find_subvolume(struct fs_admin *a, const Fs__Entry *entry, const char *name, uint64_t *id)
+/* Makes the call at the file system that the binding names, or at the list of them while it names none. */
+static int call_files(struct fs_admin *a, const S3__Binding *binding, Fs__Call *call, Fs__Result **out)
 {
-    Fs__Subvolume *subvolume;
-    uint64_t writer;
-    int rc = fs_admin_get_subvolume(a, entry, name, &subvolume);
+    Fs__Entry *entry = FS_MESSAGE(Entry, entry, .name = binding->name, .id = binding->file_system, .partition = binding->partition);
 
-    if (rc != 0)
-        return rc;
-    *id = subvolume->id;
-    rc = clone_mark_get(a, entry, subvolume->id, &writer);
-    if (rc == 0)
-        return fs_admin_fail(a, EBUSY, "'%s/%s' is a clone that is not complete yet", entry->name, name);
-    return rc == ENODATA ? 0 : rc;
+    return fs_admin_call(a, binding->partition != 0 ? entry : NULL, call, out);
 }
 
-static int find_files(struct fs_admin *a, const struct fs_address *address, S3__Binding *out)
+static int find_files(struct fs_admin *a, const char *name, S3__Binding *out)
 {
-    Fs__Entry *entry;
-    Fs__Result *gateways;
-    int rc = fs_admin_get_entry(a, address->name, &entry);
+    struct binding_search s;
 
-    if (rc == 0)
-        rc = fs_admin_require_active(a, entry);
-    if (rc == 0)
-        rc = fs_admin_check_gateways(a, &gateways);
-    if (rc != 0)
-        return rc;
-    if (!gateways->all_serve_objects)
-        return fs_admin_fail(a, ENOSYS, "a file system gateway of an earlier release cannot serve a bucket: upgrade all gateways");
-    out->file_system = entry->id;
-    out->partition = entry->partition;
-    if (address->path[0] == '\0')
-        return 0;
-    return find_subvolume(a, entry, address->path, &out->subvolume);
+    binding_search_begin(&s, name);
+    while (s.step != BINDING_FOUND) {
+        Fs__Result *result;
+        int rc;
+
+        if (s.step == BINDING_CHECK_GATEWAYS) /* it waits while a new holder cannot tell */
+            rc = fs_admin_check_gateways(a, &result);
+        else
+            rc = call_files(a, &s.binding, binding_search_call(&s), &result);
+        if (rc == DFS_ENOTFOUND)
+            return fs_admin_fail(a, rc, BINDING_NEEDS_GATEWAY);
+        if (rc < 0 || rc == FS_OCCUPIED)
+            return rc;
+        if (!binding_search_take(&s, result))
+            return fs_admin_fail(a, EINVAL, "%s", s.objection);
+    }
+    *out = s.binding;
+    return 0;
 }
 
 static int enable_buckets(struct command_run *run, const S3__Binding *binding)
 {
-    Fs__Entry *entry = FS_MESSAGE(Entry, entry, .name = binding->name, .id = binding->file_system, .partition = binding->partition);
     struct fs_admin a;
     int rc = open_admin(run, &a);
 
     if (rc != 0)
         return rc;
-    rc = fs_admin_call(&a, entry, FS_CALL(ENABLE_BUCKETS, enable_buckets, FS_MESSAGE(EnableBuckets, enable_buckets)), NULL);
+    rc = call_files(&a, binding, FS_CALL(ENABLE_BUCKETS, enable_buckets, FS_MESSAGE(EnableBuckets, enable_buckets)), NULL);
     return close_admin(run, &a, rc);
 }
 
@@ -114,7 +114,6 @@ int s3_binding_find(struct command_run *run, S3__Binding **out)
         return command_fail(run, DFS_EINVAL, "%s", fault);
     if (binding == NULL)
         return command_fail(run, DFS_ENOMEM, "out of memory");
-    binding->name = (char *)fs_address_skip_scheme(name);
     *out = binding;
     int rc = holder_require_files(&run->client, &run->arena);
 
@@ -122,13 +121,13 @@ int s3_binding_find(struct command_run *run, S3__Binding **out)
         rc = open_admin(run, &a);
     if (rc != 0)
         return rc;
-    rc = find_files(&a, &address, binding);
+    rc = find_files(&a, fs_address_skip_scheme(name), binding);
     return close_admin(run, &a, rc);
 }
 
 /* ---- the bucket's side ---- */
 
-int s3_binding_set(struct command_run *run, const S3__BucketEntry *entry, S3__Binding *binding)
+static int store_binding(struct command_run *run, const S3__BucketEntry *entry, S3__Binding *binding)
 {
     S3__BindBucket bind = S3__BIND_BUCKET__INIT;
     S3__Result *result = NULL;
@@ -138,17 +137,63 @@ int s3_binding_set(struct command_run *run, const S3__BucketEntry *entry, S3__Bi
 
     if (rc == DFS_EBUSY && result != NULL)
         return command_fail(run, rc, "the bucket '%s' has objects or open uploads: only an empty one can serve files", entry->name);
-    if (rc != 0)
-        return rc;
-    run->has_changed = true;
-    if (binding == NULL)
-        return 0;
-    rc = enable_buckets(run, binding);
+    run->has_changed |= rc == 0;
+    return rc;
+}
+
+int s3_binding_set(struct command_run *run, const S3__BucketEntry *entry, S3__Binding *binding)
+{
+    int rc = store_binding(run, entry, binding);
+
+    if (rc == 0)
+        rc = enable_buckets(run, binding);
     if (rc == 0)
         tool_complain(TOOL,
                       "warning: whoever may read the bucket '%s' can read the files of '%s', whatever their modes are, and its "
                       "owners can publish them",
                       entry->name, binding->name);
+    return rc;
+}
+
+/* False: it has printed a warning.  Files that are removed need no abort. */
+static bool abort_or_warn(struct command_run *run, struct bucket_client *b)
+{
+    struct journal_admin *admin = &run->client.admin;
+    uint32_t timeout_ms = admin->timeout_ms;
+
+    admin->timeout_ms = (uint32_t)min_u64(timeout_ms, ABORT_TIMEOUT_MS);
+    int rc = bucket_client_call(b, &run->arena, S3_ABORT_ALL_UPLOADS, NULL);
+
+    admin->timeout_ms = timeout_ms;
+    if (rc == 0 || rc == S3_INVALID_BUCKET_STATE)
+        return true;
+    tool_complain(TOOL, "warning: " S3_UPLOADS_ARE_LEFT, b->bucket->entry->name, b->bucket->binding->name, admin->error);
+    return false;
+}
+
+/* The first abort lets an interrupted command be repeated.  The second is for what clients have begun until every gateway knew. */
+static int unbind(struct command_run *run, struct bucket_client *b)
+{
+    bool files_respond = abort_or_warn(run, b);
+    int rc = store_binding(run, b->bucket->entry, NULL);
+
+    if (rc == 0 && files_respond) {
+        clock_sleep_ms(S3_CATALOG_SETTLE_MS);
+        (void)abort_or_warn(run, b);
+    }
+    return rc;
+}
+
+int s3_binding_end(struct command_run *run, const S3__BucketEntry *entry)
+{
+    struct bucket_client bucket;
+    int rc = bucket_client_open(&bucket, &run->client, &run->arena, entry);
+
+    if (rc == 0 && bucket.bucket->binding != NULL)
+        rc = unbind(run, &bucket);
+    else if (rc == 0) /* an interrupted command may not have waited for the gateways */
+        run->has_changed = true;
+    bucket_client_close(&bucket);
     return rc;
 }
 
@@ -168,7 +213,7 @@ const char *s3_binding_read_usage(struct command_run *run, S3__Result *result)
 }
 
 /* The rule is that of DeleteBucket in gateway/s3/api/buckets.c. */
-int s3_binding_require_no_files(struct command_run *run, const S3__BucketEntry *entry)
+int s3_binding_prepare_removal(struct command_run *run, const S3__BucketEntry *entry)
 {
     S3__List list = S3__LIST__INIT;
     S3__Result *page = NULL;
@@ -178,6 +223,8 @@ int s3_binding_require_no_files(struct command_run *run, const S3__BucketEntry *
     list.limit = 1;
     if (rc == 0 && bucket.bucket->binding != NULL)
         rc = bucket_client_call(&bucket, &run->arena, S3_CALL(LIST, list, &list), &page);
+    if (rc == 0 && page != NULL && page->n_items == 0 && !run->options->dry_run)
+        rc = bucket_client_call(&bucket, &run->arena, S3_ABORT_ALL_UPLOADS, NULL);
     bucket_client_close(&bucket);
     if (rc == S3_NO_SUCH_BUCKET || rc == S3_INVALID_BUCKET_STATE)
         return 0;

@@ -3,6 +3,7 @@
 #include "gateway/s3/api/fields.h"
 #include "gateway/s3/api/handlers.h"
 #include "gateway/s3/api/metadata.h"
+#include "gateway/s3/base/percent_encoding.h"
 #include "gateway/s3/base/public_access.h"
 #include "net/text/ascii.h"
 #include "net/text/number_text.h"
@@ -57,7 +58,7 @@ static void write_key_text(struct xml_writer *w, const struct list *l, const cha
     if (l->encodes)
         s3_append_encoded(&w->text, key, "/");
     else
-        xml_content(w, bytes_str(key));
+        xml_key_content(w, key);
 }
 
 static void write_key(struct xml_writer *w, const struct list *l, const char *name, const char *key)
