@@ -30,6 +30,7 @@ uint8_t default_disk_type(const struct assign *a, const char *collection, struct
     const struct placement_filter *f = &a->filter;
     struct topology *t = &m->topology;
     unsigned end = t->disk_types.last + 2u;
+    bool may_use_any_type = a->is_for_tables && f->role == COLLECTION_JOURNAL_DATA;
     struct spill_limit limit = {0};
 
     if (t->disk_types.last == DISK_TYPE_HDD)
@@ -44,7 +45,7 @@ uint8_t default_disk_type(const struct assign *a, const char *collection, struct
             return type;
         if (volume_growth_can_place(&m->grower, rp, type, f))
             return type;
-        if (type == DISK_TYPE_HDD && !a->is_for_tables) /* hdd is never barred, so most assigns are spared this */
+        if (type == DISK_TYPE_HDD && !may_use_any_type) /* hdd is never barred, so most assigns are spared this */
             limit = spill_limit_of(m, f->role, rp);
     }
     for (unsigned i = 0; i < end; i++) /* only a degraded volume is left */
