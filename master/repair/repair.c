@@ -318,14 +318,6 @@ static void on_timer(void *arg)
 
 /* ---- life ---- */
 
-void repair_skip_delay(struct repair *r, uint32_t volume_id)
-{
-    struct work_item *c = id_table_find(&r->work_items, volume_id);
-
-    if (c != NULL)
-        c->held_ms = 0;
-}
-
 void repair_update(struct repair *r)
 {
     uint64_t leader_epoch = controller_is_active(r->master->controller) ? r->master->leader_epoch : 0;
