@@ -35,6 +35,16 @@ def lines_with(g, *words):
     return [line for node in g.nodes for line in node.log_text().splitlines() if any(word in line for word in words)]
 
 
+def undo_deleted_key(c, gateway):
+    s3, key = gateway.client(), fixture.facts['DeletedKey']
+    c.equal('a directory has lost its key', s3.keys('site', key), [key + 'file'])
+    gateway.must('undo', 'fs://team/' + key.rstrip('/'))
+    c.equal('an undo restores it', s3.keys('site', key), [key, key + 'file'])
+    found = gateway.client(None).head('site', key)
+    c.ok('with its ACL and its headers', fixture.facts['Headers'].items() <= dict(found.headers).items(), found)
+    c.equal('and its tags', s3.get('site', key, tagging='').texts('TagSet/Tag/Value'), ['b'])
+
+
 def compare_bucket(c, s3):
     for key, (content, etag) in fixture.facts['Objects'].items():
         found = s3.get('site', key)
@@ -51,6 +61,7 @@ def the_rows_hold_and_nothing_is_taken_for_damage(c):
             with g.driven_mount('home') as files, files.opened('lock.mdb', os.O_RDWR):
                 c.equal('the database is still claimed', error_of(files.lock_range, False), errno.EBUSY)
             compare_bucket(c, gateway.client())
+            undo_deleted_key(c, gateway)
         status, output = g.tool('scrub')
         c.ok('scrub', status == 0, output)
         c.equal('complaints', lines_with(g, 'damaged', 'checksum', 'doubt', 'lost acknowledged'), [])
@@ -115,6 +126,7 @@ def the_bucket_is_restored(c):
         g.start_from_point(fixture.facts['Points'][0])
         with g.fs_gateway().up(), g.s3_gateway().up() as gateway:
             compare_bucket(c, gateway.client())
+            undo_deleted_key(c, gateway)
 
 
 fixture = KilledSite(arguments(__doc__).dfs, '0.7.0')
