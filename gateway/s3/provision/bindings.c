@@ -107,9 +107,14 @@ static void store_binding(struct provisioner *p, S3__Binding *binding, provision
 static void on_uploads_aborted(struct background_call *call, struct background_outcome *outcome)
 {
     struct provisioner *p = CONTAINER_OF(call, struct provisioner, abort_call);
+    const char *cause = NULL;
 
     if (outcome->rc != 0)
-        log_warning(S3_UPLOADS_ARE_LEFT, p->entry->name, p->unbound->binding->name, outcome->error);
+        cause = outcome->error;
+    else if (outcome->result->error != S3_OK && outcome->result->error != S3_INVALID_BUCKET_STATE) /* removed files need no abort */
+        cause = s3_error_info(outcome->result->error)->text;
+    if (cause != NULL)
+        log_warning(S3_UPLOADS_ARE_LEFT, p->entry->name, p->unbound->binding->name, cause);
     store_binding(p, NULL, provision_again);
 }
 
