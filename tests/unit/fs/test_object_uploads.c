@@ -381,7 +381,6 @@ static void an_abort_after_any_step_leaves_nothing(void **state)
     }
 }
 
-/* Sends a call whose first run misses the block of that read.  Returns whether the call has so many reads. */
 static void all_uploads_of_one_bucket_are_aborted_in_steps(void **state)
 {
     S3__Call *abort_all = S3_CALL(ABORT_UPLOAD, abort_upload, S3_NEW(upload));
@@ -407,6 +406,7 @@ static void all_uploads_of_one_bucket_are_aborted_in_steps(void **state)
     assert_int_equal(get_upload(kept, 0, 0)->error, S3_OK);
 }
 
+/* Sends a call whose first run misses the block of that read.  Returns whether the call has so many reads. */
 static bool succeeds_with_miss(S3__Call *call, uint32_t read)
 {
     memory_map.miss_at = read;

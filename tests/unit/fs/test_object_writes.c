@@ -287,6 +287,18 @@ static void the_key_alone_is_undone_or_purged(void **state)
     assert_string_equal(keys(), "d/f ");
 }
 
+static void the_oldest_of_several_keys_returns(void **state)
+{
+    (void)state;
+    rig_put(with_metadata(rig_new_put("d/", 0, 0)));
+    put("d/f", 1);
+    delete_key("d/");
+    put("d/", 0);
+    delete_key("d/");
+    assert_int_equal(rig_undo_removals("web", 1)->n_changes, 1);
+    assert_has_metadata("d/");
+}
+
 static void a_key_returns_to_the_directory_that_has_taken_its_name(void **state)
 {
     (void)state;
@@ -728,6 +740,7 @@ int main(void)
         TEST(an_undo_brings_back_no_further_keys),
         TEST(an_undo_brings_back_the_keys_of_directories),
         TEST(the_key_alone_is_undone_or_purged),
+        TEST(the_oldest_of_several_keys_returns),
         TEST(a_key_returns_to_the_directory_that_has_taken_its_name),
         TEST(the_largest_keys_of_directories_fit_in_transactions),
         TEST(bad_keys_change_nothing),
