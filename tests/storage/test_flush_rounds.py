@@ -152,10 +152,11 @@ def a_small_write_beside_large_ones(c, name, flushes):
 
 
 def writers_that_return_slowly_are_not_awaited(c, size, limit_ms):
-    """They return within a pause of each other, but all of them would take 90 ms.  Large writes may wait for half of them."""
+    """They return within a pause of each other, but all of them would take 90 ms.  Large writes may wait for half of them.
+    The last large writes also wait for the writers that have left, so only the first half of the writes is checked."""
     with Array() as array, array.disk.fault('spinning'):
-        array.run([('a', [size] * 3, i * 0.006) for i in range(16)])
-        waits = array.waits_ms('a', size)
+        array.run([('a', [size] * 6, i * 0.006) for i in range(16)])
+        waits = array.waits_ms('a', size)[:48]
         c.ok(f'each flush begins within {limit_ms} ms', len(waits) == 48 and max(waits) < limit_ms, waits)
 
 
@@ -165,6 +166,24 @@ def a_straggler_waits_for_a_slower_replica(c):
         array.run([*[('a', [LARGE] * 3, 0.03)] * 12, ('a', [2 * LARGE], 0.19)])
         wait_ms, = array.waits_ms('a', 2 * LARGE)
         c.ok('its flush begins only when they are back', wait_ms >= 25, wait_ms)
+
+
+def an_early_writer_waits_for_a_slower_replica(c):
+    """Twelve writers return 30 ms after a flush.  One more returns at once, as if the other replica had flushed its write first."""
+    with Array() as array, array.disk.fault('spinning'):
+        array.run([('a', [LARGE])] * 13)
+        array.run([*[('a', [LARGE], 0.03)] * 12, ('a', [2 * LARGE])])
+        wait_ms, = array.waits_ms('a', 2 * LARGE)
+        c.ok('its flush begins only when they are back', wait_ms >= 25, wait_ms)
+
+
+def writers_that_have_left_are_awaited_once(c):
+    with Array() as array, array.disk.fault('spinning'):
+        array.run([('a', [LARGE])] * 13)
+        array.write('a', [2 * LARGE] * 3)
+        first_ms, *later_ms = array.waits_ms('a', 2 * LARGE)
+        c.ok('the remaining writer waits for at most the time of a flush', first_ms < 1100 * SPINNING_FLUSH_S, first_ms)
+        c.ok('and then never again', len(later_ms) == 2 and max(later_ms) < 1, later_ms)
 
 
 def a_failed_flush_fails_only_its_volume(c, size):
@@ -242,7 +261,8 @@ run_cases(checks, [*((sixteen_writers_share_each_flush, size, names) for size in
                    (other_disks_have_no_rounds, '-volume.diskReads=slow', '-volume.diskFlushes=fast'),
                    (a_small_write_beside_large_ones, 'a', 2), (a_small_write_beside_large_ones, 'b', 1),
                    (writers_that_return_slowly_are_not_awaited, SMALL, 10), (writers_that_return_slowly_are_not_awaited, LARGE, 70),
-                   a_straggler_waits_for_a_slower_replica,
+                   a_straggler_waits_for_a_slower_replica, an_early_writer_waits_for_a_slower_replica,
+                   writers_that_have_left_are_awaited_once,
                    (a_failed_flush_fails_only_its_volume, SMALL), (a_failed_flush_fails_only_its_volume, LARGE),
                    no_later_flush_hides_a_failed_one, a_failed_write_spares_the_rest_of_its_round,
                    (a_power_cut_at_every_step_loses_nothing, '-volume.writeCache=on'),

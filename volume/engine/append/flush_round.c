@@ -159,6 +159,15 @@ static bool makes_round_grow(const struct append_batch *b, const struct round_wr
     return is_waiting(b) && b->volume->appends.head != NULL && !is_in_the_way(b);
 }
 
+/* A batch with a small write also joins a large one that waits ahead of it, because it would otherwise wait for that flush first.
+ */
+static bool joins(const struct append_batch *b, enum round_kind kind)
+{
+    const struct append_batch *first = b->volume->appends.flights[0];
+
+    return b->round.kind == kind || (kind == ROUND_LARGE && is_waiting(first) && first->round.kind == kind);
+}
+
 /* The members of one kind that wait for a flush. */
 struct round {
     uint32_t writes;
@@ -173,7 +182,7 @@ static struct round round_of(const struct flush_rounds *r, enum round_kind kind)
     struct round round = {.queued_ns = FLUSH_ROUND_NEVER, .began_ns = FLUSH_ROUND_NEVER, .deadline_ns = FLUSH_ROUND_NEVER};
 
     for (const struct append_batch *b = r->members; b != NULL; b = b->round.next) {
-        if (b->round.kind != kind)
+        if (!joins(b, kind))
             continue;
         round.grows |= makes_round_grow(b, &r->writers[kind]);
         if (!is_waiting(b) || b->round.deadline_ns == 0)
@@ -201,7 +210,8 @@ static uint64_t round_end_ns(const struct flush_rounds *r, enum round_kind kind)
     uint64_t flush_took_ns = writers->answered_ns - writers->flush_ns;
     uint64_t idle_since_ns = min_u64(round.wrote_ns, round.began_ns + round.bytes * DISK_NS_PER_BYTE);
     uint64_t end_ns = idle_since_ns + min_u64(flush_took_ns / PAUSE_PART, PAUSE_MAX_NS);
-    bool awaits_most_writers = round.queued_ns < writers->answered_ns && round.writes < writers->expected;
+    bool came_during_flush = round.queued_ns < writers->answered_ns;
+    bool awaits_most_writers = (kind == ROUND_LARGE || came_during_flush) && round.writes < writers->expected;
 
     if (awaits_most_writers)
         end_ns = max_u64(end_ns, writers->answered_ns + flush_took_ns);

@@ -10,9 +10,10 @@
  *   - the writes come so slowly that the disk has been idle for that long.
  * Large writes then pause during those flushes, because they would move the heads between the data and the file system's log.
  *
- * A writer returns only when its slowest replica has flushed.  The few writes that came during a flush therefore wait for most of
- * its writers, for up to the time of another flush.  If they had a flush of their own, it would make this replica the slowest, and
- * the replicas would take turns at that for as long as the load lasts.
+ * A writer returns only when its slowest replica has flushed.  The first few large writes therefore wait for most of the writers of
+ * the last flush, for up to the time of another flush.  If they had a flush of their own, it would make this replica the slowest,
+ * and the replicas would take turns at that for as long as the load lasts.  Small writes wait in this way only if they came during
+ * a flush.
  *
  * Small and large writes have separate rounds, so that neither kind waits for the writers of the other.  A volume with a small
  * write takes part in the small round, which is short and pauses nobody.  A volume that cannot take its next write or command

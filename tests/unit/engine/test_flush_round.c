@@ -1,0 +1,98 @@
+/* When a round ends while a further batch of its volume is being written.  Writes take no time in the simulation, so
+ * storage/test_flush_rounds.py, which has the other rules, cannot show this. */
+#include "needle/check.h"
+#include "net/sys/clock.h"
+#include "tests/unit/engine/unit.h"
+#include "volume/engine/append/volume_append.h"
+
+#define LARGE_BYTES (1u << 20)
+#define SMALL_BYTES 4096u
+#define NOW_NS      NS_PER_S
+
+struct one_write {
+    struct needle_write write;
+    struct append_record record;
+    struct append_batch batch;
+};
+
+/* The first batch is written and waits, and the second is being written. */
+struct two_batches {
+    struct flush_rounds rounds;
+    struct volume volume;
+    struct one_write first, second;
+};
+
+static void begin_batch(struct two_batches *t, struct one_write *w, uint32_t bytes)
+{
+    struct volume_appends *appends = &t->volume.appends;
+
+    w->write.meta.body_bytes = bytes;
+    w->record.w = &w->write;
+    w->batch = (struct append_batch){
+        .volume = &t->volume, .end_pos = bytes, .state = APPEND_WRITING, .sync = true, .records = &w->record, .count = 1};
+    flush_round_add(&t->rounds, &w->batch);
+    appends->flights[appends->flight_count++] = &w->batch;
+}
+
+static void begin_both(struct two_batches *t, uint32_t first_bytes, uint32_t second_bytes)
+{
+    begin_batch(t, &t->first, first_bytes);
+    t->first.batch.state = APPEND_WRITTEN;
+    flush_round_written(&t->first.batch, NULL, NOW_NS);
+    begin_batch(t, &t->second, second_bytes);
+}
+
+static uint32_t due_count(struct two_batches *t, uint64_t now_ns)
+{
+    struct volume *due[2];
+    uint64_t next_ns;
+
+    return flush_round_take_due(&t->rounds, now_ns, due, &next_ns);
+}
+
+static void large_writes_wait_for_the_batch_behind_them(void **state)
+{
+    const uint32_t sizes[] = {LARGE_BYTES, SMALL_BYTES};
+
+    (void)state;
+    for (size_t i = 0; i < ARRAY_LEN(sizes); i++) {
+        struct two_batches t = {0};
+
+        begin_both(&t, LARGE_BYTES, sizes[i]);
+        assert_int_equal(due_count(&t, NOW_NS), 0);
+
+        flush_round_written(&t.second.batch, &t.first.batch, NOW_NS);
+        flush_round_remove(&t.rounds, &t.second.batch);
+        t.volume.appends.flight_count--;
+        assert_int_equal(due_count(&t, NOW_NS), 1);
+    }
+}
+
+static void a_batch_that_is_never_written_delays_them_only_until_the_deadline(void **state)
+{
+    struct two_batches t = {0};
+
+    (void)state;
+    begin_both(&t, LARGE_BYTES, SMALL_BYTES);
+    assert_int_equal(due_count(&t, NOW_NS + 250 * NS_PER_MS), 1);
+}
+
+static void a_small_write_does_not_wait_for_large_ones(void **state)
+{
+    struct two_batches t = {0};
+
+    (void)state;
+    begin_both(&t, SMALL_BYTES, LARGE_BYTES);
+    assert_int_equal(due_count(&t, NOW_NS), 1);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(large_writes_wait_for_the_batch_behind_them),
+        cmocka_unit_test(a_batch_that_is_never_written_delays_them_only_until_the_deadline),
+        cmocka_unit_test(a_small_write_does_not_wait_for_large_ones),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
