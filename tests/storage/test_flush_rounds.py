@@ -151,13 +151,14 @@ def a_small_write_beside_large_ones(c, name, flushes):
         c.ok('it waits for no further flush', longest_s < (flushes + 0.2) * SPINNING_FLUSH_S, longest_s)
 
 
-def writers_that_return_slowly_are_not_awaited(c, size, limit_ms):
+def writers_that_return_slowly_are_not_awaited(c, size, limit_ms, last_limit_ms):
     """They return within a pause of each other, but all of them would take 90 ms.  Large writes may wait for half of them.
-    The last large writes also wait for the writers that have left, so only the first half of the writes is checked."""
+    In the second half of the run, writers leave, and large writes may wait for those for the time of a flush."""
     with Array() as array, array.disk.fault('spinning'):
         array.run([('a', [size] * 6, i * 0.006) for i in range(16)])
-        waits = array.waits_ms('a', size)[:48]
-        c.ok(f'each flush begins within {limit_ms} ms', len(waits) == 48 and max(waits) < limit_ms, waits)
+        waits = array.waits_ms('a', size)
+        c.ok(f'each flush begins within {limit_ms} ms', len(waits) == 96 and max(waits[:48]) < limit_ms, waits)
+        c.ok(f'and at the end within {last_limit_ms} ms', max(waits[48:]) < last_limit_ms, waits)
 
 
 def a_straggler_waits_for_a_slower_replica(c):
@@ -182,7 +183,7 @@ def writers_that_have_left_are_awaited_once(c):
         array.run([('a', [LARGE])] * 13)
         array.write('a', [2 * LARGE] * 3)
         first_ms, *later_ms = array.waits_ms('a', 2 * LARGE)
-        c.ok('the remaining writer waits for at most the time of a flush', first_ms < 1100 * SPINNING_FLUSH_S, first_ms)
+        c.ok('the remaining writer waits for about the time of a flush', 0.5 < first_ms / 1000 / SPINNING_FLUSH_S < 1.1, first_ms)
         c.ok('and then never again', len(later_ms) == 2 and max(later_ms) < 1, later_ms)
 
 
@@ -260,7 +261,7 @@ run_cases(checks, [*((sixteen_writers_share_each_flush, size, names) for size in
                    (other_disks_have_no_rounds, '-volume.diskReads=fast', '-volume.diskFlushes=slow'),
                    (other_disks_have_no_rounds, '-volume.diskReads=slow', '-volume.diskFlushes=fast'),
                    (a_small_write_beside_large_ones, 'a', 2), (a_small_write_beside_large_ones, 'b', 1),
-                   (writers_that_return_slowly_are_not_awaited, SMALL, 10), (writers_that_return_slowly_are_not_awaited, LARGE, 70),
+                   (writers_that_return_slowly_are_not_awaited, SMALL, 10, 10), (writers_that_return_slowly_are_not_awaited, LARGE, 70, 110),
                    a_straggler_waits_for_a_slower_replica, an_early_writer_waits_for_a_slower_replica,
                    writers_that_have_left_are_awaited_once,
                    (a_failed_flush_fails_only_its_volume, SMALL), (a_failed_flush_fails_only_its_volume, LARGE),

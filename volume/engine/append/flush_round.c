@@ -172,7 +172,7 @@ static bool joins(const struct append_batch *b, enum round_kind kind)
 struct round {
     uint32_t writes;
     uint64_t bytes;
-    uint64_t queued_ns; /* of the first write */
+    uint64_t queued_ns; /* of the first write that has a writer */
     uint64_t began_ns, wrote_ns, deadline_ns;
     bool grows;
 };
@@ -211,7 +211,8 @@ static uint64_t round_end_ns(const struct flush_rounds *r, enum round_kind kind)
     uint64_t idle_since_ns = min_u64(round.wrote_ns, round.began_ns + round.bytes * DISK_NS_PER_BYTE);
     uint64_t end_ns = idle_since_ns + min_u64(flush_took_ns / PAUSE_PART, PAUSE_MAX_NS);
     bool came_during_flush = round.queued_ns < writers->answered_ns;
-    bool awaits_most_writers = (kind == ROUND_LARGE || came_during_flush) && round.writes < writers->expected;
+    bool has_large_writer = kind == ROUND_LARGE && round.queued_ns != FLUSH_ROUND_NEVER;
+    bool awaits_most_writers = (has_large_writer || came_during_flush) && round.writes < writers->expected;
 
     if (awaits_most_writers)
         end_ns = max_u64(end_ns, writers->answered_ns + flush_took_ns);

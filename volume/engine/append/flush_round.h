@@ -16,8 +16,8 @@
  * a flush.
  *
  * Small and large writes have separate rounds, so that neither kind waits for the writers of the other.  A volume with a small
- * write takes part in the small round, which is short and pauses nobody.  A volume that cannot take its next write or command
- * before its flush waits for no round.
+ * write takes part in the small round, which is short and pauses nobody.  While that write is still being written, the large writes
+ * ahead of it wait.  A volume that cannot take its next write or command before its flush waits for no round.
  *
  * Times are those of clock_mono_ns().  Writer thread.  Internal to the engine. */
 #ifndef DFS_VOLUME_ENGINE_APPEND_FLUSH_ROUND_H
