@@ -55,9 +55,11 @@ TSAN_FLAGS := -fsanitize=thread -DDFS_DEBUG
 # Sub-makes use every core unless the caller has set the number of jobs.
 JOBS = $(if $(findstring -j,$(MAKEFLAGS))$(findstring --jobserver,$(MAKEFLAGS)),,-j$(shell nproc))
 SUBMAKE = $(MAKE) --no-print-directory $(JOBS)
-VARIANT_MAKE = $(SUBMAKE) OPT="-O1 -g1" HARDEN=-fPIE DEVELOPER=$(DEVELOPER)
-ASAN_MAKE = $(VARIANT_MAKE) B=build/asan SAN="$(ASAN_FLAGS)"
-TSAN_MAKE = $(VARIANT_MAKE) B=build/tsan SAN="$(TSAN_FLAGS)"
+VARIANT_MAKE = $(SUBMAKE) HARDEN=-fPIE DEVELOPER=$(DEVELOPER)
+ASAN_MAKE = $(VARIANT_MAKE) OPT="-O1 -g1" B=build/asan SAN="$(ASAN_FLAGS)"
+# The gate builds this for one step, and -Og compiles in two thirds of the time of -O1.  At that level gcc gives false warnings, and
+# the build with AddressSanitizer checks the same code for true ones.
+TSAN_MAKE = $(VARIANT_MAKE) OPT="-Og -g1 -w" B=build/tsan SAN="$(TSAN_FLAGS)"
 
 # What a bare Debian 12 or 13 needs: libraries first, then what only the tests use.
 DEPS_BUILD := gcc make pkg-config libevent-dev libleveldb-dev libsodium-dev libinih-dev libnghttp2-dev libprotobuf-c-dev \
