@@ -68,7 +68,7 @@ bench-scale: deps-bench ## measure throughput, rebuilds and balancing against th
 		$(if $(OPTIONS),,python3 tests/bench/growth.py --build $(B) --page bench/SCALE.md &&) exit $$status
 
 # For OPTIONS, see sizes.py -h.
-bench-sizes: ## measure what grows with a store of up to 10^7 names, for docs/limits.md (15 minutes, as root)
+bench-sizes: ## measure what grows with a store of up to 10^7 names, for bench/SIZES.md (15 minutes, as root)
 	@$(SUBMAKE) dfs $(FILL_BIN) $(B)/tests/bench/raid10
 	@python3 tests/bench/sizes.py --build $(B) $(OPTIONS)
 

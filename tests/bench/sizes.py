@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Measures what may grow with the size of a store, and prints the tables of docs/limits.md.  It needs root.
+"""Measures what may grow with the size of a store, and prints the tables of bench/SIZES.md.  It needs root.
 
 fill_names.c and fill_disk.c fill one `dfs server`, and the real commands then run on it.  Most figures are counts, which other work on the
 machine does not change.  10^7 names take about 6 GB of disk, 3 GiB of memory and ten minutes of CPU, and --names 8 ten times as
