@@ -45,6 +45,8 @@ class Actor:
                 action = 'requests to a killed mount'
             elif e.errno == errno.EIO and self.mount.is_evicted:
                 action = 'requests that were fenced'
+            elif e.errno == errno.ENOENT and changes and self.mount.is_evicted and self.mount.buffers:
+                action = 'changes of names that an eviction has dropped'
             elif e.errno == errno.ENOSPC and changes and self.checker.may_be_full:
                 action = 'changes rejected for lack of space'
             else:
