@@ -57,7 +57,7 @@ JOBS = $(if $(findstring -j,$(MAKEFLAGS))$(findstring --jobserver,$(MAKEFLAGS)),
 SUBMAKE = $(MAKE) --no-print-directory $(JOBS)
 VARIANT_MAKE = $(SUBMAKE) HARDEN=-fPIE DEVELOPER=$(DEVELOPER)
 ASAN_MAKE = $(VARIANT_MAKE) OPT="-O1 -g1" B=build/asan SAN="$(ASAN_FLAGS)"
-# The gate builds this for one step, and -Og compiles in two thirds of the time of -O1.  At that level gcc gives false warnings, and
+# The gate builds this for one step, and -Og compiles in two thirds of the time of -O1.  At that level gcc may warn falsely, and
 # the build with AddressSanitizer checks the same code for true ones.
 TSAN_MAKE = $(VARIANT_MAKE) OPT="-Og -g1 -w" B=build/tsan SAN="$(TSAN_FLAGS)"
 
