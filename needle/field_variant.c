@@ -24,6 +24,7 @@ uint32_t field_variant_sum(uint8_t version, const struct needle *n, struct field
     uint32_t crc = n->fields_crc;
 
     crc ^= crc_change(n->cookie ^ variant.cookie, head_bytes - sizeof n->cookie + trail_bytes);
+    crc ^= crc_change(n->key ^ variant.key, head_bytes - sizeof n->cookie - sizeof n->key + trail_bytes);
     crc ^= crc_change(n->flags ^ variant.flags, trail_bytes - sizeof n->flags);
     crc ^= crc_change(n->append_at_ns ^ variant.append_at_ns, 0);
     return field_sum_of(crc, (size_t)padding_bytes);

@@ -8,13 +8,14 @@
 /* The fields in which a record is supposed to have differed from what was read. */
 struct field_variant {
     uint32_t cookie;
+    uint64_t key;
     uint8_t flags; /* may differ only in flags that announce no field */
     uint64_t append_at_ns;
 };
 
 static inline struct field_variant field_variant_of(const struct needle *n)
 {
-    return (struct field_variant){n->cookie, n->flags, n->append_at_ns};
+    return (struct field_variant){n->cookie, n->key, n->flags, n->append_at_ns};
 }
 
 /* Returns the sum that a decoded record with a body would have with these fields. */

@@ -185,7 +185,7 @@ static bool is_excused(const struct history *h, const struct hit *t, uint64_t ke
         return true;
     if (!newest)
         return false;
-    if (h->truth[key] != DELETED && rc != 0 && (rc != DFS_ENOTFOUND || (id_hit && is_only_one(h, key))))
+    if (h->truth[key] != DELETED && rc != 0 && (rc != DFS_ENOTFOUND || (id_hit && h->truth[key] == 0 && is_only_one(h, key))))
         return true;
     return !t->with_index && (looks_torn(h, t, key) || looks_deleted(h, t, key));
 }

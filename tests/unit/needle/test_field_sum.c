@@ -111,6 +111,7 @@ static void a_variant_has_the_sum_of_its_record(void **state)
         for (uint32_t data_bytes = 1; data_bytes <= NEEDLE_ALIGN; data_bytes++) {
             struct needle changed = file_of(0x9a3c0001);
 
+            changed.key ^= 0x8000001200000001;
             changed.flags |= NEEDLE_COMPRESSED;
             changed.append_at_ns += 0x1234567890;
             struct record first = encode(version, file_of(7), data_bytes), second = encode(version, changed, data_bytes);

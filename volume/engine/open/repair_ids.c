@@ -1,12 +1,14 @@
-/* No checksum covers the id in a header, none the id in a row.  But whoever overwrites or deletes a file has to know its cookie:
- * where one of the two ids has another record with the very cookie, the record is a version of that file.  Under a wrong id it
- * would be lost, and what it superseded would be served again. */
+/* A field sum covers the id in a header, and a checkpoint's CRC the id in a row, but either may be missing.  Whoever overwrites or
+ * deletes a file also has to know its cookie: where one of the two ids has another record with the very cookie, the record is a
+ * version of that file.  Under a wrong id it would be lost, and what it superseded would be served again. */
 #include "volume/engine/open/repair_ids.h"
 
 #include "needle/err.h"
+#include "needle/field_variant.h"
 
 struct claim {
     uint64_t key;
+    bool named; /* it has another row */
     bool known; /* it has another record */
     bool same;  /* with the same cookie */
     bool here;  /* it has another row for this place */
@@ -17,6 +19,8 @@ struct search {
     const struct idx_row *row; /* the one in question */
     uint64_t pos;
     uint32_t cookie;
+    bool sum_fits_record, sum_fits_row; /* the field sum matches with that id; a short one may match with both */
+    bool row_is_checkpointed;
 };
 
 static int look_at(struct load *l, const struct idx_row *row, void *arg)
@@ -33,6 +37,7 @@ static int look_at(struct load *l, const struct idx_row *row, void *arg)
         c->here |= row != s->row;
         return 0;
     }
+    c->named = true;
     rc = dat_scan_header(&l->scan, pos, &h);
     if (rc != 0)
         return rc == DFS_ESHORT || rc == DFS_EIO ? 0 : rc;
@@ -61,6 +66,11 @@ static enum repair_owner judge(const struct search *s)
 
     if (s->by_record.here)
         return OWNER_OTHER_ROW;
+    if (s->sum_fits_record && !s->sum_fits_row)
+        return OWNER_RECORD;
+    /* If the record's id has rows and none of them fits, the .dat may be another replica's, with the records in another order. */
+    if (s->row_is_checkpointed && (!s->by_record.named || s->by_record.known))
+        return OWNER_ROW;
     if (s->by_row.same || s->by_record.same)
         row = s->by_row.same;
     else if (idx_row_deletes(s->row)) /* nobody deletes what was never there; not every tombstone has the cookie */
@@ -70,19 +80,41 @@ static enum repair_owner judge(const struct search *s)
     return row ? OWNER_ROW : OWNER_RECORD;
 }
 
-int repair_owner_of(struct repair_rows *r, const struct repair_row *row, const struct needle_header *h, enum repair_owner *out)
+static bool has_sum_of_key(const struct load *l, const struct needle_scan_item *item, uint64_t key)
 {
+    if (item->kind != NEEDLE_SCAN_RECORD || item->needle.stored_sum == 0)
+        return false;
+    struct field_variant variant = field_variant_of(&item->needle);
+
+    variant.key = key;
+    return field_variant_sum(l->sb.version, &item->needle, variant) == item->needle.stored_sum;
+}
+
+int repair_owner_of(struct repair_rows *r, const struct repair_row *row, const struct needle_scan_item *item,
+                    enum repair_owner *out)
+{
+    const struct load *l = r->load;
+    const struct needle_header *h = &item->header;
     struct search s = {
         .by_row = {.key = row->row.key},
         .by_record = {.key = h->key},
         .row = &row->row,
         .pos = repair_row_pos(row),
         .cookie = h->cookie,
+        .sum_fits_record = has_sum_of_key(l, item, h->key),
+        .sum_fits_row = has_sum_of_key(l, item, row->row.key),
+        .row_is_checkpointed = l->index_is_checkpointed && repair_row_pos(row) < l->found_ckp.dat_bytes,
     };
     int rc;
 
     *out = OWNER_RECORD;
-    if (row->row.key == 0 || r->owner_searches >= REPAIR_OWNER_SEARCHES_MAX)
+    if (row->row.key == 0)
+        return 0;
+    if (s.sum_fits_row && !s.sum_fits_record) {
+        *out = OWNER_ROW;
+        return 0;
+    }
+    if (r->owner_searches >= REPAIR_OWNER_SEARCHES_MAX)
         return 0;
     r->owner_searches++;
     rc = look_through(r, &s);

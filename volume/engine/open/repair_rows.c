@@ -154,8 +154,10 @@ static bool agrees(struct repair_rows *r, const struct repair_row *row)
 }
 
 /* What a row can be made to say by the record that stands there; *still false when they have nothing in common. */
-static int correct_row(struct repair_rows *r, struct repair_row *row, const struct needle_header *h, uint32_t size, bool *still)
+static int correct_row(struct repair_rows *r, struct repair_row *row, const struct needle_scan_item *item, uint32_t size,
+                       bool *still)
 {
+    const struct needle_header *h = &item->header;
     bool deletes = idx_row_deletes(&row->row), hides = false;
     bool other_size = !deletes && row->row.size != size;
     enum repair_owner owner = OWNER_RECORD;
@@ -166,7 +168,7 @@ static int correct_row(struct repair_rows *r, struct repair_row *row, const stru
     if (!*still || (row->row.key == h->key && !other_size))
         return 0;
     if (row->row.key != h->key && !other_size)
-        rc = repair_owner_of(r, row, h, &owner);
+        rc = repair_owner_of(r, row, item, &owner);
     *still = owner != OWNER_OTHER_ROW;
     if (rc != 0 || owner != OWNER_RECORD)
         return rc;
@@ -223,18 +225,18 @@ static int judge_by_record(struct repair_rows *r, struct repair_row *row, const 
         return rc;
     /* One without a body proves nothing: a Size that was damaged to zero reads as that. */
     if (item.kind == NEEDLE_SCAN_RECORD && (h->size != 0 || pos + item.record_bytes == repair_row_end(r, row)))
-        return correct_row(r, row, h, h->size, still);
+        return correct_row(r, row, &item, h->size, still);
     /* Damage that had reached both the key and the data would have changed the Size between them.  Under a damaged key in the
      * entry, the peers would receive a file that nobody has written. */
     bool has_right_size = item.kind == NEEDLE_SCAN_BAD_DATA && h->size != 0 && h->size == row->row.size;
 
     if (has_right_size && pos < l->unsynced_from && !l->index_is_checkpointed)
-        return correct_row(r, row, h, h->size, still);
+        return correct_row(r, row, &item, h->size, still);
     rc = dat_scan_true_size(&l->scan, pos, l->dat_bytes, &size);
     /* Its Size is wrong: it has its place, and is an error when it is read. */
     *still = true;
     if (rc == 0 && row->row.size != size)
-        rc = correct_row(r, row, h, size, still);
+        rc = correct_row(r, row, &item, size, still);
     if (rc != DFS_ENOTFOUND)
         return rc;
     *still = odds == ODDS_NONE;

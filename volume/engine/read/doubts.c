@@ -61,7 +61,7 @@ bool doubts_cookie(uint32_t volume_id, uint8_t version, const struct needle *n, 
 {
     if (n->surely_file)
         return __builtin_popcount(n->cookie ^ cookie) == 1;
-    struct field_variant meant = {cookie, n->flags, n->append_at_ns};
+    struct field_variant meant = {cookie, n->key, n->flags, n->append_at_ns};
 
     return doubts_has(volume_id, n) && field_variant_sum(version, n, meant) == n->stored_sum;
 }

@@ -1,0 +1,165 @@
+/* A record and its index entry have different keys, and the opening has to decide which of them is damaged.  All records have one
+ * cookie and one size, as those of a gateway do, so only a field sum or the checkpoint can tell. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include <cmocka.h>
+
+#include "needle/check.h"
+#include "needle/err.h"
+#include "net/sys/log.h"
+#include "tests/support/tmpdir.h"
+#include "tests/support/volume_rig.h"
+
+#define KEYS             40u
+#define DATA_BYTES       100u
+#define DAMAGED_KEY      21u
+#define KEY_IN_HEADER    4u
+#define SIZE_IN_HEADER   12u
+#define ALL_KEYS_BUT_END (KEYS - 1)
+
+/* A flip of these bits gives an earlier key, a later one, and one that was never written. */
+static const uint64_t flips[] = {1, 2, 1u << 20};
+
+static void build(struct rig_volume *b, bool has_sums, bool is_reversed)
+{
+    vrig_volume_init(b, NEEDLE_V3, 5);
+    for (uint64_t i = 1; i <= KEYS; i++) {
+        vrig_put_n(b, is_reversed ? KEYS + 1 - i : i, DATA_BYTES);
+        size_t padding_bytes = needle_padding_bytes(NEEDLE_V3, b->rows[b->count - 1].size);
+
+        if (!has_sums)
+            memset(b->dat + b->dat_bytes - padding_bytes, 0, padding_bytes);
+    }
+}
+
+static char *store_with_checkpoint(const struct rig_volume *b)
+{
+    char *dir = tmpdir_new("key");
+
+    vrig_write(b, dir, "7", true);
+    vrig_close(vrig_open(dir));
+    assert_true(vrig_exists(dir, "7.ckp"));
+    return dir;
+}
+
+static uint64_t place_of(const struct rig_volume *b, uint64_t key)
+{
+    return needle_offset_bytes(b->rows[key - 1].offset);
+}
+
+static void write_key(const char *dir, const char *name, uint64_t pos, uint64_t key)
+{
+    uint8_t raw[sizeof key];
+
+    be64_put(raw, key);
+    vrig_overwrite(dir, name, pos, raw, sizeof raw);
+}
+
+/* The second opening reads what the first has written. */
+static void expect_keys(const char *dir, uint64_t last_key, uint64_t unreadable_key, uint64_t wrong_key)
+{
+    for (int opening = 0; opening < 2; opening++) {
+        struct store *s = vrig_open(dir);
+
+        for (uint64_t key = 1; key <= last_key; key++)
+            if (key == unreadable_key)
+                assert_int_equal(vrig_get(s, 7, key, RIG_COOKIE, NULL, NULL), DFS_ECORRUPT);
+            else
+                assert_true(vrig_holds(s, 7, key, DATA_BYTES));
+        if (wrong_key > KEYS)
+            assert_int_equal(vrig_get(s, 7, wrong_key, RIG_COOKIE, NULL, NULL), DFS_ENOTFOUND);
+        vrig_close(s);
+    }
+}
+
+static void damage_header(bool has_sums, bool has_checkpoint)
+{
+    for (size_t i = 0; i < ARRAY_LEN(flips); i++) {
+        struct rig_volume b;
+
+        build(&b, has_sums, false);
+        char *dir = store_with_checkpoint(&b);
+        char *checkpoint = tmpdir_path(dir, "7.ckp");
+
+        write_key(dir, "7.dat", place_of(&b, DAMAGED_KEY) + KEY_IN_HEADER, DAMAGED_KEY ^ flips[i]);
+        /* With a damaged last header, the opening compares the entries with their records although it has a checkpoint. */
+        if (has_checkpoint)
+            vrig_overwrite(dir, "7.dat", place_of(&b, KEYS) + SIZE_IN_HEADER, "\1", 1);
+        else
+            assert_int_equal(unlink(checkpoint), 0);
+        expect_keys(dir, ALL_KEYS_BUT_END, DAMAGED_KEY, DAMAGED_KEY ^ flips[i]);
+        free(checkpoint);
+        tmpdir_free(dir);
+        vrig_volume_release(&b);
+    }
+}
+
+static void a_field_sum_confirms_the_entry(void **state)
+{
+    (void)state;
+    damage_header(true, false);
+    damage_header(true, true);
+}
+
+static void a_checkpoint_confirms_the_entry(void **state)
+{
+    (void)state;
+    damage_header(false, true);
+}
+
+static void damage_entry(bool has_sums, uint64_t wrong_key)
+{
+    struct rig_volume b;
+
+    build(&b, has_sums, false);
+    char *dir = store_with_checkpoint(&b);
+
+    write_key(dir, "7.idx", (uint64_t)(DAMAGED_KEY - 1) * IDX_ROW_BYTES_5, wrong_key);
+    expect_keys(dir, KEYS, 0, wrong_key);
+    tmpdir_free(dir);
+    vrig_volume_release(&b);
+}
+
+static void a_damaged_entry_is_corrected(void **state)
+{
+    (void)state;
+    for (size_t i = 0; i < ARRAY_LEN(flips); i++)
+        damage_entry(true, DAMAGED_KEY ^ flips[i]);
+    damage_entry(false, KEYS + 1);
+}
+
+static void the_data_file_of_another_replica_is_indexed_again(void **state)
+{
+    (void)state;
+    for (int has_sums = 0; has_sums < 2; has_sums++) {
+        struct rig_volume own, other;
+
+        build(&own, has_sums, false);
+        build(&other, has_sums, true);
+        char *dir = store_with_checkpoint(&own);
+
+        vrig_write_file(dir, "7.dat", other.dat, other.dat_bytes);
+        expect_keys(dir, KEYS, 0, 0);
+        tmpdir_free(dir);
+        vrig_volume_release(&own);
+        vrig_volume_release(&other);
+    }
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_field_sum_confirms_the_entry),
+        cmocka_unit_test(a_checkpoint_confirms_the_entry),
+        cmocka_unit_test(a_damaged_entry_is_corrected),
+        cmocka_unit_test(the_data_file_of_another_replica_is_indexed_again),
+    };
+
+    log_threshold = getenv("DFS_TEST_LOG") != NULL ? LOG_INFO : LOG_ERROR + 1;
+    vrig_without_flushes();
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
