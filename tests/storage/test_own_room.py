@@ -4,6 +4,7 @@ tier: slow
 sim: yes"""
 import contextlib
 import os
+import statistics
 import sys
 import time
 
@@ -76,13 +77,18 @@ def holes_do_not_count_as_stored(c):
         c.ok('the listing shows the blocks', eventually(lambda: (x := sizes())[0] < x[1] + MIB < x[2], 30), sizes())
 
 
-def servers_that_fill_get_few_empty_volumes(c):
-    shape = Shape([('r1', mib) for mib in (12, 12, 10, 12, 14, 12, 10, 10, 20)], '001')
-    with ShapedCluster(o.dfs, shape) as s, contextlib.ExitStack() as stack:
-        c.ok('the store is full', Files(s.up(), stack).append(80 * MIB) > 0)
+def empty_volumes_after_filling(sizes_mib):
+    with ShapedCluster(o.dfs, Shape([('r1', mib) for mib in sizes_mib], '001')) as s, contextlib.ExitStack() as stack:
+        assert Files(s.up(), stack).append(80 * MIB) > 0
         paths = [path for node in s.volume_nodes for path in node.dats().values() if path.stem.startswith('fs_')]
-        empty = {path.stem for path in paths if path.stat().st_size < 4096}
-        c.ok('no more volumes are empty than there are servers', len(empty) <= len(s.volume_nodes), s.describe_volumes())
+        return len({path.stem for path in paths if path.stat().st_size < 4096})
+
+
+def servers_that_fill_get_few_empty_volumes(c):
+    """The order in which the servers fill is random, so one store has 4 to 10 such volumes, and up to 21 if growth ignores the room."""
+    sizes_mib = (12, 12, 10, 12, 14, 12, 10, 10, 20)
+    counts = [empty_volumes_after_filling(sizes_mib) for _ in range(5)]
+    c.ok('on average, no more volumes are empty than there are servers', statistics.mean(counts) <= len(sizes_mib), counts)
 
 
 def rotating_snapshots_leave_room_in_an_idle_store(c, kind):

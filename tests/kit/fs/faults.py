@@ -4,6 +4,7 @@ import concurrent.futures
 import contextlib
 import itertools
 import json
+import math
 import os
 import random
 import socket
@@ -80,6 +81,7 @@ class FsRig(GatewayRig):
                 mount = self.new_mount(i in buffering)
                 mount.buffers = i in buffering
                 mount.name, mount.host, mount.is_evicted = f'mount{i}', network.new_host(), False
+                mount.dropped_until = -math.inf  # an eviction may have dropped the changes before then
                 self.mounts.append(mount)
                 self.s.extras.append(mount)
                 network.connect(mount)
@@ -154,6 +156,7 @@ class FsNemesis(ServiceNemesis):
             for builder in self.load.builders:  # its next change would follow a gap
                 builder.halt()
             mount.freeze().is_evicted = True
+            mount.dropped_until = math.inf
             self.lose_backlogs([mount])
             self.release_locks([mount])
             with Actor(self.any_mount(), self.checker, self.group) as other:
@@ -162,6 +165,7 @@ class FsNemesis(ServiceNemesis):
             mount.thaw()
         with Actor(mount := self.any_mount(), self.checker, self.group) as actor:
             actor.increment(meanwhile)
+        mount.dropped_until = min(mount.dropped_until, time.monotonic())
 
     @fault('all', simulated=True)
     def overwrite_during_drains(self):

@@ -25,7 +25,7 @@ class Actor:
 
     def __init__(self, mount, checker, group, seed=0, file_weights=FILE_WEIGHTS):
         self.mount, self.checker, self.group, self.rng = mount, checker, group, random.Random(seed)
-        self.calls, self.has_directories, self.file_weights = mount.connect(), False, file_weights
+        self.calls, self.directories_made, self.file_weights = mount.connect(), -math.inf, file_weights
 
     def __enter__(self):
         return self
@@ -45,7 +45,7 @@ class Actor:
                 action = 'requests to a killed mount'
             elif e.errno == errno.EIO and self.mount.is_evicted:
                 action = 'requests that were fenced'
-            elif e.errno == errno.ENOENT and changes and self.mount.is_evicted and self.mount.buffers:
+            elif e.errno == errno.ENOENT and changes and self.mount.buffers and r.began < self.mount.dropped_until:
                 action = 'changes of names that an eviction has dropped'
             elif e.errno == errno.ENOSPC and changes and self.checker.may_be_full:
                 action = 'changes rejected for lack of space'
@@ -57,10 +57,13 @@ class Actor:
         self.rng.choices(list(ACTIONS), ACTIONS.values())[0](self)
 
     def make_directories(self):
-        for path in () if self.has_directories else (self.group, f'{self.group}/new', f'{self.group}/shelf'):
+        if self.directories_made > self.mount.dropped_until:
+            return
+        began = time.monotonic()
+        for path in (self.group, f'{self.group}/new', f'{self.group}/shelf'):
             with contextlib.suppress(FileExistsError):
                 self.calls.mkdir(path)
-        self.has_directories = True
+        self.directories_made = began
 
     def opened(self, path, flags):
         self.make_directories()
