@@ -1,5 +1,5 @@
-/* A record and its index entry have different keys, and the opening has to decide which of them is damaged.  All records have one
- * cookie and one size, as those of a gateway do, so only a field sum or the checkpoint can tell. */
+/* A record and its index entry have different keys, and the opening has to decide which of them is damaged.  Most records have
+ * one cookie and one size, as those of a gateway do, so only a field sum or the checkpoint can tell. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdlib.h>
@@ -14,25 +14,32 @@
 #include "tests/support/tmpdir.h"
 #include "tests/support/volume_rig.h"
 
-#define KEYS             40u
-#define DATA_BYTES       100u
-#define DAMAGED_KEY      21u
-#define KEY_IN_HEADER    4u
-#define SIZE_IN_HEADER   12u
-#define ALL_KEYS_BUT_END (KEYS - 1)
+#define KEYS              40u
+#define DATA_BYTES        100u
+#define DAMAGED_KEY       21u
+#define KEY_IN_HEADER     4u
+#define SIZE_IN_HEADER    12u
+#define HIGH_BIT          (1u << 20)
+#define FIRST_HISTORY_KEY 64u
+#define HISTORY_KEYS      4u
 
 /* A flip of these bits gives an earlier key, a later one, and one that was never written. */
-static const uint64_t flips[] = {1, 2, 1u << 20};
+static const uint64_t flips[] = {1, 2, HIGH_BIT};
 
-static void build(struct rig_volume *b, bool has_sums, bool is_reversed)
+static void erase_last_sum(struct rig_volume *b)
+{
+    size_t padding_bytes = needle_padding_bytes(NEEDLE_V3, b->rows[b->count - 1].size);
+
+    memset(b->dat + b->dat_bytes - padding_bytes, 0, padding_bytes);
+}
+
+static void build(struct rig_volume *b, bool has_sums)
 {
     vrig_volume_init(b, NEEDLE_V3, 5);
-    for (uint64_t i = 1; i <= KEYS; i++) {
-        vrig_put_n(b, is_reversed ? KEYS + 1 - i : i, DATA_BYTES);
-        size_t padding_bytes = needle_padding_bytes(NEEDLE_V3, b->rows[b->count - 1].size);
-
+    for (uint64_t key = 1; key <= KEYS; key++) {
+        vrig_put_n(b, key, DATA_BYTES);
         if (!has_sums)
-            memset(b->dat + b->dat_bytes - padding_bytes, 0, padding_bytes);
+            erase_last_sum(b);
     }
 }
 
@@ -76,46 +83,46 @@ static void expect_keys(const char *dir, uint64_t last_key, uint64_t unreadable_
     }
 }
 
-static void damage_header(bool has_sums, bool has_checkpoint)
+static void damage_header(bool has_sums, bool has_checkpoint, uint64_t wrong_key)
 {
-    for (size_t i = 0; i < ARRAY_LEN(flips); i++) {
-        struct rig_volume b;
+    struct rig_volume b;
 
-        build(&b, has_sums, false);
-        char *dir = store_with_checkpoint(&b);
-        char *checkpoint = tmpdir_path(dir, "7.ckp");
+    build(&b, has_sums);
+    char *dir = store_with_checkpoint(&b);
+    char *checkpoint = tmpdir_path(dir, "7.ckp");
 
-        write_key(dir, "7.dat", place_of(&b, DAMAGED_KEY) + KEY_IN_HEADER, DAMAGED_KEY ^ flips[i]);
-        /* With a damaged last header, the opening compares the entries with their records although it has a checkpoint. */
-        if (has_checkpoint)
-            vrig_overwrite(dir, "7.dat", place_of(&b, KEYS) + SIZE_IN_HEADER, "\1", 1);
-        else
-            assert_int_equal(unlink(checkpoint), 0);
-        expect_keys(dir, ALL_KEYS_BUT_END, DAMAGED_KEY, DAMAGED_KEY ^ flips[i]);
-        free(checkpoint);
-        tmpdir_free(dir);
-        vrig_volume_release(&b);
-    }
+    write_key(dir, "7.dat", place_of(&b, DAMAGED_KEY) + KEY_IN_HEADER, wrong_key);
+    /* With a damaged last header, the opening compares the entries with their records although it has a checkpoint. */
+    if (has_checkpoint)
+        vrig_overwrite(dir, "7.dat", place_of(&b, KEYS) + SIZE_IN_HEADER, "\1", 1);
+    else
+        assert_int_equal(unlink(checkpoint), 0);
+    expect_keys(dir, KEYS - 1, DAMAGED_KEY, wrong_key);
+    free(checkpoint);
+    tmpdir_free(dir);
+    vrig_volume_release(&b);
 }
 
 static void a_field_sum_confirms_the_entry(void **state)
 {
     (void)state;
-    damage_header(true, false);
-    damage_header(true, true);
+    for (size_t i = 0; i < ARRAY_LEN(flips); i++) {
+        damage_header(true, false, DAMAGED_KEY ^ flips[i]);
+        damage_header(true, true, DAMAGED_KEY ^ flips[i]);
+    }
 }
 
 static void a_checkpoint_confirms_the_entry(void **state)
 {
     (void)state;
-    damage_header(false, true);
+    damage_header(false, true, DAMAGED_KEY ^ HIGH_BIT);
 }
 
 static void damage_entry(bool has_sums, uint64_t wrong_key)
 {
     struct rig_volume b;
 
-    build(&b, has_sums, false);
+    build(&b, has_sums);
     char *dir = store_with_checkpoint(&b);
 
     write_key(dir, "7.idx", (uint64_t)(DAMAGED_KEY - 1) * IDX_ROW_BYTES_5, wrong_key);
@@ -132,21 +139,74 @@ static void a_damaged_entry_is_corrected(void **state)
     damage_entry(false, KEYS + 1);
 }
 
+/* Appends a file for each positive number, and a tombstone for each negative one.  Each file has a cookie of its own, and its
+ * content is the number of its versions so far. */
+static void append_history(struct rig_volume *b, bool has_sums, const int *history, char versions[static HISTORY_KEYS])
+{
+    for (; *history != 0; history++) {
+        uint32_t number = (uint32_t)abs(*history);
+
+        if (*history < 0) {
+            versions[number] = 0;
+            vrig_delete(b, FIRST_HISTORY_KEY + number, number, 1);
+            continue;
+        }
+        versions[number]++;
+        vrig_put(b, FIRST_HISTORY_KEY + number, number, &versions[number], 1);
+        if (!has_sums)
+            erase_last_sum(b);
+    }
+}
+
+static void expect_versions(const char *dir, const char versions[static HISTORY_KEYS])
+{
+    struct store *s = vrig_open(dir);
+
+    for (uint32_t number = 1; number < HISTORY_KEYS; number++) {
+        char *data = NULL;
+        size_t n = 0;
+        int rc = vrig_get(s, 7, FIRST_HISTORY_KEY + number, number, &data, &n);
+
+        assert_int_equal(rc, versions[number] == 0 ? DFS_ENOTFOUND : 0);
+        assert_int_equal(n == 1 ? data[0] : 0, versions[number]);
+        free(data);
+    }
+    vrig_close(s);
+}
+
+static void replace_data_file(bool has_sums, const int *own_history, const int *other_history)
+{
+    struct rig_volume own, other;
+    char own_versions[HISTORY_KEYS] = {0}, other_versions[HISTORY_KEYS] = {0};
+
+    build(&own, has_sums);
+    append_history(&own, has_sums, own_history, own_versions);
+    build(&other, has_sums);
+    append_history(&other, has_sums, other_history, other_versions);
+    char *dir = store_with_checkpoint(&own);
+
+    vrig_write_file(dir, "7.dat", other.dat, other.dat_bytes);
+    expect_keys(dir, KEYS, 0, 0);
+    expect_versions(dir, other_versions);
+    tmpdir_free(dir);
+    vrig_volume_release(&own);
+    vrig_volume_release(&other);
+}
+
+/* The keys of the files 2 and 3 differ in one bit, and those of 1 and 2 in two. */
 static void the_data_file_of_another_replica_is_indexed_again(void **state)
 {
+    static const int histories[][2][5] = {
+        {{2, 3}, {3, 2}},
+        {{2, 3, -2}, {2, 3, -3, -2}},
+        {{2, 3, 2}, {2, 3, 3, 2}},
+        {{2}, {1, 2}},
+    };
+
     (void)state;
-    for (int has_sums = 0; has_sums < 2; has_sums++) {
-        struct rig_volume own, other;
-
-        build(&own, has_sums, false);
-        build(&other, has_sums, true);
-        char *dir = store_with_checkpoint(&own);
-
-        vrig_write_file(dir, "7.dat", other.dat, other.dat_bytes);
-        expect_keys(dir, KEYS, 0, 0);
-        tmpdir_free(dir);
-        vrig_volume_release(&own);
-        vrig_volume_release(&other);
+    for (size_t i = 0; i < ARRAY_LEN(histories); i++) {
+        replace_data_file(true, histories[i][0], histories[i][1]);
+        replace_data_file(false, histories[i][0], histories[i][1]);
     }
 }
 

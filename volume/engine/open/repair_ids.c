@@ -20,7 +20,7 @@ struct search {
     uint64_t pos;
     uint32_t cookie;
     bool sum_fits_record, sum_fits_row; /* the field sum matches with that id; a short one may match with both */
-    bool row_is_checkpointed;
+    bool header_looks_flipped;
 };
 
 static int look_at(struct load *l, const struct idx_row *row, void *arg)
@@ -68,8 +68,7 @@ static enum repair_owner judge(const struct search *s)
         return OWNER_OTHER_ROW;
     if (s->sum_fits_record && !s->sum_fits_row)
         return OWNER_RECORD;
-    /* If the record's id has rows and none of them fits, the .dat may be another replica's, with the records in another order. */
-    if (s->row_is_checkpointed && (!s->by_record.named || s->by_record.known))
+    if (s->header_looks_flipped && !s->by_record.named)
         return OWNER_ROW;
     if (s->by_row.same || s->by_record.same)
         row = s->by_row.same;
@@ -90,6 +89,15 @@ static bool has_sum_of_key(const struct load *l, const struct needle_scan_item *
     return field_variant_sum(l->sb.version, &item->needle, variant) == item->needle.stored_sum;
 }
 
+/* A checkpoint proves only that the row is unchanged, and the .dat may still be another replica's.  So the row counts against the
+ * header only if a single bit differs, and no other row had to be corrected. */
+static bool header_looks_flipped(const struct repair_rows *r, const struct repair_row *row, const struct needle_header *h)
+{
+    bool is_checkpointed = r->load->index_is_checkpointed && repair_row_pos(row) < r->load->found_ckp.dat_bytes;
+
+    return is_checkpointed && r->corrected == 0 && __builtin_popcountll(row->row.key ^ h->key) == 1;
+}
+
 int repair_owner_of(struct repair_rows *r, const struct repair_row *row, const struct needle_scan_item *item,
                     enum repair_owner *out)
 {
@@ -103,7 +111,7 @@ int repair_owner_of(struct repair_rows *r, const struct repair_row *row, const s
         .cookie = h->cookie,
         .sum_fits_record = has_sum_of_key(l, item, h->key),
         .sum_fits_row = has_sum_of_key(l, item, row->row.key),
-        .row_is_checkpointed = l->index_is_checkpointed && repair_row_pos(row) < l->found_ckp.dat_bytes,
+        .header_looks_flipped = header_looks_flipped(r, row, h),
     };
     int rc;
 

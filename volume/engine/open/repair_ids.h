@@ -8,7 +8,7 @@
 #include "volume/engine/open/repair_rows.h"
 
 /* All rows are looked through at most so often in one opening; from then on the id in the record is taken, unless its
- * field sum speaks for the row's. */
+ * field sum matches only with the row's id. */
 #define REPAIR_OWNER_SEARCHES_MAX 16u
 
 enum repair_owner {
@@ -17,7 +17,7 @@ enum repair_owner {
     OWNER_OTHER_ROW, /* the id in the header has a row for that place already: it is the row's offset that is damaged */
 };
 
-/* row points at a whole record, item, that is of its size and tells another id.  DFS_EIO, DFS_ENOMEM. */
+/* `item` is the complete record at the row's offset.  It has the row's size, but another id.  DFS_EIO, DFS_ENOMEM. */
 int repair_owner_of(struct repair_rows *r, const struct repair_row *row, const struct needle_scan_item *item,
                     enum repair_owner *out);
 
