@@ -85,7 +85,7 @@ def empty_volumes_after_filling(sizes_mib):
 
 
 def servers_that_fill_get_few_empty_volumes(c):
-    """The order in which the servers fill is random, so one store has 4 to 10 such volumes, and up to 21 if growth ignores the room."""
+    """The order in which the servers fill is random, so one store has 4 to 10 empty volumes, and up to 21 if growth ignores the room."""
     sizes_mib = (12, 12, 10, 12, 14, 12, 10, 10, 20)
     counts = [empty_volumes_after_filling(sizes_mib) for _ in range(5)]
     c.ok('on average, no more volumes are empty than there are servers', statistics.mean(counts) <= len(sizes_mib), counts)

@@ -170,10 +170,9 @@ class FsChecker:
         changes = [r for r in self.requests if r.mount is mount and r.changes and r.file.startswith(group + '/')]
         confirmed = max((r.began for r in changes if r.unlocks and r.ended < math.inf), default=-math.inf)
         for change in changes:
-            if change.ended == math.inf:  # its mkdir() may be lost, and then another mount can make the directory
-                change.owned = ()
             if change.ended > confirmed and not change.unlocks:
                 change.ended = math.inf
+                change.owned = ()  # its mkdir() may be lost, and then another mount can make the directory
 
     def close(self, group):
         """Judges the files of a group, which have had their last reads."""

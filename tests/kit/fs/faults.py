@@ -81,7 +81,7 @@ class FsRig(GatewayRig):
                 mount = self.new_mount(i in buffering)
                 mount.buffers = i in buffering
                 mount.name, mount.host, mount.is_evicted = f'mount{i}', network.new_host(), False
-                mount.dropped_until = -math.inf  # an eviction may have dropped the changes before then
+                mount.dropped_until = -math.inf  # an eviction may have dropped the changes that began before this time
                 self.mounts.append(mount)
                 self.s.extras.append(mount)
                 network.connect(mount)
