@@ -16,8 +16,9 @@ PKG_CFLAGS := $(shell pkg-config --cflags libnghttp2 libprotobuf-c jansson zlib 
 # C-Raft is linked statically, so that dfs never loads Debian 12's version 0.15, which loses committed entries.
 RAFT_LIBS ?= $(shell $(WITH_RAFT) pkg-config --libs-only-L raft 2>/dev/null) -l:libraft.a
 HAVE_RAFT := $(WITH_RAFT) pkg-config --exists 'raft >= 0.22.1 raft < 0.23' 2>/dev/null
-LIBS := $(RAFT_LIBS) -levent_core -lleveldb -lsodium -linih -lnghttp2 -lprotobuf-c -ljansson -lyaml -lz -lisal \
-	-lexpat -lxxhash -lssl -lcrypto -lpthread -lm
+# The dynamic linker searches the libraries in this order.  OpenSSL has most of the symbols, so a command starts faster if it is first.
+LIBS := $(RAFT_LIBS) -lssl -lcrypto -levent_core -lleveldb -lsodium -linih -lnghttp2 -lprotobuf-c -ljansson -lyaml -lz -lisal \
+	-lexpat -lxxhash -lpthread -lm
 
 WARN := -Wall -Wextra -Wshadow -Wstrict-prototypes -Wmissing-prototypes -Wpointer-arith -Wwrite-strings -Wvla \
 	-Wformat=2 -Wundef
@@ -55,11 +56,10 @@ TSAN_FLAGS := -fsanitize=thread -DDFS_DEBUG
 # Sub-makes use every core unless the caller has set the number of jobs.
 JOBS = $(if $(findstring -j,$(MAKEFLAGS))$(findstring --jobserver,$(MAKEFLAGS)),,-j$(shell nproc))
 SUBMAKE = $(MAKE) --no-print-directory $(JOBS)
-VARIANT_MAKE = $(SUBMAKE) HARDEN=-fPIE DEVELOPER=$(DEVELOPER)
-ASAN_MAKE = $(VARIANT_MAKE) OPT="-O1 -g1" B=build/asan SAN="$(ASAN_FLAGS)"
-# The gate builds this for one step, and -Og compiles in two thirds of the time of -O1.  At that level gcc may warn falsely, and
-# the build with AddressSanitizer checks the same code for true ones.
-TSAN_MAKE = $(VARIANT_MAKE) OPT="-Og -g1 -w" B=build/tsan SAN="$(TSAN_FLAGS)"
+# The gate spends more time on these builds than on their tests, and -Og compiles faster than -O1.
+VARIANT_MAKE = $(SUBMAKE) OPT="-Og -g1" HARDEN=-fPIE DEVELOPER=$(DEVELOPER)
+ASAN_MAKE = $(VARIANT_MAKE) B=build/asan SAN="$(ASAN_FLAGS)"
+TSAN_MAKE = $(VARIANT_MAKE) B=build/tsan SAN="$(TSAN_FLAGS)"
 
 # What a bare Debian 12 or 13 needs: libraries first, then what only the tests use.
 DEPS_BUILD := gcc make pkg-config libevent-dev libleveldb-dev libsodium-dev libinih-dev libnghttp2-dev libprotobuf-c-dev \
