@@ -11,7 +11,8 @@ from kit.client import BINARY, NoResponse, json_of
 from kit.fs.faults import DrivenMount, KernelMount
 from kit.system import temp_dir
 
-ATTEMPT_S, REQUEST_MAX_S, RETRY_S = 5, 60, 1
+ATTEMPT_S, RETRY_S = 5, 1
+REQUEST_MAX_S = 60 if simulation.ACTIVE else 300  # in real time, other tests may leave a cluster only a small share of a core
 BUCKET, COLLECTION, DISK, FILE_SYSTEM = 'pail', 'photos', 'vm', 'home'
 EXTENT_BYTES = 8 * nbd.BLOCK
 
