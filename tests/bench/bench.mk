@@ -41,7 +41,7 @@ bench-fairness: ## measure a busy tenant's effect on others, overload and repair
 	@python3 tests/bench/fairness.py --build $(B) $(BASELINE_DFS:%=--baseline %) $(or $(OPTIONS),--page bench/FAIRNESS.md)
 
 # For OPTIONS, see file_buckets.py -h.
-bench-file-buckets: ## compare file buckets with ordinary ones and SeaweedFS (8 minutes, as root); BASELINE_DFS=PATH adds that program
+bench-file-buckets: deps-bench ## compare file buckets with ordinary ones and SeaweedFS (8 minutes, as root); BASELINE_DFS=PATH adds that program
 	@$(SUBMAKE) -s -k build/s3-servers/bin/minio || echo "continuing without MinIO" >&2
 	@$(SUBMAKE) dfs $(B)/tests/bench/small_files
 	@python3 tests/bench/file_buckets.py --build $(B) $(BASELINE_DFS:%=--baseline %) $(OPTIONS)
