@@ -1,5 +1,5 @@
 /* A record and its index entry have different keys, and the opening has to decide which of them is damaged.  Most records have
- * one cookie and one size, as those of a gateway do, so only a field sum or the checkpoint can tell. */
+ * one cookie and one size, as those of a gateway do, so only a sum or the checkpoint can tell. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdlib.h>
@@ -9,6 +9,7 @@
 #include <cmocka.h>
 
 #include "needle/check.h"
+#include "needle/crc.h"
 #include "needle/err.h"
 #include "net/sys/log.h"
 #include "tests/support/tmpdir.h"
@@ -19,12 +20,11 @@
 #define DAMAGED_KEY       21u
 #define KEY_IN_HEADER     4u
 #define SIZE_IN_HEADER    12u
-#define HIGH_BIT          (1u << 20)
 #define FIRST_HISTORY_KEY 64u
 #define HISTORY_KEYS      4u
 
 /* A flip of these bits gives an earlier key, a later one, and one that was never written. */
-static const uint64_t flips[] = {1, 2, HIGH_BIT};
+static const uint64_t flips[] = {1, 2, 1u << 20};
 
 static void erase_last_sum(struct rig_volume *b)
 {
@@ -115,7 +115,8 @@ static void a_field_sum_confirms_the_entry(void **state)
 static void a_checkpoint_confirms_the_entry(void **state)
 {
     (void)state;
-    damage_header(false, true, DAMAGED_KEY ^ HIGH_BIT);
+    for (size_t i = 0; i < ARRAY_LEN(flips); i++)
+        damage_header(false, true, DAMAGED_KEY ^ flips[i]);
 }
 
 static void damage_entry(bool has_sums, uint64_t wrong_key)
@@ -134,9 +135,43 @@ static void damage_entry(bool has_sums, uint64_t wrong_key)
 static void a_damaged_entry_is_corrected(void **state)
 {
     (void)state;
-    for (size_t i = 0; i < ARRAY_LEN(flips); i++)
+    for (size_t i = 0; i < ARRAY_LEN(flips); i++) {
         damage_entry(true, DAMAGED_KEY ^ flips[i]);
-    damage_entry(false, KEYS + 1);
+        damage_entry(false, DAMAGED_KEY ^ flips[i]);
+    }
+}
+
+/* There is no checkpoint, as after a crash. */
+static void damage_tombstone(bool is_in_index)
+{
+    const uint64_t neighbor = DAMAGED_KEY ^ 1;
+    char *dir = tmpdir_new("key"), data[DATA_BYTES];
+    struct rig_volume b;
+
+    build(&b, true);
+    vrig_fill(DAMAGED_KEY, data, sizeof data);
+    uint32_t checksum = needle_checksum_for(NEEDLE_V3, crc32c(0, data, sizeof data));
+    uint64_t pos = vrig_delete(&b, DAMAGED_KEY, RIG_COOKIE, checksum);
+
+    vrig_write(&b, dir, "7", true);
+    if (is_in_index)
+        write_key(dir, "7.idx", (uint64_t)KEYS * IDX_ROW_BYTES_5, neighbor);
+    else
+        write_key(dir, "7.dat", pos + KEY_IN_HEADER, neighbor);
+    struct store *s = vrig_open(dir);
+
+    assert_int_equal(vrig_get(s, 7, DAMAGED_KEY, RIG_COOKIE, NULL, NULL), DFS_ENOTFOUND);
+    assert_true(vrig_holds(s, 7, neighbor, DATA_BYTES));
+    vrig_close(s);
+    tmpdir_free(dir);
+    vrig_volume_release(&b);
+}
+
+static void a_tombstone_deletes_the_file_whose_checksum_it_has(void **state)
+{
+    (void)state;
+    damage_tombstone(true);
+    damage_tombstone(false);
 }
 
 /* Appends a file for each positive number, and a tombstone for each negative one.  Each file has a cookie of its own, and its
@@ -193,14 +228,11 @@ static void replace_data_file(bool has_sums, const int *own_history, const int *
     vrig_volume_release(&other);
 }
 
-/* The keys of the files 2 and 3 differ in one bit, and those of 1 and 2 in two. */
+/* The keys of the files 2 and 3 differ in one bit. */
 static void the_data_file_of_another_replica_is_indexed_again(void **state)
 {
     static const int histories[][2][5] = {
-        {{2, 3}, {3, 2}},
-        {{2, 3, -2}, {2, 3, -3, -2}},
-        {{2, 3, 2}, {2, 3, 3, 2}},
-        {{2}, {1, 2}},
+        {{2, 3}, {3, 2}}, {{2, 3, -2}, {2, 3, -3, -2}}, {{2, 3, 2}, {2, 3, 3, 2}}, {{2}, {3, 2}}, {{2, 3, 2, 3}, {2, 3, 3, 2}},
     };
 
     (void)state;
@@ -216,6 +248,7 @@ int main(void)
         cmocka_unit_test(a_field_sum_confirms_the_entry),
         cmocka_unit_test(a_checkpoint_confirms_the_entry),
         cmocka_unit_test(a_damaged_entry_is_corrected),
+        cmocka_unit_test(a_tombstone_deletes_the_file_whose_checksum_it_has),
         cmocka_unit_test(the_data_file_of_another_replica_is_indexed_again),
     };
 

@@ -227,11 +227,28 @@ size_t load_make_tombstone(struct load *l, const struct idx_row *entry, uint8_t 
 }
 
 /* A tombstone has no field sum, but repeats the cookie and the checksum of the file that it deletes.  SeaweedFS may have
- * unmasked that checksum.  One that recovery has written again follows an entry that has deleted the file already. */
+ * unmasked that checksum. */
+static bool tombstone_equals(const struct needle_scan_item *item, const uint8_t expected[NEEDLE_TOMBSTONE_MAX])
+{
+    struct needle_header h;
+    uint32_t checksum = be32_get(expected + NEEDLE_HEADER_BYTES);
+    bool repeats_checksum = item->needle.checksum == checksum || item->needle.checksum == crc32c_unmask(checksum);
+
+    needle_header_decode(expected, &h);
+    return cookie_eq(h.cookie, item->header.cookie) && repeats_checksum;
+}
+
+bool load_tombstone_fits(struct load *l, const struct needle_scan_item *item, const struct idx_row *entry)
+{
+    uint8_t expected[NEEDLE_TOMBSTONE_MAX];
+
+    return load_make_tombstone(l, entry, expected) != 0 && tombstone_equals(item, expected);
+}
+
+/* A tombstone that recovery has written again follows an entry that has deleted the file already. */
 static bool tombstone_has_changed(struct load *l, const struct needle_scan_item *item, const struct needle_value *before)
 {
     uint8_t expected[NEEDLE_TOMBSTONE_MAX];
-    struct needle_header h;
 
     if (before->deleted && item->header.cookie == NEEDLE_COOKIE_CATCH_UP)
         return false;
@@ -239,11 +256,7 @@ static bool tombstone_has_changed(struct load *l, const struct needle_scan_item 
         return true;
     if (load_make_tombstone(l, &(struct idx_row){item->header.key, before->offset, before->size}, expected) == 0)
         return false;
-    needle_header_decode(expected, &h);
-    uint32_t checksum = be32_get(expected + NEEDLE_HEADER_BYTES);
-    bool repeats_checksum = item->needle.checksum == checksum || item->needle.checksum == crc32c_unmask(checksum);
-
-    return !cookie_eq(h.cookie, item->header.cookie) || !repeats_checksum;
+    return !tombstone_equals(item, expected);
 }
 
 /* No entry confirms its key.  With a wrong one it would leave its own file as it was before, and would replace or delete another

@@ -12,15 +12,16 @@ struct claim {
     bool known; /* it has another record */
     bool same;  /* with the same cookie */
     bool here;  /* it has another row for this place */
+    bool deleted; /* the tombstone in question repeats the cookie and the checksum of one of its records */
 };
 
 struct search {
     struct claim by_row, by_record;
     const struct idx_row *row; /* the one in question */
+    const struct needle_scan_item *item;
     uint64_t pos;
-    uint32_t cookie;
     bool sum_fits_record, sum_fits_row; /* the field sum matches with that id; a short one may match with both */
-    bool header_looks_flipped;
+    bool looks_flipped;
 };
 
 static int look_at(struct load *l, const struct idx_row *row, void *arg)
@@ -44,7 +45,9 @@ static int look_at(struct load *l, const struct idx_row *row, void *arg)
     if (h.key != c->key)
         return 0;
     c->known = true;
-    c->same |= h.cookie == s->cookie;
+    c->same |= h.cookie == s->item->header.cookie;
+    if (idx_row_deletes(s->row) && !idx_row_deletes(row) && s->item->kind == NEEDLE_SCAN_RECORD)
+        c->deleted |= load_tombstone_fits(l, s->item, row);
     return 0;
 }
 
@@ -60,7 +63,12 @@ static int look_through(struct repair_rows *r, struct search *s)
     return rc;
 }
 
-static enum repair_owner judge(const struct search *s)
+static bool has_other_cookie(const struct claim *c)
+{
+    return c->known && !c->same;
+}
+
+static enum repair_owner judge(const struct load *l, const struct search *s)
 {
     bool row;
 
@@ -68,7 +76,14 @@ static enum repair_owner judge(const struct search *s)
         return OWNER_OTHER_ROW;
     if (s->sum_fits_record && !s->sum_fits_row)
         return OWNER_RECORD;
-    if (s->header_looks_flipped && !s->by_record.named)
+    if (s->by_row.deleted != s->by_record.deleted)
+        return s->by_row.deleted ? OWNER_ROW : OWNER_RECORD;
+    if (s->looks_flipped && l->index_has_changed && !has_other_cookie(&s->by_record))
+        return OWNER_RECORD;
+    /* If the header's id has rows and none of them fits, the records are in another order than the rows. */
+    bool is_reordered = s->by_record.named && !s->by_record.known;
+
+    if (s->looks_flipped && l->index_is_checkpointed && !has_other_cookie(&s->by_row) && !is_reordered)
         return OWNER_ROW;
     if (s->by_row.same || s->by_record.same)
         row = s->by_row.same;
@@ -89,13 +104,13 @@ static bool has_sum_of_key(const struct load *l, const struct needle_scan_item *
     return field_variant_sum(l->sb.version, &item->needle, variant) == item->needle.stored_sum;
 }
 
-/* A checkpoint proves only that the row is unchanged, and the .dat may still be another replica's.  So the row counts against the
- * header only if a single bit differs, and no other row had to be corrected. */
-static bool header_looks_flipped(const struct repair_rows *r, const struct repair_row *row, const struct needle_header *h)
+/* Whether the checkpoint's CRC may decide which of the two files is damaged.  It cannot show that the .dat is another replica's, so
+ * that must have the same length, a single bit must differ, and no other row may have been corrected. */
+static bool looks_flipped(const struct repair_rows *r, const struct repair_row *row, const struct needle_header *h)
 {
-    bool is_checkpointed = r->load->index_is_checkpointed && repair_row_pos(row) < r->load->found_ckp.dat_bytes;
+    const struct load *l = r->load;
 
-    return is_checkpointed && r->corrected == 0 && __builtin_popcountll(row->row.key ^ h->key) == 1;
+    return l->dat_bytes == l->found_ckp.dat_bytes && __builtin_popcountll(row->row.key ^ h->key) == 1 && r->corrected == 0;
 }
 
 int repair_owner_of(struct repair_rows *r, const struct repair_row *row, const struct needle_scan_item *item,
@@ -107,11 +122,11 @@ int repair_owner_of(struct repair_rows *r, const struct repair_row *row, const s
         .by_row = {.key = row->row.key},
         .by_record = {.key = h->key},
         .row = &row->row,
+        .item = item,
         .pos = repair_row_pos(row),
-        .cookie = h->cookie,
         .sum_fits_record = has_sum_of_key(l, item, h->key),
         .sum_fits_row = has_sum_of_key(l, item, row->row.key),
-        .header_looks_flipped = header_looks_flipped(r, row, h),
+        .looks_flipped = looks_flipped(r, row, h),
     };
     int rc;
 
@@ -127,6 +142,6 @@ int repair_owner_of(struct repair_rows *r, const struct repair_row *row, const s
     r->owner_searches++;
     rc = look_through(r, &s);
     if (rc == 0)
-        *out = judge(&s);
+        *out = judge(l, &s);
     return rc;
 }

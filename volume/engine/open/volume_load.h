@@ -54,6 +54,7 @@ struct load {
     struct volume_checkpoint ckp;
     struct volume_checkpoint found_ckp; /* as it was read, whether or not it fits; zeroed if there is none */
     bool index_is_checkpointed; /* the .idx begins with the entries of found_ckp, which is of this revision */
+    bool index_has_changed;     /* it has as many entries, but they fail the CRC of found_ckp */
     uint64_t lost_end;       /* see struct volume */
     uint64_t synced_to;      /* as far as a checkpoint knows, so nothing in front of it is torn */
     bool all_rows;           /* of that checkpoint are here: what has none in front of synced_to was nobody's then, too */
@@ -156,6 +157,8 @@ bool load_reject_changed_record(struct load *l, uint64_t pos, const struct needl
 /* Encodes the tombstone for an entry's record, and returns its length, or 0 if the record cannot be read.  The time is the earliest
  * that the tombstone can have had: a later one might win against a peer's later file. */
 size_t load_make_tombstone(struct load *l, const struct idx_row *entry, uint8_t out[NEEDLE_TOMBSTONE_MAX]);
+/* Whether the tombstone `item` repeats the cookie and the checksum of the entry's record; false if that cannot be read. */
+bool load_tombstone_fits(struct load *l, const struct needle_scan_item *item, const struct idx_row *entry);
 /* Whether the volume is neither replicated nor coded. */
 bool load_is_sole_replica(const struct load *l);
 

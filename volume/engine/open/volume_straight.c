@@ -227,7 +227,8 @@ static int read_checkpoint(struct load *l)
         c.idx_bytes / idx_row_bytes(l->width) < stub_table_count(&l->sb))
         return 0;
     rc = load_crc_of_idx(l, 0, c.idx_bytes, &crc);
-    if (rc == 0 && crc != c.idx_crc)
+    l->index_has_changed = rc == 0 && crc != c.idx_crc;
+    if (l->index_has_changed)
         discard_index_of_gateway(l);
     if (rc != 0 || crc != c.idx_crc)
         return rc;
