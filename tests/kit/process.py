@@ -186,8 +186,8 @@ class Process:
         return []
 
     def wait(self, what, test, seconds=PATIENCE_S):
-        """wait_for() that fails at once if the program exits."""
-        return wait_for(what, lambda: self.must_live() or test(), seconds)
+        """wait_for() that fails at once if the program exits, and shows the end of its log after a timeout."""
+        return wait_for(what, lambda: self.must_live() or test(), seconds, lambda: self.log_text()[-CRASH_LOG_BYTES:])
 
     def rss_mb(self, what='VmHWM'):
         return int(self.proc_status(what)) / 1024
