@@ -26,7 +26,7 @@ def the_readme_mounts_a_file_system(c):
     lines = commands('README.md', 'Mount a virtual disk')
     c.equal('it takes five lines', lines.count('\n'), 5)
     text = follow(lines + '''echo "hello from ext4" > mnt/h.txt
-umount mnt; until umount disk; do sleep 0.1; done
+umount mnt; umount -l disk; wait $!
 nbdfuse disk/vm1 nbd://127.0.0.1/vm1 &
 until [ -e disk/vm1 ]; do sleep 0.1; done
 e2fsck -fn disk/vm1; debugfs -R 'cat h.txt' disk/vm1; umount disk''')

@@ -232,7 +232,8 @@ static void replace_data_file(bool has_sums, const int *own_history, const int *
 static void the_data_file_of_another_replica_is_indexed_again(void **state)
 {
     static const int histories[][2][5] = {
-        {{2, 3}, {3, 2}}, {{2, 3, -2}, {2, 3, -3, -2}}, {{2, 3, 2}, {2, 3, 3, 2}}, {{2}, {3, 2}}, {{2, 3, 2, 3}, {2, 3, 3, 2}},
+        {{2, 3}, {3, 2}}, {{2, 3, -2}, {2, 3, -3, -2}}, {{2, 3, 2}, {2, 3, 3, 2}},
+        {{2}, {3, 2}},    {{2, 3, 2, 3}, {2, 3, 3, 2}}, {{3, 2, 3}, {3, 3, 2}},
     };
 
     (void)state;

@@ -8,7 +8,7 @@
 
 struct claim {
     uint64_t key;
-    bool named; /* it has another row */
+    bool missed; /* another of its rows points at a record with another id */
     bool known; /* it has another record */
     bool same;  /* with the same cookie */
     bool here;  /* it has another row for this place */
@@ -38,10 +38,10 @@ static int look_at(struct load *l, const struct idx_row *row, void *arg)
         c->here |= row != s->row;
         return 0;
     }
-    c->named = true;
     rc = dat_scan_header(&l->scan, pos, &h);
     if (rc != 0)
         return rc == DFS_ESHORT || rc == DFS_EIO ? 0 : rc;
+    c->missed |= h.key != c->key;
     if (h.key != c->key)
         return 0;
     c->known = true;
@@ -80,8 +80,8 @@ static enum repair_owner judge(const struct load *l, const struct search *s)
         return s->by_row.deleted ? OWNER_ROW : OWNER_RECORD;
     if (s->looks_flipped && l->index_has_changed && !has_other_cookie(&s->by_record))
         return OWNER_RECORD;
-    /* If the header's id has rows and none of them fits, the records are in another order than the rows. */
-    bool is_reordered = s->by_record.named && !s->by_record.known;
+    /* One flipped bit makes only one row miss its record. */
+    bool is_reordered = s->by_row.missed || s->by_record.missed;
 
     if (s->looks_flipped && l->index_is_checkpointed && !has_other_cookie(&s->by_row) && !is_reordered)
         return OWNER_ROW;

@@ -54,7 +54,7 @@ struct load {
     struct volume_checkpoint ckp;
     struct volume_checkpoint found_ckp; /* as it was read, whether or not it fits; zeroed if there is none */
     bool index_is_checkpointed; /* the .idx begins with the entries of found_ckp, which is of this revision */
-    bool index_has_changed;     /* it has as many entries, but they fail the CRC of found_ckp */
+    bool index_has_changed;     /* it is long enough for those entries, but fails their CRC */
     uint64_t lost_end;       /* see struct volume */
     uint64_t synced_to;      /* as far as a checkpoint knows, so nothing in front of it is torn */
     bool all_rows;           /* of that checkpoint are here: what has none in front of synced_to was nobody's then, too */

@@ -178,7 +178,7 @@ static void set_unsynced_from(struct load *l, const struct volume_checkpoint *c)
         l->unsynced_from = l->first_pos; /* vacuumed since */
 }
 
-/* The ids of a gateway are consecutive and share a cookie, so without a field sum repair_ids.c cannot tell whether a key is corrupt
+/* The ids of a gateway are consecutive and share a cookie, so repair_ids.c cannot always tell whether a key is corrupt
  * in an entry or in a header.  An entry with its neighbour's key would make a live record look dead, and hole punching would then
  * destroy it.  The checkpoint's CRC shows that the index is what has changed, so it is rebuilt from the .dat. */
 static void discard_index_of_gateway(struct load *l)
