@@ -54,9 +54,9 @@ target, and a star marks a load during which the processors were never idle. [DE
 METHOD = """## Method
 
 Each node has XFS on a [modelled array](DESIGN.md#the-model-of-disks), whose platters write {mbps} MB/s together.
-The arrays and the clocks of dfs
-are {slowdown} times as slow as real ones, so that the processors hardly matter. dfs has keys, TLS and a journal directory. Each run starts
-a new cluster, and writes what the platters could take in {seconds} s. Its rate is taken between 10 % and 90 % of the bytes that reach them.
+The arrays and the clocks of dfs are {slowdown} times as slow as real ones, so that the processors hardly matter.
+dfs has keys, TLS and a journal directory. Each run starts a new cluster, and writes what the platters could take in {seconds} s.
+Its rate is taken between 10 % and 90 % of the bytes that reach them.
 Flushes and seeks are those of all arrays, for each MiB of payload.
 """
 
