@@ -22,6 +22,8 @@ from kit import simulation
 from kit.process import crashes
 from kit.system import ROOT, LeftOut, Unsupported
 
+AT_ONCE_UNDER_TSAN = 3  # more clusters of such slow daemons, in each of several scripts, would miss their heartbeats
+
 
 def calling_line():
     """The place and the source of the check, which shows its condition."""
@@ -124,6 +126,8 @@ def run_cases(checks, cases, at_once=1):
             text = traceback.format_exc()
             checks.ok(name, False, text if len(text) <= 12000 else f'{text[:4000]}\n...\n{text[-8000:]}')
         print(f'# {name}: {time.monotonic() - began:.1f} s', flush=True)
+    if 'TSAN_OPTIONS' in os.environ and not simulation.ACTIVE:
+        at_once = min(at_once, AT_ONCE_UNDER_TSAN)
     with concurrent.futures.ThreadPoolExecutor(at_once) as pool:
         list((pool.map if at_once > 1 else map)(run_one, cases))
 

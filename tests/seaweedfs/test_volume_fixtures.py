@@ -39,6 +39,12 @@ def copy_of(some):
     return folder
 
 
+def lasting_files(data):
+    """The volumes with a TTL have expired, so a server may remove them at any time."""
+    expired = {os.path.basename(f) for f in glob.glob(os.path.join(VOLUMES, 'ttl-*', '*'))}
+    return {f: d for f, d in directory_digest(data).items() if f.endswith(('.dat', '.idx')) and f not in expired}
+
+
 def check(title, s, some):
     c.add_runner(title, [sys.executable, os.path.join(FIXTURES, 'volcheck.py'), '--volume', s.volume,
                          *[os.path.join(VOLUMES, n) for n in some]], 300)
@@ -51,12 +57,12 @@ for index in ('memory', 'leveldb'):
         s.wait_loaded()
         check(f'{title}, {index}', s, some)
         c.equal(f'{title}, {index}: SIGTERM', s.end(), 0)
-        first = {f: d for f, d in directory_digest(s.data).items() if f.endswith(('.dat', '.idx'))}
+        first = lasting_files(s.data)
         s = Server(o.dfs, directory=folder, options=['-volume.max=100', f'-volume.index={index}'], name='again')
         s.wait_loaded()
         check(f'{title}, {index}, opened again', s, some)
         c.equal(f'{title}, {index}: SIGTERM again', s.end(), 0)
-        again = {f: d for f, d in directory_digest(s.data).items() if f.endswith(('.dat', '.idx'))}
+        again = lasting_files(s.data)
         c.equal(f'{title}, {index}: opening a second time changes nothing', [f for f in first if first[f] != again.get(f)], [])
 
 # Erasure-coded shards: dfs serves them, also without any four, and does not change them.
