@@ -40,9 +40,9 @@ def copy_of(some):
 
 
 def lasting_files(data):
-    """The volumes with a TTL have expired, so a server may remove them at any time."""
-    expired = {os.path.basename(f) for f in glob.glob(os.path.join(VOLUMES, 'ttl-*', '*'))}
-    return {f: d for f, d in directory_digest(data).items() if f.endswith(('.dat', '.idx')) and f not in expired}
+    """A server may remove a volume with a TTL at any time after its files have expired."""
+    expiring = {os.path.basename(f) for f in glob.glob(os.path.join(VOLUMES, 'ttl-*', '*'))}
+    return {f: d for f, d in directory_digest(data).items() if f.endswith(('.dat', '.idx')) and f not in expiring}
 
 
 def check(title, s, some):

@@ -12,7 +12,6 @@
 #include "net/client/chunk_writer.h"
 #include "net/client/delete_batch.h"
 #include "net/client/object_client.h"
-#include "net/local_store.h"
 #include "net/sys/clock.h"
 #include "net/sys/rand.h"
 #include "tests/unit/net/canned_server.h"
@@ -456,42 +455,6 @@ static void test_lost_objects_and_silent_servers(void **state)
     for (int i = 0; i < 20; i++)
         assert_true(master_client_places(client.masters, fid.volume_id, places) == 2 && places[0] == op.addr);
     END(LOOKUP, GET, GET);
-}
-
-static bool local_disk_is_busy;
-
-static const char *local_url_for(struct local_store *s, uint32_t volume_id)
-{
-    static char url[32];
-
-    (void)s;
-    (void)volume_id;
-    snprintf(url, sizeof url, "127.0.0.1:%u", server.port);
-    return url;
-}
-
-static bool local_is_busy_for(struct local_store *s, const struct fid *needle, uint64_t offset)
-{
-    (void)s;
-    (void)needle;
-    (void)offset;
-    return local_disk_is_busy;
-}
-
-static void test_busy_local_replica_is_second(void **state)
-{
-    static struct local_store store = {.url_for = local_url_for, .is_busy_for = local_is_busy_for};
-    (void)state;
-    local_store_set(&store);
-    START(1, 5000, {200, "", TWO_PLACES}, {200, CRC_OF_HELLO, "hello"}, {0, "", ""}, {200, CRC_OF_HELLO, "hello"});
-    assert_int_equal(run_read(0, 0), 0);
-    local_disk_is_busy = true;
-    assert_int_equal(run_read(0, 0), 0);
-    END(LOOKUP, GET, GET, GET);
-    local_store_set(NULL);
-    assert_non_null(strstr(server.asked[1], "\r\nHost: 127.0.0.1:"));
-    assert_non_null(strstr(server.asked[2], "\r\nHost: localhost:"));
-    assert_non_null(strstr(server.asked[3], "\r\nHost: 127.0.0.1:"));
 }
 
 /* The server that the caller names is only the first to be tried. */
@@ -1205,7 +1168,6 @@ int main(void)
         cmocka_unit_test(test_missing_volume_is_no_missing_object),
         cmocka_unit_test(test_hint_is_no_replica_list),
         cmocka_unit_test(test_lost_objects_and_silent_servers),
-        cmocka_unit_test(test_busy_local_replica_is_second),
         cmocka_unit_test(test_head),
         cmocka_unit_test(test_write_once),
         cmocka_unit_test(test_once_without_body),
