@@ -187,7 +187,9 @@ class Process:
 
     def wait(self, what, test, seconds=PATIENCE_S):
         """wait_for() that fails at once if the program exits, and shows the end of its log after a timeout."""
-        return wait_for(what, lambda: self.must_live() or test(), seconds, lambda: self.log_text()[-CRASH_LOG_BYTES:])
+        def explain():
+            return self.log_text()[-CRASH_LOG_BYTES:]
+        return wait_for(what, lambda: self.must_live() or test(), seconds, explain)
 
     def rss_mb(self, what='VmHWM'):
         return int(self.proc_status(what)) / 1024

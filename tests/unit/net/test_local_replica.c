@@ -75,6 +75,7 @@ static void a_busy_local_replica_is_tried_second(void **state)
     object_client_close(&client);
     loop_free(loop);
     canned_stop(&server);
+    assert_string_equal(canned_asked(&server, 0), "GET /dir/lookup?volumeId=5 HTTP/1.1");
     assert_non_null(strstr(server.asked[1], LOCAL_HOST));
     assert_non_null(strstr(server.asked[2], OTHER_HOST));
     assert_non_null(strstr(server.asked[3], LOCAL_HOST));
