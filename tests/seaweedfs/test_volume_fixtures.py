@@ -41,7 +41,7 @@ def copy_of(some):
 
 def lasting_files(data):
     """A server may remove a volume with a TTL at any time after its files have expired."""
-    expiring = {os.path.basename(f) for f in glob.glob(os.path.join(VOLUMES, 'ttl-*', '*'))}
+    expiring = {f for name in ('ttl-3m', 'ttl-5d') for f in os.listdir(os.path.join(VOLUMES, name))}
     return {f: d for f, d in directory_digest(data).items() if f.endswith(('.dat', '.idx')) and f not in expiring}
 
 

@@ -234,6 +234,7 @@ static void the_data_file_of_another_replica_is_indexed_again(void **state)
     static const int histories[][2][5] = {
         {{2, 3}, {3, 2}}, {{2, 3, -2}, {2, 3, -3, -2}}, {{2, 3, 2}, {2, 3, 3, 2}},
         {{2}, {3, 2}},    {{2, 3, 2, 3}, {2, 3, 3, 2}}, {{3, 2, 3}, {3, 3, 2}},
+        {{2, 2}, {3, 3}},
     };
 
     (void)state;
