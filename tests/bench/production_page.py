@@ -15,7 +15,7 @@ MIXED_PARTS = {'put': 'S3 PUT 256 KiB, 8 clients', 'random': 'mount, random read
                'flush': 'disk, write 4 KiB and flush'}
 BASELINES = {DEPLOYED: 'baseline-journal', 'dfs': 'baseline'}
 MAIN_ROWS = 'blob-write-1m', 'blob-read-1m', 's3-put-4k-64', 's3-put-4m', 'mount-tar'
-FLUSHING_PEER = 'minio'
+FLUSHING_PEERS = 'minio', 'seaweedfs-fsync'  # like dfs, they flush every write before they respond
 DESCRIPTIONS = {  # the name, what it is, and what it flushes before it responds
     'dfs-journal': ('dfs', 'three replicas, keys, TLS and `-volume.journalDir` on an SSD', 'everything'),
     'dfs': ('dfs, no SSD', 'dfs without `-volume.journalDir`', 'everything'),
@@ -28,7 +28,7 @@ DESCRIPTIONS = {  # the name, what it is, and what it flushes before it responds
     'seaweedfs-fsync': ('SeaweedFS, fsync and TLS', 'three replicas, TLS, and `fsync=true` in each write', 'blobs'),
     'seaweedfs': ('SeaweedFS', 'three replicas, no encryption', 'nothing; blob writes are timed until a final `sync`'),
     'moosefs-fsync': ('MooseFS, fsync', 'three replicas, one master and `HDD_FSYNC_BEFORE_CLOSE`; it cannot encrypt',
-                      'a chunk, when its server closes it'),
+                      'nothing, but it flushes each chunk soon afterwards'),
     'moosefs': ('MooseFS', 'three replicas, one master, no encryption', 'nothing, not even for `fsync`, as is its default'),
 }
 HEAD = """# Three nodes on modelled RAID10 arrays
@@ -127,12 +127,18 @@ class Figures:
         ours, theirs = self.median(row.name, DEPLOYED), self.median(row.name, row.targets[0].peer)
         return ours / theirs if ours and theirs else None
 
+    def best_of(self, row: Row, peers: set[str]) -> str:
+        """The name and the rate of the best of those peers.  The rate is bold if it beats the deployed dfs."""
+        rates = [(rate, peer) for peer in peers if (rate := self.median(row.name, peer))]
+        if not rates:
+            return 'not measured'
+        rate, peer = max(rates)
+        return f'{name_of(peer)}: ' + (f'**{number(rate)}**' if rate > self.median(row.name, DEPLOYED) else number(rate))
+
     def headline_cells(self, row: Row) -> list[str]:
-        """The rate of the deployed dfs, that of the row's peer if it flushes, and that of the peer in any case."""
-        peer = row.targets[0].peer
-        rate = number(self.median(row.name, peer))
-        theirs = f'{name_of(peer)}: ' + (f'**{rate}**' if self.lead(row) < 1 else rate)
-        return [number(self.median(row.name, DEPLOYED)), theirs if peer == FLUSHING_PEER else 'not measured', theirs]
+        """The rate of the deployed dfs, that of the best peer that flushes, and that of the best peer of all."""
+        peers = {target.peer for target in row.targets} - set(DFS)
+        return [number(self.median(row.name, DEPLOYED)), self.best_of(row, peers & set(FLUSHING_PEERS)), self.best_of(row, peers)]
 
     def unflushed_text(self):
         rates = [number(self.median('mount-write', system, 'synced')) for system in (DEPLOYED, 'moosefs')]
