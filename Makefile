@@ -75,7 +75,7 @@ DEPS_CONTAINER := debootstrap podman netavark aardvark-dns catatonit iptables co
 DEPS_BENCH := wrk nginx-light strace fio nbdkit rsync
 # The RAID10 benchmark needs mdadm, and runs only if the kernel supports RAID10.
 DEPS_MD = $(shell { modprobe -qn raid10 || test -e /proc/mdstat; } 2>/dev/null && echo mdadm)
-DEPS_CEPH := ceph-mon ceph-osd ceph-common
+DEPS_CEPH := ceph-mon ceph-osd ceph-mds ceph-fuse ceph-common
 SUDO := $(if $(filter 0,$(shell id -u)),,sudo)
 # Collects in $missing the packages of its argument that are not installed.
 FIND_MISSING = missing=""; for p in $(1); do \

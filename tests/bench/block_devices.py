@@ -136,7 +136,7 @@ class RbdImage(Device):
         self.environment = {**os.environ, 'CEPH_CONF': ceph.conf, 'CEPH_ARGS': '--rbd_cache=false'}
 
     def make_cold(self):
-        self.ceph.do('ceph', 'daemon', os.path.join(self.directory, 'osd.0.asok'), 'cache', 'drop')
+        self.ceph.drop_cache()
         super().make_cold()
 
 

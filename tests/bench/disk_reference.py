@@ -39,6 +39,7 @@ Figures are medians of three alternating rounds."""
 FLUSHING = """Sheepdog's sequential write runs once more, also beside an nbdkit that flushes every write as dfs does (`fuamode=force`). Figures
 are medians of five alternating rounds."""
 FLUSHING_ROUNDS = 5
+KINDS = 'dfs', 'nbdkit', 'nbdkit-fua'  # the last one flushes every write
 CELL_S, DISK_BYTES, CURVE_BYTES, CURVE_ROUNDS = 1, 4 * GIB, 512 * MIB, 3
 CUBEFS_PATTERNS = (('read', '128k'), ('write', '128k'), ('randread', '4k'), ('randwrite', '4k'))
 
@@ -108,20 +109,25 @@ def quobyte_and_beegfs(targets, total_bytes, threads):
 
 
 @contextlib.contextmanager
-def ext4_targets(setup):
-    """Yields the Targets on dfs and on nbdkit."""
+def ext4_targets(setup, kinds):
+    """Yields a Target for each of these KINDS, by its name."""
+    def start(kind):
+        if kind == 'dfs':
+            stack.enter_context(block_devices.store(setup))
+            device = stack.enter_context(Gateway(setup)).create('ext4', DISK_BYTES)
+            files = os.path.join(setup.data, 'v')
+        else:
+            files = temp_dir('dfs-bench-')
+            device = stack.enter_context(block_devices.nbdkit(files, DISK_BYTES, flushes=kind == 'nbdkit-fua'))
+            device.directory = temp_dir('dfs-bench-')  # the mounts must not be among the files that leave the page cache
+        return Target(stack.enter_context(block_devices.ext4_on(device)), files)
     with contextlib.ExitStack() as stack:
-        stack.enter_context(block_devices.store(setup))
-        other = temp_dir('dfs-bench-')
-        os.mkdir(image := os.path.join(other, 'image'))
-        devices = stack.enter_context(Gateway(setup)).create('ext4', DISK_BYTES), stack.enter_context(block_devices.nbdkit(image, DISK_BYTES))
-        devices[1].directory = other
-        yield [Target(stack.enter_context(block_devices.ext4_on(device)), files)
-               for device, files in zip(devices, (os.path.join(setup.data, 'v'), image))]
+        yield {kind: start(kind) for kind in kinds}
 
 
 def on_ext4(setup, total_bytes):
-    with ext4_targets(setup) as targets:
+    with ext4_targets(setup, ('dfs', 'nbdkit')) as by_name:
+        targets = by_name.values()
         rows = [*sheepdog(targets, total_bytes), *cubefs(targets, total_bytes),
                 *(row for threads in (1, 15) for row in quobyte_and_beegfs(targets, total_bytes, threads))]
     return [report.paragraph(ON_EXT4), '', *report.table(('system', 'workload', 'unit', 'published', 'dfs', 'nbdkit'), rows)]
@@ -132,13 +138,13 @@ def comparison(o):
     total_bytes = round(256 * o.scale) * MIB
 
     def turn(kind):
-        target = targets[kind == 'nbdkit']
+        target = targets[kind]
         for rw in 'randread', 'randrw':
             yield rw, kind, {'rate': target.fio(total_bytes, 1, *random_options(rw, 10, o.scale))}
         for op, rate in zip(('write', 'read'), target.run(iozone.sequential, '512k', total_bytes // 2)):
             yield op, kind, {'rate': rate}
-    with ext4_targets(o.setup) as targets:
-        yield from report.in_rounds(1, ['dfs', 'nbdkit'], turn)
+    with ext4_targets(o.setup, KINDS) as targets:
+        yield from report.in_rounds(o.rounds, KINDS, turn)
 
 
 def flushing_peer(setup, total_bytes):

@@ -74,6 +74,8 @@ def start_systems(stack, setup, count, kinds=KINDS):
             systems[kind] = shared_mounts.dfs(stack, setup, count)
         elif kind == 'MooseFS':
             systems[kind] = shared_mounts.moosefs(stack, count)
+        elif kind == 'CephFS':
+            systems[kind] = shared_mounts.CephFs(stack, setup.mport + 40, count)
         else:
             systems[kind] = shared_mounts.seaweedfs(stack, servers.Setup(setup.dfs, setup.build, setup.mport + 20), count)
         return ()
@@ -81,10 +83,10 @@ def start_systems(stack, setup, count, kinds=KINDS):
     return systems, list(report.in_turn(0, kinds, start))
 
 
-def compare(o, mounts, rounds, loads):
+def compare(o, mounts, rounds, loads, kinds=KINDS):
     """Yields the records of loads that take a system and return rates by test."""
     with contextlib.ExitStack() as stack:
-        systems, problems = start_systems(stack, o.setup, mounts)
+        systems, problems = start_systems(stack, o.setup, mounts, kinds)
         yield from problems
         for number in range(rounds):
             for load in loads:
@@ -98,7 +100,7 @@ def compare(o, mounts, rounds, loads):
 
 def files_for(o, system, count):
     """A slower system gets fewer files, so that its runs take about as long."""
-    return max(1, round(o.scale * count / (4 if system.name == '`weed mount`' else 1)))
+    return max(1, round(o.scale * count / (4 if system.name in ('`weed mount`', 'CephFS') else 1)))
 
 
 def names(o, system, processes, mounts):
@@ -138,8 +140,9 @@ def comparison(o):
     def sequential(system):
         servers.pause(o.scale)
         return cubefs_patterns(system, round(256 * o.scale) * MIB, 1, 1, PATTERNS[:2])
-    return compare(o, 8, o.rounds, [lambda s: names(o, s, 1, 1), lambda s: names(o, s, 16, 1), sequential, lambda s: names(o, s, 16, 8),
-                                    lambda s: untar(s, archive, entries), lambda s: contents(o, s), lambda s: flushed_overwrites(o, s)])
+    loads = [lambda s: names(o, s, 1, 1), lambda s: names(o, s, 16, 1), sequential, lambda s: names(o, s, 16, 8),
+             lambda s: untar(s, archive, entries), lambda s: contents(o, s), lambda s: flushed_overwrites(o, s)]
+    return compare(o, 8, o.rounds, loads, (*KINDS, 'CephFS'))
 
 
 # ---- the reference workloads ----

@@ -9,9 +9,11 @@ import uuid
 import commands
 import servers  # noqa: F401 (puts tests/ on the path)
 from kit.process import Process
+from kit.wait import wait_for
 from slowdisk import Unavailable
 
 POOL = 'bench'
+METADATA_POOL = 'metadata'
 OSD_PORTS = 40
 OSD_BYTES = 32 << 30  # sparse; a full OSD does not refuse a write, it never answers
 CONF = '''[global]
@@ -87,6 +89,17 @@ class Ceph:
             if time.monotonic() > limit:
                 raise RuntimeError('the OSD does not come up')
             time.sleep(0.5)
+
+    def start_file_system(self) -> None:
+        """Adds a metadata server, and a CephFS that keeps its files in POOL."""
+        self.do('ceph', 'osd', 'pool', 'create', METADATA_POOL, '8', '8')
+        self.do('ceph', 'fs', 'new', 'bench', METADATA_POOL, POOL)
+        self.start('ceph-mds', '-i', 'a')
+        wait_for('the metadata server', lambda: 'up:active' in self.do('ceph', 'mds', 'stat'))
+
+    def drop_cache(self) -> None:
+        """The OSD bypasses the page cache, and has a cache of its own."""
+        self.do('ceph', 'daemon', os.path.join(self.folder, 'osd.0.asok'), 'cache', 'drop')
 
     def __exit__(self, *_):
         for p in reversed(self.running):

@@ -60,7 +60,7 @@ def nginx_version():
 
 NAMES = {'dfs': 'dfs', 'dfs-off': 'dfs `-writeCache off`', 'dfs-none': 'dfs `-durability none`', 'weed': 'SeaweedFS',
          'weed-fsync': 'SeaweedFS `fsync=true`', 'nginx': 'nginx', 'floor': 'minimal server', 'baseline': 'baseline',
-         'ceph': 'Ceph'}
+         'ceph': 'Ceph', 'nbdkit-fua': 'nbdkit `fuamode=force`'}
 OPERATIONS = ('write', 'read', 'assign', 'lookup')
 
 

@@ -25,7 +25,7 @@ not**, as each section says. The systems take turns in each round, because the m
 is not touched beforehand: every server gets the same pause before its large writes. Figures are medians. A ratio is dfs divided by the best
 peer, with the range of the rounds. A floor does only part of the work. **Bold marks each peer that beats dfs.** KB means 1,024 bytes, and MB
 1,000,000. [DESIGN.md](DESIGN.md#the-projects-own-measurements) has the rest of the method, and the commands."""
-FLUSHING_PEERS = 'MinIO', 'ceph', 'weed-fsync'  # like dfs, they flush every write before they respond
+FLUSHING_PEERS = 'MinIO', 'CephFS', 'ceph', 'nbdkit-fua', 'weed-fsync'  # like dfs, they flush every write before they respond
 
 
 class Line(NamedTuple):
@@ -63,10 +63,10 @@ TABLES = [
            *s3_lines('list of 1,000', 'list', 4, None, 0.2), Line('peak MiB under the small loads', 'memory', {}, 'mib', True)],
           {'nginx': 'nginx'}),
     Table('Shared file systems', 'mounts',
-          """dfs flushes every change of a name, every `close` and every `fsync`. SeaweedFS and MooseFS leave that to the kernel, even after
-          `fsync`. Reads use another mount than the writes did, and the servers' files first leave the page cache; the gateway of dfs may
-          still hold files of 4 KiB.""",
-          'operations/s', ('`weed mount`', 'MooseFS'),
+          """dfs flushes every change of a name, every `close` and every `fsync`. CephFS (`ceph-fuse`, one OSD) waits for its disk only in
+          `fsync`. SeaweedFS and MooseFS leave flushing to the kernel, even after `fsync`. Reads use another mount than the writes
+          did, and the servers' files first leave the page cache; the gateway of dfs may still hold files of 4 KiB.""",
+          'operations/s', ('`weed mount`', 'MooseFS', 'CephFS'),
           [Line('create, 1 process', None, {None: 0.5, '`weed mount`': 1}),
            *(Line(x, None, {None: 0.5, '`weed mount`': 1}) for x in ('unlink, 1 process', 'untar, entries')),
            Line('create, 16 processes', None, {None: 1}),
@@ -130,8 +130,8 @@ TABLES = [
              for (mode, c), figure in published.RADOS.items())]),
     Table('Reference workloads on a virtual disk', 'disk_reference',
           """Sheepdog 0.7.4 ran on six nodes with one SATA disk each. Here fio and iozone use ext4 on `nbdfuse`. Neither flushes, so nbdkit
-          does not. Small reads may come from the memory of dfs.""",
-          'load', ('nbdkit',),
+          flushes only with `fuamode=force`, and then for every write. Small reads may come from the memory of dfs.""",
+          'load', ('nbdkit', 'nbdkit-fua'),
           [*(Line(f"{'random read' if rw == 'randread' else 'four reads per write'}, 4 KiB, depth 10, IOPS", rw,
                   published=published.SHEEPDOG_RANDOM[rw, 10], publisher='Sheepdog') for rw in ('randread', 'randrw')),
            *(Line(f'{op} 512 KiB, MiB/s', op, published=figure, publisher='Sheepdog')

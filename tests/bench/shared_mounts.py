@@ -6,6 +6,7 @@ import shutil
 import subprocess
 
 import block_devices
+import rados
 import servers
 from kit.fs.mounts import c_call, CLONE_NEWNS
 from kit.process import Process
@@ -103,3 +104,18 @@ def moosefs(stack, count):
     subprocess.run([MOOSEFS / 'bin/mfssetgoal', '1', system.points[0]], capture_output=True, check=True)
     wait_for('the chunk server', lambda: os.statvfs(system.points[0]).f_bavail > 0)
     return system
+
+
+class CephFs(FileSystem):
+    """One monitor, one OSD and one metadata server, with mounts by ceph-fuse.  The servers listen from `port` on."""
+
+    def __init__(self, stack: contextlib.ExitStack, port: int, count: int) -> None:
+        block_devices.require('ceph-mds', 'ceph-fuse')
+        self.ceph = stack.enter_context(rados.Ceph(temp_dir('dfs-bench-'), port))
+        super().__init__('CephFS', stack, self.ceph.folder)
+        self.ceph.start_file_system()
+        self.mount(count, lambda point: ['ceph-fuse', '-c', self.ceph.conf, '-f', f'--admin-socket={point}.asok', '--pid-file=', point])
+
+    def make_cold(self) -> None:
+        self.ceph.drop_cache()
+        super().make_cold()

@@ -55,8 +55,13 @@ c.ok('a lower rate is a loss', '| S3 | PUT 4 KiB, 64 clients | 400 | MinIO 800 |
 c.ok('so is more CPU time', '|  | PUT 4 KiB, CPU ms | 400 | SeaweedFS 200 | 2.00 |' in page, page)
 c.ok('the README shows the loss',
      '| S3: PUT 4 KiB, 64 clients; requests/s (one run) | 400 | MinIO: **800** | MinIO: **800** |' in readme, readme)
-c.ok('it says where no peer flushes', 'close; operations/s | 400 | not measured | `weed mount`: 200 |' in readme, readme)
+c.ok('it names the best peer that flushes', 'close; operations/s | 400 | CephFS: 200 | `weed mount`: 200 |' in readme, readme)
 c.ok('and keeps the row of the other comparison', readme.count('\n| three nodes, modelled') == 1, readme)
+
+mounts = next(table for table in TABLES if table.section == 'mounts')
+save(mounts, lambda kind, _: [] if kind == 'CephFS' else [200])
+readme = render()[2]
+c.ok('the README says where no peer flushes', '(one run) | 200 | not measured | `weed mount`: 200 |' in readme, readme)
 
 for worst, figure in ('list of 1,000, 4 clients', 20), ('list of 1,000, CPU ms', 2000):
     ours = {'PUT 4 KiB, 64 clients': 100, worst: figure}
