@@ -139,6 +139,7 @@ def comparison(o):
 
     def turn(kind):
         target = targets[kind]
+        block_devices.wait_until_quiet()
         for rw in 'randread', 'randrw':
             yield rw, kind, {'rate': target.fio(total_bytes, 1, *random_options(rw, 10, o.scale))}
         for op, rate in zip(('write', 'read'), target.run(iozone.sequential, '512k', total_bytes // 2)):

@@ -39,6 +39,7 @@ FLOORS = """On the disk itself, the cheapest durable write takes {flush_ms:.2f} 
 a second, with a final `fsync`."""
 RETIRE_S = 15  # replaced needles are deleted after the next checkpoint
 KINDS = 'dfs', '`weed mount`', 'MooseFS'
+KINDS_WITH_CEPH = 'dfs', 'CephFS', '`weed mount`', 'MooseFS'
 MOUNT_COUNTS = 1, 2, 4, 8
 PATTERNS = ('write', '128k'), ('read', '128k'), ('randread', '4k'), ('randwrite', '4k')
 MEMORY_MIB = 256 + 128  # the default buffer, and the rest
@@ -100,7 +101,7 @@ def compare(o, mounts, rounds, loads, kinds=KINDS):
 
 def files_for(o, system, count):
     """A slower system gets fewer files, so that its runs take about as long."""
-    return max(1, round(o.scale * count / (4 if system.name in ('`weed mount`', 'CephFS') else 1)))
+    return max(1, round(o.scale * count / (4 if system.name == '`weed mount`' else 1)))
 
 
 def names(o, system, processes, mounts):
@@ -142,7 +143,7 @@ def comparison(o):
         return cubefs_patterns(system, round(256 * o.scale) * MIB, 1, 1, PATTERNS[:2])
     loads = [lambda s: names(o, s, 1, 1), lambda s: names(o, s, 16, 1), sequential, lambda s: names(o, s, 16, 8),
              lambda s: untar(s, archive, entries), lambda s: contents(o, s), lambda s: flushed_overwrites(o, s)]
-    return compare(o, 8, o.rounds, loads, (*KINDS, 'CephFS'))
+    return compare(o, 8, o.rounds, loads, KINDS_WITH_CEPH)
 
 
 # ---- the reference workloads ----

@@ -5,7 +5,7 @@ import statistics
 
 import production_floors
 import report
-from production_rows import CONTROLLER, DEPLOYED, DFS, PLAIN, ROWS, SETUPS, SYSTEM_OPENSSL, Row, Setup
+from production_rows import CONTROLLER, DEPLOYED, PLAIN, ROWS, SETUPS, SYSTEM_OPENSSL, Row, Setup
 from production_site import MIB
 from production_systems import SYSTEMS
 
@@ -121,10 +121,9 @@ class Figures:
         return table(['load', 'rate', 'compared with', 'ratio', 'target', 'floor', 'share of it', 'result'], lines)
 
     def lead(self, row: Row) -> float | None:
-        """The rate of the deployed dfs divided by that of the other store, if both were measured."""
-        if not row.targets or row.targets[0].peer in DFS:
-            return None
-        ours, theirs = self.median(row.name, DEPLOYED), self.median(row.name, row.targets[0].peer)
+        """The rate of the deployed dfs divided by that of the best other store, if both were measured."""
+        ours = self.median(row.name, DEPLOYED)
+        theirs = max((self.median(row.name, peer) or 0 for peer in row.peers()), default=0)
         return ours / theirs if ours and theirs else None
 
     def best_of(self, row: Row, peers: set[str]) -> str:
@@ -137,7 +136,7 @@ class Figures:
 
     def headline_cells(self, row: Row) -> list[str]:
         """The rate of the deployed dfs, that of the best peer that flushes, and that of the best peer of all."""
-        peers = {target.peer for target in row.targets} - set(DFS)
+        peers = row.peers()
         return [number(self.median(row.name, DEPLOYED)), self.best_of(row, peers & set(FLUSHING_PEERS)), self.best_of(row, peers)]
 
     def unflushed_text(self):

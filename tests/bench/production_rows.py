@@ -40,6 +40,10 @@ class Row:
     hops: int = 0
     has_md5: bool = False
 
+    def peers(self) -> set[str]:
+        """The other stores that its targets name."""
+        return {target.peer for target in self.targets} - set(DFS)
+
     def possible_systems(self):
         if self.load is loads.rebuild:
             return set(DFS) - {'dfs-fast'}

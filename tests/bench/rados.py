@@ -98,7 +98,7 @@ class Ceph:
         wait_for('the metadata server', lambda: 'up:active' in self.do('ceph', 'mds', 'stat'))
 
     def drop_cache(self) -> None:
-        """The OSD bypasses the page cache, and has a cache of its own."""
+        """The OSD keeps data in a cache of its own, not in the page cache."""
         self.do('ceph', 'daemon', os.path.join(self.folder, 'osd.0.asok'), 'cache', 'drop')
 
     def __exit__(self, *_):

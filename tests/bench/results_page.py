@@ -25,7 +25,7 @@ not**, as each section says. The systems take turns in each round, because the m
 is not touched beforehand: every server gets the same pause before its large writes. Figures are medians. A ratio is dfs divided by the best
 peer, with the range of the rounds. A floor does only part of the work. **Bold marks each peer that beats dfs.** KB means 1,024 bytes, and MB
 1,000,000. [DESIGN.md](DESIGN.md#the-projects-own-measurements) has the rest of the method, and the commands."""
-FLUSHING_PEERS = 'MinIO', 'CephFS', 'ceph', 'nbdkit-fua', 'weed-fsync'  # like dfs, they flush every write before they respond
+FLUSHING_PEERS = 'MinIO', 'ceph', 'nbdkit-fua', 'weed-fsync'  # like dfs, they flush every write before they respond
 
 
 class Line(NamedTuple):
@@ -63,9 +63,10 @@ TABLES = [
            *s3_lines('list of 1,000', 'list', 4, None, 0.2), Line('peak MiB under the small loads', 'memory', {}, 'mib', True)],
           {'nginx': 'nginx'}),
     Table('Shared file systems', 'mounts',
-          """dfs flushes every change of a name, every `close` and every `fsync`. CephFS (`ceph-fuse`, one OSD) waits for its disk only in
-          `fsync`. SeaweedFS and MooseFS leave flushing to the kernel, even after `fsync`. Reads use another mount than the writes
-          did, and the servers' files first leave the page cache; the gateway of dfs may still hold files of 4 KiB.""",
+          """dfs flushes every change of a name, every `close` and every `fsync`. CephFS (`ceph-fuse`, one OSD) waits for its disk in `fsync`,
+          and also in every direct write, which slows its sequential writes. SeaweedFS and MooseFS leave flushing to the kernel, even after
+          `fsync`. Reads use another mount than the writes did, and the servers' files first leave the page cache; the gateway of dfs may
+          still hold files of 4 KiB.""",
           'operations/s', ('`weed mount`', 'MooseFS', 'CephFS'),
           [Line('create, 1 process', None, {None: 0.5, '`weed mount`': 1}),
            *(Line(x, None, {None: 0.5, '`weed mount`': 1}) for x in ('unlink, 1 process', 'untar, entries')),
@@ -129,8 +130,9 @@ TABLES = [
            *(Line(f'{mode} 4 MiB, {c} clients, MiB/s', f'{mode}-{c}', published=figure, publisher='Ceph')
              for (mode, c), figure in published.RADOS.items())]),
     Table('Reference workloads on a virtual disk', 'disk_reference',
-          """Sheepdog 0.7.4 ran on six nodes with one SATA disk each. Here fio and iozone use ext4 on `nbdfuse`. Neither flushes, so nbdkit
-          flushes only with `fuamode=force`, and then for every write. Small reads may come from the memory of dfs.""",
+          """Sheepdog 0.7.4 ran on six nodes with one SATA disk each. Here fio and iozone use ext4 on `nbdfuse`. Neither tool flushes, so nbdkit
+          flushes only with `fuamode=force`, and then for every write. The rounds use the same disks, so nbdkit may overwrite blocks, whereas
+          dfs always appends. Small reads may come from the memory of dfs.""",
           'load', ('nbdkit', 'nbdkit-fua'),
           [*(Line(f"{'random read' if rw == 'randread' else 'four reads per write'}, 4 KiB, depth 10, IOPS", rw,
                   published=published.SHEEPDOG_RANDOM[rw, 10], publisher='Sheepdog') for rw in ('randread', 'randrw')),
@@ -207,6 +209,10 @@ class Result:
         """The name and the figure of the best of those peers."""
         kind = next((kind for kind in self.peers if kind in kinds), None)
         return 'not measured' if kind is None else f'{name_of(kind)}: {self.figure(kind)}'
+
+    def flushing_peers(self) -> tuple[str, ...]:
+        """CephFS counts only in the loads that call `fsync` for each write."""
+        return (*FLUSHING_PEERS, 'CephFS') if '`fsync`' in self.line.what else FLUSHING_PEERS
 
     def ratio_text(self):
         if not self.peers or (ratio := self.ratio(self.peers[0])) is None:
@@ -296,7 +302,7 @@ def with_headlines(readme, saved):
     """Replaces the README's rows for one node with the lines that have a headline, and the worst line."""
     measured = [x for table in TABLES for x in results_of(table, saved)]
     worst = min(measured, key=Result.lead)
-    rows = [['one node, worst result' if x is worst else 'one node', x.headline(), x.figure('dfs'), x.best_of(FLUSHING_PEERS),
+    rows = [['one node, worst result' if x is worst else 'one node', x.headline(), x.figure('dfs'), x.best_of(x.flushing_peers()),
              x.best_of(x.peers)] for x in measured if x.line.headline or x is worst]
     text = ''.join(f"| {' | '.join(row)} |\n" for row in rows)
     readme, count = re.subn(r'^(\| one node.*\n)+', lambda _: text, readme, count=1, flags=re.M)

@@ -59,9 +59,10 @@ c.ok('it names the best peer that flushes', 'close; operations/s | 400 | CephFS:
 c.ok('and keeps the row of the other comparison', readme.count('\n| three nodes, modelled') == 1, readme)
 
 mounts = next(table for table in TABLES if table.section == 'mounts')
-save(mounts, lambda kind, _: [] if kind == 'CephFS' else [200])
+save(mounts, lambda kind, line: [1] if (kind, line.what) == ('dfs', 'create, 1 process') else [200])
 readme = render()[2]
-c.ok('the README says where no peer flushes', '(one run) | 200 | not measured | `weed mount`: 200 |' in readme, readme)
+c.ok('CephFS is no flushing peer in a load without fsync', '(one run) | 1 | not measured | `weed mount`: **200** |' in readme, readme)
+save(mounts, lambda *_: [200])
 
 for worst, figure in ('list of 1,000, 4 clients', 20), ('list of 1,000, CPU ms', 2000):
     ours = {'PUT 4 KiB, 64 clients': 100, worst: figure}
