@@ -161,7 +161,7 @@ class Process:
         """Raises an error if the program has exited although the test has not stopped it."""
         p = self.p
         if self.running and p.poll() is not None and self.running and p is self.p:  # another thread may have restarted it meanwhile
-            log = self.last_log_text()[-3000:]
+            log = self.last_log_text()[-CRASH_LOG_BYTES:]
             last_line = log.strip().rpartition('\n')[2]  # the summary of a run shows only the first line of this message
             raise RuntimeError(f'{self} exited by itself with {p.returncode}: {last_line}\n{log}')
 
