@@ -20,6 +20,7 @@ from kit.fs.calls import Calls
 from kit.fs.faults import SHORT_INTERVALS, DrivenMount
 from kit.fs.mounts import error_of
 from kit.fs.servers import FsServer
+from kit.fs.users import frozen
 from kit.release import released_program
 from kit.system import free_port, temp_dir
 from kit.wait import eventually
@@ -53,15 +54,6 @@ def mounted(source='home', holder=None, **env):
 
 def buffering(source='home', holder=None, **env):
     return mounted(source, holder, MOUNT_WRITEBACK='1', **env)
-
-
-@contextlib.contextmanager
-def frozen(process):
-    process.freeze()
-    try:
-        yield
-    finally:
-        process.thaw()
 
 
 def new_directory(calls):
