@@ -49,9 +49,9 @@ LINE_CHARS = 600
 FAILURE_LINES = 8  # lines for each failed step at the end of the run, which may be all that somebody gets to see
 FAILURE_CHARS = 400
 WENT_WELL = re.compile(r'PASS |ok |# .*: [\d.]+ s$|\[ +(RUN|OK) +\]|  (CC|AR|LD|TEST|FUZZ|TIDY|PROTO) |\s*$')
-# A check of ours or of cmocka, the last line of a traceback, a sanitizer, a compiler.
+# A check of ours or of cmocka, the last line of a traceback, a sanitizer, a compiler, a daemon that has exited by itself.
 WENT_WRONG = re.compile(r' *FAIL|\[ +(ERROR|LINE|FAILED) +\]|[\w.]*(Error|Exception|Expired|Timeout|NoResponse)\b|'
-                        r'repeat with: |SUMMARY: |\S+ (runtime )?error: ')
+                        r'repeat with: |SUMMARY: |\S+ (runtime )?error: |# .* has exited with ')
 FRAME = re.compile(r' *File ".*?([^/]+)", line (\d+)')
 SLOWEST = 10
 

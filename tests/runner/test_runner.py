@@ -168,6 +168,12 @@ def a_step_that_hangs_is_killed(c):
     c.ok('it has failed', report.total() == [0, 1, 0] and 'killed at its time limit' in output, output)
 
 
+def the_exit_of_a_daemon_is_shown(c):
+    script = f'echo "# master has exited with -9; the end of its log:"; seq {2 * runner.END_LINES}; echo "FAIL a symptom"; exit 1'
+    _, output = report_of([shell_step('fails', script)], temp_dir())
+    c.ok('although it is far from the end', '# master has exited with -9' in output, output)
+
+
 def limits_follow_the_durations_and_the_machine(c):
     short, long = Step('short', []), Step('long', [])
     recorded = durations.Durations({'short': 1, 'long': 100})
@@ -191,5 +197,6 @@ run_cases(checks, [the_parts_have_every_step_once, a_case_that_the_gate_leaves_o
                    only_sources_change_the_fingerprint, a_c_test_is_repeated_only_if_its_own_inputs_change,
                    the_edit_of_a_script_repeats_no_other_script,
                    an_edit_selects_the_scripts_of_its_subject, a_step_needs_only_its_own_programs, repetitions_get_other_seeds,
-                   a_step_that_hangs_is_killed, limits_follow_the_durations_and_the_machine, a_lane_has_one_user])
+                   a_step_that_hangs_is_killed, the_exit_of_a_daemon_is_shown, limits_follow_the_durations_and_the_machine,
+                   a_lane_has_one_user])
 checks.done()
