@@ -299,11 +299,12 @@ def scorecard(saved):
 
 
 def with_headlines(readme, saved):
-    """Replaces the README's rows for one node with the lines that have a headline, and the worst line."""
+    """Replaces the README's rows for one node with the lines that have a headline, followed by the worst line."""
     measured = [x for table in TABLES for x in results_of(table, saved)]
     worst = min(measured, key=Result.lead)
+    shown = [x for x in measured if x.line.headline and x is not worst] + [worst]
     rows = [['one node, worst result' if x is worst else 'one node', x.headline(), x.figure('dfs'), x.best_of(x.flushing_peers()),
-             x.best_of(x.peers)] for x in measured if x.line.headline or x is worst]
+             x.best_of(x.peers)] for x in shown]
     text = ''.join(f"| {' | '.join(row)} |\n" for row in rows)
     readme, count = re.subn(r'^(\| one node.*\n)+', lambda _: text, readme, count=1, flags=re.M)
     if count == 0:

@@ -62,6 +62,7 @@ mounts = next(table for table in TABLES if table.section == 'mounts')
 save(mounts, lambda kind, line: [1] if (kind, line.what) == ('dfs', 'create, 1 process') else [200])
 readme = render()[2]
 c.ok('CephFS is no flushing peer in a load without fsync', '(one run) | 1 | not measured | `weed mount`: **200** |' in readme, readme)
+c.equal('the worst result is the last row', re.findall(r'(?m)^\| (one node[^|]*) \|', readme)[-1], 'one node, worst result')
 save(mounts, lambda *_: [200])
 
 for worst, figure in ('list of 1,000, 4 clients', 20), ('list of 1,000, CPU ms', 2000):
