@@ -73,7 +73,7 @@ bench-sizes: ## measure what grows with a store of up to 10^7 names, for bench/S
 	@python3 tests/bench/sizes.py --build $(B) $(OPTIONS)
 
 COMPARE = python3 tests/bench/results.py --build $(B)
-bench-results: deps-reference ## compare dfs with other systems, and write bench/RESULTS.md (25 minutes; run nothing else meanwhile)
+bench-results: deps-reference ## compare dfs with other systems, and write bench/RESULTS.md (30 minutes; run nothing else meanwhile)
 	@$(SUBMAKE) dfs $(B)/tests/bench/small_files
 	@$(COMPARE) $(ONLY:%=--only %)
 
