@@ -120,18 +120,22 @@ class Figures:
                  if self.is_affected(target.system) and self.values(row.name, target.system) and self.median(row.name, target.peer)]
         return table(['load', 'rate', 'compared with', 'ratio', 'target', 'floor', 'share of it', 'result'], lines)
 
+    def best_peer(self, row: Row, peers: set[str]) -> tuple[float | None, str | None]:
+        """The rate and the name of the fastest of those peers.  Both are None if none was measured."""
+        rates = [(rate, peer) for peer in peers if (rate := self.median(row.name, peer))]
+        return max(rates, default=(None, None))
+
     def lead(self, row: Row) -> float | None:
         """The rate of the deployed dfs divided by that of the best other store, if both were measured."""
         ours = self.median(row.name, DEPLOYED)
-        theirs = max((self.median(row.name, peer) or 0 for peer in row.peers()), default=0)
+        theirs, _ = self.best_peer(row, row.peers())
         return ours / theirs if ours and theirs else None
 
     def best_of(self, row: Row, peers: set[str]) -> str:
-        """The name and the rate of the best of those peers.  The rate is bold if it beats the deployed dfs."""
-        rates = [(rate, peer) for peer in peers if (rate := self.median(row.name, peer))]
-        if not rates:
+        """The README's cell for the best of those peers.  Its rate is bold if it beats the deployed dfs."""
+        rate, peer = self.best_peer(row, peers)
+        if peer is None:
             return 'not measured'
-        rate, peer = max(rates)
         return f'{name_of(peer)}: ' + (f'**{number(rate)}**' if rate > self.median(row.name, DEPLOYED) else number(rate))
 
     def headline_cells(self, row: Row) -> list[str]:
