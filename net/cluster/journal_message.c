@@ -200,6 +200,7 @@ static const struct field response_fields[] = {
     FIELD(journal_message, space.is_stop_over, "stopOver", FLAG),
     FIELD(journal_message, space.expects_servers, "expectsServers", FLAG),
     FIELD(journal_message, is_new_cluster, "newCluster", FLAG),
+    FIELD(journal_message, excluded_gateways, "excludedGateways", TEXT),
     {0},
 };
 

@@ -14,6 +14,7 @@
 
 #define JOURNAL_ROUTE             "/journal"
 #define REGISTER_ERROR_MAX        640u
+#define REGISTER_EXCLUDED_MAX     1024u
 #define REGISTER_PAGE_MAX         64u
 #define REGISTER_ROOMS_MAX        16u
 /* Numbers other than ids are below this, so that JSON can carry them and an increment cannot overflow. */
@@ -119,6 +120,9 @@ struct journal_message {
     struct journal_register *page; /* REGISTER_PAGE_MAX entries of the caller, or NULL */
     uint32_t page_count;
     bool is_new_cluster; /* a release after 0.6.0 has created the cluster */
+    /* After a RENEW or a TAKE of a partition: the addresses of the service's gateways that the leader has excluded, separated by
+     * commas.  If the call was rejected for that reason, with DFS_EBUSY, the caller is among them and `error` has the evidence. */
+    char excluded_gateways[REGISTER_EXCLUDED_MAX];
 };
 
 /* Appends the form; out->failed reports failure. */

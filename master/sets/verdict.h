@@ -1,0 +1,48 @@
+/* The leader's one verdict on each node (DESIGN.md, "Partial failures").  A node is a process: a volume server with the master and
+ * the gateways that run beside it, or a gateway of its own.  A faulty node gives up each role that the others can take over.  No
+ * safety rests on a verdict, so a wrong one costs only time.  Only the leader has verdicts.  Runs on the master's loop. */
+#ifndef DFS_MASTER_SETS_VERDICT_H
+#define DFS_MASTER_SETS_VERDICT_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "net/addr.h"
+
+#define VERDICT_TEXT_MAX 512u
+
+struct data_node;
+struct master_server;
+
+enum verdict_cause {
+    VERDICT_NONE,
+    VERDICT_LOST,        /* its volume server is not heard; the process may also have ended */
+    VERDICT_FAILED_WORK, /* its work with other nodes fails */
+    VERDICT_OWN_FAULT,   /* it says itself that it cannot work */
+    VERDICT_SLOW,        /* its disks */
+    VERDICT_CLOCK,
+    VERDICT_HELD_DOWN, /* it has failed again and again, and must first pass its probes for some time */
+};
+
+struct verdict {
+    enum verdict_cause cause;
+    char node[ADDR_TEXT_MAX];        /* the URL of its volume server, or else the address of the gateway */
+    char evidence[VERDICT_TEXT_MAX]; /* a clause that can follow "because" */
+    char remedy[VERDICT_TEXT_MAX];   /* a sentence for the operator */
+    bool is_running;                 /* something shows that its process runs, also if the cause is VERDICT_LOST */
+    bool is_excluded_from_writes;    /* false if puts need its volume server, or if it has none */
+    bool has_given_up_partitions;    /* false if no healthy gateway could take them, or if it has no gateway */
+};
+
+/* Each returns whether the node is faulty, and then fills in *out, which may be NULL.  The last two find the node by the address of
+ * its master ("host:port"), or by the peer address of its gateway. */
+bool verdict_on_server(const struct master_server *m, const struct data_node *n, struct verdict *out);
+bool verdict_on_master(const struct master_server *m, const char *address, struct verdict *out);
+bool verdict_on_gateway(const struct master_server *m, const char *address, struct verdict *out);
+/* Fills in the next faulty gateway that has no volume server beside it.  *cursor starts at 0.  Returns false after the last. */
+bool verdict_next_lone_gateway(const struct master_server *m, uint32_t *cursor, struct verdict *out);
+/* Whether this leader has lost more than half of the volume servers although they are known to run, so that its own node is the
+ * likely cause. */
+bool verdict_leader_is_cut_off(const struct master_server *m);
+
+#endif
