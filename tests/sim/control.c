@@ -25,7 +25,22 @@ EXPORT void sim_set_latency(int us);
 EXPORT void sim_impair_link(const char *from, const char *to, int port, int delay_ms);
 /* Limits the rate of what one host sends to another.  A segment that has to queue is lost with that probability. */
 EXPORT void sim_limit_link(const char *from, const char *to, int bytes_per_s, int loss_percent);
+/* Adds a struct packet_filter.  A host may be NULL, which matches all. */
+EXPORT void sim_filter_packets(const char *from, const char *to, int port, int loss_percent, int max_bytes);
+EXPORT void sim_forget_connections(const char *host);
+/* Ends all faults of the network. */
 EXPORT void sim_heal_links(void);
+
+/* Returns the id of a process's thread, in the order of their creation, or -1 after the last. */
+EXPORT int sim_thread_id(int pid, int index);
+/* Stops a thread if it is waiting, and returns whether it has. */
+EXPORT int sim_stop_thread(int pid, int tid);
+EXPORT void sim_resume_thread(int pid, int tid);
+
+/* Makes the allocations of at least that size fail in a process with preload/no_memory.c, or none if it is 0. */
+EXPORT void sim_refuse_memory(int pid, int bytes);
+/* For that library.  It spares the allocations that the code at `caller` makes for the simulation itself. */
+EXPORT int sim_is_memory_refused(size_t bytes, const void *caller);
 
 /* Sets the wall clock of a host ahead of the others, or behind them. */
 EXPORT void sim_set_clock(const char *host, int ahead_s);
@@ -105,9 +120,73 @@ void sim_limit_link(const char *from, const char *to, int bytes_per_s, int loss_
     tcp_add_rule(rule);
 }
 
+void sim_filter_packets(const char *from, const char *to, int port, int loss_percent, int max_bytes)
+{
+    struct packet_filter filter = {.port = port, .loss_percent = (uint32_t)loss_percent, .max_bytes = (uint32_t)max_bytes};
+
+    filter.from = from != NULL ? host_with(from)->ip : 0;
+    filter.to = to != NULL ? host_with(to)->ip : 0;
+    tcp_add_filter(filter);
+}
+
+void sim_forget_connections(const char *host)
+{
+    tcp_forget_connections(host_with(host)->ip);
+}
+
 void sim_heal_links(void)
 {
-    world->network.rule_count = 0;
+    tcp_heal();
+}
+
+static struct thread *first_thread(int pid)
+{
+    const struct process *p = process_find(pid);
+
+    return p != NULL ? p->threads : NULL;
+}
+
+int sim_thread_id(int pid, int index)
+{
+    for (const struct thread *t = first_thread(pid); t != NULL; t = t->next)
+        if (t->tid != 0 && index-- == 0)
+            return t->tid;
+    return -1;
+}
+
+int sim_stop_thread(int pid, int tid)
+{
+    for (struct thread *t = first_thread(pid); t != NULL; t = t->next) {
+        if (t->tid == tid && t->state == THREAD_WAITING) {
+            thread_set_stopped(t, true);
+            return true;
+        }
+    }
+    return false;
+}
+
+void sim_resume_thread(int pid, int tid)
+{
+    for (struct thread *t = first_thread(pid); t != NULL; t = t->next)
+        if (t->tid == tid)
+            thread_set_stopped(t, false);
+}
+
+void sim_refuse_memory(int pid, int bytes)
+{
+    struct process *p = process_find(pid);
+
+    if (p != NULL)
+        p->refused_bytes = (size_t)bytes;
+}
+
+int sim_is_memory_refused(size_t bytes, const void *caller)
+{
+    Dl_info own, callers;
+
+    if (self == NULL || self->process->refused_bytes == 0 || bytes < self->process->refused_bytes)
+        return false;
+    return dladdr(&world, &own) == 0 || dladdr(caller, &callers) == 0 || own.dli_fbase != callers.dli_fbase;
 }
 
 void sim_set_clock(const char *host, int ahead_s)

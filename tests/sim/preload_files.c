@@ -468,7 +468,7 @@ EXPORT int link(const char *existing, const char *path)
 /* Keeps what is about to lose its name readable for the undo log.  Returns -1 if there is no need. */
 static int hold(const struct location *at)
 {
-    return at->disk != NULL ? REAL(open)(at->path, O_PATH | O_NOFOLLOW | O_CLOEXEC) : -1;
+    return at->disk != NULL ? BEYOND_LIMIT(REAL(open)(at->path, O_PATH | O_NOFOLLOW | O_CLOEXEC)) : -1;
 }
 
 static int replaced(const struct location *from, const struct location *at, int held_fd, int rc)

@@ -355,7 +355,7 @@ static void send_signal(struct process *p, int number)
         return;
     }
     thread_resume(p->threads);
-    while (p->pid == pid && p->signals != 0 && !p->stopped)
+    while (p->pid == pid && p->signals != 0 && !p->stopped && !p->threads->stopped)
         sleep_for(10 * US, "kill");
 }
 

@@ -229,8 +229,10 @@ static ssize_t await_room(int fd, int flags)
 
 ssize_t socket_send(int fd, const struct iovec *iov, size_t count, int flags)
 {
-    size_t total = 0, done = 0;
+    size_t total = 0, done = 0, write_bytes = 0;
 
+    for (size_t i = 0; i < count; i++)
+        write_bytes += iov[i].iov_len;
     for (size_t i = 0; i < count;) {
         ssize_t room = await_room(fd, flags);
 
@@ -240,7 +242,7 @@ ssize_t socket_send(int fd, const struct iovec *iov, size_t count, int flags)
             break;
         size_t n = iov[i].iov_len - done < (size_t)room ? iov[i].iov_len - done : (size_t)room;
 
-        tcp_send(socket_of(fd), (const char *)iov[i].iov_base + done, n);
+        tcp_send(socket_of(fd), (const char *)iov[i].iov_base + done, n, write_bytes);
         total += n;
         done += n;
         if (done == iov[i].iov_len) {

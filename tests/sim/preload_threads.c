@@ -147,6 +147,8 @@ EXPORT int pthread_create(pthread_t *handle, const pthread_attr_t *attributes, v
 
     if (self == NULL)
         return REAL(pthread_create)(handle, attributes, main, arg);
+    if (self->process->refused_bytes != 0) /* there is no room for a stack */
+        return EAGAIN;
     has_exit_key = has_exit_key || pthread_key_create(&exit_key, leave_simulation) == 0;
     struct start *start = has_exit_key ? malloc(sizeof *start) : NULL;
 

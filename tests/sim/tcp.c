@@ -21,6 +21,13 @@
 #define SEGMENTS_PER_S      200       /* on a link with a rate limit */
 #define QUEUE_NS            (50 * MS) /* a single packet waits no longer, however many connections fill the link */
 
+/* Connections to which a filter applies */
+#define HEADER_BYTES     52
+#define JUMBO_DATA_BYTES (9000 - HEADER_BYTES)
+#define INITIAL_WINDOW   10
+#define WINDOW_MAX       128
+#define BACKOFF_LIMIT_NS (120 * SEC)
+
 #define SOCKETS_EACH(s) for (struct tcp_socket * (s) = NET->sockets; (s) < NET->sockets + NET->socket_count; (s)++)
 
 static uint64_t min_of(uint64_t a, uint64_t b)
@@ -117,8 +124,9 @@ static uint64_t queue_segment(struct tcp_socket *s)
 /* Without a rate limit, whatever a socket sends while an earlier segment is in flight arrives with that one. */
 static void transmit(struct tcp_socket *s)
 {
-    if (NET->due_ns[s - NET->sockets] != NEVER)
+    if (NET->due_ns[s - NET->sockets] != NEVER && !s->recovery.is_idle)
         return;
+    s->recovery.is_idle = false;
     uint64_t delay_ns = link_delay_ns(s->local, s->remote);
     uint64_t sent_ns = queue_segment(s);
 
@@ -133,6 +141,84 @@ void tcp_add_rule(struct link_rule rule)
     SOCKETS_EACH (s)
         if (s->state == SOCKET_CONNECTED && s->keepalive && is_cut_either_way(s))
             transmit(s); /* a probe */
+}
+
+/* ---- filters ---- */
+
+enum direction { OUTBOUND, INBOUND };
+
+static bool matches(const struct packet_filter *f, const struct tcp_socket *s, enum direction direction)
+{
+    struct address from = direction == OUTBOUND ? s->local : s->remote, to = direction == OUTBOUND ? s->remote : s->local;
+    bool is_for_listener = s->is_accepted == (direction == INBOUND);
+
+    return from.ip != to.ip && (f->from == 0 || f->from == from.ip) && (f->to == 0 || f->to == to.ip) &&
+           (f->port == LISTENING_PORTS ? is_for_listener : f->port == 0 || f->port == to.port);
+}
+
+static bool is_filtered(const struct tcp_socket *s)
+{
+    for (const struct packet_filter *f = NET->filters; f < NET->filters + NET->filter_count; f++)
+        if (matches(f, s, OUTBOUND) || matches(f, s, INBOUND))
+            return true;
+    return s->is_forgotten;
+}
+
+static bool is_too_large(const struct tcp_socket *s, size_t write_bytes)
+{
+    for (const struct packet_filter *f = NET->filters; f < NET->filters + NET->filter_count; f++)
+        if (f->max_bytes != 0 && min_of(write_bytes, JUMBO_DATA_BYTES) + HEADER_BYTES > f->max_bytes && matches(f, s, OUTBOUND))
+            return true;
+    return false;
+}
+
+/* Draws the fate of one packet that is not too large. */
+static bool passes(const struct tcp_socket *s, enum direction direction)
+{
+    for (const struct packet_filter *f = NET->filters; f < NET->filters + NET->filter_count; f++)
+        if (f->loss_percent != 0 && matches(f, s, direction) && random_between(1, 100) <= f->loss_percent)
+            return false;
+    return !s->is_forgotten &&
+           (direction == OUTBOUND ? link_delay_ns(s->local, s->remote) : link_delay_ns(s->remote, s->local)) != LINK_CUT;
+}
+
+/* Starts the wait for a keepalive anew, unless the socket has something else to send. */
+static void await_keepalive(struct tcp_socket *s)
+{
+    if (s->state != SOCKET_CONNECTED || !s->keepalive || s->broken || !is_filtered(s) ||
+        (NET->due_ns[s - NET->sockets] != NEVER && !s->recovery.is_idle))
+        return;
+    s->recovery.is_idle = true;
+    s->recovery.keepalives = 0;
+    set_due(s, world->now_ns + s->keepalive_idle_s * SEC);
+}
+
+void tcp_add_filter(struct packet_filter filter)
+{
+    if (NET->filter_count == FILTERS_MAX)
+        world_fail("more than %d filters", FILTERS_MAX);
+    NET->filters[NET->filter_count++] = filter;
+    SOCKETS_EACH (s)
+        if (!s->recovery.is_idle)
+            await_keepalive(s);
+}
+
+void tcp_forget_connections(uint32_t ip)
+{
+    SOCKETS_EACH (s) {
+        if (s->state == SOCKET_CONNECTED && (s->local.ip == ip) != (s->remote.ip == ip)) {
+            s->is_forgotten = true;
+            await_keepalive(s);
+        }
+    }
+}
+
+/* As in Linux, a sender notices it only at its next retransmission. */
+void tcp_heal(void)
+{
+    NET->rule_count = NET->filter_count = 0;
+    SOCKETS_EACH (s)
+        s->is_forgotten = s->recovery.is_wedged = false;
 }
 
 /* ---- allocation ---- */
@@ -317,6 +403,7 @@ static void finish_handshake(struct tcp_socket *s)
         peer->local = s->remote;
         peer->remote = s->local;
         peer->peer = s;
+        peer->is_accepted = true;
         s->peer = peer;
         while (last->next_queued != NULL)
             last = last->next_queued;
@@ -376,10 +463,130 @@ static void deliver_segment(struct tcp_socket *s, struct tcp_socket *to)
     announce(to);
 }
 
+/* ---- delivery through filters ---- */
+
+static void note_progress(struct tcp_socket *s)
+{
+    s->cut_since_ns = s->recovery.timeout_ns = s->recovery.unacknowledged = 0;
+}
+
+static void back_off(struct tcp_socket *s)
+{
+    struct recovery *r = &s->recovery;
+    bool is_connecting = s->state == SOCKET_CONNECTING;
+    uint64_t patience_ns = s->user_timeout_ms != 0 ? s->user_timeout_ms * MS : is_connecting ? CONNECT_TIMEOUT_NS : SEND_TIMEOUT_NS;
+
+    if (s->cut_since_ns == 0)
+        s->cut_since_ns = world->now_ns;
+    if (r->timeout_ns == 0)
+        r->timeout_ns = is_connecting ? SYN_RETRANSMIT_NS : RETRANSMIT_FIRST_NS;
+    else
+        r->timeout_ns = min_of(2 * r->timeout_ns, BACKOFF_LIMIT_NS);
+    r->window = 1;
+    if (world->now_ns < s->cut_since_ns + patience_ns)
+        set_due(s, min_of(world->now_ns + r->timeout_ns, s->cut_since_ns + patience_ns));
+    else
+        break_connection(s, ETIMEDOUT);
+}
+
+/* Returns how many of the bytes the peer has taken.  The caller decides when the rest follows. */
+static uint64_t deliver_bytes(struct tcp_socket *s, uint64_t n)
+{
+    uint32_t segment_bytes = s->segment_bytes;
+    uint64_t arrived = s->peer->arrived;
+
+    s->segment_bytes = (uint32_t)min_of(n, segment_bytes);
+    deliver_segment(s, s->peer);
+    s->segment_bytes = segment_bytes;
+    set_due(s, NEVER);
+    await_keepalive(s->peer);
+    return s->peer->arrived - arrived;
+}
+
+static void send_keepalive(struct tcp_socket *s)
+{
+    struct recovery *r = &s->recovery;
+    uint64_t silent_ns = (s->keepalive_idle_s + (uint64_t)r->keepalives * s->keepalive_interval_s) * SEC;
+
+    if (s->user_timeout_ms != 0 ? r->keepalives > 0 && silent_ns >= s->user_timeout_ms * MS : r->keepalives >= s->keepalive_count) {
+        break_connection(s, ETIMEDOUT);
+    } else if (passes(s, OUTBOUND) && passes(s, INBOUND)) {
+        deliver_bytes(s, 0);
+        await_keepalive(s);
+    } else {
+        r->keepalives++;
+        set_due(s, world->now_ns + s->keepalive_interval_s * SEC);
+    }
+}
+
+static uint64_t passable_bytes(const struct tcp_socket *s)
+{
+    return s->recovery.is_wedged ? s->recovery.passable_bytes : s->peer->sent - s->peer->arrived;
+}
+
+/* One round trip.  The packets before the first lost one arrive.  Any acknowledgement lets the sender go on at once, as a selective
+ * one does.  Without one it waits for its timeout, and sends nothing new until the old bytes are acknowledged. */
+static void send_window(struct tcp_socket *s)
+{
+    struct recovery *r = &s->recovery;
+    uint64_t bytes = r->unacknowledged > 0 ? 0 : passable_bytes(s), window = r->window != 0 ? r->window : INITIAL_WINDOW;
+    uint64_t packets = bytes == 0 ? 1 : min_of((bytes + JUMBO_DATA_BYTES - 1) / JUMBO_DATA_BYTES, window), in_order = 0;
+    bool is_acknowledged = false;
+
+    if (r->is_wedged && bytes == 0 && r->unacknowledged == 0)
+        packets = 0;
+    for (uint64_t i = 0; i < packets; i++) {
+        if (passes(s, OUTBOUND)) {
+            in_order += in_order == i;
+            is_acknowledged |= passes(s, INBOUND);
+        }
+    }
+    if (packets > 1 && !is_acknowledged) /* the tail loss probe */
+        is_acknowledged = passes(s, OUTBOUND) && passes(s, INBOUND);
+    uint64_t taken = in_order > 0 ? deliver_bytes(s, min_of(bytes, in_order * JUMBO_DATA_BYTES)) : 0;
+
+    r->passable_bytes -= r->is_wedged ? taken : 0;
+    r->unacknowledged += taken;
+    if (!is_acknowledged) {
+        back_off(s);
+        return;
+    }
+    note_progress(s);
+    r->window = (uint32_t)(in_order < packets ? window / 2 + 1 : min_of(window + 1, WINDOW_MAX));
+    if (s->peer->arrived < s->peer->sent)
+        transmit(s);
+    else
+        await_keepalive(s);
+}
+
+static void deliver_filtered(struct tcp_socket *s)
+{
+    if (s->state == SOCKET_CONNECTING) {
+        if (passes(s, OUTBOUND) && passes(s, INBOUND)) {
+            note_progress(s);
+            finish_handshake(s);
+        } else {
+            back_off(s);
+        }
+    } else if (s->broken || s->reset_sent) {
+        if (s->reset_sent && passes(s, OUTBOUND)) /* a reset is not repeated */
+            deliver_bytes(s, passable_bytes(s));
+    } else if (s->recovery.is_idle) {
+        send_keepalive(s);
+    } else {
+        send_window(s);
+    }
+}
+
 /* Data passes a link that is cut only in the opposite direction, but its sender gets no acknowledgement and may time out. */
 static void deliver(struct tcp_socket *s)
 {
     set_due(s, NEVER);
+    if (is_filtered(s)) {
+        deliver_filtered(s);
+        return;
+    }
+    s->recovery = (struct recovery){0};
     if (s->peer != NULL && link_delay_ns(s->local, s->remote) != LINK_CUT)
         deliver_segment(s, s->peer);
     if (is_cut_either_way(s)) {
@@ -457,13 +664,17 @@ static void count_crossing(const struct tcp_socket *s, size_t n)
         from->crossed_bytes += n;
 }
 
-void tcp_send(struct tcp_socket *s, const void *p, size_t n)
+void tcp_send(struct tcp_socket *s, const void *p, size_t n, size_t write_bytes)
 {
     char *buffer = NET->buffers[s->peer - NET->sockets];
     size_t at = s->peer->sent % SOCKET_BUFFER_BYTES, first = min_of(n, SOCKET_BUFFER_BYTES - at);
 
     if (n == 0)
         return;
+    if (!s->recovery.is_wedged && is_too_large(s, write_bytes)) {
+        s->recovery.passable_bytes = passable_bytes(s);
+        s->recovery.is_wedged = true;
+    }
     copy(buffer + at, p, first);
     copy(buffer, (const char *)p + first, n - first);
     s->peer->sent += n;
@@ -533,5 +744,9 @@ uint32_t tcp_events(const struct tcp_socket *s, uint32_t wanted)
 
 uint32_t tcp_unacknowledged(const struct tcp_socket *s)
 {
-    return s->peer == NULL ? 0 : (uint32_t)(s->peer->sent - min_of(s->peer->arrived, s->peer->read + SOCKET_BUFFER_BYTES / 2));
+    if (s->peer == NULL)
+        return 0;
+    uint64_t received = min_of(s->peer->arrived, s->peer->read + SOCKET_BUFFER_BYTES / 2);
+
+    return (uint32_t)(s->peer->sent - received + s->recovery.unacknowledged);
 }

@@ -11,6 +11,8 @@
 #define SOCKETS_MAX         8192
 #define SOCKET_BUFFER_BYTES (1u << 20) /* the send buffer and the peer's receive buffer together */
 #define LINK_RULES_MAX      1024
+#define FILTERS_MAX         256
+#define LISTENING_PORTS     (-1)
 #define LINK_CUT            UINT64_MAX
 #define LINK_REFUSES        1u /* a delay, in ns, which stands for a firewall that refuses new connections */
 
@@ -22,6 +24,17 @@ struct address {
 };
 
 enum socket_state { SOCKET_FREE, SOCKET_NEW, SOCKET_LISTENING, SOCKET_CONNECTING, SOCKET_CONNECTED };
+
+/* What a sender remembers while a filter applies to its connection. */
+struct recovery {
+    uint64_t timeout_ns;     /* until the next retransmission; 0 if the last one was acknowledged */
+    uint64_t unacknowledged; /* bytes that have arrived */
+    uint32_t window;         /* packets in one round trip; 0: the initial number */
+    bool is_wedged;          /* by a packet that is too large */
+    uint64_t passable_bytes; /* those before that packet which have yet to arrive */
+    bool is_idle;            /* only a keepalive is due */
+    uint32_t keepalives;     /* sent without a response */
+};
 
 struct tcp_socket {
     enum socket_state state;
@@ -38,6 +51,9 @@ struct tcp_socket {
     bool fin_sent, fin_arrived, reset_sent;
     bool broken; /* by a reset, a timeout or a failure to connect */
     bool reset_on_close;
+    bool is_accepted;  /* it is the end with the listening port */
+    bool is_forgotten; /* by a firewall, which drops all its packets */
+    struct recovery recovery;
 
     uint32_t segment_bytes; /* the most that its next delivery carries */
     uint64_t cut_since_ns;  /* since when what it sends is being lost; 0 if it is not */
@@ -56,12 +72,21 @@ struct link_rule {
     uint64_t idle_ns;      /* when it will have carried all that is queued */
 };
 
+/* Drops single packets, including acknowledgements, as a firewall or a bad link does.  It spares those within one host. */
+struct packet_filter {
+    uint32_t from, to;     /* 0 matches any address */
+    int port;              /* of the destination; 0 matches any, and LISTENING_PORTS any that accepts connections */
+    uint32_t loss_percent; /* of the matching packets */
+    uint32_t max_bytes;    /* larger IP packets are lost, and no ICMP message says so; 0: no limit */
+};
+
 struct network {
     uint64_t next_due_ns; /* no delivery is earlier */
     uint64_t latency_ns;  /* a segment takes from half to one and a half times as long */
-    uint32_t socket_count, rule_count;
+    uint32_t socket_count, rule_count, filter_count;
     uint16_t next_port;
     struct link_rule rules[LINK_RULES_MAX];
+    struct packet_filter filters[FILTERS_MAX];
     uint64_t due_ns[SOCKETS_MAX]; /* when all that a socket has sent arrives */
     struct tcp_socket sockets[SOCKETS_MAX];
     char buffers[SOCKETS_MAX][SOCKET_BUFFER_BYTES]; /* only the pages that are used take memory */
@@ -92,8 +117,8 @@ struct tcp_socket *tcp_accept(struct tcp_socket *listener);
 /* Returns the number of bytes that can be sent now, which is not 0. */
 ssize_t tcp_send_room(struct tcp_socket *s);
 
-/* `n` must not exceed tcp_send_room(). */
-void tcp_send(struct tcp_socket *s, const void *p, size_t n);
+/* `n` must not exceed tcp_send_room().  `write_bytes` is the size of the whole write of which these bytes are a part. */
+void tcp_send(struct tcp_socket *s, const void *p, size_t n, size_t write_bytes);
 
 /* Returns the number of bytes, or 0 at the end of the stream.  With p == NULL they are discarded. */
 ssize_t tcp_receive(struct tcp_socket *s, void *p, size_t n, bool peek);
@@ -106,6 +131,13 @@ uint32_t tcp_events(const struct tcp_socket *s, uint32_t wanted);
 uint32_t tcp_unacknowledged(const struct tcp_socket *s);
 
 void tcp_add_rule(struct link_rule rule);
+void tcp_add_filter(struct packet_filter filter);
+
+/* Drops all further packets of the connections that an address now has with others. */
+void tcp_forget_connections(uint32_t ip);
+
+/* Ends all rules and filters, and the effect of tcp_forget_connections(). */
+void tcp_heal(void);
 
 /* Delivers what is due.  The scheduler calls it. */
 void tcp_deliver(void);

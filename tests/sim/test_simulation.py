@@ -5,6 +5,7 @@ sim: yes"""
 import contextlib
 import ctypes
 import errno
+import fcntl
 import os
 import pathlib
 import pickle
@@ -15,13 +16,14 @@ import socket
 import struct
 import subprocess
 import sys
+import termios
 import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit import simulation
 from kit.checks import Checks, arguments, run_cases
 from kit.node import empty_directory
-from kit.system import ROOT, kill_at_exit, run, temp_dir
+from kit.system import ROOT, kill_at_exit, preload, run, temp_dir
 
 arguments(__doc__)
 checks = Checks()
@@ -35,7 +37,7 @@ KEEP_SIZE = 1  # FALLOC_FL_KEEP_SIZE
 OLD, NEW = b'o' * 2048, b'n' * 1024
 
 AGENT = '''
-import _socket, os, pickle, sys, time
+import _socket, _thread, os, pickle, sys, time
 
 def on(path, action, flags=os.O_RDWR | os.O_CREAT):
     fd = os.open(path, flags)
@@ -48,6 +50,19 @@ def put(path, data, pos=0): return on(path, lambda fd: os.pwrite(fd, data, pos))
 def get(path): return on(path, lambda fd: os.read(fd, 100))
 def flush(path): return on(path, os.fsync, os.O_RDONLY)
 
+def allocates(n):
+    try:
+        return len(bytes(n)) == n
+    except MemoryError:
+        return False
+
+def tick(name):
+    on('/proc/thread-self/comm', lambda fd: os.write(fd, name.encode()), os.O_WRONLY)
+    while True:
+        ticks[name] = ticks.get(name, 0) + 1
+        time.sleep(1)
+
+ticks = {}
 while line := sys.stdin.readline():
     try:
         result = eval(line)
@@ -94,9 +109,9 @@ wait_forever()
 class Agent:
     """A process on HOST that evaluates expressions.  The result of one that fails is the negative errno."""
 
-    def __init__(self, directory=None):
+    def __init__(self, directory=None, **env):
         self.p = subprocess.Popen([*PYTHON, AGENT], stdin=subprocess.PIPE, stdout=subprocess.PIPE, cwd=directory,
-                                  env={**os.environ, 'SIM_HOST': HOST})
+                                  env={**os.environ, 'SIM_HOST': HOST, **env})
         kill_at_exit(self.p)
 
     def begin(self, expression):
@@ -200,6 +215,107 @@ def links_are_cut_and_delayed(c):
         time.sleep(10)
         c.equal('a sender times out', s.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR), errno.ETIMEDOUT)
         simulation.control.sim_heal_links()
+
+
+def unacknowledged(s):
+    return struct.unpack('i', fcntl.ioctl(s, termios.TIOCOUTQ, bytes(4)))[0]
+
+
+def connects(agent, listener):
+    return agent(f'(t := _socket.socket()).settimeout(2) or t.connect_ex({listener.getsockname()})') == 0
+
+
+@contextlib.contextmanager
+def healed_afterwards():
+    try:
+        yield
+    finally:
+        simulation.control.sim_heal_links()
+
+
+def a_port_is_dropped_in_one_direction(c):
+    agent = Agent()
+    with socket.create_server((SCRIPT_HOST, 0)) as first, socket.create_server((SCRIPT_HOST, 0)) as second:
+        with healed_afterwards():
+            simulation.drop_packets(None, SCRIPT_HOST, first.getsockname()[1])
+            c.equal('only that port is unreachable', [connects(agent, first), connects(agent, second)], [False, True])
+        with healed_afterwards(), agent.connect() as s:
+            simulation.drop_packets(None, SCRIPT_HOST, simulation.LISTENING_PORTS)
+            c.equal('no listening port is reachable', [connects(agent, first), connects(agent, second)], [False, False])
+            port = agent('(l := _socket.socket()).listen() or l.getsockname()[1]')
+            socket.create_connection((HOST, port), 1).close()
+            socket.create_connection(first.getsockname(), 1).close()
+            s.send(b'one')
+            time.sleep(1)
+            s.send(b'two')
+            time.sleep(1)
+            c.equal('the first response arrives, but is not acknowledged', (agent('s.recv(9)'), unacknowledged(s)), (b'one', 6))
+
+
+def a_large_write_wedges_its_connection(c):
+    agent = Agent()
+    with agent.connect() as s:
+        with healed_afterwards():
+            simulation.limit_packet_size(HOST, None)
+            agent('s.send(bytes(1448)), s.send(bytes(1448)), s.sendmsg([bytes(1000), bytes(449)]), s.send(b"x")')
+            time.sleep(1)
+            c.equal('the writes before it pass', len(s.recv(9999)), 2 * 1448)
+            s.send(bytes(5000))
+            c.equal('so does the other direction', agent('len(s.recv(9999))'), 5000)
+            c.ok('a small write after it does not', not is_readable(s, 13))
+        c.equal('the rest comes with the retransmission after 25.4 s', [is_readable(s, 11), is_readable(s, 1)], [False, True])
+        c.equal('and is complete', len(s.recv(9999)), 1450)
+
+
+def lost_packets_are_retransmitted(c):
+    agent, delays = Agent(), []
+    with healed_afterwards(), agent.connect() as s:
+        simulation.drop_packets(HOST, None, percent=30)
+        for _ in range(200):
+            began = time.monotonic()
+            agent('s.send(b"x")')
+            s.recv(1)
+            delays.append(round(time.monotonic() - began, 1))
+        c.ok('about 30 % are late', 35 < sum(delay > 0 for delay in delays) < 85, delays)
+        c.ok('the timeout doubles', {0.2, 0.6} <= set(delays) <= {round(0.2 * (2 ** n - 1), 1) for n in range(10)}, delays)
+        agent('s.sendall(bytes(range(250)) * 2000), s.close()')
+        c.ok('a long stream arrives intact', s.recv(600000, socket.MSG_WAITALL) == bytes(range(250)) * 2000)
+
+
+def connections_are_forgotten(c):
+    agent = Agent()
+    idle = agent.connect()
+    agent('(kept := s).fileno()')
+    with healed_afterwards(), idle, agent.connect() as s:
+        s.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, 5000)
+        idle.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
+        for option in socket.TCP_KEEPIDLE, socket.TCP_KEEPINTVL, socket.TCP_KEEPCNT:
+            idle.setsockopt(socket.IPPROTO_TCP, option, 3)
+        simulation.forget_connections(HOST)
+        agent('s.send(b"lost"), s.close()')
+        s.send(b'lost')
+        c.equal('a sender hears nothing until its timeout', [is_readable(s, 4.9), is_readable(s, 0.2)], [False, True])
+        c.equal('keepalives end an idle connection', [is_readable(idle, 6.5), is_readable(idle, 1)], [False, True])
+        c.equal('both time out', [x.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR) for x in (s, idle)], [errno.ETIMEDOUT] * 2)
+        with agent.connect() as new:
+            c.equal('a new connection works', [agent('s.send(b"x")'), new.recv(1)], [1, b'x'])
+
+
+def one_thread_is_stopped(c):
+    agent = Agent()
+    agent('[_thread.start_new_thread(tick, (name,)) for name in "ab"], time.sleep(0.5)')
+    with simulation.stopped_thread(agent.p.pid, 'b'):
+        c.equal('the others go on', agent('time.sleep(5) or ticks'), {'a': 6, 'b': 1})
+    c.equal('it resumes', agent('time.sleep(0.1) or ticks'), {'a': 6, 'b': 2})
+
+
+def a_process_lacks_memory_or_descriptors(c):
+    agent = Agent(temp_dir(), LD_PRELOAD=preload('no_memory'))
+    with simulation.no_memory(agent.p.pid, 500000):
+        c.equal('only large allocations fail', agent('allocates(400000), allocates(600000)'), (True, False))
+    with simulation.no_descriptors(agent.p.pid):
+        c.equal('nothing can be opened', [agent('put("f", b"x")'), agent('_socket.socket()')], [-errno.EMFILE] * 2)
+    c.equal('both faults end', agent('allocates(600000), put("f", b"x")'), (True, 1))
 
 
 def a_reset_differs_from_a_close(c):
@@ -306,6 +422,8 @@ def a_power_cut_loses_only_what_is_not_flushed(c):
 run_cases(checks, [a_seed_fixes_the_schedule, a_seed_fixes_the_random_bytes_of_openssl, the_locks_of_python_take_no_time,
                    a_failure_can_be_repeated,
                    a_crashed_process_passes_on_its_turn, a_deadlock_is_reported, blocking_outside_the_scheduler_is_reported,
-                   links_are_cut_and_delayed, a_reset_differs_from_a_close, a_host_has_its_own_wall_clock, disks_fail, one_file_fails,
+                   links_are_cut_and_delayed, a_port_is_dropped_in_one_direction, a_large_write_wedges_its_connection,
+                   lost_packets_are_retransmitted, connections_are_forgotten, one_thread_is_stopped, a_process_lacks_memory_or_descriptors,
+                   a_reset_differs_from_a_close, a_host_has_its_own_wall_clock, disks_fail, one_file_fails,
                    a_preallocation_cannot_fill_the_machine, a_power_cut_loses_only_what_is_not_flushed])
 checks.done()

@@ -45,7 +45,7 @@ static int open_log(struct disk *disk)
         REAL(rename)(path, old);
         disk->rotated_ns = world->now_ns;
     }
-    return REAL(open)(path, O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC, 0644);
+    return BEYOND_LIMIT(REAL(open)(path, O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC, 0644));
 }
 
 /* The descriptor may not be open for reading. */
@@ -54,7 +54,7 @@ static char *read_range(int fd, uint64_t pos, uint64_t n)
     char path[32], *data = malloc(n);
 
     snprintf(path, sizeof path, "/proc/self/fd/%d", fd);
-    int reader = REAL(open)(path, O_RDONLY | O_CLOEXEC);
+    int reader = BEYOND_LIMIT(REAL(open)(path, O_RDONLY | O_CLOEXEC));
 
     if (data == NULL || REAL(pread)(reader, data, n, (off_t)pos) != (ssize_t)n)
         world_fail("cannot save the bytes of a file for a power cut: %s", strerror(errno));

@@ -12,6 +12,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
+#include <sys/resource.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
@@ -63,6 +64,15 @@ uint64_t random_between(uint64_t low, uint64_t high)
     return low + random_next(&world->random) % (high - low + 1);
 }
 
+uint64_t swap_descriptor_limit(uint64_t limit)
+{
+    struct rlimit old;
+
+    getrlimit(RLIMIT_NOFILE, &old);
+    setrlimit(RLIMIT_NOFILE, &(struct rlimit){limit < old.rlim_max ? limit : old.rlim_max, old.rlim_max});
+    return old.rlim_cur;
+}
+
 /* ---- the list of ready threads ---- */
 
 static void ready_add(struct thread *t)
@@ -83,7 +93,7 @@ void thread_resume(struct thread *t)
         return;
     t->state = THREAD_READY;
     world->deadlines_ns[t - world->threads] = NEVER;
-    if (!t->process->stopped)
+    if (!t->process->stopped && !t->stopped)
         ready_add(t);
 }
 
@@ -160,6 +170,13 @@ void thread_free(struct thread *t)
     t->state = THREAD_FREE;
 }
 
+void thread_set_stopped(struct thread *t, bool stopped)
+{
+    if (t->stopped != stopped && t->state == THREAD_READY && !t->process->stopped)
+        stopped ? ready_remove(t) : ready_add(t);
+    t->stopped = stopped;
+}
+
 struct process *process_find(pid_t pid)
 {
     for (struct process *p = world->processes; p < world->processes + PROCESSES_MAX; p++)
@@ -194,7 +211,7 @@ void process_set_stopped(struct process *p, bool stopped)
         return;
     p->stopped = stopped;
     for (struct thread *t = p->threads; t != NULL; t = t->next)
-        if (t->state == THREAD_READY)
+        if (t->state == THREAD_READY && !t->stopped)
             stopped ? ready_remove(t) : ready_add(t);
     wake_kernel_waiters();
 }
@@ -208,7 +225,7 @@ static void pause_briefly(void)
 
 bool process_has_ended(pid_t pid, int timeout_ms)
 {
-    struct pollfd p = {.fd = (int)syscall(SYS_pidfd_open, pid, 0), .events = POLLIN};
+    struct pollfd p = {.fd = BEYOND_LIMIT(syscall(SYS_pidfd_open, pid, 0)), .events = POLLIN};
     struct timespec timeout = {timeout_ms / 1000, (long)(timeout_ms % 1000 * MS)};
     long n;
 
@@ -228,7 +245,7 @@ char thread_kernel_state(pid_t pid, pid_t tid)
     char text[128] = "";
 
     snprintf(text, sizeof text, "/proc/%d/task/%d/stat", pid, tid);
-    int fd = (int)syscall(SYS_openat, AT_FDCWD, text, O_RDONLY | O_CLOEXEC);
+    int fd = BEYOND_LIMIT(syscall(SYS_openat, AT_FDCWD, text, O_RDONLY | O_CLOEXEC));
     long n = syscall(SYS_read, fd, text, sizeof text - 2);
     const char *name_end = n > 0 ? memrchr(text, ')', (size_t)n) : NULL;
 
@@ -303,7 +320,7 @@ static void trace_turn(const struct thread *self, const char *why, const struct 
     int n =
         snprintf(line, sizeof line, "%" PRIu64 " process %d thread %u %s, next %u\n", world->now_ns,
                  self != NULL ? (int)(self->process - world->processes) : -1, self != NULL ? self->serial : 0, why, next->serial);
-    long fd = syscall(SYS_openat, AT_FDCWD, world->trace, O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC, 0644);
+    int fd = BEYOND_LIMIT(syscall(SYS_openat, AT_FDCWD, world->trace, O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC, 0644));
 
     syscall(SYS_write, fd, line, n);
     syscall(SYS_close, fd);

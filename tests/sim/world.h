@@ -5,6 +5,7 @@
 #ifndef DFS_TESTS_SIM_WORLD_H
 #define DFS_TESTS_SIM_WORLD_H
 
+#include <errno.h>
 #include <pthread.h>
 #include <stdbool.h>
 #include <stdint.h>
@@ -44,6 +45,7 @@ struct process {
     bool stopped;
     uint64_t signals; /* bit N - 1: signal N has been sent, and the main thread has yet to raise it */
     uint64_t random;
+    size_t refused_bytes;   /* allocations of this size or more fail; 0: none does */
     struct host *host;      /* NULL for the machine of the script */
     struct thread *threads; /* the main thread first */
 };
@@ -66,7 +68,7 @@ struct thread {
     pid_t tid;
     pthread_t handle;
     uint64_t cpu_ns, waiting_since;
-    bool timed_out;
+    bool timed_out, stopped;
     struct wakeups wakeups;
 };
 
@@ -149,6 +151,23 @@ uint64_t random_next(uint64_t *state);
 /* Returns a number from `low` to `high`, both included, from the generator of the schedule. */
 uint64_t random_between(uint64_t low, uint64_t high);
 
+/* Evaluates a call that opens a descriptor for the simulation's own use.  That succeeds even if the process has none left. */
+#define BEYOND_LIMIT(call)                                                                                                         \
+    ({                                                                                                                             \
+        int fd_ = (int)(call);                                                                                                     \
+                                                                                                                                   \
+        if (fd_ == -1 && errno == EMFILE) {                                                                                        \
+            uint64_t limit_ = swap_descriptor_limit(UINT64_MAX);                                                                   \
+                                                                                                                                   \
+            fd_ = (int)(call);                                                                                                     \
+            swap_descriptor_limit(limit_);                                                                                         \
+        }                                                                                                                          \
+        fd_;                                                                                                                       \
+    })
+
+/* Sets the caller's soft limit, at most to the hard one, and returns the former. */
+uint64_t swap_descriptor_limit(uint64_t limit);
+
 /* ---- processes and threads ---- */
 
 /* Returns a new process with pid -1 and a main thread, which is ready. */
@@ -175,6 +194,9 @@ char thread_kernel_state(pid_t pid, pid_t tid);
 /* Returns a new thread, which is ready. */
 struct thread *thread_new(struct process *p);
 void thread_free(struct thread *t);
+
+/* A stopped thread gets no turn, whatever wakes it. */
+void thread_set_stopped(struct thread *t, bool stopped);
 
 /* ---- scheduling ---- */
 

@@ -6,12 +6,17 @@ import functools
 import glob
 import itertools
 import os
+import pathlib
 import random
 import re
+import resource
 import shlex
 import subprocess
 import sys
 import threading
+import time
+from collections.abc import Iterator
+from typing import Optional
 
 from kit.simulation import power_cut
 
@@ -23,6 +28,8 @@ PRIVATE_DIRECTORY = '/tmp/dfs-sim'  # FIXED_DIRECTORY of tests/sim/simulate.c
 DISK_FAULTS = {'full': 1, 'slow': 2, 'failing': 4, 'hanging': 8, 'dead': 16, 'spinning': 32}
 FILE_FAULTS = {'reads fail': 1, 'writes fail': 2, 'flushes fail': 4, 'a write heals': 8}
 SPINNING_FLUSH_S = 0.1
+LISTENING_PORTS = -1
+STOP_ATTEMPTS = 1000
 USER_HOME = os.path.expanduser('~')
 
 control = ctypes.PyDLL(None)  # the functions of tests/sim/control.c
@@ -108,6 +115,74 @@ def impair_link(sender: str, receiver: str, port: int = 0, delay_ms: int = -1) -
 def limit_link(sender: str, receiver: str, mbit: float, loss_percent: int = 0) -> None:
     """Limits the rate of what one address sends to another, until control.sim_heal_links().  Only a busy link loses segments."""
     control.sim_limit_link(sender.encode(), receiver.encode(), int(mbit * 1e6 / 8), loss_percent)
+
+
+def filter_packets(sender: Optional[str], receiver: Optional[str], port: int, loss_percent: int, max_bytes: int) -> None:
+    control.sim_filter_packets(sender and sender.encode(), receiver and receiver.encode(), port, loss_percent, max_bytes)
+
+
+def drop_packets(sender: Optional[str], receiver: Optional[str], port: int = 0, percent: int = 100) -> None:
+    """Drops packets in one direction, until control.sim_heal_links().  None is any other address.  `port` is that of the destination, and
+    may be LISTENING_PORTS."""
+    filter_packets(sender, receiver, port, percent, 0)
+
+
+def drop_around(host: str, percent: int = 100) -> None:
+    """drop_packets() between an address and all others, in both directions."""
+    drop_packets(host, None, percent=percent)
+    drop_packets(None, host, percent=percent)
+
+
+def limit_packet_size(sender: Optional[str], receiver: Optional[str], max_bytes: int = 1500) -> None:
+    """A write that needs a larger packet wedges its connection in that direction, until control.sim_heal_links()."""
+    filter_packets(sender, receiver, 0, 0, max_bytes)
+
+
+def forget_connections(host: str) -> None:
+    """Drops the packets of the connections that an address now has with others, until control.sim_heal_links().  New ones work."""
+    control.sim_forget_connections(host.encode())
+
+
+def threads_of(pid: int) -> dict[int, str]:
+    """{id: name}, in the order of their creation."""
+    ids = itertools.takewhile(lambda tid: tid != -1, (control.sim_thread_id(pid, i) for i in itertools.count()))
+    return {tid: pathlib.Path(f'/proc/{pid}/task/{tid}/comm').read_text().strip() for tid in list(ids)}
+
+
+@contextlib.contextmanager
+def stopped_thread(pid: int, pattern: str, index: int = 0) -> Iterator[None]:
+    """Stops a thread whose whole name matches, by default the first, at a moment when it waits."""
+    tid = [tid for tid, name in threads_of(pid).items() if re.fullmatch(pattern, name)][index]
+    if not any(control.sim_stop_thread(pid, tid) or time.sleep(0.001) for _ in range(STOP_ATTEMPTS)):
+        raise RuntimeError(f'the thread {pattern} never waits')
+    try:
+        yield
+    finally:
+        control.sim_resume_thread(pid, tid)
+
+
+@contextlib.contextmanager
+def no_memory(pid: int, from_bytes: int = 1) -> Iterator[None]:
+    """Allocations of at least that size fail, and no thread starts.  The process needs LD_PRELOAD=kit.system.preload('no_memory')."""
+    if 'no_memory.so' not in pathlib.Path(f'/proc/{pid}/maps').read_text():
+        raise RuntimeError('the process has not loaded preload/no_memory.c')
+    control.sim_refuse_memory(pid, from_bytes)
+    try:
+        yield
+    finally:
+        control.sim_refuse_memory(pid, 0)
+
+
+@contextlib.contextmanager
+def no_descriptors(pid: int) -> Iterator[None]:
+    """Lowers the limit to the first free descriptor, so the process can only reuse those that it closes."""
+    used, limits = set(map(int, os.listdir(f'/proc/{pid}/fd'))), resource.prlimit(pid, resource.RLIMIT_NOFILE)
+    resource.prlimit(pid, resource.RLIMIT_NOFILE, (min(set(range(len(used) + 1)) - used), limits[1]))
+    try:
+        yield
+    finally:
+        if threads_of(pid):
+            resource.prlimit(pid, resource.RLIMIT_NOFILE, limits)
 
 
 class Disk:
