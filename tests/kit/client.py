@@ -24,11 +24,12 @@ def observe(addr, method, status, headers):
 
 
 class Client:
-    """One connection that is kept alive; a request that finds it closed is sent once more if it never got a response."""
+    """One connection that is kept alive; a request that finds it closed is sent once more if it never got a response,
+    unless `repeats` is false."""
     plain_connection = http.client.HTTPConnection
 
-    def __init__(self, addr, timeout=PATIENCE_S, tls=None):
-        self.addr, self.timeout, self.tls, self.c = addr, timeout, tls or cluster_tls, None
+    def __init__(self, addr, timeout=PATIENCE_S, tls=None, repeats=True):
+        self.addr, self.timeout, self.tls, self.repeats, self.c = addr, timeout, tls or cluster_tls, repeats, None
 
     def close(self):
         if self.c is not None:
@@ -49,7 +50,7 @@ class Client:
                 self.close()
         except (OSError, http.client.HTTPException) as e:
             self.close()
-            if not fresh and method in ('GET', 'HEAD'):
+            if self.repeats and not fresh and method in ('GET', 'HEAD'):
                 return self(method, path, body, headers)
             raise NoResponse(f'{method} {self.addr}{path}: {e!r}') from e
         received = {k.lower(): v for k, v in r.getheaders()}

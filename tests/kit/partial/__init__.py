@@ -1,0 +1,1 @@
+"""The nemesis for partial failures: one node half works, or something harmless happens."""

@@ -1,0 +1,122 @@
+"""Events that must exclude nobody and leave the leader in place.  Each is a function that is given the Trial, and returns when it is over."""
+import concurrent.futures
+import contextlib
+import os
+import signal
+import time
+import unittest.mock
+from typing import TYPE_CHECKING
+
+from kit import client, simulation
+from kit.hosts.clients import FAILURES
+from kit.keys import keys_in
+from kit.partial.clients import BUCKETS, S3_TIMEOUT_S
+from kit.partial.site import PartialNode
+from kit.system import run
+
+if TYPE_CHECKING:
+    from kit.partial.trial import Trial
+
+EVENT_S = 25
+SEEK_MS, DISK_BYTES_PER_S = 40, 256 << 10
+BUSY_CLIENTS, BUSY_BYTES = 24, 128 << 10
+STEP_S = 3  # between the steps of a rotation
+RESTART_S = 15  # for each node, until the next may stop
+
+
+def keep_busy(t: 'Trial', bucket: str) -> None:
+    """Many clients put and get through all gateways without a pause."""
+    end = time.monotonic() + EVENT_S
+
+    def work(number: int) -> None:
+        with t.site[number % len(t.site.nodes)].client(timeout=S3_TIMEOUT_S) as s3:
+            while time.monotonic() < end:
+                with contextlib.suppress(*FAILURES):
+                    if s3.put(bucket, f'busy{number}', bytes(BUSY_BYTES)).status == 200 and s3.get(bucket, f'busy{number}').status == 200:
+                        continue
+                time.sleep(1)
+    with concurrent.futures.ThreadPoolExecutor(BUSY_CLIENTS) as pool:
+        list(pool.map(work, range(BUSY_CLIENTS)))
+
+
+def overload(t: 'Trial') -> None:
+    disks = [simulation.disk_at(node.directory) for node in t.site.nodes]
+    for disk in disks:
+        disk.set_capacity(SEEK_MS, DISK_BYTES_PER_S)
+    keep_busy(t, BUCKETS[0])
+    for disk in disks:
+        disk.set_capacity(SEEK_MS, 0)
+
+
+def tenant(t: 'Trial') -> None:
+    with t.victim.client() as s3:
+        s3.create_bucket('busy')
+    t.site.must('s3', 'bucket', 'busy', t.variant(['-rate=256k', '-quota=1']))
+    keep_busy(t, 'busy')
+
+
+def slow_link(t: 'Trial') -> None:
+    """The victim is at another site."""
+    delay_ms, mbit = (int(x) for x in t.variant(['20 ms, 4 Mbit/s', '80 ms, 20 Mbit/s']).split()[::2])
+    for peer in t.healthy:
+        t.site.network.delay(t.victim, peer, delay_ms)
+        t.site.network.delay(peer, t.victim, delay_ms)
+        t.site.network.limit([t.victim, peer], mbit)
+    time.sleep(EVENT_S)
+
+
+def light_loss(t: 'Trial') -> None:
+    simulation.drop_around(t.victim.host, 5)
+    time.sleep(EVENT_S)
+
+
+def pause(t: 'Trial') -> None:
+    seconds = int(t.variant(['3 s', '8 s', '20 s']).split()[0])
+    for node in t.site.nodes:
+        node.freeze()
+    time.sleep(seconds)
+    for node in t.site.nodes:
+        node.thaw()
+
+
+def key_rotation(t: 'Trial') -> None:
+    """As in docs/security.md."""
+    directory = os.environ['WEED_CONFIG_DIR']
+    for verb in 'add', 'drop':
+        status, output = run([t.site.dfs, 'key', verb], cwd=directory)
+        assert status == 0, output
+        for process in *t.site.nodes, t.guest.gateway:
+            process.p.send_signal(signal.SIGHUP)
+            time.sleep(STEP_S)
+    t.cleanup.enter_context(unittest.mock.patch.object(client, 'cluster_key', keys_in(os.path.join(directory, 'cluster.key'))[0]))
+
+
+def certificate_rotation(t: 'Trial') -> None:
+    """The servers notice the new files by themselves."""
+    with open(path := os.path.join(os.environ['WEED_CONFIG_DIR'], 'tls/node.crt')) as f:
+        old = f.read()
+    status, output = run([t.site.dfs, 'cert', ','.join(x.host for x in t.site.nodes + t.site.extras)], cwd=os.environ['WEED_CONFIG_DIR'])
+    with open(path) as f:
+        assert status == 0 and f.read() != old, output
+    time.sleep(EVENT_S)
+
+
+def rolling_restart(t: 'Trial') -> None:
+    """The leader is the last, and only its own restart may end its term."""
+    def may_stop(node: PartialNode) -> bool:
+        return t.site.run('ok-to-stop', node.host)[0] == 0 or bool(time.sleep(2))
+    began = time.monotonic()
+    for node in sorted(t.site.nodes, key=lambda x: x is t.leader):
+        t.site.wait(f'the turn of {node}', lambda node=node: may_stop(node))
+        if node is t.leader:
+            t.check_leader()
+            t.leader = None
+        t.site.note(f'{node} restarts')
+        t.c.equal(f'{node} stops cleanly', node.end(), 0)
+        node.start().wait_loaded()
+    t.site.await_health()
+    took_s = (time.monotonic() - began) / len(t.site.nodes)
+    t.c.ok(f'a node takes at most {RESTART_S} s ({took_s:.1f} s)', took_s <= RESTART_S)
+
+
+HARMLESS = {x.__name__: x for x in (overload, tenant, slow_link, light_loss, pause, key_rotation, certificate_rotation, rolling_restart)}

@@ -1,0 +1,321 @@
+"""One run: a cluster under a light load gets one fault or one harmless event.  No acknowledged data may be lost, and these rules hold.
+
+A fault counts from its beginning, or from its first stall if that comes later.  Then:
+
+- From SETTLE_S on, the clients of the healthy nodes work, unless the fault is intermittent.  None is stalled for over a third of the time.
+- The healthy gateways are ready.  That of the victim is not if it cannot serve.
+- If any client was stalled, the status is not green.  A status that is not green begins with the victim and the evidence, and none says or
+  advises anything against a healthy node.
+- If the victim is turned off, the clients work after SETTLE_S, and all data is readable and writable.
+- After the fault the victim returns and catches up.  None of its replicas is rebuilt elsewhere.
+
+A harmless event excludes nobody, and does not end the leader's term."""
+import concurrent.futures
+import contextlib
+import dataclasses
+import os
+import random
+import re
+import time
+from collections.abc import Callable, Sequence
+from typing import Optional
+
+from kit import simulation
+from kit.checks import Checks
+from kit.life.clients import DISK, FILE_SYSTEM
+from kit.network import Network
+from kit.partial.clients import BUCKETS, STALL_S, Blobs, Guest, Mount, Objects, Timed
+from kit.partial.faults import FAULTS, Fault, own_key_directory
+from kit.partial.harmless import HARMLESS
+from kit.partial.site import PartialNode, PartialSite
+from kit.security.deployment import secured
+from kit.system import preload
+from kit.wait import eventually
+
+SETTLE_S, STALLED_SHARE = 15, 1 / 3
+WATCHED_S, WATCHED_INTERMITTENT_S = 15, 25  # after SETTLE_S
+RETURN_S, RETURN_INTERMITTENT_S = 45, 150  # they include the backoff of TCP, and the second a hold-down that has doubled
+THINK_S, CALM_THINK_S, READY_POLL_S, STATUS_POLL_S, STATUS_TIMEOUT_S, VERIFY_S = 1.5, 5, 4, 9, 20, 60
+OFF_SHARE, FIVE_NODES_SHARE = 0.3, 0.3
+ADDRESS = r'192\.0\.2\.\d+'
+
+
+@dataclasses.dataclass
+class Plan:
+    """What is empty is drawn."""
+    fault: str = ''  # a regular expression for a name in FAULTS or HARMLESS
+    variant: str = ''  # one for the port, the thread, or whatever else the fault chooses
+    nodes: str = ''  # 3 or 5
+    leads: str = ''  # 1 if the victim is the leader, or 0
+    holds: str = ''  # fs for the file system, s3 for S3's partition 0, or none
+    off: str = ''  # the second of the fault at which the victim is turned off, or never
+
+
+def complaints_about(status_text: str, victim: PartialNode, healthy: Sequence[PartialNode]) -> list[str]:
+    """The lines that call a healthy node faulty, or advise something for it alone."""
+    other = '(?:' + '|'.join(re.escape(node.host) for node in healthy) + r')(?::\d+)?\b'
+    lines = [re.sub(r'-master[ =]\S+', '', line).strip() for line in status_text.splitlines()]
+    return [line for line in lines
+            if re.search(rf'{other} (is|has been) (down|excluded|faulty)|(drain|remove|[sS]tart|[sS]top|off) +{other}', line) or
+            (line.startswith('To do:') and re.search(other, line) and victim.host not in re.findall(ADDRESS, line))]
+
+
+class Trial:
+    """A fault may set `evidence`, a regular expression for what the status must name."""
+
+    def __init__(self, c: Checks, dfs: str, network: Network, seed: int, plan: Plan):
+        self.c, self.seed, self.plan, self.cleanup, self.evidence = c, seed, plan, contextlib.ExitStack(), ''
+        weights = {name: FAULTS[name].weight if name in FAULTS else 1 for name in (*FAULTS, *HARMLESS) if re.fullmatch(plan.fault or '.*', name)}
+        if not weights:
+            raise ValueError(f'FAULT matches none of {[*FAULTS, *HARMLESS]}')
+        self.name = self.draw('fault').choices(list(weights), list(weights.values()))[0]
+        self.site = PartialSite(dfs, network, int(plan.nodes or (5 if self.draw('nodes').random() < FIVE_NODES_SHARE else 3)))
+        self.began = time.time()
+
+    def draw(self, subject: str) -> random.Random:
+        """Each choice has its own generator, so that a Plan which fixes one leaves the others."""
+        return random.Random(f'{self.seed} {subject}')
+
+    def variant(self, names: list[str]) -> str:
+        if not (allowed := [name for name in names if re.fullmatch(self.plan.variant or '.*', name)]):
+            raise ValueError(f'VARIANT matches none of {names}')
+        print('# variant:', chosen := self.draw('variant').choice(allowed), flush=True)
+        return chosen
+
+    # ---- the start ----
+
+    def start(self) -> None:
+        site, rng = self.site, self.draw('load')
+        for node in site.nodes:
+            if self.name == 'memory':
+                node.env['LD_PRELOAD'] = preload('no_memory')
+            elif self.name == 'key':
+                node.env['WEED_CONFIG_DIR'] = own_key_directory()
+            elif self.name == 'overload':
+                simulation.disk_at(node.directory)
+        site.start()
+        time.sleep(STALL_S)
+        site.await_health()
+        with site[0].wait_serving().client() as s3:
+            for bucket in BUCKETS:
+                s3.create_bucket(bucket)
+        site.must('nbd', 'create', '-size=64m', DISK)
+        site.must('fs', 'create', FILE_SYSTEM)
+        self.blobs, self.guest, self.mount = (kind(site, rng, THINK_S) for kind in (Blobs, Guest, Mount))
+        self.clients = [self.blobs, self.guest, self.mount, *(Objects(site, rng, THINK_S, node) for node in site.nodes)]
+        for x in self.clients:
+            x.restart()
+            x.start()
+        site.wait('the load', lambda: all(len(x.written) >= len(BUCKETS) or x.failures for x in self.clients))
+
+    def holders(self) -> Optional[dict[str, PartialNode]]:
+        doc = self.site.await_health()
+        fs = [x['Holder'] for x in doc.get('FileSystems', {}).get('List', []) if x['Holder']]
+        s3 = [x['Address'] for x in doc.get('S3', {}).get('Holders', []) if 0 in x['Partitions']]
+        return {'fs': self.site.node_at(fs[0]), 's3': self.site.node_at(s3[0])} if fs and s3 else None
+
+    def cast_roles(self) -> None:
+        site, rng, holders = self.site, self.draw('victim'), self.site.wait('the holders', self.holders)
+        holds = self.plan.holds or ('fs' if self.name == 'mount' else self.draw('holds').choice(['fs', 's3', 'none']))
+        self.victim = holders[holds] if holds != 'none' else rng.choice([n for n in site.nodes if n not in holders.values()])
+        self.healthy, self.leader = [n for n in site.nodes if n is not self.victim], site.leader()
+        if (self.plan.leads or self.draw('leads').choice('01')) == '1':
+            self.leader = self.victim
+        elif self.leader is self.victim:
+            self.leader = rng.choice(self.healthy)
+        site.make_leader(self.leader)
+        time.sleep(STALL_S + 5 * rng.random())  # any phase of the heartbeats
+        holders = site.wait('the holders', self.holders)
+        self.term = self.term_now()
+        print(f'# {self.name} with {len(site.nodes)} nodes: the victim is {self.victim} ({self.victim.host}), {self.leader} leads, '
+              f'{holders["fs"]} holds the file system, and {holders["s3"]} partition 0 of S3', flush=True)
+
+    # ---- faults ----
+
+    def others_clients(self) -> list[Timed]:
+        return [x for x in self.clients if x.node is not self.victim]
+
+    def first_stall(self) -> Optional[float]:
+        return min((span.began for x in self.clients for span in x.stalls(self.began, time.time())), default=None)
+
+    def settled_at(self) -> float:
+        return (self.first_stall() or self.began) + SETTLE_S
+
+    def sample(self, period_s: float, look: Callable[[], object], end: Callable[[], float]) -> list:
+        """What `look` returns in each period from settled_at() on."""
+        samples = []
+        while time.time() < end():
+            if (now := time.time()) >= self.settled_at():
+                samples.append((now, look()))
+                time.sleep(max(0, min(now + period_s, end()) - time.time()))
+            else:
+                time.sleep(self.settled_at() - now + 0.001)
+        return [result for at, result in samples if at >= self.settled_at()]
+
+    def look_at_status(self) -> tuple[int, str]:
+        self.blobs.collection = 'third'
+        status, text = self.site.run('status', timeout_s=STATUS_TIMEOUT_S)
+        self.site.note(f'dfs status exits with {status}:\n' + text.partition('\n\nS3 has')[0])
+        return status, text
+
+    def watch(self, fault: Fault) -> None:
+        def end() -> float:
+            return self.settled_at() + (WATCHED_INTERMITTENT_S if fault.is_intermittent else WATCHED_S)
+        with concurrent.futures.ThreadPoolExecutor(len(self.site.nodes) + 1) as pool:
+            checks = {node: pool.submit(self.sample, READY_POLL_S, node.is_ready, end) for node in self.site.nodes}
+            statuses = pool.submit(self.sample, STATUS_POLL_S, self.look_at_status, end).result()
+        settled, ended = self.settled_at(), min(end(), time.time())
+        shares = {x: round(x.stalled_share(self.began, settled, ended), 2) for x in self.clients}
+        ready = {node: sum(x.result()) / max(1, len(x.result())) for node, x in checks.items()}
+        longest = {str(x): round(max(s.ended - s.began for s in spans)) for x in self.clients if (spans := x.stalls(self.began, ended))}
+        print(f'# the longest stalls in seconds: {longest}', flush=True)
+        if not fault.is_intermittent:
+            self.check_service(settled)
+        self.c.equal('no client of the healthy nodes is stalled for over a third of the time',
+                     {str(x): shares[x] for x in self.others_clients() if shares[x] > STALLED_SHARE}, {})
+        least = 1 - STALLED_SHARE if fault.is_intermittent else 1
+        self.c.equal('the healthy gateways are ready', {node: ready[node] for node in self.healthy if ready[node] < least}, {})
+        own_share = next(shares[x] for x in self.clients if x.node is self.victim)
+        self.c.ok('a gateway that cannot serve is not ready', own_share <= STALLED_SHARE or ready[self.victim] <= 0.5,
+                  f'stalled: {own_share}, ready: {ready[self.victim]}')
+        self.check_statuses(fault, statuses)
+
+    def check_service(self, moment: float) -> None:
+        self.c.equal(f'the clients of the healthy nodes work within {SETTLE_S} s', [str(x) for x in self.others_clients() if x.is_stalled_at(moment)], [])
+
+    def check_statuses(self, fault: Fault, statuses: list[tuple[int, str]]) -> None:
+        self.c.ok('the status responds', all(status in (0, 1, 2) for status, _ in statuses), statuses)
+        self.c.equal('it says nothing against a healthy node', [x for _, text in statuses for x in complaints_about(text, self.victim, self.healthy)], [])
+        if not fault.blames_victim:
+            return
+        if self.first_stall():
+            self.c.ok('it is not green', all(status != 0 for status, _ in statuses), [status for status, _ in statuses])
+        beginnings = [' '.join(re.split(r'\n\n|  Consequences:', text)[:2]) for status, text in statuses if status in (1, 2)]
+        self.c.equal('it begins with the victim', [x[:300] for x in beginnings if re.findall(ADDRESS, x)[:1] != [self.victim.host]], [])
+        if beginnings and self.victim.is_alive():
+            self.c.ok('it names the evidence', re.search(self.evidence, beginnings[-1]), f'{self.evidence} is not in {beginnings[-1]!r}')
+
+    def turn_off(self) -> None:
+        self.site.enter(f'{self.victim} is turned off')
+        self.victim.abort()
+
+    def run_fault(self, fault: Fault) -> None:
+        site, rng, before = self.site, self.draw('off'), self.site.replicas()
+        off = self.plan.off or (f'{rng.uniform(0, 25):.1f}' if fault.blames_victim and rng.random() < OFF_SHARE else 'never')
+        site.enter('the fault begins')
+        self.began, self.blobs.collection = time.time(), 'second'  # which needs a new volume
+        with contextlib.contextmanager(fault.steps)(self):
+            if off == 'never':
+                self.watch(fault)
+            else:
+                print(f'# the victim is turned off after {off} s', flush=True)
+                time.sleep(float(off))
+                self.turn_off()
+        site.network.heal()
+        if off != 'never':
+            self.survive_without_victim(rng.random() < 0.5)
+        site.enter('the fault ends')
+        if not self.victim.is_alive():
+            self.victim.abort().start()
+        self.await_return(RETURN_INTERMITTENT_S if fault.is_intermittent else RETURN_S)
+        after = site.replicas()
+        self.c.equal('no replica is rebuilt elsewhere', {x: after[x] - nodes for x, nodes in before.items() if after.get(x, nodes) - nodes}, {})
+
+    def survive_without_victim(self, is_silent: bool) -> None:
+        """A host without power sends no resets."""
+        if is_silent:
+            simulation.drop_around(self.victim.host)
+        settled = time.time() + SETTLE_S
+        time.sleep(SETTLE_S)
+        eventually(lambda: all(x.has_worked_since(settled) for x in self.others_clients()), WATCHED_S)
+        self.check_service(settled)
+        self.c.equal('the healthy gateways are ready', [node for node in self.healthy if not node.is_ready()], [])
+        self.verify('with the victim off', self.others_clients())
+        self.site.network.heal()
+
+    def await_return(self, seconds: float) -> None:
+        began = time.time()
+        for x in self.clients:
+            x.think_s = CALM_THINK_S
+
+        def is_back() -> bool:
+            return (self.site.health(self.healthy[0]).get('Status') == 0 and all(x.has_worked_since(began) or x.has_stopped for x in self.clients) and
+                    self.site.poll(self.site.leader_now() or self.victim, '/cluster/status').get('Copies', {}).get('Settled') and
+                    all(node.is_ready() for node in self.site.nodes))
+        has_returned = eventually(is_back, seconds)
+        self.site.note(f'the cluster is {"" if has_returned else "not "}healthy')
+        self.c.ok(f'every node works and has caught up within {seconds} s ({time.time() - began:.0f} s)', has_returned,
+                  has_returned or ([x.last_error or str(x) for x in self.clients if not x.is_idle()], self.look_at_status()[1].partition('\n\nS3')[0]))
+
+    # ---- harmless events ----
+
+    def term_now(self) -> Optional[int]:
+        return self.site.poll(self.leader, '/cluster/status').get('Group', {}).get('Term')
+
+    def check_leader(self) -> None:
+        self.c.equal('the leader stays', (self.site.leader_now(), self.term_now()), (self.leader, self.term))
+
+    def run_harmless(self, event: Callable[['Trial'], None]) -> None:
+        self.site.enter('the event begins')
+        self.began, lengths = time.time(), {node: len(node.log_text()) for node in self.site.nodes}
+        event(self)
+        self.site.network.heal()
+        self.site.enter('the event ends')
+        time.sleep(STALL_S * 3)  # a verdict may follow its cause
+        self.await_return(RETURN_S)
+        if self.leader:
+            self.check_leader()
+        lines = [line for node, length in lengths.items() for line in node.log_text()[length:].splitlines()]
+        self.c.equal('nobody is excluded', [line for line in lines if ' is excluded' in line][:3], [])
+
+    # ---- the data ----
+
+    def verify(self, when: str, clients: list[Timed]) -> None:
+        """The mount and the disk's gateway are restarted, so nothing comes from their caches."""
+        for x in clients:
+            x.is_stopping = True
+        eventually(lambda: all(x.has_stopped for x in clients), CALM_THINK_S + WATCHED_S)
+        stuck = [x for x in clients if not x.has_stopped]
+        idle = [x for x in clients if x.has_stopped and not x.failures]
+
+        def check(x: Timed) -> None:
+            x.has_stopped = False
+            x.attempt(lambda: x.restart() or x.verify())
+            x.has_stopped = True
+        with concurrent.futures.ThreadPoolExecutor(len(clients)) as pool:
+            _, late = concurrent.futures.wait([pool.submit(check, x) for x in idle], VERIFY_S)
+            for x in idle if late else []:
+                x.has_stopped = True
+        self.c.equal(f'all data is readable and writable {when}', [f'{x} hangs: {x.last_error}' for x in stuck] +
+                     [f'{x}: {failure}' for x in clients for failure in x.failures], [])
+        for x in idle:
+            x.is_stopping = x.has_stopped = False
+            x.start()
+
+    def show(self) -> None:
+        for process in self.site.nodes + self.site.extras:
+            print(f'--- the log of {process} ({process.host})\n{process.log_text()}')
+        print('--- the timeline')
+        for at, text in self.site.events:
+            print(time.strftime('%H:%M:%S', time.gmtime(at)), f'{at - self.began:+6.1f}', text.replace('\n', '\n' + 20 * ' '))
+
+    def run(self) -> None:
+        with self.site, self.cleanup:
+            try:
+                self.start()
+                self.cast_roles()
+                if self.name in FAULTS:
+                    self.run_fault(FAULTS[self.name])
+                else:
+                    self.run_harmless(HARMLESS[self.name])
+                self.verify('at the end', self.clients)
+            finally:
+                for x in getattr(self, 'clients', []):
+                    x.is_stopping = x.has_stopped = True
+                if os.environ.get('SHOW'):
+                    self.show()
+
+
+def run_trial(c: Checks, dfs: str, network: Network, seed: int, plan: Plan) -> None:
+    with secured(dfs, network):
+        Trial(c, dfs, network, seed, plan).run()
