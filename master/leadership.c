@@ -4,6 +4,7 @@
 #include "master/assign/assign.h"
 #include "master/health/health.h"
 #include "master/journals/root_watch.h"
+#include "master/leader_check.h"
 #include "master/repair/repair.h"
 #include "master/sets/controller.h"
 
@@ -50,6 +51,7 @@ void leadership_update(void *arg)
         m->leader_epoch = v->leader_epoch;
         on_gained(m);
     }
+    leader_check_update(m->leader_check);
     min_replicas_update(m);
     policies_update(m);
     controller_update(m->controller);

@@ -100,6 +100,7 @@ struct master_server {
     struct grpc_server *grpc;
     struct http_client *client; /* for /submit and /delete */
     struct relay *relay;
+    struct leader_check *leader_check;
     struct id_blocks *id_blocks; /* of a follower: api/follower_ids.h */
     struct gate gate;
     struct chunk_pool *chunks; /* bodies of /submit */

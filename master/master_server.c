@@ -16,6 +16,7 @@
 #include "master/heartbeat/node_reach.h"
 #include "master/inventory/inventory.h"
 #include "master/journals/root_watch.h"
+#include "master/leader_check.h"
 #include "master/master.h"
 #include "master/planned_stops.h"
 #include "master/repair/repair.h"
@@ -390,6 +391,8 @@ int master_server_new(struct loop *loop, const struct master_options *o, struct 
     policies_init(m);
     rc = relay_new(loop, raft_view(m->raft), &m->relay);
     if (rc == 0)
+        rc = leader_check_new(m, &m->leader_check);
+    if (rc == 0)
         rc = follower_ids_init(m);
     if (rc == 0)
         rc = controller_new(m, &m->controller);
@@ -517,6 +520,7 @@ void master_server_free(struct master_server *m)
     grpc_server_free(m->grpc);
     work_pool_free(m->names);
     loop_run_posted(m->loop); /* names that were being looked up */
+    leader_check_free(m->leader_check);
     controller_free(m->controller);
     master_page_free(m->page);
     inventory_free(m->inventory);

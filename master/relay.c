@@ -13,6 +13,7 @@
 
 #define RETRY_MS 50u
 #define LEADERS_MAX 4u
+#define STALLED_MS 1000u
 #define DAY_MS 86400000u
 
 /* The deadlines cover a leader that is still in office but unreachable on this path.  The leader has shorter ones of its own for
@@ -58,6 +59,15 @@ void relay_task_end(struct relay_task *e)
     e->relay->count--;
 }
 
+bool relay_is_stalled(const struct relay *r)
+{
+    const struct relay_task *e = TAILQ_FIRST(&r->sent);
+
+    while (e != NULL && e->by >= BY_LEADER_LONG)
+        e = TAILQ_NEXT(e, entry);
+    return e != NULL && loop_now_ms(r->loop) >= e->sent_ms + STALLED_MS;
+}
+
 const char *relay_why_not(const struct relay *r, char out[RELAY_WHY_MAX])
 {
     const char *trouble = r->view->trouble[0] != '\0' ? r->view->trouble : "the masters are electing one";
@@ -94,6 +104,7 @@ void relay_task_retry(struct relay_task *e, bool untouched)
     struct relay *r = e->relay;
     uint64_t now_ms = loop_now_ms(r->loop);
 
+    r->retries += e->in == &r->sent;
     /* A long request may outlast several leaders, and gets the full wait after each. */
     if (e->by == BY_LEADER_LONG && e->sent_to != e->waited_after && ++e->leaders <= LEADERS_MAX)
         e->until_ms = 0;
@@ -115,6 +126,7 @@ static void send_or_wait(struct relay_task *e)
 {
     if (e->relay->leader[0] != '\0' && e->ops->send(e, patience[e->by].deadline_ms) == 0) {
         e->sent_to = e->relay->changes;
+        e->sent_ms = loop_now_ms(e->relay->loop);
         move(e, &e->relay->sent);
     } else {
         relay_task_retry(e, true);

@@ -55,6 +55,7 @@ struct relay_task {
     const struct relay_task_ops *ops;
     enum handled_by by;
     uint64_t until_ms;  /* end of the wait for a leader; 0 = no failure yet */
+    uint64_t sent_ms;
     uint64_t recall_ms; /* while it is with a former leader */
     uint32_t sent_to, waited_after; /* leaders, by relay->changes */
     uint32_t leaders;               /* that have failed it */
@@ -78,6 +79,7 @@ struct relay {
     uint32_t count;
     size_t held_bytes;
     uint64_t begun, failed; /* since the start */
+    uint64_t retries;       /* likewise: calls that have ended without a response */
 };
 
 /* view is borrowed for the relay's life.  DFS_ENOMEM. */
@@ -100,6 +102,8 @@ void relay_task_retry(struct relay_task *e, bool untouched);
 /* The request has its response, or its client is gone. */
 void relay_task_end(struct relay_task *e);
 
+/* Whether a short task has been with the leader for a second. */
+bool relay_is_stalled(const struct relay *r);
 /* Why no leader is available, in words that make SeaweedFS's clients retry.  Returns out. */
 const char *relay_why_not(const struct relay *r, char out[RELAY_WHY_MAX]);
 

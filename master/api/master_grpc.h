@@ -5,7 +5,7 @@
 #include "master/api/grpc_serve.h"
 
 /* ---- ping.c ---- */
-extern const struct grpc_call_ops ping_ops;
+extern const struct grpc_call_ops ping_ops, echo_ops;
 
 /* ---- master_grpc_admin.c ---- */
 extern const struct grpc_call_ops list_cluster_nodes_ops, statistics_ops, collection_list_ops, collection_delete_ops,

@@ -18,6 +18,7 @@
 #include "master/inventory/inventory.h"
 #include "master/lookup.h"
 #include "master/master.h"
+#include "master/port_check.h"
 #include "master/sets/listing.h"
 #include "needle/check.h"
 #include "needle/err.h"
@@ -152,7 +153,12 @@ static void run_collection_info(struct master_req *q)
 /* For supervisors.  A restart would bring no leader, so the lack of one does not count. */
 static void run_healthz(struct master_req *q)
 {
-    http_reply_empty(q->http, q->master->draining ? 503 : 200);
+    struct bytes padding = http_header_get(&q->http->head, PORT_CHECK_HEADER);
+
+    http_reply_begin(q->http, q->master->draining ? 503 : 200);
+    if (padding.n == PORT_CHECK_BYTES)
+        http_reply_header(q->http, PORT_CHECK_HEADER, padding);
+    http_reply_bytes(q->http, BYTES_NONE);
 }
 
 static void run_cluster_healthz(struct master_req *q)

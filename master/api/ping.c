@@ -197,3 +197,11 @@ static void on_closed(struct grpc_call *call, enum grpc_status status, struct by
 }
 
 const struct grpc_call_ops ping_ops = {.on_message = on_ping, .on_closed = on_closed};
+
+/* For the checks of port_check.h. */
+static void on_echo(struct grpc_call *call, struct bytes message)
+{
+    grpc_call_finish(call, grpc_status_from_err(grpc_call_send_raw(call, message)), NULL);
+}
+
+const struct grpc_call_ops echo_ops = {.on_message = on_echo, .on_closed = grpc_ignore_closed};

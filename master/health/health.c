@@ -25,6 +25,7 @@
 #include "master/health/unused_servers.h"
 #include "master/health/vdisk_health.h"
 #include "master/journals/root_watch.h"
+#include "master/leader_check.h"
 #include "master/lookup.h"
 #include "master/master.h"
 #include "master/sets/session.h"
@@ -453,6 +454,8 @@ static void on_done(void *arg, struct http_call *call, int rc, int status)
     (void)call;
     if (rc == 0 && status == 200 && h->fetch_epoch == h->probes.epoch)
         take_response(h);
+    else if (rc != 0 && rc != DFS_ECANCELLED)
+        leader_check_suspect(h->master);
     text_release(&h->response);
     h->asking = false;
     if (rc != DFS_ECANCELLED)
@@ -525,6 +528,8 @@ static void on_timer(void *arg)
         probes_begin_run(m, &h->probes);
         step_probes(h);
     }
+    if (h->asking && h->ask_ms != 0 && now_ms >= h->ask_ms)
+        leader_check_suspect(m);
     if (may_ask(h) && !h->asking && now_ms >= h->ask_ms)
         ask_leader(h);
 }

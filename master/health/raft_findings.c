@@ -2,6 +2,7 @@
 #include "master/health/raft_findings.h"
 
 #include <inttypes.h>
+#include <stdio.h>
 #include <string.h>
 
 #include "net/health/advice.h"
@@ -63,6 +64,31 @@ const char *member_state(const struct raft_view *v, const struct raft_member *m)
     if (entries_behind(v, m) != 0)
         return "behind";
     return !m->voter ? "stands by" : v->leader[0] != '\0' ? "follows" : "votes";
+}
+
+struct port_faults_text port_faults_text(const struct raft_member *m, struct port_states ports)
+{
+    static const char *const faults[PORT_STATES] = {
+        [PORT_WORKS] = "calls work",
+        [PORT_BREAKS] = "connections end without a response",
+        [PORT_UNREACHABLE] = "no connection can be made",
+        [PORT_SILENT] = "connections are made, but the master's loop does not respond",
+        [PORT_DROPS_LARGE] = "small packets pass, but large packets (calls of over 9,000 bytes) do not",
+    };
+    struct port_faults_text out;
+    struct addr a = {.host = ""};
+
+    (void)addr_parse(bytes_str(m->address), &a);
+    if (ports.http == ports.grpc)
+        snprintf(out.text, sizeof out.text, "at its ports %u and %u %s", a.port, a.grpc_port, faults[ports.http]);
+    else if (ports.grpc == PORT_WORKS)
+        snprintf(out.text, sizeof out.text, "at its HTTP port %u %s", a.port, faults[ports.http]);
+    else if (ports.http == PORT_WORKS)
+        snprintf(out.text, sizeof out.text, "at its gRPC port %u %s", a.grpc_port, faults[ports.grpc]);
+    else
+        snprintf(out.text, sizeof out.text, "at its HTTP port %u %s, and at its gRPC port %u %s", a.port, faults[ports.http],
+                 a.grpc_port, faults[ports.grpc]);
+    return out;
 }
 
 /* ---- the cluster ---- */
@@ -228,6 +254,27 @@ static void check_unhealthy(const struct raft_view *v, uint64_t now_s, struct fi
     findings_add(out, &f);
 }
 
+static void check_ports(const struct raft_view *v, const struct raft_member *m, struct findings *out)
+{
+    static const char *const remedies[PORT_STATES] = {
+        [PORT_WORKS] = "",
+        [PORT_BREAKS] = "Check the log of that master, its certificate, and its limits on memory and open files.",
+        [PORT_UNREACHABLE] = "Check the firewall of that host, and the address at which the master listens.",
+        [PORT_SILENT] = "Check the log of that master and its limit on open files. If it hangs, restart it.",
+        [PORT_DROPS_LARGE] = "Check the MTU of that host, and of its switch port.",
+    };
+    struct master_name name = master_name(m->address);
+    struct finding f = finding_of(FINDING_UNREACHABLE, SEVERITY_AT_RISK, name.text);
+
+    finding_say(f.what, "The master %s fails the checks of the other masters: %s.", name.text, port_faults_text(m, m->ports).text);
+    if (member_leads(v, m))
+        finding_say(f.doing, "It hands leadership over as soon as another master passes its checks.");
+    else
+        finding_say(f.doing, "Leadership is not transferred to it until it passes them again.");
+    finding_say(f.advice, "%s", remedies[max_u64(m->ports.http, m->ports.grpc)]);
+    findings_add(out, &f);
+}
+
 /* A master that is down may be the preferred one. */
 static void check_leader_preference(const struct raft_view *v, struct findings *out)
 {
@@ -257,6 +304,9 @@ void raft_check(const struct raft_view *v, uint64_t now_s, struct findings *out)
 {
     struct finding pair = finding_of(FINDING_MASTERS, SEVERITY_FINE, "");
 
+    for (const struct raft_member *m = v->members; m < v->members + v->member_count; m++)
+        if (!ports_work(m->ports))
+            check_ports(v, m, out);
     if (strcmp(group_health(v), "good") != 0)
         check_unhealthy(v, now_s, out);
     check_leader_preference(v, out);

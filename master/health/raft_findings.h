@@ -24,6 +24,12 @@ bool member_leads(const struct raft_view *v, const struct raft_member *m);
  * "cannot write" or "down".  Static. */
 const char *member_state(const struct raft_view *v, const struct raft_member *m);
 
+/* What is wrong with those ports of the member: a clause that can follow "because". */
+struct port_faults_text {
+    char text[RAFT_TEXT_MAX];
+};
+struct port_faults_text port_faults_text(const struct raft_member *m, struct port_states ports);
+
 /* How many more voters may fail before the quorum is lost; negative if it is lost already. */
 int group_losses_left(const struct raft_view *v);
 /* Whether some standby masters have yet to become voters. */

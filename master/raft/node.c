@@ -101,6 +101,14 @@ uint32_t node_voters_up(const struct node *n, const struct member_list *r, bool 
     return up;
 }
 
+bool node_has_verdict_on(const struct node *n, uint64_t id)
+{
+    for (uint32_t i = 0; i < RAFT_MEMBERS_MAX; i++)
+        if (n->observed.faulty_ids[i] == id)
+            return true;
+    return false;
+}
+
 /* A time by our clock at which the voter was still in our term.  An older version does not echo the clock, but while one is a
  * member there are no replica sets, so nothing depends on it. */
 static uint64_t followed_ms(const struct node *n, const struct member *m)
@@ -180,6 +188,10 @@ void node_status(const struct node *n, struct peer_status *out)
         .served = n->served,
         .term_base = ids->term_base,
         .knows_lost_commits = n->consensus.rc == DFS_ESTALE,
+        .makes_checks = true,
+        .fault_transfers = n->succession.fault_transfers,
+        .check_round_ms = n->round.is_asked ? n->round.began_ms : 0,
+        .checks = n->observed.results,
         .has_leader = leader != NULL || node_leads(n),
         .leader = leader != NULL ? leader->status.from : n->options.self,
         .used = node_has_log(n) && (!ids->open || ids->max_volume_id != 0),

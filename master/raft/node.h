@@ -7,6 +7,7 @@
 #include "master/raft/consensus.h"
 #include "master/raft/peers.h"
 #include "master/raft/state_dir.h"
+#include "master/raft/succession.h"
 #include "net/sys/disk_monitor.h"
 
 /* The delay after a failed write. */
@@ -52,6 +53,16 @@ struct node {
     uint64_t feature_index; /* of the last ENTRY_FEATURE that it has proposed */
     uint64_t volumes;
     uint64_t rejoin_id; /* a removed master that is told to rejoin with an empty log */
+
+    /* Who should lead. */
+    struct raft_observations observed;
+    struct succession succession;
+    struct check_round { /* check_rounds.h; zeroed unless it is the leader */
+        uint64_t began_ms, wanted_ms;
+        uint64_t acquitted_ms; /* raft_view */
+        uint32_t failures;     /* that the voters reported at the last step */
+        bool is_asked;         /* its status still names the round */
+    } round;
 
     /* The disk: one write at a time, on a thread of its own. */
     struct state_dir state_dir;
@@ -104,6 +115,8 @@ struct peer *node_peer(const struct node *n, const struct member *m);
 const struct peer *node_leader(const struct node *n);
 /* Voters of that member list that are up; with `writing` only those whose disks work. */
 uint32_t node_voters_up(const struct node *n, const struct member_list *r, bool writing);
+/* On a leader: whether it finds the node of that member faulty. */
+bool node_has_verdict_on(const struct node *n, uint64_t id);
 /* On a leader: the loop time before which no newer leader can have been elected. */
 uint64_t node_confirmed_ms(const struct node *n);
 /* 0, or why this master cannot write its state: the last write has failed, or the probes show that its disk hangs or fails. */

@@ -70,6 +70,37 @@ static void code_site(struct codec *c, struct peer_status *s)
     codec_u8(c, &s->voters_up);
 }
 
+static void code_port_state(struct codec *c, uint8_t *state)
+{
+    codec_u8(c, state);
+    if (c->reads && *state >= PORT_STATES) /* a value of a newer version */
+        *state = PORT_BREAKS;
+}
+
+/* While nothing is suspected, this adds two bytes. */
+static void code_checks(struct codec *c, struct peer_status *s)
+{
+    bool has_checks = s->check_round_ms != 0 || s->checks.count != 0;
+
+    if (c->reads && c->in.n == 0)
+        return;
+    if (c->reads)
+        s->makes_checks = true;
+    codec_u8(c, &s->fault_transfers);
+    codec_bool(c, &has_checks);
+    if (!has_checks)
+        return;
+    codec_u64(c, &s->check_round_ms);
+    codec_u64(c, &s->checks.term);
+    codec_count(c, &s->checks.count, RAFT_MEMBERS_MAX);
+    for (struct check_result *r = s->checks.list; r < s->checks.list + s->checks.count; r++) {
+        codec_u64(c, &r->id);
+        codec_u64(c, &r->round_ms);
+        code_port_state(c, &r->ports.http);
+        code_port_state(c, &r->ports.grpc);
+    }
+}
+
 void peer_status_code(struct codec *c, struct peer_status *s)
 {
     if (c->reads)
@@ -100,6 +131,7 @@ void peer_status_code(struct codec *c, struct peer_status *s)
         codec_u64(c, &s->term_base);
         codec_bool(c, &s->knows_lost_commits);
     }
+    code_checks(c, s);
     codec_require(c, s->raft_cluster_id != 0 || s->progress.last_index == 0);
 }
 

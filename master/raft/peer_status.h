@@ -33,9 +33,15 @@ struct peer_status {
     struct addr leader; /* with has_leader */
     char cluster_id[UUID_BYTES + 1];
     bool used; /* a volume was made, or a volume server keeps the cluster's id */
-    /* These two are sent last, by releases after 0.6.0. */
+    /* These two are sent after the site, by releases after 0.6.0. */
     uint64_t term_base;      /* of its state (struct fsm_ids); it rises whenever the log is found to be outdated */
     bool knows_lost_commits; /* it has committed entries that the leader lacks, and waits for a higher term_base there */
+
+    /* These are sent last, by releases after 0.7.0. */
+    bool makes_checks;       /* it has sent them */
+    uint8_t fault_transfers; /* succession.h */
+    uint64_t check_round_ms; /* leader only: the round that it asks for (check_rounds.h), or 0 */
+    struct check_results checks;
 
     /* The receiver. */
     struct addr to;

@@ -8,8 +8,9 @@
 #include <stdlib.h>
 
 #include "master/raft/bootstrap.h"
+#include "master/raft/check_rounds.h"
 #include "master/raft/clock_vote.h"
-#include "master/raft/leader_site.h"
+#include "master/raft/hand_over.h"
 #include "master/raft/reconfig.h"
 #include "master/raft/status_report.h"
 #include "needle/check.h"
@@ -26,6 +27,7 @@ struct request {
     union {
         struct entry entry;
         struct reconfig reconfig;
+        struct raft_observations observations;
     };
     uint64_t index; /* of the entry */
     raft_done_fn *done;
@@ -57,7 +59,7 @@ struct raft_cluster {
     /* Set by either, read by the Raft thread at each step. */
     atomic_bool leaving, out_of_memory, wants_sets, wants_min_replicas, wants_journals, wants_policies, wants_shards,
         wants_file_systems, wants_disk_limits, wants_placement;
-    _Atomic uint64_t volumes;
+    _Atomic uint64_t volumes, check_wanted_ms;
     _Atomic uint8_t min_replicas_option, leader_preference;
 
     /* Set by the Raft thread at each step, in this order. */
@@ -68,7 +70,8 @@ struct raft_cluster {
     struct loop_timer tick;
     struct node node;
     struct status_report status_report;
-    struct leader_site leader_site;
+    struct reconfig hand_over;
+    bool is_handing_over;
     struct codec entries; /* applied, and not yet posted */
     bool from_scratch, has_update;
     /* Incremented when this master starts or stops serving as the leader, so it is odd while it serves.  A term is not enough:
@@ -171,6 +174,14 @@ static void on_superseded(struct loop_msg *msg)
     free(r);
 }
 
+static void on_observations(struct loop_msg *msg)
+{
+    struct request *r = CONTAINER_OF(msg, struct request, msg);
+
+    r->raft->node.observed = r->observations;
+    free(r);
+}
+
 static void on_applied(struct node *n, struct bytes entries, bool from_scratch)
 {
     struct raft_cluster *g = CONTAINER_OF(n, struct raft_cluster, node);
@@ -220,19 +231,20 @@ static void end_requests(struct raft_cluster *g)
     }
 }
 
-/* The transfer is a request like an operator's, for which nobody waits. */
-static void follow_leader_preference(struct raft_cluster *g)
+/* The transfer that the leader decides on itself needs no memory, the lack of which may be its fault. */
+static void change_members(struct raft_cluster *g)
 {
-    const struct peer *successor = leader_site_step(&g->leader_site, &g->node);
+    struct node *n = &g->node;
+    char why[RAFT_TEXT_MAX];
 
-    if (successor == NULL || g->reconfig != NULL)
-        return;
-    g->reconfig = malloc(sizeof *g->reconfig);
-    if (g->reconfig == NULL)
-        return;
-    *g->reconfig = (struct request){.raft = g, .reconfig.kind = RECONFIG_TRANSFER, .rc = DFS_EAGAIN};
-    memcpy(g->reconfig->reconfig.address, successor->name, sizeof successor->name);
-    log_info("this master transfers leadership to %s, which is in the preferred data center", successor->name);
+    if (g->reconfig == NULL && !g->is_handing_over)
+        g->is_handing_over = hand_over_step(n, &g->hand_over);
+    if (g->is_handing_over)
+        g->is_handing_over = reconfig_execute(n, &g->hand_over, why) == DFS_EAGAIN;
+    else if (g->reconfig == NULL)
+        reconfig_step(n);
+    else if (g->reconfig->rc == DFS_EAGAIN)
+        g->reconfig->rc = reconfig_execute(n, &g->reconfig->reconfig, g->reconfig->why);
 }
 
 static void act(struct raft_cluster *g)
@@ -256,11 +268,8 @@ static void act(struct raft_cluster *g)
     consensus_set_time(&n->consensus, loop_now_ms(n->loop));
     bootstrap_step(n);
     propose_incoming(g);
-    follow_leader_preference(g);
-    if (g->reconfig == NULL)
-        reconfig_step(n);
-    else if (g->reconfig->rc == DFS_EAGAIN)
-        g->reconfig->rc = reconfig_execute(n, &g->reconfig->reconfig, g->reconfig->why);
+    change_members(g);
+    check_rounds_step(n, max_u64(g->check_wanted_ms, n->succession.check_ms));
 }
 
 /* NULL if nothing has changed, or if out of memory, in which case a later step tries again. */
@@ -446,6 +455,19 @@ void raft_cluster_set_min_replicas_option(struct raft_cluster *g, uint8_t option
 void raft_cluster_set_leader_preference(struct raft_cluster *g, enum leader_preference preference)
 {
     g->leader_preference = (uint8_t)preference;
+}
+
+void raft_cluster_want_check(struct raft_cluster *g, uint64_t since_ms)
+{
+    if (since_ms <= g->check_wanted_ms)
+        return;
+    g->check_wanted_ms = since_ms;
+    nudge(g);
+}
+
+int raft_cluster_observe(struct raft_cluster *g, const struct raft_observations *o)
+{
+    return post(g, (struct request){.observations = *o}, on_observations);
 }
 
 bool raft_cluster_is_confirmed(const struct raft_cluster *g)

@@ -55,6 +55,50 @@ enum master_role {
     MASTER_HALTED,   /* takes no part: `trouble` says why */
 };
 
+/* What a check finds at one port of another master (master/port_check.h).  The masters exchange these numbers. */
+enum port_state {
+    PORT_WORKS,
+    PORT_BREAKS,      /* its connections end without a response */
+    PORT_UNREACHABLE, /* no connection is established */
+    PORT_SILENT,      /* connections are established, but the master's loop does not take them */
+    PORT_DROPS_LARGE, /* the loop takes a connection, but a padded call gets no response */
+    PORT_STATES,
+};
+
+struct port_states {
+    uint8_t http, grpc; /* enum port_state */
+};
+
+static inline bool ports_work(struct port_states p)
+{
+    return p.http == PORT_WORKS && p.grpc == PORT_WORKS;
+}
+
+/* How long a check may take.  The election timeout is the operator's word on how slow the network is. */
+static inline uint32_t raft_check_limit_ms(uint32_t election_timeout_ms)
+{
+    return 5 * (election_timeout_ms > 500 ? election_timeout_ms : 500);
+}
+
+/* One master's last checks of the others.  Passes are listed only while the leader asks for a round. */
+struct check_results {
+    uint64_t term; /* whose leader has asked for the rounds */
+    uint32_t count;
+    struct check_result {
+        uint64_t id;       /* of the master that was checked */
+        uint64_t round_ms; /* the round that was asked for when the check began, or 0 */
+        struct port_states ports;
+    } list[RAFT_MEMBERS_MAX];
+};
+
+/* What the master's loop knows about the masters. */
+struct raft_observations {
+    struct check_results results;
+    /* Only on the leader (master/sets/verdict.h). */
+    uint64_t faulty_ids[RAFT_MEMBERS_MAX]; /* the masters on whose nodes it has a verdict; the other places are 0 */
+    bool is_cut_off;
+};
+
 /* Every master exchanges status with every other one, so followers know this as well as the leader. */
 struct raft_member {
     char address[ADDR_TEXT_MAX]; /* "host:port.grpcPort" */
@@ -71,6 +115,9 @@ struct raft_member {
     char data_center[LABEL_MAX + 1]; /* likewise */
     uint8_t leader_preference;       /* likewise */
     uint64_t incarnation;            /* likewise; random, and new at each start of its process */
+    bool leaving;                    /* likewise; it is about to stop */
+    char numeric_host[ADDR_HOST_MAX + 1]; /* of another master, as in struct addr; "" until its name is resolved */
+    struct port_states ports;             /* they count as working unless it is up and fails the checks of most voters */
 };
 
 struct raft_view {
@@ -90,6 +137,9 @@ struct raft_view {
     char wrong_clock[ADDR_TEXT_MAX]; /* a master whose clock has one of the notices; or "" */
     char lost_commits_at[ADDR_TEXT_MAX]; /* a master that has committed entries which this log lacks; or "" */
     uint64_t lost_term_base;             /* that master's; the loss is recorded once this log has a higher one */
+    uint64_t check_round_ms; /* the round of checks that the leader asks for (check_rounds.h); 0 = none */
+    uint64_t acquitted_ms;   /* on the leader: when the last round began that has not found it faulty; 0 = none */
+    uint32_t check_limit_ms; /* raft_check_limit_ms() */
     uint64_t leader_changes;
     uint64_t refused_connections; /* at the Raft port */
 };
@@ -141,6 +191,10 @@ void raft_cluster_want_placement(struct raft_cluster *g, bool wanted);
 void raft_cluster_set_min_replicas_option(struct raft_cluster *g, uint8_t option);
 /* Replaces raft_options.leader_preference. */
 void raft_cluster_set_leader_preference(struct raft_cluster *g, enum leader_preference preference);
+/* Makes the leader ask for a round of checks, unless one has begun at since_ms, a time of loop_now_ms(), or later. */
+void raft_cluster_want_check(struct raft_cluster *g, uint64_t since_ms);
+/* Replaces the previous observations with a copy of these.  DFS_ENOMEM, DFS_ECANCELLED. */
+int raft_cluster_observe(struct raft_cluster *g, const struct raft_observations *o);
 /* Whether this master is the leader in the view's epoch, and a majority has confirmed that within RAFT_CONFIRMED_MS. */
 bool raft_cluster_is_confirmed(const struct raft_cluster *g);
 

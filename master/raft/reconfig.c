@@ -3,6 +3,7 @@
 
 #include <stdio.h>
 
+#include "master/raft/check_rounds.h"
 #include "needle/err.h"
 #include "net/sys/log.h"
 
@@ -12,7 +13,7 @@
 
 #define MEMBERS_EACH(m, r) for (const struct member *(m) = (r)->members; (m) < (r)->members + (r)->count; (m)++)
 
-static bool may_change(const struct node *n)
+bool reconfig_may_change(const struct node *n)
 {
     return node_leads(n) && n->consensus.members_index <= n->consensus.applied &&
            min_u64(n->feature_index, raftlog_last(&n->raftlog)) <= n->consensus.applied;
@@ -149,45 +150,36 @@ static bool drop_former_self(struct node *n, const struct member *m)
     return former != m && reconfig_is_fit(n, m) && drop(n, *former, "has caught up, and its former membership is removed") == 0;
 }
 
-/* The fit voter with the most entries, and of those the one seen last; NULL if there is none. */
+static bool looks_sound(const struct node *n, const struct member *m)
+{
+    return !node_has_verdict_on(n, m->id) && ports_work(check_rounds_evidence(n, m));
+}
+
+static bool is_better_successor(const struct node *n, const struct member *a, const struct member *b)
+{
+    uint64_t a_matched = consensus_matched(&n->consensus, a->id), b_matched = consensus_matched(&n->consensus, b->id);
+
+    if (looks_sound(n, a) != looks_sound(n, b))
+        return looks_sound(n, a);
+    return a_matched != b_matched ? a_matched > b_matched : node_peer(n, a)->heard_ms >= node_peer(n, b)->heard_ms;
+}
+
+/* A fit voter, if possible one that does not look faulty.  Of those it is the one with the most entries, and then the one seen
+ * last.  NULL if there is none. */
 static const struct member *best_successor(const struct node *n)
 {
     const struct member *best = NULL;
-    uint64_t best_matched = 0, best_heard_ms = 0;
 
-    MEMBERS_EACH (m, &n->consensus.member_list) {
-        const struct peer *p = node_peer(n, m);
-        uint64_t matched = consensus_matched(&n->consensus, m->id);
-
-        if (p == NULL || m->role != MEMBER_VOTER || !reconfig_is_fit(n, m) || matched < best_matched ||
-            (matched == best_matched && p->heard_ms < best_heard_ms))
-            continue;
-        best = m;
-        best_matched = matched;
-        best_heard_ms = p->heard_ms;
-    }
+    MEMBERS_EACH (m, &n->consensus.member_list)
+        if (m->role == MEMBER_VOTER && reconfig_is_fit(n, m) && (best == NULL || is_better_successor(n, m, best)))
+            best = m;
     return best;
-}
-
-static void leave_to_a_working_disk(struct node *n)
-{
-    const struct member_list *r = &n->consensus.member_list;
-    const struct member *successor = best_successor(n);
-
-    if (successor != NULL && node_voters_up(n, r, true) > member_list_voters(r) / 2 &&
-        consensus_transfer(&n->consensus, successor->id) == 0)
-        log_warning("this master cannot write its state, and transfers leadership to %s:%u", successor->addr.host,
-                    successor->addr.port);
 }
 
 void reconfig_step(struct node *n)
 {
-    if (!may_change(n))
+    if (!reconfig_may_change(n) || node_disk_rc(n) != 0)
         return;
-    if (node_disk_rc(n) != 0) {
-        leave_to_a_working_disk(n);
-        return;
-    }
     if (n->leaving || promote(n) || (n->wants_sets && raise_feature_version(n, FEATURE_SETS, "replica sets")) ||
         (n->wants_min_replicas && raise_feature_version(n, FEATURE_MIN_REPLICAS, "-minReplicas")) ||
         (n->wants_journals && raise_feature_version(n, FEATURE_JOURNALS, "virtual disks and S3")) ||
@@ -284,7 +276,7 @@ static int carry_on(struct node *n, struct reconfig *o, char why[RAFT_TEXT_MAX])
         return transfer(n, o, why);
     if (!node_leads(n) || o->term != n->raftlog.term)
         return reject(DFS_ESTALE, why, "this master", "is not the leader");
-    if (!may_change(n))
+    if (!reconfig_may_change(n))
         return DFS_EAGAIN;
     if (o->kind == RECONFIG_TRANSFER && o->address[0] == '\0')
         return begin_transfer(n, o, NULL, why);

@@ -17,6 +17,8 @@ struct reconfig {
     bool acted;            /* submitted to Raft; only waiting remains */
 };
 
+/* Whether this master leads, and its last change of the members or the feature version is applied. */
+bool reconfig_may_change(const struct node *n);
 /* Whether another member could vote or lead now.  Only the leader knows. */
 bool reconfig_is_fit(const struct node *n, const struct member *m);
 /* Makes the next change that is due, if this master is the leader. */

@@ -6,6 +6,7 @@
 #include <stdio.h>
 
 #include "master/raft/bootstrap.h"
+#include "master/raft/check_rounds.h"
 #include "master/raft/clock_vote.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"
@@ -251,8 +252,13 @@ static void fill_member(const struct node *n, const struct status_report *t, con
     out->up = out->self || node_peer(n, m) != NULL;
     if (!out->up)
         out->down_since_s = down_since_s(t, m, p);
+    else
+        out->ports = check_rounds_evidence(n, m);
+    if (p != NULL)
+        memcpy(out->numeric_host, p->numeric.host, sizeof out->numeric_host);
     if (s == NULL)
         return;
+    out->leaving = s->leaving;
     out->cannot_write = s->cannot_write;
     out->last_index = s->progress.last_index;
     out->feature_version = s->understood;
@@ -274,6 +280,9 @@ static void fill_leader(const struct node *n, struct status_report *t, const str
         v->leader_at = p->numeric;
         v->leader_at.grpc_port = self->leader.grpc_port;
     }
+    v->check_round_ms = p != NULL ? p->status.check_round_ms : self->check_round_ms;
+    v->acquitted_ms = n->round.acquitted_ms;
+    v->check_limit_ms = raft_check_limit_ms(n->options.election_timeout_ms);
     v->leader_changes = t->view.leader_changes;
     v->since_s = t->view.since_s != 0 && strcmp(v->leader, t->view.leader) == 0 ? t->view.since_s : clock_wall_s();
     if (p != NULL)

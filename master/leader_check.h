@@ -1,0 +1,30 @@
+/* The masters check each other's HTTP and gRPC ports (port_check.h), because Raft's own messages say nothing about those.
+ *
+ * A check is made only on suspicion: a follower's calls to the leader fail or stall, the leader asks for a round
+ * (raft/check_rounds.h), or the last check of that master has failed.  The results go to the Raft thread, with the leader's
+ * verdicts on the masters' nodes.  It passes them on, and decides who should lead (raft/succession.h).  Runs on the master's loop.
+ */
+#ifndef DFS_MASTER_LEADER_CHECK_H
+#define DFS_MASTER_LEADER_CHECK_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+struct leader_check;
+struct master_server;
+
+/* DFS_ENOMEM. */
+int leader_check_new(struct master_server *m, struct leader_check **out);
+/* NULL is allowed. */
+void leader_check_free(struct leader_check *k);
+/* Call when the Raft view has changed. */
+void leader_check_update(struct leader_check *k);
+
+/* A call of this follower to the leader has failed, or has stalled for about a second.  Cheap. */
+void leader_check_suspect(struct master_server *m);
+
+/* On the leader: whether checks that began after since_ms, a time of loop_now_ms(), have an outcome other than that this master is
+ * faulty.  If not, it asks for such checks.  A sole master has always passed.  Cheap. */
+bool leader_check_has_passed(struct master_server *m, uint64_t since_ms);
+
+#endif
