@@ -59,7 +59,7 @@ bool replica_has_just_moved(const struct replica_view *c)
 
 bool replica_is_absent(const struct replica_view *c)
 {
-    return c->role == ROLE_EXPECTED || (c->role == ROLE_FULL && !replica_serves(c));
+    return c->role != ROLE_OUTSIDE && !replica_serves(c) && !replica_is_backfilling(c);
 }
 
 bool condition_awaits_dir(const struct condition *v, const struct replica_view *c)

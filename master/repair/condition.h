@@ -60,7 +60,7 @@ bool replica_waits_for_disk(const struct replica_view *c);
 bool replica_is_in_the_way(const struct replica_view *c);
 /* A member whose local move has ended in the log, while the heartbeats still count it in the old directory. */
 bool replica_has_just_moved(const struct replica_view *c);
-/* A member, full or expected, that does not serve. */
+/* A member that neither serves nor is being backfilled. */
 bool replica_is_absent(const struct replica_view *c);
 /* Whether c is in a missing or unlisted directory, and may be newer than all that serve, because they stem from one member that may
  * come from a backup.  A replica that was rebuilt on c's server would displace it when it returns. */
