@@ -20,6 +20,7 @@
 #include "master/master.h"
 #include "master/port_check.h"
 #include "master/sets/listing.h"
+#include "master/sets/verdict.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/health/findings_format.h"
@@ -441,6 +442,8 @@ static void run_gateway_report(struct master_req *q)
 
     if (rc == 0)
         rc = master_page_take_traffic(q->master->page, &q->params);
+    if (rc == 0)
+        rc = verdict_take_gateway_report(q->master, &q->params);
     if (rc == 0)
         http_reply_empty(q->http, 204);
     else

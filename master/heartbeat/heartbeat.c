@@ -24,6 +24,7 @@
 #include "master/master.h"
 #include "master/repair/repair_nodes.h"
 #include "master/sets/controller.h"
+#include "master/sets/verdict.h"
 #include "master/topology/disk_report.h"
 #include "master/topology/legacy_shards.h"
 #include "master/vacuum/vacuum_policy.h"
@@ -504,6 +505,7 @@ static void take_health_report(struct master_server *m, struct data_node *n, con
     json_t *report = json_loadb((const char *)hb->health_check.data, hb->health_check.len, 0, NULL);
     struct traffic served = node_health_take(n, report, hb->peer_list, m->loop);
 
+    verdict_note_health_report(m, n);
     master_page_add_traffic(m->page, INTERFACE_BLOBS, &served);
     load_sources_take_server(master_page_load(m->page), n->url, report, loop_now_ms(m->loop));
     json_decref(report);

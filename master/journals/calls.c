@@ -17,6 +17,7 @@
 #include "master/policy/derived.h"
 #include "master/raft/fsm_origin.h"
 #include "master/registers.h"
+#include "master/sets/verdict.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/cluster/attachment.h"
@@ -473,6 +474,18 @@ static int grant_lease(struct journal_call *call, const struct journal_register 
     return fail(call, rc, "another process is taking the journal over");
 }
 
+/* An excluded gateway gets no lease on a partition, so the one that it has ends as if it had died. */
+static int reject_if_excluded(struct journal_call *call, const struct journal_register *reg, const char *address)
+{
+    struct verdict v;
+
+    if (verdict_admits_holder(call->master, reg->kind, address, call->request.report.common.gateways,
+                              call->response.excluded_gateways))
+        return 0;
+    return fail(call, DFS_EBUSY, "the node of this gateway is excluded, because %s",
+                verdict_on_gateway(call->master, address, &v) ? v.evidence : "it was faulty a moment ago");
+}
+
 static int run_renew(struct journal_call *call)
 {
     const struct journal_register *reg = register_of(call);
@@ -483,6 +496,8 @@ static int run_renew(struct journal_call *call)
         return rc;
     if (reg == NULL || reg->epoch != call->request.reg.epoch || reg->holder != call->request.reg.holder)
         return reject(call, DFS_ESTALE);
+    if (reject_if_excluded(call, reg, reg->address) != 0)
+        return DFS_EBUSY;
     lease = registry_lease(call->master, reg);
     if (lease == NULL)
         return out_of_memory(call);
@@ -529,6 +544,8 @@ static int run_take(struct journal_call *call)
         return await_barrier(call);
     if (rc != 0 && rc != DFS_EAGAIN)
         return reject(call, rc);
+    if (reject_if_excluded(call, reg, change.reg.address) != 0)
+        return DFS_EBUSY;
     lease = registry_lease(call->master, reg);
     if (lease == NULL)
         return out_of_memory(call);

@@ -5,10 +5,13 @@
 #include <stdlib.h>
 
 #include "master/assign/replica_calls.h"
+#include "master/leader_check.h"
 #include "master/master.h"
 #include "master/sets/changes.h"
+#include "master/sets/links.h"
 #include "master/sets/listing.h"
 #include "master/sets/member_history.h"
+#include "master/sets/node_roles.h"
 #include "master/sets/session.h"
 #include "master/sets/shard_notes.h"
 #include "master/sets/shard_review.h"
@@ -100,6 +103,8 @@ static void give_order(const struct set_view *s, const struct replica_view *c, D
     note->retiring &= kind != DFS_PB__ORDER_KIND__ORDER_NONE; /* it is needed after all */
     if (kind != note->move_order) /* the move is no longer possible */
         note->move_order = DFS_PB__ORDER_KIND__ORDER_NONE;
+    if (kind == DFS_PB__ORDER_KIND__ORDER_STEP_DOWN)
+        session_note_step_down(c->node->session, s->set.volume_id);
     if (kind == DFS_PB__ORDER_KIND__ORDER_CLOSE_LOSS) /* a peer that follows it first must not outrank this replica */
         note->loss_order = (uint8_t)kind;
     updates_add_order(note, kind, note->report.generation > s->set.generation ? note->report.generation : s->set.generation);
@@ -265,6 +270,7 @@ static void end_leader_epoch(struct controller *k, const char *why)
     TOPOLOGY_FOREACH_NODE(n, k->topology)
         if (n->session != NULL)
             session_reset(n->session, why);
+    links_forget(k);
     shard_notes_clear(k);
     soft_state_clear(k);
 }
@@ -287,21 +293,21 @@ static void on_set(void *arg, const struct set_record *before, const struct set_
     publish_change(k, before, after);
 }
 
-/* Creates and binds the server's session; false if that has to be tried again. */
+/* Creates the server's session, and binds it if the server is up; false if that has to be tried again. */
 static bool bind_server(struct controller *k, struct data_node *n)
 {
     if (n->session == NULL && (n->session = malloc(sizeof *n->session)) != NULL)
         *n->session = (struct session){.controller = k, .node = n};
     if (k->topology->nodes_up > 1)
         raft_cluster_want_sets(k->raft);
-    return n->session != NULL && (!k->rules || session_bind(n->session));
+    return n->session != NULL && (!k->rules || !n->up || session_bind(n->session));
 }
 
 static void bind_all(struct controller *k)
 {
     k->unbound = false;
     TOPOLOGY_FOREACH_NODE(n, k->topology)
-        if (n->up && !bind_server(k, n))
+        if (!bind_server(k, n))
             k->unbound = true;
 }
 
@@ -372,11 +378,14 @@ static void on_tick(void *arg)
         if (n->session != NULL)
             session_tick(n->session, paused_ms);
     session_review_links(k);
+    node_roles_review_gateways(k);
     for (uint32_t location = 1; location <= k->fsm->location_count; location++) {
         struct location_note *p = soft_state_location(k, location);
 
         if (!(p->state & LOCATION_FENCED))
             p->broken_ms = min_u64(p->broken_ms + discounted_ms, k->ticked_ms);
+        if (!(p->state & LOCATION_HEARD) && !p->is_loss_confirmed && p->volumes.count > 0)
+            p->is_loss_confirmed = leader_check_has_passed(k->master, p->away_ms);
         soft_state_check_location(k, location);
     }
     soft_state_resume(k);

@@ -1,8 +1,13 @@
 /* Covers the broken links greedily: it chooses the server that has most of them, and repeats that for the links that remain. */
 #include "master/sets/links.h"
 
+#include <string.h>
+
+#include "master/master.h"
+#include "master/sets/node_roles.h"
 #include "master/topology/volume_layout.h"
 #include "needle/check.h"
+#include "needle/label.h"
 #include "net/health/peer_timing.h"
 #include "net/sys/log.h"
 #include "net/sys/loop_check.h"
@@ -19,31 +24,62 @@ struct candidate {
     uint32_t required; /* the most replicas that a put to one of its volumes needs */
 };
 
+/* ---- reports ---- */
+
+static const DfsPb__PeerFault *find_fault(const DfsPb__SetHeartbeat *b, const char *url)
+{
+    for (size_t i = 0; i < min_u64(b->n_peer_faults, 2ull * UNREACHABLE_PEERS_MAX); i++)
+        if (strcmp(b->peer_faults[i]->url, url) == 0)
+            return b->peer_faults[i];
+    return NULL;
+}
+
+/* What a server says about a lost peer is no evidence against itself, and what a faulty one says is none against that peer. */
+static void take_evidence(struct session *a, struct session *peer, const DfsPb__PeerFault *fault)
+{
+    static const DfsPb__PeerFault unexplained = DFS_PB__PEER_FAULT__INIT;
+    const DfsPb__PeerFault *f = fault != NULL ? fault : &unexplained;
+    DfsPb__PeerFaultKind kind = evidence_kind((uint32_t)f->kind);
+    char callee[ADDR_TEXT_MAX], detail[EVIDENCE_DETAIL_MAX];
+
+    addr_join(bytes_str(peer->node->addr.host), f->port != 0 && f->port <= UINT16_MAX ? f->port : peer->node->addr.port, callee);
+    label_text(bytes_str(f->detail), detail, sizeof detail);
+    if (session_is_responsive(peer))
+        evidence_offer(&a->links.evidence, kind, false, a->node->url, callee, detail);
+    if (session_is_responsive(peer) || a->links.cause == VERDICT_NONE)
+        evidence_offer(&peer->links.evidence, kind, true, a->node->url, callee, detail);
+}
+
 bool links_take_report(struct session *a, const DfsPb__SetHeartbeat *b)
 {
     struct server_links *l = &a->links;
     uint32_t former_count = l->unreachable_count;
+    bool had_own_fault = l->own_fault[0] != '\0';
 
     CHECK_NO_OTHER_LOOP(a->controller->loop);
     l->disks_are_slow = b->disks_are_slow != 0;
     l->disks_are_fast = b->disks_are_fast != 0;
     l->journal_dir_keeps_up = b->journal_dir_keeps_up != 0;
+    label_text(bytes_str(b->own_fault), l->own_fault, sizeof l->own_fault);
     l->unreachable_count = 0;
     for (size_t i = 0; i < b->n_unreachable && l->unreachable_count < ARRAY_LEN(l->unreachable); i++) {
         const struct data_node *n = topology_node_at(a->controller->topology, bytes_str(b->unreachable[i]));
 
         if (n == NULL || n->session == NULL || n->session == a)
             continue;
-        n->session->was_unreachable = true;
+        n->session->was_faulty = true;
         a->controller->has_had_broken_link = true;
         l->unreachable[l->unreachable_count++] = n->session;
+        take_evidence(a, n->session, find_fault(b, b->unreachable[i]));
     }
-    return l->unreachable_count < former_count;
+    return l->unreachable_count < former_count || had_own_fault != (l->own_fault[0] != '\0');
 }
+
+/* ---- broken links ---- */
 
 static bool remains(const struct session *a)
 {
-    return a != NULL && session_is_responsive(a) && !a->links.is_chosen;
+    return a != NULL && session_is_responsive(a) && a->links.choice == NOT_CHOSEN;
 }
 
 static bool reports(const struct session *a, const struct session *peer)
@@ -61,9 +97,7 @@ static void count_reports_of(struct session *a)
 
         if (!remains(peer))
             continue;
-        a->links.other_end = peer;
         a->links.broken++;
-        peer->links.other_end = a;
         peer->links.broken += !reports(peer, a); /* a link counts once, even if both ends report it */
         peer->links.is_reported = true;
     }
@@ -103,6 +137,13 @@ static struct candidate describe(struct session *a)
     return c;
 }
 
+static bool has_failed_lately(const struct session *a)
+{
+    const struct hold_down *h = &a->links.hold_down;
+
+    return a->links.own_fault[0] != '\0' || (h->failed_ms != 0 && a->controller->ticked_ms < h->until_ms + HOLD_DOWN_RELAPSE_MS);
+}
+
 /* The stale replicas lead a new leader to the choice of its predecessor. */
 static bool goes_before(const struct candidate *a, const struct candidate *b)
 {
@@ -112,13 +153,30 @@ static bool goes_before(const struct candidate *a, const struct candidate *b)
         return x->links.broken > y->links.broken;
     if (x->exclusion != y->exclusion)
         return x->exclusion > y->exclusion;
+    if (has_failed_lately(x) != has_failed_lately(y))
+        return has_failed_lately(x);
     if (a->stale_replicas != b->stale_replicas)
         return a->stale_replicas > b->stale_replicas;
     return x->links.is_reported && !y->links.is_reported;
 }
 
-/* Returns false if no broken link carries replicated writes, or if too few servers would remain for puts.  At least half of
- * them remain, because an overloaded network makes every link seem broken. */
+/* At least half of the servers remain, because an overloaded network makes every link seem broken. */
+static bool may_choose_another(uint32_t servers, uint32_t chosen)
+{
+    return servers > chosen + 1;
+}
+
+static uint32_t count_as_broken(const struct controller *k, const struct session *a)
+{
+    uint32_t count = 0;
+
+    TOPOLOGY_FOREACH_NODE (n, k->topology)
+        count += remains(n->session) && n->session->links.broken == a->links.broken;
+    return count;
+}
+
+/* Returns false if no broken link carries replicated writes, if no server is better than the worst, or if too few would remain for
+ * puts.  In the last case a server that has more broken links than any other is still blamed, and gives up its other roles. */
 static bool choose_one(struct controller *k, uint32_t chosen)
 {
     uint32_t servers = count_links(k);
@@ -136,12 +194,22 @@ static bool choose_one(struct controller *k, uint32_t chosen)
         if (best.session == NULL || goes_before(&c, &best))
             best = c;
     }
-    if (!has_peers || servers <= best.required || servers - 1 < chosen + 1)
+    if (!has_peers || !may_choose_another(servers, chosen))
         return false;
-    CHECK(!best.session->links.is_chosen && best.session->links.broken > 0);
-    best.session->links.is_chosen = true;
+    struct server_links *l = &best.session->links;
+    uint32_t equals = count_as_broken(k, best.session);
+
+    if (l->broken > 1 && equals == servers && l->cause == VERDICT_NONE)
+        return false;
+    l->is_blamed = servers > best.required || equals == 1;
+    if (servers <= best.required)
+        return false;
+    CHECK(l->choice == NOT_CHOSEN && l->broken > 0);
+    l->choice = CHOSEN_FOR_LINKS;
     return true;
 }
+
+/* ---- slow disks ---- */
 
 /* The in-sync replicas on servers that are faster than `slow`.  The demand is lower once that is excluded, to avoid flapping. */
 static uint32_t count_faster(const struct topo_volume *v, const struct session *slow)
@@ -212,20 +280,22 @@ static void choose_slow(struct controller *k)
             continue;
         note_load(a);
         if (a->links.disks_are_slow && loop_now_ms(k->loop) >= a->links.busy_until_ms && can_do_without(a))
-            a->links.is_chosen = a->links.is_chosen_as_slow = true;
+            a->links.choice = CHOSEN_AS_SLOW;
     }
 }
 
-static uint32_t count_in_sync_with_right_clock(const struct topo_volume *v)
+/* ---- servers that puts can do without ---- */
+
+static uint32_t count_sound_peers(const struct topo_volume *v, const struct data_node *n)
 {
     uint32_t count = 0;
 
     for (const struct replica *r = v->replicas; r < v->replicas + v->replica_count; r++)
-        count += !r->outside && remains(r->node->session) && !r->node->session->has_wrong_clock;
+        count += !r->outside && r->node != n && remains(r->node->session) && !r->node->session->has_wrong_clock;
     return count;
 }
 
-/* A wrong clock must not stop writes, so a server that they need stays, and works with the cluster's time. */
+/* These faults need not stop writes, so a server that those need stays.  One with a wrong clock works with the cluster's time. */
 static bool puts_work_without(const struct data_node *n, enum min_replicas setting)
 {
     bool has_peers = false;
@@ -233,56 +303,179 @@ static bool puts_work_without(const struct data_node *n, enum min_replicas setti
     for (uint32_t i = 0; i < n->volume_count; i++) {
         uint32_t wanted = replica_placement_copies(n->volumes[i]->layout->placement);
 
-        if (wanted > 1 && count_in_sync_with_right_clock(n->volumes[i]) < min_replicas_required(setting, wanted))
+        if (wanted > 1 && count_sound_peers(n->volumes[i], n) < min_replicas_required(setting, wanted))
             return false;
         has_peers |= wanted > 1;
     }
     return has_peers;
 }
 
-static void choose_wrong_clocks(struct controller *k)
+static bool is_known_as_faulty(const struct session *a)
 {
-    TOPOLOGY_FOREACH_NODE (n, k->topology)
-        if (remains(n->session) && n->session->has_wrong_clock && !n->draining && puts_work_without(n, k->fsm->min_replicas))
-            n->session->links.is_chosen = n->session->links.is_chosen_for_clock = true;
+    return a->links.own_fault[0] != '\0' || hold_down_is_on(&a->links.hold_down, loop_now_ms(a->controller->loop));
+}
+
+static enum choice reason_to_spare(const struct session *a)
+{
+    if (is_known_as_faulty(a))
+        return CHOSEN_AS_FAULTY;
+    if (a->has_wrong_clock && !a->node->draining)
+        return CHOSEN_FOR_CLOCK;
+    return node_roles_faulty_gateway(a) != NULL ? CHOSEN_FOR_GATEWAY : NOT_CHOSEN;
+}
+
+static void choose_spared(struct controller *k)
+{
+    TOPOLOGY_FOREACH_NODE (n, k->topology) {
+        struct session *a = n->session;
+        enum choice reason = remains(a) ? reason_to_spare(a) : NOT_CHOSEN;
+
+        if (reason == NOT_CHOSEN)
+            continue;
+        bool is_registering = !n->named_all && hold_down_is_on(&a->links.hold_down, loop_now_ms(k->loop));
+
+        if (is_registering || puts_work_without(n, k->fsm->min_replicas))
+            a->links.choice = reason;
+        else
+            hold_down_end(&a->links.hold_down, loop_now_ms(k->loop));
+    }
+}
+
+/* ---- lost servers, and relapses ---- */
+
+/* Whether the server has been unresponsive for so long without having announced a stop.  A new leader waits in any case until the
+ * servers have had time to reach it. */
+static bool is_unheard_for(const struct session *a, uint32_t time_ms)
+{
+    const struct controller *k = a->controller;
+
+    if (!a->node->keeps_sets || a->leaving || session_is_responsive(a))
+        return false;
+    if (a->heartbeat_ms < k->since_ms)
+        return k->ticked_ms >= k->since_ms + time_ms && k->master->registration_queue.bytes == 0;
+    return k->ticked_ms >= a->heartbeat_ms + time_ms || (a->silent && k->ticked_ms + SESSION_SUSPECT_MS >= a->silent_ms + time_ms);
+}
+
+static bool is_failing(const struct session *a)
+{
+    if (session_is_responsive(a))
+        return a->links.cause == VERDICT_OWN_FAULT || (a->links.blamed_ms != 0 && a->links.cause == VERDICT_FAILED_WORK);
+    return a->links.hold_down.is_failing || is_unheard_for(a, SESSION_SUSPECT_MS);
+}
+
+/* What most servers have at once is the fault of none of them.  A restart ends the history too, so it is never delayed. */
+static void note_failures(struct controller *k)
+{
+    uint32_t working = 0, failing = 0, running = 0, unheard = 0;
+
+    TOPOLOGY_FOREACH_NODE (n, k->topology) {
+        const struct session *a = n->session;
+
+        if (a == NULL || !node_roles_is_running(a))
+            continue;
+        running++;
+        unheard += is_unheard_for(a, SESSION_SUSPECT_MS);
+        failing += is_failing(a);
+        working += !is_failing(a) && session_is_responsive(a);
+    }
+    k->is_cut_off = 2 * unheard > running && unheard > 1;
+    TOPOLOGY_FOREACH_NODE (n, k->topology) {
+        struct session *a = n->session;
+
+        if (a == NULL)
+            continue;
+        bool has_restarted = n->started_ms + SESSION_LOST_MS > a->links.hold_down.failed_ms;
+
+        if (failing >= working || (has_restarted && a->links.hold_down.failed_ms != 0))
+            a->links.hold_down = (struct hold_down){0};
+        else
+            hold_down_note(&a->links.hold_down, is_failing(a), loop_now_ms(k->loop));
+        a->was_faulty |= a->links.hold_down.is_failing;
+    }
+}
+
+/* ---- the result ---- */
+
+/* One review never suffices, unless the server is under suspicion already. */
+static bool is_blame_confirmed(const struct session *a)
+{
+    const struct server_links *l = &a->links;
+
+    if (!l->is_blamed)
+        return false;
+    return a->exclusion > EXCLUSION_TENTATIVE || is_known_as_faulty(a) ||
+           loop_now_ms(a->controller->loop) >= l->blamed_ms + PEER_CONFIRM_MS;
 }
 
 static enum exclusion next_exclusion(const struct session *a)
 {
-    CHECK(!a->links.is_chosen_for_clock || !a->links.is_chosen_as_slow);
-    CHECK(a->links.is_chosen || (!a->links.is_chosen_for_clock && !a->links.is_chosen_as_slow));
-    if (a->links.is_chosen_for_clock)
-        return EXCLUSION_CLOCK;
-    if (a->links.is_chosen_as_slow)
-        return EXCLUSION_SLOW;
-    if (!a->links.is_chosen)
-        return EXCLUSION_NONE;
-    if (a->exclusion == EXCLUSION_NONE || loop_now_ms(a->controller->loop) < a->links.excluded_ms + PEER_CONFIRM_MS)
+    static const enum exclusion of_choice[] = {[CHOSEN_AS_FAULTY] = EXCLUSION_FAULTY,
+                                               [CHOSEN_FOR_GATEWAY] = EXCLUSION_CONFIRMED,
+                                               [CHOSEN_FOR_CLOCK] = EXCLUSION_CLOCK,
+                                               [CHOSEN_AS_SLOW] = EXCLUSION_SLOW};
+
+    if (a->links.choice != CHOSEN_FOR_LINKS)
+        return of_choice[a->links.choice];
+    if (!is_blame_confirmed(a))
         return EXCLUSION_TENTATIVE;
-    return EXCLUSION_CONFIRMED;
+    bool responds = a->links.evidence.kind != DFS_PB__PEER_FAULT_KIND__PEER_FAULT_KIND_NO_RESPONSE;
+
+    return responds || is_known_as_faulty(a) ? EXCLUSION_FAULTY : EXCLUSION_CONFIRMED;
+}
+
+static enum verdict_cause next_cause(const struct session *a)
+{
+    const struct server_links *l = &a->links;
+
+    if (!session_is_responsive(a))
+        return is_unheard_for(a, SESSION_LOST_MS) ? VERDICT_LOST : a->leaving ? VERDICT_NONE : l->cause;
+    if (l->own_fault[0] != '\0')
+        return VERDICT_OWN_FAULT;
+    if (is_blame_confirmed(a))
+        return VERDICT_FAILED_WORK;
+    if (l->choice == CHOSEN_FOR_CLOCK || l->choice == CHOSEN_AS_SLOW)
+        return l->choice == CHOSEN_FOR_CLOCK ? VERDICT_CLOCK : VERDICT_SLOW;
+    if (node_roles_faulty_gateway(a) != NULL)
+        return VERDICT_FAILED_WORK;
+    return l->choice == CHOSEN_AS_FAULTY ? VERDICT_HELD_DOWN : VERDICT_NONE;
 }
 
 static void set_exclusion(struct session *a, enum exclusion next)
 {
+    bool was_excluded = a->exclusion > EXCLUSION_TENTATIVE;
+    struct verdict v;
+
     CHECK(next != a->exclusion);
-    if (next == EXCLUSION_CONFIRMED) {
-        CHECK(a->exclusion != EXCLUSION_NONE); /* one review never suffices */
-        CHECK(a->links.other_end != NULL && a->links.other_end != a);
-    }
     if (next == EXCLUSION_SLOW || next == EXCLUSION_CLOCK)
         CHECK(!a->node->draining);
-    if (next == EXCLUSION_TENTATIVE || next == EXCLUSION_SLOW)
+    if (next == EXCLUSION_SLOW)
         a->links.excluded_ms = loop_now_ms(a->controller->loop);
-    if (next == EXCLUSION_CONFIRMED)
-        log_warning("volume server %s is excluded from writes, because the network between it and %s has failed", a->node->url,
-                    a->links.other_end->node->url);
-    else if (next == EXCLUSION_SLOW)
-        log_warning("volume server %s is excluded from writes, because its disks are much slower than its peers'", a->node->url);
-    else if (next == EXCLUSION_CLOCK)
-        log_warning("volume server %s is excluded from writes, because its clock is wrong", a->node->url);
-    else if (next == EXCLUSION_NONE && a->exclusion != EXCLUSION_TENTATIVE && session_is_responsive(a))
-        log_info("volume server %s is no longer excluded from writes", a->node->url);
     a->exclusion = next;
+    if (next > EXCLUSION_TENTATIVE && verdict_on_server(a->controller->master, a->node, &v))
+        log_warning("volume server %s is excluded from writes, because %s", a->node->url, v.evidence);
+    else if (next == EXCLUSION_NONE && was_excluded && session_is_responsive(a))
+        log_info("volume server %s is no longer excluded from writes", a->node->url);
+}
+
+/* Returns whether its exclusion has changed. */
+static bool conclude(struct session *a)
+{
+    struct server_links *l = &a->links;
+
+    if (!l->is_blamed || l->blamed_ms == 0)
+        l->blamed_ms = l->is_blamed ? loop_now_ms(a->controller->loop) : 0;
+    enum exclusion next = next_exclusion(a);
+    bool is_exempt = next == EXCLUSION_SLOW && l->journal_dir_keeps_up;
+    bool has_changed = next != a->exclusion || is_exempt != a->is_journal_dir_exempt;
+
+    l->cause = next_cause(a);
+    l->evidence.is_current &= l->cause != VERDICT_NONE || !remains(a) || l->broken > 0;
+    l->choice = NOT_CHOSEN;
+    l->is_blamed = false;
+    if (next != a->exclusion)
+        set_exclusion(a, next);
+    a->is_journal_dir_exempt = is_exempt;
+    return has_changed;
 }
 
 void links_review(struct controller *k, void (*changed)(struct session *a))
@@ -291,24 +484,22 @@ void links_review(struct controller *k, void (*changed)(struct session *a))
 
     if (!k->rules)
         return;
+    note_failures(k);
     while (choose_one(k, chosen))
         chosen++;
-    choose_wrong_clocks(k);
+    choose_spared(k);
     choose_slow(k);
-    TOPOLOGY_FOREACH_NODE (n, k->topology) {
-        struct session *a = n->session;
+    TOPOLOGY_FOREACH_NODE (n, k->topology)
+        if (n->session != NULL && conclude(n->session))
+            changed(n->session);
+}
 
-        if (a == NULL)
-            continue;
-        enum exclusion next = next_exclusion(a);
-        bool is_exempt = next == EXCLUSION_SLOW && a->links.journal_dir_keeps_up;
-
-        a->links.is_chosen = a->links.is_chosen_as_slow = a->links.is_chosen_for_clock = false;
-        if (next == a->exclusion && is_exempt == a->is_journal_dir_exempt)
-            continue;
-        if (next != a->exclusion)
-            set_exclusion(a, next);
-        a->is_journal_dir_exempt = is_exempt;
-        changed(a);
-    }
+void links_forget(struct controller *k)
+{
+    TOPOLOGY_FOREACH_NODE (n, k->topology)
+        if (n->session != NULL)
+            n->session->links = (struct server_links){.busy_until_ms = n->session->links.busy_until_ms};
+    k->gateways = (struct gateway_links){0};
+    memset(k->faulty_gateways, 0, sizeof k->faulty_gateways);
+    k->is_cut_off = false;
 }

@@ -652,7 +652,7 @@ static bool is_out_awaited(const struct set_view *s)
 }
 
 /* An excluded server has a lease, so its full member must step down first.  Until that is needed, it misses no write.  No write
- * asks for the OUT of a member with slow disks or a wrong clock, because that still responds. */
+ * asks for the OUT of a member that still responds, such as one with slow disks or a wrong key. */
 static void order_excluded_out(const struct set_view *s, struct decision *v, uint32_t staying)
 {
     bool has_enough = (s->set.flags & SET_MAY_DEGRADE) && staying >= s->required;
@@ -661,7 +661,7 @@ static void order_excluded_out(const struct set_view *s, struct decision *v, uin
         v->again |= c->exclusion == EXCLUSION_TENTATIVE;
         if (c->exclusion <= EXCLUSION_TENTATIVE || c->role != ROLE_FULL)
             continue;
-        if (is_out_awaited(s) || (c->exclusion >= EXCLUSION_SLOW && has_enough))
+        if (is_out_awaited(s) || (c->exclusion > EXCLUSION_CONFIRMED && has_enough))
             v->orders[c - s->replicas] = ORDER(STEP_DOWN);
     }
 }
@@ -685,9 +685,18 @@ static void take_back(const struct set_view *s, struct decision *v, const struct
         put(s, v, c, ROLE_BACKFILLING, CAUSE_BACK);
 }
 
+/* A leader that hears only its own node would make that the last current replica, and turning the node off would then make the volume
+ * unreadable. */
+static bool is_kept_in_doubt(const struct set_view *s, const struct replica_view *c, uint32_t staying)
+{
+    return c->role == ROLE_FULL && c->in_doubt && !has_stepped_down(s, c) && (staying < s->required || staying == 1);
+}
+
 static void judge_members(const struct set_view *s, struct decision *v, uint32_t staying)
 {
     FOREACH_REPLICA (c, s) {
+        if (is_kept_in_doubt(s, c, staying))
+            continue;
         if (rules_defer_out(s, c))
             v->again |= !c->stopped;
         else if (c->role <= ROLE_BACKFILLING)

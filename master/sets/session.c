@@ -16,6 +16,8 @@
 #include "net/sys/log.h"
 
 #define PING_MS      1000u
+/* A server that half works may never follow the order to step down.  It then gets no lease, so that it can be marked OUT without. */
+#define OBEY_MS      2000u
 #define GET_SETS_MAX 65536u
 
 static struct controller *controller_of(struct grpc_call *call)
@@ -31,6 +33,8 @@ static const char *why_avoided(const struct session *a)
 {
     if (a->leaving && a->controller->rules)
         return "on a server that stops";
+    if (a->exclusion == EXCLUSION_FAULTY)
+        return "on a faulty server";
     if (a->pinged || a->silent)
         return "on a silent server";
     if (a->exclusion == EXCLUSION_SLOW)
@@ -91,6 +95,8 @@ const char *session_why_excluded(const struct data_node *n)
         return "its disks are much slower than those of its peers";
     if (n->session->exclusion == EXCLUSION_CLOCK)
         return "its clock is wrong";
+    if (n->session->exclusion == EXCLUSION_FAULTY)
+        return "its work fails";
     return "the network between it and another volume server has failed";
 }
 
@@ -106,6 +112,8 @@ static void on_pinged(void *arg, enum grpc_status status, struct bytes message, 
     if (silent != a->silent)
         log_at(silent ? LOG_WARNING : LOG_INFO, "volume server %s %s", a->node->url,
                silent ? "responds neither to a peer nor to this master" : "responds again");
+    if (silent && !a->silent)
+        a->silent_ms = loop_now_ms(a->controller->loop);
     a->pinged = false;
     a->silent = silent;
     session_review_links(a->controller);
@@ -124,11 +132,39 @@ static void ping(struct session *a)
     review_server(a);
 }
 
+void session_note_step_down(struct session *a, uint32_t volume_id)
+{
+    if (a->ordered_volume_id != 0)
+        return;
+    a->ordered_volume_id = volume_id;
+    a->ordered_ms = loop_now_ms(a->controller->loop);
+}
+
+static bool is_ordered_out(const struct replica_note *c)
+{
+    return c != NULL && c->order == DFS_PB__ORDER_KIND__ORDER_STEP_DOWN;
+}
+
+/* One order is watched at a time.  It lasts until its replica is OUT. */
+static void watch_orders(struct session *a)
+{
+    bool is_faulty = a->exclusion == EXCLUSION_CONFIRMED || a->exclusion == EXCLUSION_FAULTY;
+
+    if (a->ordered_volume_id != 0 && !(is_faulty && is_ordered_out(soft_state_find(a, a->ordered_volume_id)))) {
+        a->ordered_volume_id = 0;
+        for (const struct replica_note *c = LIST_FIRST(&a->notes); is_faulty && c != NULL; c = LIST_NEXT(c, entry))
+            if (is_ordered_out(c))
+                session_note_step_down(a, c->volume_id);
+    }
+    a->ignores_orders = a->ordered_volume_id != 0 && a->controller->ticked_ms >= a->ordered_ms + OBEY_MS;
+}
+
 void session_tick(struct session *a, uint64_t paused_ms)
 {
     a->heartbeat_ms = min_u64(a->heartbeat_ms + paused_ms, a->controller->ticked_ms);
     review_speed(a);
-    if (a->silent)
+    watch_orders(a);
+    if (a->silent || (a->exclusion == EXCLUSION_FAULTY && hold_down_is_on(&a->links.hold_down, a->controller->ticked_ms)))
         ping(a);
     if (a->heartbeat != a->acked_heartbeat)
         updates_wake(a);
@@ -198,7 +234,7 @@ void session_reset(struct session *a, const char *why)
         soft_state_location(a->controller, a->locations[i])->owner = NULL;
         soft_state_check_location(a->controller, a->locations[i]);
     }
-    a->leaving = a->pinged = a->silent = a->has_wrong_clock = false;
+    a->leaving = a->pinged = a->silent = a->has_wrong_clock = a->ignores_orders = false;
     a->exclusion = EXCLUSION_NONE;
     a->is_journal_dir_exempt = false;
     a->speed = (struct server_speed){0};
@@ -353,7 +389,7 @@ static void take_report(struct session *a, const DfsPb__ReplicaReport *r)
 
 static void take_heartbeat(struct session *a, const DfsPb__SetHeartbeat *b)
 {
-    bool returns = a->was_unreachable && (a->heartbeat == 0 || !session_is_responsive(a));
+    bool returns = a->was_faulty && (a->heartbeat == 0 || !session_is_responsive(a));
     bool arrives = a->heartbeat == 0;
 
     a->heartbeat = b->number;
@@ -374,9 +410,9 @@ static void take_heartbeat(struct session *a, const DfsPb__SetHeartbeat *b)
     if (b->n_shards > 0) /* they must be reviewed, even if the log that knew them was lost */
         raft_cluster_want_sets(a->controller->raft);
     take_put_times(a, b);
-    bool has_regained_link = links_take_report(a, b);
+    bool has_news = links_take_report(a, b);
     /* A server that returns, also to a new leader, is reviewed before any of its replicas is backfilled. */
-    if (returns || has_regained_link || (arrives && a->controller->has_had_broken_link))
+    if (returns || has_news || (arrives && a->controller->has_had_broken_link))
         session_review_links(a->controller);
     review_server(a);
     for (size_t i = 0; i < b->n_sets; i++)

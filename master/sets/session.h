@@ -18,7 +18,9 @@ bool session_bind(struct session *a);
 void session_reset(struct session *a, const char *why);
 /* Call every CONTROLLER_TICK_MS.  paused_ms: how long this process has just been stalled. */
 void session_tick(struct session *a, uint64_t paused_ms);
-/* Excludes servers because of broken links, and readmits them (links.h). */
+/* The server has been told that its replica of the volume is to step down. */
+void session_note_step_down(struct session *a, uint32_t volume_id);
+/* Judges the servers, excludes faulty ones, and readmits them (links.h). */
 void session_review_links(struct controller *k);
 /* Why the server is excluded from writes, as a static clause; NULL if it is not. */
 const char *session_why_excluded(const struct data_node *n);

@@ -117,6 +117,7 @@ static void add_replica(struct controller *k, struct set_view *s, uint32_t locat
         .disk_draining = fsm_location_disk_drains(&k->fsm->locations[location - 1]),
         .fenced = state & LOCATION_FENCED,
         .stopped = state & LOCATION_STOPPED,
+        .in_doubt = state & LOCATION_IN_DOUBT,
     };
     if (!c->heard)
         c->away_ms = p->state & LOCATION_HEARD ? loop_now_ms(k->loop) : p->away_ms;

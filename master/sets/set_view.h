@@ -41,9 +41,10 @@ struct replica_report {
  * no longer has the source. */
 enum move_state { MOVE_NONE, MOVE_RUNNING, MOVE_FAILED };
 
-/* Whether the leader does without a server because of its links, disks or clock (links.h).  An excluded server is not live, but
- * keeps its lease. Its replicas leave their sets only once the exclusion is more than tentative. */
-enum exclusion { EXCLUSION_NONE, EXCLUSION_TENTATIVE, EXCLUSION_CONFIRMED, EXCLUSION_SLOW, EXCLUSION_CLOCK };
+/* Whether the leader does without a server because of its links, its work, its disks or its clock (links.h).  An excluded server is
+ * not live, but keeps its lease.  Its replicas leave their sets only once the exclusion is more than tentative, and after
+ * EXCLUSION_CONFIRMED they do so without waiting for a write to ask for it. */
+enum exclusion { EXCLUSION_NONE, EXCLUSION_TENTATIVE, EXCLUSION_CONFIRMED, EXCLUSION_FAULTY, EXCLUSION_SLOW, EXCLUSION_CLOCK };
 
 struct replica_view {
     uint32_t location;
@@ -76,6 +77,7 @@ struct replica_view {
     bool settled;                  /* its server has been up for more than a heartbeat interval */
     bool fenced;                   /* its server is lost or stopping, and holds no lease any more */
     bool stopped;                  /* fenced because its server is down or stopping, not because it hangs */
+    bool in_doubt;                 /* fenced, but the fault may be the leader's own */
     bool reports_needs_out;        /* its server says when a delete needs the OUT of another member */
     bool supports_degraded_writes; /* its server has announced that it follows -minReplicas */
     bool supports_moves;           /* its server has announced that it follows ORDER_MOVE */

@@ -317,7 +317,14 @@ static bool is_fenced(const struct controller *k, const struct location_note *p)
         return false;
     if (a == NULL || a->stream == NULL)
         return k->ticked_ms >= p->broken_ms + LEASE_GRACE_MS;
-    return a->silent || k->ticked_ms >= a->heartbeat_ms + SESSION_LOST_MS;
+    return a->silent || a->ignores_orders || k->ticked_ms >= a->heartbeat_ms + SESSION_LOST_MS;
+}
+
+static unsigned fence_of(const struct controller *k, const struct location_note *p)
+{
+    if (!is_fenced(k, p))
+        return 0;
+    return LOCATION_FENCED | (!p->left && (k->is_cut_off || !p->is_loss_confirmed) ? LOCATION_IN_DOUBT : 0);
 }
 
 /* The bits that say whether the server is up without that directory. */
@@ -339,7 +346,7 @@ unsigned soft_state_location_state(struct controller *k, uint32_t location)
     unsigned state = committed->use != LOCATION_IN_USE ? LOCATION_OUT_OF_USE : 0;
 
     if (n == NULL)
-        return state | (is_fenced(k, p) ? LOCATION_FENCED | LOCATION_STOPPED : 0) | absence_of(k, committed);
+        return state | fence_of(k, p) | (is_fenced(k, p) ? LOCATION_STOPPED : 0) | absence_of(k, committed);
     state |= LOCATION_UP | (!n->named_all || n->loading || p->owner->leaving ? 0 : LOCATION_NAMED_ALL);
     if (!n->keeps_sets)
         return state | LOCATION_LEGACY | LOCATION_HEARD;
@@ -347,7 +354,7 @@ unsigned soft_state_location_state(struct controller *k, uint32_t location)
         state |= LOCATION_STOPPED;
     if (attends(p->owner) && session_exclusion_at(p->owner, location) == EXCLUSION_NONE)
         return state | LOCATION_HEARD;
-    return state | (is_fenced(k, p) ? LOCATION_FENCED : 0);
+    return state | fence_of(k, p);
 }
 
 void soft_state_touch_shards(struct controller *k, uint32_t location)
@@ -374,8 +381,10 @@ void soft_state_check_location(struct controller *k, uint32_t location)
 
     if (state == p->state)
         return;
-    if (p->state & LOCATION_HEARD)
+    if (p->state & LOCATION_HEARD) {
         p->away_ms = loop_now_ms(k->loop);
+        p->is_loss_confirmed = false;
+    }
     if ((state ^ p->state) & LOCATION_STOPPED)
         updates_add_location(k, location);
     if (is_live(state) && !is_live(p->state) && k->on_live != NULL)

@@ -6,8 +6,11 @@
 #include <sys/queue.h>
 
 #include "master/locations.h"
+#include "master/sets/gateway_links.h"
 #include "master/sets/shard_sets.h"
 #include "master/sets/slow_servers.h"
+#include "master/sets/verdict.h"
+#include "net/cluster/journal_message.h"
 
 /* A heartbeat response promises that no replica of that server goes OUT for this long.  A lease ends 2 s after its heartbeat was
  * sent, and a deposed leader responds for at most RAFT_CONFIRMED_MS, so this is also how long a new leader waits. */
@@ -25,17 +28,25 @@ struct id_list {
 
 #define UNREACHABLE_PEERS_MAX 32u
 
-/* Private to links.c. */
+/* Why a review does without a server. */
+enum choice { NOT_CHOSEN, CHOSEN_FOR_LINKS, CHOSEN_AS_FAULTY, CHOSEN_FOR_GATEWAY, CHOSEN_FOR_CLOCK, CHOSEN_AS_SLOW };
+
+/* Only links.c changes this, and verdict.c reads it. */
 struct server_links {
     struct session *unreachable[UNREACHABLE_PEERS_MAX]; /* as of its last heartbeat */
     uint32_t unreachable_count;
+    char own_fault[EVIDENCE_DETAIL_MAX]; /* likewise */
     bool disks_are_slow, disks_are_fast, journal_dir_keeps_up;
+    enum verdict_cause cause;
+    struct evidence evidence;
+    struct hold_down hold_down;
     uint64_t excluded_ms;
+    uint64_t blamed_ms;     /* since when the broken links have pointed to it, or 0 */
     uint64_t busy_until_ms; /* until then, its load explains why its disks are slow */
     /* During a review: */
-    uint32_t broken;                 /* its links to the servers that are not chosen */
-    const struct session *other_end; /* of one of those */
-    bool is_reported, is_chosen, is_chosen_as_slow, is_chosen_for_clock;
+    uint32_t broken; /* its links to the servers that are not chosen */
+    bool is_reported, is_blamed;
+    enum choice choice;
 };
 
 /* The state for one volume server, even one that never calls Attend.  Lives as long as the controller. */
@@ -57,10 +68,14 @@ struct session {
     bool reports_needs_out, supports_moves, supports_shards, backfills_per_disk;
     bool shards_listed; /* it has reported all its shard files */
     bool pinged, silent;
-    bool was_unreachable; /* a peer has reported that at some time */
+    uint64_t silent_ms; /* when `silent` last became true */
+    bool was_faulty; /* a report has suggested that at some time */
     bool has_wrong_clock;
     enum exclusion exclusion;
     bool is_journal_dir_exempt; /* from that */
+    uint32_t ordered_volume_id; /* one whose replica it was told to take out of service because of that, or 0 */
+    uint64_t ordered_ms;
+    bool ignores_orders; /* that order is overdue, so it gets no lease */
     bool dropping;    /* legacy server: a VolumeDelete is in flight */
     uint64_t drop_ms; /* no VolumeDelete before this time */
     LIST_HEAD(, replica_note) notes;
@@ -112,6 +127,7 @@ enum location_state {
     LOCATION_OUT_OF_USE = 64,
     LOCATION_STOPPED = 128,
     LOCATION_MAY_RETURN = 256,
+    LOCATION_IN_DOUBT = 512,
 };
 
 struct location_note {
@@ -124,6 +140,7 @@ struct location_note {
     uint64_t away_ms;
     uint32_t outs;  /* OUT changes in flight */
     uint16_t state; /* when its volumes were last touched for it */
+    bool is_loss_confirmed; /* since away_ms, the other masters have found that this leader works */
     bool left;      /* all its server's replicas have stepped down, and it has not reconnected since */
 };
 
@@ -142,9 +159,16 @@ struct controller {
     enum min_replicas min_replicas; /* the setting by which the volumes were last listed */
     bool rules;
     bool has_had_broken_link; /* a server has reported one at some time */
+    bool is_cut_off;          /* verdict_leader_is_cut_off() */
     bool short_of_memory;     /* state is incomplete: no lease is granted until it is rebuilt */
     bool unbound;             /* a server may not be bound to its locations yet */
     uint64_t since_ms, ticked_ms;
+    struct gateway_links gateways;
+    struct faulty_gateways {
+        char addresses[REGISTER_EXCLUDED_MAX]; /* separated by commas */
+        bool are_excluded;                     /* healthy ones can take over */
+        uint64_t healthy_call_ms;              /* when another one has last renewed or taken a lease */
+    } faulty_gateways[GATEWAY_SERVICES];
     uint32_t last_move_id;
     struct unavailable_volumes unavailable;
     uint64_t unavailable_epoch; /* the leader_epoch of that list */

@@ -428,7 +428,8 @@ static bool may_grant_lease(struct session *a)
 {
     struct controller *k = a->controller;
 
-    if (a->heartbeat == a->acked_heartbeat || !a->listed || a->silent || k->short_of_memory || (k->rules && !a->briefed))
+    if (a->heartbeat == a->acked_heartbeat || !a->listed || a->silent || a->ignores_orders || k->short_of_memory ||
+        (k->rules && !a->briefed))
         return false;
     for (uint32_t i = 0; i < a->location_count; i++)
         if (soft_state_location(k, a->locations[i])->outs > 0)

@@ -1,94 +1,178 @@
-/* Finds the node of a daemon, and puts the verdict on it into words. */
+/* Puts the results of links.c and gateway_links.c into words, for the roles and the status. */
 #include "master/sets/verdict.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 
-#include "master/health/node_health.h"
 #include "master/master.h"
-#include "master/sets/session.h"
-#include "master/sets/soft_state.h"
+#include "master/sets/node_roles.h"
 
-static bool runs(const struct data_node *n, enum own_daemon daemon, const char *address)
+#define SAY(text, ...) (void)snprintf((text), sizeof(text), __VA_ARGS__)
+
+static void describe_evidence(const struct evidence *e, struct verdict *out)
 {
-    return n->health != NULL && strcmp(n->health->daemons.addresses[daemon], address) == 0;
+    evidence_describe(e, out->evidence, sizeof out->evidence);
+    SAY(out->remedy, "%s", evidence_remedy(e));
 }
 
-static bool has_master_that_is_up(const struct master_server *m, const struct data_node *n)
+static void describe_hold_down(const struct hold_down *h, const struct evidence *e, struct verdict *out)
 {
-    const struct raft_view *view = raft_view(m->raft);
-    char address[ADDR_TEXT_MAX];
-    struct addr at;
+    char last[VERDICT_TEXT_MAX - 128] = "it has stopped responding";
 
-    for (const struct raft_member *member = view->members; member < view->members + view->member_count; member++) {
-        if (!member->up || addr_parse(bytes_str(member->address), &at) != 0)
-            continue;
-        addr_join(bytes_str(at.host), at.port, address);
-        if (runs(n, OWN_MASTER, address))
-            return true;
+    if (e->callee[0] != '\0')
+        evidence_describe(e, last, sizeof last);
+    SAY(out->evidence, "it has failed again and again, and must first work for %" PRIu32 " s (the last report: %s)",
+        h->time_ms / 1000, last);
+    SAY(out->remedy, "If this recurs, check the network link of that node for lost packets and interruptions.");
+}
+
+static void describe_gateway(const struct linked_gateway *g, struct verdict *out)
+{
+    out->cause = g->hold_down.is_failing ? VERDICT_FAILED_WORK : VERDICT_HELD_DOWN;
+    if (g->hold_down.is_failing)
+        describe_evidence(&g->evidence, out);
+    else
+        describe_hold_down(&g->hold_down, &g->evidence, out);
+}
+
+static void describe_loss(const struct session *a, struct verdict *out)
+{
+    if (a->links.evidence.is_current) {
+        describe_evidence(&a->links.evidence, out);
+        return;
     }
-    return false;
+    if (a->silent)
+        SAY(out->evidence, "the leader gets no response from its port %u", a->node->addr.grpc_port);
+    else
+        SAY(out->evidence, "the heartbeats of its volume server do not arrive at the leader's port %s",
+            strrchr(a->controller->master->self_grpc, '.') + 1);
+    SAY(out->remedy, "Check the firewalls, the network link and the MTU of that node, and see its log.");
 }
 
-static bool is_lost(const struct controller *k, const struct data_node *n)
+static void describe_server(const struct session *a, struct verdict *out)
 {
-    const struct session *a = n->session;
+    const struct server_links *l = &a->links;
+    const struct linked_gateway *g = node_roles_faulty_gateway(a);
 
-    if (!n->keeps_sets || (a != NULL && (a->leaving || session_is_responsive(a))))
-        return false;
-    return k->ticked_ms >= max_u64(k->since_ms, a != NULL ? a->heartbeat_ms : 0) + SESSION_LOST_MS;
+    if (l->cause == VERDICT_LOST) {
+        describe_loss(a, out);
+    } else if (l->cause == VERDICT_OWN_FAULT) {
+        SAY(out->evidence, "%s", l->own_fault);
+        SAY(out->remedy, "See the log of that node, and restart it.");
+    } else if (l->cause == VERDICT_SLOW) {
+        SAY(out->evidence, "its disks are much slower than those of its peers");
+        SAY(out->remedy, "Check the disks of that node.");
+    } else if (l->cause == VERDICT_CLOCK) {
+        SAY(out->evidence, "its clock is wrong");
+        SAY(out->remedy, "Correct the clock of that node.");
+    } else if (l->cause == VERDICT_HELD_DOWN) {
+        describe_hold_down(&l->hold_down, &l->evidence, out);
+    } else if (l->blamed_ms == 0 && g != NULL) {
+        describe_gateway(g, out);
+    } else if (l->evidence.callee[0] != '\0') {
+        describe_evidence(&l->evidence, out);
+    } else {
+        SAY(out->evidence, "its work with other nodes fails");
+        SAY(out->remedy, "See the log of that node.");
+    }
 }
 
 bool verdict_on_server(const struct master_server *m, const struct data_node *n, struct verdict *out)
 {
-    const char *why = session_why_excluded(n);
+    const struct session *a = n->session;
 
-    if (!m->controller->rules || (why == NULL && !is_lost(m->controller, n)))
+    if (a == NULL || a->links.cause == VERDICT_NONE)
         return false;
     if (out == NULL)
         return true;
-    *out = (struct verdict){.cause = why == NULL ? VERDICT_LOST : VERDICT_FAILED_WORK,
-                            .is_running = why != NULL || has_master_that_is_up(m, n),
-                            .is_excluded_from_writes = true};
-    if (why != NULL && n->session->exclusion >= EXCLUSION_SLOW)
-        out->cause = n->session->exclusion == EXCLUSION_SLOW ? VERDICT_SLOW : VERDICT_CLOCK;
-    snprintf(out->node, sizeof out->node, "%s", n->url);
-    snprintf(out->evidence, sizeof out->evidence, "%s", why != NULL ? why : "the leader does not hear its volume server");
-    snprintf(out->remedy, sizeof out->remedy, "Fix that fault; the node then catches up by itself.");
+    *out = (struct verdict){.cause = a->links.cause,
+                            .is_running = node_roles_is_running(a),
+                            .is_excluded_from_writes = a->exclusion != EXCLUSION_NONE || !session_is_responsive(a)};
+    SAY(out->node, "%s", n->url);
+    describe_server(a, out);
+    for (enum gateway_service s = 0; n->health != NULL && s < GATEWAY_SERVICES; s++)
+        out->has_given_up_partitions |=
+            node_roles_excludes_gateway(m->controller, s, n->health->daemons.addresses[daemon_of_service(s)]);
     return true;
 }
 
 bool verdict_on_master(const struct master_server *m, const char *address, struct verdict *out)
 {
-    TOPOLOGY_FOREACH_NODE (n, &m->topology)
-        if (runs(n, OWN_MASTER, address))
-            return verdict_on_server(m, n, out);
-    return false;
+    const struct session *a = node_roles_find(m->controller, OWN_MASTER, address);
+
+    return a != NULL && verdict_on_server(m, a->node, out);
+}
+
+static bool verdict_on_lone_gateway(const struct controller *k, const struct linked_gateway *g, struct verdict *out)
+{
+    if (g == NULL || !g->is_faulty)
+        return false;
+    if (out == NULL)
+        return true;
+    *out = (struct verdict){.is_running = true, .has_given_up_partitions = node_roles_excludes_gateway(k, g->service, g->address)};
+    SAY(out->node, "%s", g->address);
+    describe_gateway(g, out);
+    return true;
 }
 
 bool verdict_on_gateway(const struct master_server *m, const char *address, struct verdict *out)
 {
-    TOPOLOGY_FOREACH_NODE (n, &m->topology)
-        if (runs(n, OWN_S3, address) || runs(n, OWN_FS, address))
-            return verdict_on_server(m, n, out);
-    return false;
+    const struct controller *k = m->controller;
+
+    for (enum gateway_service service = 0; service < GATEWAY_SERVICES; service++) {
+        const struct session *a = node_roles_find(k, daemon_of_service(service), address);
+
+        if (a != NULL && verdict_on_server(m, a->node, out))
+            return true;
+    }
+    return verdict_on_lone_gateway(k, gateway_links_find(&k->gateways, address), out);
 }
 
 bool verdict_next_lone_gateway(const struct master_server *m, uint32_t *cursor, struct verdict *out)
 {
-    (void)m, (void)cursor, (void)out;
+    const struct controller *k = m->controller;
+
+    while (*cursor < k->gateways.count) {
+        const struct linked_gateway *g = &k->gateways.gateways[(*cursor)++];
+
+        if (g->is_faulty && node_roles_find(k, daemon_of_service(g->service), g->address) == NULL)
+            return verdict_on_lone_gateway(k, g, out);
+    }
     return false;
 }
 
 bool verdict_leader_is_cut_off(const struct master_server *m)
 {
-    uint32_t running = 0, lost = 0;
+    return m->controller->is_cut_off;
+}
 
-    TOPOLOGY_FOREACH_NODE (n, &m->topology) {
-        bool is_heard = n->session != NULL && session_is_responsive(n->session);
+/* ---- evidence from outside this directory ---- */
 
-        running += is_heard || has_master_that_is_up(m, n);
-        lost += is_lost(m->controller, n) && has_master_that_is_up(m, n);
-    }
-    return m->controller->rules && 2 * lost > running;
+void verdict_note_health_report(const struct master_server *m, struct data_node *n)
+{
+    if (n->health != NULL)
+        n->health->master_incarnation = node_roles_master_incarnation(raft_view(m->raft), n);
+}
+
+int verdict_take_gateway_report(const struct master_server *m, const struct http_params *params)
+{
+    return m->controller->rules ? gateway_links_take_report(&m->controller->gateways, params, loop_now_ms(m->loop)) : 0;
+}
+
+bool verdict_admits_holder(const struct master_server *m, enum journal_kind kind, const char *address, uint32_t known,
+                           char excluded[REGISTER_EXCLUDED_MAX])
+{
+    struct controller *k = m->controller;
+    enum gateway_service service = kind == JOURNAL_KIND_FS ? SERVICE_FS : SERVICE_S3;
+    struct faulty_gateways *f = &k->faulty_gateways[service];
+
+    if (!journal_kind_is_map(kind) || strncmp(address, TOOL_ADDRESS_PREFIX, strlen(TOOL_ADDRESS_PREFIX)) == 0)
+        return true;
+    gateway_links_note_call(&k->gateways, service, address, known, loop_now_ms(m->loop));
+    (void)snprintf(excluded, REGISTER_EXCLUDED_MAX, "%s", f->are_excluded ? f->addresses : "");
+    if (faulty_gateways_has(f, address))
+        return !f->are_excluded;
+    f->healthy_call_ms = loop_now_ms(m->loop);
+    return true;
 }

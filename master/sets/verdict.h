@@ -7,7 +7,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "net/addr.h"
+#include "net/cluster/journal_message.h"
 
 #define VERDICT_TEXT_MAX 512u
 
@@ -44,5 +44,14 @@ bool verdict_next_lone_gateway(const struct master_server *m, uint32_t *cursor, 
 /* Whether this leader has lost more than half of the volume servers although they are known to run, so that its own node is the
  * likely cause. */
 bool verdict_leader_is_cut_off(const struct master_server *m);
+
+/* Call it on every master after a server's health report, which names the other daemons of its process. */
+void verdict_note_health_report(const struct master_server *m, struct data_node *n);
+/* Takes the faults in the parameters of /gateway/report.  DFS_EINVAL. */
+int verdict_take_gateway_report(const struct master_server *m, const struct http_params *params);
+/* Call it for each RENEW and TAKE of a journal of that kind.  `known` is the number of gateways in the caller's report, or 0.
+ * Copies the list of the service's excluded gateways, and returns whether the caller is not among them. */
+bool verdict_admits_holder(const struct master_server *m, enum journal_kind kind, const char *address, uint32_t known,
+                           char excluded[REGISTER_EXCLUDED_MAX]);
 
 #endif

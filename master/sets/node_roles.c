@@ -1,0 +1,131 @@
+/* Maps daemons to the volume server of their process, and lists the faulty gateways. */
+#include "master/sets/node_roles.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "master/master.h"
+
+/* A holder renews several times within this time. */
+#define CALLED_LATELY_MS 3500u
+
+/* "" if the process has no such daemon. */
+static const char *address_of(const struct data_node *n, enum own_daemon daemon)
+{
+    return n->health != NULL ? n->health->daemons.addresses[daemon] : "";
+}
+
+uint64_t node_roles_master_incarnation(const struct raft_view *view, const struct data_node *n)
+{
+    const char *address = address_of(n, OWN_MASTER);
+    size_t length = strlen(address);
+
+    for (const struct raft_member *m = view->members; length > 0 && m < view->members + view->member_count; m++)
+        if (m->up && strncmp(m->address, address, length) == 0 && (m->address[length] == '\0' || m->address[length] == '.'))
+            return m->incarnation;
+    return 0;
+}
+
+bool node_roles_is_running(const struct session *a)
+{
+    const struct controller *k = a->controller;
+    const struct node_health *h = a->node->health;
+
+    if (a->stream != NULL && k->ticked_ms < a->heartbeat_ms + SESSION_SUSPECT_MS)
+        return true;
+    return h != NULL && h->master_incarnation != 0 &&
+           h->master_incarnation == node_roles_master_incarnation(raft_view(k->raft), a->node);
+}
+
+const struct session *node_roles_find(const struct controller *k, enum own_daemon daemon, const char *address)
+{
+    if (address[0] == '\0')
+        return NULL;
+    TOPOLOGY_FOREACH_NODE (n, k->topology)
+        if (n->session != NULL && strcmp(address_of(n, daemon), address) == 0 && node_roles_is_running(n->session))
+            return n->session;
+    return NULL;
+}
+
+const struct linked_gateway *node_roles_faulty_gateway(const struct session *a)
+{
+    const struct gateway_links *all = &a->controller->gateways;
+
+    for (enum gateway_service service = 0; all->count > 0 && service < GATEWAY_SERVICES; service++) {
+        const struct linked_gateway *g = gateway_links_find(all, address_of(a->node, daemon_of_service(service)));
+
+        if (g != NULL && g->is_faulty)
+            return g;
+    }
+    return NULL;
+}
+
+/* ---- the lists of faulty gateways ---- */
+
+bool faulty_gateways_has(const struct faulty_gateways *f, const char *address)
+{
+    size_t length = strlen(address);
+
+    for (const char *at = f->addresses; length > 0 && (at = strstr(at, address)) != NULL; at++)
+        if ((at == f->addresses || at[-1] == ',') && (at[length] == '\0' || at[length] == ','))
+            return true;
+    return false;
+}
+
+bool node_roles_excludes_gateway(const struct controller *k, enum gateway_service service, const char *address)
+{
+    return k->faulty_gateways[service].are_excluded && faulty_gateways_has(&k->faulty_gateways[service], address);
+}
+
+/* Returns whether it was added.  A gateway that does not fit keeps its partitions. */
+static bool add_faulty(struct faulty_gateways *f, const char *address)
+{
+    size_t used = strlen(f->addresses);
+
+    if (faulty_gateways_has(f, address) || used + 1 + strlen(address) >= sizeof f->addresses)
+        return false;
+    snprintf(f->addresses + used, sizeof f->addresses - used, "%s%s", used > 0 ? "," : "", address);
+    return true;
+}
+
+/* If most gateways look faulty, the leader is the likelier cause, and the few others might be overloaded. */
+static void list_faulty(struct controller *k, enum gateway_service service)
+{
+    struct faulty_gateways *f = &k->faulty_gateways[service];
+    uint32_t faulty = 0, healthy = 0;
+
+    f->addresses[0] = '\0';
+    TOPOLOGY_FOREACH_NODE (n, k->topology) {
+        const char *address = address_of(n, daemon_of_service(service));
+
+        if (address[0] == '\0' || n->session == NULL)
+            continue;
+        if (n->session->links.cause == VERDICT_NONE)
+            healthy += session_is_responsive(n->session);
+        else if (node_roles_is_running(n->session))
+            faulty += add_faulty(f, address);
+    }
+    bool has_healthy = healthy > 0 || (f->healthy_call_ms != 0 && k->ticked_ms < f->healthy_call_ms + CALLED_LATELY_MS);
+
+    FOREACH_GATEWAY (g, &k->gateways) {
+        if (g->service == service && g->is_faulty)
+            (void)add_faulty(f, g->address);
+        has_healthy |= g->service == service && linked_gateway_is_healthy(g, k->ticked_ms);
+    }
+    f->are_excluded = has_healthy && faulty <= max_u64(healthy, 1) && !k->is_cut_off;
+}
+
+void node_roles_review_gateways(struct controller *k)
+{
+    FOREACH_GATEWAY (g, &k->gateways) {
+        const struct session *a = node_roles_find(k, daemon_of_service(g->service), g->address);
+        bool is_blamed_for_gateway = a != NULL && a->links.cause == VERDICT_FAILED_WORK && a->links.blamed_ms == 0;
+
+        g->is_on_faulty_node = a != NULL && a->links.cause != VERDICT_NONE && !is_blamed_for_gateway;
+        if (a != NULL)
+            gateway_links_note_call(&k->gateways, g->service, g->address, 0, k->ticked_ms);
+    }
+    gateway_links_review(&k->gateways, k->ticked_ms);
+    for (enum gateway_service service = 0; service < GATEWAY_SERVICES; service++)
+        list_faulty(k, service);
+}
