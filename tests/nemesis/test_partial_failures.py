@@ -20,6 +20,7 @@ def drawn(c):
         run_trial(c, o.dfs, network, seed, Plan(*(os.environ.get(field.name.upper(), '') for field in dataclasses.fields(Plan))))
 
 
+os.environ['OPENSSL_CONF'] = os.devnull  # a system's own choice of curves can make the handshakes several times as expensive
 o = arguments(__doc__)
 checks, seed = Checks(), seed_of('partial failures')
 if not simulation.ACTIVE:
