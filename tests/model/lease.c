@@ -1,13 +1,14 @@
 /* A journal's lease (gateway/DESIGN.md): a holder, the leader of the masters (node 0), the next leader (node 1), and time in ticks.
  *
- * Claim: once a TAKE is committed, the previous holder no longer considers its lease valid.  journal.c assumes that. */
+ * Claims: once a TAKE is committed, the previous holder no longer considers its lease valid.  journal.c assumes that.  It holds
+ * whatever the leaders' verdicts on the holder are, and the lease of a holder that stays excluded ends in time. */
 #include <stdint.h>
 
 #include "tests/model/explore.h"
 
 enum { LEADERS = 2, LEASE = 4, CONFIRMED = 2 }; /* CONFIRMED stands for GROUP_CONFIRMED_MS */
 
-enum mistake { NONE, COUNTS_FROM_RESPONSE, RENEWS_UNCONFIRMED, RENEWS_WHILE_TAKING, NEW_LEADER_FORGETS, WAITS_LEASE_ONLY };
+enum mistake { NONE, COUNTS_FROM_RESPONSE, RENEWS_UNCONFIRMED, RENEWS_WHILE_TAKING, NEW_LEADER_FORGETS, WAITS_LEASE_ONLY, VERDICT_ENDS_LEASE, RENEWS_EXCLUDED };
 static const struct trial trials[] = {
     [NONE] = {.name = "the rules", .holds = true},
     [COUNTS_FROM_RESPONSE] = {.name = "counts_from_response"}, /* the holder counts from the response, not from its request */
@@ -15,6 +16,8 @@ static const struct trial trials[] = {
     [RENEWS_WHILE_TAKING] = {.name = "renews_while_taking"},   /* a leader renews after it has proposed a TAKE */
     [NEW_LEADER_FORGETS] = {.name = "new_leader_forgets"},     /* a new leader considers a lease expired until it renews it */
     [WAITS_LEASE_ONLY] = {.name = "waits_lease_only"},         /* it waits for the lease, but not for its predecessor to stop */
+    [VERDICT_ENDS_LEASE] = {.name = "verdict_ends_lease"},     /* a leader lets another gateway take over from an excluded one at once */
+    [RENEWS_EXCLUDED] = {.name = "renews_excluded"},           /* a leader renews for any holder whose requests arrive */
     {0},
 };
 static enum mistake mistake;
@@ -27,6 +30,7 @@ struct state {
     uint8_t renewal, renewal_lease; /* the message in flight, and the lease that it will give */
     uint8_t leader, taken;
     uint8_t confirmed[LEADERS], granted[LEADERS], taking[LEADERS];
+    uint8_t excluded[LEADERS], excluded_ticks; /* the latter count up, for the present leader */
 };
 
 static void count_down(uint8_t *ticks) { *ticks -= *ticks > 0; }
@@ -38,6 +42,7 @@ static bool tick(void *state, int node, int way)
     (void)way;
     count_down(&z->lease);
     count_down(&z->renewal_lease);
+    z->excluded_ticks += z->excluded[z->leader] && z->excluded_ticks < LEASE + CONFIRMED;
     for (int i = 0; i < LEADERS; i++) {
         count_down(&z->confirmed[i]);
         count_down(&z->granted[i]);
@@ -64,6 +69,8 @@ static bool renew(void *state, int i, int way)
     if (z->renewal != REQUESTED || i > z->leader || (i == z->leader && z->taken))
         return false;
     if ((z->confirmed[i] == 0 && mistake != RENEWS_UNCONFIRMED) || (z->taking[i] && mistake != RENEWS_WHILE_TAKING))
+        return false;
+    if (z->excluded[i] && mistake != RENEWS_EXCLUDED)
         return false;
     z->granted[i] = z->granted[i] > LEASE ? z->granted[i] : LEASE;
     z->renewal = GRANTED;
@@ -92,13 +99,23 @@ static bool confirm(void *state, int i, int way)
     return i == z->leader;
 }
 
+static bool change_verdict(void *state, int i, int way)
+{
+    struct state *z = state;
+
+    (void)way;
+    z->excluded[i] = !z->excluded[i];
+    z->excluded_ticks = 0;
+    return i == z->leader;
+}
+
 static bool propose_take(void *state, int i, int way)
 {
     struct state *z = state;
 
     (void)way;
     z->taking[i] = true;
-    return i == z->leader && z->granted[i] == 0;
+    return i == z->leader && (z->granted[i] == 0 || (z->excluded[i] && mistake == VERDICT_ENDS_LEASE));
 }
 
 static bool commit_take(void *state, int i, int way)
@@ -117,6 +134,7 @@ static bool elect(void *state, int i, int commits_take)
     if (i <= z->leader || (commits_take && !z->taking[0]))
         return false;
     z->leader = (uint8_t)i;
+    z->excluded_ticks = 0;
     z->taken |= commits_take;
     z->granted[i] = mistake == NEW_LEADER_FORGETS ? 0 : mistake == WAITS_LEASE_ONLY ? LEASE : LEASE + CONFIRMED;
     return true;
@@ -126,7 +144,7 @@ static bool broken(const void *state)
 {
     const struct state *z = state;
 
-    return z->taken && z->lease > 0;
+    return (z->taken && z->lease > 0) || (z->excluded_ticks == LEASE + CONFIRMED && z->granted[z->leader] > 0);
 }
 
 static void begin(void *state, int chosen, bool wide)
@@ -143,6 +161,7 @@ int main(int argc, char **argv)
         {"renews the lease", 1, renew},
         {"leads while the holder receives the response", 1, deliver_response},
         {"is confirmed by a majority", 1, confirm},
+        {"excludes the holder, or readmits it", 1, change_verdict},
         {"proposes TAKE", 1, propose_take},
         {"commits TAKE", 1, commit_take},
         {"is elected; 1 if it commits its predecessor's TAKE:", 2, elect},
