@@ -22,13 +22,14 @@
 /* A replica is a word: its role (Full, fIlling, Awaited, Outside), then any of
  *   ?  its server is away       !  and no lease covers it     w  legacy             -  no heartbeat names it
  *   +  it was brought           r  it is to retire            #  other counts       <  >  0  the generation that it reports
+ *   q  the same, but the fault may be the leader's
  *   z  its server has stopped, and no lease covers it         g  and is back without the directory
  *   o  its server does not report waiting deletes             D  a delete waits     e  an OUT was deferred beside it
  *   h  its disk hangs or hung       P  a put waits       n  its server lacks degraded writes, as o and w do       %  it has files
  *   v  it has been vacuumed         L  it is low on space             N  it has had no space for a put
  *   R  it is back from a stop        u  unchecked   f  backfilled   s  stepped down   b  broken   a  absent   d  deleted   c
  * REPLICA_BROUGHT */
-static const char roles[] = "FIAO", states[] = ".u..f.sbadc", marks[] = "?!zgoDeRhLNPn%vw-+r#<>0ufsbadc";
+static const char roles[] = "FIAO", states[] = ".u..f.sbadc", marks[] = "?!qzgoDeRhLNPn%vw-+r#<>0ufsbadc";
 static struct set_view s;
 static struct volume_layout layout;
 static struct topo_volume volume;
@@ -46,10 +47,11 @@ static void add_replica(const char *word)
     *c = (struct replica_view){.location = i + 1,
                                .role = (unsigned)(strchr(roles, word[0]) - roles),
                                .report = &reports[i],
-                               .fenced = strpbrk(word, "!zg"),
+                               .fenced = strpbrk(word, "!qzg"),
+                               .in_doubt = strchr(word, 'q'),
                                .stopped = strpbrk(word, "zg"),
                                .dir_gone = strchr(word, 'g'),
-                               .heard = strpbrk(word, "?!zg") == NULL};
+                               .heard = strpbrk(word, "?!qzg") == NULL};
     set_record_put(&s.set, c->location, c->role);
     if (!c->heard)
         return;
@@ -235,6 +237,15 @@ static void with_min_replicas(void **state)
         {3, 2, MANAGED, "FP F Fz", "="},
         {3, 2, DEGRADABLE | SET_IS_UNCONFIRMED, "FP F Fz", "="},
         {2, 1, DEGRADABLE, "FP Fz", "FA+"},
+        /* A leader that may be the faulty one leaves as many members as a put needs, and never only one. */
+        {3, 2, DEGRADABLE, "F F Fq", "FFA+"},
+        {3, 2, DEGRADABLE, "F Fq Fq", "="},
+        {3, 2, DEGRADABLE, "FD Fqz Fqz", "="},
+        {3, 2, DEGRADABLE, "F Fq Az", "="},
+        {3, 1, DEGRADABLE, "F Fq Fq", "="},
+        {3, 3, DEGRADABLE, "F F Fq", "="},
+        {3, 2, DEGRADABLE, "F F! F!", "FAA+"},
+        {3, 2, DEGRADABLE, "FD Fz Fz", "FAA+"},
         /* The flag needs every member's word, and ends with the first older one. */
         {3, 2, MANAGED, "F F F", "FFF+"},
         {3, 3, MANAGED, "F F F", "FFF+"},
