@@ -9,6 +9,7 @@
 #include "net/health/traffic.h"
 #include "net/text/text_buffer.h"
 
+struct failing_peers;
 struct gateway_core;
 
 /* What differs between the gateways. */
@@ -20,6 +21,8 @@ struct gateway_kind {
     void (*write_metrics)(struct gateway_core *core, struct text_buffer *out);
     void (*stop)(struct gateway_core *core);
     enum interface interface;
+    /* NULL, or lists the other gateways with which its work fails (net/health/gateway_faults.h).  It runs on the loop. */
+    void (*list_failing_peers)(struct gateway_core *core, struct failing_peers *out);
 };
 
 struct gateway_core {

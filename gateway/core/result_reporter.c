@@ -2,11 +2,13 @@
 #include "gateway/core/result_reporter.h"
 
 #include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "gateway/core/gateway_core.h"
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/health/gateway_faults.h"
 #include "net/health/request_results.h"
 #include "net/sys/log.h"
 #include "net/text/ascii.h"
@@ -19,7 +21,7 @@ struct result_reporter {
     struct loop_timer timer;
     bool is_failing;
     bool is_sending;
-    bool must_retract; /* the last report has said that it fails */
+    bool must_retract; /* the last report has said that something fails */
     bool had_load;     /* in the last report, so the masters expect another */
     struct traffic reported;
     uint64_t traffic_due_ms;
@@ -73,6 +75,19 @@ static void put_load(struct result_reporter *r)
     text_release(&load);
 }
 
+static void put_failing_peers(struct text_buffer *form, const struct failing_peers *peers)
+{
+    char name[32];
+
+    put_field(form, GATEWAY_FAULT_SERVICE, peers->service);
+    text_printf(form, "&" GATEWAY_FAULT_KNOWN "=%u", peers->known);
+    for (uint32_t i = 0; i < peers->count; i++) {
+        snprintf(name, sizeof name, GATEWAY_FAULT_PEER, i);
+        put_field(form, name, peers->list[i].address);
+        text_printf(form, "&" GATEWAY_FAULT_KIND "=%u", i, peers->list[i].kind);
+    }
+}
+
 static bool is_traffic_due(const struct result_reporter *r)
 {
     if (loop_now_ms(r->core->loop) < r->traffic_due_ms)
@@ -83,7 +98,7 @@ static bool is_traffic_due(const struct result_reporter *r)
     return r->had_load || !traffic_is_zero(&increase);
 }
 
-static void send_report(struct result_reporter *r, const struct request_verdict *v)
+static void send_report(struct result_reporter *r, const struct request_verdict *v, const struct failing_peers *peers)
 {
     const struct gateway_core *core = r->core;
 
@@ -95,6 +110,8 @@ static void send_report(struct result_reporter *r, const struct request_verdict 
     put_field(&r->form, "failures", v->text);
     put_traffic(r);
     put_load(r);
+    if (peers->service != NULL)
+        put_failing_peers(&r->form, peers);
     if (r->form.failed)
         return;
     r->call = (struct master_call){
@@ -106,7 +123,7 @@ static void send_report(struct result_reporter *r, const struct request_verdict 
         .done = on_response,
     };
     r->is_sending = master_call_start(core->objects.masters, &r->call) == 0;
-    r->must_retract = r->is_failing;
+    r->must_retract = r->is_failing || peers->count > 0;
 }
 
 static void on_timer(void *arg)
@@ -114,14 +131,19 @@ static void on_timer(void *arg)
     struct result_reporter *r = arg;
     const struct gateway_core *core = r->core;
     struct request_verdict v;
+    struct failing_peers peers = {0};
     bool was_failing = r->is_failing;
 
     loop_timer_set(&r->timer, REQUEST_RESULTS_EVERY_MS);
     r->is_failing = request_results_judge(core->results, loop_now_ms(core->loop), &v);
     if (r->is_failing && !was_failing) /* the masters may be out of reach */
         log_warning("the %s gateway %s", core->kind->name, v.text);
-    if ((r->is_failing || r->must_retract || is_traffic_due(r)) && !r->is_sending && core->objects.masters != NULL)
-        send_report(r, &v);
+    if (core->kind->list_failing_peers != NULL)
+        core->kind->list_failing_peers(r->core, &peers);
+    bool has_news = r->is_failing || peers.count > 0 || r->must_retract || is_traffic_due(r);
+
+    if (has_news && !r->is_sending && core->objects.masters != NULL)
+        send_report(r, &v, &peers);
 }
 
 int result_reporter_new(struct gateway_core *core, struct result_reporter **out)

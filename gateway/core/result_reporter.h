@@ -1,5 +1,6 @@
 /* Judges a gateway by the results of its requests (net/health/request_results.h), and tells the leader every second while most of
- * them fail.  Otherwise it reports only its traffic, unless it is idle.  Runs on the gateway's first loop. */
+ * them fail, or while its work with other gateways does.  Otherwise it reports only its traffic, unless it is idle.  Runs on the
+ * gateway's first loop. */
 #ifndef DFS_GATEWAY_CORE_RESULT_REPORTER_H
 #define DFS_GATEWAY_CORE_RESULT_REPORTER_H
 

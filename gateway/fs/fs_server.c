@@ -208,10 +208,16 @@ static int create_partitions(struct fs_server *s, const struct fs_server_options
     return rc;
 }
 
+static void list_failing_peers(struct gateway_core *core, struct failing_peers *out)
+{
+    partitions_failing_peers(CONTAINER_OF(core, struct fs_server, core)->partitions, out);
+}
+
 int fs_server_new(const struct fs_server_options *o, struct fs_server **out)
 {
     static const struct gateway_kind kind = {
-        "file system", "dfs-fs", FS_LOCK_NAME, "dfs FS " DFS_VERSION, CONNECTIONS_PER_SERVER, write_metrics, on_stop, INTERFACE_FS,
+        "file system", "dfs-fs", FS_LOCK_NAME, "dfs FS " DFS_VERSION, CONNECTIONS_PER_SERVER,
+        write_metrics, on_stop,  INTERFACE_FS, list_failing_peers,
     };
     struct fs_server *s = calloc(1, sizeof *s);
 

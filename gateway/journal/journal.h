@@ -64,6 +64,9 @@ struct journal_ops {
     void (*request)(void *arg, const struct journal_request *request);
     /* Whether a new pin of that name may be taken now.  Otherwise its request is dropped, and its tool repeats it.  May be NULL. */
     bool (*admits_pin)(void *arg, const char *name);
+    /* The leader has responded to a RENEW or a TAKE with these excluded_gateways (net/cluster/journal_message.h).  `rejection` is
+     * its error, or "".  May be NULL. */
+    void (*verdict)(void *arg, const char *excluded_gateways, const char *rejection);
     /* Fills in clients, size_bytes, live_bytes and stored_bytes, and `waiting` if the user has a reason of its own. */
     void (*report)(void *arg, struct journal_report *report);
     /* The last callback; the journal is freed afterwards, and operations that have not ended get no done().  0: after
@@ -116,6 +119,8 @@ const struct attachment *journal_attachment(const struct journal *j);
 struct rate_limit journal_limit(const struct journal *j);
 /* Reads the clock.  A user checks this after it has read its state and before it responds to a read. */
 bool journal_has_lease(const struct journal *j);
+/* Whether the journal has waited for the masters or the volume servers for a second or more, or the store is full. */
+bool journal_is_stalled(const struct journal *j);
 /* Whether the store is out of space.  The journal then writes to the reserve, so the user appends only records that free space. */
 bool journal_is_full(const struct journal *j);
 /* Whether the next record below JOURNAL_LARGE_BYTES goes to journal directories (-journalDir).  This may change at any time. */

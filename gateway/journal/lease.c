@@ -129,6 +129,7 @@ static void on_response(struct register_call *call, int rc)
         memcpy(j->lease.error, call->error, sizeof j->lease.error);
         j->lease.next_ms = journal_now_ms(j) + RETRY_MS;
     }
+    journal_pass_on_verdict(j, call, rc);
     journal_wake(j);
 }
 

@@ -72,6 +72,7 @@ static int take_response(struct register_call *call, int status, struct bytes bo
     call->rooms = m.rooms;
     call->lease_left_ms = m.lease_left_ms;
     memcpy(call->error, m.error, sizeof call->error);
+    memcpy(call->excluded_gateways, m.excluded_gateways, sizeof call->excluded_gateways);
     if (m.rc == DFS_EINVAL && call->op == REGISTER_CHOOSE) { /* release 0.5.0 does not know the call */
         snprintf(call->error, sizeof call->error, "the leader runs a version without -collection: upgrade all masters first");
         return DFS_EUNSUPPORTED;

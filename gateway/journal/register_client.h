@@ -35,6 +35,7 @@ struct register_call {
     int status;             /* the HTTP status of the response; 0: there was none */
     char error[REGISTER_ERROR_MAX];
     bool is_new_cluster;
+    char excluded_gateways[REGISTER_EXCLUDED_MAX];
 
     /* private */
     struct register_exchange *exchange;

@@ -61,6 +61,14 @@ static void find_reason(const struct journal *j, struct journal_report *out)
     consider_read(j, out, j->rollback.is_reading ? &j->rollback.fetch : reads_oldest(j), "a read");
 }
 
+bool journal_is_stalled(const struct journal *j)
+{
+    struct journal_report report = {0};
+
+    find_reason(j, &report);
+    return report.waiting[0] != '\0';
+}
+
 /* The root describes only its checkpoint.  Until the user has the predecessor's tail, the register has the better figures. */
 struct journal_usage report_usage(struct journal *j)
 {

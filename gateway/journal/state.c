@@ -67,6 +67,12 @@ bool journal_has_user(const struct journal *j)
     return j->ops->load != NULL;
 }
 
+void journal_pass_on_verdict(struct journal *j, const struct register_call *call, int rc)
+{
+    if ((rc == 0 || rc == DFS_EBUSY) && !j->is_ending && j->ops->verdict != NULL)
+        j->ops->verdict(j->arg, call->excluded_gateways, rc != 0 ? call->error : "");
+}
+
 bool journal_may_commit(const struct journal *j)
 {
     return j->phase == PHASE_RECOVERING || j->phase == PHASE_SERVING;

@@ -280,6 +280,8 @@ void journal_fail(struct journal *j, int rc, const char *fmt, ...) __attribute__
 bool journal_allocated(struct journal *j, int rc);
 /* Whether a user loads checkpoints and appends; otherwise a tool has opened the journal. */
 bool journal_has_user(const struct journal *j);
+/* For a RENEW or a TAKE that has ended with rc.  The user may close the journal meanwhile. */
+void journal_pass_on_verdict(struct journal *j, const struct register_call *call, int rc);
 /* Whether the journal has read the tail and is not being released, so that it may write roots. */
 bool journal_may_commit(const struct journal *j);
 /* Whether the next root is that of a removed journal, and no rollback is about to change that. */

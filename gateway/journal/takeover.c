@@ -132,6 +132,8 @@ static void on_response(struct repeated_call *c, int rc)
     struct journal *j = CONTAINER_OF(c, struct journal, takeover.call);
     bool is_take = c->request.op == REGISTER_TAKE;
 
+    if (is_take && rc != 0) /* after a success, the first renewal follows at once */
+        journal_pass_on_verdict(j, &c->response, rc);
     if (j->is_ending)
         return;
     if (rc == 0 && is_take)

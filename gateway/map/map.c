@@ -93,6 +93,14 @@ static bool admits_pin(void *arg, const char *name)
     return !m->has_opened || m->events->admits_pin == NULL || m->events->admits_pin(m->arg, name);
 }
 
+static void on_verdict(void *arg, const char *excluded_gateways, const char *rejection)
+{
+    const struct map *m = arg;
+
+    if (m->events->verdict != NULL)
+        m->events->verdict(m->arg, excluded_gateways, rejection);
+}
+
 static void on_report(void *arg, struct journal_report *report)
 {
     struct map *m = arg;
@@ -171,7 +179,7 @@ int map_open(const struct journal_client *client, const struct journal_open_opti
 {
     static const struct journal_ops ops = {.load = on_load, .replay = on_replay, .opened = on_opened, .checkpoint = on_checkpoint,
                                            .committed = on_committed, .progress = run_steps, .request = on_request,
-                                           .admits_pin = admits_pin, .report = on_report, .closed = on_closed};
+                                           .admits_pin = admits_pin, .verdict = on_verdict, .report = on_report, .closed = on_closed};
     struct map *m = new_map(client, cache);
     int rc = m != NULL ? journal_open(client, options, &ops, m, &m->journal) : DFS_ENOMEM;
 

@@ -144,6 +144,8 @@ struct map_events {
     void (*report)(void *arg, struct journal_report *report);
     /* See journal_ops.admits_pin().  May be NULL. */
     bool (*admits_pin)(void *arg, const char *name);
+    /* See journal_ops.verdict().  May be NULL. */
+    void (*verdict)(void *arg, const char *excluded_gateways, const char *rejection);
 };
 
 /* Takes the map's journal and recovers it.  Returns 0 if closed() will be called in the end; DFS_ENOMEM, DFS_EINVAL. */

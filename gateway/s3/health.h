@@ -9,11 +9,11 @@
 int s3_health_new(struct s3_gateway *g, struct s3_health **out);
 /* Before the partitions are freed.  NULL is allowed. */
 void s3_health_free(struct s3_health *h);
-/* Between these two calls, the gateway is ready as long as it reaches the first partition, which has the keys, and every
- * running gateway that holds a partition. */
+/* Between these two calls, the gateway is ready as long as it reaches the first partition, which has the keys, is not excluded, and
+ * does not fail most requests by a fault of its own. */
 void s3_health_start(struct s3_health *h);
 void s3_health_stop(struct s3_health *h);
-/* Any loop.  The others learn that a gateway is unreachable from the calls on the main loop, which makes one every second. */
+/* Any thread. */
 bool s3_is_ready(struct s3_health *h);
 
 /* Responds and returns true if the request is such a probe.  Its host must name no bucket, and the `arg` of its server is the

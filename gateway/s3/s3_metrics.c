@@ -44,6 +44,7 @@ struct s3_metrics {
     pthread_mutex_t gauges_lock, rows_lock;
     struct s3_gauges gauges;
     struct request_results *results;
+    _Atomic uint64_t faults;
     _Atomic uint32_t row_count, latency_count;
     _Atomic uint16_t slots[SLOTS]; /* open addressing; a row's index plus 1, or 0 */
     struct row rows[ROWS_MAX];
@@ -179,6 +180,18 @@ static void count_failure(struct request_results *results, const struct s3_reque
     request_results_fail(results, class_of(r->http), &f);
 }
 
+static bool is_fault(const struct s3_request *r)
+{
+    if (has_failed(r))
+        return r->error != S3_SLOW_DOWN && r->error != S3_INSUFFICIENT_STORAGE;
+    return !r->http->replied && is_abandoned(r) && http_req_waited_ms(r->http) >= REQUEST_ABANDONED_MS;
+}
+
+uint64_t s3_metrics_faults(struct s3_metrics *m)
+{
+    return m->faults;
+}
+
 static void count_result(struct request_results *results, const struct s3_request *r)
 {
     const struct http_req *http = r->http;
@@ -186,6 +199,8 @@ static void count_result(struct request_results *results, const struct s3_reques
     request_results_close(results, class_of(http));
     if (r->was_limited && (r->error == S3_SLOW_DOWN || is_abandoned(r))) /* the operator has asked for that */
         return;
+    if (is_fault(r))
+        r->gateway->metrics->faults++;
     if (has_failed(r))
         count_failure(results, r);
     else if (http->replied && (http->status < 400 || http->status == 404))

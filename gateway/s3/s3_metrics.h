@@ -26,5 +26,7 @@ void s3_metrics_write(struct s3_metrics *m, struct text_buffer *out);
 void s3_metrics_begin(const struct s3_request *r);
 /* Counts and logs a request that has ended, before its cleanups run.  Its operation may be NULL. */
 void s3_metrics_record(struct s3_request *r);
+/* How many requests have failed or were abandoned, other than for a limit, for overload or for lack of space. */
+uint64_t s3_metrics_faults(struct s3_metrics *m);
 
 #endif

@@ -96,6 +96,11 @@ struct client_load *s3_server_load(struct s3_server *s)
     return &s->core.load;
 }
 
+static void list_failing_peers(struct gateway_core *core, struct failing_peers *out)
+{
+    partitions_failing_peers(CONTAINER_OF(core, struct s3_server, core)->gateway.partitions, out);
+}
+
 static void write_metrics(struct gateway_core *core, struct text_buffer *out)
 {
     struct s3_server *s = CONTAINER_OF(core, struct s3_server, core);
@@ -388,7 +393,7 @@ static int create_parts(struct s3_server *s)
 int s3_server_new(const struct s3_server_options *o, struct s3_server **out)
 {
     static const struct gateway_kind kind = {
-        "S3", "dfs-s3", S3_LOCK_NAME, SERVER_HEADER, CONNECTIONS_PER_SERVER, write_metrics, on_stop, INTERFACE_S3,
+        "S3", "dfs-s3", S3_LOCK_NAME, SERVER_HEADER, CONNECTIONS_PER_SERVER, write_metrics, on_stop, INTERFACE_S3, list_failing_peers,
     };
     const char *sleep_ms = INJECTED_SETTING("DFS_TEST_S3_SLEEP_MS");
     struct s3_server *s = calloc(1, sizeof *s);

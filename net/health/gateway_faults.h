@@ -5,6 +5,10 @@
 #ifndef DFS_NET_HEALTH_GATEWAY_FAULTS_H
 #define DFS_NET_HEALTH_GATEWAY_FAULTS_H
 
+#include <stdint.h>
+
+#include "net/addr.h"
+
 /* The gateway's service: "s3" or "fs". */
 #define GATEWAY_FAULT_SERVICE "service"
 /* With a number from 0: the peer address of a gateway with which work fails, and its DfsPb__PeerFaultKind. */
@@ -13,5 +17,15 @@
 #define GATEWAY_FAULTS_MAX    4u
 /* The number of the service's gateways that the sender knows, including itself. */
 #define GATEWAY_FAULT_KNOWN   "gateways"
+
+/* Those fields at the sender. */
+struct failing_peers {
+    const char *service;
+    uint32_t known, count;
+    struct failing_peer {
+        char address[ADDR_TEXT_MAX];
+        uint32_t kind;
+    } list[GATEWAY_FAULTS_MAX];
+};
 
 #endif

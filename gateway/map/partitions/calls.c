@@ -339,15 +339,15 @@ static void start_queue_locally(struct partition *part, struct exchange_queue *q
 
 /* ---- batches ---- */
 
-/* The partition to whose holder the calls are sent, or NULL.  A tool cannot create or take a partition, so it calls the holder of
- * partition 0, which then does. */
+/* The partition to whose holder the calls are sent, or NULL.  A tool or an excluded gateway cannot create or take a partition, so
+ * it calls the holder of partition 0, which then does. */
 static const struct partition *route_of(struct partition *part)
 {
     struct partition *first = part->set->all[0];
 
     if (part->holder != 0)
         return part;
-    return !is_gateway(part->set) && part->vacant_since_ms != 0 && first->holder != 0 ? first : NULL;
+    return !may_hold(part->set) && part->vacant_since_ms != 0 && first->holder != 0 ? first : NULL;
 }
 
 static void unlink_batch(struct batch *b)
@@ -395,6 +395,8 @@ static void take_entry(struct batch *b, const struct peer_entry *entry)
         site_warn_unknown("gateway", entry->payload); /* the result of PEER_SITE */
     if (x == NULL)
         return;
+    if (entry->rc == DFS_ENOMEM)
+        b->part->rejected_ms = partition_now_ms(b->part);
     if (entry->kind == PEER_CHALLENGE)
         b->part->calls.challenge = entry->ticket.counter;
     if (names_window(x) && entry->ticket.counter != REPLAY_WINDOW_NONE)

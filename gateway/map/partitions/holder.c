@@ -35,8 +35,9 @@ static void pause_after_failure(struct partition *part)
 static bool may_open(const struct partition *part)
 {
     const struct partitions *p = part->set;
+    bool is_allowed = may_hold(p) || (part->index == 0 && exclusion_is_in_doubt(p));
 
-    return is_gateway(p) && !p->is_stopping && part->tenure == TENURE_NONE && partition_now_ms(part) >= part->next_open_ms;
+    return is_allowed && !p->is_stopping && part->tenure == TENURE_NONE && partition_now_ms(part) >= part->next_open_ms;
 }
 
 /* ---- creating ---- */
@@ -207,10 +208,17 @@ static bool admits_pin(void *arg, const char *name)
     return part->state == NULL || service->admits_pin == NULL || service->admits_pin(part->state, name);
 }
 
+static void on_verdict(void *arg, const char *excluded_gateways, const char *rejection)
+{
+    const struct partition *part = arg;
+
+    exclusion_take_verdict(part->set, excluded_gateways, rejection);
+}
+
 static void take(struct partition *part, uint64_t id)
 {
     static const struct map_events events = {
-        .opened = on_opened, .closed = on_closed, .report = on_report, .admits_pin = admits_pin};
+        .opened = on_opened, .closed = on_closed, .report = on_report, .admits_pin = admits_pin, .verdict = on_verdict};
     struct partitions *p = part->set;
     int rc = map_open(p->options.client, &(struct journal_open_options){.id = id, .name = part->name}, p->cache, &events, part,
                       &part->map);
@@ -385,6 +393,8 @@ static void found_register(struct partition *part, const struct register_call *l
     if (lookup->lease_left_ms != 0)
         part->next_lookup_ms = min_u64(part->next_lookup_ms, partition_now_ms(part) + lookup->lease_left_ms);
     found_holder(part, reg, is_new_epoch);
+    if (exclusion_is_in_doubt(part->set) && may_open(part)) /* this deposes nobody, but the response has the verdict */
+        take(part, reg->id);
 }
 
 bool partitions_cluster_is_new(const struct partitions *p)

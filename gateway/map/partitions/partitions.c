@@ -134,6 +134,7 @@ static void release_owner(struct partitions *p)
     free_relay_loops(p);
     peer_client_release(p);
     placement_release(p);
+    exclusion_release(p);
     peer_keyring_release(p);
     replay_filter_release(&p->replays);
     for (uint32_t i = 0; i < PARTITIONS_MAX; i++) {
@@ -216,6 +217,7 @@ int partitions_new(const struct partitions_options *o, struct partitions **out)
         label_init(p, start_partitions);
         peer_keyring_init(p);
         placement_init(p);
+        exclusion_init(p);
     }
     if (p == NULL || partition_get(p, 0) == NULL || peer_client_init(p) != 0 || add_relay_loops(p, o) != 0 ||
         (is_gateway(p) && map_cache_new(o->cache_bytes, &p->cache) != 0)) {

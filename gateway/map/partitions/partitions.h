@@ -19,6 +19,7 @@
 #define PARTITION_GATEWAYS_MAX 4096u
 #define PARTITION_KEY_PATH_MAX 4096u
 
+struct failing_peers;
 struct partitions;
 struct peer_secrets;
 
@@ -136,9 +137,12 @@ struct partitions_view {
     uint32_t gateways; /* that are running */
     uint32_t held;     /* by this gateway */
     const struct journal_collections *collections;
-    bool is_cut_off; /* this gateway cannot reach another one that is running and holds a partition */
+    bool is_excluded; /* the leader has found this gateway or its node faulty, so it holds nothing */
 };
 struct partitions_view partitions_view(const struct partitions *p);
+/* For a gateway: replaces *out (net/health/gateway_faults.h) with the other gateways with which its work has failed for some
+ * seconds. */
+void partitions_failing_peers(const struct partitions *p, struct failing_peers *out);
 /* For the holder of partition 0: whether every running gateway has at least this revision.  It is also false for a few seconds
  * after a takeover of that partition, and after an older gateway has stopped. */
 bool partitions_all_have_revision(const struct partitions *p, uint8_t revision);

@@ -23,15 +23,9 @@
 #define OFFER_RETRY_MS 1000u
 #define OFFER_VALID_MS 5000u
 #define UNREACHABLE_MS (MEMBER_EXPIRY_MS + 2 * HEARTBEAT_MS)
-#define CUT_OFF_MS (MEMBER_EXPIRY_MS + 5 * HEARTBEAT_MS) /* a gateway that has ended leaves all lists before then */
 #define DECLINE_MS 60000u /* after a partition could not be taken */
 #define SITE_RETRY_MS 30000u /* if a partition comes back after it was handed over to another site */
 #define ANY_LOAD UINT32_MAX  /* in an offer that the receiver accepts however many partitions it holds */
-
-static bool member_holds(const struct member *m, uint32_t index)
-{
-    return (m->held[index / 8] >> index % 8 & 1) != 0;
-}
 
 static void member_add(struct member *m, uint32_t index)
 {
@@ -61,13 +55,6 @@ static uint32_t held_count(const struct partitions *p)
     return load;
 }
 
-static bool is_cut_off(const struct partitions *p)
-{
-    const struct placement *s = &p->placement;
-
-    return s->ping_since_ms != 0 && loop_now_ms(p->loop) >= s->ping_since_ms + CUT_OFF_MS;
-}
-
 struct partitions_view placement_view(const struct partitions *p)
 {
     bool has_company = loop_now_ms(p->loop) < p->company_ms;
@@ -76,7 +63,7 @@ struct partitions_view placement_view(const struct partitions *p)
         .count = p->count,
         .gateways = 1 + (uint32_t)max_u64(p->placement.member_count, has_company),
         .held = held_count(p),
-        .is_cut_off = is_cut_off(p),
+        .is_excluded = p->exclusion.is_excluded,
         .collections = &p->collections,
     };
 }
@@ -100,6 +87,13 @@ static struct known_member *find_member(const struct placement *s, uint64_t id)
         if (s->members[i].member.id == id)
             return &s->members[i];
     return NULL;
+}
+
+const struct member *placement_find(const struct partitions *p, uint64_t id)
+{
+    const struct known_member *known = find_member(&p->placement, id);
+
+    return known != NULL ? &known->member : NULL;
 }
 
 /* A member for which there is no room gets no offers, but works otherwise. */
@@ -224,13 +218,14 @@ static void on_offer_response(struct peer_call *c, int rc, const struct peer_ent
 }
 
 /* The member with the fewest partitions.  After a failure it is any that has too few, so that one member cannot block the rest. */
-static const struct member *choose_receiver(const struct placement *s, uint32_t load, struct site_rule rule)
+static const struct member *choose_receiver(const struct partitions *p, uint32_t load, struct site_rule rule)
 {
+    const struct placement *s = &p->placement;
     const struct member *chosen = NULL;
     uint32_t candidates = 0;
 
     for (const struct known_member *k = s->members; k < s->members + s->member_count; k++) {
-        if (member_load(&k->member) + 2 > load || !site_rule_admits(rule, &k->site))
+        if (member_load(&k->member) + 2 > load || !site_rule_admits(rule, &k->site) || exclusion_lists(p, k->member.address))
             continue;
         candidates++;
         if (chosen == NULL || (s->was_declined ? rand_below(candidates) == 0 : member_load(&k->member) < member_load(chosen)))
@@ -274,7 +269,7 @@ static bool offer_to_other_site(struct partitions *p)
     for (uint32_t i = p->count; i-- > 0;) {
         if (!has_tenure(p, i, TENURE_HELD) || !is_misplaced(p->all[i]) || (s->was_declined && rand_below(2) == 0))
             continue;
-        const struct member *receiver = choose_receiver(s, ANY_LOAD, sites_rule_for(p->all[i]));
+        const struct member *receiver = choose_receiver(p, ANY_LOAD, sites_rule_for(p->all[i]));
 
         CHECK(receiver != NULL); /* a rule admits at least one gateway */
         send_offer(p->all[i], receiver, ANY_LOAD);
@@ -292,7 +287,7 @@ static void offer_to_even_out(struct partitions *p)
         if (!has_tenure(p, i, TENURE_HELD))
             continue;
         struct site_rule rule = sites_rule_for(p->all[i]);
-        const struct member *receiver = choose_receiver(&p->placement, load, rule);
+        const struct member *receiver = choose_receiver(p, load, rule);
 
         if (receiver != NULL)
             send_offer(p->all[i], receiver, load);
@@ -315,7 +310,7 @@ int placement_serve_offer(struct partition *part, const struct peer_entry *offer
     struct partitions *p = part->set;
     uint64_t now_ms = partition_now_ms(part);
 
-    if (offer->ticket.session != p->options.client->holder || p->is_stopping || part->tenure != TENURE_NONE ||
+    if (offer->ticket.session != p->options.client->holder || p->is_stopping || !may_hold(p) || part->tenure != TENURE_NONE ||
         now_ms < p->placement.declines_ms || held_count(p) + 2 > offer->ticket.counter)
         return DFS_EBUSY;
     for (uint32_t i = 0; i < p->count; i++)
@@ -337,10 +332,15 @@ void placement_looked_up(struct partition *part)
         s->declines_ms = min_u64(s->declines_ms, part->offered_ms);
 }
 
+void placement_decline_offers(struct partitions *p)
+{
+    p->placement.declines_ms = loop_now_ms(p->loop) + clock_interval_ms(DECLINE_MS);
+}
+
 void placement_open_failed(struct partition *part)
 {
     part->offered_ms = 0;
-    part->set->placement.declines_ms = partition_now_ms(part) + clock_interval_ms(DECLINE_MS);
+    placement_decline_offers(part->set);
 }
 
 static void set_unclaimed(struct partition *part)
@@ -377,64 +377,12 @@ void placement_opened(struct partition *part)
     }
 }
 
-/* ---- pings ----
- * They show whether this gateway can reach the holders, also when a load balancer sends it no requests. */
-
-static void on_ping_response(struct peer_call *c, int rc, const struct peer_entry *entries, uint32_t count)
-{
-    struct partitions *p = CONTAINER_OF(c, struct partitions, placement.ping);
-    struct placement *s = &p->placement;
-    const struct known_member *target = find_member(s, s->pinged);
-    char why[TROUBLE_MAX];
-    uint64_t suppressed;
-
-    (void)entries, (void)count;
-    if (rc == 0 && c->response.header.sender == s->pinged) {
-        s->ping_since_ms = 0;
-    } else if (target != NULL && is_cut_off(p) && log_every(&s->ping_gate, TROUBLE_LOG_MS, &suppressed)) {
-        peer_call_explain(c, rc, target->member.address, why);
-        log_warning("this gateway is not ready, because it cannot call all partitions: %s", why);
-    }
-    peer_call_release(c);
-}
-
-/* The holders take turns in the order of their ids.  One that has not responded keeps its turn. */
-static const struct member *choose_ping_target(const struct placement *s)
-{
-    uint64_t from = s->pinged + (s->ping_since_ms == 0);
-    const struct member *chosen = NULL;
-
-    for (const struct known_member *k = s->members; k < s->members + s->member_count; k++)
-        if (member_load(&k->member) > 0 && (chosen == NULL || k->member.id - from < chosen->id - from))
-            chosen = &k->member;
-    return chosen;
-}
-
-static void send_ping(struct partitions *p)
-{
-    struct placement *s = &p->placement;
-    const struct member *target = s->member_count > 0 ? choose_ping_target(s) : NULL;
-
-    if (target == NULL || target->id != s->pinged) {
-        peer_call_release(&s->ping);
-        s->ping_since_ms = 0;
-    }
-    if (target == NULL || s->ping.http != NULL)
-        return;
-    s->pinged = target->id;
-    if (s->ping_since_ms == 0)
-        s->ping_since_ms = loop_now_ms(p->loop);
-    s->ping = (struct peer_call){.done = on_ping_response};
-    peer_message_add(&s->ping.message, &(struct peer_entry){.kind = PEER_PING});
-    int rc = peer_call_start(p, &s->ping, target->address, 0);
-    if (rc != 0)
-        on_ping_response(&s->ping, rc, NULL, 0);
-}
-
 /* ---- heartbeats ---- */
 
 /* A report ends both a request and its response.  Earlier releases send a part of it or none, and ignore the rest. */
 enum { REPORT_AT_STEP = 1, REPORT_AT_NEED = 5, REPORT_BYTES };
+/* These follow it in a response.  All of that must stay shorter than a member. */
+enum { RESPONSE_AT_REVISION = REPORT_BYTES, RESPONSE_AT_VERDICT };
 
 static void encode_report(const struct partitions *p, struct text_buffer *out)
 {
@@ -470,6 +418,8 @@ int placement_serve_heartbeat(struct partitions *p, struct bytes request, struct
 
     record_member(p, &sender, report, gateway_site_decode(&site));
     s->common_revision = (uint8_t)min_u64(partitions_common_revision(p), report.revision);
+    const uint8_t last_fields[] = {s->common_revision, (uint8_t)exclusion_relay(p, sender.address)};
+
     plan_offer(p, 0);
     text_release(&s->member_list);
     if (has_site) /* release 0.4.0 sends none, and could not read the table */
@@ -478,11 +428,20 @@ int placement_serve_heartbeat(struct partitions *p, struct bytes request, struct
     for (uint32_t i = 0; i < s->member_count; i++)
         member_encode(&s->members[i].member, &s->member_list);
     encode_report(p, &s->member_list);
-    text_append(&s->member_list, bytes_of(&s->common_revision, sizeof s->common_revision));
+    text_append(&s->member_list, bytes_of(last_fields, sizeof last_fields));
     if (s->member_list.failed)
         return DFS_ENOMEM;
     *response = bytes_of(s->member_list.data, s->member_list.len);
     return 0;
+}
+
+/* A holder without a lease may never learn that it has lost the partition, and its responses would keep the others from looking. */
+static void take_verdict(struct partitions *p, uint8_t verdict)
+{
+    if (verdict == RELAYED_NOTHING)
+        set_unclaimed(p->all[0]);
+    else
+        exclusion_take_relayed(p, verdict == RELAYED_EXCLUDED);
 }
 
 static void on_heartbeat_response(struct partition_call *call, int rc, struct bytes response)
@@ -497,7 +456,9 @@ static void on_heartbeat_response(struct partition_call *call, int rc, struct by
     p->placement.member_count = 0;
     while (member_decode(&response, &m))
         record_member(p, &m, (struct member_report){0}, sites_find(sites, m.id));
-    p->placement.common_revision = response.n > REPORT_BYTES ? (uint8_t)response.p[REPORT_BYTES] : 0;
+    p->placement.common_revision = response.n > RESPONSE_AT_REVISION ? (uint8_t)response.p[RESPONSE_AT_REVISION] : 0;
+    if (response.n > RESPONSE_AT_VERDICT)
+        take_verdict(p, (uint8_t)response.p[RESPONSE_AT_VERDICT]);
     if (decode_report(response).step != p->keyring.secrets.step)
         peer_keyring_refresh(p);
     plan_offer(p, 0);
@@ -535,10 +496,12 @@ static void find_unclaimed(struct partitions *p)
 
         if (part == NULL || part->tenure != TENURE_NONE)
             continue;
-        for (uint32_t k = 0; k < s->member_count; k++)
-            is_claimed |= member_holds(&s->members[k].member, i);
-        part->exists |= is_claimed;
-        part->has_had_holder |= is_claimed;
+        for (const struct known_member *k = s->members; k < s->members + s->member_count; k++) {
+            if (!member_holds(&k->member, i))
+                continue;
+            part->exists = part->has_had_holder = true;
+            is_claimed |= !exclusion_lists(p, k->member.address);
+        }
         if (part->exists && !is_claimed)
             set_unclaimed(part);
         if (!part->exists && (absent == NULL || part->looked_up_ms < absent->looked_up_ms))
@@ -569,7 +532,9 @@ static void on_heartbeat_timer(void *arg)
     ask_for_time_if_in_doubt(p);
     expire_members(p);
     peer_keyring_step(p);
-    send_ping(p);
+    pings_step(p);
+    if (exclusion_is_in_doubt(p))
+        set_unclaimed(p->all[0]);
     sites_check_preference(p);
     if (has_tenure(p, 0, TENURE_HELD))
         find_unclaimed(p);
@@ -598,7 +563,7 @@ void placement_stop(struct partitions *p)
     loop_timer_cancel(&s->offer_timer);
     calls_cancel(&s->heartbeat);
     peer_call_release(&s->offer);
-    peer_call_release(&s->ping);
+    pings_stop(p);
 }
 
 void placement_release(struct partitions *p)

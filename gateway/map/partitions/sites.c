@@ -114,10 +114,12 @@ bool site_rule_admits(struct site_rule rule, const struct gateway_site *site)
     return rule.name == NULL || strcmp(rule.name, site->name) == 0;
 }
 
-static bool admits_a_gateway(const struct placement *s, struct site_rule rule)
+static bool admits_a_gateway(const struct partitions *p, struct site_rule rule)
 {
+    const struct placement *s = &p->placement;
+
     for (uint32_t i = 0; i < s->member_count; i++)
-        if (site_rule_admits(rule, &s->members[i].site))
+        if (site_rule_admits(rule, &s->members[i].site) && !exclusion_lists(p, s->members[i].member.address))
             return true;
     return site_rule_admits(rule, &s->site);
 }
@@ -137,9 +139,9 @@ struct site_rule sites_rule_for(const struct partition *part)
     struct site_rule preferred = {.needs_preferred = true};
     struct site_rule at_home = {.name = part->home.site};
 
-    if (admits_a_gateway(s, preferred))
+    if (admits_a_gateway(part->set, preferred))
         return preferred;
-    if (part->index != 0 && part->home.site[0] != '\0' && has_other_site(s) && admits_a_gateway(s, at_home))
+    if (part->index != 0 && part->home.site[0] != '\0' && has_other_site(s) && admits_a_gateway(part->set, at_home))
         return at_home;
     return (struct site_rule){0};
 }
@@ -192,7 +194,7 @@ void sites_check_preference(struct partitions *p)
     preferred_name(p, preferred);
     if (preferred[0] == '\0' || !knows_all_gateways(p))
         return;
-    bool is_in_vain = !admits_a_gateway(s, (struct site_rule){.needs_preferred = true});
+    bool is_in_vain = !admits_a_gateway(p, (struct site_rule){.needs_preferred = true});
 
     if (is_in_vain && !s->has_warned_of_site) {
         list_sites(s, known);

@@ -43,6 +43,7 @@ struct peer_call {
     bool asks_to_forward; /* a receiver that is not the holder passes the entries on */
     bool uses_aes;        /* the receiver has offered it */
     bool is_relayed;      /* it goes to a relay loop */
+    bool needs_new_connection;
     /* For a relayed call.  If that is large, a worker loop seals, sends, receives and opens it, and then calls examine() with the
      * first entry of an authentic response.  Lent bytes are borrowed until done() then. */
     uint32_t expected_bytes; /* of the response's payload, apart from a short one */
@@ -105,6 +106,8 @@ struct partition {
     struct log_gate trouble_gate;
     struct calls calls;
     struct forwarding forwarding;
+    uint32_t stalled_s;   /* for how long the calls have been found stalled */
+    uint64_t rejected_ms; /* when its holder last lacked the memory for a call; 0: never */
 
     /* What the register said. */
     bool is_rechecked; /* its next lookup is the periodic one of a partition that does not exist */
@@ -183,14 +186,67 @@ struct placement {
     uint64_t unreachable_since_ms, unreachable_ms; /* the first and last of a series of offers that have not arrived */
     struct log_gate offer_gate;
 
-    struct peer_call ping;
-    uint64_t pinged;        /* the id of a member */
-    uint64_t ping_since_ms; /* of the first ping to which that member has not responded, or 0 */
-    struct log_gate ping_gate;
-
     struct gateway_site site;  /* of this gateway */
     uint64_t sites_check_ms;   /* from then on, all gateways should be known; 0 before the start */
     bool has_warned_of_site;
+};
+
+/* The last byte of the response to a heartbeat, about its sender.  The values are sent. */
+enum relayed_verdict {
+    RELAYED_NOTHING, /* the holder of partition 0 has no lease, so it does not hear the leader */
+    RELAYED_HEALTHY,
+    RELAYED_EXCLUDED,
+};
+
+struct exclusion {
+    bool is_excluded;                     /* this gateway */
+    char gateways[REGISTER_EXCLUDED_MAX]; /* as the leader has last listed them, so it is current only at a holder */
+    uint64_t started_ms;                  /* of this gateway */
+    uint64_t direct_ms, heard_ms;         /* of the last verdict from the leader itself, and of the last from anyone */
+    struct loop_timer abort_timer;
+};
+
+/* What a gateway says about its journals in the response to a ping.  The values are sent. */
+enum ping_hint { PING_HINT_NONE, PING_HINT_STALLED, PING_HINT_FULL };
+
+/* Pings of one size to one gateway, until one of them passes. */
+struct ping_series {
+    struct watched_peer *peer;
+    bool is_running;
+    struct peer_call patient; /* on a kept connection; it waits long enough for a slow link */
+    struct peer_call quick;   /* beside it, on a new connection, in case only the kept ones are broken */
+    uint32_t seconds;         /* since the first; a pause of this process counts as one */
+    bool has_failed;          /* a patient one has */
+    bool was_refused;         /* that was at once, as it is when a process has ended */
+    uint32_t kind;            /* of that failure: a DfsPb__PeerFaultKind */
+    uint64_t sent_ms;         /* of the patient one */
+};
+
+struct watched_peer {
+    uint64_t id; /* 0: the entry is free */
+    char address[ADDR_TEXT_MAX];
+    struct partitions *set;
+    struct ping_series small, large;
+    uint32_t absent_s; /* for how long nothing has shown that it runs */
+};
+
+#define WATCHED_PEERS_MAX 6u
+
+struct pings {
+    struct watched_peer peers[WATCHED_PEERS_MAX];
+    uint64_t last_holder, last_witness; /* the ids of the gateways whose turn it was */
+    uint32_t pause_s;                   /* until the next round on suspicion */
+    uint32_t known;                     /* the number of gateways, which does not shrink while pings fail */
+    struct log_gate gate;
+};
+
+struct write_check {
+    uint64_t holder; /* the suspect; 0: no check is running */
+    char address[ADDR_TEXT_MAX];
+    struct partition_call suspect, control;
+    uint64_t started_ms, next_ms;
+    bool has_control_passed, was_rejected;
+    uint32_t seconds;
 };
 
 /* How a tool with a key finds the holder. */
@@ -285,6 +341,9 @@ struct partitions {
     uint32_t spare_count;
     struct map_cache *cache;
     struct placement placement;
+    struct exclusion exclusion;
+    struct pings pings;
+    struct write_check write_check;
     struct locator locator;
     uint64_t unreachable_holder; /* the last to which calls could not be sent for lack of a connection */
     uint64_t company_ms; /* until then another gateway may use a result that it has cached */
@@ -323,6 +382,16 @@ struct partitions {
 static inline bool is_gateway(const struct partitions *p)
 {
     return p->options.service != NULL;
+}
+
+static inline bool may_hold(const struct partitions *p)
+{
+    return is_gateway(p) && !p->exclusion.is_excluded;
+}
+
+static inline bool member_holds(const struct member *m, uint32_t index)
+{
+    return (m->held[index / 8] >> index % 8 & 1) != 0;
 }
 
 static inline bool is_relay_loop(const struct partitions *p)
@@ -454,6 +523,41 @@ void holder_give_up(struct partition *part);
 /* Ends the lookup, the creation and the map, as in a crash. */
 void holder_abort(struct partition *part);
 
+/* ---- exclusion.c ---- */
+
+/* For a zeroed exclusion. */
+void exclusion_init(struct partitions *p);
+void exclusion_release(struct partitions *p);
+/* Follows the arguments of journal_ops.verdict(), or what the holder of partition 0 has relayed.  Both may close all maps. */
+void exclusion_take_verdict(struct partitions *p, const char *excluded_gateways, const char *rejection);
+void exclusion_take_relayed(struct partitions *p, bool is_excluded);
+/* At a holder: whether the gateway with that peer address is excluded. */
+bool exclusion_lists(const struct partitions *p, const char *address);
+/* At the holder of partition 0: what it tells that gateway. */
+enum relayed_verdict exclusion_relay(const struct partitions *p, const char *address);
+/* Whether this gateway is excluded, and has not heard lately if that still holds. */
+bool exclusion_is_in_doubt(const struct partitions *p);
+
+/* ---- pings.c ---- */
+
+/* For a gateway, once a second. */
+void pings_step(struct partitions *p);
+/* Ends the pings and the check of writes, and forgets their results.  May be repeated. */
+void pings_stop(struct partitions *p);
+/* The response to a PEER_PING.  It borrows the request's payload. */
+struct peer_entry pings_serve(const struct partitions *p, const struct peer_entry *ping);
+
+/* ---- write_check.c ---- */
+
+/* That gateway responds to pings, but its work seems to fail.  Begins a check, unless one is running or has just ended. */
+void write_check_suspect(struct partitions *p, uint64_t holder, const char *address);
+/* Once a second. */
+void write_check_step(struct partitions *p);
+/* May be repeated. */
+void write_check_end(struct partitions *p);
+/* Whether the suspect has failed the check.  It then sets *kind to a DfsPb__PeerFaultKind. */
+bool write_check_has_failed(const struct partitions *p, uint32_t *kind);
+
 /* ---- locator.c ---- */
 
 /* In place of holder_step(), for a tool with a key. */
@@ -566,6 +670,10 @@ int placement_serve_offer(struct partition *part, const struct peer_entry *offer
 void placement_looked_up(struct partition *part);
 void placement_opened(struct partition *part);
 void placement_open_failed(struct partition *part);
+/* Declines offers for a minute. */
+void placement_decline_offers(struct partitions *p);
+/* The other gateway with that id, or NULL.  Valid until the next heartbeat. */
+const struct member *placement_find(const struct partitions *p, uint64_t id);
 /* Like partitions_view(), but not for a proxy. */
 struct partitions_view placement_view(const struct partitions *p);
 

@@ -28,7 +28,8 @@ enum peer_entry_kind {
     PEER_CHALLENGE,  /* ticket.counter: the value with which to repeat PEER_OPEN_SESSION */
     PEER_NO_ROOM,    /* the call has run, but its result did not fit in this response */
     /* In a request. */
-    PEER_PING, /* any gateway responds with an empty result */
+    /* Any gateway responds, with the same payload.  ticket.counter of the result: enum ping_hint.  Release 0.7.0 sends neither. */
+    PEER_PING,
     PEER_MARK, /* payload: a struct mark_request */
     PEER_TASK, /* payload; only with a key.  ticket.counter, also in its result: a window of replay_filter.h */
     /* Any gateway responds with a list of gateways.  If ticket.session is not 0, the first is the holder, with that id, and

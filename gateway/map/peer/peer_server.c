@@ -251,7 +251,7 @@ static void run_entry(struct served_request *q, struct served_call *c, const str
     } else if (entry->kind == PEER_SITE) {
         check_site(q, entry);
     } else if (entry->kind == PEER_PING) {
-        peer_request_add_result(q, entry->position, 0, BYTES_NONE);
+        peer_request_add_response(q, pings_serve(q->partitions, entry));
     } else if (part->tenure != TENURE_HELD) {
         want(part);
         peer_request_add_response(q, (struct peer_entry){.kind = PEER_NOT_HOLDER, .position = entry->position});

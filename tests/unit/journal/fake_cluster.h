@@ -64,6 +64,7 @@ static struct {
     uint64_t rejections;
     uint32_t changes_left; /* if not 0, the cluster pauses after so many writes and commits, until fake_resume() */
     bool is_paused;
+    const char *excluded_gateway; /* its address, or NULL */
 } fake;
 
 static inline uint32_t fake_below(uint32_t n)
@@ -211,6 +212,11 @@ static inline int fake_change_register(struct register_call *c, struct journal_r
     const struct journal_register *q = &c->reg;
     bool holds = r->epoch == q->epoch && r->holder == q->holder;
 
+    if (fake.excluded_gateway != NULL && (c->op == REGISTER_TAKE || c->op == REGISTER_RENEW)) {
+        snprintf(c->excluded_gateways, sizeof c->excluded_gateways, "other:1,%s", fake.excluded_gateway);
+        if (strcmp(q->address, fake.excluded_gateway) == 0)
+            return DFS_EBUSY;
+    }
     switch (c->op) {
     case REGISTER_TAKE:
         if (r->epoch != q->epoch)

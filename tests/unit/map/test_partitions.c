@@ -5,6 +5,7 @@
 #include <time.h>
 
 #include "gateway/map/partitions/state.h"
+#include "net/health/gateway_faults.h"
 #include "net/sys/clock.h"
 #include "net/sys/rand.h"
 
@@ -446,15 +447,21 @@ static void a_lost_first_partition_is_not_replaced_either(void **state)
     assert_null(fake_register(0, "s3/0"));
 }
 
+static struct failing_peers failing_peers_of(const struct gateway *g)
+{
+    struct failing_peers peers;
+
+    partitions_failing_peers(g->p, &peers);
+    return peers;
+}
+
 /* Unless a ping of `a` is under way, acts as if the second until the next heartbeats had passed.  Returns false. */
 static bool skip_to_heartbeat(void)
 {
-    struct placement *s = &a->p->placement;
-
-    if (s->ping.http != NULL)
-        return false;
-    s->ping_since_ms -= s->ping_since_ms != 0 ? 1000 : 0;
-    loop_timer_set(&s->heartbeat_timer, 0);
+    for (uint32_t i = 0; i < WATCHED_PEERS_MAX; i++)
+        if (a->p->pings.peers[i].small.patient.http != NULL)
+            return false;
+    loop_timer_set(&a->p->placement.heartbeat_timer, 0);
     loop_timer_set(&b->p->placement.heartbeat_timer, 0);
     return false;
 }
@@ -465,9 +472,52 @@ static void a_gateway_knows_without_calls_that_it_cannot_reach_a_holder(void **s
     start_pair();
     snprintf(b->client.address, sizeof b->client.address, "127.0.0.2:%u", http_server_port(b->p->server));
     assert_int_equal(result_of(begin_add(b, 1)), 0);
-    RUN_UNTIL(partitions_view(a->p).is_cut_off || skip_to_heartbeat());
+    RUN_UNTIL(failing_peers_of(a).count == 1 || skip_to_heartbeat());
+    struct failing_peers peers = failing_peers_of(a);
+
+    assert_string_equal(peers.list[0].address, b->client.address);
+    assert_int_equal(peers.known, 2);
     snprintf(b->client.address, sizeof b->client.address, "127.0.0.1:%u", http_server_port(b->p->server));
-    RUN_UNTIL(!partitions_view(a->p).is_cut_off || skip_to_heartbeat());
+    RUN_UNTIL(failing_peers_of(a).count == 0 || skip_to_heartbeat());
+}
+
+/* Returns false. */
+static bool skip_second(void)
+{
+    if (fake.event_count == 0 && b->p->placement.heartbeat.exchange == NULL)
+        skipped_s++;
+    return false;
+}
+
+static void an_excluded_gateway_calls_the_others_and_learns_the_end_from_them(void **state)
+{
+    (void)state;
+    start_pair();
+    assert_int_equal(result_of(begin_add(b, 1)), 0);
+    assert_int_equal(load(b), 1);
+    fake.excluded_gateway = b->client.address;
+    RUN_UNTIL(partitions_view(b->p).is_excluded);
+    for (uint32_t i = 0; i < PARTITIONS; i++) /* most of them do not exist yet */
+        assert_int_equal(result_of(begin_add(b, i)), 0);
+    uint64_t end_s = skipped_s + 10;
+
+    RUN_UNTIL(skipped_s >= end_s || skip_second());
+    assert_true(load(a) == PARTITIONS && takeovers == PARTITIONS + 1 && partitions_view(b->p).is_excluded);
+    fake.excluded_gateway = NULL;
+    RUN_UNTIL(load(b) > 0 || skip_second());
+    check_calls(a);
+}
+
+static void an_excluded_gateway_that_is_alone_asks_the_leader(void **state)
+{
+    (void)state;
+    start(b, 2);
+    assert_int_equal(result_of(begin_add(b, 0)), 0);
+    fake.excluded_gateway = b->client.address;
+    RUN_UNTIL(partitions_view(b->p).is_excluded && b->p->all[0]->tenure == TENURE_NONE);
+    assert_int_equal(fake_register(0, "s3/0")->holder, 0);
+    fake.excluded_gateway = NULL;
+    RUN_UNTIL(load(b) == 1);
 }
 
 static uint32_t looked_up_since(const struct gateway *g, uint64_t since_ms)
@@ -642,6 +692,8 @@ int main(void)
         TEST(a_lost_partition_is_not_replaced_by_an_empty_one),
         TEST(a_lost_first_partition_is_not_replaced_either),
         TEST(a_gateway_knows_without_calls_that_it_cannot_reach_a_holder),
+        TEST(an_excluded_gateway_calls_the_others_and_learns_the_end_from_them),
+        TEST(an_excluded_gateway_that_is_alone_asks_the_leader),
         TEST(partitions_that_do_not_exist_are_looked_up_in_turn),
         TEST(a_gateway_starts_with_few_lookups_at_a_time),
         TEST(a_successor_finds_the_partitions_that_are_newer_than_itself),

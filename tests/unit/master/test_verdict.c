@@ -129,17 +129,17 @@ static void test_who_is_faulty(void **state)
         uint32_t gateways;
         const char *reports, *faulty;
     } rows[] = {
-        {3, "ac bc c", "c"},           /* nobody reaches it */
-        {3, "abc b c", "a"},           /* it complains about all others */
-        {3, "ac bc cab", "c"},         /* both */
-        {3, "ab ba c", ""},            /* the third forwards the calls */
-        {3, "abc bac cab", ""},        /* none is better */
-        {3, "ac bc", ""},              /* it has ended */
-        {5, "ade bde cde", ""},        /* two have ended */
-        {2, "ab b", "b"},              /* nobody could forward */
-        {2, "ab ba", "a"},             /* only one end goes */
-        {5, "ade bde cde d e", "de"},  /* two faults */
-        {5, "acde bcde c d e", "ab"},  /* fewer than half */
+        {3, "ac bc c", "c"},          /* nobody reaches it */
+        {3, "abc b c", "a"},          /* it complains about all others */
+        {3, "ac bc cab", "c"},        /* both */
+        {3, "ab ba c", ""},           /* the third forwards the calls */
+        {3, "abc bac cab", ""},       /* none is better */
+        {3, "ac bc", ""},             /* it has ended */
+        {5, "ade bde cde", ""},       /* two have ended */
+        {2, "ab b", "b"},             /* nobody could forward */
+        {2, "ab ba", "a"},            /* only one end goes */
+        {5, "ade bde cde d e", "de"}, /* two faults */
+        {5, "acde bcde c d e", "ab"}, /* fewer than half */
     };
 
     for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {
