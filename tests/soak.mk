@@ -7,7 +7,7 @@ soak-damage: ## test every damaged volume under AddressSanitizer; `make test-ful
 SOAKS := soak-damage soak-million soak-models soak-rolling soak-upgrade soak-kills soak-nemesis soak-assertions \
 	soak-restarts soak-degraded soak-copies soak-copies-asan soak-copies-tsan soak-copies-weed soak-shell
 SOAKS += soak-sim soak-erasure soak-full soak-disks soak-fs soak-s3 soak-s3-clients soak-s3-minio soak-s3-port soak-deploy soak-container soak-array
-SOAKS += soak-csi soak-one-file soak-room
+SOAKS += soak-csi soak-one-file soak-partial soak-room
 SOAK_SECONDS ?= 3600
 soak: deps ## run all soak tests (eight hours); tests/README.md lists the target of each
 	@for part in $(SOAKS); do $(SUBMAKE) $$part || exit 1; done
@@ -41,6 +41,9 @@ soak-sim: dfs simulator $(MOUNT_DRIVER) ## search for bugs with new seeds of the
 
 soak-one-file: ## damage one file of a simulated cluster, for each of SOAK_SEEDS seeds
 	@ONLY=drawn $(SUBMAKE) test-step STEP=nemesis/test_damage REPEAT=$(or $(SOAK_SEEDS),300)
+
+soak-partial: ## let one node of a simulated cluster half work, for each of SOAK_SEEDS seeds
+	@ONLY=drawn $(SUBMAKE) test-step STEP=nemesis/test_partial_failures REPEAT=$(or $(SOAK_SEEDS),200)
 
 soak-room: ## check the promises about free space on a drawn cluster, for each of SOAK_SEEDS seeds
 	@$(SUBMAKE) test-step STEP=storage/test_drawn_clusters REPEAT=$(or $(SOAK_SEEDS),200)

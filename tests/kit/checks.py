@@ -103,6 +103,27 @@ class Checks:
         sys.exit(1 if self.failed else 0)
 
 
+class Failures(Checks):
+    """Collects the names of the checks that fail, for a test that expects some to."""
+
+    def __init__(self):
+        super().__init__()
+        self.names = []
+
+    def named(self, _name):
+        return self
+
+    def ok(self, what, good, detail=''):
+        if not good:
+            self.names.append(what)
+            print(f'# broken: {what}: {detail}', flush=True)
+        return bool(good)
+
+    def unbroken(self, rules):
+        """Each rule is a part of the name of a check."""
+        return [rule for rule in rules if not any(rule in name for name in self.names)]
+
+
 def run_cases(checks, cases, at_once=1):
     """Runs each case, which is a function or a tuple (function, arguments ...).  The function receives its own Checks first.  An exception
     counts as a failed check and does not stop the other cases.  With at_once=1 the cases run in order on the calling thread.  ONLY in the

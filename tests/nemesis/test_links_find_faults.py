@@ -10,7 +10,7 @@ import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit import simulation
-from kit.checks import Checks, arguments, seed_of
+from kit.checks import Checks, Failures, arguments, seed_of
 from kit.cluster import ReplicaCluster
 from kit.nemesis import Nemesis
 from kit.network import make_network
@@ -23,26 +23,6 @@ from kit.wait import WaitTimeout
 RULES = 'works again', 'the status is never healthy', 'slow links'
 EPISODES_MAX = 10
 
-
-class Failures(Checks):
-    """Collects the names of the checks that fail."""
-
-    def __init__(self):
-        super().__init__()
-        self.names = []
-
-    def named(self, _name):
-        return self
-
-    def ok(self, what, good, detail=''):
-        if not good:
-            self.names.append(what)
-            print(f'# broken: {what}: {detail}', flush=True)
-
-    def unbroken_rules(self):
-        return [rule for rule in RULES if not any(rule in name for name in self.names)]
-
-
 arguments(__doc__)
 c, failures = Checks(), Failures()
 if not simulation.ACTIVE:
@@ -51,9 +31,9 @@ seed, release = seed_of('nemesis'), released_program('c2cc18f6')
 for number in range(EPISODES_MAX):
     with Sites(release, 'a b c', '200').up() as s:
         check_links(failures, Nemesis(s, s.network, f'{seed} {number}'), {'blobs': BlobClient(s)})
-    if not failures.unbroken_rules():
+    if not failures.unbroken(RULES):
         break
-c.equal('rules that the release does not break', failures.unbroken_rules(), [])
+c.equal('rules that the release does not break', failures.unbroken(RULES), [])
 failures = Failures()
 with make_network() as network, ReplicaCluster(released_program('89539989'), servers=0) as s:
     simulation.disk_at(s.add_server().data)

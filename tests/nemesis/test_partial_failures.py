@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """One node half works, and must cost no more than a dead one; or something harmless happens, and must exclude nobody.  kit/partial/trial.py
-has the rules.  The seed chooses the cluster, the victim and the fault.  FAULT, VARIANT, NODES, LEADS, HOLDS and OFF in the environment limit
-its choice (Plan in that file), and SHOW=1 prints the logs and a timeline.
+has the rules.  In the case `drawn` the seed chooses the cluster, the victim and the fault.  FAULT, VARIANT, NODES, LEADS, HOLDS and OFF in the
+environment limit its choice (Plan in that file), and leave out the other cases.  SHOW=1 prints the logs and a timeline.
 tier: slow
 sim: yes"""
 import dataclasses
@@ -14,10 +14,17 @@ from kit.checks import Checks, arguments, run_cases, seed_of
 from kit.network import make_network
 from kit.partial.trial import Plan, run_trial
 
+CHOSEN = Plan(*(os.environ.get(field.name.upper(), '') for field in dataclasses.fields(Plan)))
+PLANS = {
+    'mtu_of_the_leader': Plan('mtu', 'both', nodes='3', leads='1', holds='fs', off='never'),
+    'firewall_of_a_holder': Plan('port', 'in all', nodes='3', leads='0', holds='s3', off='never'),
+    'faulty_leader_is_turned_off': Plan('port', 'in master-grpc', nodes='3', leads='1', off='15'),
+    'drawn': CHOSEN}
 
-def drawn(c):
+
+def trial(c, name):
     with make_network() as network:
-        run_trial(c, o.dfs, network, seed, Plan(*(os.environ.get(field.name.upper(), '') for field in dataclasses.fields(Plan))))
+        run_trial(c, o.dfs, network, seed, PLANS[name])
 
 
 os.environ['OPENSSL_CONF'] = os.devnull  # a system's own choice of curves can make the handshakes several times as expensive
@@ -26,5 +33,5 @@ checks, seed = Checks(), seed_of('partial failures')
 if not simulation.ACTIVE:
     checks.skip_all('its faults exist only in the simulation')
 pace.economize()
-run_cases(checks, [drawn])
+run_cases(checks, [(trial, name) for name in PLANS if name == 'drawn' or Plan() == CHOSEN])
 checks.done()

@@ -2,6 +2,7 @@
 repeated until it succeeds.  Each S3 gateway has a client of its own, as behind a load balancer."""
 import dataclasses
 import math
+import random
 import time
 from collections.abc import Callable
 from typing import Optional
@@ -15,6 +16,7 @@ from kit.s3.client import UnexpectedResponse
 
 STALL_S = 3  # an operation that takes longer is stalled
 RETRY_S = 0.3
+OPERATIONS_PER_CONNECTION = 10
 MASTER_TIMEOUT_S, PUT_TIMEOUT_S, GET_TIMEOUT_S, S3_TIMEOUT_S = 4, 6, 3, 10
 SIZES = 1024, 4096, 20480, 1024, 4096, 163840
 BUCKETS = [f'bucket{i}' for i in range(PARTITIONS)]
@@ -29,6 +31,7 @@ class Span:
 class Timed(life.Load):
     """`operations` and `failed_attempts` are Spans.  Only wrong data counts among the `failures`, and ends the client."""
     node = None  # on whose gateway it depends
+    renews_connections = False
 
     def __init__(self, *arguments: object):
         super().__init__(*arguments)
@@ -55,6 +58,8 @@ class Timed(life.Load):
 
     def step(self) -> None:
         self.operations.append(operation := Span(time.time()))
+        if self.renews_connections and len(self.operations) % OPERATIONS_PER_CONNECTION == 0:
+            self.restart()
         super().step()
         operation.ended = time.time()
         if operation.ended - operation.began > STALL_S:
@@ -94,6 +99,7 @@ class Timed(life.Load):
 
 class Blobs(Timed):
     """It changes its master after each failure, and reads last from the server that has failed last."""
+    renews_connections = True
 
     def __init__(self, *arguments: object):
         super().__init__(*arguments)
@@ -141,18 +147,20 @@ class Blobs(Timed):
         self.written[self.written.index((name, content))] = name, content[::-1]
 
     def restart(self) -> None:
-        self.connections.clear()
+        while self.connections:
+            self.connections.popitem()[1].close()
 
 
 class Objects(Timed):
     """It uses the buckets in turn."""
+    renews_connections = True
 
-    def __init__(self, site: PartialSite, rng: object, think_s: float, node: PartialNode):
+    def __init__(self, site: PartialSite, rng: random.Random, think_s: float, node: PartialNode):
         super().__init__(site, rng, think_s)
-        self.node, self.label, self.s3 = node, f's3@{node}', None
+        self.node, self.s3 = node, node.client(timeout=S3_TIMEOUT_S)
 
     def __str__(self) -> str:
-        return self.label
+        return f's3@{self.node}'
 
     def write(self, number: int, content: bytes) -> tuple[str, str]:
         name = BUCKETS[(number + self.s.nodes.index(self.node)) % len(BUCKETS)], f'{self.node}-{number}'
@@ -170,8 +178,8 @@ class Objects(Timed):
     def overwrite(self, name: tuple[str, str], content: bytes) -> None:
         self.s3.put(*name, content).must()
 
-    def restart(self, through: Optional[PartialNode] = None) -> None:
-        self.s3 = (through or self.node).client(timeout=S3_TIMEOUT_S)
+    def restart(self) -> None:
+        self.s3.close()
 
 
 class Guest(Timed, life.Guest):

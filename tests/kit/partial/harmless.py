@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
 EVENT_S = 25
 SEEK_MS, DISK_BYTES_PER_S = 40, 256 << 10
-BUSY_CLIENTS, BUSY_BYTES = 24, 128 << 10
+BUSY_CLIENTS, BUSY_BYTES = 15, 128 << 10
 STEP_S = 3  # between the steps of a rotation
 RESTART_S = 15  # for each node, until the next may stop
 
