@@ -162,6 +162,7 @@ $(MODEL_BIN): $(B)/tests/%: $(B)/tests/%.o $(B)/tests/model/explore.o
 	$(Q)$(CC) $(LDFLAGS_ALL) -o $@ $^
 
 $(B)/tests/model/replicas: $(B)/tests/model/replicas_fold.o
+$(B)/tests/model/leadership: $(B)/master/raft/succession.o
 
 MISTAKEN := $(B)/tests/nemesis/mistaken
 MOUNT_DRIVER := $(B)/tests/nemesis/mount_driver

@@ -37,7 +37,7 @@ struct leader_check {
     uint64_t ticked_ms;
     uint64_t term;
     uint64_t relay_retries;
-    uint32_t silent_servers;
+    uint32_t server_troubles;
     struct target targets[RAFT_MEMBERS_MAX]; /* in the order of the view's members */
     struct raft_observations observed, told;
 };
@@ -171,17 +171,19 @@ static void note_verdicts(struct leader_check *k)
     k->observed.is_cut_off = judges && verdict_leader_is_cut_off(m);
 }
 
-/* The followers may not be calling the port at which the volume servers fail. */
+/* A volume server that falls silent or gets a verdict may suffer from a fault of this host that no follower has met. */
 static void suspect_self(struct leader_check *k)
 {
     struct master_server *m = k->master;
-    uint32_t silent = 0;
+    uint32_t troubles = 0;
 
-    TOPOLOGY_FOREACH_NODE (n, &m->topology)
-        silent += !n->up || (n->session != NULL && !n->session->leaving && !session_is_responsive(n->session));
-    if (silent > k->silent_servers)
+    TOPOLOGY_FOREACH_NODE (n, &m->topology) {
+        troubles += !n->up || (n->session != NULL && !n->session->leaving && !session_is_responsive(n->session));
+        troubles += verdict_on_server(m, n, NULL);
+    }
+    if (troubles > k->server_troubles)
         raft_cluster_want_check(m->raft, loop_now_ms(m->loop));
-    k->silent_servers = silent;
+    k->server_troubles = troubles;
 }
 
 static void on_tick(void *arg)

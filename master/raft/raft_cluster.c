@@ -19,6 +19,9 @@
 #include "net/sys/log.h"
 
 #define TICK_MS_MAX 100u
+#define WATCH_MS    250u
+#define SILENT_THREAD_TEXT \
+    "the Raft thread of this master does not respond, so it has stopped leading: ask another master, and restart this one"
 
 struct request {
     struct loop_msg msg;
@@ -55,15 +58,19 @@ struct raft_cluster {
     uint64_t view_inherited;
     struct fsm fsm;
     bool stopped;
+    struct loop_timer watch;
+    uint64_t watched_steps;
+    uint32_t silent_ms; /* of the Raft thread */
 
     /* Set by either, read by the Raft thread at each step. */
     atomic_bool leaving, out_of_memory, wants_sets, wants_min_replicas, wants_journals, wants_policies, wants_shards,
         wants_file_systems, wants_disk_limits, wants_placement;
     _Atomic uint64_t volumes, check_wanted_ms;
     _Atomic uint8_t min_replicas_option, leader_preference;
+    _Atomic uint64_t abandoned_epoch; /* the last leader epoch that the master's loop has ended by itself */
 
     /* Set by the Raft thread at each step, in this order. */
-    _Atomic uint64_t confirmed_leader_epoch, confirmed_ms;
+    _Atomic uint64_t confirmed_leader_epoch, confirmed_ms, steps;
 
     /* The Raft thread. */
     struct loop *log_loop;
@@ -84,6 +91,41 @@ struct raft_cluster {
 
 /* ---- on the master's loop ---- */
 
+static bool is_abandoned(const struct raft_cluster *g, uint64_t leader_epoch)
+{
+    return leader_epoch != 0 && leader_epoch == g->abandoned_epoch;
+}
+
+static void show_no_leader(struct raft_view *v)
+{
+    v->role = MASTER_FOLLOWER;
+    v->leader_epoch = v->acquitted_ms = v->check_round_ms = 0;
+    v->leader[0] = '\0';
+    v->since_s = clock_wall_s();
+    snprintf(v->trouble, sizeof v->trouble, "%s", SILENT_THREAD_TEXT);
+}
+
+/* The others replace a leader whose Raft thread hangs, and only that thread could learn of it.  The silence is counted in ticks,
+ * so a pause of the whole process adds nothing. */
+static void on_watch(void *arg)
+{
+    struct raft_cluster *g = arg;
+    uint64_t steps = g->steps;
+
+    if (g->stopped || g->view.role != MASTER_LEADER || g->view.member_count == 1)
+        return;
+    g->silent_ms = steps == g->watched_steps ? g->silent_ms + WATCH_MS : 0;
+    g->watched_steps = steps;
+    if (g->silent_ms < g->view.check_limit_ms) {
+        loop_timer_set(&g->watch, WATCH_MS);
+        return;
+    }
+    log_error("%s", SILENT_THREAD_TEXT);
+    g->abandoned_epoch = g->view.leader_epoch;
+    show_no_leader(&g->view);
+    g->on_change(g->arg);
+}
+
 static void take_update(struct raft_cluster *g, struct update *update)
 {
     struct fsm_sets watched = g->fsm.sets;
@@ -98,6 +140,8 @@ static void take_update(struct raft_cluster *g, struct update *update)
         watched.watch(watched.watch_arg, NULL, NULL);
     g->view = update->view;
     g->view_inherited = update->inherited;
+    if (is_abandoned(g, g->view.leader_epoch))
+        show_no_leader(&g->view);
     if (g->out_of_memory)
         g->view = (struct raft_view){.role = MASTER_HALTED, .trouble = NODE_NO_MEMORY_TEXT};
     codec_release(&update->entries);
@@ -112,8 +156,11 @@ static void on_update(struct loop_msg *msg)
     struct raft_cluster *g = update->raft;
 
     take_update(g, update);
-    if (!g->stopped)
-        g->on_change(g->arg);
+    if (g->stopped)
+        return;
+    if (g->view.role == MASTER_LEADER && !loop_timer_pending(&g->watch))
+        loop_timer_set(&g->watch, WATCH_MS);
+    g->on_change(g->arg);
 }
 
 static void on_ended(struct loop_msg *msg)
@@ -124,6 +171,8 @@ static void on_ended(struct loop_msg *msg)
         r->done(r->arg, DFS_ECANCELLED, "the master is stopping");
     else if (r->done != NULL && r->raft->out_of_memory)
         r->done(r->arg, DFS_ESTALE, NODE_NO_MEMORY_TEXT);
+    else if (r->done != NULL && is_abandoned(r->raft, r->leader_epoch))
+        r->done(r->arg, DFS_ESTALE, SILENT_THREAD_TEXT);
     else if (r->done != NULL)
         r->done(r->arg, r->rc, r->why);
     free(r);
@@ -277,6 +326,10 @@ static struct update *make_update(struct raft_cluster *g)
 {
     struct update *update;
 
+    if (is_abandoned(g, g->leader_epoch)) { /* if it still leads, then in a new epoch */
+        g->leader_epoch++;
+        g->has_update = true;
+    }
     g->leader_epoch += g->leader_epoch % 2 == 1 && !still_serves(g);
     if (g->leader_epoch % 2 == 0)
         g->inherited = raftlog_last(&g->node.raftlog);
@@ -302,6 +355,7 @@ static void after_step(void *arg)
     update = make_update(g);
     g->confirmed_leader_epoch = g->leader_epoch;
     g->confirmed_ms = still_serves(g) ? node_confirmed_ms(&g->node) : 0;
+    g->steps++;
     if (update != NULL)
         loop_post(g->loop, &update->msg);
     if (!g->has_update)
@@ -516,6 +570,7 @@ int raft_cluster_open(const struct raft_options *o, struct loop *loop, void (*on
     g->arg = arg;
     g->min_replicas_option = o->min_replicas;
     g->leader_preference = o->leader_preference;
+    loop_timer_init(&g->watch, loop, on_watch, g);
     STAILQ_INIT(&g->incoming);
     STAILQ_INIT(&g->proposed);
     rc = node_init(&g->node, o, g->log_loop, on_applied);
@@ -568,6 +623,7 @@ void raft_cluster_free(struct raft_cluster *g)
         return;
     CHECK(g->stopped);
     loop_timer_release(&g->tick);
+    loop_timer_release(&g->watch);
     loop_free(g->log_loop);
     codec_release(&g->entries);
     fsm_release(&g->fsm);

@@ -6,8 +6,11 @@
 /* The successors are checked this long before a transfer is due, and again at this interval while none passes. */
 #define CHECK_AHEAD_MS 1000u
 #define CHECK_AGAIN_MS 10000u
+#define FAULT_DOUBLINGS_MAX 8u
+#define HELPED_DOUBLINGS_MAX 3u
+#define SITE_DOUBLINGS_MAX 6u
 /* Transfers to the preferred site are forgotten after twice their longest wait. */
-#define SITE_FORGET_MS ((uint64_t)2 * SUCCESSION_SITE_WAIT_MS << SUCCESSION_DOUBLINGS_MAX)
+#define SITE_FORGET_MS ((uint64_t)2 * SUCCESSION_SITE_WAIT_MS << SITE_DOUBLINGS_MAX)
 
 bool check_votes_fail(const struct check_votes *v)
 {
@@ -24,9 +27,9 @@ bool check_votes_acquit(const struct check_votes *v)
     return check_votes_pass(v) || (v->pending == 0 && !check_votes_fail(v));
 }
 
-static uint64_t doubled(uint64_t ms, uint32_t times)
+static uint64_t doubled(uint64_t ms, uint32_t times, uint32_t times_max)
 {
-    return ms << (times < SUCCESSION_DOUBLINGS_MAX ? times : SUCCESSION_DOUBLINGS_MAX);
+    return ms << (times < times_max ? times : times_max);
 }
 
 /* Also asks for the checks that the transfer needs.  Their results cannot be there in the same step. */
@@ -60,7 +63,7 @@ static const struct successor *choose_for_fault(struct succession *s, const stru
     uint64_t wait_ms = f->fault == LEADER_FAILS_CHECK ? SUCCESSION_CHECK_WAIT_MS : SUCCESSION_VERDICT_WAIT_MS;
     const struct successor *best = NULL;
 
-    if (!is_due(s, s->since_ms + doubled(wait_ms, s->fault_transfers), now_ms))
+    if (!is_due(s, s->since_ms + doubled(wait_ms, s->fault_transfers, FAULT_DOUBLINGS_MAX), now_ms))
         return NULL;
     for (const struct successor *c = f->successors; c < f->successors + f->count; c++)
         if (check_votes_pass(&c->votes) && (!c->has_verdict || f->fault != LEADER_HAS_VERDICT) &&
@@ -88,7 +91,7 @@ static const struct successor *choose_for_site(struct succession *s, const struc
     }
     if (now_ms >= s->site_transfer_ms + SITE_FORGET_MS)
         s->site_transfers = 0;
-    if (!is_due(s, s->preferred_since_ms + doubled(SUCCESSION_SITE_WAIT_MS, s->site_transfers), now_ms))
+    if (!is_due(s, s->preferred_since_ms + doubled(SUCCESSION_SITE_WAIT_MS, s->site_transfers, SITE_DOUBLINGS_MAX), now_ms))
         return NULL;
     return check_votes_pass(&found->votes) && found->votes.pending == 0 ? found : NULL;
 }
@@ -104,7 +107,7 @@ const struct successor *succession_choose(struct succession *s, const struct suc
     }
     if (is_faulty)
         return f->fault == LEADER_CANNOT_WRITE ? choose_for_disk(f) : choose_for_fault(s, f, now_ms);
-    if (s->fault_transfers > 0 && now_ms >= s->since_ms + doubled(SUCCESSION_HELPED_MS, s->fault_transfers - 1u))
+    if (s->fault_transfers > 0 && now_ms >= s->since_ms + doubled(SUCCESSION_HELPED_MS, s->fault_transfers - 1u, HELPED_DOUBLINGS_MAX))
         s->fault_transfers = 0;
     return choose_for_site(s, f, now_ms);
 }
@@ -114,9 +117,9 @@ void succession_note_transfer(struct succession *s, enum leader_fault fault, uin
     succession_follow(s);
     if (fault == LEADER_SOUND) {
         s->site_transfer_ms = now_ms;
-        s->site_transfers += s->site_transfers < SUCCESSION_DOUBLINGS_MAX;
+        s->site_transfers += s->site_transfers < SITE_DOUBLINGS_MAX;
     } else if (fault != LEADER_CANNOT_WRITE) {
-        s->fault_transfers += s->fault_transfers <= SUCCESSION_DOUBLINGS_MAX;
+        s->fault_transfers += s->fault_transfers < FAULT_DOUBLINGS_MAX;
     }
 }
 

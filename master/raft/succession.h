@@ -13,8 +13,7 @@
 #define SUCCESSION_CHECK_WAIT_MS   1000u
 #define SUCCESSION_VERDICT_WAIT_MS 2000u
 #define SUCCESSION_SITE_WAIT_MS    30000u
-#define SUCCESSION_DOUBLINGS_MAX   6u
-/* A transfer has helped once its successor has been free of faults for this long.  It doubles like the waits. */
+/* A transfer has helped once its successor has been free of faults for this long.  It doubles too, up to two minutes. */
 #define SUCCESSION_HELPED_MS       15000u
 
 /* What the voters say about one of them. */

@@ -1,0 +1,161 @@
+#!/usr/bin/env python3
+"""A leader that half works loses its office to a healthy master, and a healthy one keeps it.
+sim: yes"""
+import contextlib
+import os
+import re
+import sys
+import time
+
+sys.path.insert(1, os.path.dirname(sys.path[0]))
+from kit import pace, simulation
+from kit.checks import Checks, arguments, run_cases
+from kit.cluster import Cluster
+from kit.network import make_network
+from kit.security.deployment import keyed, secured
+
+HAND_OVER_S, SITE_WAIT_S, TIMEOUT_S = 8, 30, 1
+MASTER_LOOP, RAFT_THREAD = 'dfs-master', 'dfs-m-raft'
+
+
+@contextlib.contextmanager
+def cluster(count=3, kind='server', sites='', has_tls=False):
+    """Only node a of `sites` is preferred."""
+    prefix = '-master.' if kind == 'server' else '-'
+    with (make_network() as network, (secured if has_tls else keyed)(o.dfs, network),
+          Cluster(o.dfs, 0, kind, ['-volume.loops=1'] if kind == 'server' else []) as s):
+        s.network = network
+        for _ in range(count):
+            network.connect(s.add(network.new_host()))
+        for _ in range(3 if kind == 'master' else 0):
+            network.connect(s.add_server(host=network.new_host()))
+        for node, site in zip(s.nodes, sites):
+            node.options += [f'-dataCenter={site}', f'{prefix}leaderDataCenter=a']
+        s.up()
+        s.wait('a healthy status', lambda: s.ask_leader('/cluster/health').get('Status') == 0)
+        yield s
+
+
+def claims_to_lead(node):
+    return node.status(TIMEOUT_S).get('IsLeader')
+
+
+def seconds_until_replaced(s, victim):
+    began = time.monotonic()
+    while not any(map(claims_to_lead, s.others(victim))) and time.monotonic() < began + 3 * HAND_OVER_S:
+        time.sleep(0.2)
+    return time.monotonic() - began
+
+
+def term(node):
+    return node.group()['Term']
+
+
+def hand_to(s, node):
+    s.wait(f'{node} to lead', lambda: s.command('transfer', node.master) and s.leader_now() is node)
+
+
+def failed_check(node, victim):
+    findings = node.get('/cluster/health').get('Findings', [])
+    return next((f for f in findings if 'fails the checks' in f['What'] and f['Server'] == victim.master), None)
+
+
+@contextlib.contextmanager
+def fault(s, node, name):
+    """Yields a pattern for the evidence."""
+    with contextlib.ExitStack() as stack:
+        stack.callback(s.network.heal)
+        if name == 'mtu':
+            for other in s.others(node) + s.volume_nodes:
+                simulation.limit_packet_size(other.host, node.host)
+                simulation.limit_packet_size(node.host, other.host)
+            s.others(node)[0].get('/dir/status?padding=' + 'x' * 2000, TIMEOUT_S / 10)  # an idle cluster sends nothing large
+            yield 'large packets'
+        elif name == 'loop':
+            stack.enter_context(simulation.stopped_thread(node.pid, MASTER_LOOP))
+            yield 'loop does not respond'
+        else:
+            port = {'http': node.port, 'grpc': node.grpc}[name]
+            simulation.drop_packets(None, node.host, port)
+            yield f'port {port} no connection'
+
+
+def a_faulty_leader_is_replaced(c, count, kind, *names):
+    with cluster(count, kind, has_tls=count == 3) as s:
+        for name in names:
+            victim = s.leader()
+            healthy = s.others(victim)[0]
+            with fault(s, victim, name) as evidence:
+                seconds = seconds_until_replaced(s, victim)
+                c.ok(f'{name}: after {seconds:.1f} s', seconds < HAND_OVER_S)
+                before = term(healthy)
+                found = s.wait('the finding', lambda healthy=healthy, victim=victim: failed_check(healthy, victim), 10)
+                c.ok(f'{name}: a finding has the evidence', found['Severity'] != 'fine' and re.search(evidence, found['What']), found)
+                time.sleep(15)
+                c.equal(f'{name}: the successor stays', term(healthy), before)
+            s.wait('a healthy status', lambda: s.ask_leader('/cluster/health').get('Status') == 0)
+
+
+def a_leader_without_its_raft_thread_says_so(c):
+    with cluster() as s:
+        victim = s.leader()
+        with simulation.stopped_thread(victim.pid, RAFT_THREAD):
+            time.sleep(4)
+            c.equal('the masters that claim to lead', [claims_to_lead(victim), sum(map(claims_to_lead, s.others(victim)))], [False, 1])
+            c.ok('it gives the reason', 'Raft thread' in victim.told(), victim.told())
+        hand_to(s, victim)
+        c.ok('it can lead again', s.put(b'x', '000'))
+
+
+def a_preferred_master_must_pass_the_check(c):
+    with cluster(kind='master', sites='abc') as s:
+        preferred, other, _ = s.nodes
+        hand_to(s, other)
+        before = term(other)
+        with fault(s, preferred, 'grpc'):
+            time.sleep(2 * SITE_WAIT_S + 5)
+            c.equal('it does not get the leadership', term(other), before)
+        s.wait('the preferred master to lead', lambda: claims_to_lead(preferred), 2 * SITE_WAIT_S + 15)
+        with fault(s, preferred, 'http'):
+            c.ok('it loses it by a fault', seconds_until_replaced(s, preferred) < HAND_OVER_S)
+            before = term(other)
+            time.sleep(2 * SITE_WAIT_S + 5)
+            c.equal('and does not get it back', term(other), before)
+
+
+def the_leader_stays(c):
+    with cluster(kind='master') as s:
+        leader = s.leader()
+        first, second = s.others(leader)
+
+        def one_follower_complains():
+            for port in leader.port, leader.grpc:
+                simulation.drop_packets(first.host, leader.host, port)
+
+        def none_is_better():
+            for node in s.nodes:
+                for other in s.others(node):
+                    simulation.drop_packets(other.host, node.host, node.port)
+
+        def a_slow_link_while_a_server_is_lost():
+            for node in first, second:
+                s.network.delay(node, leader, 100)
+                s.network.delay(leader, node, 100)
+            s.volume_nodes[0].kill()
+
+        for event in one_follower_complains, none_is_better, a_slow_link_while_a_server_is_lost:
+            before = term(leader)
+            event()
+            time.sleep(20)
+            c.equal(event.__name__.replace('_', ' '), term(leader), before)
+            s.network.heal()
+            s.wait('the checks to pass', lambda: not any(failed_check(leader, node) for node in s.nodes))
+
+
+o = arguments(__doc__)
+checks = Checks()
+pace.economize()
+run_cases(checks, [(a_faulty_leader_is_replaced, 3, 'server', 'mtu', 'http', 'grpc', 'loop'),
+                   (a_faulty_leader_is_replaced, 5, 'master', 'grpc', 'mtu'), a_leader_without_its_raft_thread_says_so,
+                   a_preferred_master_must_pass_the_check, the_leader_stays])
+checks.done()
