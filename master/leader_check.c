@@ -17,6 +17,7 @@
 #define TICK_MS  200u
 /* The pause after a check, unless the leader asks for the next.  A leader that is busy may be suspected all the time. */
 #define PAUSE_MS 2000u
+#define DOUBT_MS 400u
 /* A loop that was this late cannot tell whose fault a timeout is. */
 #define LATE_MS  1000u
 
@@ -26,7 +27,7 @@ struct target {
     uint64_t id, incarnation;
     struct port_check *check;
     uint64_t check_round_ms; /* the round that was asked for when the check began */
-    uint64_t ended_ms;
+    uint64_t began_ms, ended_ms;
     bool is_suspected;
     struct check_result result; /* id 0: none */
 };
@@ -104,6 +105,7 @@ static void start_check(struct target *t, const struct raft_member *member, cons
         memcpy(at.name, at.host, sizeof at.name);
     memcpy(at.host, member->numeric_host, sizeof at.host);
     at.role = ADDR_OF_MASTER;
+    t->began_ms = loop_now_ms(loop);
     t->check_round_ms = v->check_round_ms;
     (void)port_check_start(loop, &at, v->check_limit_ms, on_checked, t, &t->check); /* the next tick tries again */
 }
@@ -128,10 +130,12 @@ static void step_target(struct target *t, const struct raft_member *member, cons
 static void tell_raft(struct leader_check *k)
 {
     struct check_results *results = &k->observed.results;
+    uint64_t now_ms = loop_now_ms(k->master->loop);
 
     memset(results, 0, sizeof *results); /* its padding, too: it is compared as bytes */
     results->term = k->term;
     for (const struct target *t = k->targets; t < k->targets + RAFT_MEMBERS_MAX; t++) {
+        results->has_doubt |= t->check != NULL && t->is_suspected && !has_failed(t) && now_ms >= t->began_ms + DOUBT_MS;
         if (t->result.id == 0)
             continue;
         results->list[results->count].id = t->result.id;

@@ -85,6 +85,7 @@ struct port_states check_rounds_evidence(const struct node *n, const struct memb
     return (struct port_states){most_common(http), most_common(grpc)};
 }
 
+/* A doubt counts, so that the others need not wait for the end of that check before they begin theirs. */
 static uint32_t count_failures(const struct node *n)
 {
     const struct member_list *r = &n->consensus.member_list;
@@ -93,6 +94,7 @@ static uint32_t count_failures(const struct node *n)
     for (const struct member *voter = r->members; voter < r->members + r->count; voter++) {
         const struct check_results *results = results_of(n, voter);
 
+        failures += results != NULL && results->has_doubt;
         for (uint32_t i = 0; results != NULL && i < results->count; i++)
             failures += !ports_work(results->list[i].ports);
     }

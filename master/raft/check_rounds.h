@@ -7,8 +7,8 @@
 
 #include "master/raft/node.h"
 
-/* Call it at each step.  A leader begins a round when it takes office, when a new failure is reported, and if the last round began
- * before wanted_ms. */
+/* Call it at each step.  A leader begins a round when it takes office, when a new failure or doubt is reported, and if the last
+ * round began before wanted_ms. */
 void check_rounds_step(struct node *n, uint64_t wanted_ms);
 
 /* What the voters say about that member.  Only the leader can tell whether a pass belongs to a round from since_ms on. */

@@ -83,6 +83,7 @@ static inline uint32_t raft_check_limit_ms(uint32_t election_timeout_ms)
 /* One master's last checks of the others.  Passes are listed only while the leader asks for a round. */
 struct check_results {
     uint64_t term; /* whose leader has asked for the rounds */
+    bool has_doubt; /* a check that it has begun on its own suspicion is slow to pass */
     uint32_t count;
     struct check_result {
         uint64_t id;       /* of the master that was checked */

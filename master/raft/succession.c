@@ -4,13 +4,13 @@
 #include <stddef.h>
 
 /* The successors are checked this long before a transfer is due, and again at this interval while none passes. */
-#define CHECK_AHEAD_MS 1000u
-#define CHECK_AGAIN_MS 10000u
-#define FAULT_DOUBLINGS_MAX 8u
+#define CHECK_AHEAD_MS       1000u
+#define CHECK_AGAIN_MS       10000u
+#define FAULT_DOUBLINGS_MAX  8u
 #define HELPED_DOUBLINGS_MAX 3u
-#define SITE_DOUBLINGS_MAX 6u
+#define SITE_DOUBLINGS_MAX   6u
 /* Transfers to the preferred site are forgotten after twice their longest wait. */
-#define SITE_FORGET_MS ((uint64_t)2 * SUCCESSION_SITE_WAIT_MS << SITE_DOUBLINGS_MAX)
+#define SITE_FORGET_MS       ((uint64_t)2 * SUCCESSION_SITE_WAIT_MS << SITE_DOUBLINGS_MAX)
 
 bool check_votes_fail(const struct check_votes *v)
 {
@@ -107,7 +107,8 @@ const struct successor *succession_choose(struct succession *s, const struct suc
     }
     if (is_faulty)
         return f->fault == LEADER_CANNOT_WRITE ? choose_for_disk(f) : choose_for_fault(s, f, now_ms);
-    if (s->fault_transfers > 0 && now_ms >= s->since_ms + doubled(SUCCESSION_HELPED_MS, s->fault_transfers - 1u, HELPED_DOUBLINGS_MAX))
+    if (s->fault_transfers > 0 &&
+        now_ms >= s->since_ms + doubled(SUCCESSION_HELPED_MS, s->fault_transfers - 1u, HELPED_DOUBLINGS_MAX))
         s->fault_transfers = 0;
     return choose_for_site(s, f, now_ms);
 }

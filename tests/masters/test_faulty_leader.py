@@ -80,6 +80,14 @@ def fault(s, node, name):
             yield f'port {port} no connection'
 
 
+def flap(s, node, times):
+    for _ in range(times):
+        simulation.drop_around(node.host)
+        time.sleep(2)
+        s.network.heal()
+        time.sleep(2)
+
+
 def a_faulty_leader_is_replaced(c, count, kind, *names):
     with cluster(count, kind, has_tls=count == 3) as s:
         for name in names:
@@ -104,7 +112,7 @@ def a_leader_without_its_raft_thread_says_so(c):
             c.equal('the masters that claim to lead', [claims_to_lead(victim), sum(map(claims_to_lead, s.others(victim)))], [False, 1])
             c.ok('it gives the reason', 'Raft thread' in victim.told(), victim.told())
         hand_to(s, victim)
-        c.ok('it can lead again', s.put(b'x', '000'))
+        c.ok('it can lead again', s.wait('an id', lambda: 'fid' in victim.assign()))
 
 
 def a_preferred_master_must_pass_the_check(c):
@@ -143,13 +151,51 @@ def the_leader_stays(c):
                 s.network.delay(leader, node, 100)
             s.volume_nodes[0].kill()
 
-        for event in one_follower_complains, none_is_better, a_slow_link_while_a_server_is_lost:
+        def pauses_of_all_nodes():
+            for _ in range(3):
+                for node in s.everybody():
+                    node.freeze()
+                time.sleep(4)
+                for node in s.everybody():
+                    node.thaw()
+                time.sleep(2)
+
+        def a_follower_flaps():
+            flap(s, first, 5)
+
+        def a_follower_loses_packets():
+            simulation.drop_around(first.host, 30)
+
+        def little_loss():
+            simulation.drop_around(s.leader().host, 5)
+
+        for event in (pauses_of_all_nodes, a_follower_flaps, a_follower_loses_packets, one_follower_complains, none_is_better, little_loss,
+                      a_slow_link_while_a_server_is_lost):
+            hand_to(s, leader)
             before = term(leader)
             event()
-            time.sleep(20)
-            c.equal(event.__name__.replace('_', ' '), term(leader), before)
+            time.sleep(15)
             s.network.heal()
+            c.equal(event.__name__.replace('_', ' '), term(leader), before)
             s.wait('the checks to pass', lambda: not any(failed_check(leader, node) for node in s.nodes))
+            time.sleep(5)
+
+
+def an_unsteady_leader_does_not_return(c):
+    with cluster(kind='master') as s:
+        victim = s.leader()
+        flap(s, victim, 1)
+        before = term(s.leader())
+        flap(s, victim, 5)
+        c.ok('after flapping', s.leader() is not victim and term(s.leader()) == before)
+        victim = s.settled()
+        simulation.drop_around(victim.host, 30)
+        seconds = seconds_until_replaced(s, victim)
+        c.ok(f'with a loss of 30 % it is replaced after {seconds:.1f} s', seconds < HAND_OVER_S)
+        time.sleep(1)
+        before = term(s.leader(s.others(victim)))
+        time.sleep(20)
+        c.equal('and its successor stays', term(s.leader(s.others(victim))), before)
 
 
 o = arguments(__doc__)
@@ -157,5 +203,5 @@ checks = Checks()
 pace.economize()
 run_cases(checks, [(a_faulty_leader_is_replaced, 3, 'server', 'mtu', 'http', 'grpc', 'loop'),
                    (a_faulty_leader_is_replaced, 5, 'master', 'grpc', 'mtu'), a_leader_without_its_raft_thread_says_so,
-                   a_preferred_master_must_pass_the_check, the_leader_stays])
+                   a_preferred_master_must_pass_the_check, the_leader_stays, an_unsteady_leader_does_not_return])
 checks.done()

@@ -178,9 +178,15 @@ static bool change_fault(struct state *z, int node, int fault, int after_s)
     return true;
 }
 
-static bool change_soon(void *state, int node, int fault) { return change_fault(state, node, fault, CHECK_S); }
+static bool change_soon(void *state, int node, int fault)
+{
+    return change_fault(state, node, fault, CHECK_S);
+}
 
-static bool change_later(void *state, int node, int fault) { return change_fault(state, node, fault, 40); }
+static bool change_later(void *state, int node, int fault)
+{
+    return change_fault(state, node, fault, 40);
+}
 
 static bool run_to_end(void *state, int node, int way)
 {
@@ -216,12 +222,9 @@ static void begin(void *state, int chosen, bool wide)
 int main(int argc, char **argv)
 {
     static const struct move moves[] = {
-        {"starts with fault", FAULTS, start_with_fault},
-        {"is preferred if 1:", 2, prefer},
-        {"gets, after 3 s, fault", FAULTS, change_soon},
-        {"gets, after 40 s, fault", FAULTS, change_later},
-        {"leads, and ten minutes pass", 1, run_to_end},
-        {0},
+        {"starts with fault", FAULTS, start_with_fault}, {"is preferred if 1:", 2, prefer},
+        {"gets, after 3 s, fault", FAULTS, change_soon}, {"gets, after 40 s, fault", FAULTS, change_later},
+        {"leads, and ten minutes pass", 1, run_to_end},  {0},
     };
 
     return explore_main(&(struct model){sizeof(struct state), MASTERS, moves, trials, begin, broken, NULL, NULL}, argc, argv);
