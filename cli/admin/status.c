@@ -16,6 +16,8 @@
 #include "net/text/json_print.h"
 
 #define WATCH_EVERY_MS 2000u
+/* What another master adds to a report of problems is not worth a long wait, and that master may be the faulty one. */
+#define ADDITION_MS 1500u
 
 struct report {
     struct findings now, before, other;
@@ -24,13 +26,13 @@ struct report {
 
 /* ---- fetching ---- */
 
-static int fetch_from(const struct tool_options *o, const struct addr *at, const char *target, struct findings *out)
+static int fetch_from(const struct addr *at, const char *target, uint32_t timeout_ms, struct findings *out)
 {
     struct sync_request request = {.addr = at, .method = HTTP_GET, .target = target};
     char error[SYNC_ERROR_MAX];
     struct sync_client *client;
     struct sync_answer a;
-    int rc = sync_client_new(NULL, o->status_timeout_ms, false, &client, error);
+    int rc = sync_client_new(NULL, timeout_ms, false, &client, error);
 
     if (rc != 0)
         return rc;
@@ -43,9 +45,9 @@ static int fetch_from(const struct tool_options *o, const struct addr *at, const
     return rc;
 }
 
-static int fetch(const struct tool_options *o, const struct surveyed *m, struct findings *out)
+static int fetch(const struct surveyed *m, uint32_t timeout_ms, struct findings *out)
 {
-    return fetch_from(o, &m->at, "/cluster/health", out);
+    return fetch_from(&m->at, "/cluster/health", timeout_ms, out);
 }
 
 /* Release 0.1.0 does not. */
@@ -58,8 +60,9 @@ static bool reports_versions(const struct surveyed *m)
 static void add_own_findings(const struct tool_options *o, const struct surveyed *m, const struct surveyed *best, struct report *l)
 {
     bool was_fine = l->now.verdict == SEVERITY_FINE, is_newer = reports_versions(m) && !reports_versions(best);
+    uint32_t timeout_ms = was_fine ? o->status_timeout_ms : (uint32_t)min_u64(o->status_timeout_ms, ADDITION_MS);
 
-    if ((json_object_get(m->status, "Tls") == NULL && !is_newer) || fetch(o, m, &l->other) != 0)
+    if ((json_object_get(m->status, "Tls") == NULL && !is_newer) || fetch(m, timeout_ms, &l->other) != 0)
         return;
     for (const struct finding *f = l->other.list; f < l->other.list + l->other.count; f++)
         if ((f->kind == FINDING_CERTIFICATE || (f->kind == FINDING_VERSIONS && is_newer)) &&
@@ -89,7 +92,7 @@ static void add_causes_of_wait(const struct tool_options *o, const struct survey
 
     server.role = ADDR_OF_VOLUME_SERVER;
     server.port = waiting_port_of(m);
-    if (server.port == 0 || fetch_from(o, &server, "/health", &l->other) != 0)
+    if (server.port == 0 || fetch_from(&server, "/health", o->status_timeout_ms, &l->other) != 0)
         return;
     for (const struct finding *f = l->other.list; f < l->other.list + l->other.count; f++)
         if (f->kind != FINDING_NO_MASTER && f->severity != SEVERITY_FINE)
@@ -140,7 +143,7 @@ static int fetch_report(const struct tool_options *o, struct report *l)
         return rc;
     findings_copy(&l->before, &l->now);
     best = survey_best(s);
-    rc = best != NULL ? fetch(o, best, &l->now) : DFS_EUNAVAILABLE;
+    rc = best != NULL ? fetch(best, o->status_timeout_ms, &l->now) : DFS_EUNAVAILABLE;
     snprintf(l->source, sizeof l->source, "%s", rc == 0 ? best->name : "");
     if (rc != 0)
         report_no_response(o, s, best, rc, l);

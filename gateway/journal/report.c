@@ -6,6 +6,7 @@
 
 #include "net/sys/log.h"
 #include "net/text/reporter.h"
+#include "net/wire_phrases.h"
 
 #define STALL_MS 1000u /* a shorter wait is not reported */
 #define CHECK_MS 1000u
@@ -44,7 +45,7 @@ static void find_reason(const struct journal *j, struct journal_report *out)
     if (j->phase == PHASE_TAKING)
         consider(j, out, t->call.started_ms, "the masters do not respond", t->call.error);
     if (j->phase <= PHASE_SERVING && j->lease.ends_ms != 0)
-        consider(j, out, j->lease.ends_ms, "the lease is not renewed", j->lease.error);
+        consider(j, out, j->lease.ends_ms, WIRE_NOT_RENEWED, j->lease.error);
     if (t->read.state != NULL)
         consider(j, out, t->call.started_ms, "the takeover waits", t->read.error);
     consider_read(j, out, replay_oldest_read(j), "the takeover");

@@ -12,6 +12,7 @@ struct cluster_check {
     const struct file_count *files;
     uint64_t now_s;
     struct findings *out;
+    bool is_cut_off; /* verdict_leader_is_cut_off() */
 };
 
 /* The result of a dry run of assigns.  Its pointers are valid for the current step of the loop. */

@@ -8,6 +8,7 @@
 
 #include "master/health/cluster_findings.h"
 #include "master/health/coding_health.h"
+#include "master/health/faulty_nodes.h"
 #include "master/health/fs_health.h"
 #include "master/health/gateway_reports.h"
 #include "master/health/journal_dir_health.h"
@@ -28,7 +29,6 @@
 #include "master/leader_check.h"
 #include "master/lookup.h"
 #include "master/master.h"
-#include "master/sets/session.h"
 #include "needle/err.h"
 #include "net/health/certificate.h"
 #include "net/health/events.h"
@@ -119,7 +119,7 @@ void health_invalidate(struct master_server *m)
 
 static bool has_reported(const struct health *h, const struct data_node *n)
 {
-    bool is_heard = controller_sees_live(n) || session_why_excluded(n) != NULL;
+    bool is_heard = controller_sees_live(n) || node_is_faulty_but_heard(h->master, n);
     bool attends = !n->keeps_sets || (node_health_is_current(n) && (!controller_is_active(h->master->controller) || is_heard));
 
     return n->health != NULL && n->named_all && attends && probes_are_current(&h->probes, n);
@@ -285,7 +285,7 @@ static void check_all(struct health *h, uint64_t now_s, struct write_dry_run *wr
     const struct repair_stats *c = planner_ready(m->repair) ? &m->repair->repair_stats : NULL;
     bool is_count_current = count_follows_planner(h, c);
     bool is_verified = is_count_current && c != NULL && c->with[TRAIT_UNVERIFIED] + c->with[TRAIT_INCONSISTENT] == 0;
-    struct cluster_check e = {m, c, &h->files, now_s, &h->next};
+    struct cluster_check e = {m, c, &h->files, now_s, &h->next, verdict_leader_is_cut_off(m)};
     char overview[FINDING_TEXT_MAX] = "";
     struct reporter in_overview = finding_reporter(overview, now_s);
     bool known;
@@ -318,6 +318,7 @@ static void check_all(struct health *h, uint64_t now_s, struct write_dry_run *wr
         check_weak_replication(&e);
         check_reclaimable(&e);
         check_rebuild_room(&e, &h->rebuild_turn);
+        check_faulty_nodes(&e);
         check_settling(h, &e);
         check_slots(&e);
         check_unused_servers(&e);
@@ -325,7 +326,7 @@ static void check_all(struct health *h, uint64_t now_s, struct write_dry_run *wr
     } else {
         mirror_reports_clear(&h->mirrors);
     }
-    if (known && e.out->verdict != SEVERITY_UNREADABLE)
+    if (known && !e.is_cut_off && e.out->verdict != SEVERITY_UNREADABLE)
         file_count_say(e.files, &m->topology, e.out, is_verified, overview);
     coding_say_summary(m, &in_overview);
     if (redundant.text[0] != '\0' && e.out->verdict == SEVERITY_FINE)
@@ -335,7 +336,10 @@ static void check_all(struct health *h, uint64_t now_s, struct write_dry_run *wr
     measure_disk_types(&m->topology, &e.out->capacity);
     findings_date(e.out, &h->shown, now_s);
     offline_servers_claim_findings(&e);
+    faulty_nodes_claim_findings(&e);
     findings_group(e.out);
+    if (master_leads(m))
+        faulty_nodes_reword_findings(&e);
     findings_summarize(e.out, overview);
 }
 
@@ -591,7 +595,8 @@ bool health_is_starting(const struct master_server *m)
 void health_report(const struct master_server *m, void (*check)(const struct cluster_check *e), const struct reporter *s)
 {
     struct health *h = m->health;
-    struct cluster_check e = {h->master, planner_ready(m->repair) ? &m->repair->repair_stats : NULL, &h->files, s->now_s, &h->next};
+    const struct repair_stats *stats = planner_ready(m->repair) ? &m->repair->repair_stats : NULL;
+    struct cluster_check e = {h->master, stats, &h->files, s->now_s, &h->next, verdict_leader_is_cut_off(m)};
 
     findings_clear(e.out, s->now_s);
     check(&e);
@@ -604,6 +609,8 @@ void health_metrics(const struct master_server *m, struct text_buffer *out)
     struct metric_family f;
 
     findings_metrics(health_findings(m), "cluster", loop_wall_s(m->loop), out);
+    f = metric_family(out, METRIC_GAUGE, "dfs_cluster_faulty_nodes", "Nodes that run, but that the leader has found faulty.");
+    metric_put(f, NULL, health_findings(m)->faulty_nodes);
     if (!master_leads(m))
         return;
     f = metric_family(out, METRIC_GAUGE, "dfs_cluster_files", "Blobs with any current replica, with only one, and with too few.");

@@ -204,6 +204,8 @@ const char *node_health_words(const struct finding *f)
         [FINDING_FAILING_REQUESTS] = "failing requests",
     };
 
+    if (f->is_faulty_node)
+        return "faulty";
     return words[f->kind] != NULL ? words[f->kind] : severity_name(f->severity);
 }
 

@@ -3,15 +3,18 @@
 
 #include <stdio.h>
 
+#include "master/health/faulty_nodes.h"
 #include "master/health/node_health.h"
+#include "master/health/raft_findings.h"
 #include "master/master.h"
 #include "master/planned_stops.h"
 #include "master/topology/rack_census.h"
 #include "net/health/advice.h"
 
 /* How long an offline server that no file depends on remains a note. */
-#define MENTIONED_S 86400u
-#define NAMES_SHOWN 8u
+#define MENTIONED_S    86400u
+#define NAMES_SHOWN    8u
+#define VERDICT_WAIT_S 10u
 
 /* ---- one server ---- */
 
@@ -68,8 +71,8 @@ static bool describe_absence(const struct cluster_check *e, const struct absence
 {
     f->severity = a->severity;
     f->since_s = a->since_s;
-    f->follows = FAULT_CLOCK;
-    f->faults = a->lacks_replicas ? FAULT_REPLICAS : 0;
+    f->follows |= FAULT_CLOCK;
+    f->faults |= a->lacks_replicas ? FAULT_REPLICAS : 0;
     if (a->severity == SEVERITY_UNREADABLE)
         finding_say(f->what, "It has the only current replica of %s, which cannot be read.",
                     data_share_phrase(&a->unreadable, e->files).text);
@@ -83,15 +86,34 @@ static void set_origin(struct finding *f, const struct domain_name *name)
     (void)snprintf(f->origin, sizeof f->origin, "%.*s", (int)sizeof f->origin - 1, name->text);
 }
 
+/* A server is missed a moment before the leader has a verdict, which tells whether it runs. */
+static bool awaits_verdict(const struct cluster_check *e, const struct data_node *n)
+{
+    const struct raft_member *own = member_named(raft_view(e->master->raft), n->health->daemons.addresses[OWN_MASTER]);
+    bool may_run = n->up || (own != NULL && own->up);
+    bool is_recent = e->now_s < n->health->down_s + VERDICT_WAIT_S;
+
+    return may_run && is_recent && n->keeps_sets && e->stats != NULL && !verdict_on_server(e->master, n, NULL);
+}
+
 static void report_down(const struct cluster_check *e, const struct data_node *n)
 {
     struct finding f = finding_of(FINDING_SERVER_DOWN, SEVERITY_AT_RISK, n->url);
     struct absence a = absence_of(e, n);
 
+    if (faulty_node_describe(e, n, &f)) {
+        a.severity = a.severity != SEVERITY_FINE ? a.severity : SEVERITY_AT_RISK;
+        a.since_s = 0; /* the verdict may be older than this silence */
+        (void)describe_absence(e, &a, &f);
+        findings_add(e->out, &f);
+        return;
+    }
     finding_say(f.what, "The volume server %s %s.", n->url, n->up ? "does not respond" : "is down");
     if (!describe_absence(e, &a, &f))
         return;
-    if (f.severity != SEVERITY_FINE)
+    if (awaits_verdict(e, n))
+        finding_say(f.doing, "The leader is finding out whether it has stopped.");
+    else if (f.severity != SEVERITY_FINE)
         say_remedy(e, &f);
     if (n->health->lost_domain.text[0] != '\0') {
         set_origin(&f, &n->health->lost_domain);
@@ -121,10 +143,9 @@ static void report_never_seen(const struct cluster_check *e)
 
 /* ---- racks and data centers ---- */
 
-static bool responds(const struct data_node *n, const void *arg)
+static bool runs(const struct data_node *n, const void *master)
 {
-    (void)arg;
-    return !node_health_is_unresponsive(n);
+    return !node_health_is_unresponsive(n) || node_is_faulty(master, n, NULL);
 }
 
 /* The census is empty unless several servers are offline. */
@@ -136,7 +157,7 @@ static struct rack_census take_census(const struct master_server *m)
     TOPOLOGY_FOREACH_NODE (n, &m->topology)
         offline += is_offline(m, n) && !n->draining;
     if (offline > 1)
-        (void)rack_census_take(&m->topology, responds, NULL, &census);
+        (void)rack_census_take(&m->topology, runs, m, &census);
     return census;
 }
 

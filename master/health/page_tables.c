@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "master/health/faulty_nodes.h"
 #include "master/health/health.h"
 #include "master/health/node_health.h"
 #include "master/inventory/inventory.h"
@@ -67,7 +68,7 @@ static const struct finding *worst_finding(const struct findings *all, const str
     const struct node_health *own = n->health;
 
     for (const struct finding *f = all->list; f < all->list + all->count; f++)
-        if (strcmp(f->server, n->url) == 0)
+        if (strcmp(f->server, n->url) == 0 && !finding_is_part_of_verdict(all, f))
             return f;
     return all->left_out > 0 && n->up && own != NULL && own->report_up_ms == n->up_ms && own->count > 0 ? own->list : NULL;
 }
@@ -80,7 +81,7 @@ static enum severity server_state(const struct master_server *m, const struct da
 
     if (data_node_is_rejected(n, loop_now_ms(m->loop)))
         state = "rejected and not in use; see /dir/status";
-    else if (!n->up)
+    else if (!n->up && (f == NULL || !f->is_faulty_node))
         state = "down";
     else if (f != NULL && f->severity != SEVERITY_FINE)
         state = node_health_words(f);

@@ -142,12 +142,8 @@ static void report_waiting(const struct cluster_check *e, const struct service_w
     const struct partition_status *p = &w->waiting;
     const struct journal_report *report = &p->view.report;
     struct finding f = finding_of(words->waiting_kind, SEVERITY_AT_RISK, "");
-    int why_length = (int)strlen(report->waiting);
 
-    why_length -= why_length > 0 && report->waiting[why_length - 1] == '.';
-    finding_say(f.what, "%s has been waiting for %s at %.100s%s%.*s.", words->subject_of(p).text,
-                phrase_span(report->waiting_ms / 1000).text, p->view.reg.address, why_length > 0 ? ": " : "", why_length,
-                report->waiting);
+    say_waiting(words->subject_of(p).text, p->view.reg.address, report, &f);
     if (w->waiting_count > 1)
         finding_say(f.what, "%s waiting too.", phrase_count(w->waiting_count - 1, "other is", "others are").text);
     if (strncmp(report->waiting, JOURNAL_WAIT_FULL, strlen(JOURNAL_WAIT_FULL)) == 0) {

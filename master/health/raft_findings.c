@@ -205,14 +205,33 @@ static void advise_recovery(const struct raft_view *v, struct finding *f, struct
     finding_advise(out, f, advice);
 }
 
-/* The finding covers all problems of the masters, so it belongs to the event on a host only if there is just one. */
+static bool is_unwell(const struct raft_view *v, const struct raft_member *m)
+{
+    return !m->up || m->cannot_write || entries_behind(v, m) != 0;
+}
+
+/* Whether all problems of the masters are those of one that is silent or lags, or are notices about it. */
+static bool has_all_problems(const struct raft_view *v, const struct raft_member *suspect)
+{
+    for (const struct raft_member *m = v->members; m < v->members + v->member_count; m++)
+        if (m != suspect ? is_unwell(v, m) : m->cannot_write)
+            return false;
+    for (uint32_t i = 0; i < v->notice_count; i++)
+        if (strstr(v->notices[i], master_name(suspect->address).text) == NULL)
+            return false;
+    return v->notice_count > 0 || is_unwell(v, suspect);
+}
+
+/* The finding covers all problems of the masters, so it belongs to the event on a host only if that explains them all. */
 static void set_origin(const struct raft_view *v, struct finding *f)
 {
     const struct raft_member *down = NULL;
     uint32_t problems = v->notice_count;
 
     for (const struct raft_member *m = v->members; m < v->members + v->member_count; m++) {
-        problems += !m->up || m->cannot_write || entries_behind(v, m) != 0;
+        problems += is_unwell(v, m);
+        if (f->kind != FINDING_NO_LEADER && has_all_problems(v, m))
+            finding_follows_host(f, FAULT_NODE, m->address);
         if (!m->up)
             down = m;
     }

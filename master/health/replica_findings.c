@@ -194,7 +194,7 @@ static void check_expected_back(const struct cluster_check *e)
     const struct data_node *n = topology_node_at(&e->master->topology, bytes_str(s->url));
     bool lacks_dir = n != NULL && node_health_may_lack_dir(e->master, n);
 
-    finding_follows_server(&f, FAULT_DOWN | FAULT_REPLICAS, s->url);
+    finding_follows_server(&f, FAULT_DOWN | FAULT_REPLICAS | FAULT_NODE, s->url);
     finding_say(f.what, "%s tombstones and expired blobs until %s%s is back and its replicas are verified.",
                 phrase_count(s->volumes, "volume keeps", "volumes keep").text, lacks_dir ? "a data directory of " : "", s->url);
     if (!lacks_dir)

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "master/health/absent_dirs.h"
+#include "master/health/faulty_nodes.h"
 #include "master/health/journal_dir_health.h"
 #include "master/health/node_health.h"
 #include "master/health/offline_servers.h"
@@ -28,6 +29,7 @@ static void report_rejected(const struct cluster_check *e, const struct data_nod
 {
     struct finding f = finding_of(FINDING_OTHER, SEVERITY_AT_RISK, n->url);
 
+    f.follows = FAULT_NODE;
     finding_say(f.what, "The master rejects the volume server %s.", n->url);
     finding_say(f.advice, "The reason that it is given: %s", n->rejection);
     findings_add(e->out, &f);
@@ -119,25 +121,10 @@ static void report_token_rejected(const struct cluster_check *e, const struct da
     findings_add(e->out, &f);
 }
 
-static void check_exclusion(const struct cluster_check *e, const struct data_node *n)
-{
-    const char *why = session_why_excluded(n);
-
-    if (why == NULL)
-        return;
-    struct finding f = finding_of(FINDING_OTHER, SEVERITY_AT_RISK, n->url);
-
-    f.faults = FAULT_EXCLUDED | FAULT_REPLICAS;
-    f.follows = FAULT_CLOCK | FAULT_SLOW;
-    finding_say(f.what, "The volume server %s is excluded from writes, because %s.", n->url, why);
-    finding_say(f.advice, "Fix that fault; the server then catches up by itself.");
-    findings_add(e->out, &f);
-}
-
 /* This is a note, because no data is at risk. */
 static void check_speed(const struct cluster_check *e, const struct data_node *n)
 {
-    if (!session_is_slow(n) || session_why_excluded(n) != NULL || findings_find(e->out, FINDING_SLOW, n->url) != NULL)
+    if (!session_is_slow(n) || node_is_faulty(e->master, n, NULL) || findings_find(e->out, FINDING_SLOW, n->url) != NULL)
         return;
     struct finding f = finding_of(FINDING_SLOW, SEVERITY_FINE, n->url);
 
@@ -263,7 +250,7 @@ static bool is_responding(const struct master_server *m, const struct data_node 
     bool missed =
         planner_ready(m->repair) && n->repair_node != NULL && n->repair_node->last.absent > 0 && !n->repair_node->last.heard;
 
-    return (!missed || session_why_excluded(n) != NULL) && node_health_is_heard(m, n);
+    return (!missed || node_is_faulty_but_heard(m, n)) && node_health_is_heard(m, n);
 }
 
 bool update_presence(struct master_server *m)
@@ -384,7 +371,6 @@ static void check_server(const struct cluster_check *e, const struct data_node *
         e->out->made_s = min_u64(e->out->made_s, e->now_s - quiet_ms / 1000);
     if (n->health->down_s == 0) {
         merge_report(e, n);
-        check_exclusion(e, n);
         check_speed(e, n);
         if (master_leads(e->master))
             check_probes(e, n);

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "master/coding/coded_volume.h"
+#include "master/health/faulty_nodes.h"
 #include "master/health/node_health.h"
 #include "master/health/partition_status.h"
 #include "master/health/raft_findings.h"
@@ -44,7 +45,7 @@ struct volume_group {
 struct check {
     struct master_server *master;
     const struct stop_targets *targets;
-    struct stop_targets absent; /* the targets, and the daemons whose planned stop is pending */
+    struct stop_targets absent; /* the targets, the faulty nodes, and the daemons whose planned stop is pending */
     struct stop_verdict *out;
     bool is_permanent;
     struct id_table seen; /* the volumes that have been looked at */
@@ -203,10 +204,10 @@ static int judge_server(struct check *c, const struct data_node *n)
     int rc = 0;
 
     if (!n->up) {
-        add_line(c->out->notes, "%s is down already.", n->url);
+        add_line(c->out->notes, "%s is %s already.", n->url, node_is_faulty(c->master, n, NULL) ? "out of service" : "down");
         return 0;
     }
-    if (node_health_is_starting(c->master, n))
+    if (node_health_is_starting(c->master, n) && !node_is_faulty(c->master, n, NULL))
         add_line(object(c, OBSTACLE_UNKNOWN), "%s is starting, and has not reported all its volumes yet.", n->url);
     if (n->legacy_shards != NULL)
         add_line(c->out->notes, "%s has shards that SeaweedFS has made, which were not checked.", n->url);
@@ -538,12 +539,42 @@ static void note_planned_stops(const struct check *c)
             note_planned_stop(c, master_name(member->address).text);
 }
 
+/* The other daemons of a node with slow disks or a wrong clock still work. */
+static bool counts_as_stopped(const struct master_server *m, const struct data_node *n)
+{
+    struct verdict v;
+
+    return node_is_faulty(m, n, &v) && v.cause != VERDICT_SLOW && v.cause != VERDICT_CLOCK;
+}
+
+static int add_faulty_nodes(struct check *c)
+{
+    struct verdict v;
+    int rc = 0;
+
+    TOPOLOGY_FOREACH_NODE (n, &c->master->topology) {
+        if (rc != 0 || !counts_as_stopped(c->master, n))
+            continue;
+        rc = stop_targets_add_server(&c->absent, n);
+        for (size_t i = 0; rc == 0 && n->health != NULL && i < OWN_DAEMONS; i++)
+            if (n->health->daemons.addresses[i][0] != '\0')
+                rc = address_list_add(&c->absent.addresses, n->health->daemons.addresses[i]);
+        if (!stop_targets_have_server(c->targets, n))
+            add_line(c->out->notes, "%s counts as stopped, because it is faulty.", n->url);
+    }
+    for (uint32_t cursor = 0; rc == 0 && verdict_next_lone_gateway(c->master, &cursor, &v);)
+        rc = address_list_add(&c->absent.addresses, v.node);
+    return rc;
+}
+
 static void check_all(struct check *c, int rc)
 {
     *c->out = (struct stop_verdict){0};
     c->absent.master = c->master;
     if (rc == 0)
         rc = stop_targets_add_with_planned(&c->absent, c->targets);
+    if (rc == 0)
+        rc = add_faulty_nodes(c);
     if (rc == 0)
         rc = check_volumes(c);
     if (rc == 0)

@@ -14,7 +14,9 @@
 #include "needle/check.h"
 #include "net/cluster/attachment.h"
 #include "net/health/advice.h"
+#include "net/health/events.h"
 #include "net/sys/clock.h"
+#include "net/wire_phrases.h"
 
 /* Sets *out to the next disk from the index *cursor on, including removed disks.  Returns false after the last. */
 static bool next_disk(const struct master_server *m, uint32_t *cursor, struct vdisk_status *out)
@@ -95,18 +97,29 @@ static void check_roots(const struct cluster_check *e)
     findings_add(e->out, &f);
 }
 
+/* A report arrives only with a renewal that the leader grants, so one that complains of the lease is outdated by its own arrival. */
+void say_waiting(const char *subject, const char *holder, const struct journal_report *report, struct finding *f)
+{
+    int why_length = (int)strlen(report->waiting);
+
+    why_length -= why_length > 0 && report->waiting[why_length - 1] == '.';
+    finding_say(f->what, "%s has been waiting for %s at %.100s%s%.*s.", subject, phrase_span(report->waiting_ms / 1000).text,
+                holder, why_length > 0 ? ": " : "", why_length, report->waiting);
+    if (strncmp(report->waiting, WIRE_NOT_RENEWED, strlen(WIRE_NOT_RENEWED)) == 0)
+        finding_say(f->what, "The leader has granted a renewal since. Earlier calls to a leader, or their responses, were lost or "
+                             "late, which need not be the fault of that gateway.");
+}
+
 /* The list begins with the disk that has waited longest. */
 static void report_waiting(const struct cluster_check *e)
 {
     const struct vdisk_summary *s = &e->out->vdisks;
     const struct vdisk_status *disk = &s->list[0];
     struct finding f = finding_of(FINDING_VDISK_WAITING, SEVERITY_AT_RISK, "");
-    int why_length = (int)strlen(disk->report.waiting);
+    char subject[sizeof disk->name + sizeof "The virtual disk ''"];
 
-    why_length -= why_length > 0 && disk->report.waiting[why_length - 1] == '.';
-    finding_say(f.what, "The virtual disk '%s' has been waiting for %s at %.100s%s%.*s.", disk->name,
-                phrase_span(disk->report.waiting_ms / 1000).text, disk->holder, why_length > 0 ? ": " : "", why_length,
-                disk->report.waiting);
+    (void)snprintf(subject, sizeof subject, "The virtual disk '%s'", disk->name);
+    say_waiting(subject, disk->holder, &disk->report, &f);
     if (s->waiting > 1)
         finding_say(f.what, "%s waiting too.", phrase_count(s->waiting - 1, "other disk is", "other disks are").text);
     finding_say(f.doing, "Requests do not fail, and continue when the cause is gone.");
@@ -127,6 +140,7 @@ static void report_ended_lease(const struct cluster_check *e, const struct vdisk
     struct finding f = finding_of(FINDING_VDISK_LEASE, disk->may_have_clients ? SEVERITY_AT_RISK : SEVERITY_FINE, "");
     uint32_t others = e->out->vdisks.lease_ended - 1;
 
+    finding_follows_host(&f, FAULT_NODE, disk->holder);
     finding_say(f.what, "The holder of the virtual disk '%s', %.100s, has stopped or cannot reach the masters.", disk->name,
                 disk->holder);
     if (disk->may_have_clients)

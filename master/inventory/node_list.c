@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "master/coding/coding.h"
+#include "master/health/faulty_nodes.h"
 #include "master/health/node_health.h"
 #include "master/health/raft_findings.h"
 #include "master/inventory/inventory.h"
@@ -169,8 +170,10 @@ static uint32_t states_of_server(const struct master_server *m, const struct dat
 
     if (n == NULL)
         return STATE_BIT(NODE_DOWN);
-    if (!n->up)
-        states = STATE_BIT(data_node_is_rejected(n, loop_now_ms(m->loop)) ? NODE_REJECTED : NODE_DOWN);
+    if (!n->up && data_node_is_rejected(n, loop_now_ms(m->loop)))
+        states = STATE_BIT(NODE_REJECTED);
+    else if (!n->up)
+        states = STATE_BIT(node_is_faulty(m, n, NULL) ? NODE_UNRESPONSIVE : NODE_DOWN);
     else if (n->loading && node_health_is_heard(m, n)) /* the last health check may date from before its start */
         states = STATE_BIT(NODE_STARTING);
     else
@@ -208,6 +211,7 @@ static void put_space(struct jsonw *w, const struct data_node *n)
 static void put_server(struct list_page *p, const char *url, const struct data_node *n)
 {
     uint32_t states = states_of_server(p->master, n);
+    const char *problem = n != NULL ? faulty_nodes_problem_of(p->master, n) : NULL;
     struct jsonw *w = &p->w;
 
     if ((states & p->states) == 0)
@@ -216,8 +220,8 @@ static void put_server(struct list_page *p, const char *url, const struct data_n
     jsonw_put_str(w, "Node", url);
     jsonw_put_str(w, "Role", "volume");
     list_page_put_states(p, states);
-    if (n != NULL && node_health_problem(n) != NULL)
-        jsonw_put_str(w, "Problem", node_health_problem(n));
+    if (problem != NULL)
+        jsonw_put_str(w, "Problem", problem);
     if (n != NULL && (n->up || n->away)) { /* a rejected server has never registered */
         put_version(w, &n->version);
         jsonw_put_str(w, "DataCenter", n->data_center);

@@ -29,6 +29,14 @@ static bool leads(const struct surveyed *m)
     return json_is_true(json_object_get(m->status, "IsLeader"));
 }
 
+static bool has_leader_responded(const struct survey *s)
+{
+    for (const struct surveyed *m = s->masters; m < s->masters + s->count; m++)
+        if (leads(m))
+            return true;
+    return false;
+}
+
 static int on_body(void *arg, struct http_call *call, struct bytes in)
 {
     struct surveyed *m = arg;
@@ -66,15 +74,8 @@ static void on_done(void *arg, struct http_call *call, int rc, int status)
         m->error = rc == 0 ? "the server at that address is not a master" : dfs_err_text(rc == DFS_ECANCELLED ? DFS_ETIMEOUT : rc);
     if (--m->survey->pending == 0)
         loop_stop(m->survey->loop);
-    else if (leads(m))
+    else if (leads(m) || (m->status != NULL && !has_leader_responded(m->survey)))
         loop_timer_set(&m->survey->enough, AFTER_LEADER_MS);
-}
-
-static void on_enough(void *arg)
-{
-    struct survey *s = arg;
-
-    http_client_stop(s->client);
 }
 
 static int add_master(struct bytes entry, void *arg)
@@ -95,11 +96,11 @@ static int add_master(struct bytes entry, void *arg)
     return 0;
 }
 
-static void ask(struct surveyed *m, uint32_t timeout_ms)
+static void ask(struct surveyed *m)
 {
     static const struct http_call_ops ops = {.on_body = on_body, .on_done = on_done};
     struct http_call_request call = {.addr = &m->at, .method = HTTP_GET, .target = BYTES_LIT("/cluster/status"),
-                                     .deadline_ms = timeout_ms, .ops = &ops, .arg = m};
+                                     .deadline_ms = m->survey->timeout_ms, .ops = &ops, .arg = m};
     int rc = http_call_start(m->survey->client, &call, NULL);
 
     if (rc == 0)
@@ -108,23 +109,35 @@ static void ask(struct surveyed *m, uint32_t timeout_ms)
         m->error = dfs_err_text(rc);
 }
 
-/* Only the leader knows the state of the replicas.  A leader that is unreachable from here is dropped from the survey again. */
-static void ask_leader(struct survey *s, uint32_t timeout_ms)
+/* Only the leader knows the state of the replicas, so it is added to the survey if the list lacks it. */
+static void ask_leader(struct survey *s)
 {
     const struct surveyed *best = survey_best(s);
     struct surveyed *leader = &s->masters[s->count];
     bool is_new;
 
-    if (best == NULL || leads(best) || s->count == MASTERS_MAX)
+    if (best == NULL || leads(best) || s->count == MASTERS_MAX || s->count > s->listed)
         return;
     is_new = add_master(bytes_str(survey_text(best->status, "Leader")), s) == 0 && leader->error == NULL;
     for (const struct surveyed *m = s->masters; m < leader; m++)
         is_new &= strcmp(m->name, leader->name) != 0;
-    if (is_new)
-        ask(leader, timeout_ms);
-    if (s->pending != 0)
-        loop_run(s->loop);
-    s->count -= leader->status == NULL;
+    if (is_new) {
+        ask(leader);
+        return;
+    }
+    leader->error = NULL;
+    s->count--;
+}
+
+/* A master that hangs must neither delay the leader's response, nor the question to it. */
+static void on_enough(void *arg)
+{
+    struct survey *s = arg;
+
+    if (has_leader_responded(s))
+        http_client_stop(s->client);
+    else
+        ask_leader(s);
 }
 
 int survey_take(const char *masters, uint32_t timeout_ms, struct survey **out)
@@ -147,13 +160,19 @@ int survey_take(const char *masters, uint32_t timeout_ms, struct survey **out)
         survey_free(s);
         return rc;
     }
+    s->listed = s->count;
+    s->timeout_ms = timeout_ms;
     loop_timer_init(&s->enough, s->loop, on_enough, s);
     for (uint32_t i = 0; i < s->count; i++)
         if (s->masters[i].error == NULL)
-            ask(&s->masters[i], timeout_ms);
+            ask(&s->masters[i]);
     if (s->pending != 0)
         loop_run(s->loop);
-    ask_leader(s, timeout_ms);
+    ask_leader(s);
+    if (s->pending != 0)
+        loop_run(s->loop);
+    if (s->count > s->listed && s->masters[s->listed].status == NULL) /* the leader is unreachable from here */
+        s->count--;
     loop_timer_release(&s->enough);
     *out = s;
     return 0;

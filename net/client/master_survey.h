@@ -26,7 +26,8 @@ struct survey {
     struct loop *loop; /* not running; the caller may run it for calls of its own */
     struct http_client *client;
     struct loop_timer enough;
-    uint32_t count, pending;
+    uint32_t timeout_ms;
+    uint32_t listed, count, pending; /* count includes a leader that the list lacks */
     struct surveyed masters[MASTERS_MAX];
 };
 

@@ -15,23 +15,28 @@ static const struct {
 } rules[FINDING_KINDS] = {
     [FINDING_DOMAIN_DOWN] = {.faults = FAULT_DOWN | FAULT_DOMAIN},
     [FINDING_SERVER_DOWN] = {.faults = FAULT_DOWN},
-    [FINDING_UNREACHABLE] = {.follows_there = FAULT_DOWN | FAULT_CLOCK},
+    [FINDING_UNREACHABLE] = {.follows_there = FAULT_DOWN | FAULT_CLOCK | FAULT_NODE},
     [FINDING_DISK_FAILED] = {.faults = FAULT_DISK | FAULT_REPLICAS},
     [FINDING_DIRECTORY_MISSING] = {.faults = FAULT_DISK | FAULT_REPLICAS},
     [FINDING_BROKEN] = {.faults = FAULT_REPLICAS},
     [FINDING_UNREADABLE] = {.follows_anywhere = FAULT_REPLICAS},
-    [FINDING_STALE] = {.follows_there = FAULT_EXCLUDED | FAULT_DISK | FAULT_FULL},
+    [FINDING_STALE] = {.follows_there = FAULT_EXCLUDED | FAULT_DISK | FAULT_FULL | FAULT_NODE},
     [FINDING_UNDER_REPLICATED] = {.follows_anywhere = FAULT_REPLICAS},
     [FINDING_FEW_SHARDS] = {.follows_anywhere = FAULT_DOWN | FAULT_DISK},
     [FINDING_DEGRADED] = {.follows_anywhere = FAULT_REPLICAS},
     [FINDING_DISK_FULL] = {.faults = FAULT_FULL},
     [FINDING_READ_ONLY] = {.follows_there = FAULT_DISK | FAULT_FULL},
-    [FINDING_NO_WRITES] = {.follows_there = FAULT_CLOCK, .follows_anywhere = FAULT_DOWN | FAULT_REPLICAS | FAULT_FULL},
-    [FINDING_VDISK_WAITING] = {.follows_anywhere = FAULT_REPLICAS | FAULT_FULL},
-    [FINDING_S3_WAITING] = {.follows_anywhere = FAULT_REPLICAS | FAULT_FULL},
-    [FINDING_FS_WAITING] = {.follows_anywhere = FAULT_REPLICAS | FAULT_FULL},
-    [FINDING_SLOW] = {.faults = FAULT_SLOW},
-    [FINDING_FAILING_REQUESTS] = {.follows_there = FAULT_EXCLUDED | FAULT_DISK | FAULT_FULL},
+    [FINDING_NO_WRITES] = {.follows_there = FAULT_CLOCK | FAULT_NODE,
+                           .follows_anywhere = FAULT_DOWN | FAULT_REPLICAS | FAULT_FULL | FAULT_NODE},
+    [FINDING_VDISK_WAITING] = {.follows_anywhere = FAULT_REPLICAS | FAULT_FULL | FAULT_NODE},
+    [FINDING_VDISK_LEASE] = {.follows_there = FAULT_NODE},
+    [FINDING_S3_UNSERVED] = {.follows_there = FAULT_NODE},
+    [FINDING_S3_WAITING] = {.follows_anywhere = FAULT_REPLICAS | FAULT_FULL | FAULT_NODE},
+    [FINDING_FS_UNSERVED] = {.follows_there = FAULT_NODE},
+    [FINDING_FS_WAITING] = {.follows_anywhere = FAULT_REPLICAS | FAULT_FULL | FAULT_NODE},
+    [FINDING_MASTERS] = {.follows_there = FAULT_NODE},
+    [FINDING_SLOW] = {.faults = FAULT_SLOW, .follows_there = FAULT_NODE},
+    [FINDING_FAILING_REQUESTS] = {.follows_there = FAULT_EXCLUDED | FAULT_DISK | FAULT_FULL | FAULT_NODE},
 };
 
 void finding_follows_server(struct finding *f, unsigned faults, const char *address)
@@ -48,7 +53,7 @@ void finding_follows_host(struct finding *f, unsigned faults, const char *addres
         finding_follows_server(f, faults, at.host);
 }
 
-static const char *place_of(const struct finding *f)
+const char *finding_place(const struct finding *f)
 {
     return f->origin[0] != '\0' ? f->origin : f->server;
 }
@@ -64,24 +69,31 @@ static bool is_within(const char *address, const char *place)
 
 static unsigned faults_followed_by(const struct finding *f)
 {
-    if (place_of(f)[0] != '\0')
+    if (finding_place(f)[0] != '\0')
         return f->follows | rules[f->kind].follows_there;
     if (f->severity != SEVERITY_FINE)
         return f->follows | rules[f->kind].follows_anywhere;
     return f->follows;
 }
 
+bool finding_can_follow(const struct finding *f, unsigned faults)
+{
+    return (faults_followed_by(f) & faults) != 0;
+}
+
 static bool explains(const struct finding *cause, const struct finding *f)
 {
     unsigned faults = (cause->faults | rules[cause->kind].faults) & faults_followed_by(f);
-    /* A rack is lost only with its last server, and includes those that went down long before. */
-    bool is_too_late = cause->since_s > f->since_s + EARLIER_S && (faults & FAULT_DOMAIN) == 0;
+    /* A rack is lost only with its last server, and includes those that went down long before.  Likewise a verdict may come long
+     * after the first complaints about its node. */
+    bool may_be_late = (faults & FAULT_DOMAIN) != 0 || ((faults & FAULT_NODE) != 0 && finding_place(f)[0] != '\0');
+    bool is_too_late = cause->since_s > f->since_s + EARLIER_S && !may_be_late;
 
     if (cause == f || faults == 0)
         return false;
     if (cause->severity == SEVERITY_FINE || cause->severity < f->severity || is_too_late)
         return false;
-    return place_of(cause)[0] != '\0' && is_within(place_of(cause), place_of(f));
+    return finding_place(cause)[0] != '\0' && is_within(finding_place(cause), finding_place(f));
 }
 
 /* Returns the root of the only event that explains finding i, or else i. */

@@ -13,6 +13,11 @@ void finding_follows_server(struct finding *f, unsigned faults, const char *addr
 /* The same for any server on the host of that address.  Does nothing if the address is invalid. */
 void finding_follows_host(struct finding *f, unsigned faults, const char *address);
 
+/* The "host:port" or host whose faults would explain the finding, or "" if it is one of the whole cluster. */
+const char *finding_place(const struct finding *f);
+/* Whether one of those faults at that place would explain it. */
+bool finding_can_follow(const struct finding *f, unsigned faults);
+
 /* Sets `event` and `is_consequence` of all findings.  Call it after findings_date(). */
 void findings_group(struct findings *all);
 /* The finding of the list beneath which `f` is shown, or NULL.  The result never has a cause itself. */

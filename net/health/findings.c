@@ -103,7 +103,9 @@ void findings_copy(struct findings *to, const struct findings *from)
 
 static bool comes_before(const struct finding *a, const struct finding *b)
 {
-    return a->severity != b->severity ? a->severity > b->severity : a->kind < b->kind;
+    if (a->severity != b->severity)
+        return a->severity > b->severity;
+    return a->is_faulty_node != b->is_faulty_node ? a->is_faulty_node : a->kind < b->kind;
 }
 
 /* The finding that a full list drops first: of the least severe ones, the last that repeats a kind, or else the last.  The many
@@ -129,7 +131,7 @@ static bool make_room(struct findings *all, const struct finding *f)
     if (f->severity < dropped->severity)
         return false;
     for (const struct finding *other = all->list; f->severity == dropped->severity && other < all->list + all->count; other++)
-        if (other->severity == f->severity && other->kind == f->kind)
+        if (other->severity == f->severity && other->kind == f->kind && other->is_faulty_node == f->is_faulty_node)
             return false;
     if (!is_repetition && !comes_before(f, dropped))
         return false;
@@ -141,6 +143,7 @@ static bool make_room(struct findings *all, const struct finding *f)
 void findings_add(struct findings *all, const struct finding *f)
 {
     all->of_kind[f->kind] += f->severity != SEVERITY_FINE;
+    all->faulty_nodes += f->is_faulty_node;
     if (all->count == FINDINGS_MAX && !make_room(all, f))
         return;
     uint32_t at = all->count;
@@ -161,6 +164,14 @@ const struct finding *findings_find(const struct findings *all, enum finding_kin
     return NULL;
 }
 
+/* The kind of a verdict depends on whether the node is heard, which changes all the time on a link that flaps. */
+static bool continues(const struct finding *f, const struct finding *was)
+{
+    bool is_same_problem = (was->kind == f->kind && was->severity == f->severity) || (was->is_faulty_node && f->is_faulty_node);
+
+    return is_same_problem && strcmp(was->server, f->server) == 0;
+}
+
 void findings_date(struct findings *all, const struct findings *before, uint64_t now_s)
 {
     for (struct finding *f = all->list; f < all->list + all->count; f++) {
@@ -168,7 +179,7 @@ void findings_date(struct findings *all, const struct findings *before, uint64_t
             continue;
         f->since_s = now_s;
         for (const struct finding *was = before->list; was < before->list + before->count; was++)
-            if (was->kind == f->kind && was->severity == f->severity && strcmp(was->server, f->server) == 0)
+            if (continues(f, was))
                 f->since_s = was->since_s;
     }
 }

@@ -92,6 +92,7 @@ enum fault {
     FAULT_FULL = 1 << 5,
     FAULT_REPLICAS = 1 << 6, /* some of its replicas are out of service */
     FAULT_DOMAIN = 1 << 7,   /* its whole rack or data center is down */
+    FAULT_NODE = 1 << 8,     /* it runs, but the leader has found it faulty */
 };
 
 /* The texts are complete sentences without markup, and may contain any bytes of a path.  A command ends its line. */
@@ -104,6 +105,7 @@ struct finding {
     char what[FINDING_TEXT_MAX];
     char doing[FINDING_TEXT_MAX];  /* what dfs does about it, and how long that takes; or "" */
     char advice[FINDING_TEXT_MAX]; /* what to do or to type; or "" */
+    bool is_faulty_node;           /* it is the leader's verdict on `server`, and so comes first in its severity */
 
     /* A check may set these for findings_group(). */
     unsigned faults, follows;   /* enum fault: those that it reports, and those that would explain it */
@@ -154,6 +156,7 @@ struct findings {
     struct s3_summary s3;               /* the same */
     struct fs_summary fs;               /* the same */
     uint32_t of_kind[FINDING_KINDS];    /* counts no notes, but counts findings that were left out */
+    uint32_t faulty_nodes;              /* the findings with is_faulty_node, also those that were left out */
     uint32_t count, left_out;
     struct finding list[FINDINGS_MAX];  /* the most severe first */
 };

@@ -23,6 +23,8 @@ static void put_finding(const struct finding *f, struct jsonw *w)
     jsonw_put_str(w, "Advice", f->advice);
     if (f->origin[0] != '\0')
         jsonw_put_str(w, "Origin", f->origin);
+    if (f->is_faulty_node)
+        jsonw_put_bool(w, "FaultyNode", true);
     if (f->event != 0) {
         jsonw_put_u64(w, "Event", f->event);
         jsonw_put_bool(w, "Consequence", f->is_consequence);
@@ -273,6 +275,7 @@ static void take_finding(const json_t *object, struct findings *out)
     take_text(object, "Doing", f.doing, sizeof f.doing);
     take_text(object, "Advice", f.advice, sizeof f.advice);
     take_text(object, "Origin", f.origin, sizeof f.origin);
+    f.is_faulty_node = json_is_true(json_object_get(object, "FaultyNode"));
     f.event = (uint32_t)number_at(object, "Event");
     f.is_consequence = json_is_true(json_object_get(object, "Consequence"));
     findings_add(out, &f);

@@ -176,13 +176,13 @@ static void a_conversion_is_a_note_unless_it_cannot_add_replicas(void **state)
 
     (void)state;
     findings_clear(&all, 1);
-    check_replicas(&(struct cluster_check){NULL, &stats, &files, 1, &all});
+    check_replicas(&(struct cluster_check){NULL, &stats, &files, 1, &all, false});
     assert_int_equal(all.count, 1);
     assert_int_equal(all.verdict, SEVERITY_FINE);
     assert_string_equal(all.list->what, "Nine are left. 1 more collection is being converted.");
     assert_false(repair_stats_settled(&stats) || repair_stats_needs_operator(&stats));
     stats.conversions.at_risk = stats.conversions.needs_operator = true;
-    check_replicas(&(struct cluster_check){NULL, &stats, &files, 1, &all});
+    check_replicas(&(struct cluster_check){NULL, &stats, &files, 1, &all, false});
     assert_int_equal(all.of_kind[FINDING_CONVERSION], 1);
     assert_true(repair_stats_needs_operator(&stats));
 }

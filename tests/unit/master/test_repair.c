@@ -284,7 +284,7 @@ static const struct findings *report(const struct repair_stats *c)
     const struct reporter *s = listener();
 
     findings_clear(&all, s->now_s);
-    check_replicas(&(struct cluster_check){NULL, c, &files, s->now_s, &all});
+    check_replicas(&(struct cluster_check){NULL, c, &files, s->now_s, &all, false});
     findings_report(&all, s);
     repair_stats_describe(c, false, s);
     return &all;

@@ -91,6 +91,55 @@ static void no_finding_is_hidden_by_a_cycle_or_a_missing_cause(void **state)
     assert_int_equal(count_events(), 2);
 }
 
+static struct finding verdict_on(const char *server, enum finding_kind kind)
+{
+    struct finding f = problem(kind, server, FAULT_NODE, 0);
+
+    f.is_faulty_node = true;
+    return f;
+}
+
+static void a_verdict_comes_first_and_explains_old_complaints_about_its_node(void **state)
+{
+    struct finding complaint = problem(FINDING_UNREACHABLE, "b:1", 0, 0);
+    struct finding old_stall = problem(FINDING_S3_WAITING, "", 0, 0);
+
+    (void)state;
+    complaint.since_s = old_stall.since_s = 1;
+    finding_follows_server(&complaint, 0, "a:1");
+    add(complaint);
+    add(old_stall);
+    add(verdict_on("a:1", FINDING_OTHER));
+    assert_true(all.list[0].is_faulty_node);
+    assert_true(findings_find(&all, FINDING_UNREACHABLE, "b:1")->is_consequence);
+    assert_false(findings_find(&all, FINDING_S3_WAITING, "")->is_consequence);
+}
+
+static void a_full_list_has_room_for_a_verdict(void **state)
+{
+    (void)state;
+    for (uint32_t i = 0; i < FINDINGS_MAX; i++)
+        add(problem(FINDING_OTHER, "b:1", 0, 0));
+    add(verdict_on("a:1", FINDING_OTHER));
+    assert_string_equal(all.list[0].server, "a:1");
+    assert_int_equal(all.faulty_nodes, 1);
+}
+
+static void a_verdict_keeps_its_age_when_its_kind_changes(void **state)
+{
+    static struct findings before;
+    struct finding silent = verdict_on("a:1", FINDING_SERVER_DOWN);
+
+    (void)state;
+    add(verdict_on("a:1", FINDING_OTHER));
+    findings_copy(&before, &all);
+    findings_clear(&all, NOW_S + 100);
+    silent.since_s = 0;
+    add(silent);
+    findings_date(&all, &before, NOW_S + 100);
+    assert_int_equal(all.list[0].since_s, NOW_S);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -98,6 +147,9 @@ int main(void)
         cmocka_unit_test_setup(two_possible_causes_explain_nothing, set_up),
         cmocka_unit_test_setup(what_is_older_graver_or_elsewhere_stands_alone, set_up),
         cmocka_unit_test_setup(no_finding_is_hidden_by_a_cycle_or_a_missing_cause, set_up),
+        cmocka_unit_test_setup(a_verdict_comes_first_and_explains_old_complaints_about_its_node, set_up),
+        cmocka_unit_test_setup(a_full_list_has_room_for_a_verdict, set_up),
+        cmocka_unit_test_setup(a_verdict_keeps_its_age_when_its_kind_changes, set_up),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

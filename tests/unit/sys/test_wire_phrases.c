@@ -21,6 +21,7 @@ static void the_phrases_are_those_of_release_0_4_0(void **state)
     assert_string_equal(WIRE_NOT_FOUND, "not found");
     assert_string_equal(WIRE_UNAVAILABLE, "unavailable");
     assert_string_equal(WIRE_TRY_AGAIN, "try again");
+    assert_string_equal(WIRE_NOT_RENEWED, "the lease is not renewed");
     assert_string_equal(PLACEMENT_ERROR_SERVERS, "too few usable volume servers");
     assert_string_equal(PLACEMENT_ERROR_SLOTS, "had no free slot");
     assert_string_equal(PLACEMENT_ERROR_SPACE, "had no room");
