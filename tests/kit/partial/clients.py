@@ -35,7 +35,7 @@ class Timed(life.Load):
 
     def __init__(self, *arguments: object):
         super().__init__(*arguments)
-        self.operations, self.failed_attempts, self.last_error = [], [], ''
+        self.operations, self.failed_attempts, self.last_error, self.noted = [], [], '', set()
 
     def size(self) -> int:
         return SIZES[len(self.written) % len(SIZES)]
@@ -48,7 +48,8 @@ class Timed(life.Load):
             except FileNotFoundError:
                 raise
             except FAILURES as e:
-                if (error := f'{self}: {e}'[:300]) != self.last_error:
+                if (error := f'{self}: {e}'[:300]) not in self.noted:
+                    self.noted.add(error)
                     self.s.note(error)
                 self.last_error, self.retries = error, self.retries + 1
                 self.failed_attempts.append(Span(began, time.time()))

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from kit.partial.trial import Trial
 
 EVENT_S = 25
-SEEK_MS, DISK_BYTES_PER_S = 40, 256 << 10
+SEEK_MS, DISK_BYTES_PER_S = 10, 1 << 20
 BUSY_CLIENTS, BUSY_BYTES = 15, 128 << 10
 STEP_S = 3  # between the steps of a rotation
 RESTART_S = 15  # for each node, until the next may stop
@@ -40,7 +40,8 @@ def keep_busy(t: 'Trial', bucket: str) -> None:
 
 
 def overload(t: 'Trial') -> None:
-    disks = [simulation.disk_at(node.directory) for node in t.site.nodes]
+    """Flushes take seconds.  The masters' state has a disk of its own, as the manual advises."""
+    disks = [simulation.disk_at(directory) for node in t.site.nodes for directory in node.directories()]
     for disk in disks:
         disk.set_capacity(SEEK_MS, DISK_BYTES_PER_S)
     keep_busy(t, BUCKETS[0])

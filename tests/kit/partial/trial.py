@@ -92,7 +92,8 @@ class Trial:
             elif self.name == 'key':
                 node.env['WEED_CONFIG_DIR'] = own_key_directory()
             elif self.name == 'overload':
-                simulation.disk_at(node.directory)
+                for directory in node.directories():
+                    simulation.disk_at(directory)
         site.start()
         time.sleep(STALL_S)
         site.await_health()
