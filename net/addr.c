@@ -7,6 +7,7 @@
 #include <stdio.h>
 
 #include "needle/err.h"
+#include "net/name_cache.h"
 #include "net/text/ascii.h"
 
 static bool parse_port(struct bytes text, uint16_t *out)
@@ -236,26 +237,43 @@ static size_t list_hosts(const struct addrinfo *list, char out[ADDR_HOST_MAX + 1
     return n;
 }
 
-int addr_look_up(struct addr *a)
+int addr_query(const char *name, char hosts[ADDR_HOST_MAX + 1])
 {
     struct addrinfo hints = {.ai_family = AF_UNSPEC, .ai_socktype = SOCK_STREAM};
     struct addrinfo *list = NULL;
+    int gai = getaddrinfo(name, NULL, &hints, &list);
+
+    if (gai != 0)
+        return gai == EAI_AGAIN ? DFS_EAGAIN : gai == EAI_MEMORY ? DFS_ENOMEM : DFS_ENOTFOUND;
+    size_t n = list_hosts(list, hosts);
+    freeaddrinfo(list);
+    hosts[n] = '\0'; /* an address that did not fit may have left its first bytes */
+    return n > 0 ? 0 : DFS_ENOTFOUND;
+}
+
+static int look_up(struct addr *a, enum name_wait wait)
+{
     struct addr_sockets dummy;
     char hosts[ADDR_HOST_MAX + 1];
 
     if (to_sockets(a->host, 0, &dummy) == 0)
         return 0;
-    int gai = getaddrinfo(a->host, NULL, &hints, &list);
-    if (gai != 0)
-        return gai == EAI_AGAIN ? DFS_EAGAIN : gai == EAI_MEMORY ? DFS_ENOMEM : DFS_ENOTFOUND;
-    size_t n = list_hosts(list, hosts);
-    freeaddrinfo(list);
-    if (n == 0)
-        return DFS_ENOTFOUND;
+    int rc = name_cache_look_up(a->host, wait, hosts);
+    if (rc != 0)
+        return rc;
     memcpy(a->name, a->host, sizeof a->name);
-    memcpy(a->host, hosts, n);
-    a->host[n] = '\0'; /* an address that did not fit may have left its first bytes */
+    memcpy(a->host, hosts, strlen(hosts) + 1);
     return 0;
+}
+
+int addr_look_up(struct addr *a)
+{
+    return look_up(a, NAME_WAIT_FULLY);
+}
+
+int addr_look_up_briefly(struct addr *a)
+{
+    return look_up(a, NAME_WAIT_BRIEFLY);
 }
 
 int addr_resolve(const struct addr *a, bool grpc, struct sockaddr_storage *out, socklen_t *len)

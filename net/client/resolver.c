@@ -8,7 +8,8 @@
 #include "needle/err.h"
 #include "net/sys/work.h"
 
-#define BUCKETS 256u
+#define BUCKETS     256u
+#define THREADS_MAX 8u /* a name that is not known may hold one for long, and the others must not wait behind it */
 
 struct name_query {
     struct work work;
@@ -47,7 +48,7 @@ static void run_query(struct work *w)
 
 static int start_query(struct resolver *r, struct entry *e, bool blocks)
 {
-    int rc = blocks || r->pool != NULL ? 0 : work_pool_new("resolver", 1, &r->pool);
+    int rc = blocks || r->pool != NULL ? 0 : work_pool_new_elastic("resolver", 1, THREADS_MAX, &r->pool);
 
     if (rc != 0)
         return rc;
@@ -56,6 +57,7 @@ static int start_query(struct resolver *r, struct entry *e, bool blocks)
         return DFS_ENOMEM;
     e->query->addr = e->addr;
     e->query->work.run = run_query;
+    e->query->work.adds_threads = !e->is_usable;
     if (blocks)
         run_query(&e->query->work);
     else

@@ -1,6 +1,6 @@
 /* The addresses that a client has seen, each stored once, with name resolution off the loop.
  *
- * A name is resolved on a thread that starts with the first name, and again in the background when the result is older than
+ * A name is resolved on a pool that starts with the first name, and again in the background when the result is older than
  * RESOLVER_REFRESH_MS.  The loop polls for the result instead of receiving a message, so nothing can outlive the resolver in the
  * loop's mailbox.  All functions belong to the loop's thread. */
 #ifndef DFS_NET_CLIENT_RESOLVER_H

@@ -8,6 +8,7 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/name_cache.h"
 #include "net/pb/master.pb-c.h"
 #include "net/wire_phrases.h"
 
@@ -195,7 +196,7 @@ static void run_resolve(struct work *w)
     uint32_t kept = 0;
     for (uint32_t i = 0; i < q->found->count; i++) {
         struct volume_location *v = &q->found->v[i];
-        if (addr_look_up(&v->addr) != 0)
+        if (addr_look_up_briefly(&v->addr) != 0)
             continue; /* a name that nobody knows: as if that server were down */
         q->found->v[kept++] = *v;
     }

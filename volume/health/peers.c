@@ -6,6 +6,7 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/name_cache.h"
 #include "net/sys/work.h"
 #include "volume/health/sources.h"
 #include "volume/sets/link_probes.h"
@@ -75,7 +76,7 @@ static void resolve_all(struct work *w)
     for (uint32_t i = 0; i < p->list.count && !atomic_load(&p->sources->node->stopping); i++) {
         struct surveyed_peer *peer = &p->list.peers[i];
 
-        if (addr_parse(bytes_str(peer->url), &peer->addr) != 0 || addr_look_up(&peer->addr) != 0)
+        if (addr_parse(bytes_str(peer->url), &peer->addr) != 0 || addr_look_up_briefly(&peer->addr) != 0)
             peer->addr.host[0] = '\0';
     }
 }

@@ -5,6 +5,7 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/name_cache.h"
 
 #define COMPLAIN_EVERY_MS 5000u
 #define WORKER_BUSY_MS 100u
@@ -121,7 +122,7 @@ static void open_stream(struct master_link *l)
 static void run_resolve(struct work *w)
 {
     struct master_link *l = CONTAINER_OF(w, struct master_link, work);
-    l->resolve_rc = addr_look_up(&l->looked_up);
+    l->resolve_rc = addr_look_up_briefly(&l->looked_up);
 }
 
 static void done_resolve(struct work *w)

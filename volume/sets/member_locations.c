@@ -8,6 +8,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/ip_quota.h"
+#include "net/name_cache.h"
 
 /* ---- locations ---- */
 /* For a server that is offline, a master may know only the url. */
@@ -31,7 +32,7 @@ static struct peer resolve(const DfsPb__Location *m)
     snprintf(s.at.url, sizeof s.at.url, "%s", m->url);
     snprintf(s.at.public_url, sizeof s.at.public_url, "%s", m->public_url);
     snprintf(s.at.data_center, sizeof s.at.data_center, "%s", m->data_center);
-    if (addr_parse(bytes_str(m->url), &s.at.addr) != 0 || addr_look_up(&s.at.addr) != 0)
+    if (addr_parse(bytes_str(m->url), &s.at.addr) != 0 || addr_look_up_briefly(&s.at.addr) != 0)
         s.at.addr.host[0] = '\0';
     if (m->grpc_port != 0)
         s.at.addr.grpc_port = (uint16_t)m->grpc_port;

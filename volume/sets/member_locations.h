@@ -57,7 +57,8 @@ struct members {
     struct member_location *v[];
 };
 
-/* Finds or adds a location. A known address is replaced only if the new one is `current`. May query DNS. DFS_EPROTO, DFS_ENOMEM. */
+/* Finds or adds a location. A known address is replaced only if the new one is `current`. DFS_EPROTO, DFS_ENOMEM.
+ * This and member_locations_resolve() wait only briefly for a name server (net/name_cache.h). */
 int member_locations_learn(struct member_locations *all, const DfsPb__Location *m, bool current, struct member_location **out);
 /* Exempts the server of a remote location from the per-IP quota (net/ip_quota.h). Replicated writes use many connections and
  * have a deadline, which a low-priority thread would miss on a busy machine. */
