@@ -49,6 +49,7 @@ struct mux {
 
     struct buffer output;
     uint64_t sent_bytes, received_bytes;
+    uint64_t heard_ms;
     bool send_planned;
 
     char header[MUX_HEADER_BYTES]; /* of the frame that is being received */
@@ -337,6 +338,12 @@ uint32_t mux_request_limit(const struct mux *m)
     return m->send_max;
 }
 
+void mux_retire_if_silent(struct mux *m, uint64_t since_ms)
+{
+    if (m->heard_ms <= since_ms)
+        clear_handle(m);
+}
+
 struct mux_channel *mux_open(struct mux *m)
 {
     uint32_t slot = 0;
@@ -471,6 +478,7 @@ static void read_socket(struct mux *m, bool send_failed)
     m->references++;
     if (n > 0) {
         m->received_bytes += (uint64_t)n;
+        m->heard_ms = loop_now_ms(m->loop);
         receive(m, bytes_of(scratch, (size_t)n));
     }
     if (has_ended || send_failed)
@@ -508,6 +516,7 @@ static struct mux *start(struct sock *s, struct loop *loop)
         return NULL;
     }
     m->loop = loop;
+    m->heard_ms = loop_now_ms(loop);
     m->send_max = MUX_MESSAGE_MAX;
     m->receive_max = MUX_MESSAGE_MAX;
     sock_move(&m->sock, s, on_readable, on_writable, m);

@@ -171,6 +171,10 @@ static int usable_conn(struct grpc_channel *ch, struct grpc_conn **out)
 {
     if (ch->current != NULL && !nghttp2_session_check_request_allowed(h2_session(ch->current->h2)))
         ch->current = NULL;
+    if (ch->current != NULL && ch->current->open_calls == 0 && h2_is_suspect(ch->current->h2)) {
+        h2_fail(ch->current->h2, DFS_ETIMEOUT);
+        ch->current = NULL;
+    }
     if (ch->current == NULL) {
         int rc = dial(ch);
         if (rc != 0)

@@ -69,10 +69,23 @@ static void want_write(struct h2 *h)
         h2_fail(h, DFS_ENOMEM);
 }
 
+static void on_ack_timer(void *arg)
+{
+    struct h2 *h = arg;
+    enum ack_state state = ack_watch_look(&h->acks, &h->sock, &h->to.v[h2_connected_to(h)], loop_now_ms(h->loop));
+
+    if (state == ACKS_AWAITED)
+        loop_timer_set(&h->ack_timer, ACK_WATCH_PERIOD_MS);
+    else if (state == ACKS_LOST)
+        h2_fail(h, DFS_ETIMEOUT);
+}
+
 /* Bytes the socket took; on an error 0, and the connection has failed. */
 static size_t socket_send(struct h2 *h, const uint8_t *p, size_t n)
 {
     ssize_t sent = sock_send(&h->sock, p, n);
+    if (!h->server && !loop_timer_pending(&h->ack_timer))
+        loop_timer_set(&h->ack_timer, ACK_WATCH_FIRST_MS);
     if (sent >= 0)
         return (size_t)sent;
     if (errno != EAGAIN)
@@ -182,7 +195,8 @@ void h2_leave(struct h2 *h)
     }
     settle(h);
     if (h->failed && !h->freed) {
-        sock_close(&h->sock, false);
+        /* After a plain close the kernel would go on sending what has timed out. */
+        sock_close(&h->sock, h->fail_rc == DFS_ETIMEOUT);
         h->ops->on_down(h->arg, h->fail_rc);
         CHECK(h->freed);
     }
@@ -333,6 +347,11 @@ uint32_t h2_connected_to(const struct h2 *h)
     return (h->to.first + h->tried - 1) % h->to.count;
 }
 
+bool h2_is_suspect(const struct h2 *h)
+{
+    return !h->connecting && h->heard_ms < ack_watch_lost_ms(&h->to.v[h2_connected_to(h)].any);
+}
+
 bool h2_was_greeted(const struct h2 *h)
 {
     return h->settings_seen;
@@ -399,6 +418,7 @@ int h2_new(const struct h2_options *o, struct h2 **out)
     }
     event_assign(&h->touch_ev, loop_base(h->loop), -1, 0, on_touch, h);
     loop_timer_init(&h->tick, h->loop, h2_on_tick, h);
+    loop_timer_init(&h->ack_timer, h->loop, on_ack_timer, h);
     *out = h;
     return 0;
 }
@@ -411,6 +431,8 @@ void h2_free(struct h2 *h)
     sock_close(&h->sock, false);
     event_del(&h->touch_ev);
     loop_timer_release(&h->tick);
+    loop_timer_release(&h->ack_timer);
+    ack_watch_reset(&h->acks);
     if (h->depth == 0) {
         h->ops->on_settled(h->arg);
         destroy(h);

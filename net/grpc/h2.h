@@ -5,8 +5,8 @@
  * theirs.  Both hold because of one rule: whatever enters a connection does so between h2_enter() and h2_leave(), and only the
  * outermost h2_leave() sends, tells of things that were put off, and destroys.  Everything else just calls h2_touch().
  *
- * Also here, because they belong to connections and not to calls: connect and preface timeouts, keepalive PINGs, draining by
- * GOAWAY, idle connections, floods of frames that carry nothing.  All on the loop's thread. */
+ * Also here, because they belong to connections and not to calls: connect and preface timeouts, keepalive PINGs, dropped
+ * connections, draining by GOAWAY, idle connections, floods of frames that carry nothing.  All on the loop's thread. */
 #ifndef DFS_NET_GRPC_H2_H
 #define DFS_NET_GRPC_H2_H
 
@@ -89,6 +89,8 @@ void h2_accept(struct h2 *h, int fd);
 void h2_connect(struct h2 *h, const struct addr_sockets *to, uint32_t delay_ms);
 /* Client, once up: which of them it was. */
 uint32_t h2_connected_to(const struct h2 *h);
+/* Client: whether it has been silent since before another connection to that host was lost (net/ack_watch.h). */
+bool h2_is_suspect(const struct h2 *h);
 /* Whether the other end has spoken HTTP/2 at all. */
 bool h2_was_greeted(const struct h2 *h);
 

@@ -6,6 +6,7 @@
 #include <event2/event.h>
 #include <event2/event_struct.h>
 
+#include "net/ack_watch.h"
 #include "net/grpc/h2.h"
 #include "net/sys/sock.h"
 
@@ -36,6 +37,8 @@ struct h2 {
     size_t rest_n, rest_off;
     struct event touch_ev;
     struct loop_timer tick;
+    struct loop_timer ack_timer; /* client */
+    struct ack_watch acks;
     struct addr_sockets to;
     uint32_t tried; /* of those */
     enum tls_use tls;

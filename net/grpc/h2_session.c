@@ -260,8 +260,9 @@ static uint64_t keepalive_step(struct h2 *h, uint64_t now_ms)
         }
         h->ping_ms = 0;
     }
-    if (h->ping_ms == 0 && h->calls > 0 && now_ms - h->heard_ms >= h2_times.ping_after_ms &&
-        nghttp2_submit_ping(h->session, NGHTTP2_FLAG_NONE, NULL) == 0) {
+    bool is_due = now_ms - h->heard_ms >= h2_times.ping_after_ms || (!h->server && h2_is_suspect(h));
+
+    if (h->ping_ms == 0 && h->calls > 0 && is_due && nghttp2_submit_ping(h->session, NGHTTP2_FLAG_NONE, NULL) == 0) {
         h->ping_ms = now_ms;
         return h2_times.ping_wait_ms;
     }

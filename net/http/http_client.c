@@ -344,10 +344,28 @@ static bool await_offer(struct http_call *call)
     return peer->offer != NULL && peer->offer != call;
 }
 
+/* After a connection to the host was lost, each older one would probably cost a timeout too. */
+static void close_suspects(struct client_peer *peer)
+{
+    uint64_t lost_ms = ack_watch_lost_ms(client_peer_host(peer));
+
+    if (lost_ms == peer->lost_ms)
+        return;
+    peer->lost_ms = lost_ms;
+    for (struct client_conn *conn = LIST_FIRST(&peer->idle), *next; conn != NULL; conn = next) {
+        next = LIST_NEXT(conn, link);
+        if (conn->idle_ms <= lost_ms)
+            client_conn_close(conn);
+    }
+    if (peer->mux != NULL)
+        mux_retire_if_silent(peer->mux, lost_ms);
+}
+
 static bool call_place(struct http_call *call)
 {
     struct client_peer *peer = call->peer;
 
+    close_suspects(peer);
     if (call->large_bytes != 0)
         call->multiplex = peer->mux != NULL ? call->large_bytes <= mux_request_limit(peer->mux) : call->offers_mux;
     struct client_conn *idle = call->fresh ? NULL : find_idle(call);
@@ -385,14 +403,14 @@ void client_peer_dispatch(struct client_peer *peer)
     }
 }
 
-void client_call_lost(struct http_call *call, bool conn_was_kept)
+void client_call_lost(struct http_call *call, bool conn_was_kept, int rc)
 {
     bool harmless = call->method == HTTP_GET || call->method == HTTP_HEAD || !call->has_body || call->client->foreign_host != NULL;
     bool unsent = call->sent_bytes < call->send_bytes;
     struct client_peer *peer = call->peer;
 
     if (!conn_was_kept || call->retried || !(harmless || unsent) || call->client->closing) {
-        client_call_finish(call, DFS_ECLOSED);
+        client_call_finish(call, rc);
         client_peer_dispatch(peer);
         return;
     }

@@ -242,7 +242,7 @@ static void conn_ended(struct client_conn *conn, bool clean)
         return;
     }
     client_conn_close(conn);
-    client_call_lost(call, kept);
+    client_call_lost(call, kept, DFS_ECLOSED);
 }
 
 /* One sock_recv().  True when more may be waiting. */

@@ -46,11 +46,21 @@ static void conn_recycle(struct client_conn *conn)
     c->free_conn_count++;
 }
 
+static void end_watch(struct client_conn *conn)
+{
+    if (conn->is_probing)
+        sock_set_probing(mux_carrier(&conn->sock), false);
+    conn->is_probing = false;
+    ack_watch_reset(&conn->acks);
+}
+
 void client_conn_idle(struct client_conn *conn)
 {
     LIST_INSERT_HEAD(&conn->peer->idle, conn, link);
     conn->state = CONN_IDLE;
     conn->used = true;
+    conn->idle_ms = loop_now_ms(conn->client->o.loop);
+    end_watch(conn);
     wheel_set(&conn->client->wheel, &conn->timeout, conn->client->o.idle_timeout_ms);
 }
 
@@ -100,12 +110,26 @@ static void pass_silent_address(const struct client_conn *conn)
         conn->peer->to.first = (conn_address(conn) + 1) % conn->peer->to.count;
 }
 
+/* Whether it has carried a request.  If a new connection fails, that says nothing about the others, and another would fail too. */
+static bool has_worked(const struct client_conn *conn)
+{
+    return conn->client->foreign_host == NULL && (conn->used || conn->is_probing);
+}
+
+static const union addr_socket *conn_peer(const struct client_conn *conn)
+{
+    return &conn->peer->to.v[conn->peer->to.first];
+}
+
 void client_conn_close(struct client_conn *conn)
 {
     CHECK(!conn->dead);
     pass_silent_address(conn);
     /* After a plain close the kernel goes on sending: a request that was given up could arrive behind later ones. */
     bool given_up = conn->call != NULL && !conn->answer_begun;
+    if (given_up && has_worked(conn))
+        ack_watch_note_given_up(mux_carrier(&conn->sock), conn_peer(conn), conn->call->silence.progress_ms);
+    end_watch(conn);
     client_conn_detach(conn);
     if (conn->state == CONN_IDLE || conn->state == CONN_ABANDONED)
         LIST_REMOVE(conn, link);
@@ -183,6 +207,8 @@ static void conn_send(struct client_conn *conn)
     }
     if (!sock_wait_send(&conn->sock, blocked))
         conn->send_failed = true;
+    if (conn->client->foreign_host == NULL && !wheel_pending(&conn->timeout))
+        wheel_set(&conn->client->wheel, &conn->timeout, ACK_WATCH_FIRST_MS);
 }
 
 void client_conn_send_on(struct client_conn *conn)
@@ -385,6 +411,27 @@ static void check_attempt(struct client_conn *conn)
         conn_connect_next(conn);
 }
 
+static void check_acks(struct client_conn *conn)
+{
+    const struct sock *tcp = mux_carrier(&conn->sock);
+    struct http_call *call = conn->call;
+    bool may_repeat = !conn->answer_begun;
+    enum ack_state state = sock_acks(tcp).is_awaited ? ACKS_AWAITED : ACKS_COMPLETE;
+
+    if (has_worked(conn))
+        state = ack_watch_look(&conn->acks, tcp, conn_peer(conn), loop_now_ms(conn->client->o.loop));
+    if (state == ACKS_LOST) {
+        client_conn_close(conn);
+        client_call_lost(call, may_repeat, DFS_ETIMEOUT);
+        return;
+    }
+    if (state == ACKS_COMPLETE && !conn->is_probing) {
+        sock_set_probing(tcp, true);
+        conn->is_probing = true;
+    }
+    wheel_set(&conn->client->wheel, &conn->timeout, state == ACKS_AWAITED ? ACK_WATCH_PERIOD_MS : ACK_WATCH_FIRST_MS);
+}
+
 static void on_timeout(struct wheel_node *node)
 {
     struct client_conn *conn = CONTAINER_OF(node, struct client_conn, timeout);
@@ -398,6 +445,7 @@ static void on_timeout(struct wheel_node *node)
             check_attempt(conn);
         break;
     case CONN_BUSY:
+        check_acks(conn);
         break;
     }
 }

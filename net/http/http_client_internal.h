@@ -17,6 +17,7 @@
 
 #include <sys/queue.h>
 
+#include "net/ack_watch.h"
 #include "net/http/handshake_grace.h"
 #include "net/http/http_client.h"
 #include "net/load/fair_queue.h"
@@ -118,6 +119,7 @@ struct client_conn {
     enum conn_state state;
     enum body_state body;
     bool used;             /* an answer came over it before */
+    bool is_probing;       /* its call waits long for a response, so keepalives are on */
     bool answer_begun;     /* a byte of the final answer may have come */
     bool keep;
     bool mux_after; /* the server has accepted the offer to multiplex */
@@ -135,7 +137,9 @@ struct client_conn {
     /* Bytes that came and could not be used yet: an incomplete head, or what follows a pause. */
     char *stash;
     size_t stash_from, stash_n, stash_cap;
-    struct wheel_node timeout; /* of connecting, of being idle */
+    struct wheel_node timeout; /* of connecting, of being idle, or until the next look at `acks` */
+    struct ack_watch acks;
+    uint64_t idle_ms;          /* when it last became idle */
     uint64_t attempt_ms;       /* when it began to connect to the present address */
     struct sock sock;
 };
@@ -162,6 +166,7 @@ struct client_peer {
     TAILQ_HEAD(, http_call) front; /* their turn in `line` has come, but they have no connection yet */
     uint32_t large_calls; /* that have a slot */
     uint64_t progress_ms; /* of any of its calls */
+    uint64_t lost_ms;     /* the last value of ack_watch_lost_ms() that it has acted on */
     struct handshake_grace grace;
 };
 
@@ -265,8 +270,8 @@ void client_call_fail_later(struct http_call *call, int rc);
 void client_call_wait(struct http_call *call);
 /* For how long a patient call waits after such a head; 0 = the answer is told. */
 uint64_t client_call_patience(const struct http_call *call, const struct http_head *head);
-/* Off its connection before any byte of an answer: try once more, or fail with DFS_ECLOSED. */
-void client_call_lost(struct http_call *call, bool conn_was_kept);
+/* Off its connection before any byte of an answer: try once more, or fail with that code. */
+void client_call_lost(struct http_call *call, bool conn_was_kept, int rc);
 /* Gives the peer's free room to the calls in line. */
 void client_peer_dispatch(struct client_peer *peer);
 

@@ -321,6 +321,26 @@ ssize_t sock_under_way(struct sock *s)
     return ioctl(s->fd, SIOCOUTQ, &bytes) == -1 ? -1 : bytes;
 }
 
+struct sock_acks sock_acks(const struct sock *s)
+{
+    struct tcp_info info = {0};
+    socklen_t len = sizeof info;
+
+    if (getsockopt(s->fd, IPPROTO_TCP, TCP_INFO, &info, &len) == -1)
+        return (struct sock_acks){0};
+    return (struct sock_acks){info.tcpi_unacked > 0, info.tcpi_retransmits, info.tcpi_probes, info.tcpi_last_ack_recv};
+}
+
+void sock_set_probing(const struct sock *s, bool on)
+{
+    if (on) {
+        set_option(s->fd, IPPROTO_TCP, TCP_KEEPIDLE, 1);
+        set_option(s->fd, IPPROTO_TCP, TCP_KEEPINTVL, 1);
+        set_option(s->fd, IPPROTO_TCP, TCP_KEEPCNT, 120);
+    }
+    set_option(s->fd, SOL_SOCKET, SO_KEEPALIVE, on);
+}
+
 /* ---- sending ---- */
 
 static bool layer_sends(const struct sock *s)

@@ -138,6 +138,16 @@ enum sock_peer sock_peer(struct sock *s);
 ssize_t sock_unread(struct sock *s);
 /* Bytes sent but not yet acknowledged; -1 if unknown. */
 ssize_t sock_under_way(struct sock *s);
+/* What TCP knows about acknowledgements; all zero if unknown. */
+struct sock_acks {
+    bool is_awaited;    /* packets are in flight; bytes that wait for the peer's window are not */
+    uint32_t timeouts;  /* retransmission timeouts in a row */
+    uint32_t probes;    /* keepalives or window probes in a row without a response, including one that has just been sent */
+    uint32_t silent_ms; /* since the last acknowledgement */
+};
+struct sock_acks sock_acks(const struct sock *s);
+/* Sets whether a keepalive is sent after each second of silence.  Only two minutes without a response end the connection. */
+void sock_set_probing(const struct sock *s, bool on);
 
 /* Return the number of bytes accepted.  more: further bytes follow immediately, so a small packet may wait for them. */
 ssize_t sock_send(struct sock *s, const void *p, size_t n);

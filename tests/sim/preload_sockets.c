@@ -195,9 +195,23 @@ EXPORT int setsockopt(int fd, int level, int name, const void *value, socklen_t 
     if (level == IPPROTO_TCP)
         set_tcp_option(s, name, *(const uint32_t *)value);
     if (level == SOL_SOCKET && name == SO_KEEPALIVE)
-        s->keepalive = *(const int *)value != 0;
+        tcp_set_keepalive(s, *(const int *)value != 0);
     if (level == SOL_SOCKET && name == SO_LINGER)
         s->reset_on_close = ((const struct linger *)value)->l_onoff != 0 && ((const struct linger *)value)->l_linger == 0;
+    return 0;
+}
+
+static int store_tcp_info(const struct tcp_socket *s, void *value, socklen_t *size)
+{
+    uint64_t lost_ms = s->cut_since_ns != 0 ? (world->now_ns - s->cut_since_ns) / MS : 0;
+    uint32_t probes = s->recovery.is_idle ? s->recovery.keepalives : 0;
+    struct tcp_info info = {.tcpi_unacked = lost_ms > 0 || tcp_unacknowledged(s) > 0,
+                            .tcpi_retransmits = (uint8_t)(63 - __builtin_clzll(lost_ms / 200 + 1)), /* after 0.2, 0.6, 1.4 ... s */
+                            .tcpi_probes = (uint8_t)probes,
+                            .tcpi_last_ack_recv = (uint32_t)lost_ms + 1000 * probes * s->keepalive_interval_s};
+
+    *size = *size < sizeof info ? *size : sizeof info;
+    memcpy(value, &info, *size);
     return 0;
 }
 
@@ -205,6 +219,8 @@ EXPORT int getsockopt(int fd, int level, int name, void *value, socklen_t *size)
 {
     struct tcp_socket *s = socket_of(fd);
 
+    if (s != NULL && level == IPPROTO_TCP && name == TCP_INFO)
+        return store_tcp_info(s, value, size);
     if (s == NULL || level != SOL_SOCKET || name != SO_ERROR)
         return REAL(getsockopt)(fd, level, name, value, size);
     *(int *)value = s->error;

@@ -193,6 +193,15 @@ static void await_keepalive(struct tcp_socket *s)
     set_due(s, world->now_ns + s->keepalive_idle_s * SEC);
 }
 
+void tcp_set_keepalive(struct tcp_socket *s, bool on)
+{
+    s->keepalive = on;
+    if (s->recovery.is_idle)
+        set_due(s, NEVER);
+    s->recovery.is_idle = false;
+    await_keepalive(s);
+}
+
 void tcp_add_filter(struct packet_filter filter)
 {
     if (NET->filter_count == FILTERS_MAX)

@@ -123,6 +123,7 @@ void tcp_send(struct tcp_socket *s, const void *p, size_t n, size_t write_bytes)
 /* Returns the number of bytes, or 0 at the end of the stream.  With p == NULL they are discarded. */
 ssize_t tcp_receive(struct tcp_socket *s, void *p, size_t n, bool peek);
 int tcp_shutdown(struct tcp_socket *s, int how);
+void tcp_set_keepalive(struct tcp_socket *s, bool on);
 
 /* Returns the events of poll() that are true now.  It may omit POLLOUT if that is not among the `wanted` ones. */
 uint32_t tcp_events(const struct tcp_socket *s, uint32_t wanted);
