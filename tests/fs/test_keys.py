@@ -297,7 +297,7 @@ def a_mount_leaves_a_holder_that_is_cut_off_from_the_masters(c):
             c.ok('it goes on at the other gateway', (m / 'before').read_bytes() == (m / 'after').read_bytes() == data)
 
 
-def a_mount_that_reaches_only_other_gateways_fails(c):
+def a_mount_fails_if_no_gateway_reaches_the_holder(c):
     with FsCluster().up() as s:
         key = s.new_key(s.admin.create('home'))
         s.admin.end()
@@ -388,6 +388,6 @@ with FsCluster().up() as site:
     run_cases(checks, [a_key_is_enough_to_mount, a_read_only_key_and_a_snapshot, a_wrong_key_fails_with_one_line,
                        removing_a_key_evicts_its_mounts, a_key_reaches_nothing_else, few_calls_of_keys_wait_at_a_holder,
                        a_quota_applies_to_a_key, a_mount_follows_the_holder_and_the_volumes,
-                       a_mount_leaves_a_holder_that_is_cut_off_from_the_masters, a_mount_that_reaches_only_other_gateways_fails,
+                       a_mount_leaves_a_holder_that_is_cut_off_from_the_masters, a_mount_fails_if_no_gateway_reaches_the_holder,
                        mounts_follow_a_new_secret, keys_survive_a_restore])
 checks.done()

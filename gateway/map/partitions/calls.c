@@ -16,6 +16,8 @@
 #define TASKS_MAX               64u /* the same for tasks.  Each has a batch of its own, because it may take long */
 #define BATCH_BYTES (256u << 10) /* a batch that has this size takes no further call */
 #define SILENT_MS 500u /* the register is looked up while a batch is older */
+#define OVERDUE_MS (PEER_REPORT_MS + 2000u) /* of silence, which then means that the connection is broken */
+#define FORWARDED_LOOKUP_MS 1000u /* a forwarder would hide a change of the holder */
 #define EXPIRY_CHECK_MS 100u
 #define OPEN_SESSION_TIMEOUT_MS 30000u
 /* The holder ends a session after an idle hour.  One that is replaced well before that never leaves a call in doubt. */
@@ -247,6 +249,11 @@ static const char *trouble_of(const struct partition *part)
     return p->all[0]->trouble[0] != '\0' ? p->all[0]->trouble : "the masters do not respond";
 }
 
+static bool is_silent_for(const struct batch *b, uint32_t duration_ms)
+{
+    return partition_now_ms(b->part) >= max_u64(b->sent_ms, http_call_heard_ms(b->peer.http)) + duration_ms;
+}
+
 /* On a slow link, calls grow old although the holder responds.  Only the oldest batch counts, because the host of a stopped
  * process acknowledges the start of every new one. */
 static bool is_holder_heard(const struct partition *part)
@@ -255,7 +262,7 @@ static bool is_holder_heard(const struct partition *part)
 
     if (oldest == NULL || part->calls.failures > 0)
         return false;
-    return partition_now_ms(part) < max_u64(oldest->sent_ms, http_call_heard_ms(oldest->peer.http)) + STALL_MS;
+    return !is_silent_for(oldest, STALL_MS);
 }
 
 /* A done() may cancel or start other calls, so the calls to fail are first moved to a list of their own. */
@@ -427,7 +434,7 @@ static void on_batch_response(struct peer_call *peer, int rc, const struct peer_
     }
     partitions_note_company(part->set);
     part->set->locator.has_reached_holder = true;
-    part->calls.uses_aes = part->set->has_aes && peer->response.header.offers_aes;
+    part->calls.uses_aes = part->set->has_aes && peer->response.header.offers_aes && !peer->asks_to_forward;
     for (uint32_t i = 0; i < count; i++)
         is_from_holder &= entries[i].kind != PEER_NOT_HOLDER && entries[i].rc != DFS_ESTALE;
     if (is_from_holder) {
@@ -483,9 +490,9 @@ static bool send_batch(struct partition *part, struct exchange_queue *queue, con
     if (site_is_set())
         peer_message_add(&b->peer.message,
                          &(struct peer_entry){.kind = PEER_SITE, .position = b->count, .payload = bytes_str(site_name())});
-    b->peer.uses_aes = c->uses_aes;
-    b->peer.asks_to_forward = is_forwarded(part);
-    int rc = peer_call_start(part->set, &b->peer, is_forwarded(part) ? part->forwarding.through : route->address, part->index);
+    b->peer.asks_to_forward = is_forwarded(route);
+    b->peer.uses_aes = c->uses_aes && !is_forwarded(route); /* the offer is the holder's, and a forwarder may reject it */
+    int rc = peer_call_start(part->set, &b->peer, first_hop(route), part->index);
     if (rc != 0) {
         fail_batch(b, rc, false);
         return false;
@@ -540,9 +547,45 @@ bool calls_are_stalled(const struct partition *part)
     return c->failures > 0 || (oldest != NULL && partition_now_ms(part) >= oldest->sent_ms + SILENT_MS);
 }
 
+bool calls_are_silent(const struct partition *part)
+{
+    const struct batch *b;
+
+    if (LIST_EMPTY(&part->calls.all) || !calls_are_stalled(part))
+        return false;
+    TAILQ_FOREACH (b, &part->calls.batches, link)
+        if (is_silent_for(b, SILENT_MS))
+            return true;
+    return part->calls.failures > 0;
+}
+
+void calls_doubt_batches(struct partition *part)
+{
+    struct batch *b;
+
+    TAILQ_FOREACH (b, &part->calls.batches, link)
+        http_call_set_silence(b->peer.http, SILENT_MS);
+    part->calls.failures = 0;
+    part->calls.resume_ms = 0;
+    partition_wake(part, 0);
+}
+
+void calls_resend_overdue(struct partition *part)
+{
+    for (struct batch *b = TAILQ_FIRST(&part->calls.batches), *next; b != NULL; b = next) {
+        next = TAILQ_NEXT(b, link);
+        if (!is_silent_for(b, OVERDUE_MS))
+            continue;
+        unlink_batch(b);
+        free_batch(b, true);
+    }
+}
+
 bool calls_need_lookup(struct partition *part)
 {
-    return !LIST_EMPTY(&part->calls.all) && (part->holder == 0 || is_forwarded(part) || calls_are_stalled(part));
+    bool may_be_outdated = is_forwarded(part) && partition_now_ms(part) >= part->looked_up_ms + FORWARDED_LOOKUP_MS;
+
+    return !LIST_EMPTY(&part->calls.all) && (part->holder == 0 || may_be_outdated || calls_are_stalled(part));
 }
 
 /* ---- starting ---- */

@@ -10,10 +10,13 @@ static void run_steps(void *arg)
     struct partition *part = arg;
 
     calls_step(part);
-    if (part->set->options.key != NULL)
+    if (part->set->options.key != NULL) {
         locator_step(part);
-    else
-        holder_step(part);
+        return;
+    }
+    holder_step(part);
+    if (part->set->options.waits_out_outages)
+        locator_list_step(part);
 }
 
 struct partition *partition_get(struct partitions *p, uint32_t index)

@@ -1,96 +1,272 @@
-/* Decides whether a gateway sends its calls through another gateway.  When calls stall it pings the holder, which tells a broken
- * link from a slow holder.  Calls are forwarded for as long as the pings fail. */
+/* Chooses the way on which calls reach their holder: directly, or through another gateway.  When calls fall silent, a ping on the
+ * present way tells a broken one from a slow holder.  If it fails, a round of pings tries each other gateway and then the direct
+ * way, and the calls move to the first on which the holder responds.  So nothing moves while the holder itself is down. */
+#include <sodium.h>
 #include <stdio.h>
 #include <string.h>
 
 #include "gateway/map/partitions/state.h"
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/sys/rand.h"
+#include "net/text/ascii.h"
 
-#define PING_TIMEOUT_MS 700u
-#define PING_EVERY_MS   1000u
+#define PING_TIMEOUT_MS     1000u /* the same on all ways, or a slow holder would make the calls move in circles */
+#define PING_EVERY_MS       1000u
+#define RECHECK_MS          2000u /* after the present way has proved to work */
+#define PINGS_TO_RETURN     3u    /* in a row, so that a link that loses many packets does not get the calls back */
+#define REGISTERS_PER_ROUND 4u
+#define REGISTER_WANTED_MS  20u
 
-/* The addresses of the members, and then those of the holders, which are known even without a response from partition 0. */
-static const char *gateway_at(const struct partitions *p, uint32_t position)
+#define RANK_NONE UINT64_MAX
+
+/* A ping tests the way to a gateway, so its result applies to all partitions which that gateway holds.  Returns the first of them
+ * from that index on, or NULL. */
+static struct partition *find_sibling(const struct partition *part, uint32_t index)
 {
-    if (position < p->placement.member_count)
-        return p->placement.members[position].member.address;
-    const struct partition *part = p->all[position - p->placement.member_count];
-
-    return part != NULL ? part->address : "";
+    for (; index < part->set->count; index++)
+        if (part->set->all[index] != NULL && part->set->all[index]->holder == part->holder)
+            return part->set->all[index];
+    return NULL;
 }
 
-/* Nothing changes if there is no further gateway. */
-static void use_next_gateway(struct partition *part)
+#define SIBLINGS_EACH(other, part)                                                                                                 \
+    for (struct partition *(other) = find_sibling(part, 0); (other) != NULL; (other) = find_sibling(part, (other)->index + 1))
+
+static void postpone_check(const struct partition *part, uint64_t delay_ms)
 {
-    const struct partitions *p = part->set;
-    struct forwarding *f = &part->forwarding;
-    uint32_t count = p->placement.member_count + p->count;
-
-    for (uint32_t i = 0; i < count; i++) {
-        const char *address = gateway_at(p, f->turns++ % count);
-
-        if (address[0] == '\0' || strcmp(address, part->address) == 0 || strcmp(address, f->through) == 0)
-            continue;
-        snprintf(f->through, sizeof f->through, "%s", address);
-        calls_redirect(part);
-        return;
-    }
+    SIBLINGS_EACH (other, part)
+        other->forwarding.next_check_ms = partition_now_ms(part) + delay_ms;
 }
 
-/* A ping tests the link to a gateway, so its result applies to all partitions which that gateway holds. */
-static void share_route(const struct partition *part)
+/* ---- the other gateways ---- */
+
+struct candidate {
+    uint64_t rank;
+    char address[ADDR_TEXT_MAX];
+};
+
+/* Each round has a random order, so that the callers spread.  The gateway that a tool asks for the holder responds, so it is first.
+ */
+static uint64_t rank_of(const struct partition *part, struct bytes address)
 {
-    const struct partitions *p = part->set;
+    uint8_t digest[crypto_shorthash_BYTES];
 
-    for (uint32_t i = 0; i < p->count; i++) {
-        struct partition *other = p->all[i];
+    _Static_assert(sizeof part->forwarding.order == crypto_shorthash_KEYBYTES, "the order is the key of a hash");
+    if (bytes_eq(address, bytes_str(part->set->locator.asked)))
+        return 1;
+    crypto_shorthash(digest, (const uint8_t *)address.p, address.n, part->forwarding.order);
+    return 2 + be64_get(digest) / 2;
+}
 
-        if (other == NULL || other->holder != part->holder || is_forwarded(other) == is_forwarded(part))
+static void consider(const struct partition *part, const char *addresses, struct candidate *next)
+{
+    for (struct bytes rest = bytes_str(addresses), address; bytes_split(&rest, ',', &address);) {
+        if (address.n == 0 || bytes_eq(address, bytes_str(part->address)))
             continue;
-        memcpy(other->forwarding.through, part->forwarding.through, sizeof other->forwarding.through);
-        if (is_forwarded(other)) {
-            calls_redirect(other);
-            partition_wake(other, 0);
+        uint64_t rank = rank_of(part, address);
+
+        if (rank > part->forwarding.tried_rank && rank < next->rank) {
+            next->rank = rank;
+            snprintf(next->address, sizeof next->address, "%.*s", (int)address.n, address.p);
         }
     }
 }
 
-static void on_ping_response(struct peer_call *c, int rc, const struct peer_entry *entries, uint32_t count)
+/* After the last gateway it is the direct way.  The holders are known even without a response from any gateway. */
+static struct candidate next_candidate(const struct partition *part)
 {
-    struct partition *part = CONTAINER_OF(c, struct partition, forwarding.ping);
+    const struct partitions *p = part->set;
+    struct candidate next = {.rank = RANK_NONE};
+
+    for (uint32_t i = 0; i < p->placement.member_count; i++)
+        consider(part, p->placement.members[i].member.address, &next);
+    for (uint32_t i = 0; i < p->count; i++)
+        if (p->all[i] != NULL)
+            consider(part, p->all[i]->address, &next);
+    consider(part, p->locator.learned, &next);
+    consider(part, p->locator.asked, &next);
+    return next;
+}
+
+/* A tool that has never reached a gateway finds the others as holders.  It starts again after a partition that does not exist. */
+static void look_up_other_holders(struct partition *part)
+{
+    struct partitions *p = part->set;
+    uint32_t *next = &part->forwarding.next_register;
+
+    if (*next == p->count || (*next != 0 && !p->all[*next - 1]->exists))
+        *next = 0;
+    for (uint32_t i = 0; i < REGISTERS_PER_ROUND && *next < p->count; i++) {
+        struct partition *other = partition_get(p, *next);
+
+        if (other == NULL)
+            return;
+        other->wanted_ms = max_u64(other->wanted_ms, partition_now_ms(part) + REGISTER_WANTED_MS);
+        partition_wake(other, 0);
+        ++*next;
+    }
+}
+
+/* ---- moving ---- */
+
+static void log_move(const struct partition *part, const char *through)
+{
+    if (!is_gateway(part->set) && !part->set->options.waits_out_outages)
+        return;
+    if (through[0] != '\0' && !is_forwarded(part))
+        log_info("the gateway at %s does not respond directly, so calls reach it through %s", part->address, through);
+    else if (through[0] == '\0' && is_forwarded(part))
+        log_info("calls reach the gateway at %s directly again", part->address);
+}
+
+static void use_way(struct partition *part, const char *through)
+{
+    log_move(part, through);
+    SIBLINGS_EACH (other, part) {
+        snprintf(other->forwarding.through, sizeof other->forwarding.through, "%s", through);
+        other->forwarding.direct_pings = 0;
+    }
+}
+
+/* The new way may be the old one, whose connections a firewall has forgotten. */
+static void leave_broken_way(struct partition *part, const char *through)
+{
+    use_way(part, through);
+    SIBLINGS_EACH (other, part)
+        calls_doubt_batches(other);
+}
+
+/* ---- pings ---- */
+
+/* Returns 0 if done() will be called.  `through` is empty for the direct way. */
+static int start_ping(struct partition *part, struct peer_call *ping, const char *through)
+{
+    ping->silence_ms = PING_TIMEOUT_MS;
+    ping->is_padded = true;
+    ping->asks_to_forward = through[0] != '\0';
+    peer_message_add(&ping->message, &(struct peer_entry){.kind = PEER_PING});
+    return peer_call_start(part->set, ping, ping->asks_to_forward ? through : part->address, part->index);
+}
+
+/* Any result from the holder will do, and a key gets DFS_EUNSUPPORTED.  Up to release 0.7.0, a forwarder seals the response itself,
+ * and also gives one if it knows no holder, so failing calls outweigh it. */
+static bool has_reached_holder(const struct partition *part, const struct peer_call *ping, const struct peer_entry *result)
+{
+    if (ping->response.header.sender == part->holder)
+        return true;
+    bool is_refuted = part->forwarding.tried_rank == 0 && part->calls.failures > 0;
+
+    return ping->asks_to_forward && result->kind == PEER_RESULT && result->rc == 0 && !is_refuted;
+}
+
+static void resend_overdue(const struct partition *part)
+{
+    SIBLINGS_EACH (other, part)
+        calls_resend_overdue(other);
+}
+
+static void on_checked(struct peer_call *c, int rc, const struct peer_entry *entries, uint32_t count);
+
+/* Pings the next way of the round that a ping can be sent on. */
+static void continue_round(struct partition *part)
+{
+    struct forwarding *f = &part->forwarding;
+
+    while (f->tried_rank != RANK_NONE && calls_are_silent(part)) {
+        struct candidate next = next_candidate(part);
+
+        f->tried_rank = next.rank;
+        memcpy(f->tried, next.address, sizeof f->tried);
+        f->check = (struct peer_call){.done = on_checked, .needs_new_connection = true};
+        if (start_ping(part, &f->check, f->tried) == 0) {
+            postpone_check(part, PING_TIMEOUT_MS + PING_EVERY_MS);
+            return;
+        }
+        peer_call_release(&f->check);
+    }
+    postpone_check(part, PING_EVERY_MS);
+}
+
+static void on_checked(struct peer_call *c, int rc, const struct peer_entry *entries, uint32_t count)
+{
+    struct partition *part = CONTAINER_OF(c, struct partition, forwarding.check);
+    struct forwarding *f = &part->forwarding;
+    bool works = rc == 0 && has_reached_holder(part, c, entries), is_present_way = f->tried_rank == 0;
+
+    (void)count;
+    peer_call_release(c);
+    if (works) {
+        postpone_check(part, RECHECK_MS);
+        if (is_present_way)
+            resend_overdue(part);
+        else
+            leave_broken_way(part, f->tried);
+        return;
+    }
+    if (is_present_way)
+        rand_bytes(f->order, sizeof f->order);
+    if (is_present_way && !is_gateway(part->set) && part->set->options.key == NULL)
+        look_up_other_holders(part);
+    continue_round(part);
+}
+
+static void check_present_way(struct partition *part)
+{
+    struct forwarding *f = &part->forwarding;
+
+    postpone_check(part, PING_TIMEOUT_MS + PING_EVERY_MS);
+    f->tried_rank = 0;
+    f->check = (struct peer_call){.done = on_checked};
+    int rc = start_ping(part, &f->check, f->through);
+
+    if (rc != 0)
+        on_checked(&f->check, rc, NULL, 0);
+}
+
+static void on_direct_ping(struct peer_call *c, int rc, const struct peer_entry *entries, uint32_t count)
+{
+    struct partition *part = CONTAINER_OF(c, struct partition, forwarding.direct_ping);
+    bool works = rc == 0 && c->response.header.sender == part->holder;
 
     (void)entries;
     (void)count;
-    if (rc == 0 && c->response.header.sender == part->holder) {
-        part->forwarding.through[0] = '\0';
-        share_route(part);
-    } else if (calls_are_stalled(part)) {
-        use_next_gateway(part);
-        share_route(part);
-    }
     peer_call_release(c);
-    partition_wake(part, 0);
+    SIBLINGS_EACH (other, part)
+        other->forwarding.direct_pings = works ? other->forwarding.direct_pings + 1 : 0;
+    if (part->forwarding.direct_pings >= PINGS_TO_RETURN)
+        use_way(part, "");
+}
+
+static void ping_directly(struct partition *part)
+{
+    struct forwarding *f = &part->forwarding;
+
+    SIBLINGS_EACH (other, part)
+        other->forwarding.next_direct_ms = partition_now_ms(part) + PING_EVERY_MS;
+    f->direct_ping = (struct peer_call){.done = on_direct_ping};
+    int rc = start_ping(part, &f->direct_ping, "");
+
+    if (rc != 0)
+        on_direct_ping(&f->direct_ping, rc, NULL, 0);
 }
 
 void forwarding_step(struct partition *part)
 {
-    struct forwarding *f = &part->forwarding;
+    const struct forwarding *f = &part->forwarding;
+    uint64_t now_ms = partition_now_ms(part);
 
-    if (!is_gateway(part->set) || part->holder == 0 || f->ping.http != NULL || partition_now_ms(part) < f->next_ping_ms)
+    if (part->holder == 0)
         return;
-    if (!is_forwarded(part) && !calls_are_stalled(part))
-        return;
-    f->next_ping_ms = partition_now_ms(part) + PING_EVERY_MS;
-    f->ping = (struct peer_call){.done = on_ping_response, .silence_ms = PING_TIMEOUT_MS};
-    peer_message_add(&f->ping.message, &(struct peer_entry){.kind = PEER_PING});
-    int rc = peer_call_start(part->set, &f->ping, part->address, part->index);
-    if (rc != 0)
-        on_ping_response(&f->ping, rc, NULL, 0);
+    if (f->check.http == NULL && now_ms >= f->next_check_ms && calls_are_silent(part))
+        check_present_way(part);
+    if (is_forwarded(part) && f->direct_ping.http == NULL && now_ms >= f->next_direct_ms)
+        ping_directly(part);
 }
 
 void forwarding_end(struct partition *part)
 {
-    peer_call_release(&part->forwarding.ping);
-    part->forwarding.through[0] = '\0';
+    peer_call_release(&part->forwarding.check);
+    peer_call_release(&part->forwarding.direct_ping);
+    part->forwarding = (struct forwarding){0};
 }

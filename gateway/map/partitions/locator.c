@@ -1,5 +1,6 @@
 /* Finds the holder for a tool with a key, which cannot read registers.  It asks one gateway until that fails or is of no help, and
- * then the next of those that the last response and the key name. */
+ * then the next of those that the last response and the key name.  A mount without a key asks only for the list of gateways,
+ * through which it may have to call. */
 #include <stdio.h>
 
 #include "gateway/map/partitions/state.h"
@@ -8,9 +9,10 @@
 #include "net/client/timing.h"
 #include "net/text/ascii.h"
 
-#define REFRESH_MS          5000u /* so that a tool knows of new gateways before the others are gone */
-#define LOOKUPS_PER_GATEWAY 8u    /* while the holder does not respond */
-#define FRESH_MS            1000u /* a gateway names another as the holder only if it has read the register since */
+#define REFRESH_MS          5000u  /* so that a tool knows of new gateways before the others are gone */
+#define LIST_REFRESH_MS     60000u /* the same without a key, where registers name further gateways */
+#define LOOKUPS_PER_GATEWAY 8u     /* while the holder does not respond */
+#define FRESH_MS            1000u  /* a gateway names another as the holder only if it has read the register since */
 /* A holder that has died is replaced well within this time.  One that is named for longer lives, so the way to it is blocked. */
 #define BLOCKED_MS          25000u
 
@@ -123,9 +125,14 @@ static void fail_if_blocked(struct partition *part)
     if (l->has_reached_holder || partition_now_ms(part) < l->named_ms + BLOCKED_MS)
         return;
     l->named_ms = partition_now_ms(part);
-    partition_set_trouble(part, "this host reaches the gateway at %s, but not the holder at %s; it must reach all gateways",
+    partition_set_trouble(part, "this host reaches the gateway at %s, but not the holder at %s, and no gateway forwards its calls",
                           l->asked, part->address);
     calls_fail(part, DFS_EUNAVAILABLE);
+}
+
+static bool lists_gateways(const struct peer_entry *entries, uint32_t count)
+{
+    return count == 1 && entries->kind == PEER_RESULT && entries->rc == 0 && count_of(entries->payload) != 0;
 }
 
 static void on_located(struct peer_call *c, int rc, const struct peer_entry *entries, uint32_t count)
@@ -134,7 +141,7 @@ static void on_located(struct peer_call *c, int rc, const struct peer_entry *ent
     struct partition *part = p->all[p->options.key->index];
     struct locator *l = &p->locator;
 
-    if (rc == 0 && (count != 1 || entries->kind != PEER_RESULT || entries->rc != 0 || count_of(entries->payload) == 0))
+    if (rc == 0 && !lists_gateways(entries, count))
         rc = DFS_EPROTO;
     if (rc != 0) {
         take_failure(part, rc);
@@ -143,7 +150,8 @@ static void on_located(struct peer_call *c, int rc, const struct peer_entry *ent
     if (l->learned[0] != '\0' && count_of(bytes_str(l->learned)) != count_of(entries->payload))
         log_info("the gateways are now %.*s", (int)entries->payload.n, entries->payload.p);
     snprintf(l->learned, sizeof l->learned, "%.*s", (int)entries->payload.n, entries->payload.p);
-    l->refresh_ms = partition_now_ms(part) + REFRESH_MS;
+    part->looked_up_ms = partition_now_ms(part);
+    l->refresh_ms = part->looked_up_ms + REFRESH_MS;
     if (p->options.on_gateways != NULL)
         p->options.on_gateways(p->options.gateways_arg, l->learned, l->asked);
     bool names_holder = entries->ticket.session != 0; /* end_lookup() frees the entries */
@@ -173,4 +181,29 @@ void locator_step(struct partition *part)
         end_lookup(part);
     else if (rc != 0)
         take_failure(part, rc);
+}
+
+static void on_listed(struct peer_call *c, int rc, const struct peer_entry *entries, uint32_t count)
+{
+    struct partitions *p = CONTAINER_OF(c, struct partitions, locator.call);
+    struct locator *l = &p->locator;
+
+    if (rc == 0 && lists_gateways(entries, count)) {
+        snprintf(l->learned, sizeof l->learned, "%.*s", (int)entries->payload.n, entries->payload.p);
+        l->refresh_ms = loop_now_ms(p->loop) + LIST_REFRESH_MS;
+    }
+    peer_call_release(c);
+}
+
+void locator_list_step(struct partition *part)
+{
+    struct locator *l = &part->set->locator;
+
+    if (l->call.http != NULL || part->holder == 0 || LIST_EMPTY(&part->calls.all) || partition_now_ms(part) < l->refresh_ms)
+        return;
+    l->refresh_ms = partition_now_ms(part) + REFRESH_MS;
+    l->call = (struct peer_call){.done = on_listed};
+    peer_message_add(&l->call.message, &(struct peer_entry){.kind = PEER_LOCATE});
+    if (peer_call_start(part->set, &l->call, first_hop(part), part->index) != 0)
+        peer_call_release(&l->call);
 }

@@ -33,6 +33,12 @@
 /* A holder that is gone is noticed by its register.  These timeouts only replace a connection that has silently broken. */
 #define PEER_SILENCE_MS      10000u
 #define PEER_TASK_SILENCE_MS 60000u
+#define PEER_REPORT_MS       (PEER_SILENCE_MS / 2) /* between the interim responses of a holder that runs a task */
+#define PEER_CONNECTIONS_MAX 1024u                 /* from one process to one gateway */
+
+/* Makes a request and its response larger than a jumbo frame, so that they fail on a link that loses only large packets.  As a
+ * header it is ignored by release 0.7.0, and takes nothing from the memory of keys. */
+#define PADDING_HEADER "x-dfs-padding"
 
 /* A request to the peer port of a gateway.  The caller zeroes it, adds entries to `message`, and sets done(). */
 struct peer_call {
@@ -40,7 +46,8 @@ struct peer_call {
     /* Once, never inside the start.  The entries are valid until peer_call_release(), which done() may call. */
     void (*done)(struct peer_call *c, int rc, const struct peer_entry *entries, uint32_t count);
     uint32_t silence_ms;  /* after which it times out; 0: PEER_SILENCE_MS */
-    bool asks_to_forward; /* a receiver that is not the holder passes the entries on */
+    bool asks_to_forward; /* a receiver that is not the holder passes the request on */
+    bool is_padded;       /* see PADDING_HEADER */
     bool uses_aes;        /* the receiver has offered it */
     bool is_relayed;      /* it goes to a relay loop */
     bool needs_new_connection;
@@ -85,13 +92,21 @@ struct mark_request {
     uint8_t sets; /* 1: sets the mark if it is missing */
 };
 
-/* How a gateway calls a holder that it cannot reach. */
+/* How this process calls a holder that it cannot reach. */
 #define FORWARD_QUERY "forward"
 struct forwarding {
     char through[ADDR_TEXT_MAX]; /* the gateway that forwards the calls; empty: they go to the holder */
-    struct peer_call ping;       /* to the holder */
-    uint64_t next_ping_ms;
-    uint32_t turns;
+
+    struct peer_call check; /* a ping on the present way, and after its failure on the others */
+    uint64_t next_check_ms;
+    char tried[ADDR_TEXT_MAX]; /* the `through` of that other way */
+    uint64_t tried_rank;       /* its place in the round; 0: it is the present way */
+    uint8_t order[16];         /* of the round */
+    uint32_t next_register;    /* in which a tool looks for another gateway */
+
+    struct peer_call direct_ping; /* while calls are forwarded */
+    uint64_t next_direct_ms;
+    uint32_t direct_pings; /* that have succeeded in a row */
 };
 
 enum tenure { TENURE_NONE, TENURE_CREATING, TENURE_OPENING, TENURE_HELD, TENURE_CLOSING };
@@ -249,7 +264,7 @@ struct write_check {
     uint32_t seconds;
 };
 
-/* How a tool with a key finds the holder. */
+/* How a tool with a key finds the holder, and how a mount learns of the other gateways. */
 struct locator {
     struct peer_call call;
     char asked[ADDR_TEXT_MAX];
@@ -295,16 +310,18 @@ struct permits {
     struct loop_timer sweep;
 };
 
-/* Its request zeroes it, and sets the first two fields. */
+/* Its request zeroes it, and sets the first three fields. */
 struct key_watch {
     struct partitions *set;
     void (*checked)(struct key_watch *w, int rc); /* about once a second, with a code of permit_wait.done() */
+    bool is_forwarded;                            /* a gateway that is not the holder then asks that */
 
     struct permit_wait wait;
     struct loop_timer timer;
 };
 
 struct peer_client {
+    struct loop *loop;
     struct http_client *http;
     struct resolver *resolver;
     uint64_t resolve_since_ms;
@@ -359,6 +376,7 @@ struct partitions {
     struct partitions *relay_loops[PARTITION_RELAY_LOOPS_MAX]; /* their proxies */
     struct permits permits;
     LIST_HEAD(, served_request) delayed;
+    uint32_t forwarded_key_requests; /* under way to holders */
     const char *sender; /* of the transaction that is running for the peer port, or NULL */
 
     /* The relay loops use these too. */
@@ -412,6 +430,12 @@ static inline enum journal_kind partitions_kind(const struct partitions *p)
 static inline bool is_forwarded(const struct partition *part)
 {
     return part->forwarding.through[0] != '\0';
+}
+
+/* The address to which the calls to its holder are sent. */
+static inline const char *first_hop(const struct partition *part)
+{
+    return is_forwarded(part) ? part->forwarding.through : part->address;
 }
 
 static inline uint64_t partition_now_ms(const struct partition *part)
@@ -562,6 +586,8 @@ bool write_check_has_failed(const struct partitions *p, uint32_t *kind);
 
 /* In place of holder_step(), for a tool with a key. */
 void locator_step(struct partition *part);
+/* Beside holder_step(), for a tool without a key that runs for long: keeps its list of gateways current. */
+void locator_list_step(struct partition *part);
 /* Appends the payload of the response to a PEER_LOCATE, and returns its ticket. */
 struct map_ticket locator_serve(const struct partition *part, struct text_buffer *out);
 
@@ -577,6 +603,12 @@ int calls_start(struct partition *part, struct partition_call *call, enum peer_e
 void calls_cancel(struct partition_call *call);
 /* Whether the last batch has failed, or a response is overdue. */
 bool calls_are_stalled(const struct partition *part);
+/* Whether calls wait, and the last batch has failed, or one has made no progress for half a second. */
+bool calls_are_silent(const struct partition *part);
+/* The way to the holder has been replaced: a batch that was sent on the old one is sent again unless it keeps making progress. */
+void calls_doubt_batches(struct partition *part);
+/* The holder responds to pings: sends again the batches whose silence it cannot have caused. */
+void calls_resend_overdue(struct partition *part);
 /* Whether calls wait, and their holder is unknown, has failed or is silent. */
 bool calls_need_lookup(struct partition *part);
 /* The holder has changed: what was sent to the previous one is sent again. */
@@ -610,6 +642,11 @@ void proxy_release(struct partition_proxy *x);
 /* DFS_ENOMEM. */
 int peer_client_init(struct partitions *p);
 void peer_client_release(struct partitions *p);
+/* *out is valid during this step of the loop.  DFS_EAGAIN: the name is being resolved.  Otherwise the errors of resolver_get(). */
+int peer_client_resolve(struct peer_client *c, const char *address, struct addr **out);
+/* The value of PADDING_HEADER, and its whole line.  Both are constant.  Any thread. */
+struct bytes peer_padding(void);
+struct bytes peer_padding_line(void);
 /* Returns 0 if done() will be called.  DFS_EAGAIN: the name is being resolved. */
 int peer_call_start(struct partitions *p, struct peer_call *c, const char *address, uint32_t index);
 /* Ends the call without done() if it is running, and frees its buffers. */

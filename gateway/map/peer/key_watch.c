@@ -12,13 +12,13 @@ static void on_permit(struct permit_wait *wait, int rc)
     w->checked(w, rc);
 }
 
-/* The main loop serves keys only as the holder. */
+/* The main loop serves keys only as the holder or as a forwarder. */
 static int check(struct key_watch *w)
 {
     struct bytes unused;
     int rc = DFS_ESTALE;
 
-    if (is_relay_loop(w->set) || w->set->all[w->wait.index]->tenure == TENURE_HELD)
+    if (is_relay_loop(w->set) || w->is_forwarded || w->set->all[w->wait.index]->tenure == TENURE_HELD)
         rc = permits_get(w->set, &w->wait, &unused);
     if (rc != DFS_EAGAIN)
         loop_timer_set(&w->timer, PERMIT_MS);

@@ -8,9 +8,10 @@
 #include "needle/err.h"
 #include "net/http/http_workers.h"
 
-#define CONNECTIONS_PER_GATEWAY 1024u
-#define CONNECTIONS_PER_RELAY   64u
-#define SHORT_RESPONSE_BYTES    4096u /* with the header, the fields of its entry and the tag */
+#define PADDING_NAME          PADDING_HEADER ": "
+#define PADDING_BYTES         9216u
+#define CONNECTIONS_PER_RELAY 64u
+#define SHORT_RESPONSE_BYTES  4096u /* with the header, the fields of its entry and the tag */
 
 /* What a worker loop needs for a call, and what it finds. */
 struct offloaded_peer_call {
@@ -25,6 +26,7 @@ static int open_client(struct peer_client *c, struct loop *loop, uint32_t connec
 {
     struct http_client_options o;
 
+    c->loop = loop;
     http_client_options_init(&o);
     o.loop = loop;
     o.max_per_address = connections;
@@ -41,7 +43,7 @@ static void close_client(struct peer_client *c)
 
 int peer_client_init(struct partitions *p)
 {
-    int rc = open_client(&p->client, p->loop, CONNECTIONS_PER_GATEWAY);
+    int rc = open_client(&p->client, p->loop, PEER_CONNECTIONS_MAX);
 
     if (rc == 0 && p->options.key != NULL)
         rc = open_client(&p->relay_client, p->loop, CONNECTIONS_PER_RELAY);
@@ -54,6 +56,38 @@ void peer_client_release(struct partitions *p)
 {
     close_client(&p->client);
     close_client(&p->relay_client);
+}
+
+int peer_client_resolve(struct peer_client *c, const char *address, struct addr **out)
+{
+    int rc = resolver_get(c->resolver, bytes_str(address), ADDR_OF_GATEWAY, c->resolve_since_ms, out);
+
+    if (rc != 0 && rc != DFS_EAGAIN) /* the next call asks the name server again */
+        c->resolve_since_ms = loop_now_ms(c->loop) + 1;
+    return rc;
+}
+
+static char padding_line[sizeof PADDING_NAME - 1 + PADDING_BYTES + 2];
+
+static void fill_padding_line(void)
+{
+    memset(padding_line, 'x', sizeof padding_line);
+    memcpy(padding_line, PADDING_NAME, sizeof PADDING_NAME - 1);
+    padding_line[sizeof padding_line - 2] = '\r';
+    padding_line[sizeof padding_line - 1] = '\n';
+}
+
+struct bytes peer_padding_line(void)
+{
+    static pthread_once_t once = PTHREAD_ONCE_INIT;
+
+    pthread_once(&once, fill_padding_line);
+    return bytes_of(padding_line, sizeof padding_line);
+}
+
+struct bytes peer_padding(void)
+{
+    return bytes_of(peer_padding_line().p + sizeof PADDING_NAME - 1, PADDING_BYTES);
 }
 
 static void on_head(void *arg, struct http_call *call, const struct http_head *head)
@@ -159,10 +193,8 @@ int peer_call_start(struct partitions *p, struct peer_call *c, const char *addre
     static const struct http_call_ops ops = {.on_head = on_head, .on_body = on_body, .on_done = on_done};
     struct peer_client *client = c->is_relayed ? &p->relay_client : &p->client;
     struct addr *addr;
-    int rc = resolver_get(client->resolver, bytes_str(address), ADDR_OF_GATEWAY, client->resolve_since_ms, &addr);
+    int rc = peer_client_resolve(client, address, &addr);
 
-    if (rc != 0 && rc != DFS_EAGAIN) /* the next call asks the name server again */
-        client->resolve_since_ms = loop_now_ms(p->loop) + 1;
     if (rc != 0)
         return rc;
     c->header = (struct peer_header){.partition = index, .sender = is_gateway(p) ? p->options.client->holder : 0};
@@ -181,6 +213,7 @@ int peer_call_start(struct partitions *p, struct peer_call *c, const char *addre
         .addr = addr,
         .method = HTTP_POST,
         .target = target_of(c),
+        .headers = c->is_padded ? peer_padding_line() : BYTES_NONE,
         .body = &c->message.sealed,
         .body_count = 1,
         .room = offer_room,

@@ -324,6 +324,15 @@ int peer_reader_open(struct peer_reader *r, size_t bytes, struct peer_entry entr
     return open_body(r, r->body->data + PEER_HEADER_BYTES, entries, count);
 }
 
+int peer_reader_sealed(const struct peer_reader *r, struct bytes out[2])
+{
+    if (r->body == NULL || r->received_bytes != r->body_bytes)
+        return DFS_EPROTO;
+    out[0] = bytes_of(r->head, sizeof r->head);
+    out[1] = bytes_of(r->body->data, r->body_bytes);
+    return 0;
+}
+
 void peer_reader_release(struct peer_reader *r)
 {
     peer_buffer_unref(r->body);

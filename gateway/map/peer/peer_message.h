@@ -124,6 +124,9 @@ int peer_reader_finish(struct peer_reader *r, struct peer_entry entries[PEER_ENT
 /* Instead of those three, for a message that the caller has received into the first so many bytes of r->body.  It does not use the
  * pool, so any thread may call it.  The errors are theirs. */
 int peer_reader_open(struct peer_reader *r, size_t bytes, struct peer_entry entries[PEER_ENTRIES_MAX], uint32_t *count);
+/* Instead of peer_reader_finish(): the header and the body of the complete message, still sealed.  They are valid until the
+ * release.  DFS_EPROTO. */
+int peer_reader_sealed(const struct peer_reader *r, struct bytes out[2]);
 void peer_reader_release(struct peer_reader *r);
 
 /* A running gateway, as heartbeats describe it. */

@@ -12,7 +12,6 @@
 /* Requests with a key carry the contents of files, so they have a limit of their own.  Its last quarter is for small requests. */
 #define KEY_BYTES_MAX     (256u << 20)
 #define SMALL_BYTES       (256u << 10)
-#define REPORT_MS         (PEER_SILENCE_MS / 2)
 #define RELAY_REPORT_MS   (RELAY_PATIENCE_MS / 4)
 
 /* ---- memory ---- */
@@ -36,7 +35,7 @@ static size_t counted_part(const struct served_request *q, size_t bytes)
     return has_key(q) && bytes <= UNCOUNTED_BYTES ? 0 : bytes;
 }
 
-static bool charge(struct served_request *q, size_t bytes)
+bool peer_request_charge(struct served_request *q, size_t bytes)
 {
     size_t limit = limit_for(q, q->charged_bytes + bytes);
     size_t added = counted_part(q, q->charged_bytes + bytes) - counted_part(q, q->charged_bytes);
@@ -70,7 +69,7 @@ static void discard_body(struct served_request *q, int refusal)
 /* A holder that cannot tell commits no removal either. */
 static bool may_be_removed(const struct served_request *q, int rc)
 {
-    if (is_relay_loop(q->partitions))
+    if (is_relay_loop(q->partitions) || q->forwarded.is_sent)
         return rc != 0;
     return rc == DFS_EDENIED || q->part->tenure != TENURE_HELD;
 }
@@ -90,7 +89,7 @@ static void announce_data(struct served_request *q)
 static void on_key_checked(struct key_watch *w, int rc)
 {
     struct served_request *q = CONTAINER_OF(w, struct served_request, watch);
-    bool is_receiving = q->calls == NULL;
+    bool is_receiving = q->calls == NULL && !q->forwarded.is_sent;
 
     if (is_receiving && rc != 0)
         discard_body(q, rc);
@@ -107,7 +106,7 @@ static void on_key_checked(struct key_watch *w, int rc)
 /* DFS_EAGAIN: the body must wait. */
 static int watch_key(struct served_request *q)
 {
-    q->watch = (struct key_watch){.set = q->partitions, .checked = on_key_checked};
+    q->watch = (struct key_watch){.set = q->partitions, .checked = on_key_checked, .is_forwarded = q->asks_to_forward};
     int rc = key_watch_start(&q->watch, &q->reader.header, q->reader.body_bytes > UNCOUNTED_BYTES);
 
     q->is_paused = rc == DFS_EAGAIN;
@@ -122,6 +121,16 @@ static int watch_key(struct served_request *q)
 
 /* ---- responding ---- */
 
+void peer_request_reply(struct served_request *q, struct bytes sealed, bool is_secret_old)
+{
+    http_reply_begin(q->http, 200);
+    if (is_secret_old)
+        http_reply_header(q->http, OLD_SECRET_HEADER, BYTES_LIT("1"));
+    if (q->is_padded)
+        http_reply_header(q->http, PADDING_HEADER, peer_padding());
+    http_reply_bytes(q->http, sealed);
+}
+
 void peer_request_respond(struct served_request *q)
 {
     struct partitions *p = q->partitions;
@@ -132,14 +141,10 @@ void peer_request_respond(struct served_request *q)
     header.offers_aes = owner->has_aes;
     if (q->reader.header.sender != 0)
         partitions_note_company(p);
-    if (peer_message_seal(&q->response, &p->buffers, q->reader.secret, &header, &q->reader.header) == 0) {
-        http_reply_begin(q->http, 200);
-        if (has_old_secret(q))
-            http_reply_header(q->http, OLD_SECRET_HEADER, BYTES_LIT("1"));
-        http_reply_bytes(q->http, q->response.sealed);
-    } else {
+    if (peer_message_seal(&q->response, &p->buffers, q->reader.secret, &header, &q->reader.header) == 0)
+        peer_request_reply(q, q->response.sealed, has_old_secret(q));
+    else
         http_reply_empty(q->http, 503);
-    }
     http_req_drop(q->http);
 }
 
@@ -147,7 +152,7 @@ void peer_request_add_response(struct served_request *q, struct peer_entry entry
 {
     if (q->payload_bytes + entry.payload.n > MAP_RESPONSE_MAX)
         entry = (struct peer_entry){.kind = PEER_NO_ROOM, .position = entry.position};
-    if (has_key(q) && entry.payload.n != 0 && !charge(q, entry.payload.n))
+    if (has_key(q) && entry.payload.n != 0 && !peer_request_charge(q, entry.payload.n))
         entry = (struct peer_entry){.kind = PEER_RESULT, .rc = DFS_ESTALE, .position = entry.position};
     if (entry.rc == DFS_ESTALE && q->lacks_memory && is_relay_loop(q->partitions))
         entry.rc = DFS_EBUSY; /* so that the overload does not move to the holder */
@@ -250,7 +255,7 @@ void served_call_end(struct served_call *c, struct peer_entry result)
 bool partition_task_reserve(struct partition_task *task, size_t bytes)
 {
     struct served_call *c = CONTAINER_OF(task, struct served_call, task);
-    bool has_room = charge(c->request, bytes);
+    bool has_room = peer_request_charge(c->request, bytes);
 
     c->reserved_bytes += has_room ? bytes : 0;
     return has_room;
@@ -304,7 +309,7 @@ static struct partitions *partitions_of(const struct http_req *r)
 static void plan_report(struct served_request *q)
 {
     if (!loop_timer_pending(&q->report))
-        loop_timer_set(&q->report, is_relay_loop(q->partitions) ? RELAY_REPORT_MS : REPORT_MS);
+        loop_timer_set(&q->report, is_relay_loop(q->partitions) ? RELAY_REPORT_MS : PEER_REPORT_MS);
 }
 
 /* Its contents may take long to reach the volume servers or to come from them, and the sender would send the request again. */
@@ -345,7 +350,7 @@ static size_t on_filled(struct http_req *r, size_t n)
     size_t room_bytes = peer_reader_room(&q->reader, &room);
 
     CHECK(n <= room_bytes);
-    if (!charge(q, n))
+    if (!peer_request_charge(q, n))
         return 0;
     int rc = peer_reader_feed(&q->reader, bytes_of(room, n));
 
@@ -376,6 +381,8 @@ void peer_request_begin(struct http_req *r)
     }
     *q = (struct served_request){.partitions = p, .http = r, .secrets = peer_keyring_get(p)};
     loop_timer_init(&q->report, r->loop, report_progress, q);
+    q->asks_to_forward = bytes_eq(r->head.query, BYTES_LIT(FORWARD_QUERY));
+    q->is_padded = http_header_get(&r->head, PADDING_HEADER).n != 0;
     q->reader.pool = &p->buffers;
     q->reader.secret = q->secrets.current;
     q->reader.other_secret = secrets_phase(&q->secrets) != SECRET_SINGLE ? q->secrets.other : NULL;
@@ -409,7 +416,7 @@ static int take_entries(struct served_request *q, struct bytes in)
 {
     if (q->refusal != 0)
         return q->http->body_bytes <= PEER_HEADER_BYTES + q->reader.body_bytes ? 0 : DFS_EPROTO;
-    if (charge(q, in.n))
+    if (peer_request_charge(q, in.n))
         return peer_reader_feed(&q->reader, in);
     if (!is_relay_loop(q->partitions))
         return DFS_EBUSY;
@@ -474,4 +481,5 @@ void peer_request_close(struct http_req *r)
     peer_reader_release(&q->reader);
     key_watch_release(&q->watch);
     peer_message_release(&q->response);
+    peer_buffer_unref(q->forwarded.response);
 }

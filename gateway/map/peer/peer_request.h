@@ -23,6 +23,16 @@ struct served_call {
     uint64_t deadline_ms; /* for a valid permit */
 };
 
+/* A request that this gateway passes on to the holder. */
+struct forwarded_request {
+    bool is_sent; /* from then on its body is borrowed */
+    struct http_call *http;
+    struct loop_timer timer;
+    struct peer_buffer *response;
+    size_t response_bytes;
+    bool has_old_secret; /* in the holder's opinion */
+};
+
 struct served_request {
     struct partitions *partitions; /* of its loop */
     struct partition *part;        /* NULL on a relay loop */
@@ -30,6 +40,7 @@ struct served_request {
     struct peer_reader reader;
     struct peer_secrets secrets; /* at its start */
     struct key_watch watch;
+    bool asks_to_forward, is_padded;
     bool is_paused;    /* until its key has been checked */
     int refusal;       /* not 0: its body is discarded, and this is the result of every entry */
     bool lacks_memory; /* it has met a limit */
@@ -39,7 +50,7 @@ struct served_request {
     struct peer_message response;
     size_t payload_bytes; /* in the response */
     struct bytes site;    /* of its sender; empty if it has named none */
-    struct peer_call forwarded;
+    struct forwarded_request forwarded;
     struct loop_timer report; /* of a request that moves contents */
     struct loop_timer delay;  /* of its response */
     LIST_ENTRY(served_request) delayed_link;
@@ -63,8 +74,10 @@ void peer_request_close(struct http_req *r);
 /* Decodes a complete request that has no refusal, and returns the number of its entries, each of which then needs one
  * response.  0: the request has been rejected. */
 uint32_t peer_request_open(struct served_request *q, struct peer_entry entries[PEER_ENTRIES_MAX]);
-/* Gives a request with a refusal this response for every entry. */
+/* Gives a request that has not been opened this response for every entry. */
 void peer_request_refuse(struct served_request *q, struct peer_entry entry);
+/* Counts memory that the request keeps until it closes.  Returns false if the peer port has no room. */
+bool peer_request_charge(struct served_request *q, size_t bytes);
 /* Whether its secret has not been dropped since its start. */
 bool peer_request_is_authentic(const struct served_request *q);
 
@@ -80,6 +93,8 @@ void peer_request_add_response(struct served_request *q, struct peer_entry entry
 void peer_request_add_result(struct served_request *q, uint32_t position, int rc, struct bytes payload);
 /* Instead of those: sends q->response as it is. */
 void peer_request_respond(struct served_request *q);
+/* Instead of that: sends a sealed response, which is borrowed until the request closes. */
+void peer_request_reply(struct served_request *q, struct bytes sealed, bool is_secret_old);
 /* Before the response to the last entry: nothing is sent until so much time has passed. */
 void peer_request_delay(struct served_request *q, uint64_t delay_ms);
 /* Closes the connections of the delayed requests, whose senders then repeat them at the next holder. */
@@ -87,5 +102,7 @@ void peer_requests_abort_delayed(struct partitions *p);
 
 /* task_server.c: serves a complete request on a relay loop. */
 void task_server_serve(struct served_request *q);
+/* forwarder.c: passes a complete request that has no refusal on to the holder of its partition. */
+void forwarder_serve(struct served_request *q);
 
 #endif

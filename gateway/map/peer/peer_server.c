@@ -221,7 +221,7 @@ static void refuse_entries(struct served_request *q)
 {
     struct peer_entry entry = {.kind = PEER_RESULT, .rc = q->refusal};
 
-    if (q->part->tenure != TENURE_HELD) {
+    if (q->part->tenure != TENURE_HELD && !(q->asks_to_forward && q->refusal == DFS_EDENIED)) {
         want(q->part);
         entry = (struct peer_entry){.kind = PEER_NOT_HOLDER};
     }
@@ -272,38 +272,6 @@ static void run_entry(struct served_request *q, struct served_call *c, const str
     }
 }
 
-/* ---- forwarding ---- */
-
-/* The forwarded request does not ask for this again, so there is one hop at most. */
-static bool should_forward(const struct served_request *q)
-{
-    return bytes_eq(q->http->head.query, BYTES_LIT(FORWARD_QUERY)) && !has_key(q) && q->part->holder != 0;
-}
-
-static void on_forwarded(struct peer_call *c, int rc, const struct peer_entry *entries, uint32_t count)
-{
-    struct served_request *q = CONTAINER_OF(c, struct served_request, forwarded);
-
-    for (uint32_t i = 0; rc == 0 && i < count; i++)
-        peer_message_add(&q->response, &entries[i]);
-    for (uint32_t i = 0; rc != 0 && i < q->unfinished; i++) /* they may have run, and the sender repeats them */
-        peer_message_add(&q->response, &(struct peer_entry){.kind = PEER_RESULT, .rc = DFS_ESTALE, .position = i});
-    peer_call_release(c);
-    peer_request_respond(q);
-}
-
-/* The entries keep their tickets, so a change runs once by whichever way it arrives. */
-static void forward(struct served_request *q, const struct peer_entry *entries, uint32_t count)
-{
-    want(q->part);
-    q->forwarded.done = on_forwarded;
-    for (uint32_t i = 0; i < count; i++)
-        peer_message_add(&q->forwarded.message, &entries[i]);
-    int rc = peer_call_start(q->partitions, &q->forwarded, q->part->address, q->part->index);
-    if (rc != 0)
-        on_forwarded(&q->forwarded, rc, NULL, 0);
-}
-
 /* ---- the port ---- */
 
 static void serve(struct served_request *q)
@@ -314,14 +282,15 @@ static void serve(struct served_request *q)
         refuse_entries(q);
         return;
     }
+    if (q->asks_to_forward && q->part->tenure != TENURE_HELD) {
+        want(q->part);
+        forwarder_serve(q);
+        return;
+    }
     uint32_t count = peer_request_open(q, entries);
 
     if (count == 0)
         return;
-    if (should_forward(q)) {
-        forward(q, entries, count);
-        return;
-    }
     if (entries[count - 1].kind == PEER_SITE)
         q->site = entries[count - 1].payload;
     for (uint32_t i = 0; i < count; i++)

@@ -122,7 +122,7 @@ static void on_probed(struct peer_call *c, int rc, const struct peer_entry *entr
 
 static void start_probe(struct relay *r)
 {
-    r->probe = (struct peer_call){.done = on_probed};
+    r->probe = (struct peer_call){.done = on_probed, .is_padded = true};
     int rc = send_task(r, &r->probe, BYTES_NONE, BYTES_NONE);
 
     if (rc == DFS_EAGAIN) /* its name is being resolved */
