@@ -208,6 +208,22 @@ void node_status(const struct node *n, struct peer_status *out)
 
 /* ---- Raft ---- */
 
+/* Ticks come ten times per election timeout, so a gap of half of one is a pause of this thread. */
+static uint64_t running_ms(struct node *n)
+{
+    uint64_t now_ms = loop_now_ms(n->loop), timeout_ms = n->options.election_timeout_ms;
+
+    if (n->timed_ms != 0 && now_ms > n->timed_ms + timeout_ms / 2)
+        n->paused_ms += now_ms - n->timed_ms - timeout_ms / 10;
+    n->timed_ms = now_ms;
+    return now_ms - n->paused_ms;
+}
+
+void node_set_time(struct node *n)
+{
+    consensus_set_time(&n->consensus, running_ms(n));
+}
+
 static void on_send(void *arg, uint64_t to, struct bytes message)
 {
     struct node *n = arg;
@@ -238,7 +254,7 @@ static void on_message(void *arg, struct peer *from, uint64_t to_id, struct byte
 
     if (!node_runs(n) || !node_is_with(n, from) || to_id != n->raftlog.self_id || node_has_lost_entries(n, from))
         return;
-    consensus_set_time(&n->consensus, loop_now_ms(n->loop));
+    node_set_time(n);
     n->peers.rejected += !consensus_receive(&n->consensus, from->status.id, message);
 }
 
@@ -255,7 +271,7 @@ void node_start_log(struct node *n)
     struct consensus *c = &n->consensus;
     struct consensus_options o = {n->options.election_timeout_ms, SNAPSHOT_ENTRIES, on_send, on_applied, n};
 
-    if (consensus_start(c, &n->raftlog, &o, loop_now_ms(n->loop)) != 0)
+    if (consensus_start(c, &n->raftlog, &o, running_ms(n)) != 0)
         return;
     n->keeps_file = c->state.feature_version == FEATURE_STATE_FILE && member_list_votes_alone(&c->member_list, n->raftlog.self_id);
     n->file_ids = c->state.ids;
@@ -339,7 +355,7 @@ static void on_written(struct work *w)
         return;
     n->unannounced &= n->write_rc != 0;
     raftlog_written(&n->raftlog, n->write_rc == 0);
-    consensus_set_time(&n->consensus, loop_now_ms(n->loop));
+    node_set_time(n);
     consensus_written(&n->consensus);
 }
 

@@ -38,6 +38,7 @@ struct node {
     enum node_phase phase;
     uint64_t phase_ms;
     char halted[RAFT_TEXT_MAX]; /* why it is superseded or halted */
+    uint64_t timed_ms, paused_ms; /* node_set_time(): its last call, and what it has left out */
     uint64_t incarnation;
     uint64_t question; /* peer_status.h */
     uint64_t asked;    /* sum of the incarnations of the peers that were asked */
@@ -90,6 +91,9 @@ void node_set_phase(struct node *n, enum node_phase phase);
 /* Moves to NODE_SUPERSEDED or NODE_HALTED, unless it is there already, and logs the sentence. */
 void node_halt(struct node *n, enum node_phase phase, const char *fmt, ...) __attribute__((format(printf, 3, 4)));
 
+/* Call before the functions of consensus.h.  Raft's time leaves out the pauses of this thread, in which it could hear nobody, so a
+ * pause of all masters causes no election. */
+void node_set_time(struct node *n);
 /* Runs Raft on n->raftlog.  A failure shows in n->consensus.rc. */
 void node_start_log(struct node *n);
 /* Drops the log from memory; the file stays until another one is written. */

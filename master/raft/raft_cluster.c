@@ -314,7 +314,7 @@ static void act(struct raft_cluster *g)
     n->volumes = g->volumes;
     if (g->out_of_memory)
         node_halt(n, NODE_HALTED, NODE_NO_MEMORY_TEXT);
-    consensus_set_time(&n->consensus, loop_now_ms(n->loop));
+    node_set_time(n);
     bootstrap_step(n);
     propose_incoming(g);
     change_members(g);
@@ -368,7 +368,7 @@ static void on_tick(void *arg)
     struct raft_cluster *g = arg;
     struct node *n = &g->node;
 
-    consensus_set_time(&n->consensus, loop_now_ms(n->loop));
+    node_set_time(n);
     if (node_runs(n))
         consensus_tick(&n->consensus);
     clock_vote_step(n);

@@ -152,11 +152,12 @@ def the_leader_stays(c):
             s.volume_nodes[0].kill()
 
         def pauses_of_all_nodes():
-            for _ in range(3):
+            for seconds in 1.2, 1.5, 4:
                 for node in s.everybody():
                     node.freeze()
-                time.sleep(4)
-                for node in s.everybody():
+                time.sleep(seconds)
+                for node in sorted(s.everybody(), key=lambda x: x is leader):
+                    time.sleep(0.05)
                     node.thaw()
                 time.sleep(2)
 
@@ -166,11 +167,16 @@ def the_leader_stays(c):
         def a_follower_loses_packets():
             simulation.drop_around(first.host, 30)
 
-        def little_loss():
-            simulation.drop_around(s.leader().host, 5)
+        def a_little_loss_during_checks():
+            """The Raft port is spared, because the simulated TCP recovers small writes more slowly than Linux does."""
+            for port in leader.port, leader.grpc:
+                simulation.drop_packets(None, leader.host, port, 10)
+            for _ in range(5):
+                s.volume_nodes[1].restart()
+                time.sleep(2)
 
-        for event in (pauses_of_all_nodes, a_follower_flaps, a_follower_loses_packets, one_follower_complains, none_is_better, little_loss,
-                      a_slow_link_while_a_server_is_lost):
+        for event in (pauses_of_all_nodes, a_follower_flaps, a_follower_loses_packets, one_follower_complains, none_is_better,
+                      a_little_loss_during_checks, a_slow_link_while_a_server_is_lost):
             hand_to(s, leader)
             before = term(leader)
             event()
@@ -198,6 +204,7 @@ def an_unsteady_leader_does_not_return(c):
         c.equal('and its successor stays', term(s.leader(s.others(victim))), before)
 
 
+os.environ['OPENSSL_CONF'] = os.devnull  # a system's own choice of curves can make the handshakes several times as expensive
 o = arguments(__doc__)
 checks = Checks()
 pace.economize()
