@@ -269,6 +269,14 @@ static void reword(const struct cluster_check *e, struct finding *verdict, struc
     }
 }
 
+static void say_why_tolerated(const struct findings *all, struct finding *f)
+{
+    if (all->faulty_nodes == 0)
+        finding_say(f->doing, "No node has been found to be worse than the others, so all stay in use.");
+    else
+        finding_say(f->doing, "So a second node looks faulty. It stays in use while clients would fare worse without it.");
+}
+
 void faulty_nodes_reword_findings(const struct cluster_check *e)
 {
     struct findings *all = e->out;
@@ -278,8 +286,8 @@ void faulty_nodes_reword_findings(const struct cluster_check *e)
 
         if (cause != NULL && (cause->faults & FAULT_NODE) != 0)
             reword(e, &all->list[cause - all->list], f);
-        else if (cause == NULL && f->kind == FINDING_UNREACHABLE && all->faulty_nodes == 0 && f->doing[0] == '\0')
-            finding_say(f->doing, "No node has been found to be worse than the others, so all stay in use.");
+        else if (cause == NULL && f->kind == FINDING_UNREACHABLE && f->doing[0] == '\0')
+            say_why_tolerated(all, f);
     }
 }
 

@@ -87,19 +87,6 @@ void session_review_links(struct controller *k)
     links_review(k, review_server);
 }
 
-const char *session_why_excluded(const struct data_node *n)
-{
-    if (n->session == NULL || n->session->exclusion <= EXCLUSION_TENTATIVE)
-        return NULL;
-    if (n->session->exclusion == EXCLUSION_SLOW)
-        return "its disks are much slower than those of its peers";
-    if (n->session->exclusion == EXCLUSION_CLOCK)
-        return "its clock is wrong";
-    if (n->session->exclusion == EXCLUSION_FAULTY)
-        return "its work fails";
-    return "the network between it and another volume server has failed";
-}
-
 static void on_pinged(void *arg, enum grpc_status status, struct bytes message, const ProtobufCMessage *response)
 {
     struct session *a = arg;

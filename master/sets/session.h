@@ -22,8 +22,6 @@ void session_tick(struct session *a, uint64_t paused_ms);
 void session_note_step_down(struct session *a, uint32_t volume_id);
 /* Judges the servers, excludes faulty ones, and readmits them (links.h). */
 void session_review_links(struct controller *k);
-/* Why the server is excluded from writes, as a static clause; NULL if it is not. */
-const char *session_why_excluded(const struct data_node *n);
 /* Whether the server is much slower than its peers (slow_servers.h). */
 bool session_is_slow(const struct data_node *n);
 

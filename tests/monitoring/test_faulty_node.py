@@ -127,6 +127,36 @@ def the_leader_does_not_hear_a_running_server(c):
         check_other_views(c, s, victim)
 
 
+def the_peer_port_of_a_gateway_is_blocked(c):
+    with healed() as s:
+        victim = s.followers()[0]
+        block(victim, victim.peer_port)
+        check_report(c, s, victim, str(victim.peer_port))
+        check_other_views(c, s, victim)
+
+
+def a_link_flaps(c):
+    with healed() as s:
+        victim = s.followers()[0]
+        for _ in range(3):
+            simulation.drop_around(victim.host)
+            write(s.others(victim)[0], 6)
+            network.heal()
+            write(s.others(victim)[0], 4)
+        text = status(s.nodes)[1]
+        c.ok('the hold-down is explained', re.match(rf'The node {victim.volume} is held down, .* must first work for \d+ s', text), text)
+
+
+def two_nodes_are_faulty(c):
+    with healed() as s:
+        for node in s.followers():
+            block(node, node.vport, node.vgrpc)
+        write(s.leader(), SETTLE_S)
+        code, text = status(s.nodes)
+        c.ok('nothing is to be started or drained', code != 0 and not re.search('Start |drain', text), text)
+        c.ok('it says that two look faulty', re.search('2 nodes look faulty|a second node looks faulty', text), text)
+
+
 def the_first_master_hangs_and_the_leader_is_not_listed(c):
     with healed() as s:
         leader, (first, second) = s.leader(), s.followers()
@@ -159,5 +189,7 @@ with make_network() as network, secured(o.dfs, network), EveryService(o.dfs, net
     write(cluster[0], 1)
     run_cases(checks, [the_ports_of_a_volume_server_are_blocked, a_node_reaches_no_other_volume_server,
                        the_leader_does_not_hear_a_running_server, a_leader_that_hears_no_server_suspects_itself,
+                       a_link_flaps, two_nodes_are_faulty,
+                       the_peer_port_of_a_gateway_is_blocked,
                        the_first_master_hangs_and_the_leader_is_not_listed])
 checks.done()
