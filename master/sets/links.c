@@ -494,6 +494,13 @@ void links_review(struct controller *k, void (*changed)(struct session *a))
             changed(n->session);
 }
 
+bool links_takes_all_roles(const struct session *a)
+{
+    if (a->links.cause == VERDICT_SLOW)
+        return a->controller->ticked_ms >= a->links.excluded_ms + RECOVERY_MS;
+    return a->links.cause != VERDICT_NONE;
+}
+
 void links_forget(struct controller *k)
 {
     TOPOLOGY_FOREACH_NODE (n, k->topology)

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "master/master.h"
+#include "master/sets/links.h"
 
 /* A holder renews several times within this time. */
 #define CALLED_LATELY_MS 3500u
@@ -100,7 +101,7 @@ static void list_faulty(struct controller *k, enum gateway_service service)
 
         if (address[0] == '\0' || n->session == NULL)
             continue;
-        if (n->session->links.cause == VERDICT_NONE)
+        if (!links_takes_all_roles(n->session))
             healthy += session_is_responsive(n->session);
         else if (node_roles_is_running(n->session))
             faulty += add_faulty(f, address);
@@ -121,7 +122,7 @@ void node_roles_review_gateways(struct controller *k)
         const struct session *a = node_roles_find(k, daemon_of_service(g->service), g->address);
         bool is_blamed_for_gateway = a != NULL && a->links.cause == VERDICT_FAILED_WORK && a->links.blamed_ms == 0;
 
-        g->is_on_faulty_node = a != NULL && a->links.cause != VERDICT_NONE && !is_blamed_for_gateway;
+        g->is_on_faulty_node = a != NULL && links_takes_all_roles(a) && !is_blamed_for_gateway;
         if (a != NULL)
             gateway_links_note_call(&k->gateways, g->service, g->address, 0, k->ticked_ms);
     }

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "master/master.h"
+#include "master/sets/links.h"
 #include "master/sets/node_roles.h"
 
 #define SAY(text, ...) (void)snprintf((text), sizeof(text), __VA_ARGS__)
@@ -101,7 +102,7 @@ bool verdict_on_master(const struct master_server *m, const char *address, struc
 {
     const struct session *a = node_roles_find(m->controller, OWN_MASTER, address);
 
-    return a != NULL && verdict_on_server(m, a->node, out);
+    return a != NULL && links_takes_all_roles(a) && verdict_on_server(m, a->node, out);
 }
 
 static bool verdict_on_lone_gateway(const struct controller *k, const struct linked_gateway *g, struct verdict *out)

@@ -35,7 +35,8 @@ struct verdict {
 };
 
 /* Each returns whether the node is faulty, and then fills in *out, which may be NULL.  The last two find the node by the address of
- * its master ("host:port"), or by the peer address of its gateway. */
+ * its master ("host:port"), or by the peer address of its gateway.  Slow disks count against a master only once they have
+ * proved not to be merely busy. */
 bool verdict_on_server(const struct master_server *m, const struct data_node *n, struct verdict *out);
 bool verdict_on_master(const struct master_server *m, const char *address, struct verdict *out);
 bool verdict_on_gateway(const struct master_server *m, const char *address, struct verdict *out);

@@ -31,7 +31,7 @@ static struct partition *find_sibling(const struct partition *part, uint32_t ind
 }
 
 #define SIBLINGS_EACH(other, part)                                                                                                 \
-    for (struct partition *(other) = find_sibling(part, 0); (other) != NULL; (other) = find_sibling(part, (other)->index + 1))
+    for (struct partition * (other) = find_sibling(part, 0); (other) != NULL; (other) = find_sibling(part, (other)->index + 1))
 
 static void postpone_check(const struct partition *part, uint64_t delay_ms)
 {
