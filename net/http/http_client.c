@@ -1,5 +1,6 @@
 /* Calls, addresses, and who waits for whom. */
 #include "net/http/http_client_internal.h"
+#include "net/http/http_client_tls.h"
 
 #include <stdlib.h>
 
@@ -555,6 +556,13 @@ bool http_client_is_unreached(struct http_client *c, const struct addr *name)
     struct client_peer *peer;
 
     return peer_get(c, name, &peer) == 0 && peer->is_unreached;
+}
+
+bool http_client_is_tls_rejected(struct http_client *c, const struct addr *name)
+{
+    struct client_peer *peer;
+
+    return peer_get(c, name, &peer) == 0 && peer->is_unreached && peer->is_tls_rejected;
 }
 
 /* ---- the outside ---- */

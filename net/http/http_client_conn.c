@@ -334,6 +334,7 @@ void client_conn_open(struct client_peer *peer, struct http_call *call)
         return;
     conn->first = peer->to.first;
     peer->is_unreached = true;
+    peer->is_tls_rejected = false;
     c->stats.connects++;
     rc = conn_connect(conn);
     if (rc != 0) {
@@ -370,7 +371,10 @@ static void note_reached(struct client_conn *conn)
 
 static void conn_connected(struct client_conn *conn)
 {
-    if (sock_connect_error(&conn->sock) != 0) {
+    int error = sock_connect_error(&conn->sock);
+
+    if (error != 0) {
+        conn->peer->is_tls_rejected = error == EPROTO;
         conn_connect_next(conn);
         return;
     }

@@ -152,6 +152,7 @@ struct client_peer {
     size_t host_n;
     struct addr_sockets to; /* none: a name that was not resolved */
     bool is_unreached;      /* no connection was established since the last attempt began */
+    bool is_tls_rejected;   /* that is why */
     struct mux *mux;        /* the connection on which channels can be opened, or NULL */
     struct mux *surplus_mux; /* the latest one for a call that found no free channel there; it keeps its single channel */
     struct http_call *offer; /* the call for whose connection others wait, or NULL */

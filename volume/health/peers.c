@@ -45,8 +45,7 @@ static void end_round(void *arg)
         int rc = link_probes_verdict(sets_link_probes(p->sources->sets), url);
 
         if (rc != 0 && failed == 0)
-            snprintf(p->first_failure, sizeof p->first_failure, "%s (%s)", url,
-                     rc == DFS_ENOTFOUND ? "its name does not resolve" : dfs_err_text(rc));
+            snprintf(p->first_failure, sizeof p->first_failure, "%s (%s)", url, link_probes_error_text(rc));
         if (rc != 0)
             snprintf(p->failed_url, sizeof p->failed_url, "%s", url);
         failed += rc != 0;

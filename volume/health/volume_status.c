@@ -20,6 +20,8 @@
 #include "volume/engine/store_space.h"
 #include "volume/health/health_check.h"
 #include "volume/health/page.h"
+#include "volume/health/probe_response.h"
+#include "net/health/peer_probe.h"
 #include "volume/health/sources.h"
 #include "volume/heartbeat/heartbeat.h"
 #include "volume/holder/holder.h"
@@ -465,7 +467,12 @@ static bool is_alive(const struct health_sources *s)
 
 void vs_page_health(struct http_req *r, const struct health_sources *s)
 {
-    vs_reply_empty(r, is_alive(s) ? 200 : 503);
+    int status = is_alive(s) ? 200 : 503;
+
+    if (bytes_eq(r->head.query, BYTES_LIT(PEER_PROBE_QUERY)))
+        probe_respond(r, s, status);
+    else
+        vs_reply_empty(r, status);
 }
 
 void vs_page_ready(struct http_req *r, const struct health_sources *s)

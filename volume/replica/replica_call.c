@@ -62,6 +62,8 @@ static void on_head(void *arg, struct http_call *call, const struct http_head *h
     s->absent = head->status == 503 || bytes_eq(reason, BYTES_LIT("volume"));
     s->lags = bytes_eq(reason, BYTES_LIT("member"));
     s->wrong_cookie = bytes_eq(reason, BYTES_LIT("cookie"));
+    s->rejects_key = head->status == 401 && bytes_eq(reason, BYTES_LIT("key"));
+    s->is_unexplained = head->status == 401 || (head->status >= 500 && reason.n == 0);
     s->skipped = bytes_eq(reason, BYTES_LIT("skipped"));
     s->no_space = s->skipped || bytes_eq(reason, BYTES_LIT("space"));
     s->replaced = http_header_get(head, "X-Dfs-Replaced").n > 0;
@@ -366,7 +368,7 @@ static int call_now(struct replica_call *s, bool fresh)
     struct http_call_request req;
     s->rc = 0;
     s->rejected = s->is_dfs = s->takes_bare = s->gone = s->has_crc = s->replaced = s->absent = s->lags = s->wrong_cookie = false;
-    s->no_space = s->skipped = false;
+    s->no_space = s->skipped = s->rejects_key = s->is_unexplained = false;
     s->sent_ms = loop_now_ms(s->l->loop);
     s->error_len = 0;
     s->error[0] = '\0';

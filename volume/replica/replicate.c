@@ -23,6 +23,7 @@
 #include "volume/replica/replica_call.h"
 #include "volume/replica/rollback.h"
 #include "volume/sets/near_peers.h"
+#include "volume/sets/write_evidence.h"
 
 /* A write that waits for a peer to be marked OUT retries it at this interval, because the peer may return first. */
 #define AWAY_AGAIN_MS 1500u
@@ -295,6 +296,36 @@ static enum suspect_scope scope_of(struct replicated_write *w)
     return store_is_in_journal_dir(data_of(w)->store, w->fid.volume_id) ? SUSPECT_JOURNAL : SUSPECT_DATA;
 }
 
+/* A forwarded write also fails for the faults of other servers, and the delete of a missing file stores nothing. */
+static bool is_evidence(const struct replica_call *s)
+{
+    if (s->peer == NULL || s->relays || s->gone)
+        return false;
+    if (s->rejected)
+        return s->is_unexplained;
+    return s->rc != DFS_ESTALE && s->rc != DFS_EVERSION && s->rc != DFS_ECANCELLED;
+}
+
+static void note_outcome(struct replicated_write *w, const struct replica_call *s)
+{
+    enum suspect_scope scope = scope_of(w);
+    bool is_server_silent = s->rc == DFS_ETIMEOUT && !s->hangs;
+    struct write_outcome outcome = {
+        .target = scope == SUSPECT_JOURNAL ? WRITE_TO_JOURNAL : WRITE_TO_DATA,
+        .rc = s->rc,
+        .status = s->rejected ? s->end_status : 0,
+        .rejects_key = s->rejects_key,
+        .bytes = s->sent_ms != 0 ? bytes_of_body(w) : 0, /* a head's recipient got it over another link */
+        .sent_ms = w->started_ns / NS_PER_MS,
+        .ended_ms = clock_mono_ms(),
+    };
+
+    replica_suspects_note(&w->l->suspects, s->url, is_server_silent ? SUSPECT_SERVER : scope, s->rc, outcome.sent_ms,
+                          outcome.ended_ms);
+    if (is_evidence(s))
+        sets_report_write(data_of(w)->sets, s->peer, &outcome);
+}
+
 static void note_result(struct replicated_write *w, struct replica_call *s)
 {
     if (!s->touched) { /* a later round only replaces what this one stored */
@@ -302,11 +333,9 @@ static void note_result(struct replicated_write *w, struct replica_call *s)
         s->touched = !replica_call_did_nothing(s);
     }
     stamps_seen(data_of(w)->stamps, s->last_ns);
-    bool is_server_silent = s->rc == DFS_ETIMEOUT && !s->hangs;
-    enum suspect_scope scope = is_server_silent ? SUSPECT_SERVER : scope_of(w);
     /* A needless call is ended early.  Its peer may be alive, and the writes to other volumes may need it. */
     if (s->rc != DFS_ETIMEOUT || !replica_call_is_needless(s))
-        replica_suspects_note(&w->l->suspects, s->url, scope, s->rc, w->started_ns / 1000000, clock_mono_ms());
+        note_outcome(w, s);
     if (s->rc != 0 && s->rc != DFS_ESTALE)
         volume_lookup_forget(w->l->lookup, w->fid.volume_id);
 }

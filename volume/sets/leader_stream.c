@@ -37,6 +37,7 @@ struct set_heartbeat {
     DfsPb__ShardTaskReport tasks[REPORTS_MAX], *task_pointers[REPORTS_MAX];
     char *silent[LEADER_STREAM_SILENT_MAX];
     char *unreachable[PROBED_PEERS_MAX];
+    DfsPb__PeerFault faults[PROBED_PEERS_MAX], *fault_pointers[PROBED_PEERS_MAX];
     DfsPb__PutTime put_times[PUT_TIMES_MAX], *put_time_pointers[PUT_TIMES_MAX];
     struct set_list sets;
 };
@@ -124,6 +125,17 @@ static void add_report(struct replica_table *t, struct set_heartbeat *b, struct 
         c->first_heartbeat = b->m.number;
 }
 
+static void add_faults(const struct leader_stream *a, struct set_heartbeat *b)
+{
+    b->m.unreachable = b->unreachable;
+    b->m.peer_faults = b->fault_pointers;
+    b->m.n_unreachable = b->m.n_peer_faults = link_probes_list(a->probes, b->faults);
+    for (size_t i = 0; i < b->m.n_unreachable; i++) {
+        b->unreachable[i] = b->faults[i].url;
+        b->fault_pointers[i] = &b->faults[i];
+    }
+}
+
 /* Returns whether reports remain. A replica whose new set is still being written to disk is reported later, with that set. */
 static bool fill_heartbeat_locked(struct leader_stream *a, struct set_heartbeat *b)
 {
@@ -140,8 +152,7 @@ static bool fill_heartbeat_locked(struct leader_stream *a, struct set_heartbeat 
         b->m.url = pb_text(a->deps.node->self_url);
     b->m.reports = b->pointers;
     b->m.silent = b->silent;
-    b->m.unreachable = b->unreachable;
-    b->m.n_unreachable = link_probes_list(a->probes, b->unreachable);
+    add_faults(a, b);
     b->m.more = a->listed_heartbeat == 0 && c != NULL;
     b->m.leaving = a->leaving;
     b->m.system_time_ns = clock_system_ns();

@@ -1,4 +1,5 @@
-/* A probe is a request for /healthz.  Any timely response counts, because it tests only the network. */
+/* A probe is a request for /healthz (net/health/peer_probe.h).  Its status does not count.  Padded probes have their own
+ * connections, so that small ones go on passing when only large packets are lost. */
 #include "volume/sets/link_probes.h"
 
 #include <stdio.h>
@@ -7,8 +8,9 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/grpc/pb_text.h"
 #include "net/health/peer_timing.h"
-#include "net/http/http_client.h"
+#include "net/http/http_client_tls.h"
 #include "net/slow_links.h"
 #include "net/tls/tls.h"
 #include "volume/sets/member_locations.h"
@@ -17,6 +19,21 @@
 #define REPEATED_EVERY_MS 200u /* a server that has returned gets no writes until the next probe reaches it */
 #define SURVEY_ATTEMPTS   2u   /* one failure may be a connection to a process that has restarted since */
 #define READ_BYTES        4096u
+#define DETAIL_MAX        80u
+
+#define PADDED_EVERY_MS    3000u /* while they pass, so that they take little of a slow link */
+#define PADDED_SILENCE_MS  2000u /* TCP sends a lost packet three more times by then */
+#define PADDED_ROUND_TRIPS 4u    /* extend that, for a new connection to a distant peer */
+#define PADDED_ATTEMPTS    2u
+#define LARGE_WRITE_MS     1000u /* for so long a large write stands for a padded probe */
+/* A peer that fails again on its return stalls writes for about 8 s, which must stay below a third of the time. */
+#define UNPROVEN_MS        20000u
+
+/* Release 0.7.0 does not say whether a probe proves the key.  It checks the key of this write, and then finds no file id in it. */
+#define KEY_PROBE_TARGET "/probe?type=replicate&gen=1"
+#define PADDING_PREFIX   PEER_PROBE_PADDING_HEADER ": "
+
+enum obstacle { OBSTACLE_NONE, OBSTACLE_KEY, OBSTACLE_FAULT, OBSTACLE_DISK };
 
 /* The slot is in use while the peer is a suspect or in the last survey. */
 struct probe {
@@ -32,6 +49,28 @@ struct probe {
     uint32_t allowed_ms; /* for the call, before a suspect counts as unreachable */
     bool is_excused;     /* the peer was heard on a slow link during the call, so only its failure counts */
     bool is_attempt;     /* the call began during the current survey */
+    uint32_t took_ms;    /* the last call that got a response */
+
+    enum obstacle heard, obstacle; /* in the response to the present call, and to the last one */
+    bool doubts_key;               /* it has rejected the key of a write, and no probe has passed or explained that */
+    bool is_key_probe;             /* the call is for KEY_PROBE_TARGET */
+
+    struct {
+        struct http_call *call;
+        uint64_t ended_ms;
+        uint32_t failures; /* in a row */
+        bool is_owed;      /* the peer has been stopped, and its verdict stays until a padded probe has passed */
+    } padded;
+
+    struct {
+        uint64_t blamed_ms; /* when the evidence last was against the peer; 0: it is not blamed */
+        enum write_target target;
+        bool is_admitted; /* it reports a fault of its own, whose end will also end the blame */
+    } writes;
+
+    bool is_failing; /* with the next two: what link_probes_list() says */
+    DfsPb__PeerFaultKind kind;
+    char detail[DETAIL_MAX];
 
     bool is_wanted;  /* a write has failed or was overdue, or the peer was stopped, since the last probe was sent */
     bool is_known;   /* a location has its URL */
@@ -41,7 +80,7 @@ struct probe {
 struct link_probes {
     struct loop *loop;
     struct member_locations *locations;
-    struct http_client *http;
+    struct http_client *http, *padded_http;
     struct loop_timer timer;
     void (*changed)(void *arg);
     void *arg;
@@ -51,19 +90,65 @@ struct link_probes {
     void (*survey_done)(void *arg);
     void *survey_arg;
     struct probe probes[PROBED_PEERS_MAX];
+    char padding[sizeof PADDING_PREFIX + PEER_PROBE_PADDING_BYTES + 2]; /* the line of the header */
 };
 
-/* ---- one peer ---- */
+/* ---- the verdict ---- */
+
+static bool drops_large_packets(const struct probe *p)
+{
+    return p->padded.failures >= PADDED_ATTEMPTS;
+}
+
+static DfsPb__PeerFaultKind describe_writes(const struct probe *p, char detail[DETAIL_MAX])
+{
+    int rc = p->contact->writes.rc, status = p->contact->writes.status;
+
+    if (rc == DFS_ETIMEOUT)
+        return DFS_PB__PEER_FAULT_KIND__PEER_FAULT_KIND_WRITES_TIME_OUT;
+    if (status != 0)
+        snprintf(detail, DETAIL_MAX, "status %d", status);
+    else
+        snprintf(detail, DETAIL_MAX, "%s", dfs_err_text(rc));
+    return DFS_PB__PEER_FAULT_KIND__PEER_FAULT_KIND_WRITES_REJECTED;
+}
+
+/* Returns whether work with the peer fails, and then sets its kind and detail. */
+static bool describe(struct probe *p)
+{
+    p->detail[0] = '\0';
+    if (p->verdict != 0) {
+        p->kind = p->verdict == DFS_EDENIED ? DFS_PB__PEER_FAULT_KIND__PEER_FAULT_KIND_WRONG_KEY
+                                            : DFS_PB__PEER_FAULT_KIND__PEER_FAULT_KIND_NO_RESPONSE;
+        snprintf(p->detail, sizeof p->detail, "%s", link_probes_error_text(p->verdict));
+    } else if (p->obstacle == OBSTACLE_KEY) {
+        p->kind = DFS_PB__PEER_FAULT_KIND__PEER_FAULT_KIND_WRONG_KEY;
+    } else if (p->writes.blamed_ms != 0 && (p->writes.is_admitted || !drops_large_packets(p))) {
+        p->kind = describe_writes(p, p->detail);
+    } else if (drops_large_packets(p)) {
+        p->kind = DFS_PB__PEER_FAULT_KIND__PEER_FAULT_KIND_LARGE_PACKETS;
+    } else {
+        return p->is_failing && p->padded.is_owed;
+    }
+    return true;
+}
+
+static void publish(struct probe *p)
+{
+    DfsPb__PeerFaultKind former_kind = p->kind;
+    bool was_failing = p->is_failing;
+
+    p->is_failing = describe(p);
+    if (p->contact == NULL || (p->is_failing == was_failing && p->kind == former_kind))
+        return;
+    p->contact->is_unreachable = p->is_failing;
+    p->all->changed(p->all->arg);
+}
 
 static void set_verdict(struct probe *p, int verdict)
 {
-    bool is_news = (p->verdict != 0) != (verdict != 0);
-
     p->verdict = verdict;
-    if (!is_news || p->contact == NULL)
-        return;
-    p->contact->is_unreachable = verdict != 0;
-    p->all->changed(p->all->arg);
+    publish(p);
 }
 
 static const struct addr *address_of(const struct probe *p)
@@ -78,8 +163,117 @@ static uint64_t age_ms(const struct probe *p)
 
 static bool needs_probe(const struct probe *p)
 {
-    return p->is_suspect || p->verdict != 0 || p->attempts_left > 0;
+    return p->is_suspect || p->is_failing || p->attempts_left > 0;
 }
+
+/* ---- writes ---- */
+
+static bool writes_fail(const struct probe *p, enum write_target target)
+{
+    return write_evidence_failing_since_ms(&p->contact->writes, target, loop_now_ms(p->all->loop)) != 0;
+}
+
+static bool is_blamed(const struct probe *p, enum write_target target)
+{
+    if (!writes_fail(p, target))
+        return false;
+    if (p->obstacle == OBSTACLE_FAULT)
+        return true;
+    for (const struct contact *c = p->all->locations->contacts; c != NULL; c = c->next)
+        if (write_evidence_blames(&p->contact->writes, &c->writes, target, loop_now_ms(p->all->loop)))
+            return true;
+    return false;
+}
+
+/* Whether another rule covers the failures so far.  They must not count when that rule has let the peer go. */
+static bool are_failures_explained(const struct probe *p)
+{
+    if (p->obstacle == OBSTACLE_FAULT)
+        return false;
+    return p->verdict != 0 || p->obstacle != OBSTACLE_NONE || p->writes.is_admitted || drops_large_packets(p) ||
+           slow_links_server_heard_ms(address_of(p)) + PEER_PROBE_MS > loop_now_ms(p->all->loop);
+}
+
+static void judge_writes(struct probe *p)
+{
+    struct write_evidence *e = &p->contact->writes;
+    uint64_t now_ms = loop_now_ms(p->all->loop);
+
+    if (are_failures_explained(p))
+        e->excused_ms = now_ms;
+    for (enum write_target target = 0; target < WRITE_TARGETS; target++) {
+        if (is_blamed(p, target)) {
+            p->writes.blamed_ms = now_ms;
+            p->writes.target = target;
+        }
+    }
+    if (p->writes.blamed_ms == 0)
+        return;
+    uint64_t cleared_ms = max_u64(e->excused_ms, e->targets[p->writes.target].stored_ms);
+
+    p->writes.is_admitted = p->obstacle == OBSTACLE_FAULT;
+    if (p->writes.is_admitted)
+        p->writes.blamed_ms = now_ms;
+    else if (cleared_ms >= p->writes.blamed_ms ||
+             now_ms > e->targets[p->writes.target].last_failed_ms + UNPROVEN_MS)
+        p->writes.blamed_ms = 0;
+}
+
+/* ---- padded probes ---- */
+
+static bool stores_large_writes(const struct probe *p)
+{
+    return p->contact->writes.large_stored_ms + LARGE_WRITE_MS > loop_now_ms(p->all->loop);
+}
+
+/* A lost packet causes a timeout.  Other errors, such as that of a server that is stopping, say nothing about the size. */
+static void on_padded_response(void *arg, struct http_call *call, int rc, int status)
+{
+    struct probe *p = arg;
+
+    (void)call;
+    (void)status;
+    p->padded.call = NULL;
+    if (rc == DFS_ECANCELLED)
+        return;
+    p->padded.ended_ms = loop_now_ms(p->all->loop);
+    if (rc == DFS_ETIMEOUT && !drops_large_packets(p))
+        p->padded.failures = p->verdict == 0 && !stores_large_writes(p) ? p->padded.failures + 1 : 0;
+    else if (rc == 0 || !drops_large_packets(p))
+        p->padded.failures = 0;
+    p->padded.is_owed &= p->padded.failures > 0 && !drops_large_packets(p);
+    publish(p);
+}
+
+static bool is_padded_probe_due(const struct probe *p)
+{
+    if (!p->is_suspect || p->verdict != 0 || p->padded.call != NULL)
+        return false;
+    if (p->padded.failures > 0 || p->padded.is_owed)
+        return true;
+    return !stores_large_writes(p) && loop_now_ms(p->all->loop) >= p->padded.ended_ms + PADDED_EVERY_MS;
+}
+
+/* Follows a small probe that has passed. */
+static void send_padded_probe(struct probe *p)
+{
+    static const struct http_call_ops ops = {.on_done = on_padded_response};
+    struct http_call_request request = {
+        .addr = address_of(p),
+        .method = HTTP_HEAD,
+        .target = BYTES_LIT("/healthz?" PEER_PROBE_QUERY),
+        .headers = bytes_str(p->all->padding),
+        .silence_ms = PADDED_SILENCE_MS + PADDED_ROUND_TRIPS * (uint32_t)min_u64(p->took_ms, PEER_TIMELY_MS),
+        .ops = &ops,
+        .arg = p,
+    };
+    int rc = http_call_start(p->all->padded_http, &request, &p->padded.call);
+
+    if (rc != 0)
+        on_padded_response(p, NULL, rc, 0);
+}
+
+/* ---- small probes ---- */
 
 static void count_surveyed(struct link_probes *all)
 {
@@ -99,16 +293,45 @@ static void end_attempt(struct probe *p, int rc)
     count_surveyed(p->all);
 }
 
+static void take_obstacle(struct probe *p)
+{
+    if (p->is_key_probe)
+        p->doubts_key = p->heard == OBSTACLE_KEY;
+    else if (p->heard == OBSTACLE_KEY)
+        p->doubts_key = false;
+    else if (p->doubts_key && p->obstacle == OBSTACLE_KEY) /* the next probe decides */
+        return;
+    p->obstacle = p->heard;
+}
+
 static void end_probe(struct probe *p, int rc)
 {
+    if (rc == 0) {
+        p->took_ms = (uint32_t)age_ms(p);
+        take_obstacle(p);
+    }
     if (rc == 0 && (!p->is_suspect || age_ms(p) < PEER_TIMELY_MS || p->is_excused))
         set_verdict(p, 0);
     else if (rc != 0 && p->is_suspect && (age_ms(p) < p->allowed_ms || p->is_excused))
         set_verdict(p, rc);
+    if (rc == 0 && is_padded_probe_due(p))
+        send_padded_probe(p);
     if (p->is_attempt)
         end_attempt(p, rc);
     if (needs_probe(p))
         link_probes_wake(p->all);
+}
+
+static void on_head(void *arg, struct http_call *call, const struct http_head *head)
+{
+    struct probe *p = arg;
+    struct bytes obstacle = http_header_get(head, p->is_key_probe ? "X-Dfs-Reason" : PEER_OBSTACLE_HEADER);
+
+    (void)call;
+    p->heard = bytes_eq(obstacle, BYTES_LIT(PEER_OBSTACLE_KEY))     ? OBSTACLE_KEY
+               : bytes_eq(obstacle, BYTES_LIT(PEER_OBSTACLE_FAULT)) ? OBSTACLE_FAULT
+               : bytes_eq(obstacle, BYTES_LIT(PEER_OBSTACLE_DISK))  ? OBSTACLE_DISK
+                                                                    : OBSTACLE_NONE;
 }
 
 static void on_response(void *arg, struct http_call *call, int rc, int status)
@@ -118,17 +341,19 @@ static void on_response(void *arg, struct http_call *call, int rc, int status)
     (void)call;
     (void)status;
     p->call = NULL;
+    if (rc == DFS_EUNAVAILABLE && http_client_is_tls_rejected(p->all->http, address_of(p)))
+        rc = DFS_EDENIED;
     if (rc != DFS_ECANCELLED)
         end_probe(p, rc);
 }
 
 static void send_probe(struct probe *p)
 {
-    static const struct http_call_ops ops = {.on_done = on_response};
+    static const struct http_call_ops ops = {.on_head = on_head, .on_done = on_response};
     struct http_call_request request = {
         .addr = address_of(p),
-        .method = HTTP_HEAD,
-        .target = BYTES_LIT("/healthz?" PEER_PROBE_QUERY),
+        .method = p->doubts_key ? HTTP_POST : HTTP_HEAD,
+        .target = p->doubts_key ? BYTES_LIT(KEY_PROBE_TARGET) : BYTES_LIT("/healthz?" PEER_PROBE_QUERY),
         .silence_ms = PEER_PROBE_MS,
         .ops = &ops,
         .arg = p,
@@ -138,6 +363,7 @@ static void send_probe(struct probe *p)
     p->sent_ms = loop_now_ms(p->all->loop);
     p->is_wanted = p->is_suspect && !p->is_running;
     p->is_excused = false;
+    p->is_key_probe = p->doubts_key;
     p->is_attempt = p->attempts_left > 0;
     int rc = request.addr->host[0] == '\0' ? DFS_ENOTFOUND : http_call_start(p->all->http, &request, &p->call);
     bool needs_handshake = http_client_stats(p->all->http).reused == reused && tls_use_towards(request.addr->role) != TLS_NEVER;
@@ -182,10 +408,15 @@ static void remove_if_unused(struct probe *p)
 {
     if (p->is_suspect || p->is_surveyed)
         return;
+    struct link_probes *all = p->all;
+
     if (p->call != NULL)
         http_call_cancel(p->call);
-    set_verdict(p, 0);
-    p->all->used_slots--;
+    if (p->is_failing && p->contact != NULL) {
+        p->contact->is_unreachable = false;
+        all->changed(all->arg);
+    }
+    all->used_slots--;
     *p = (struct probe){0};
 }
 
@@ -195,7 +426,8 @@ static void set_contact(struct probe *p, struct contact *c)
         return;
     if (p->contact != NULL)
         p->contact->is_unreachable = false;
-    c->is_unreachable = p->verdict != 0;
+    c->is_unreachable = p->is_failing;
+    p->writes.blamed_ms = 0;
     p->contact = c;
 }
 
@@ -218,6 +450,7 @@ static void follow_location(struct link_probes *all, const struct member_locatio
         return;
     set_contact(p, c);
     p->is_known = true;
+    p->doubts_key |= atomic_exchange(&c->writes.rejects_key, false);
     p->is_wanted |= is_wanted;
     p->is_running |= !location->stopped;
 }
@@ -231,16 +464,36 @@ static void follow_locations(struct link_probes *all)
             follow_location(all, l);
 }
 
+static bool is_in_doubt(const struct probe *p)
+{
+    return p->is_wanted || p->is_failing || p->doubts_key || p->padded.call != NULL || p->padded.failures > 0;
+}
+
+static void end_suspicion(struct probe *p)
+{
+    if (p->padded.call != NULL)
+        http_call_cancel(p->padded.call);
+    p->padded.failures = 0;
+    p->padded.is_owed = p->writes.is_admitted = p->is_suspect = false;
+    p->writes.blamed_ms = 0;
+    p->all->suspects--;
+    publish(p);
+    remove_if_unused(p);
+}
+
 static void step_probe(struct probe *p, bool has_stalled)
 {
+    if (p->is_suspect) {
+        p->padded.is_owed |= p->verdict != 0 && !p->is_running;
+        judge_writes(p);
+        publish(p);
+    }
     if (p->call != NULL) {
         p->is_excused |= slow_links_server_heard_ms(address_of(p)) > p->sent_ms;
         if (p->is_suspect && age_ms(p) >= p->allowed_ms && !has_stalled && !p->is_excused)
             set_verdict(p, DFS_ETIMEOUT);
-    } else if (p->is_suspect && (!p->is_known || (!p->is_wanted && p->verdict == 0))) {
-        p->is_suspect = false;
-        p->all->suspects--;
-        remove_if_unused(p);
+    } else if (p->is_suspect && (!p->is_known || !is_in_doubt(p))) {
+        end_suspicion(p);
     } else if (age_ms(p) >= REPEATED_EVERY_MS) {
         send_probe(p);
     }
@@ -312,6 +565,13 @@ int link_probes_verdict(struct link_probes *all, const char *url)
     return p != NULL ? p->verdict : 0;
 }
 
+const char *link_probes_error_text(int verdict)
+{
+    if (verdict == DFS_EDENIED)
+        return "the TLS handshake fails: check the certificates";
+    return verdict == DFS_ENOTFOUND ? "its name does not resolve" : dfs_err_text(verdict);
+}
+
 void link_probes_wake(struct link_probes *all)
 {
     if (loop_timer_pending(&all->timer))
@@ -320,13 +580,21 @@ void link_probes_wake(struct link_probes *all)
     loop_timer_set(&all->timer, TICK_MS);
 }
 
-size_t link_probes_list(const struct link_probes *all, char *urls[PROBED_PEERS_MAX])
+size_t link_probes_list(const struct link_probes *all, DfsPb__PeerFault faults[PROBED_PEERS_MAX])
 {
     size_t count = 0;
 
-    for (const struct probe *p = all->probes; p < all->probes + PROBED_PEERS_MAX; p++)
-        if (p->verdict != 0 && p->is_known)
-            urls[count++] = p->contact->peer.at.url;
+    for (const struct probe *p = all->probes; p < all->probes + PROBED_PEERS_MAX; p++) {
+        if (!p->is_failing || !p->is_known)
+            continue;
+        DfsPb__PeerFault *fault = &faults[count++];
+
+        dfs_pb__peer_fault__init(fault);
+        fault->url = p->contact->peer.at.url;
+        fault->kind = p->kind;
+        fault->port = address_of(p)->port;
+        fault->detail = pb_text(p->detail);
+    }
     return count;
 }
 
@@ -343,10 +611,14 @@ int link_probes_new(struct loop *loop, struct member_locations *locations, void 
     options.loop = loop;
     options.read_bytes = READ_BYTES;
     int rc = http_client_new(&options, &all->http);
+    if (rc == 0)
+        rc = http_client_new(&options, &all->padded_http);
     if (rc != 0) {
+        http_client_free(all->http);
         free(all);
         return rc;
     }
+    snprintf(all->padding, sizeof all->padding, PADDING_PREFIX "%0*d\r\n", (int)PEER_PROBE_PADDING_BYTES, 0);
     loop_timer_init(&all->timer, loop, on_tick, all);
     *out = all;
     return 0;
@@ -357,6 +629,7 @@ void link_probes_free(struct link_probes *all)
     if (all == NULL)
         return;
     http_client_free(all->http);
+    http_client_free(all->padded_http);
     loop_timer_release(&all->timer);
     free(all);
 }

@@ -8,6 +8,7 @@
 #include <stdatomic.h>
 
 #include "volume/sets/sets.h"
+#include "volume/sets/write_evidence.h"
 
 #define MEMBER_LOCATIONS_MAX 65536u /* locations and contacts together */
 #define LOCATION_UUID_MAX    64u
@@ -20,6 +21,7 @@ struct contact {
     atomic_bool silent;
     atomic_bool has_failed; /* a write got no response; link_probes.c clears it */
     atomic_bool is_unreachable; /* the verdict of link_probes.c */
+    struct write_evidence writes;
     _Atomic uint32_t quickest_put_ms; /* since the last heartbeat; 0: there was no large put */
     bool probing;
     uint64_t wanted_ms;

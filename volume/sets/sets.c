@@ -406,12 +406,23 @@ void sets_report_silent(struct sets *s, const char *url)
     leader_stream_report_silent(&s->leader_stream, url);
 }
 
+/* Only the peer is immutable, and not the contact around it. */
+static struct contact *contact_of(const struct peer *peer)
+{
+    return CONTAINER_OF((uintptr_t)peer, struct contact, peer);
+}
+
 void sets_report_no_response(struct sets *s, const struct peer *peer)
 {
-    for (struct contact *c = s->table.member_locations.contacts; c != NULL; c = c->next)
-        if (&c->peer == peer)
-            c->has_failed = true;
+    contact_of(peer)->has_failed = true;
     on_table_change(&s->table);
+}
+
+void sets_report_write(struct sets *s, const struct peer *peer, const struct write_outcome *outcome)
+{
+    write_evidence_note(&contact_of(peer)->writes, outcome);
+    if (outcome->rc != 0)
+        sets_report_no_response(s, peer);
 }
 
 /* Small puts are quick on a slow link too, and links between sites are expected to be slow.  If two loops race, either

@@ -19,6 +19,7 @@
 #define SET_MEMBERS_MAX 32u
 
 struct sets;
+struct write_outcome;
 
 /* The server of a member. It is immutable and lives as long as `struct sets`. A new address makes a new peer. */
 struct peer {
@@ -124,6 +125,8 @@ void sets_report_local_change(struct sets *s, uint32_t volume_id);
 void sets_report_silent(struct sets *s, const char *url);
 /* Reports that a write to this peer of a set_view got no response. The peer is then probed until it responds. */
 void sets_report_no_response(struct sets *s, const struct peer *peer);
+/* Reports how a write to this peer of a set_view has ended (write_evidence.h).  After a failure the peer is probed too. */
+void sets_report_write(struct sets *s, const struct peer *peer, const struct write_outcome *outcome);
 /* Reports how long this peer of a set_view took to store a put, so that the leader can find slow servers. */
 void sets_report_put_time(struct sets *s, const struct peer *peer, uint64_t bytes, uint64_t took_ms);
 
