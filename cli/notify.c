@@ -1,4 +1,4 @@
-/* Sends readiness, status and watchdog notifications to systemd. */
+/* Sends readiness, status and watchdog notifications to systemd, and holds the roll call that the watchdog depends on. */
 #include "cli/notify.h"
 
 #include <stdarg.h>
@@ -10,10 +10,13 @@
 #include <unistd.h>
 
 #include "net/sys/log.h"
+#include "net/sys/own_fault.h"
 #include "net/text/ascii.h"
 
 #define PINGS_PER_TIMEOUT 4u
-#define PROBED_PERIOD_MS 5000u
+#define DEFAULT_PERIOD_MS 5000u
+#define TICK_MS           1000u
+#define ALERT_TICK_MS     250u /* while something is amiss, so that its end is noticed soon */
 
 static void send_to(const char *path, const char *text)
 {
@@ -47,17 +50,28 @@ void notify(const char *fmt, ...)
     send_to(path, text);
 }
 
-static void on_period(void *arg)
+static void end_period(struct watchdog *w)
 {
-    struct watchdog *w = arg;
-
-    w->silent[0] = '\0';
-    if (!loop_roll_call(w->silent))
+    w->elapsed_ms = 0;
+    if (w->silent[0] != '\0')
         log_error("thread '%s' is not responding%s", w->silent,
                   w->pings ? ": unless it recovers, the systemd watchdog will kill this process" : "");
     else if (w->pings)
         notify("WATCHDOG=1");
-    loop_timer_set(&w->timer, w->period_ms);
+}
+
+static void on_tick(void *arg)
+{
+    struct watchdog *w = arg;
+    struct roll_call_result late = roll_call_tick(w->tick_ms);
+    bool is_amiss = own_fault_tick(late.has_stopped ? late.name : "", w->tick_ms) || late.waited_ms > 0;
+
+    snprintf(w->silent, sizeof w->silent, "%s", late.has_stopped || late.waited_ms >= w->period_ms ? late.name : "");
+    w->elapsed_ms += w->tick_ms;
+    if (w->elapsed_ms >= w->period_ms)
+        end_period(w);
+    w->tick_ms = (uint32_t)min_u64(is_amiss ? ALERT_TICK_MS : TICK_MS, w->period_ms - w->elapsed_ms);
+    loop_timer_set(&w->timer, w->tick_ms);
 }
 
 static uint64_t number_of(const char *variable)
@@ -68,17 +82,16 @@ static uint64_t number_of(const char *variable)
     return text != NULL && bytes_u64(bytes_str(text), &n) ? n : 0;
 }
 
-void watchdog_start(struct watchdog *w, struct loop *loop, bool is_probed)
+void watchdog_start(struct watchdog *w, struct loop *loop)
 {
     uint64_t watched = number_of("WATCHDOG_PID");
 
     w->period_ms = number_of("WATCHDOG_USEC") / 1000 / PINGS_PER_TIMEOUT;
     w->pings = w->period_ms != 0 && (watched == 0 || watched == (uint64_t)getpid());
-    if (!w->pings && !is_probed)
-        return;
     if (!w->pings)
-        w->period_ms = PROBED_PERIOD_MS;
-    loop_timer_init(&w->timer, loop, on_period, w);
+        w->period_ms = DEFAULT_PERIOD_MS;
+    w->elapsed_ms = w->period_ms;
+    loop_timer_init(&w->timer, loop, on_tick, w);
     loop_timer_set(&w->timer, 0);
 }
 

@@ -14,13 +14,13 @@
 #include <string.h>
 #include <sys/eventfd.h>
 #include <sys/mman.h>
-#include <sys/queue.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"
+#include "net/sys/roll_call.h"
 #include "net/sys/thread.h"
 
 #define LOOP_HOOKS_MAX 8u
@@ -49,21 +49,18 @@ struct loop {
     struct loop_hook hooks[LOOP_HOOKS_MAX];
 
     int index;
-    char name[LOOP_NAME_BYTES];
+    char name[ROLL_CALL_NAME_BYTES];
     pthread_t thread;
     bool started;
 
     /* What other threads write; away from what only the loop touches. */
     _Alignas(64) struct loop_msg *mailbox;
     bool stop;
-    LIST_ENTRY(loop) in_running;
+    struct roll_member roll;
     struct loop_msg roll_call;
-    bool called; /* roll_call is in the mailbox */
 };
 
 static __thread struct loop *current;
-static LIST_HEAD(, loop) running = LIST_HEAD_INITIALIZER(running);
-static pthread_mutex_t running_lock = PTHREAD_MUTEX_INITIALIZER;
 
 static void on_mail(evutil_socket_t fd, short what, void *arg)
 {
@@ -177,20 +174,31 @@ static void step(struct loop *loop)
     loop->has_run_timer = false;
 }
 
+static void on_roll_call(struct loop_msg *msg)
+{
+    roll_member_respond(&CONTAINER_OF(msg, struct loop, roll_call)->roll);
+}
+
+static void post_roll_call(struct roll_member *m)
+{
+    struct loop *loop = CONTAINER_OF(m, struct loop, roll);
+
+    loop->roll_call.run = on_roll_call;
+    loop_post(loop, &loop->roll_call);
+}
+
 void loop_run(struct loop *loop)
 {
     CHECK(current == NULL);
     current = loop;
     if (loop->name[0] != '\0' && getpid() != (pid_t)syscall(SYS_gettid))
         pthread_setname_np(pthread_self(), loop->name);
-    pthread_mutex_lock(&running_lock);
-    LIST_INSERT_HEAD(&running, loop, in_running);
-    pthread_mutex_unlock(&running_lock);
+    memcpy(loop->roll.name, loop->name, sizeof loop->roll.name);
+    loop->roll.give_work = post_roll_call;
+    roll_call_join(&loop->roll, true);
     while (!__atomic_load_n(&loop->stop, __ATOMIC_ACQUIRE))
         step(loop);
-    pthread_mutex_lock(&running_lock);
-    LIST_REMOVE(loop, in_running);
-    pthread_mutex_unlock(&running_lock);
+    roll_call_leave(&loop->roll);
     loop_run_posted(loop);
     __atomic_store_n(&loop->stop, false, __ATOMIC_RELAXED);
     current = NULL;
@@ -243,30 +251,6 @@ void loop_post(struct loop *loop, struct loop_msg *msg)
         loop->own_mail = true;
     else if (head == NULL)
         wake(loop);
-}
-
-static void on_roll_call(struct loop_msg *msg)
-{
-    __atomic_store_n(&CONTAINER_OF(msg, struct loop, roll_call)->called, false, __ATOMIC_RELEASE);
-}
-
-bool loop_roll_call(char silent[LOOP_NAME_BYTES])
-{
-    struct loop *loop;
-    bool all = true;
-
-    pthread_mutex_lock(&running_lock);
-    LIST_FOREACH(loop, &running, in_running) {
-        if (__atomic_exchange_n(&loop->called, true, __ATOMIC_ACQUIRE)) {
-            memcpy(silent, loop->name, LOOP_NAME_BYTES);
-            all = false;
-        } else {
-            loop->roll_call.run = on_roll_call;
-            loop_post(loop, &loop->roll_call);
-        }
-    }
-    pthread_mutex_unlock(&running_lock);
-    return all;
 }
 
 struct loop *loop_current(void)

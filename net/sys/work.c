@@ -12,6 +12,7 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/sys/roll_call.h"
 #include "net/sys/thread.h"
 
 struct work_queue {
@@ -33,6 +34,7 @@ struct work_pool {
     bool normal_turn; /* which queue a general thread takes from when both have work */
     bool stop, low_priority, elastic;
     struct worker *idle_general, *idle_privileged;
+    struct roll_member rolls[2]; /* by privileged_only; an item may take any time, so only a wake-up is a call */
     uint32_t pending;
     char name[16];
     uint32_t threads, started;
@@ -92,6 +94,7 @@ static struct worker *take_idle_locked(struct worker **list)
     if (worker != NULL) {
         *list = worker->next_idle;
         worker->woken = true;
+        roll_member_call(&worker->pool->rolls[worker->privileged_only]);
     }
     return worker;
 }
@@ -141,6 +144,7 @@ static void *worker_main(void *arg)
     pthread_mutex_lock(&pool->lock);
     for (;;) {
         struct work *w = next_work_locked(self);
+        roll_member_respond(&pool->rolls[self->privileged_only]);
         if (w != NULL) {
             if (w->adds_threads && pool->idle_general == NULL && may_grow_locked(pool))
                 (void)start_worker(pool, false);
@@ -185,6 +189,11 @@ static int pool_new(const char *name, uint32_t initial, uint32_t threads, bool l
     snprintf(pool->name, sizeof pool->name, "%s", name);
     pool->threads = threads;
     pool->low_priority = low_priority;
+    for (struct roll_member *m = pool->rolls; m < pool->rolls + ARRAY_LEN(pool->rolls); m++) {
+        snprintf(m->name, sizeof m->name, "%s", name);
+        m->has_low_priority = low_priority;
+        roll_call_join(m, false);
+    }
 
     uint32_t share = initial < 2 ? 0 : initial < 4 ? 1 : initial / 4;
     for (uint32_t i = 0; i < initial; i++) {
@@ -264,6 +273,8 @@ void work_pool_free(struct work_pool *pool)
         run_one(pool, w);
     for (uint32_t i = 0; i < pool->started; i++)
         pthread_cond_destroy(&pool->worker[i].wake);
+    for (size_t i = 0; i < ARRAY_LEN(pool->rolls); i++)
+        roll_call_leave(&pool->rolls[i]);
     pthread_mutex_destroy(&pool->lock);
     free(pool);
 }

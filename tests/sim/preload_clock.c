@@ -43,6 +43,15 @@ struct timespec wall_time(void)
     return timespec_of(world->now_ns + wall_offset_ns());
 }
 
+/* For a clock of pthread_getcpuclockid(), whose id has the complement of the thread's id above its lowest three bits. */
+static uint64_t cpu_ns_of_thread(clockid_t id)
+{
+    for (const struct thread *t = self->process->threads; t != NULL; t = t->next)
+        if (t->tid == ~(id >> 3))
+            return t->cpu_ns;
+    return 0;
+}
+
 EXPORT int clock_gettime(clockid_t id, struct timespec *t)
 {
     if (self == NULL)
@@ -52,6 +61,8 @@ EXPORT int clock_gettime(clockid_t id, struct timespec *t)
         *t = wall_time();
     else if (id == CLOCK_THREAD_CPUTIME_ID || id == CLOCK_PROCESS_CPUTIME_ID)
         *t = timespec_of(self->cpu_ns + world->now_ns - world->turn_began_ns);
+    else if (id < 0)
+        *t = timespec_of(cpu_ns_of_thread(id));
     else
         *t = timespec_of(world->now_ns);
     if (is_simulated())

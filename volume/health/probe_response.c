@@ -4,6 +4,7 @@
 #include "net/auth/gate.h"
 #include "net/health/peer_probe.h"
 #include "net/keyring.h"
+#include "net/sys/own_fault.h"
 #include "volume/engine/store_speed.h"
 #include "volume/health/sources.h"
 
@@ -21,8 +22,12 @@ static bool has_troubled_disk(struct store *store)
 
 static const char *obstacle_to_writes(const struct http_req *r, const struct health_sources *s)
 {
+    char fault[OWN_FAULT_TEXT_MAX];
+
     if (keyring_enforced() && gate_lacks_key(r))
         return PEER_OBSTACLE_KEY;
+    if (own_fault_get(fault))
+        return PEER_OBSTACLE_FAULT;
     return has_troubled_disk(s->store) ? PEER_OBSTACLE_DISK : NULL;
 }
 

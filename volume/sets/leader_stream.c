@@ -10,6 +10,7 @@
 #include "net/clock/cluster_clock.h"
 #include "net/grpc/pb_text.h"
 #include "net/sys/clock.h"
+#include "net/sys/own_fault.h"
 #include "volume/base/budget.h"
 #include "volume/base/fence.h"
 #include "volume/base/node.h"
@@ -38,6 +39,7 @@ struct set_heartbeat {
     char *silent[LEADER_STREAM_SILENT_MAX];
     char *unreachable[PROBED_PEERS_MAX];
     DfsPb__PeerFault faults[PROBED_PEERS_MAX], *fault_pointers[PROBED_PEERS_MAX];
+    char own_fault[OWN_FAULT_TEXT_MAX];
     DfsPb__PutTime put_times[PUT_TIMES_MAX], *put_time_pointers[PUT_TIMES_MAX];
     struct set_list sets;
 };
@@ -127,6 +129,8 @@ static void add_report(struct replica_table *t, struct set_heartbeat *b, struct 
 
 static void add_faults(const struct leader_stream *a, struct set_heartbeat *b)
 {
+    if (own_fault_get(b->own_fault))
+        b->m.own_fault = b->own_fault;
     b->m.unreachable = b->unreachable;
     b->m.peer_faults = b->fault_pointers;
     b->m.n_unreachable = b->m.n_peer_faults = link_probes_list(a->probes, b->faults);

@@ -767,6 +767,7 @@ static void *writer_main(void *arg)
     snprintf(name, sizeof name, "dfs-writer-%u", q->loc->index % 1000);
     pthread_setname_np(pthread_self(), name);
     writer_inbox_claim(q->inbox);
+    writer_inbox_join_roll_call(q->inbox, q->loc, name);
     for (;;) {
         take_inbox(q);
         dispatch(q);
@@ -777,6 +778,7 @@ static void *writer_main(void *arg)
             (void)epoch_reclaim(q->loc->shared->epoch);
         sleep_if_idle(q);
     }
+    writer_inbox_leave_roll_call(q->inbox);
     return NULL;
 }
 

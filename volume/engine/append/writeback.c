@@ -29,6 +29,7 @@
 #include "net/sys/disk_monitor.h"
 #include "net/sys/log.h"
 #include "net/sys/memory.h"
+#include "net/sys/roll_call.h"
 #include "net/sys/thread.h"
 
 #define STEP_MIN (1u << 20)
@@ -66,6 +67,7 @@ struct writeback {
     uint64_t writer_since_ns;
 
     pthread_t thread;
+    struct roll_member roll; /* a flush may take any time, so only a wake-up is a call */
     int wake_fd;
     enum sleep sleep;
     bool stop;
@@ -142,6 +144,7 @@ static void wake_locked(struct writeback *wb)
     if (wb->sleep == AWAKE)
         return;
     wb->sleep = AWAKE;
+    roll_member_call(&wb->roll);
     uint64_t one = 1;
     ssize_t n = write(wb->wake_fd, &one, sizeof one);
     (void)n; /* cannot fail: nobody counts up to 2^64 */
@@ -657,6 +660,7 @@ static void sleep_locked(struct writeback *wb, bool active)
     }
     pthread_mutex_lock(&wb->lock);
     wb->sleep = AWAKE;
+    roll_member_respond(&wb->roll);
 }
 
 static void *flusher_main(void *arg)
@@ -664,6 +668,8 @@ static void *flusher_main(void *arg)
     struct writeback *wb = arg;
     struct task t;
     pthread_setname_np(pthread_self(), wb->options.name);
+    snprintf(wb->roll.name, sizeof wb->roll.name, "%s", wb->options.name);
+    roll_call_join(&wb->roll, true);
     pthread_mutex_lock(&wb->lock);
     uint64_t seen = wb->activity;
     while (!wb->stop) {
@@ -676,6 +682,7 @@ static void *flusher_main(void *arg)
         sleep_locked(wb, active);
     }
     pthread_mutex_unlock(&wb->lock);
+    roll_call_leave(&wb->roll);
     return NULL;
 }
 

@@ -2,13 +2,16 @@
 #include "volume/engine/append/writer_inbox.h"
 
 #include <pthread.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"
+#include "net/sys/disk_speed.h"
 #include "net/sys/loop.h"
+#include "net/sys/roll_call.h"
 #include "net/sys/thread.h"
 #include "volume/engine/location/disk_location.h"
 
@@ -28,6 +31,8 @@ struct writer_inbox {
     atomic_bool sleeping; /* set before the writer's last check of the inbox */
     pthread_mutex_t lock; /* for sleeping only */
     pthread_cond_t wake;
+    struct roll_member roll;
+    struct disk_location *location; /* of the roll call */
     struct waker wakers[WAKERS_MAX];
 };
 
@@ -61,6 +66,7 @@ static void push(struct writer_inbox *in, struct writer_cmd *cmd)
 {
     struct writer_cmd *head = atomic_load_explicit(&in->newest, memory_order_relaxed);
 
+    roll_member_call(&in->roll);
     do
         cmd->next = head;
     while (!atomic_compare_exchange_weak(&in->newest, &head, cmd));
@@ -268,6 +274,30 @@ void writer_inbox_claim(const struct writer_inbox *in)
     claimed = in;
 }
 
+static bool waits_for_disk(struct roll_member *m)
+{
+    struct writer_inbox *in = CONTAINER_OF(m, struct writer_inbox, roll);
+    struct disk_location *loc = in->location;
+
+    if (atomic_load(&in->sleeping))
+        return false;
+    return !atomic_load(&loc->monitored) || disk_monitor_speed(loc->monitor) != DISK_FAST ||
+           disk_monitor_has_old_call(loc->monitor);
+}
+
+void writer_inbox_join_roll_call(struct writer_inbox *in, struct disk_location *loc, const char *name)
+{
+    snprintf(in->roll.name, sizeof in->roll.name, "%s", name);
+    in->roll.waits_for_disk = waits_for_disk;
+    in->location = loc;
+    roll_call_join(&in->roll, true);
+}
+
+void writer_inbox_leave_roll_call(struct writer_inbox *in)
+{
+    roll_call_leave(&in->roll);
+}
+
 bool writer_is_current(const struct writer_inbox *in)
 {
     return claimed == in || atomic_load_explicit(&in->closed, memory_order_acquire);
@@ -277,6 +307,7 @@ struct writer_cmd *writer_inbox_take(struct writer_inbox *in)
 {
     struct writer_cmd *newest = atomic_exchange_explicit(&in->newest, NULL, memory_order_acquire), *first = NULL;
 
+    roll_member_respond(&in->roll);
     while (newest != NULL) {
         struct writer_cmd *next = newest->next;
         newest->next = first;

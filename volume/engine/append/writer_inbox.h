@@ -8,6 +8,7 @@
 
 #include "volume/engine/writer_cmd.h"
 
+struct disk_location;
 struct writer_inbox;
 
 /* DFS_ENOMEM. */
@@ -30,6 +31,9 @@ int volume_try_on_writer(struct volume *v, int (*fn)(struct volume *v, void *arg
 /* ---- the writer ---- */
 /* Declares the calling thread to be the writer. */
 void writer_inbox_claim(const struct writer_inbox *in);
+/* Between these two, the writer counts as stopped if it takes no commands although its disk keeps up (net/sys/roll_call.h). */
+void writer_inbox_join_roll_call(struct writer_inbox *in, struct disk_location *loc, const char *name);
+void writer_inbox_leave_roll_call(struct writer_inbox *in);
 /* For CHECKs: returns whether the calling thread is the writer or the writer has ended, so that it may use the writer's state. */
 bool writer_is_current(const struct writer_inbox *in);
 /* Takes all posted commands, oldest first, linked by `next`. Returns NULL if there are none. */
