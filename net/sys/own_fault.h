@@ -1,5 +1,5 @@
-/* Why this process cannot work, as far as it can tell itself: a thread has stopped (roll_call.h), or it has had no descriptors or no
- * memory for as long.  A volume server tells the leader, which excludes the node. */
+/* Why this process cannot work, as far as it can tell itself: a thread has stopped (roll_call.h), or it has had no descriptors or
+ * no memory for as long.  A volume server tells the leader, which excludes the node. */
 #ifndef DFS_NET_SYS_OWN_FAULT_H
 #define DFS_NET_SYS_OWN_FAULT_H
 

@@ -1,8 +1,8 @@
 /* Finds a thread of this process that has stopped, as in a deadlock.
  *
- * Each loop, writer, flusher and pool is a member.  Whoever gives it work calls it, and it responds when it takes work.  A member has
- * stopped when a call has had no response for ROLL_CALL_STOPPED_MS.  That time is counted in ticks and never read from a clock, so
- * a pause of the whole process blames nobody. */
+ * Each loop, writer, flusher and pool is a member.  Whoever gives it work calls it, and it responds when it takes work.  A member
+ * has stopped when a call has had no response for ROLL_CALL_STOPPED_MS.  That time is counted in ticks and never read from a clock,
+ * so a pause of the whole process blames nobody. */
 #ifndef DFS_NET_SYS_ROLL_CALL_H
 #define DFS_NET_SYS_ROLL_CALL_H
 
@@ -23,7 +23,7 @@ enum roll_state { ROLL_IDLE, ROLL_CALLED, ROLL_OVERDUE };
 /* Embedded in its owner, zeroed before use.  The callbacks run in roll_call_tick(), must not block, and may be NULL. */
 struct roll_member {
     char name[ROLL_CALL_NAME_BYTES];
-    bool has_low_priority; /* of a pool; that of a single thread is found out */
+    bool has_low_priority;                         /* of a pool; that of a single thread is found out */
     void (*give_work)(struct roll_member *m);      /* for a member that is not called otherwise; it is called before this */
     bool (*waits_for_disk)(struct roll_member *m); /* such time does not count, because disk_health.h judges it */
 

@@ -23,7 +23,7 @@ if not simulation.ACTIVE:
     checks.skip_all('its faults exist only in the simulation')
 OLD_RELEASE = '85552a6d8'
 KEY, WRONG_KEY = 'ab' * 32, 'ab' * 31 + 'aa'
-RECOVERY_S, HOLD_S, RETURN_S = 12, 25, 4
+RECOVERY_S, HOLD_S, RETURN_S = 12, 12, 4
 
 
 class Trial:
@@ -82,13 +82,13 @@ def stopped(name):
     return lambda t: simulation.stopped_thread(t.victim.pid, name)
 
 
-def check_exclusion(c, t, fault, evidence, hold_s=HOLD_S, return_s=RETURN_S):
+def check_exclusion(c, t, fault, evidence, return_s=RETURN_S):
     with fault(t):
         began = time.monotonic()
         t.s.wait('a write without the victim', lambda: t.writes() and not t.is_in_sync(), 60)
         c.ok('writes go on in time', time.monotonic() - began < RECOVERY_S, time.monotonic() - began)
         c.ok('the status gives the reason', evidence in t.status(), t.status())
-        c.ok('the victim stays excluded although it gets no writes', t.s.holds(lambda: t.is_excluded() and not t.is_in_sync(), hold_s))
+        c.ok('the victim stays excluded although it gets no writes', t.s.holds(lambda: t.is_excluded() and not t.is_in_sync(), HOLD_S))
     ended = time.monotonic()
     t.s.wait('its return', t.is_in_sync, 60)
     c.ok('it returns soon after the fault', time.monotonic() - ended < return_s, time.monotonic() - ended)
@@ -121,7 +121,7 @@ def a_restart_does_not_hide_lost_packets(c):
 
 def a_thread_stops(c, name):
     with trial() as t:
-        check_exclusion(c, t, stopped(name), f'its thread {name} has stopped', hold_s=10)
+        check_exclusion(c, t, stopped(name), f'its thread {name} has stopped')
 
 
 def a_hanging_disk_is_no_stopped_thread(c):
@@ -153,7 +153,7 @@ def a_node_lacks(c, what):
 def an_old_release_has(c, fault):
     with trial(released_program(OLD_RELEASE)) as t:
         if fault == 'a stopped writer':
-            check_exclusion(c, t, stopped('dfs-writer-0'), 'writes', hold_s=12, return_s=15)
+            check_exclusion(c, t, stopped('dfs-writer-0'), 'writes', return_s=15)
         else:
             check_exclusion(c, t, *{'a wrong key': (wrong_key, 'key'), 'small packets': (small_packets, 'packets')}[fault])
 

@@ -249,9 +249,9 @@ static void send_reports(struct leader_stream *a, bool even_empty)
 {
     if (a->call == NULL || grpc_call_pending_bytes(a->call) > UNSENT_MAX)
         return;
-    struct set_heartbeat *b = malloc(sizeof *b);
+    struct set_heartbeat *b = a->message;
     struct disks_summary disks = summarize_disks(&a->deps);
-    int rc = b != NULL ? shard_reports_collect(&a->shard_reports, a->shard_tasks, even_empty) : DFS_ENOMEM;
+    int rc = shard_reports_collect(&a->shard_reports, a->shard_tasks, even_empty);
     for (bool more = true; more && rc == 0;) {
         pthread_mutex_lock(&a->table->lock);
         more = fill_heartbeat_locked(a, b);
@@ -266,7 +266,6 @@ static void send_reports(struct leader_stream *a, bool even_empty)
         pthread_mutex_unlock(&a->table->lock);
         set_list_release(&b->sets);
     }
-    free(b);
     if (rc != 0)
         give_up(a, dfs_err_text(rc));
 }
@@ -552,6 +551,9 @@ int leader_stream_init(struct leader_stream *a, const struct sets_deps *deps, st
     loop_timer_init(&a->timer, deps->control, on_timer, a);
     loop_timer_init(&a->soon, deps->control, on_soon, a);
     loop_timer_init(&a->leave_timer, deps->control, on_left, a);
+    a->message = malloc(sizeof *a->message);
+    if (a->message == NULL)
+        return DFS_ENOMEM;
     return link_probes_new(deps->control, &a->table->member_locations, on_probes_changed, a, &a->probes);
 }
 
@@ -563,6 +565,8 @@ void leader_stream_stop(struct leader_stream *a)
     shard_reports_reset(&a->shard_reports);
     link_probes_free(a->probes);
     a->probes = NULL;
+    free(a->message);
+    a->message = NULL;
     loop_timer_release(&a->timer);
     loop_timer_release(&a->soon);
     loop_timer_release(&a->leave_timer);

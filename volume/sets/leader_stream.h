@@ -32,6 +32,7 @@ struct leader_stream {
     struct log_gate gate;
 
     uint64_t heartbeat, listed_heartbeat; /* the last one sent; the one that completed this stream's first list, or 0 */
+    struct set_heartbeat *message;        /* kept, so that a lack of memory can be reported */
     bool greeted;
     uint64_t sent_ms[LEADER_STREAM_HEARTBEATS_KEPT];
     char silent[LEADER_STREAM_SILENT_MAX][ADDR_TEXT_MAX]; /* under the table's lock */

@@ -214,8 +214,7 @@ static void judge_writes(struct probe *p)
     p->writes.is_admitted = p->obstacle == OBSTACLE_FAULT;
     if (p->writes.is_admitted)
         p->writes.blamed_ms = now_ms;
-    else if (cleared_ms >= p->writes.blamed_ms ||
-             now_ms > e->targets[p->writes.target].last_failed_ms + UNPROVEN_MS)
+    else if (cleared_ms >= p->writes.blamed_ms || now_ms > e->targets[p->writes.target].last_failed_ms + UNPROVEN_MS)
         p->writes.blamed_ms = 0;
 }
 

@@ -1,8 +1,8 @@
 /* Keeps this server's one verdict on whether work with each peer fails, and why.  The leader excludes servers by it
  * (master/sets/links.h), and the status reports the peers that do not respond (volume/health/peers.h).
  *
- * A peer is a suspect from the moment when a write to it fails or is overdue, or the leader reports it as stopped, until no doubt is
- * left.  Writes may be waiting, so one late probe makes a suspect unreachable.  Other peers are probed only in surveys, and must
+ * A peer is a suspect from the moment when a write to it fails or is overdue, or the leader reports it as stopped, until no doubt
+ * is left.  Writes may be waiting, so one late probe makes a suspect unreachable.  Other peers are probed only in surveys, and must
  * fail twice.  Probes use the address, the port and the key that writes use.
  *
  * An excluded peer gets no writes, so probes must show when its fault ends.  A suspect therefore also gets padded probes, unless it

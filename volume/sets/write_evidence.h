@@ -41,7 +41,8 @@ struct write_evidence {
 void write_evidence_note(struct write_evidence *e, const struct write_outcome *o);
 /* Returns when the first of the present failures was sent, or 0 if there are none. */
 uint64_t write_evidence_failing_since_ms(const struct write_evidence *e, enum write_target target, uint64_t now_ms);
-/* Whether those failures have lasted for WRITE_FAILURES_MS, and the other peer has stored writes meanwhile and does not fail too. */
+/* Whether those failures have lasted for WRITE_FAILURES_MS, and the other peer has stored writes meanwhile and does not fail too.
+ */
 bool write_evidence_blames(const struct write_evidence *e, const struct write_evidence *other, enum write_target target,
                            uint64_t now_ms);
 
