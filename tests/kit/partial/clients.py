@@ -109,7 +109,11 @@ class Blobs(Timed):
     def request(self, address: str, timeout_s: float, method: str, path: str, *more: object) -> tuple[dict[str, str], bytes]:
         """Returns the header with the token, and the body."""
         connection = self.connections.setdefault((address, method), client.Client(address, timeout_s, repeats=False))
-        status, headers, body = connection(method, path, *more)
+        try:
+            status, headers, body = connection(method, path, *more)
+        except client.NoResponse:
+            self.restart()  # otherwise each forgotten connection would cost a timeout that is no fault of dfs
+            raise
         if status == 404 and method == 'GET' and 'x-dfs-reason' not in headers and not path.startswith('/dir/'):
             raise AssertionError(f'{address}{path} is gone')
         if status not in (200, 201, 204):

@@ -81,7 +81,8 @@ class PartialSite(GatewayCluster):
         return next(n for n in self.nodes if address.startswith(n.host + ':'))
 
     def await_health(self) -> dict:
-        return self.wait('a healthy status', lambda: (doc := self.health(self[0])).get('Status') == 0 and doc, explain=lambda: self.run('status')[1])
+        return self.wait('a healthy status', lambda: (doc := self.health(self[0])).get('Status') == 0 and doc,
+                         explain=lambda: self.run('status')[1])
 
     def make_leader(self, node: PartialNode) -> None:
         self.wait(f'{node} to lead', lambda: self.leader_now([node]) or (self.run('cluster', 'transfer', node.master) and None))

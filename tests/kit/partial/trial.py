@@ -65,12 +65,12 @@ class Trial:
 
     def __init__(self, c: Checks, dfs: str, network: Network, seed: int, plan: Plan):
         self.c, self.seed, self.plan, self.cleanup, self.evidence = c, seed, plan, contextlib.ExitStack(), ''
-        weights = {name: FAULTS[name].weight if name in FAULTS else 1 for name in (*FAULTS, *HARMLESS) if re.fullmatch(plan.fault or '.*', name)}
-        if not weights:
+        names = [name for name in (*FAULTS, *HARMLESS) if re.fullmatch(plan.fault or '.*', name)]
+        if not names:
             raise ValueError(f'FAULT matches none of {[*FAULTS, *HARMLESS]}')
-        self.name = self.draw('fault').choices(list(weights), list(weights.values()))[0]
+        self.name = self.draw('fault').choices(names, [FAULTS[name].weight if name in FAULTS else 1 for name in names])[0]
         self.site = PartialSite(dfs, network, int(plan.nodes or (5 if self.draw('nodes').random() < FIVE_NODES_SHARE else 3)))
-        self.began = time.time()
+        self.began, self.clients = time.time(), []
 
     def draw(self, subject: str) -> random.Random:
         """Each choice has its own generator, so that a Plan which fixes one leaves the others."""
@@ -154,17 +154,21 @@ class Trial:
         return [result for at, result in samples if at >= self.settled_at()]
 
     def look_at_status(self) -> tuple[int, str]:
-        self.blobs.collection = 'third'
         status, text = self.site.run('status', timeout_s=STATUS_TIMEOUT_S)
-        self.site.note(f'dfs status exits with {status}:\n' + text.partition('\n\nS3 has')[0])
+        text = text.partition('\n\nS3 has')[0]
+        self.site.note(f'dfs status exits with {status}:\n{text}')
         return status, text
 
     def watch(self, fault: Fault) -> None:
+        def look() -> tuple[int, str]:
+            self.blobs.collection = 'third'  # a volume is also created after the verdict
+            return self.look_at_status()
+
         def end() -> float:
             return self.settled_at() + (WATCHED_INTERMITTENT_S if fault.is_intermittent else WATCHED_S)
         with concurrent.futures.ThreadPoolExecutor(len(self.site.nodes) + 1) as pool:
             checks = {node: pool.submit(self.sample, READY_POLL_S, node.is_ready, end) for node in self.site.nodes}
-            statuses = pool.submit(self.sample, STATUS_POLL_S, self.look_at_status, end).result()
+            statuses = pool.submit(self.sample, STATUS_POLL_S, look, end).result()
         settled, ended = self.settled_at(), min(end(), time.time())
         shares = {x: round(x.stalled_share(self.began, settled, ended), 2) for x in self.clients}
         ready = {node: sum(x.result()) / max(1, len(x.result())) for node, x in checks.items()}
@@ -182,11 +186,13 @@ class Trial:
         self.check_statuses(fault, statuses)
 
     def check_service(self, moment: float) -> None:
-        self.c.equal(f'the clients of the healthy nodes work within {SETTLE_S} s', [str(x) for x in self.others_clients() if x.is_stalled_at(moment)], [])
+        self.c.equal(f'the clients of the healthy nodes work within {SETTLE_S} s',
+                     [str(x) for x in self.others_clients() if x.is_stalled_at(moment)], [])
 
     def check_statuses(self, fault: Fault, statuses: list[tuple[int, str]]) -> None:
         self.c.ok('the status responds', all(status in (0, 1, 2) for status, _ in statuses), statuses)
-        self.c.equal('it says nothing against a healthy node', [x for _, text in statuses for x in complaints_about(text, self.victim, self.healthy)], [])
+        self.c.equal('it says nothing against a healthy node',
+                     [x for _, text in statuses for x in complaints_about(text, self.victim, self.healthy)], [])
         if not fault.blames_victim:
             return
         if self.first_stall():
@@ -240,13 +246,14 @@ class Trial:
             x.think_s = CALM_THINK_S
 
         def is_back() -> bool:
-            return (self.site.health(self.healthy[0]).get('Status') == 0 and all(x.has_worked_since(began) or x.has_stopped for x in self.clients) and
+            return (all(x.has_worked_since(began) or x.has_stopped for x in self.clients) and
+                    self.site.health(self.healthy[0]).get('Status') == 0 and
                     self.site.poll(self.site.leader_now() or self.victim, '/cluster/status').get('Copies', {}).get('Settled') and
                     all(node.is_ready() for node in self.site.nodes))
         has_returned = eventually(is_back, seconds)
         self.site.note(f'the cluster is {"" if has_returned else "not "}healthy')
         self.c.ok(f'every node works and has caught up within {seconds} s ({time.time() - began:.0f} s)', has_returned,
-                  has_returned or ([x.last_error or str(x) for x in self.clients if not x.is_idle()], self.look_at_status()[1].partition('\n\nS3')[0]))
+                  has_returned or ([x.last_error for x in self.clients if not x.is_idle()], self.look_at_status()))
 
     # ---- harmless events ----
 
@@ -311,7 +318,7 @@ class Trial:
                     self.run_harmless(HARMLESS[self.name])
                 self.verify('at the end', self.clients)
             finally:
-                for x in getattr(self, 'clients', []):
+                for x in self.clients:
                     x.is_stopping = x.has_stopped = True
                 if os.environ.get('SHOW'):
                     self.show()
