@@ -241,7 +241,7 @@ int daemon_started(struct daemon *d)
     d->pid_written = true;
     reload_socket_open(&d->reload_socket, &d->reload);
     notify("READY=1");
-    watchdog_start(&d->watchdog, d->loop);
+    watchdog_start(&d->watchdog);
     probe_socket_open(&d->probe, d->loop, d->config->common.probe_socket, &d->watchdog);
     return 0;
 }

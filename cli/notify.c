@@ -9,8 +9,10 @@
 #include <sys/un.h>
 #include <unistd.h>
 
+#include "needle/err.h"
 #include "net/sys/log.h"
 #include "net/sys/own_fault.h"
+#include "net/sys/thread.h"
 #include "net/text/ascii.h"
 
 #define PINGS_PER_TIMEOUT 4u
@@ -24,7 +26,7 @@ static void send_to(const char *path, const char *text)
     struct sockaddr_un to = {.sun_family = AF_UNIX};
     size_t n = strnlen(path, sizeof to.sun_path);
     /* Stays open, so that a server that has run out of descriptors can still report that it is alive. */
-    static int fd = -1;
+    static _Atomic int fd = -1;
 
     memcpy(to.sun_path, path, n);
     if (path[0] == '@')
@@ -50,28 +52,51 @@ void notify(const char *fmt, ...)
     send_to(path, text);
 }
 
-static void end_period(struct watchdog *w)
+static void end_period(const struct watchdog *w, const char *silent)
 {
-    w->elapsed_ms = 0;
-    if (w->silent[0] != '\0')
-        log_error("thread '%s' is not responding%s", w->silent,
+    if (silent[0] != '\0')
+        log_error("thread '%s' is not responding%s", silent,
                   w->pings ? ": unless it recovers, the systemd watchdog will kill this process" : "");
     else if (w->pings)
         notify("WATCHDOG=1");
 }
 
-static void on_tick(void *arg)
+/* Publishes the result of a tick, and waits for the next.  Returns false if the thread is to end. */
+static bool rest(struct watchdog *w, const char *silent, uint32_t ms)
+{
+    struct timespec deadline = thread_deadline(ms);
+
+    pthread_mutex_lock(&w->lock);
+    snprintf(w->silent, sizeof w->silent, "%s", silent);
+    while (!w->is_stopping && thread_wait(&w->wake, &w->lock, &deadline) == 0)
+        continue;
+    bool goes_on = !w->is_stopping;
+
+    pthread_mutex_unlock(&w->lock);
+    return goes_on;
+}
+
+static void *watchdog_main(void *arg)
 {
     struct watchdog *w = arg;
-    struct roll_call_result late = roll_call_tick(w->tick_ms);
-    bool is_amiss = own_fault_tick(late.has_stopped ? late.name : "", w->tick_ms) || late.waited_ms > 0;
+    uint64_t elapsed_ms = w->period_ms;
+    uint32_t tick_ms = 0;
 
-    snprintf(w->silent, sizeof w->silent, "%s", late.has_stopped || late.waited_ms >= w->period_ms ? late.name : "");
-    w->elapsed_ms += w->tick_ms;
-    if (w->elapsed_ms >= w->period_ms)
-        end_period(w);
-    w->tick_ms = (uint32_t)min_u64(is_amiss ? ALERT_TICK_MS : TICK_MS, w->period_ms - w->elapsed_ms);
-    loop_timer_set(&w->timer, w->tick_ms);
+    pthread_setname_np(pthread_self(), "dfs-watchdog");
+    for (;;) {
+        struct roll_call_result late = roll_call_tick(tick_ms);
+        bool is_amiss = own_fault_tick(late.has_stopped ? late.name : "", tick_ms) || late.waited_ms > 0;
+        const char *silent = late.has_stopped || late.waited_ms >= w->period_ms ? late.name : "";
+
+        elapsed_ms += tick_ms;
+        if (elapsed_ms >= w->period_ms) {
+            elapsed_ms = 0;
+            end_period(w, silent);
+        }
+        tick_ms = (uint32_t)min_u64(is_amiss ? ALERT_TICK_MS : TICK_MS, w->period_ms - elapsed_ms);
+        if (!rest(w, silent, tick_ms))
+            return NULL;
+    }
 }
 
 static uint64_t number_of(const char *variable)
@@ -82,7 +107,7 @@ static uint64_t number_of(const char *variable)
     return text != NULL && bytes_u64(bytes_str(text), &n) ? n : 0;
 }
 
-void watchdog_start(struct watchdog *w, struct loop *loop)
+void watchdog_start(struct watchdog *w)
 {
     uint64_t watched = number_of("WATCHDOG_PID");
 
@@ -90,12 +115,33 @@ void watchdog_start(struct watchdog *w, struct loop *loop)
     w->pings = w->period_ms != 0 && (watched == 0 || watched == (uint64_t)getpid());
     if (!w->pings)
         w->period_ms = DEFAULT_PERIOD_MS;
-    w->elapsed_ms = w->period_ms;
-    loop_timer_init(&w->timer, loop, on_tick, w);
-    loop_timer_set(&w->timer, 0);
+    pthread_mutex_init(&w->lock, NULL);
+    pthread_cond_init(&w->wake, NULL);
+    int rc = thread_start(&w->thread, watchdog_main, w);
+
+    w->is_running = rc == 0;
+    if (rc != 0)
+        log_error("the watchdog does not run: %s", dfs_err_text(rc));
+}
+
+bool watchdog_find_silent(struct watchdog *w, char name[ROLL_CALL_NAME_BYTES])
+{
+    pthread_mutex_lock(&w->lock);
+    memcpy(name, w->silent, sizeof w->silent);
+    pthread_mutex_unlock(&w->lock);
+    return name[0] != '\0';
 }
 
 void watchdog_release(struct watchdog *w)
 {
-    loop_timer_release(&w->timer);
+    if (!w->is_running)
+        return;
+    pthread_mutex_lock(&w->lock);
+    w->is_stopping = true;
+    pthread_cond_signal(&w->wake);
+    pthread_mutex_unlock(&w->lock);
+    pthread_join(w->thread, NULL);
+    pthread_cond_destroy(&w->wake);
+    pthread_mutex_destroy(&w->lock);
+    w->is_running = false;
 }

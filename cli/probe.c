@@ -17,17 +17,17 @@
 static void on_probe(void *arg, struct loop *loop, int fd, const struct sockaddr_storage *peer)
 {
     const struct probe_socket *s = arg;
-    char line[LINE_MAX_BYTES] = SERVES;
+    char line[LINE_MAX_BYTES] = SERVES, silent[ROLL_CALL_NAME_BYTES];
 
     (void)loop;
     (void)peer;
-    if (s->watchdog->silent[0] != '\0')
-        snprintf(line, sizeof line, "the daemon's thread '%s' is not responding", s->watchdog->silent);
+    if (watchdog_find_silent(s->watchdog, silent))
+        snprintf(line, sizeof line, "the daemon's thread '%s' is not responding", silent);
     (void)send(fd, line, strlen(line), MSG_NOSIGNAL); /* the prober may have given up */
     close(fd);
 }
 
-void probe_socket_open(struct probe_socket *s, struct loop *loop, const char *path, const struct watchdog *watchdog)
+void probe_socket_open(struct probe_socket *s, struct loop *loop, const char *path, struct watchdog *watchdog)
 {
     *s = (struct probe_socket){.loop = loop, .path = path, .watchdog = watchdog};
     const struct listener_options o = {

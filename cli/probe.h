@@ -12,11 +12,11 @@ struct probe_socket {
     struct listener *listener;
     struct loop *loop;
     const char *path;
-    const struct watchdog *watchdog;
+    struct watchdog *watchdog;
 };
 
 /* Call it once all ports are open.  path and watchdog are borrowed.  A failure is only logged, because the daemon can serve. */
-void probe_socket_open(struct probe_socket *s, struct loop *loop, const char *path, const struct watchdog *watchdog);
+void probe_socket_open(struct probe_socket *s, struct loop *loop, const char *path, struct watchdog *watchdog);
 /* Removes the socket, so that further probes fail. */
 void probe_socket_close(struct probe_socket *s);
 

@@ -124,6 +124,13 @@ def a_thread_stops(c, name):
         check_exclusion(c, t, stopped(name), f'its thread {name} has stopped')
 
 
+def the_main_thread_stops(c):
+    """Connections that are open go on working, so the writes would not show it."""
+    with trial() as t, stopped('dfs')(t):
+        t.s.wait('the evidence', lambda: 'its thread dfs-main has stopped' in t.status(), RECOVERY_S)
+        c.ok('writes go on', t.writes())
+
+
 def a_hanging_disk_is_no_stopped_thread(c):
     with trial() as t, t.machines.flushes(t.victim, 'hanging'):
         t.s.wait('a write', lambda: t.healthy.write(t.fid + '?fsync=true', os.urandom(8)) in (201, 204) and not t.is_in_sync())
@@ -160,7 +167,8 @@ def an_old_release_has(c, fault):
 
 with make_network() as network:
     run_cases(checks, [a_wrong_key, a_wrong_key_is_found_without_writes, large_packets_are_lost, a_restart_does_not_hide_lost_packets,
-                       *((a_thread_stops, x) for x in ('dfs-writer-0', 'syncer')), a_hanging_disk_is_no_stopped_thread, a_pause_blames_no_thread,
+                       *((a_thread_stops, x) for x in ('dfs-writer-0', 'syncer')), the_main_thread_stops,
+                       a_hanging_disk_is_no_stopped_thread, a_pause_blames_no_thread,
                        *((a_node_lacks, x) for x in ('memory', 'file descriptors')),
                        *((an_old_release_has, x) for x in ('a wrong key', 'small packets', 'a stopped writer'))])
 checks.done()
