@@ -520,6 +520,34 @@ static void an_excluded_gateway_that_is_alone_asks_the_leader(void **state)
     RUN_UNTIL(load(b) == 1);
 }
 
+static void a_gateway_that_has_ended_is_not_reported(void **state)
+{
+    (void)state;
+    start_pair();
+    assert_int_equal(result_of(begin_add(b, 1)), 0);
+    RUN_UNTIL(a->p->pings.last_holder == 2);
+    crash(b);
+    for (uint32_t i = 0; i < 12; i++) {
+        skipped_s++;
+        for (uint32_t n = 0; n < 20; n++)
+            turn();
+        assert_int_equal(failing_peers_of(a).count, 0);
+    }
+}
+
+/* Its responses to the heartbeats arrive, so no call stalls. */
+static void a_first_holder_that_does_not_hear_the_leader_is_replaced_without_calls(void **state)
+{
+    (void)state;
+    start_pair();
+    RUN_UNTIL(b->p->placement.member_count == 1 && b->p->placement.heartbeat.exchange == NULL && fake.event_count == 0);
+    fake.holds_renewals = fake.lease_is_over = true;
+    skipped_s += JOURNAL_LEASE_MAX_MS / 1000;
+    RUN_UNTIL(fake_register(0, "s3/0")->holder == 2);
+    fake.holds_renewals = false;
+    fake_resume();
+}
+
 static uint32_t looked_up_since(const struct gateway *g, uint64_t since_ms)
 {
     uint32_t count = 0;
@@ -694,6 +722,8 @@ int main(void)
         TEST(a_gateway_knows_without_calls_that_it_cannot_reach_a_holder),
         TEST(an_excluded_gateway_calls_the_others_and_learns_the_end_from_them),
         TEST(an_excluded_gateway_that_is_alone_asks_the_leader),
+        TEST(a_gateway_that_has_ended_is_not_reported),
+        TEST(a_first_holder_that_does_not_hear_the_leader_is_replaced_without_calls),
         TEST(partitions_that_do_not_exist_are_looked_up_in_turn),
         TEST(a_gateway_starts_with_few_lookups_at_a_time),
         TEST(a_successor_finds_the_partitions_that_are_newer_than_itself),
