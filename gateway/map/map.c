@@ -179,7 +179,8 @@ int map_open(const struct journal_client *client, const struct journal_open_opti
 {
     static const struct journal_ops ops = {.load = on_load, .replay = on_replay, .opened = on_opened, .checkpoint = on_checkpoint,
                                            .committed = on_committed, .progress = run_steps, .request = on_request,
-                                           .admits_pin = admits_pin, .verdict = on_verdict, .report = on_report, .closed = on_closed};
+                                           .admits_pin = admits_pin, .verdict = on_verdict, .report = on_report,
+                                           .closed = on_closed};
     struct map *m = new_map(client, cache);
     int rc = m != NULL ? journal_open(client, options, &ops, m, &m->journal) : DFS_ENOMEM;
 

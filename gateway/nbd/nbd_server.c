@@ -263,7 +263,8 @@ static void init_loop(struct nbd_server *s, struct nbd_loop *l)
 int nbd_server_new(const struct nbd_options *o, struct nbd_server **out)
 {
     static const struct gateway_kind kind = {
-        "NBD", "dfs-nbd", NBD_LOCK_NAME, "dfs NBD " DFS_VERSION, CONNECTIONS_PER_SERVER, write_metrics, on_stop, INTERFACE_NBD, NULL,
+        "NBD", "dfs-nbd", NBD_LOCK_NAME, "dfs NBD " DFS_VERSION, CONNECTIONS_PER_SERVER, write_metrics, on_stop, INTERFACE_NBD,
+        NULL,
     };
     uint32_t loop_count = gateway_core_loop_count(&kind, o->loops);
     struct nbd_server *s = calloc(1, sizeof *s + loop_count * sizeof *s->loops);

@@ -393,7 +393,8 @@ static int create_parts(struct s3_server *s)
 int s3_server_new(const struct s3_server_options *o, struct s3_server **out)
 {
     static const struct gateway_kind kind = {
-        "S3", "dfs-s3", S3_LOCK_NAME, SERVER_HEADER, CONNECTIONS_PER_SERVER, write_metrics, on_stop, INTERFACE_S3, list_failing_peers,
+        "S3", "dfs-s3", S3_LOCK_NAME, SERVER_HEADER, CONNECTIONS_PER_SERVER, write_metrics, on_stop, INTERFACE_S3,
+        list_failing_peers,
     };
     const char *sleep_ms = INJECTED_SETTING("DFS_TEST_S3_SLEEP_MS");
     struct s3_server *s = calloc(1, sizeof *s);
