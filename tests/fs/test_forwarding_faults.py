@@ -22,6 +22,7 @@ from kit.fs.relays import LARGE_BUFFER, RelayClient
 from kit.network import Simulated
 from kit.release import released_program
 from kit.security.deployment import secured
+from kit.system import run, temp_dir
 from kit.wait import PATIENCE_S, eventually
 
 o = arguments(__doc__)
@@ -115,6 +116,17 @@ def a_slow_holder_is_not_bypassed(c):
         c.ok('and no call is forwarded', 'does not respond directly' not in mount.log_text())
 
 
+def a_slow_link_is_not_left(c):
+    """Writes of this size go to the holder."""
+    with three_nodes(o.dfs) as s, concurrent.futures.ThreadPoolExecutor() as pool:
+        mount = s.keyed_mount()
+        for gateway in s.gateways:
+            s.network.limit([mount, gateway], 1)
+        took_s = seconds_of(lambda: list(pool.map(lambda name: mount.connect().write_file(name, bytes(250000)), 'abcdefgh')))
+        c.ok('2 MB at 1 Mbit/s are sent once', 15 < took_s < 20, took_s)
+        c.ok('and no call is forwarded', 'does not respond directly' not in mount.log_text())
+
+
 def a_forwarder_bounds_its_memory(c):
     """Nobody reads the responses.  Large ones have 192 MiB."""
     with three_nodes(o.dfs) as s, contextlib.ExitStack() as stack:
@@ -167,6 +179,10 @@ def gateways_of_release_0_7_0(c):
                 c.equal('one with a key needs a new forwarder', working.done(), old == 'the holder')
                 s.network.heal()
                 c.ok('or the direct way', (took_s := seconds_of(working.result, PATIENCE_S)) < RETURN_S, took_s)
+            if old == 'the others':
+                simulation.impair_link(host := s.new_host('a'), holder.host, holder.peer_port)
+                status, text = run([o.dfs, 'mount', '-foreground', f'-keyFile={s.key}', 'home', temp_dir()], 40, env={'SIM_HOST': host})
+                c.ok('without one, its start fails with the cause', status == 1 and 'no gateway forwards its calls' in text, text)
             relay = s.relay()
             block(s, relay, holder)
             c.ok('gateways forward for each other', eventually(lambda r=relay: RelayClient(s.key, r).write()[0] == 0, LIMIT_S))
@@ -179,5 +195,5 @@ with secured(o.dfs, Simulated()):
     run_cases(checks, [(a_mount_passes_broken_links, True), a_mount_leaves_a_forwarder_that_fails, locks_and_leases_are_forwarded,
                        (a_mount_finds_the_next_holder, True), a_relay_that_loses_large_packets_is_avoided, a_slow_holder_is_not_bypassed])
 run_cases(checks, [(a_mount_passes_broken_links, False), (a_mount_finds_the_next_holder, False), a_forwarder_bounds_its_memory,
-                   a_limit_applies_through_a_forwarder, gateways_of_release_0_7_0])
+                   a_slow_link_is_not_left, a_limit_applies_through_a_forwarder, gateways_of_release_0_7_0])
 checks.done()

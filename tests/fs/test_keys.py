@@ -9,7 +9,6 @@ import os
 import pathlib
 import random
 import re
-import socket
 import sys
 import types
 
@@ -297,7 +296,7 @@ def a_mount_leaves_a_holder_that_is_cut_off_from_the_masters(c):
             c.ok('it goes on at the other gateway', (m / 'before').read_bytes() == (m / 'after').read_bytes() == data)
 
 
-def a_mount_fails_if_no_gateway_reaches_the_holder(c):
+def a_mount_outlasts_a_holder_that_nobody_reaches(c):
     with FsCluster().up() as s:
         key = s.new_key(s.admin.create('home'))
         s.admin.end()
@@ -305,15 +304,10 @@ def a_mount_fails_if_no_gateway_reaches_the_holder(c):
         hidden.start()
         s.holder(1)
         s.admin.start()
-        command = [o.dfs, 'mount', '-keyFile=' + key, 'home', mount_point()]
-        status, text = s.wait('the gateway to start', lambda: 'cannot reach the gateway' not in (r := run(command, PATIENCE_S))[1] and r)
-        c.ok('with the cause', status == 1 and 'but not the holder at 127.0.0.99' in text, text)
-        with socket.create_server(('127.0.0.99', hidden.peer_port)):  # it never responds, like a firewall that drops packets
-            status, text = run(command, PATIENCE_S)
-        c.ok('also if that is silent', status == 1 and 'but not the holder at 127.0.0.99' in text, text)
-        hidden.kill()
+        s.admin.wait_serving()
         with s.mount('home', key) as m:
-            c.equal('but it waits for the successor of a holder that has died', os.listdir(m / ''), [])
+            c.equal('the mount starts', os.listdir(m / ''), [])
+        c.ok('because the other gateway has taken over', s.holder(1) is s.admin)
 
 
 def mounts_follow_a_new_secret(c):
@@ -388,6 +382,6 @@ with FsCluster().up() as site:
     run_cases(checks, [a_key_is_enough_to_mount, a_read_only_key_and_a_snapshot, a_wrong_key_fails_with_one_line,
                        removing_a_key_evicts_its_mounts, a_key_reaches_nothing_else, few_calls_of_keys_wait_at_a_holder,
                        a_quota_applies_to_a_key, a_mount_follows_the_holder_and_the_volumes,
-                       a_mount_leaves_a_holder_that_is_cut_off_from_the_masters, a_mount_fails_if_no_gateway_reaches_the_holder,
+                       a_mount_leaves_a_holder_that_is_cut_off_from_the_masters, a_mount_outlasts_a_holder_that_nobody_reaches,
                        mounts_follow_a_new_secret, keys_survive_a_restore])
 checks.done()

@@ -180,13 +180,20 @@ def routes_follow_a_replaced_node(c):
 
 # ---- closed grants ----
 
+def leave_only_relays(s, mount):
+    """A relay's response to a write is small.  That to a ping is large, so the mount finds no forwarder."""
+    s.network.cut(mount, s.holder())
+    for gateway in s.gateways:
+        simulation.limit_packet_size(gateway.host, mount.host)
+
+
 def a_late_commit_writes_again(c):
     with RelayNodes(o.dfs, FIVE, '002', BY_DEMAND).up() as s, concurrent.futures.ThreadPoolExecutor() as pool:
         mount, files = s.keyed_mount(), random_files(rng, 1)
         [(name, content)] = files.items()
         mount.calls.open(name, os.O_CREAT | os.O_WRONLY | os.O_APPEND)
         mount.calls.write(content)
-        s.network.cut(mount, s.holder())
+        leave_only_relays(s, mount)
         syncing = pool.submit(mount.calls.fsync)
         time.sleep(2 * GRANT_LIFE_S)
         c.equal('a relay has stored the needle, which is not committed', (written_files(s), syncing.done()), (1, False))
@@ -316,7 +323,7 @@ def a_backup_during_relayed_writes(c):
         write_new(mount, files, 10)
         mount.calls.open('unfinished', os.O_CREAT | os.O_WRONLY)
         mount.calls.write(bytes(FILE_BYTES))
-        s.network.cut(mount, s.holder())
+        leave_only_relays(s, mount)
         pool.submit(mount.calls.fsync)
         s.wait('the needle', lambda: written_files(s) == 11)
         backup.must()
