@@ -5,6 +5,29 @@
 #include "gateway/map/partitions/state.h"
 #include "needle/err.h"
 
+#define REGISTERS_PER_ROUND 4u
+#define REGISTER_WANTED_MS  20u
+
+/* A tool that has never reached a gateway finds the others as holders.  It starts again after a partition that does not exist. */
+static void look_up_other_holders(struct partition *part)
+{
+    struct partitions *p = part->set;
+    uint32_t *next = &part->forwarding.next_register;
+
+    part->forwarding.wants_other_holders = false;
+    if (*next == p->count || (*next != 0 && !p->all[*next - 1]->exists))
+        *next = 0;
+    for (uint32_t i = 0; i < REGISTERS_PER_ROUND && *next < p->count; i++) {
+        struct partition *other = partition_get(p, *next);
+
+        if (other == NULL)
+            return;
+        other->wanted_ms = max_u64(other->wanted_ms, partition_now_ms(part) + REGISTER_WANTED_MS);
+        partition_wake(other, 0);
+        ++*next;
+    }
+}
+
 static void run_steps(void *arg)
 {
     struct partition *part = arg;
@@ -15,6 +38,8 @@ static void run_steps(void *arg)
         return;
     }
     holder_step(part);
+    if (part->forwarding.wants_other_holders)
+        look_up_other_holders(part);
     if (part->set->options.waits_out_outages)
         locator_list_step(part);
 }

@@ -11,12 +11,10 @@
 #include "net/sys/rand.h"
 #include "net/text/ascii.h"
 
-#define PING_TIMEOUT_MS     1000u /* the same on all ways, or a slow holder would make the calls move in circles */
-#define PING_EVERY_MS       1000u
-#define RECHECK_MS          2000u /* after the present way has proved to work */
-#define PINGS_TO_RETURN     3u    /* in a row, so that a link that loses many packets does not get the calls back */
-#define REGISTERS_PER_ROUND 4u
-#define REGISTER_WANTED_MS  20u
+#define PING_TIMEOUT_MS 1000u /* the same on all ways, or a slow holder would make the calls move in circles */
+#define PING_EVERY_MS   1000u
+#define RECHECK_MS      2000u /* after the present way has proved to work */
+#define PINGS_TO_RETURN 3u    /* in a row, so that a link that loses many packets does not get the calls back */
 
 #define RANK_NONE UINT64_MAX
 
@@ -87,25 +85,6 @@ static struct candidate next_candidate(const struct partition *part)
     consider(part, p->locator.learned, &next);
     consider(part, p->locator.asked, &next);
     return next;
-}
-
-/* A tool that has never reached a gateway finds the others as holders.  It starts again after a partition that does not exist. */
-static void look_up_other_holders(struct partition *part)
-{
-    struct partitions *p = part->set;
-    uint32_t *next = &part->forwarding.next_register;
-
-    if (*next == p->count || (*next != 0 && !p->all[*next - 1]->exists))
-        *next = 0;
-    for (uint32_t i = 0; i < REGISTERS_PER_ROUND && *next < p->count; i++) {
-        struct partition *other = partition_get(p, *next);
-
-        if (other == NULL)
-            return;
-        other->wanted_ms = max_u64(other->wanted_ms, partition_now_ms(part) + REGISTER_WANTED_MS);
-        partition_wake(other, 0);
-        ++*next;
-    }
 }
 
 /* ---- moving ---- */
@@ -204,10 +183,10 @@ static void on_checked(struct peer_call *c, int rc, const struct peer_entry *ent
             leave_broken_way(part, f->tried);
         return;
     }
-    if (is_present_way)
+    if (is_present_way) {
         rand_bytes(f->order, sizeof f->order);
-    if (is_present_way && !is_gateway(part->set) && part->set->options.key == NULL)
-        look_up_other_holders(part);
+        f->wants_other_holders = !is_gateway(part->set);
+    }
     continue_round(part);
 }
 

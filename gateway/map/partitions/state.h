@@ -102,7 +102,8 @@ struct forwarding {
     char tried[ADDR_TEXT_MAX]; /* the `through` of that other way */
     uint64_t tried_rank;       /* its place in the round; 0: it is the present way */
     uint8_t order[16];         /* of the round */
-    uint32_t next_register;    /* in which a tool looks for another gateway */
+    bool wants_other_holders;  /* a tool without a key then looks some up */
+    uint32_t next_register;    /* the first of those */
 
     struct peer_call direct_ping; /* while calls are forwarded */
     uint64_t next_direct_ms;
