@@ -2,7 +2,6 @@
 """One node half works, and must cost no more than a dead one; or something harmless happens, and must exclude nobody.  kit/partial/trial.py
 has the rules.  In the case `drawn` the seed chooses the cluster, the victim and the fault.  FAULT, VARIANT, NODES, LEADS, HOLDS and OFF in the
 environment limit its choice (Plan in that file), and leave out the other cases.  SHOW=1 prints the logs and a timeline.
-tier: slow
 sim: yes"""
 import dataclasses
 import os
