@@ -86,7 +86,8 @@ ALSO_ROTATIONAL = {'nemesis/test_replicas': 'nemesis', 'nemesis/test_s3': 'with_
 SLOW_CASES = {'nemesis/test_fs': 'with_keys_and_tls', 'nemesis/test_disks': 'nemesis 002', 'fs/test_commands': 'the_limit_is_255',
               'disks/test_undo': 'killed_', 'masters/test_bootstrap': 'killed_at_each_flush',
               'masters/test_wrong_clocks': 'a_majority_boots_wrong', 's3/test_backup': 'the_list_of_buckets',
-              'mirror/test_offline_tenant': 'ten_minutes', 'storage/test_full_in_outage': 'when_it_stays_away'}
+              'mirror/test_offline_tenant': 'ten_minutes', 'storage/test_full_in_outage': 'when_it_stays_away',
+              'masters/test_faulty_leader': 'also_'}
 TIDY_PARTS = 16
 FEWER_CRASHES = {'DFS_CRASH_RUNS': '30'}  # under a sanitizer it is the program that is watched, not the crash points
 

@@ -12,18 +12,19 @@ from kit import pace, simulation
 from kit.checks import Checks, arguments, run_cases
 from kit.cluster import Cluster
 from kit.network import make_network
-from kit.security.deployment import keyed, secured
+from kit.release import released_program
+from kit.security.deployment import secured
 
 HAND_OVER_S, SITE_WAIT_S, TIMEOUT_S = 8, 30, 1
 MASTER_LOOP, RAFT_THREAD = 'dfs-master', 'dfs-m-raft'
 
 
 @contextlib.contextmanager
-def cluster(count=3, kind='server', sites='', has_tls=False):
+def cluster(count=3, kind='server', sites='', has_tls=False, last_program=None):
     """Only node a of `sites` is preferred."""
     prefix = '-master.' if kind == 'server' else '-'
-    with (make_network() as network, (secured if has_tls else keyed)(o.dfs, network),
-          Cluster(o.dfs, 0, kind, ['-volume.loops=1'] if kind == 'server' else []) as s):
+    with (make_network() as network, secured(o.dfs, network) if has_tls else contextlib.nullcontext(),
+          Cluster(o.dfs, 0, kind, ['-volume.loops=1', '-master.defaultReplication=002'] if kind == 'server' else []) as s):
         s.network = network
         for _ in range(count):
             network.connect(s.add(network.new_host()))
@@ -31,9 +32,14 @@ def cluster(count=3, kind='server', sites='', has_tls=False):
             network.connect(s.add_server(host=network.new_host()))
         for node, site in zip(s.nodes, sites):
             node.options += [f'-dataCenter={site}', f'{prefix}leaderDataCenter=a']
+        s[-1].dfs = last_program or o.dfs
         s.up()
-        s.wait('a healthy status', lambda: s.ask_leader('/cluster/health').get('Status') == 0)
+        await_health(s)
         yield s
+
+
+def await_health(s):
+    s.wait('a healthy status', lambda: s.ask_leader('/cluster/health').get('Status') == 0)
 
 
 def claims_to_lead(node):
@@ -71,6 +77,12 @@ def fault(s, node, name):
                 simulation.limit_packet_size(node.host, other.host)
             s.others(node)[0].get('/dir/status?padding=' + 'x' * 2000, TIMEOUT_S / 10)  # an idle cluster sends nothing large
             yield 'large packets'
+        elif name == 'large responses':
+            for other in s.others(node):
+                simulation.limit_packet_size(node.host, other.host)
+            s.volume_nodes[0].kill()  # the leader then asks for checks
+            stack.callback(s.start)
+            yield f'ports {node.port} and {node.grpc} small packets pass'
         elif name == 'loop':
             stack.enter_context(simulation.stopped_thread(node.pid, MASTER_LOOP))
             yield 'loop does not respond'
@@ -88,8 +100,8 @@ def flap(s, node, times):
         time.sleep(2)
 
 
-def a_faulty_leader_is_replaced(c, count, kind, *names):
-    with cluster(count, kind, has_tls=count == 3) as s:
+def a_faulty_leader_is_replaced(c, count, kind, *names, has_tls=False):
+    with cluster(count, kind, has_tls=has_tls) as s:
         for name in names:
             victim = s.leader()
             healthy = s.others(victim)[0]
@@ -101,7 +113,50 @@ def a_faulty_leader_is_replaced(c, count, kind, *names):
                 c.ok(f'{name}: a finding has the evidence', found['Severity'] != 'fine' and re.search(evidence, found['What']), found)
                 time.sleep(15)
                 c.equal(f'{name}: the successor stays', term(healthy), before)
-            s.wait('a healthy status', lambda: s.ask_leader('/cluster/health').get('Status') == 0)
+            await_health(s)
+
+
+def also_with_tls(c):
+    a_faulty_leader_is_replaced(c, 3, 'server', 'mtu', 'http', 'grpc', 'loop', has_tls=True)
+
+
+def also_with_five_masters(c):
+    a_faulty_leader_is_replaced(c, 5, 'master', 'grpc', 'mtu')
+
+
+def also_with_a_verdict_on_the_leader(c):
+    with cluster() as s:
+        victim = s.leader()
+        s.wait('a replicated volume', lambda: 'fid' in victim.assign())
+        time.sleep(5)
+        for port in victim.vport, victim.vgrpc:
+            simulation.drop_packets(None, victim.host, port)
+        for node in s.others(victim):
+            node.write(victim.assign()['fid'], b'x', TIMEOUT_S)
+        seconds = seconds_until_replaced(s, victim)
+        c.ok(f'it is replaced after {seconds:.1f} s', seconds < 2 * HAND_OVER_S)
+
+
+def also_with_a_fault_that_follows_the_leader(c):
+    with cluster(kind='master') as s:
+        seconds = []
+        for _ in range(4):
+            with fault(s, victim := s.leader(), 'http'):
+                seconds.append(seconds_until_replaced(s, victim))
+        c.ok('the wait doubles from leader to leader', seconds[0] + 5 < seconds[3] < 2 * HAND_OVER_S, seconds)
+        time.sleep(125)
+        with fault(s, victim := s.leader(), 'http'):
+            c.ok('and is short again after a calm time', seconds_until_replaced(s, victim) < HAND_OVER_S)
+
+
+def also_beside_release_0_7_0(c):
+    with cluster(last_program=released_program('85552a6d8')) as s:
+        hand_to(s, s[0])
+        await_health(s)
+        with fault(s, s[0], 'grpc'):
+            seconds = seconds_until_replaced(s, s[0])
+            c.ok(f'a leader that is cut off is replaced after {seconds:.1f} s', seconds < 2 * HAND_OVER_S)
+        await_health(s)
 
 
 def a_leader_without_its_raft_thread_says_so(c):
@@ -115,7 +170,7 @@ def a_leader_without_its_raft_thread_says_so(c):
         c.ok('it can lead again', s.wait('an id', lambda: 'fid' in victim.assign()))
 
 
-def a_preferred_master_must_pass_the_check(c):
+def also_with_a_preferred_master_that_fails(c):
     with cluster(kind='master', sites='abc') as s:
         preferred, other, _ = s.nodes
         hand_to(s, other)
@@ -187,7 +242,7 @@ def the_leader_stays(c):
             time.sleep(5)
 
 
-def an_unsteady_leader_does_not_return(c):
+def also_with_an_unsteady_leader(c):
     with cluster(kind='master') as s:
         victim = s.leader()
         flap(s, victim, 1)
@@ -208,7 +263,7 @@ os.environ['OPENSSL_CONF'] = os.devnull  # a system's own choice of curves can m
 o = arguments(__doc__)
 checks = Checks()
 pace.economize()
-run_cases(checks, [(a_faulty_leader_is_replaced, 3, 'server', 'mtu', 'http', 'grpc', 'loop'),
-                   (a_faulty_leader_is_replaced, 5, 'master', 'grpc', 'mtu'), a_leader_without_its_raft_thread_says_so,
-                   a_preferred_master_must_pass_the_check, the_leader_stays, an_unsteady_leader_does_not_return])
+run_cases(checks, [(a_faulty_leader_is_replaced, 3, 'master', 'large responses', 'grpc', 'loop'), a_leader_without_its_raft_thread_says_so,
+                   the_leader_stays, also_with_an_unsteady_leader, also_with_tls, also_with_five_masters, also_with_a_verdict_on_the_leader,
+                   also_with_a_fault_that_follows_the_leader, also_with_a_preferred_master_that_fails, also_beside_release_0_7_0])
 checks.done()
