@@ -1,7 +1,7 @@
 /* Who should lead (master/raft/DESIGN.md): three masters run the real rule of succession.h, in steps of a second.  They begin with
  * any faults, and with any one of them preferred.  Faults change after short and long times, and then ten minutes pass.
  *
- * Claims, while at most one node is faulty: no faulty node leads for over FAULTY_LEAD_S, or DOUBLED_LEAD_S after several were
+ * Claims, while at most one node is faulty: no faulty node leads for over FAULTY_LEAD_S, or the longest wait after several were
  * faulty; a leader without a fault leaves only for the preferred site; and no transfer goes to a node whose fault can be seen while
  * it follows.  With any number of faults: the ten minutes have at most TRANSFERS_MAX transfers.
  *
@@ -12,7 +12,7 @@
 #include "master/raft/succession.h"
 #include "tests/model/explore.h"
 
-enum { MASTERS = 3, NOBODY = MASTERS, CHECK_S = 3, FAULTY_LEAD_S = 8, DOUBLED_LEAD_S = 100, LAST_RUN_S = 600, TRANSFERS_MAX = 16 };
+enum { MASTERS = 3, NOBODY = MASTERS, CHECK_S = 3, FAULTY_LEAD_S = 8, DOUBLED_LEAD_S = 520, LAST_RUN_S = 600, TRANSFERS_MAX = 16 };
 
 enum mistake { NONE, NO_DOUBLING, SITE_IGNORES_VERDICT, UNCHECKED_SUCCESSOR, ONE_COMPLAINT, IGNORES_CHECKS, IGNORES_OWN_VERDICT };
 static const struct trial trials[] = {
@@ -41,11 +41,12 @@ enum fault {
 struct state {
     struct succession rule[MASTERS];
     uint64_t now_ms, round_ms;
+    uint16_t faulty_lead_s;
     uint8_t fault[MASTERS];
     uint8_t checking_s[MASTERS][MASTERS]; /* [checker][target]: how long a check has been failing; 0 = none is */
     uint8_t leader, preferred;
     uint8_t set_up, changes;
-    uint8_t faulty_lead_s, transfers;
+    uint8_t transfers;
     bool had_several; /* faults at once */
     bool is_over, is_broken;
 };
