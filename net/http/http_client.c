@@ -1,11 +1,11 @@
 /* Calls, addresses, and who waits for whom. */
 #include "net/http/http_client_internal.h"
-#include "net/http/http_client_tls.h"
 
 #include <stdlib.h>
 
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/http/http_client_tls.h"
 #include "net/http/http_retry.h"
 #include "net/load/tenant.h"
 #include "net/tls/tls.h"
