@@ -593,7 +593,7 @@ static bool places_fresh(const struct master_client *m, const struct places *p)
 
 void master_client_mark_silent(struct master_client *m, const struct addr *server)
 {
-    peer_health_mark_silent(&m->health, server, loop_now_ms(m->o.loop) + MASTER_OUTAGE_MS);
+    peer_health_mark_silent(&m->health, server, loop_now_ms(m->o.loop), MASTER_OUTAGE_MS);
 }
 
 void master_client_probe(struct master_client *m, uint32_t volume_id, const struct addr *primary)

@@ -274,6 +274,14 @@ static bool settle_stale(struct object_op *op)
     return true;
 }
 
+/* A connection attempt fails alike whether it is ignored or rejected, but only the first costs time. */
+static bool was_silent(const struct object_op *op)
+{
+    bool has_waited = loop_now_ms(op->client->loop) - op->progress_ms >= SILENCE_MS / 2;
+
+    return op->call_rc == DFS_ETIMEOUT || (op->call_rc == DFS_EUNAVAILABLE && has_waited);
+}
+
 static void attempt_failed(struct object_op *op)
 {
     bool may_retry = may_try_elsewhere(op);
@@ -281,7 +289,7 @@ static void attempt_failed(struct object_op *op)
     /* A 206 is rejected if the copy ends before the requested range does. */
     op->may_have_copy |= !op->lacks_copy && op->call_rc != DFS_ECORRUPT && !(op->status == 206 && op->rejected_rc == DFS_EPROTO);
     op->is_lost = !op->may_have_copy;
-    if (op->call_rc == DFS_ETIMEOUT && op->client->masters != NULL && op->retries_max > 0)
+    if (was_silent(op) && op->client->masters != NULL && op->retries_max > 0)
         master_client_mark_silent(op->client->masters, op->addr);
     if (op->is_submit) {
         submit_servers_drop(op->req.submit, op->addr, op->status, loop_now_ms(op->client->loop));

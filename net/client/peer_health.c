@@ -1,12 +1,16 @@
 /* A hash table of fixed size.  A row is among the WAYS that follow its key, and never moves. */
 #include "net/client/peer_health.h"
 
+#include <stdio.h>
+
 #include "needle/check.h"
 #include "net/http/http_client.h"
 #include "net/sys/rand.h"
 
 #define WAYS          16u
 #define PROBE_MS      2000u /* a probe on a broken connection must not hold up the next one */
+#define PROBE_BYTES   9216u /* more than a jumbo packet */
+#define RELAPSES_MAX  2u
 #define DISTRUST_MS   600000u
 #define REQUEST_BYTES (64u << 10) /* what a request counts for, apart from its bytes */
 #define FAILURE_MS    500u        /* a failure counts as a read that takes at least this long */
@@ -95,12 +99,17 @@ static struct peer_row *take_row(struct peer_health *h, uint64_t key)
 
 /* ---- failures ---- */
 
-void peer_health_mark_silent(struct peer_health *h, const struct addr *server, uint64_t until_ms)
+void peer_health_mark_silent(struct peer_health *h, const struct addr *server, uint64_t now_ms, uint64_t period_ms)
 {
     struct peer_row *r = take_row(h, key_of(server));
 
-    if (r != NULL)
-        r->silent_until_ms = until_ms;
+    if (r == NULL)
+        return;
+    if (r->silent_until_ms == 0 || now_ms >= r->silent_until_ms + period_ms)
+        r->relapses = 0;
+    else if (now_ms >= r->silent_until_ms && r->relapses < RELAPSES_MAX)
+        r->relapses++;
+    r->silent_until_ms = now_ms + (period_ms << r->relapses);
 }
 
 static void on_probed(void *arg, struct http_call *call, int rc, int status)
@@ -120,9 +129,12 @@ void peer_health_probe(struct peer_health *h, struct http_client *http, const st
 
     if (r == NULL || r->silent_until_ms == 0 || r->probe != NULL)
         return;
+    char padding[PROBE_BYTES + sizeof "X-Dfs-Padding: \r\n"];
     struct http_call_request request = {
         .addr = server, .method = HTTP_HEAD, .target = BYTES_LIT("/healthz"), .deadline_ms = PROBE_MS, .ops = &ops, .arg = r};
 
+    snprintf(padding, sizeof padding, "X-Dfs-Padding: %0*d\r\n", (int)PROBE_BYTES, 0);
+    request.headers = bytes_str(padding);
     if (http_call_start(http, &request, &r->probe) != 0)
         r->probe = NULL;
 }

@@ -24,6 +24,7 @@ struct peer_health {
         uint64_t key; /* a hash of the server's name and port, or the volume's id */
         uint64_t work;
         uint64_t silent_until_ms;    /* 0 if it has never been silent, or has responded to a probe since */
+        uint32_t relapses;           /* silences in a row that have each begun soon after the last */
         uint64_t avoided_until_ms;   /* the only member that a volume uses */
         struct http_call *probe;     /* or NULL */
         uint64_t asked_ms, noted_ms; /* when a read last began, and when one last ended */
@@ -33,10 +34,11 @@ struct peer_health {
 
 /* ---- failures ---- */
 
-/* Notes that a request to the server has timed out, so that it counts as silent until that time. */
-void peer_health_mark_silent(struct peer_health *h, const struct addr *server, uint64_t until_ms);
-/* Asks a server that was marked for its health, and ends its silence if it responds with 200.  The address is borrowed, and the
- * table must stay, until `http` is freed. */
+/* Notes that a request to the server has timed out, so that it counts as silent for period_ms.  Each return to it may cost a
+ * timeout, so that time doubles, twice at most, if its last silence has run out less than period_ms ago. */
+void peer_health_mark_silent(struct peer_health *h, const struct addr *server, uint64_t now_ms, uint64_t period_ms);
+/* Asks a server that was marked for its health, and ends its silence if it responds with 200.  The request is padded, so that it
+ * fails where large packets are lost.  The address is borrowed, and the table must stay, until `http` is freed. */
 void peer_health_probe(struct peer_health *h, struct http_client *http, const struct addr *server);
 /* Whether the server counts as silent. */
 bool peer_health_is_silent(const struct peer_health *h, const struct addr *server, uint64_t now_ms);
