@@ -59,10 +59,8 @@ void loop_post(struct loop *loop, struct loop_msg *msg);
  * messages point to is freed. */
 void loop_run_posted(struct loop *loop);
 
-/* Whether every running loop of the process has run the message that the call before sent it; if not, `silent` names one.  Then
- * sends the next.  Any thread. */
+/* The size of a loop's name, including its closing zero. */
 #define LOOP_NAME_BYTES 16u
-bool loop_roll_call(char silent[LOOP_NAME_BYTES]);
 
 /* The loop that the calling thread runs, or NULL. */
 struct loop *loop_current(void);

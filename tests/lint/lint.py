@@ -253,6 +253,8 @@ DOORS = {
     'net/sys/disk.c': (['statx', 'fstatfs'], 'what kind of file system it is; a failure changes nothing'),
     'net/sys/clock.c': (CLOCK_CALLS, 'the clock'),
     'net/sys/thread.c': (['clock_gettime'], "the kernel's own time, for the end of a wait"),
+    'net/sys/roll_call.c': (['clock_gettime'], "a thread's processor time"),
+    'net/sys/own_fault.c': (['close', 'mmap', 'munmap'], 'eventfds and memory without a file, to see whether there are any'),
     'net/sys/cgroup.c': (['fopen'], '/proc and /sys'),
     'net/sys/process.c': (['fopen', 'stat', 'opendir', 'readdir'], '/proc'),
     'net/sys/rand.c': (RANDOM_CALLS, 'the source of randomness'),

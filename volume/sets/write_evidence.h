@@ -38,6 +38,7 @@ struct write_evidence {
     atomic_bool rejects_key;          /* link_probes.c clears it */
 };
 
+/* A failure is ignored if its write was sent before the last one was stored, or before the last excuse. */
 void write_evidence_note(struct write_evidence *e, const struct write_outcome *o);
 /* Returns when the first of the present failures was sent, or 0 if there are none. */
 uint64_t write_evidence_failing_since_ms(const struct write_evidence *e, enum write_target target, uint64_t now_ms);
