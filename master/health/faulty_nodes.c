@@ -4,7 +4,6 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "master/health/health.h"
 #include "master/health/node_health.h"
 #include "master/health/raft_findings.h"
 #include "master/health/stop_targets.h"
@@ -300,10 +299,8 @@ bool finding_is_part_of_verdict(const struct findings *all, const struct finding
     return cause != NULL && (cause->is_faulty_node || f->is_faulty_node);
 }
 
-const char *faulty_nodes_problem_of(const struct master_server *m, const struct data_node *n)
+const char *faulty_nodes_problem_of(const struct findings *all, const struct data_node *n)
 {
-    const struct findings *all = health_findings(m);
-
     for (const struct finding *f = all->list; all->faulty_nodes > 0 && f < all->list + all->count; f++)
         if (strcmp(f->server, n->url) == 0 && f->severity != SEVERITY_FINE && !finding_is_part_of_verdict(all, f))
             return node_health_words(f);

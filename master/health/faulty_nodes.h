@@ -24,7 +24,8 @@ void faulty_nodes_reword_findings(const struct cluster_check *e);
 
 /* Whether the finding is the consequence of a verdict, or a verdict with a known cause.  It then says nothing new of its server. */
 bool finding_is_part_of_verdict(const struct findings *all, const struct finding *f);
-/* The worst problem of a server in a few static words, or NULL.  Its complaints about a faulty node do not count. */
-const char *faulty_nodes_problem_of(const struct master_server *m, const struct data_node *n);
+/* The worst problem of a server in a few static words, or NULL.  Its complaints about a faulty node do not count.  `all` is
+ * the list of the cluster. */
+const char *faulty_nodes_problem_of(const struct findings *all, const struct data_node *n);
 
 #endif

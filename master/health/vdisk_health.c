@@ -97,7 +97,7 @@ static void check_roots(const struct cluster_check *e)
     findings_add(e->out, &f);
 }
 
-/* A report arrives only with a renewal that the leader grants, so one that complains of the lease is outdated by its own arrival. */
+/* A report arrives only with a renewal that the leader grants, so its complaint about the lease is outdated on arrival. */
 void say_waiting(const char *subject, const char *holder, const struct journal_report *report, struct finding *f)
 {
     int why_length = (int)strlen(report->waiting);

@@ -4,6 +4,7 @@
 
 #include "master/coding/coding.h"
 #include "master/health/faulty_nodes.h"
+#include "master/health/health.h"
 #include "master/health/node_health.h"
 #include "master/health/raft_findings.h"
 #include "master/inventory/inventory.h"
@@ -211,7 +212,7 @@ static void put_space(struct jsonw *w, const struct data_node *n)
 static void put_server(struct list_page *p, const char *url, const struct data_node *n)
 {
     uint32_t states = states_of_server(p->master, n);
-    const char *problem = n != NULL ? faulty_nodes_problem_of(p->master, n) : NULL;
+    const char *problem = n != NULL ? faulty_nodes_problem_of(health_findings(p->master), n) : NULL;
     struct jsonw *w = &p->w;
 
     if ((states & p->states) == 0)

@@ -5,18 +5,21 @@ sim: yes"""
 import contextlib
 import json
 import os
+import pathlib
 import re
 import sys
 import time
+import unittest.mock
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit import simulation
 from kit.checks import Checks, arguments, run_cases
 from kit.client import NoResponse, ask, metric
 from kit.every_service import EveryService
+from kit.keys import write_private
 from kit.network import make_network
 from kit.security.deployment import secured
-from kit.system import run
+from kit.system import run, temp_dir
 
 SETTLE_S = 20
 RESPONSE_S = 3
@@ -118,7 +121,7 @@ def a_node_reaches_no_other_volume_server(c):
         check_other_views(c, s, victim)
 
 
-def the_leader_does_not_hear_a_running_server(c):
+def a_node_is_not_heard_by_the_leader(c):
     with healed() as s:
         victim = s.followers()[0]
         for other in s.others(victim):
@@ -127,15 +130,45 @@ def the_leader_does_not_hear_a_running_server(c):
         check_other_views(c, s, victim)
 
 
-def the_peer_port_of_a_gateway_is_blocked(c):
+def a_node_blocks_the_port_of_its_holder(c):
     with healed() as s:
-        victim = s.followers()[0]
+        holder = s.ask_leader('/cluster/health')['S3']['Holders'][0]['Address']
+        victim = next(n for n in s.nodes if names(holder, n))
         block(victim, victim.peer_port)
         check_report(c, s, victim, str(victim.peer_port))
         check_other_views(c, s, victim)
 
 
-def a_link_flaps(c):
+def a_node_drops_large_packets(c):
+    with healed() as s:
+        victim = s.followers()[0]
+        simulation.limit_packet_size(victim.host, None)
+        simulation.limit_packet_size(None, victim.host)
+        check_report(c, s, victim, 'small packets')
+        check_other_views(c, s, victim)
+
+
+def a_node_has_another_key(c):
+    with healed() as s:
+        victim, directory = s.followers()[0], temp_dir()
+        settings = pathlib.Path(os.environ['WEED_CONFIG_DIR'], 'security.toml').read_text()
+        write_private(f'{directory}/cluster.key', 'a5' * 32)
+        write_private(f'{directory}/security.toml', re.sub('key_file = .*', f'key_file = "{directory}/cluster.key"', settings))
+        with unittest.mock.patch.dict(victim.env, WEED_CONFIG_DIR=directory):
+            victim.restart()
+        check_report(c, s, victim, 'key')
+        check_other_views(c, s, victim)
+        victim.restart()
+
+
+def a_node_has_a_stopped_writer(c):
+    with healed() as s:
+        victim = s.followers()[0]
+        with simulation.stopped_thread(victim.p.pid, 'dfs-writer-0'):
+            check_report(c, s, victim, 'writer')
+
+
+def a_node_flaps(c):
     with healed() as s:
         victim = s.followers()[0]
         for _ in range(3):
@@ -147,7 +180,7 @@ def a_link_flaps(c):
         c.ok('the hold-down is explained', re.match(rf'The node {victim.volume} is held down, .* must first work for \d+ s', text), text)
 
 
-def two_nodes_are_faulty(c):
+def a_node_and_another_are_faulty(c):
     with healed() as s:
         for node in s.followers():
             block(node, node.vport, node.vgrpc)
@@ -188,8 +221,8 @@ with make_network() as network, secured(o.dfs, network), EveryService(o.dfs, net
     cluster[0].client().create_bucket('first')
     write(cluster[0], 1)
     run_cases(checks, [the_ports_of_a_volume_server_are_blocked, a_node_reaches_no_other_volume_server,
-                       the_leader_does_not_hear_a_running_server, a_leader_that_hears_no_server_suspects_itself,
-                       a_link_flaps, two_nodes_are_faulty,
-                       the_peer_port_of_a_gateway_is_blocked,
+                       a_node_is_not_heard_by_the_leader, a_leader_that_hears_no_server_suspects_itself,
+                       a_node_drops_large_packets, a_node_has_another_key, a_node_has_a_stopped_writer, a_node_flaps,
+                       a_node_and_another_are_faulty, a_node_blocks_the_port_of_its_holder,
                        the_first_master_hangs_and_the_leader_is_not_listed])
 checks.done()
