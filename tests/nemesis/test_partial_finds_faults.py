@@ -18,7 +18,8 @@ PLANS = {
     'blocked_port_of_the_leader': (Plan('port', 'in master-grpc', '3', leads='1', off='never'), ['against a healthy node']),
     'firewall_of_a_holder': (Plan('port', 'in all', '3', leads='0', holds='s3', off='never'), ['healthy gateways are ready']),
     'blocked_peer_port': (Plan('port', 'in fs-peer', '3', leads='0', holds='fs', off='never'), ['not green']),
-    'stuck_writer': (Plan('thread', 'dfs-writer-0', '3', leads='0', off='never'), ['work within', 'cannot serve', 'begins with']),
+    'stuck_writer': (Plan('thread', 'dfs-writer-0', '3', leads='0', off='never'), ['work within', 'cannot serve']),
+    'blocked_grpc_port': (Plan('port', 'in volume-grpc', '3', leads='0', off='never'), ['begins with the victim']),
     'faulty_leader_is_turned_off': (Plan('port', 'in master-grpc', '3', leads='1', off='25'), ['with the victim off'])}
 
 
