@@ -31,9 +31,9 @@ static uint32_t index_of(const struct gateway_links *all, const char *address)
 
 const struct linked_gateway *gateway_links_find(const struct gateway_links *all, const char *address)
 {
-    uint32_t i = index_of(all, address);
+    uint32_t i = address[0] != '\0' ? index_of(all, address) : all->count;
 
-    return i < all->count && address[0] != '\0' ? &all->gateways[i] : NULL;
+    return i < all->count ? &all->gateways[i] : NULL;
 }
 
 /* NULL if the table is full. */

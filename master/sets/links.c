@@ -44,6 +44,8 @@ static void take_evidence(struct session *a, struct session *peer, const DfsPb__
 
     addr_join(bytes_str(peer->node->addr.host), f->port != 0 && f->port <= UINT16_MAX ? f->port : peer->node->addr.port, callee);
     label_text(bytes_str(f->detail), detail, sizeof detail);
+    if (!addr_same_host(a->node->addr.host, a->controller->master->options.ip))
+        peer->links.witnessed_ms = loop_now_ms(a->controller->loop);
     if (session_is_responsive(peer))
         evidence_offer(&a->links.evidence, kind, false, a->node->url, callee, detail);
     if (session_is_responsive(peer) || a->links.cause == VERDICT_NONE)
@@ -363,10 +365,17 @@ static bool is_failing(const struct session *a)
     return a->links.hold_down.is_failing || is_unheard_for(a, SESSION_SUSPECT_MS);
 }
 
+/* Only the leader's own host has failed to reach the server. */
+static bool is_silent_without_witness(const struct session *a)
+{
+    return a->silent && a->controller->ticked_ms >= a->links.witnessed_ms + SESSION_SUSPECT_MS &&
+           a->controller->ticked_ms < a->heartbeat_ms + SESSION_SUSPECT_MS;
+}
+
 /* What most servers have at once is the fault of none of them.  A restart ends the history too, so it is never delayed. */
 static void note_failures(struct controller *k)
 {
-    uint32_t working = 0, failing = 0, running = 0, unheard = 0;
+    uint32_t working = 0, failing = 0, running = 0, unheard = 0, unwitnessed = 0;
 
     TOPOLOGY_FOREACH_NODE (n, k->topology) {
         const struct session *a = n->session;
@@ -375,10 +384,11 @@ static void note_failures(struct controller *k)
             continue;
         running++;
         unheard += is_unheard_for(a, SESSION_SUSPECT_MS);
+        unwitnessed += is_silent_without_witness(a);
         failing += is_failing(a);
         working += !is_failing(a) && session_is_responsive(a);
     }
-    k->is_cut_off = 2 * unheard > running && unheard > 1;
+    k->is_cut_off = (2 * unheard > running && unheard > 1) || unwitnessed > 1;
     TOPOLOGY_FOREACH_NODE (n, k->topology) {
         struct session *a = n->session;
 

@@ -52,7 +52,7 @@ const struct linked_gateway *node_roles_faulty_gateway(const struct session *a)
 {
     const struct gateway_links *all = &a->controller->gateways;
 
-    for (enum gateway_service service = 0; all->count > 0 && service < GATEWAY_SERVICES; service++) {
+    for (enum gateway_service service = 0; a->controller->has_faulty_gateway && service < GATEWAY_SERVICES; service++) {
         const struct linked_gateway *g = gateway_links_find(all, address_of(a->node, daemon_of_service(service)));
 
         if (g != NULL && g->is_faulty)
@@ -106,13 +106,14 @@ static void list_faulty(struct controller *k, enum gateway_service service)
         else if (node_roles_is_running(n->session))
             faulty += add_faulty(f, address);
     }
-    bool has_healthy = healthy > 0 || (f->healthy_call_ms != 0 && k->ticked_ms < f->healthy_call_ms + CALLED_LATELY_MS);
+    bool has_healthy = healthy > 0;
 
     FOREACH_GATEWAY (g, &k->gateways) {
         if (g->service == service && g->is_faulty)
             (void)add_faulty(f, g->address);
         has_healthy |= g->service == service && linked_gateway_is_healthy(g, k->ticked_ms);
     }
+    has_healthy |= f->called_ms != 0 && k->ticked_ms < f->called_ms + CALLED_LATELY_MS && !faulty_gateways_has(f, f->last_caller);
     f->are_excluded = has_healthy && faulty <= max_u64(healthy, 1) && !k->is_cut_off;
 }
 
@@ -123,10 +124,16 @@ void node_roles_review_gateways(struct controller *k)
         bool is_blamed_for_gateway = a != NULL && a->links.cause == VERDICT_FAILED_WORK && a->links.blamed_ms == 0;
 
         g->is_on_faulty_node = a != NULL && links_takes_all_roles(a) && !is_blamed_for_gateway;
-        if (a != NULL)
-            gateway_links_note_call(&k->gateways, g->service, g->address, 0, k->ticked_ms);
+        if (a == NULL)
+            continue;
+        gateway_links_note_call(&k->gateways, g->service, g->address, 0, k->ticked_ms);
+        if (a->node->started_ms > g->hold_down.failed_ms)
+            g->hold_down = (struct hold_down){0};
     }
     gateway_links_review(&k->gateways, k->ticked_ms);
+    k->has_faulty_gateway = false;
+    FOREACH_GATEWAY (g, &k->gateways)
+        k->has_faulty_gateway |= g->is_faulty;
     for (enum gateway_service service = 0; service < GATEWAY_SERVICES; service++)
         list_faulty(k, service);
 }

@@ -685,8 +685,8 @@ static void take_back(const struct set_view *s, struct decision *v, const struct
         put(s, v, c, ROLE_BACKFILLING, CAUSE_BACK);
 }
 
-/* A leader that hears only its own node would make that the last current replica, and turning the node off would then make the volume
- * unreadable. */
+/* A leader that hears only its own node would make that the last current replica, and turning the node off would then make the
+ * volume unreadable. */
 static bool is_kept_in_doubt(const struct set_view *s, const struct replica_view *c, uint32_t staying)
 {
     return c->role == ROLE_FULL && c->in_doubt && !has_stepped_down(s, c) && (staying < s->required || staying == 1);

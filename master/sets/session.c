@@ -16,7 +16,7 @@
 #include "net/sys/log.h"
 
 #define PING_MS      1000u
-/* A server that half works may never follow the order to step down.  It then gets no lease, so that it can be marked OUT without. */
+/* A server that half works may never follow the order to step down.  Without a lease it can be marked OUT all the same. */
 #define OBEY_MS      2000u
 #define GET_SETS_MAX 65536u
 

@@ -14,6 +14,8 @@
 #define WHY_BYTES_MAX     300u
 #define REPLICA_NOTES_MAX (3ull * TOPOLOGY_VOLUMES_MAX)
 #define BLOCK_IDS         32u
+/* A leader that is still in office after this time has no better successor, and deletes must not wait for one. */
+#define DOUBT_MAX_MS      30000u
 
 struct touched_block {
     uint32_t number; /* volume id / BLOCK_IDS + 1 */
@@ -320,11 +322,18 @@ static bool is_fenced(const struct controller *k, const struct location_note *p)
     return a->silent || a->ignores_orders || k->ticked_ms >= a->heartbeat_ms + SESSION_LOST_MS;
 }
 
+static bool is_in_doubt(const struct controller *k, const struct location_note *p)
+{
+    if (p->left || k->ticked_ms >= p->away_ms + DOUBT_MAX_MS || raft_view(k->raft)->member_count == 1)
+        return false;
+    return k->is_cut_off || !p->is_loss_confirmed;
+}
+
 static unsigned fence_of(const struct controller *k, const struct location_note *p)
 {
     if (!is_fenced(k, p))
         return 0;
-    return LOCATION_FENCED | (!p->left && (k->is_cut_off || !p->is_loss_confirmed) ? LOCATION_IN_DOUBT : 0);
+    return LOCATION_FENCED | (is_in_doubt(k, p) ? LOCATION_IN_DOUBT : 0);
 }
 
 /* The bits that say whether the server is up without that directory. */

@@ -41,6 +41,7 @@ struct server_links {
     struct evidence evidence;
     struct hold_down hold_down;
     uint64_t excluded_ms;
+    uint64_t witnessed_ms;  /* when a server on another host than the leader's has last reported it */
     uint64_t blamed_ms;     /* since when the broken links have pointed to it, or 0 */
     uint64_t busy_until_ms; /* until then, its load explains why its disks are slow */
     /* During a review: */
@@ -167,8 +168,10 @@ struct controller {
     struct faulty_gateways {
         char addresses[REGISTER_EXCLUDED_MAX]; /* separated by commas */
         bool are_excluded;                     /* healthy ones can take over */
-        uint64_t healthy_call_ms;              /* when another one has last renewed or taken a lease */
+        char last_caller[ADDR_TEXT_MAX];       /* the last one that has renewed or taken a lease while it was not listed */
+        uint64_t called_ms;
     } faulty_gateways[GATEWAY_SERVICES];
+    bool has_faulty_gateway; /* in `gateways` */
     uint32_t last_move_id;
     struct unavailable_volumes unavailable;
     uint64_t unavailable_epoch; /* the leader_epoch of that list */

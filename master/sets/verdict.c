@@ -152,8 +152,10 @@ bool verdict_leader_is_cut_off(const struct master_server *m)
 
 void verdict_note_health_report(const struct master_server *m, struct data_node *n)
 {
-    if (n->health != NULL)
-        n->health->master_incarnation = node_roles_master_incarnation(raft_view(m->raft), n);
+    uint64_t incarnation = node_roles_master_incarnation(raft_view(m->raft), n);
+
+    if (incarnation != 0) /* Raft may count that master as down for a moment */
+        n->health->master_incarnation = incarnation;
 }
 
 int verdict_take_gateway_report(const struct master_server *m, const struct http_params *params)
@@ -174,6 +176,7 @@ bool verdict_admits_holder(const struct master_server *m, enum journal_kind kind
     (void)snprintf(excluded, REGISTER_EXCLUDED_MAX, "%s", f->are_excluded ? f->addresses : "");
     if (faulty_gateways_has(f, address))
         return !f->are_excluded;
-    f->healthy_call_ms = loop_now_ms(m->loop);
+    SAY(f->last_caller, "%s", address);
+    f->called_ms = loop_now_ms(m->loop);
     return true;
 }

@@ -42,8 +42,8 @@ bool verdict_on_master(const struct master_server *m, const char *address, struc
 bool verdict_on_gateway(const struct master_server *m, const char *address, struct verdict *out);
 /* Fills in the next faulty gateway that has no volume server beside it.  *cursor starts at 0.  Returns false after the last. */
 bool verdict_next_lone_gateway(const struct master_server *m, uint32_t *cursor, struct verdict *out);
-/* Whether this leader has lost more than half of the volume servers although they are known to run, so that its own node is the
- * likely cause. */
+/* Whether this leader has lost more than half of the volume servers that are known to run, or several of which no other host
+ * complains, so that its own node is the likely cause. */
 bool verdict_leader_is_cut_off(const struct master_server *m);
 
 /* Call it on every master after a server's health report, which names the other daemons of its process. */

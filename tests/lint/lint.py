@@ -131,7 +131,7 @@ DIRECTORY_MAY_INCLUDE = {
     'master/inventory': {'master', 'master/coding', 'master/health', 'master/raft', 'master/repair', 'master/topology'},
     'master/journals': {'master', 'master/health/health.h', 'master/health/raft_findings.h', 'master/topology/disk_report.h',
                         'master/topology/packing.h', 'master/topology/volume_layout.h', 'master/topology/collection_totals.h',
-                        'master/policy/derived.h', 'master/raft/fsm_origin.h'},
+                        'master/policy/derived.h', 'master/raft/fsm_origin.h', 'master/sets/verdict.h'},
     'master/policy': {'master', 'master/health/raft_findings.h', 'master/raft', 'master/sets/controller.h', 'master/topology',
                       'master/journals/collection_names.h'},
     'master/raft': {'master/raft/shards', 'master/restore/policy_file.h'},

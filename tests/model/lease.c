@@ -8,7 +8,16 @@
 
 enum { LEADERS = 2, LEASE = 4, CONFIRMED = 2 }; /* CONFIRMED stands for GROUP_CONFIRMED_MS */
 
-enum mistake { NONE, COUNTS_FROM_RESPONSE, RENEWS_UNCONFIRMED, RENEWS_WHILE_TAKING, NEW_LEADER_FORGETS, WAITS_LEASE_ONLY, VERDICT_ENDS_LEASE, RENEWS_EXCLUDED };
+enum mistake {
+    NONE,
+    COUNTS_FROM_RESPONSE,
+    RENEWS_UNCONFIRMED,
+    RENEWS_WHILE_TAKING,
+    NEW_LEADER_FORGETS,
+    WAITS_LEASE_ONLY,
+    VERDICT_ENDS_LEASE,
+    RENEWS_EXCLUDED,
+};
 static const struct trial trials[] = {
     [NONE] = {.name = "the rules", .holds = true},
     [COUNTS_FROM_RESPONSE] = {.name = "counts_from_response"}, /* the holder counts from the response, not from its request */

@@ -65,6 +65,32 @@ def deletes_work_with_one_replica(c):
         c.equal('the last replica serves', (last.read(fid), last.read(doomed)), (b'old', 404))
 
 
+def one_node_takes_no_two_others_out(c):
+    """The leader shares its host with one of five servers, and that host cannot call the other servers."""
+    with make_machines(network) as machines, ReplicaCluster(o.dfs, 0, 0, ['-minReplicas=majority']) as s:
+        machines.populate(s, 3, ['r1'] * 4)
+        leader = s.up().leader()
+        machines.equip(own := s.add_server('r1', leader.host))
+        s.up().requires('majority')
+        fid = s.put(b'old', '002', f'dataNode={own.volume}')
+        others = set(s.converge().full(volume_of(fid))) - {own}
+        for node in s.volume_nodes[:4]:
+            for port in node.port, node.grpc:
+                simulation.drop_packets(own.host, node.host, port)
+        own.write(fid, b'lost')
+        c.ok('a healthy server stays in sync', s.holds(lambda: in_sync(s, fid) & others, 12))
+    network.heal()
+
+
+def deletes_work_if_two_servers_cannot_be_called(c):
+    with three_replicas() as (s, _, doomed):
+        last, *others = s.volume_nodes
+        for node in others:
+            simulation.drop_packets(None, node.host, simulation.LISTENING_PORTS)
+        s.wait('the delete', lambda: last.delete(doomed) in (202, 404), 20)
+        c.equal('the file is gone', last.read(doomed), 404)
+
+
 def fail_once(s, victim, fid):
     """Returns how long the victim takes to be in sync again."""
     simulation.drop_around(victim.host)
@@ -128,6 +154,7 @@ def a_server_that_goes_silent_in_its_backfill_is_expected_back(c):
 if not simulation.ACTIVE:
     checks.skip_all('its faults exist only in the simulation')
 with make_network() as network:
-    run_cases(checks, [a_faulty_leader_leaves_current_replicas_on_the_healthy_nodes, deletes_work_with_one_replica, a_relapse_is_held_down,
+    run_cases(checks, [a_faulty_leader_leaves_current_replicas_on_the_healthy_nodes, one_node_takes_no_two_others_out,
+                       deletes_work_with_one_replica, deletes_work_if_two_servers_cannot_be_called, a_relapse_is_held_down,
                        the_hold_down_ends_when_puts_need_the_server, a_server_that_goes_silent_in_its_backfill_is_expected_back])
 checks.done()
