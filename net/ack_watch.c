@@ -1,6 +1,8 @@
 /* Reads the kernel's count of retransmissions, and polls the probe, so that a watch needs no event of its own. */
 #include "net/ack_watch.h"
 
+#include <stdatomic.h>
+
 #include "needle/check.h"
 #include "net/host_times.h"
 #include "net/slow_links.h"
@@ -10,8 +12,20 @@
 #define PROBE_MS         1000u /* then a new probe begins, so a link whose queue is longer than this gets no verdict */
 #define GRACE_MS         1000u /* it includes the third retransmission */
 #define GRACE_TRIPS      4u    /* on a long link that comes later */
+#define TOGETHER_MS      5000u /* losses that are this close have one cause */
 
-static struct host_times losses;
+static struct host_times losses, proven_losses;
+static _Atomic uint64_t last_loss_ms, wide_loss_ms;
+
+static void note_loss(const struct sockaddr *host, uint64_t at_ms, uint64_t now_ms)
+{
+    uint64_t previous_ms = atomic_exchange(&last_loss_ms, now_ms);
+
+    if (previous_ms != 0 && now_ms < previous_ms + TOGETHER_MS && host_times_get(&proven_losses, host) != previous_ms)
+        wide_loss_ms = now_ms;
+    host_times_advance(&proven_losses, host, now_ms);
+    host_times_advance(&losses, host, at_ms);
+}
 
 static void close_probe(struct ack_watch *w)
 {
@@ -63,7 +77,7 @@ enum ack_state ack_watch_look(struct ack_watch *w, const struct sock *s, const u
         probe(w, to, now_ms);
     if (w->reached_ms == 0 || (now_ms < verdict_ms(w) && heard_ms >= ack_watch_lost_ms(&to->any)))
         return ACKS_AWAITED;
-    host_times_advance(&losses, &to->any, w->probed_ms - ACK_WATCH_FIRST_MS);
+    note_loss(&to->any, w->probed_ms - ACK_WATCH_FIRST_MS, now_ms);
     ack_watch_reset(w);
     return ACKS_LOST;
 }
@@ -77,4 +91,9 @@ void ack_watch_note_given_up(const struct sock *s, const union addr_socket *to, 
 uint64_t ack_watch_lost_ms(const struct sockaddr *host)
 {
     return host_times_get(&losses, host);
+}
+
+uint64_t ack_watch_wide_loss_ms(void)
+{
+    return wide_loss_ms;
 }

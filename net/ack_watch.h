@@ -44,5 +44,7 @@ void ack_watch_reset(struct ack_watch *w);
 void ack_watch_note_given_up(const struct sock *s, const union addr_socket *to, uint64_t progress_ms);
 /* Connections to the host on which nothing has arrived after the returned time should not be used again.  0: none was lost. */
 uint64_t ack_watch_lost_ms(const struct sockaddr *host);
+/* When this process has last lost connections to two hosts together, as after the restart of a firewall.  0: never. */
+uint64_t ack_watch_wide_loss_ms(void);
 
 #endif

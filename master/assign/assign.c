@@ -18,12 +18,14 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "needle/label.h"
+#include "net/ack_watch.h"
 #include "net/cookie.h"
 #include "net/health/quota_error.h"
 #include "net/keyring.h"
 #include "net/sys/log.h"
 #include "net/sys/rand.h"
 
+#define ONE_PRIMARY_MS 15000u /* names_one_primary() */
 #define HEAVY_ID_BYTES 4096u /* a grant that announces so much for each of its ids is in heavy use */
 #define FRESH_SURVEY_NODES_MAX 32u /* in a larger cluster, a plan uses the last periodic survey */
 
@@ -582,6 +584,25 @@ static uint32_t keep_due(const struct assign *a, uint32_t *targets, uint32_t cou
     return count;
 }
 
+/* When the network has dropped all connections, each server to which a client keeps one costs it a timeout.  So for as long as a
+ * few timeouts take, all masters name the same server, and a client that retries has a new connection to it. */
+static bool names_one_primary(const struct assign *a)
+{
+    uint64_t lost_ms = ack_watch_wide_loss_ms();
+
+    return lost_ms != 0 && loop_now_ms(a->master->loop) < lost_ms + ONE_PRIMARY_MS;
+}
+
+static uint32_t first_by_url(const struct assign *a, const uint32_t *targets, uint32_t count)
+{
+    uint32_t first = targets[0];
+
+    for (uint32_t i = 1; i < count; i++)
+        if (strcmp(a->volume->replicas[targets[i]].node->url, a->volume->replicas[first].node->url) < 0)
+            first = targets[i];
+    return first;
+}
+
 /* The index of the replica whose server the client should write to.  The servers take turns, because a primary sends
  * each byte to all its peers.  Each round has a random order, or periodic clients would always get the same server. */
 static uint32_t pick_replica(const struct assign *a)
@@ -592,6 +613,8 @@ static uint32_t pick_replica(const struct assign *a)
         return 0;
     if (count == 1)
         return targets[0];
+    if (names_one_primary(a))
+        return first_by_url(a, targets, count);
     count = keep_due(a, targets, count);
     uint32_t picked = targets[rand_below(count)];
 
