@@ -15,18 +15,6 @@
 #define STARTUP_MS     5000u
 #define DOUBT_MS       3000u
 
-bool exclusion_lists(const struct partitions *p, const char *address)
-{
-    for (const char *entry = p->exclusion.gateways; *entry != '\0';) {
-        size_t length = strcspn(entry, ",");
-
-        if (bytes_eq(bytes_of(entry, length), bytes_str(address)))
-            return true;
-        entry += length + (entry[length] == ',');
-    }
-    return false;
-}
-
 /* The verdict on a holder that cannot write ends once it holds nothing, so it must not get a partition back at once. */
 static void abort_maps(void *arg)
 {
@@ -76,7 +64,7 @@ void exclusion_take_verdict(struct partitions *p, const char *excluded_gateways,
 {
     snprintf(p->exclusion.gateways, sizeof p->exclusion.gateways, "%s", excluded_gateways);
     p->exclusion.direct_ms = loop_now_ms(p->loop);
-    follow(p, exclusion_lists(p, p->options.client->address), rejection);
+    follow(p, members_is_excluded(p, p->options.client->address), rejection);
 }
 
 void exclusion_take_relayed(struct partitions *p, bool is_excluded)
@@ -92,7 +80,7 @@ enum relayed_verdict exclusion_relay(const struct partitions *p, const char *add
 {
     if (!journal_has_lease(map_journal(p->all[0]->map)))
         return RELAYED_NOTHING;
-    return exclusion_lists(p, address) ? RELAYED_EXCLUDED : RELAYED_HEALTHY;
+    return members_is_excluded(p, address) ? RELAYED_EXCLUDED : RELAYED_HEALTHY;
 }
 
 bool exclusion_is_in_doubt(const struct partitions *p)

@@ -252,7 +252,7 @@ static bool watch_stalled_holders(struct partitions *p, bool sends_large)
 /* Nothing is known about the others while the holder of partition 0 sends no list. */
 static bool may_be_running(const struct partitions *p, uint64_t id)
 {
-    if (placement_find(p, id) != NULL || (p->placement.member_count == 0 && p->all[0]->holder != 0))
+    if (members_find(p, id) != NULL || (p->placement.member_count == 0 && p->all[0]->holder != 0))
         return true;
     for (uint32_t i = 0; i < p->count; i++)
         if (p->all[i] != NULL && p->all[i]->holder == id && p->all[i]->stalled_s > 0)
@@ -262,7 +262,7 @@ static bool may_be_running(const struct partitions *p, uint64_t id)
 
 static void age(struct watched_peer *w)
 {
-    const struct member *m = placement_find(w->set, w->id);
+    const struct member *m = members_find(w->set, w->id);
 
     if (m != NULL) /* it may have been restarted at another address */
         memcpy(w->address, m->address, sizeof w->address);

@@ -5,18 +5,14 @@
 
 #include <stdlib.h>
 
-#include "gateway/map/relays/relays.h"
-#include "needle/array.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/clock/possible_times.h"
 #include "net/sys/clock.h"
 #include "net/sys/rand.h"
 
-#define MEMBERS_MAX 1024u
 #define HEARTBEAT_MS 1000u
 #define HEARTBEAT_TIMEOUT_MS 10000u
-#define MEMBER_EXPIRY_MS 3500u
 #define ABSENT_RECHECK_MS    4000u          /* between two lookups of any partitions that did not exist */
 #define SETTLE_MS 3000u          /* after a takeover, so that a failover ends before partitions move again */
 #define OFFER_PAUSE_MS 100u
@@ -81,63 +77,6 @@ static void encode_self(const struct partitions *p, struct text_buffer *out)
     member_encode(&self, out);
 }
 
-static struct known_member *find_member(const struct placement *s, uint64_t id)
-{
-    for (uint32_t i = 0; i < s->member_count; i++)
-        if (s->members[i].member.id == id)
-            return &s->members[i];
-    return NULL;
-}
-
-const struct member *placement_find(const struct partitions *p, uint64_t id)
-{
-    const struct known_member *known = find_member(&p->placement, id);
-
-    return known != NULL ? &known->member : NULL;
-}
-
-/* A member for which there is no room gets no offers, but works otherwise. */
-static void record_member(struct partitions *p, const struct member *m, struct member_report report, struct gateway_site site)
-{
-    struct placement *s = &p->placement;
-    struct known_member *known = find_member(s, m->id);
-
-    if (m->id == p->options.client->holder)
-        return;
-    if (known == NULL) {
-        if (s->member_count == MEMBERS_MAX || !ARRAY_RESERVE(s->members, s->member_cap, s->member_count + 1))
-            return;
-        known = &s->members[s->member_count++];
-    }
-    *known = (struct known_member){.member = *m, .site = site, .heard_ms = loop_now_ms(p->loop), .report = report};
-}
-
-static void expire_members(struct partitions *p)
-{
-    struct placement *s = &p->placement;
-
-    for (uint32_t i = s->member_count; i-- > 0;)
-        if (loop_now_ms(p->loop) >= s->members[i].heard_ms + MEMBER_EXPIRY_MS)
-            s->members[i] = s->members[--s->member_count];
-}
-
-bool partitions_gateway_at(const struct partitions *p, uint32_t position, struct known_gateway *out)
-{
-    const struct placement *s = &p->placement;
-    const struct journal_client *own = p->options.client;
-
-    if (position > s->member_count)
-        return false;
-    if (position == 0) {
-        *out = (struct known_gateway){.id = own->holder, .address = own->address, .site = s->site.name};
-        return true;
-    }
-    const struct known_member *k = &s->members[position - 1];
-
-    *out = (struct known_gateway){.id = k->member.id, .address = k->member.address, .site = k->site.name};
-    return true;
-}
-
 bool partitions_all_have_revision(const struct partitions *p, uint8_t revision)
 {
     const struct placement *s = &p->placement;
@@ -200,7 +139,7 @@ static void on_offer_response(struct peer_call *c, int rc, const struct peer_ent
 {
     struct partitions *p = CONTAINER_OF(c, struct partitions, placement.offer);
     struct placement *s = &p->placement;
-    struct known_member *receiver = find_member(s, s->offered_to.id);
+    struct known_member *receiver = members_find_known(s, s->offered_to.id);
     bool has_arrived = rc == 0 && count == 1 && c->response.header.sender == s->offered_to.id;
 
     s->was_declined = !has_arrived || entries[0].kind != PEER_RESULT || entries[0].rc != 0;
@@ -225,7 +164,7 @@ static const struct member *choose_receiver(const struct partitions *p, uint32_t
     uint32_t candidates = 0;
 
     for (const struct known_member *k = s->members; k < s->members + s->member_count; k++) {
-        if (member_load(&k->member) + 2 > load || !site_rule_admits(rule, &k->site) || exclusion_lists(p, k->member.address))
+        if (member_load(&k->member) + 2 > load || !site_rule_admits(rule, &k->site) || members_is_excluded(p, k->member.address))
             continue;
         candidates++;
         if (chosen == NULL || (s->was_declined ? rand_below(candidates) == 0 : member_load(&k->member) < member_load(chosen)))
@@ -416,7 +355,7 @@ int placement_serve_heartbeat(struct partitions *p, struct bytes request, struct
 
     struct member_report report = decode_report(request);
 
-    record_member(p, &sender, report, gateway_site_decode(&site));
+    members_record(p, &sender, report, gateway_site_decode(&site));
     s->common_revision = (uint8_t)min_u64(partitions_common_revision(p), report.revision);
     const uint8_t last_fields[] = {s->common_revision, (uint8_t)exclusion_relay(p, sender.address)};
 
@@ -455,7 +394,7 @@ static void on_heartbeat_response(struct partition_call *call, int rc, struct by
 
     p->placement.member_count = 0;
     while (member_decode(&response, &m))
-        record_member(p, &m, (struct member_report){0}, sites_find(sites, m.id));
+        members_record(p, &m, (struct member_report){0}, sites_find(sites, m.id));
     p->placement.common_revision = response.n > RESPONSE_AT_REVISION ? (uint8_t)response.p[RESPONSE_AT_REVISION] : 0;
     if (response.n > RESPONSE_AT_VERDICT)
         take_verdict(p, (uint8_t)response.p[RESPONSE_AT_VERDICT]);
@@ -500,7 +439,7 @@ static void find_unclaimed(struct partitions *p)
             if (!member_holds(&k->member, i))
                 continue;
             part->exists = part->has_had_holder = true;
-            is_claimed |= !exclusion_lists(p, k->member.address);
+            is_claimed |= !members_is_excluded(p, k->member.address);
         }
         if (part->exists && !is_claimed)
             set_unclaimed(part);
@@ -530,7 +469,7 @@ static void on_heartbeat_timer(void *arg)
 
     loop_timer_set(&p->placement.heartbeat_timer, HEARTBEAT_MS);
     ask_for_time_if_in_doubt(p);
-    expire_members(p);
+    members_expire(p);
     peer_keyring_step(p);
     pings_step(p);
     if (exclusion_is_in_doubt(p))

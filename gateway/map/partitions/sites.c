@@ -119,7 +119,7 @@ static bool admits_a_gateway(const struct partitions *p, struct site_rule rule)
     const struct placement *s = &p->placement;
 
     for (uint32_t i = 0; i < s->member_count; i++)
-        if (site_rule_admits(rule, &s->members[i].site) && !exclusion_lists(p, s->members[i].member.address))
+        if (site_rule_admits(rule, &s->members[i].site) && !members_is_excluded(p, s->members[i].member.address))
             return true;
     return site_rule_admits(rule, &s->site);
 }

@@ -548,6 +548,20 @@ void holder_give_up(struct partition *part);
 /* Ends the lookup, the creation and the map, as in a crash. */
 void holder_abort(struct partition *part);
 
+/* ---- members.c ---- */
+
+#define MEMBER_EXPIRY_MS 3500u
+
+/* Both return the other gateway with that id, or NULL.  Valid until the next heartbeat. */
+struct known_member *members_find_known(const struct placement *s, uint64_t id);
+const struct member *members_find(const struct partitions *p, uint64_t id);
+/* Adds or renews a member.  One for which there is no room gets no offers, but works otherwise. */
+void members_record(struct partitions *p, const struct member *m, struct member_report report, struct gateway_site site);
+/* Removes those that have not been renewed for MEMBER_EXPIRY_MS. */
+void members_expire(struct partitions *p);
+/* At a holder: whether the gateway with that peer address is excluded. */
+bool members_is_excluded(const struct partitions *p, const char *address);
+
 /* ---- exclusion.c ---- */
 
 /* For a zeroed exclusion. */
@@ -556,8 +570,6 @@ void exclusion_release(struct partitions *p);
 /* Follows the arguments of journal_ops.verdict(), or what the holder of partition 0 has relayed.  Both may close all maps. */
 void exclusion_take_verdict(struct partitions *p, const char *excluded_gateways, const char *rejection);
 void exclusion_take_relayed(struct partitions *p, bool is_excluded);
-/* At a holder: whether the gateway with that peer address is excluded. */
-bool exclusion_lists(const struct partitions *p, const char *address);
 /* At the holder of partition 0: what it tells that gateway. */
 enum relayed_verdict exclusion_relay(const struct partitions *p, const char *address);
 /* Whether this gateway is excluded, and has not heard lately if that still holds. */
@@ -710,8 +722,6 @@ void placement_opened(struct partition *part);
 void placement_open_failed(struct partition *part);
 /* Declines offers for a minute. */
 void placement_decline_offers(struct partitions *p);
-/* The other gateway with that id, or NULL.  Valid until the next heartbeat. */
-const struct member *placement_find(const struct partitions *p, uint64_t id);
 /* Like partitions_view(), but not for a proxy. */
 struct partitions_view placement_view(const struct partitions *p);
 

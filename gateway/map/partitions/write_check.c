@@ -17,7 +17,7 @@
 /* Whether the heartbeats say that this partition is open at that gateway, or at another one. */
 static bool is_open_at(const struct partitions *p, uint32_t index, uint64_t holder)
 {
-    const struct member *m = placement_find(p, holder);
+    const struct member *m = members_find(p, holder);
 
     return m != NULL && member_holds(m, index);
 }

@@ -131,7 +131,7 @@ void peer_request_reply(struct served_request *q, struct bytes sealed, bool is_s
     http_reply_bytes(q->http, sealed);
 }
 
-void peer_request_respond(struct served_request *q)
+static void respond(struct served_request *q)
 {
     struct partitions *p = q->partitions;
     const struct partitions *owner = owner_of(p);
@@ -163,7 +163,7 @@ void peer_request_add_response(struct served_request *q, struct peer_entry entry
         return;
     }
     peer_message_lend(&q->response, &entry);
-    peer_request_respond(q);
+    respond(q);
 }
 
 void peer_request_add_result(struct served_request *q, uint32_t position, int rc, struct bytes payload)
@@ -177,7 +177,7 @@ void peer_request_refuse(struct served_request *q, struct peer_entry entry)
     for (entry.position = 0; entry.position < PEER_ENTRIES_MAX; entry.position++)
         peer_message_add(&q->response, &entry);
     http_req_hold(q->http);
-    peer_request_respond(q);
+    respond(q);
 }
 
 static void end_delay(void *arg)
@@ -188,7 +188,7 @@ static void end_delay(void *arg)
     LIST_REMOVE(q, delayed_link);
     q->unfinished--;
     if (q->unfinished == 0)
-        peer_request_respond(q);
+        respond(q);
 }
 
 /* The delay counts as a further entry. */

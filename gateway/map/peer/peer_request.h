@@ -91,9 +91,7 @@ void served_call_end(struct served_call *c, struct peer_entry result);
 /* Both respond to one entry.  After the last one the request may be gone. */
 void peer_request_add_response(struct served_request *q, struct peer_entry entry);
 void peer_request_add_result(struct served_request *q, uint32_t position, int rc, struct bytes payload);
-/* Instead of those: sends q->response as it is. */
-void peer_request_respond(struct served_request *q);
-/* Instead of that: sends a sealed response, which is borrowed until the request closes. */
+/* Instead of those: sends a sealed response, which is borrowed until the request closes. */
 void peer_request_reply(struct served_request *q, struct bytes sealed, bool is_secret_old);
 /* Before the response to the last entry: nothing is sent until so much time has passed. */
 void peer_request_delay(struct served_request *q, uint64_t delay_ms);
