@@ -263,7 +263,7 @@ static void run_entry(struct served_request *q, struct served_call *c, const str
         admit_for_relay(c);
     } else if (entry->kind == PEER_ROTATE) {
         rotate(q, entry);
-    } else if (entry->kind == PEER_HEARTBEAT) {
+    } else if (entry->kind == PEER_HEARTBEAT && part->index == 0) {
         int rc = placement_serve_heartbeat(q->partitions, entry->payload, &members);
 
         peer_request_add_result(q, entry->position, rc, members);

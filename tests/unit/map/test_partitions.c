@@ -340,6 +340,27 @@ static void a_replayed_request_opens_no_session(void **state)
     assert_int_equal(send_to_holder(open), PEER_CHALLENGE);
 }
 
+static void on_rejection(struct peer_call *call, int rc, const struct peer_entry *entries, uint32_t count)
+{
+    assert_true(rc == 0 && count == 1 && entries[0].rc == DFS_EUNSUPPORTED);
+    peer_call_release(call);
+}
+
+static void a_heartbeat_to_another_partition_is_rejected(void **state)
+{
+    struct peer_call call = {.done = on_rejection};
+    struct text_buffer request = {0};
+
+    (void)state;
+    start_pair();
+    assert_int_equal(result_of(begin_add(b, 1)), 0);
+    member_encode(&(struct member){.id = 1, .address = "127.0.0.1:1"}, &request);
+    peer_message_add(&call.message, &(struct peer_entry){PEER_HEARTBEAT, .payload = bytes_of(request.data, request.len)});
+    text_release(&request);
+    assert_int_equal(peer_call_start(a->p, &call, b->client.address, 1), 0);
+    RUN_UNTIL(call.http == NULL);
+}
+
 /* Reads a large response, and returns whether the first attempt has asked for AES-GCM. */
 static bool reads_with_aes(void)
 {
@@ -714,6 +735,7 @@ int main(void)
         TEST(calls_beyond_the_slots_wait_and_large_responses_arrive),
         TEST(an_ended_session_leaves_only_sent_calls_in_doubt),
         TEST(a_replayed_request_opens_no_session),
+        TEST(a_heartbeat_to_another_partition_is_rejected),
         TEST(aes_is_used_only_while_both_ends_have_it),
         TEST(a_gateway_is_alone_only_if_no_other_can_have_cached_a_result),
         TEST(an_unreachable_holder_keeps_its_partition_until_its_lease_ends),
