@@ -116,6 +116,7 @@ struct map_call {
     struct map_ticket ticket;
     /* Instead of run() and a ticket: opens a session, whose id is the response (8 bytes, big-endian). */
     bool opens_session;
+    bool is_trial; /* with that: it stores the same record, but the id is 0, so that trials use one row and no ticket can name it */
     /* If `session_limit` is not 0, the owner has at most so many sessions, and the new one may end one that has long been idle. */
     uint32_t session_limit;
     uint64_t session_owner;

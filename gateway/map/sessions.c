@@ -141,7 +141,7 @@ static int open_session(struct map_call *call, struct map_txn *t)
 {
     char *response = map_respond(t, 8);
 
-    if (t->new_session == 0)
+    if (t->new_session == 0 && !call->is_trial)
         t->new_session = rand_u64() | 1;
     if (response != NULL)
         be64_put(response, t->new_session);

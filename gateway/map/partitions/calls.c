@@ -322,6 +322,7 @@ static bool start_locally(struct partition_exchange *x)
 {
     x->local = (struct map_call){
         .run = run_locally, .done = on_local_result, .ticket = x->local.ticket, .opens_session = x->kind == PEER_OPEN_SESSION};
+    x->local.is_trial = x->local.opens_session && x->call->request.n != 0;
     if (map_start(x->part->map, &x->local) != 0)
         return false;
     leave_place(x);

@@ -12,7 +12,7 @@
 #define CONTROL_MS 1000u /* if the other holder takes longer, the cluster is busy or has a fault of its own */
 #define FAILED_S   5u    /* a journal leaves a volume server that has failed before then */
 #define LIMIT_MS   30000u
-#define PAUSE_MS   5000u /* between two checks, because each leaves two idle sessions */
+#define PAUSE_MS   5000u /* between two checks, because each stores two records */
 
 /* Whether the heartbeats say that this partition is open at that gateway, or at another one. */
 static bool is_open_at(const struct partitions *p, uint32_t index, uint64_t holder)
@@ -95,6 +95,7 @@ static void on_control_result(struct partition_call *call, int rc, struct bytes 
 
 static void open_session(struct partitions *p, struct partition_call *call)
 {
+    call->request = BYTES_LIT("trial"); /* a file system would keep a real session for days */
     if (calls_start(p->all[call->index], call, PEER_OPEN_SESSION) != 0)
         write_check_end(p);
 }

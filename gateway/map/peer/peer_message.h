@@ -18,7 +18,7 @@
 enum peer_entry_kind {
     /* In a request. */
     PEER_CALL = 1,     /* ticket, payload */
-    PEER_OPEN_SESSION, /* ticket.counter: the holder's challenge */
+    PEER_OPEN_SESSION, /* ticket.counter: the holder's challenge.  With a payload it is a trial (map.h), except up to 0.7.0 */
     PEER_HEARTBEAT,    /* payload: the sender, as a member, and its report.  The result lists all members */
     PEER_OFFER,        /* ticket.session: the receiver's id; ticket.counter: how many partitions the sender holds.
                           Payload: nothing, or the partition's home */

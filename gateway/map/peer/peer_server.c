@@ -138,7 +138,7 @@ static void start_call(struct served_request *q, struct served_call *c, const st
     if (has_key(q) && entry->kind != PEER_CALL)
         start_transaction(c, (struct map_call){.run = run_admission, .done = on_admitted});
     else if (entry->kind == PEER_OPEN_SESSION)
-        start_transaction(c, (struct map_call){.done = on_call_done, .opens_session = true});
+        start_transaction(c, (struct map_call){.done = on_call_done, .opens_session = true, .is_trial = c->payload.n != 0});
     else
         start_transaction(c, (struct map_call){.run = run_call, .done = on_call_done, .ticket = entry->ticket});
 }

@@ -5,6 +5,7 @@
 #include <time.h>
 
 #include "gateway/map/partitions/state.h"
+#include "gateway/map/state.h"
 #include "net/health/gateway_faults.h"
 #include "net/sys/clock.h"
 #include "net/sys/rand.h"
@@ -53,7 +54,7 @@ static void turn(void)
 
 /* ---- the service ---- */
 
-enum verb { ADD = 'a', FIND = 'f', READ_LARGE = 'l' };
+enum verb { ADD = 'a', FIND = 'f', READ_LARGE = 'l', COUNT_SESSIONS = 's' };
 
 struct holding {
     bool is_releasing;
@@ -69,6 +70,20 @@ static void *held(void *arg, uint32_t index, struct map *map)
     return calloc(1, sizeof(struct holding));
 }
 
+static uint32_t session_count;
+
+static int count_sessions(struct map_txn *t)
+{
+    struct map_cursor *cursor;
+    struct bytes key, row;
+    int rc = lsm_scan(t, BYTES_LIT("\0s"), BYTES_LIT("\0t"), &cursor);
+
+    session_count = 0;
+    while (rc == 0 && (rc = map_next(cursor, &key, &row)) == 0)
+        session_count++;
+    return rc == DFS_ENOTFOUND ? 0 : rc;
+}
+
 static int serve(void *state, struct map_txn *t, struct bytes request)
 {
     struct bytes key = bytes_of(request.p + 1, request.n - 1), value;
@@ -79,6 +94,8 @@ static int serve(void *state, struct map_txn *t, struct bytes request)
         memset(map_respond(t, LARGE_BYTES), 0, LARGE_BYTES);
         return 0;
     }
+    if (request.p[0] == COUNT_SESSIONS)
+        rc = count_sessions(t);
     if (request.p[0] == ADD && rc == 0)
         fail_msg("the change %.*s has run twice", (int)key.n, key.p);
     if (request.p[0] == ADD && rc == DFS_ENOTFOUND) {
@@ -556,6 +573,24 @@ static void a_gateway_that_has_ended_is_not_reported(void **state)
     }
 }
 
+static void checks_of_writes_do_not_pile_up_sessions(void **state)
+{
+    (void)state;
+    start_pair();
+    assert_int_equal(result_of(begin_add(b, 1)), 0);
+    RUN_UNTIL((members_find(a->p, 2) != NULL && member_holds(members_find(a->p, 2), 1)) || skip_to_heartbeat());
+    for (uint32_t i = 0; i < 5; i++) {
+        a->p->write_check.next_ms = 0;
+        write_check_suspect(a->p, 2, b->client.address);
+        assert_int_equal(a->p->write_check.holder, 2);
+        RUN_UNTIL(a->p->write_check.holder == 0);
+    }
+    assert_int_equal(result_of(begin_within(a, 0, COUNT_SESSIONS, 0, NO_TIMEOUT_MS)), 0);
+    assert_int_equal(session_count, 3); /* of both gateways, and the row of the trials */
+    assert_int_equal(result_of(begin_within(b, 1, COUNT_SESSIONS, 0, NO_TIMEOUT_MS)), 0);
+    assert_int_equal(session_count, 2);
+}
+
 /* Its responses to the heartbeats arrive, so no call stalls. */
 static void a_first_holder_that_does_not_hear_the_leader_is_replaced_without_calls(void **state)
 {
@@ -745,6 +780,7 @@ int main(void)
         TEST(an_excluded_gateway_calls_the_others_and_learns_the_end_from_them),
         TEST(an_excluded_gateway_that_is_alone_asks_the_leader),
         TEST(a_gateway_that_has_ended_is_not_reported),
+        TEST(checks_of_writes_do_not_pile_up_sessions),
         TEST(a_first_holder_that_does_not_hear_the_leader_is_replaced_without_calls),
         TEST(partitions_that_do_not_exist_are_looked_up_in_turn),
         TEST(a_gateway_starts_with_few_lookups_at_a_time),
