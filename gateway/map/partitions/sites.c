@@ -186,6 +186,15 @@ void sites_list_if_unknown(const struct partitions *p, struct bytes site, char o
         list_sites(&p->placement, out);
 }
 
+/* An excluded one counts, because the option is not at fault then. */
+static bool has_preferred_gateway(const struct placement *s)
+{
+    for (uint32_t i = 0; i < s->member_count; i++)
+        if (s->members[i].site.is_preferred)
+            return true;
+    return s->site.is_preferred;
+}
+
 void sites_check_preference(struct partitions *p)
 {
     struct placement *s = &p->placement;
@@ -194,7 +203,7 @@ void sites_check_preference(struct partitions *p)
     preferred_name(p, preferred);
     if (preferred[0] == '\0' || !knows_all_gateways(p))
         return;
-    bool is_in_vain = !admits_a_gateway(p, (struct site_rule){.needs_preferred = true});
+    bool is_in_vain = !has_preferred_gateway(s);
 
     if (is_in_vain && !s->has_warned_of_site) {
         list_sites(s, known);
