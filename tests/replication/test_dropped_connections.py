@@ -9,7 +9,7 @@ import time
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit import simulation
 from kit.checks import Checks, arguments, run_cases
-from kit.client import metric
+from kit.client import ask, json_of, metric
 from kit.every_service import BUCKETS, EveryService
 from kit.network import make_network
 from kit.pauses import bounded_pause, s3_client
@@ -57,8 +57,15 @@ def forget(c, nodes, frozen_s=0):
         c.ok('each stream is replaced at most once', all(0 < b - a <= len(s.nodes) for a, b in zip(broken, disconnections())))
 
 
+def primaries():
+    return {json_of(ask(node.master, '/dir/assign')[2]).get('url') for node in s.nodes for _ in range(3)}
+
+
 def all_connections_are_forgotten(c):
     forget(c, s.nodes)
+    c.equal('all masters name one primary for a while', len(primaries()), 1)
+    time.sleep(WATCH_S)
+    c.equal('then the servers take turns again', len(primaries()), len(s.nodes))
 
 
 def calls_await_their_responses(c):
