@@ -57,7 +57,7 @@ static bool has_slot(const struct placing *p, const struct data_node *n)
     return data_node_free_slots_on(n, p->disk_type) > 0;
 }
 
-/* Whether the placement may be degraded, and the server is down, stopping or unresponsive, or a failed or full disk has left it
+/* Whether the placement may be degraded, and the server is down, stopping, unresponsive or out of reach, or a failed or full disk has left it
  * without room.  One that has used its slots, is drained or is in maintenance is not absent, because the operator chose that. */
 static bool is_absent(const struct placing *p, const struct data_node *n)
 {
@@ -67,7 +67,7 @@ static bool is_absent(const struct placing *p, const struct data_node *n)
         return n->away;
     if (n->draining || n->maintenance)
         return false;
-    return data_node_is_avoided(n, p->disk_type) || data_node_silence_ms(n, p->now_ms) >= GROWTH_ABSENT_MS ||
+    return data_node_is_avoided(n, p->disk_type) || n->ping_fails || data_node_silence_ms(n, p->now_ms) >= GROWTH_ABSENT_MS ||
            (has_failed_or_full_disk(n) && !has_slot(p, n));
 }
 

@@ -91,6 +91,17 @@ def deletes_work_if_two_servers_cannot_be_called(c):
         c.equal('the file is gone', last.read(doomed), 404)
 
 
+def volumes_are_created_without_a_server_that_cannot_be_called(c):
+    with three_replicas() as (s, _, _):
+        victim = s.volume_nodes[2]
+        simulation.drop_packets(None, victim.host, victim.grpc)
+        time.sleep(10)
+        began = time.monotonic()
+        fid = s.put(b'new', '002', 'collection=new')
+        c.ok('the write does not wait', time.monotonic() - began < 3, time.monotonic() - began)
+        c.equal('the server gets its replica all the same', len(s.converge().full(volume_of(fid))), 3)
+
+
 def fail_once(s, victim, fid):
     """Returns how long the victim takes to be in sync again."""
     simulation.drop_around(victim.host)
@@ -155,6 +166,7 @@ if not simulation.ACTIVE:
     checks.skip_all('its faults exist only in the simulation')
 with make_network() as network:
     run_cases(checks, [a_faulty_leader_leaves_current_replicas_on_the_healthy_nodes, one_node_takes_no_two_others_out,
-                       deletes_work_with_one_replica, deletes_work_if_two_servers_cannot_be_called, a_relapse_is_held_down,
+                       deletes_work_with_one_replica, deletes_work_if_two_servers_cannot_be_called,
+                       volumes_are_created_without_a_server_that_cannot_be_called, a_relapse_is_held_down,
                        the_hold_down_ends_when_puts_need_the_server, a_server_that_goes_silent_in_its_backfill_is_expected_back])
 checks.done()
