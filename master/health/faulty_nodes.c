@@ -239,7 +239,7 @@ static bool is_about_ports_of(const struct cluster_check *e, const struct findin
     return n != NULL ? is_on_node(&e->master->topology, n, f->server) : strcmp(f->server, verdict->server) == 0;
 }
 
-/* A volume server's own report begins with its name, and the leader's report about it with the leader's. */
+/* A volume server's own report begins with its name, and the leader's report about it does not. */
 static bool is_complaint_of(const struct finding *verdict, const struct finding *f)
 {
     return f->kind == FINDING_UNREACHABLE && strcmp(f->server, verdict->server) == 0 &&

@@ -1,6 +1,6 @@
 /* Shows the leader's verdicts (master/sets/verdict.h).  Each faulty node is one finding, and what follows from its fault is folded
- * beneath it.  These lose the advice to start a node that runs, or to mend a healthy one.  A node
- * that has stopped is left to offline_servers.h.  Runs on the master's loop. */
+ * beneath it.  These lose the advice to start a node that runs, or to fix a healthy one.  A node that has stopped is left to
+ * offline_servers.h.  Runs on the master's loop. */
 #ifndef DFS_MASTER_HEALTH_FAULTY_NODES_H
 #define DFS_MASTER_HEALTH_FAULTY_NODES_H
 

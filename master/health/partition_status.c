@@ -3,6 +3,7 @@
 
 #include <stdio.h>
 
+#include "master/health/holder_wait.h"
 #include "master/health/node_health.h"
 #include "master/health/open_findings.h"
 #include "master/health/vdisk_health.h"
@@ -143,7 +144,7 @@ static void report_waiting(const struct cluster_check *e, const struct service_w
     const struct journal_report *report = &p->view.report;
     struct finding f = finding_of(words->waiting_kind, SEVERITY_AT_RISK, "");
 
-    say_waiting(words->subject_of(p).text, p->view.reg.address, report, &f);
+    holder_wait_say(words->subject_of(p).text, p->view.reg.address, report, &f);
     if (w->waiting_count > 1)
         finding_say(f.what, "%s waiting too.", phrase_count(w->waiting_count - 1, "other is", "others are").text);
     if (strncmp(report->waiting, JOURNAL_WAIT_FULL, strlen(JOURNAL_WAIT_FULL)) == 0) {

@@ -94,8 +94,8 @@ static void report_unreachable(const struct cluster_check *e, const struct data_
         findings_add(e->out, &f);
         return;
     }
-    finding_say(f.what, "The master %s cannot reach the volume server %s at its gRPC port %u: no volume can be created there.",
-                e->master->self, n->url, n->addr.grpc_port);
+    finding_say(f.what, "Calls to the volume server %s at its gRPC port %u fail from the master %s: no volume can be created there.",
+                n->url, n->addr.grpc_port, e->master->self);
     finding_say(f.doing, "The master retries every few seconds. The last error: %s.", n->health->probe.error);
     finding_say(f.advice, "Open or publish that port, and check the server's -ip and -port.grpc.");
     findings_add(e->out, &f);
@@ -105,8 +105,8 @@ static void report_http_unreachable(const struct cluster_check *e, const struct 
 {
     struct finding f = finding_of(FINDING_UNREACHABLE, SEVERITY_AT_RISK, n->url);
 
-    finding_say(f.what, "The master %s cannot reach the volume server %s at its HTTP port (%s): uploads to it may fail.",
-                e->master->self, n->url, dfs_err_text(n->health->probe.http.rc));
+    finding_say(f.what, "Calls to the volume server %s at its HTTP port fail from the master %s (%s): uploads to it may fail.",
+                n->url, e->master->self, dfs_err_text(n->health->probe.http.rc));
     finding_say(f.advice, "Open or publish that port, and check the server's -ip, -ip.bind and HTTPS settings.");
     findings_add(e->out, &f);
 }

@@ -5,6 +5,7 @@
 
 #include "master/health/absent_dirs.h"
 #include "master/health/health.h"
+#include "master/health/holder_wait.h"
 #include "master/health/journal_dir_health.h"
 #include "master/health/node_health.h"
 #include "master/health/open_findings.h"
@@ -16,7 +17,6 @@
 #include "net/health/advice.h"
 #include "net/health/events.h"
 #include "net/sys/clock.h"
-#include "net/wire_phrases.h"
 
 /* Sets *out to the next disk from the index *cursor on, including removed disks.  Returns false after the last. */
 static bool next_disk(const struct master_server *m, uint32_t *cursor, struct vdisk_status *out)
@@ -97,19 +97,6 @@ static void check_roots(const struct cluster_check *e)
     findings_add(e->out, &f);
 }
 
-/* A report arrives only with a renewal that the leader grants, so its complaint about the lease is outdated on arrival. */
-void say_waiting(const char *subject, const char *holder, const struct journal_report *report, struct finding *f)
-{
-    int why_length = (int)strlen(report->waiting);
-
-    why_length -= why_length > 0 && report->waiting[why_length - 1] == '.';
-    finding_say(f->what, "%s has been waiting for %s at %.100s%s%.*s.", subject, phrase_span(report->waiting_ms / 1000).text,
-                holder, why_length > 0 ? ": " : "", why_length, report->waiting);
-    if (strncmp(report->waiting, WIRE_NOT_RENEWED, strlen(WIRE_NOT_RENEWED)) == 0)
-        finding_say(f->what, "The leader has granted a renewal since. Earlier calls to a leader, or their responses, were lost or "
-                             "late, which need not be the fault of that gateway.");
-}
-
 /* The list begins with the disk that has waited longest. */
 static void report_waiting(const struct cluster_check *e)
 {
@@ -119,7 +106,7 @@ static void report_waiting(const struct cluster_check *e)
     char subject[sizeof disk->name + sizeof "The virtual disk ''"];
 
     (void)snprintf(subject, sizeof subject, "The virtual disk '%s'", disk->name);
-    say_waiting(subject, disk->holder, &disk->report, &f);
+    holder_wait_say(subject, disk->holder, &disk->report, &f);
     if (s->waiting > 1)
         finding_say(f.what, "%s waiting too.", phrase_count(s->waiting - 1, "other disk is", "other disks are").text);
     finding_say(f.doing, "Requests do not fail, and continue when the cause is gone.");

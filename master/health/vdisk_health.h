@@ -11,8 +11,6 @@
 
 /* Fills e->out->vdisks, and reports a needed rebuild, waiting disks, ended leases and single replicas.  Only on the leader. */
 void check_vdisks(const struct cluster_check *e);
-/* Writes into f->what that `subject` has been waiting at its holder, and the reason in that holder's report. */
-void say_waiting(const char *subject, const char *holder, const struct journal_report *report, struct finding *f);
 /* Appends nothing on a follower. */
 void vdisk_metrics(const struct master_server *m, struct text_buffer *out);
 /* Builds the table, which the caller releases.  Leaves *out unchanged if the cluster does not use disks. */
