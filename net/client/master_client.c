@@ -56,6 +56,7 @@ struct master_client {
     const struct addr *masters[MASTERS_MAX];
     uint32_t master_count;
     uint32_t current;
+    uint32_t postponing;   /* a bit for each master whose last try has ended with "later" */
     const char *given;     /* the key of its list in master_lists.h */
     uint32_t list_version; /* of those lists, when all of its own had been resolved */
     uint64_t list_retry_ms;
@@ -125,7 +126,7 @@ static void use_masters(struct master_client *m, const struct master_parse *p)
 {
     const struct addr *asked = m->masters[m->current];
 
-    m->current = 0;
+    m->current = m->postponing = 0;
     m->master_count = p->count;
     for (uint32_t i = 0; i < p->count; i++) {
         m->masters[i] = p->masters[i];
@@ -326,6 +327,22 @@ static int ask_another(struct master_question *q, int rc)
     return master_client_has_group(m) && now_ms < m->awaited_until_ms && wait_and_ask_again(q) ? 0 : rc;
 }
 
+/* The wrong key may be that master's.  So a rejection is final only when each master has had a try, and none of them has asked for
+ * patience, as they do while they elect another leader.  Returns whether the question goes on. */
+static bool ask_after_rejection(struct master_question *q)
+{
+    struct master_client *m = q->client;
+
+    if (q->post != NULL && m->admin.port != 0) {
+        m->uses_admin_port = !q->is_to_admin_port;
+        if (m->uses_admin_port)
+            return question_send(q) == 0;
+    }
+    q->unanswered = 0;
+    next_master(q);
+    return (q->sends < m->master_count || m->postponing != 0) && loop_now_ms(m->o.loop) < q->give_up_ms && question_send(q) == 0;
+}
+
 static void on_done(void *arg, struct http_call *call, int rc, int status)
 {
     struct master_question *q = arg;
@@ -336,6 +353,9 @@ static void on_done(void *arg, struct http_call *call, int rc, int status)
         return;
     if (rc == 0)
         m->awaited_until_ms = loop_now_ms(m->o.loop) + MASTER_OUTAGE_MS;
+    m->postponing &= ~(1u << q->master);
+    if (rc == 0 && is_later(status) && q->master < m->master_count)
+        m->postponing |= 1u << q->master;
     if (rc == DFS_ECANCELLED || rc == DFS_ETOOBIG) {
         question_end(q, rc, status);
     } else if (rc != 0) {
@@ -347,9 +367,8 @@ static void on_done(void *arg, struct http_call *call, int rc, int status)
         rc = question_send(q);
         if (rc != 0)
             question_end(q, rc, 0);
-    } else if (status == 401 && q->post != NULL && m->admin.port != 0) {
-        m->uses_admin_port = !q->is_to_admin_port;
-        if (q->is_to_admin_port || question_send(q) != 0)
+    } else if (status == 401) {
+        if (!ask_after_rejection(q))
             question_end(q, 0, status);
     } else if (is_later(status) && !(q->ends_if_full && reports_no_space(q))) {
         q->unanswered = 0;

@@ -145,6 +145,43 @@ static void test_waits_no_longer_than_its_time(void **state)
     client_end();
 }
 
+#define REJECTION {401, "", "{\"error\":\"wrong key\"}"}
+
+static void test_a_master_that_rejects_the_key_is_left(void **state)
+{
+    (void)state;
+    struct canned_server wrong, right;
+    canned_start(&wrong, (struct canned_response[]){REJECTION, REJECTION}, 2);
+    canned_start(&right, (struct canned_response[]){{503, "", "{\"error\":\"no leader\"}"}, {200, "", GOOD}, {200, "", GOOD}}, 3);
+    client_start(master_text(wrong.port, right.port), false);
+    assert_int_equal(ask_assign(), 0);
+    assert_int_equal(ask_assign(), 0);
+    assert_int_equal(http_client_stats(http).calls, 5);
+    canned_stop(&wrong);
+    canned_stop(&right);
+    client_end();
+}
+
+static void test_a_key_that_no_master_accepts_fails_at_once(void **state)
+{
+    (void)state;
+    struct canned_server first, second;
+    canned_start(&first, (struct canned_response[]){REJECTION, REJECTION, REJECTION}, 3);
+    canned_start(&second, (struct canned_response[]){REJECTION}, 1);
+    const uint16_t others[] = {second.port, dead_port()};
+
+    for (uint32_t i = 0; i < ARRAY_LEN(others); i++) {
+        client_start(master_text(first.port, others[i]), false);
+        assert_int_not_equal(ask_assign(), 0);
+        assert_int_equal(assign.status, 401);
+        assert_string_equal(assign.reply.error, "wrong key");
+        assert_int_equal(assign.resends, 1 + i);
+        client_end();
+    }
+    canned_stop(&first);
+    canned_stop(&second);
+}
+
 static void test_next_master(void **state)
 {
     (void)state;
@@ -330,7 +367,8 @@ int main(void)
         cmocka_unit_test(test_no_master), cmocka_unit_test(test_refusal),
         cmocka_unit_test(test_answer_without_end), cmocka_unit_test(test_lookup), cmocka_unit_test(test_bad_masters),
         cmocka_unit_test(test_polling_ignores_retry_after), cmocka_unit_test(test_probe_ends_silence),
-        cmocka_unit_test(test_failed_writes_are_avoided),
+        cmocka_unit_test(test_failed_writes_are_avoided), cmocka_unit_test(test_a_master_that_rejects_the_key_is_left),
+        cmocka_unit_test(test_a_key_that_no_master_accepts_fails_at_once),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
