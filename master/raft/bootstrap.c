@@ -10,6 +10,7 @@
 #include "needle/err.h"
 #include "net/health/file_error.h"
 #include "net/keyring.h"
+#include "net/sys/backoff.h"
 #include "net/sys/log.h"
 #include "net/sys/rand.h"
 
@@ -17,6 +18,8 @@
 #define ASK_MS 1000u
 /* A joining master without a log searches again if it finds no leader within this time. */
 #define JOIN_MS 3000u
+/* The pauses before the attempts to reload the log, each of which reads all of it. */
+#define RELOAD_BACKOFF ((struct backoff){.first_ms = 1000, .limit_ms = 8000})
 
 static uint64_t new_id(void)
 {
@@ -183,7 +186,30 @@ int bootstrap_open(struct node *n)
     if (rc != 0 || n->consensus.rc != 0)
         return rc != 0 ? rc : n->consensus.rc;
     n->was_used = in_file != STATE_NONE || n->next.quarantine;
-    return open_port(n);
+    return n->peers.listener == NULL ? open_port(n) : 0;
+}
+
+/* Forgets all that is not on disk, and begins again as after a crash.  Reading blocks this thread, which has no other work while
+ * it is halted. */
+static void reload(struct node *n)
+{
+    uint64_t raft_cluster_id = n->raftlog.raft_cluster_id;
+
+    node_end_log(n);
+    n->next = (struct state_dir_write){0};
+    if (bootstrap_open(n) != 0) {
+        node_end_log(n);
+        n->next = (struct state_dir_write){0};
+        n->raftlog.raft_cluster_id = raft_cluster_id; /* or masters without a state might bootstrap another cluster */
+        n->phase_ms = loop_now_ms(n->loop);
+        n->reloads++;
+        return;
+    }
+    if (!node_has_log(n))
+        n->applied(n, BYTES_NONE, true);
+    log_info("this master has reloaded its Raft log, and takes part again");
+    node_set_phase(n, NODE_ASKING);
+    n->reloads = 0;
 }
 
 /* ---- a master that has a log ---- */
@@ -517,6 +543,8 @@ static bool has_asked_all(const struct node *n)
 
 void bootstrap_step(struct node *n)
 {
+    if (n->reloads != 0 && !n->writing && loop_now_ms(n->loop) >= n->phase_ms + backoff_ms(RELOAD_BACKOFF, n->reloads))
+        reload(n);
     if (n->peers.listener != NULL)
         keep_links(n);
     if (n->phase == NODE_ASKING) {

@@ -21,7 +21,7 @@ void node_set_phase(struct node *n, enum node_phase phase)
         [NODE_SEEKING] = 1u << NODE_MEMBER | stops,
         [NODE_MEMBER] = 1u << NODE_SEEKING | stops,
         [NODE_SUPERSEDED] = 1u << NODE_SEEKING | 1u << NODE_HALTED,
-        [NODE_HALTED] = 0,
+        [NODE_HALTED] = n->reloads != 0 ? 1u << NODE_ASKING : 0,
     };
 
     CHECK(allowed[n->phase] & 1u << phase);
@@ -40,6 +40,15 @@ void node_halt(struct node *n, enum node_phase phase, const char *fmt, ...)
     vsnprintf(n->halted, sizeof n->halted, fmt, args);
     va_end(args);
     log_error("%s", n->halted);
+}
+
+/* A reload would repeat -recover, which only the operator may decide. */
+void node_halt_for_memory(struct node *n)
+{
+    if (n->phase == NODE_HALTED)
+        return;
+    n->reloads = !n->options.recover;
+    node_halt(n, NODE_HALTED, n->options.recover ? "out of memory for the Raft log: restart this master" : NODE_NO_MEMORY_TEXT);
 }
 
 /* ---- who is what ---- */
@@ -385,7 +394,7 @@ void node_step(struct node *n)
                   "this master",
                   FEATURE_LATEST);
     else if (n->consensus.rc == DFS_ENOMEM)
-        node_halt(n, NODE_HALTED, NODE_NO_MEMORY_TEXT);
+        node_halt_for_memory(n);
     else if (n->consensus.rc == DFS_ESTALE)
         node_halt(n, NODE_SUPERSEDED,
                   "this master's Raft log has committed entries that the leader's has lost.  It joins again when the leader has "

@@ -14,10 +14,10 @@
 #define NODE_RETRY_MS 500u
 /* Arguments: the directory and the reason. */
 #define NODE_DISK_TEXT      "cannot write the master's state in '%.300s': %s; the master resumes when that is fixed"
-#define NODE_NO_MEMORY_TEXT "out of memory for the Raft log: restart this master"
+#define NODE_NO_MEMORY_TEXT "out of memory for the Raft log: this master takes no part until it has reloaded the log"
 
 /* Transitions:
- *   ASKING -> any other;  SEEKING <-> MEMBER;  any -> SUPERSEDED -> SEEKING;  any -> HALTED */
+ *   ASKING -> any other;  SEEKING <-> MEMBER;  any -> SUPERSEDED -> SEEKING;  any -> HALTED;  HALTED -> ASKING if memory ran out */
 enum node_phase {
     NODE_ASKING,     /* has just started, and contacts every other master once, as its own state may be outdated */
     NODE_SEEKING,    /* has no Raft cluster */
@@ -38,6 +38,7 @@ struct node {
     enum node_phase phase;
     uint64_t phase_ms;
     char halted[RAFT_TEXT_MAX]; /* why it is superseded or halted */
+    uint32_t reloads;           /* not 0: it is halted for lack of memory, and this is the next attempt to reload the log */
     uint64_t timed_ms, paused_ms; /* node_set_time(): its last call, and what it has left out */
     uint64_t incarnation;
     uint64_t question; /* peer_status.h */
@@ -90,6 +91,8 @@ void node_release(struct node *n);
 void node_set_phase(struct node *n, enum node_phase phase);
 /* Moves to NODE_SUPERSEDED or NODE_HALTED, unless it is there already, and logs the sentence. */
 void node_halt(struct node *n, enum node_phase phase, const char *fmt, ...) __attribute__((format(printf, 3, 4)));
+/* Halts, unless it has already, until bootstrap_step() has reloaded the log: what is in memory may be incomplete. */
+void node_halt_for_memory(struct node *n);
 
 /* Call before the functions of consensus.h.  Raft's time leaves out the pauses of this thread, in which it could hear nobody, so a
  * pause of all masters causes no election. */

@@ -57,6 +57,7 @@ struct raft_cluster {
     struct raft_view view;
     uint64_t view_inherited;
     struct fsm fsm;
+    bool is_incomplete; /* `fsm`, for lack of memory, until an update replaces it */
     bool stopped;
     struct loop_timer watch;
     uint64_t watched_steps;
@@ -126,15 +127,23 @@ static void on_watch(void *arg)
     g->on_change(g->arg);
 }
 
+static void run_out_of_memory(struct raft_cluster *g)
+{
+    g->is_incomplete = true;
+    g->out_of_memory = true;
+}
+
 static void take_update(struct raft_cluster *g, struct update *update)
 {
     struct fsm_sets watched = g->fsm.sets;
     shard_watch_fn *shard_watch = g->fsm.shards.watch;
 
-    if (update->from_scratch)
+    if (update->from_scratch) {
         fsm_release(&g->fsm);
-    if (update->entries.rc != 0 || fsm_apply_bytes(&g->fsm, codec_written(&update->entries)) != 0)
-        g->out_of_memory = true;
+        g->is_incomplete = false;
+    }
+    if (!g->is_incomplete && (update->entries.rc != 0 || fsm_apply_bytes(&g->fsm, codec_written(&update->entries)) != 0))
+        run_out_of_memory(g);
     raft_cluster_watch_sets(g, watched.watch, shard_watch, watched.watch_arg);
     if (update->from_scratch && watched.watch != NULL)
         watched.watch(watched.watch_arg, NULL, NULL);
@@ -142,7 +151,7 @@ static void take_update(struct raft_cluster *g, struct update *update)
     g->view_inherited = update->inherited;
     if (is_abandoned(g, g->view.leader_epoch))
         show_no_leader(&g->view);
-    if (g->out_of_memory)
+    if (g->is_incomplete)
         g->view = (struct raft_view){.role = MASTER_HALTED, .trouble = NODE_NO_MEMORY_TEXT};
     codec_release(&update->entries);
     if (update->from_scratch) /* a snapshot was read, by a thread whose freed memory no other one would use */
@@ -169,7 +178,7 @@ static void on_ended(struct loop_msg *msg)
 
     if (r->done != NULL && r->raft->stopped)
         r->done(r->arg, DFS_ECANCELLED, "the master is stopping");
-    else if (r->done != NULL && r->raft->out_of_memory)
+    else if (r->done != NULL && r->raft->is_incomplete)
         r->done(r->arg, DFS_ESTALE, NODE_NO_MEMORY_TEXT);
     else if (r->done != NULL && is_abandoned(r->raft, r->leader_epoch))
         r->done(r->arg, DFS_ESTALE, SILENT_THREAD_TEXT);
@@ -312,8 +321,8 @@ static void act(struct raft_cluster *g)
     n->options.min_replicas = g->min_replicas_option;
     n->options.leader_preference = g->leader_preference;
     n->volumes = g->volumes;
-    if (g->out_of_memory)
-        node_halt(n, NODE_HALTED, NODE_NO_MEMORY_TEXT);
+    if (atomic_exchange(&g->out_of_memory, false))
+        node_halt_for_memory(n);
     node_set_time(n);
     bootstrap_step(n);
     propose_incoming(g);
@@ -430,7 +439,7 @@ int raft_cluster_add(struct raft_cluster *g, const char *address, raft_done_fn *
 void raft_cluster_superseded(struct raft_cluster *g)
 {
     if (post(g, (struct request){.entry.ids = g->fsm.ids}, on_superseded) == DFS_ENOMEM)
-        g->out_of_memory = true;
+        run_out_of_memory(g);
 }
 
 void raft_cluster_watch_sets(struct raft_cluster *g, set_watch_fn *fn, shard_watch_fn *shard_fn, void *arg)
