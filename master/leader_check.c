@@ -14,12 +14,15 @@
 #include "needle/err.h"
 #include "net/sys/log.h"
 
-#define TICK_MS  200u
+#define TICK_MS           200u
 /* The pause after a check, unless the leader asks for the next.  A leader that is busy may be suspected all the time. */
-#define PAUSE_MS 2000u
-#define DOUBT_MS 400u
+#define PAUSE_MS          2000u
+#define DOUBT_MS          400u
 /* A loop that was this late cannot tell whose fault a timeout is. */
-#define LATE_MS  1000u
+#define LATE_MS           1000u
+/* A connection costs about 500 bytes and a check 50,000, so the patrol adds about 400 bytes per second to an idle cluster. */
+#define PATROL_CONNECT_MS 4000u
+#define PATROL_CHECK_MS   180000u
 
 /* Another voter. */
 struct target {
@@ -29,7 +32,15 @@ struct target {
     uint64_t check_round_ms; /* the round that was asked for when the check began */
     uint64_t began_ms, ended_ms;
     bool is_suspected;
+    bool is_due;                /* by the patrol; such a check raises no doubt, however slow the link is */
     struct check_result result; /* id 0: none */
+};
+
+/* The turns are indexes of targets. */
+struct patrol {
+    struct port_check *connect;
+    uint32_t connect_turn, check_turn;
+    uint64_t connected_ms, checked_ms;
 };
 
 struct leader_check {
@@ -40,6 +51,7 @@ struct leader_check {
     uint64_t relay_retries;
     uint32_t server_troubles;
     struct target targets[RAFT_MEMBERS_MAX]; /* in the order of the view's members */
+    struct patrol patrol;
     struct raft_observations observed, told;
 };
 
@@ -90,8 +102,24 @@ static void on_checked(void *arg, struct port_states ports)
     log_result(t, ports);
     t->result = (struct check_result){.id = t->id, .round_ms = t->check_round_ms, .ports = ports};
     t->ended_ms = loop_now_ms(t->owner->master->loop);
-    t->is_suspected = false;
+    t->is_suspected = t->is_due = false;
     leader_check_update(t->owner);
+}
+
+static bool can_be_checked(const struct raft_member *member)
+{
+    return member->voter && member->up && !member->self && !member->leaving && member->numeric_host[0] != '\0';
+}
+
+static bool find_address(const struct raft_member *member, struct addr *at)
+{
+    if (addr_parse(bytes_str(member->address), at) != 0)
+        return false;
+    if (strcmp(at->host, member->numeric_host) != 0)
+        memcpy(at->name, at->host, sizeof at->name);
+    memcpy(at->host, member->numeric_host, sizeof at->host);
+    at->role = ADDR_OF_MASTER;
+    return true;
 }
 
 static void start_check(struct target *t, const struct raft_member *member, const struct raft_view *v)
@@ -99,12 +127,8 @@ static void start_check(struct target *t, const struct raft_member *member, cons
     struct loop *loop = t->owner->master->loop;
     struct addr at;
 
-    if (addr_parse(bytes_str(member->address), &at) != 0)
+    if (!find_address(member, &at))
         return;
-    if (strcmp(at.host, member->numeric_host) != 0)
-        memcpy(at.name, at.host, sizeof at.name);
-    memcpy(at.host, member->numeric_host, sizeof at.host);
-    at.role = ADDR_OF_MASTER;
     t->began_ms = loop_now_ms(loop);
     t->check_round_ms = v->check_round_ms;
     (void)port_check_start(loop, &at, v->check_limit_ms, on_checked, t, &t->check); /* the next tick tries again */
@@ -113,7 +137,7 @@ static void start_check(struct target *t, const struct raft_member *member, cons
 static void step_target(struct target *t, const struct raft_member *member, const struct raft_view *v)
 {
     const struct master_server *m = t->owner->master;
-    bool is_checkable = member->voter && member->up && !member->self && !member->leaving && member->numeric_host[0] != '\0';
+    bool is_checkable = can_be_checked(member);
     bool is_rested = loop_now_ms(m->loop) >= t->ended_ms + PAUSE_MS;
 
     if (!is_checkable || m->draining || t->id != member->id || t->incarnation != member->incarnation)
@@ -123,7 +147,7 @@ static void step_target(struct target *t, const struct raft_member *member, cons
     if (v->check_round_ms == 0 && !has_failed(t))
         t->result = (struct check_result){0}; /* nobody needs it, and it would lengthen every status */
     if (is_checkable && !m->draining && t->check == NULL &&
-        (v->check_round_ms > t->result.round_ms || (is_rested && (t->is_suspected || has_failed(t)))))
+        (v->check_round_ms > t->result.round_ms || (is_rested && (t->is_suspected || t->is_due || has_failed(t)))))
         start_check(t, member, v);
 }
 
@@ -190,6 +214,49 @@ static void suspect_self(struct leader_check *k)
     k->server_troubles = troubles;
 }
 
+/* Advances to the next follower that can be checked, if there is one. */
+static bool take_turn(const struct raft_view *v, uint32_t *turn)
+{
+    for (uint32_t i = 0; i < v->member_count; i++) {
+        *turn = (*turn + 1) % v->member_count;
+        if (can_be_checked(&v->members[*turn]))
+            return true;
+    }
+    return false;
+}
+
+static void on_patrol_connected(void *arg, struct port_states ports)
+{
+    struct leader_check *k = arg;
+
+    k->targets[k->patrol.connect_turn].is_suspected |= !ports_work(ports);
+    port_check_free(k->patrol.connect);
+    k->patrol.connect = NULL;
+}
+
+static void step_patrol(struct leader_check *k)
+{
+    const struct master_server *m = k->master;
+    const struct raft_view *v = raft_view(m->raft);
+    struct patrol *p = &k->patrol;
+    uint64_t now_ms = loop_now_ms(m->loop);
+    struct addr at;
+
+    if (!master_leads(m) || m->draining || p->checked_ms == 0) { /* a new leader begins with a round */
+        p->connected_ms = p->checked_ms = now_ms;
+        return;
+    }
+    if (now_ms >= p->checked_ms + PATROL_CHECK_MS && take_turn(v, &p->check_turn)) {
+        p->checked_ms = now_ms;
+        k->targets[p->check_turn].is_due = true;
+    }
+    if (now_ms >= p->connected_ms + PATROL_CONNECT_MS && p->connect == NULL && take_turn(v, &p->connect_turn)) {
+        p->connected_ms = now_ms;
+        if (find_address(&v->members[p->connect_turn], &at)) /* a failure only skips this turn */
+            (void)port_check_start_connect(m->loop, &at, v->check_limit_ms, on_patrol_connected, k, &p->connect);
+    }
+}
+
 static void on_tick(void *arg)
 {
     struct leader_check *k = arg;
@@ -204,6 +271,7 @@ static void on_tick(void *arg)
     k->relay_retries = m->relay->retries;
     if (master_leads(m) && raft_view(m->raft)->member_count > 1)
         suspect_self(k);
+    step_patrol(k);
     note_verdicts(k);
     leader_check_update(k);
     loop_timer_set(&k->timer, raft_view(m->raft)->member_count > 1 ? TICK_MS : LATE_MS);
@@ -248,6 +316,7 @@ void leader_check_free(struct leader_check *k)
         return;
     for (uint32_t i = 0; i < RAFT_MEMBERS_MAX; i++)
         end_check(&k->targets[i]);
+    port_check_free(k->patrol.connect);
     loop_timer_release(&k->timer);
     free(k);
 }

@@ -1,9 +1,11 @@
 /* The masters check each other's HTTP and gRPC ports (port_check.h), because Raft's own messages say nothing about those.
  *
- * A check is made only on suspicion: a follower's calls to the leader fail or stall, the leader asks for a round
- * (raft/check_rounds.h), or the last check of that master has failed.  The results go to the Raft thread, with the leader's
- * verdicts on the masters' nodes.  It passes them on, and decides who should lead (raft/succession.h).  Runs on the master's loop.
- */
+ * A check is made on suspicion: a follower's calls to the leader fail or stall, the leader asks for a round (raft/check_rounds.h),
+ * or the last check of that master has failed.  No master calls a follower, so the leader also patrols them, one at a time: it
+ * connects to an HTTP port every few seconds, and makes a whole check every few minutes.
+ *
+ * The results go to the Raft thread, with the leader's verdicts on the masters' nodes.  It passes them on, and decides who should
+ * lead (raft/succession.h).  Runs on the master's loop. */
 #ifndef DFS_MASTER_LEADER_CHECK_H
 #define DFS_MASTER_LEADER_CHECK_H
 

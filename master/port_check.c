@@ -179,14 +179,26 @@ static void on_timer(void *arg)
     loop_timer_set(&c->timer, RETRY_MS);
 }
 
-int port_check_start(struct loop *loop, const struct addr *at, uint32_t limit_ms, port_check_fn *done, void *arg,
-                     struct port_check **out)
+static void on_connect_timer(void *arg)
+{
+    struct port_check *c = arg;
+
+    if (c->http.has_connected || loop_now_ms(c->loop) >= c->began_ms + c->limit_ms) {
+        c->done(c->arg, (struct port_states){c->http.has_connected ? PORT_WORKS : PORT_UNREACHABLE, PORT_WORKS});
+        return;
+    }
+    if (loop_now_ms(c->loop) >= c->began_ms + (uint64_t)c->limit_ms / 2 * c->http.bare_attempts)
+        connect_bare(c, &c->http);
+    loop_timer_set(&c->timer, RETRY_MS);
+}
+
+static struct port_check *check_new(struct loop *loop, const struct addr *at, uint32_t limit_ms, port_check_fn *done, void *arg,
+                                    void (*step)(void *arg))
 {
     struct port_check *c = malloc(sizeof *c);
-    struct http_client_options o;
 
     if (c == NULL)
-        return DFS_ENOMEM;
+        return NULL;
     *c = (struct port_check){.loop = loop,
                              .at = *at,
                              .began_ms = loop_now_ms(loop),
@@ -195,16 +207,32 @@ int port_check_start(struct loop *loop, const struct addr *at, uint32_t limit_ms
                              .arg = arg,
                              .http.bare.fd = -1,
                              .grpc.bare.fd = -1};
+    loop_timer_init(&c->timer, loop, step, c);
+    loop_timer_set(&c->timer, 0);
+    return c;
+}
+
+int port_check_start(struct loop *loop, const struct addr *at, uint32_t limit_ms, port_check_fn *done, void *arg,
+                     struct port_check **out)
+{
+    struct port_check *c = check_new(loop, at, limit_ms, done, arg, on_timer);
+    struct http_client_options o;
+
     http_client_options_init(&o);
     o.loop = loop;
-    if (http_client_new(&o, &c->client) != 0 || grpc_channel_new(loop, at, NULL, NULL, &c->channel) != 0) {
+    if (c == NULL || http_client_new(&o, &c->client) != 0 || grpc_channel_new(loop, at, NULL, NULL, &c->channel) != 0) {
         port_check_free(c);
         return DFS_ENOMEM;
     }
-    loop_timer_init(&c->timer, loop, on_timer, c);
-    loop_timer_set(&c->timer, 0);
     *out = c;
     return 0;
+}
+
+int port_check_start_connect(struct loop *loop, const struct addr *at, uint32_t limit_ms, port_check_fn *done, void *arg,
+                             struct port_check **out)
+{
+    *out = check_new(loop, at, limit_ms, done, arg, on_connect_timer);
+    return *out != NULL ? 0 : DFS_ENOMEM;
 }
 
 void port_check_free(struct port_check *c)

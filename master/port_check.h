@@ -20,6 +20,10 @@ typedef void port_check_fn(void *arg, struct port_states result);
 /* `at` is numeric, and is copied.  `done` is called once, within limit_ms, and never inside this call.  DFS_ENOMEM. */
 int port_check_start(struct loop *loop, const struct addr *at, uint32_t limit_ms, port_check_fn *done, void *arg,
                      struct port_check **out);
+/* As port_check_start(), but it only opens a connection to the HTTP port, which costs a few packets.  The result for that port is
+ * PORT_WORKS or PORT_UNREACHABLE. */
+int port_check_start_connect(struct loop *loop, const struct addr *at, uint32_t limit_ms, port_check_fn *done, void *arg,
+                             struct port_check **out);
 /* No callback follows.  Allowed inside `done`, and with NULL. */
 void port_check_free(struct port_check *c);
 

@@ -15,7 +15,7 @@ from kit.network import make_network
 from kit.release import released_program
 from kit.security.deployment import secured
 
-HAND_OVER_S, SITE_WAIT_S, TIMEOUT_S = 8, 30, 1
+HAND_OVER_S, SITE_WAIT_S, PATROL_CHECK_S, TIMEOUT_S = 8, 30, 180, 1
 MASTER_LOOP, RAFT_THREAD = 'dfs-master', 'dfs-m-raft'
 
 
@@ -170,6 +170,26 @@ def a_leader_without_its_raft_thread_says_so(c):
         c.ok('it can lead again', s.wait('an id', lambda: 'fid' in victim.assign()))
 
 
+def a_follower_with_a_closed_port_is_found(c):
+    with cluster(kind='master') as s:
+        time.sleep(20)  # the leader's first round has ended
+        leader, victim = s.leader(), s.followers()[-1]
+        with fault(s, victim, 'http') as evidence:
+            found = s.wait('the finding', lambda: failed_check(leader, victim), 20)
+            c.ok('it has the evidence', re.search(evidence, found['What']), found)
+        await_health(s)
+
+
+def also_with_a_small_mtu_in_an_idle_cluster(c):
+    with cluster(kind='master') as s:
+        time.sleep(20)
+        leader, victim = s.leader(), s.followers()[-1]
+        for other in s.others(victim):
+            simulation.limit_packet_size(other.host, victim.host)
+        time.sleep(2 * PATROL_CHECK_S)
+        c.ok('a finding has the evidence', 'large packets' in s.wait('the finding', lambda: failed_check(leader, victim), 10)['What'])
+
+
 def also_with_a_preferred_master_that_fails(c):
     with cluster(kind='master', sites='abc') as s:
         preferred, other, _ = s.nodes
@@ -264,6 +284,7 @@ o = arguments(__doc__)
 checks = Checks()
 pace.economize()
 run_cases(checks, [(a_faulty_leader_is_replaced, 3, 'master', 'large responses', 'grpc', 'loop'), a_leader_without_its_raft_thread_says_so,
+                   a_follower_with_a_closed_port_is_found, also_with_a_small_mtu_in_an_idle_cluster,
                    the_leader_stays, also_with_an_unsteady_leader, also_with_tls, also_with_five_masters, also_with_a_verdict_on_the_leader,
                    also_with_a_fault_that_follows_the_leader, also_with_a_preferred_master_that_fails, also_beside_release_0_7_0])
 checks.done()
