@@ -419,7 +419,7 @@ static void check_acks(struct client_conn *conn)
 {
     const struct sock *tcp = mux_carrier(&conn->sock);
     struct http_call *call = conn->call;
-    bool may_repeat = !conn->answer_begun;
+    bool may_repeat = conn->used && !conn->answer_begun;
     enum ack_state state = sock_acks(tcp).is_awaited ? ACKS_AWAITED : ACKS_COMPLETE;
 
     if (has_worked(conn))
