@@ -12,6 +12,7 @@
 #include "net/clock/possible_times.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
+#include "volume/engine/append/writer_inbox.h"
 #include "volume/engine/flush_mark.h"
 #include "volume/engine/location/disk_location.h"
 #include "volume/engine/open_files.h"
@@ -103,10 +104,13 @@ void volume_gen_unref(struct volume_gen *g)
 {
     if (g == NULL || atomic_fetch_sub_explicit(&g->refs, 1, memory_order_acq_rel) != 1)
         return;
-    /* Closing the last descriptor of an unlinked .dat frees its blocks: gigabytes of them, and a loop must not wait. */
-    if (loop_current() != NULL && g->volume->location->maintenance != NULL) {
+    /* Closing the last descriptor of an unlinked .dat frees its blocks: gigabytes of them, and a loop must not wait.  Nor must the
+     * writer of another disk, which gets here through the shared epoch.  All writers end before these pools do. */
+    const struct disk_location *loc = g->volume->location;
+
+    if ((loop_current() != NULL || writer_is_foreign(loc->inbox)) && loc->maintenance != NULL) {
         g->closing.run = run_gen_free;
-        work_submit(g->volume->location->maintenance, &g->closing);
+        work_submit(loc->maintenance, &g->closing);
         return;
     }
     gen_free(g);

@@ -303,6 +303,11 @@ bool writer_is_current(const struct writer_inbox *in)
     return claimed == in || atomic_load_explicit(&in->closed, memory_order_acquire);
 }
 
+bool writer_is_foreign(const struct writer_inbox *in)
+{
+    return claimed != NULL && claimed != in;
+}
+
 struct writer_cmd *writer_inbox_take(struct writer_inbox *in)
 {
     struct writer_cmd *newest = atomic_exchange_explicit(&in->newest, NULL, memory_order_acquire), *first = NULL;

@@ -36,6 +36,8 @@ void writer_inbox_join_roll_call(struct writer_inbox *in, struct disk_location *
 void writer_inbox_leave_roll_call(struct writer_inbox *in);
 /* For CHECKs: returns whether the calling thread is the writer or the writer has ended, so that it may use the writer's state. */
 bool writer_is_current(const struct writer_inbox *in);
+/* Whether the calling thread is the writer of another data directory. */
+bool writer_is_foreign(const struct writer_inbox *in);
 /* Takes all posted commands, oldest first, linked by `next`. Returns NULL if there are none. */
 struct writer_cmd *writer_inbox_take(struct writer_inbox *in);
 bool writer_inbox_empty(const struct writer_inbox *in);
