@@ -25,6 +25,7 @@
 #include "net/sys/log.h"
 #include "net/sys/log_queue.h"
 #include "net/sys/rand.h"
+#include "net/sys/roll_call.h"
 #include "net/sys/thread.h"
 
 #define OPEN_FILES_WANTED 1048576u
@@ -164,7 +165,9 @@ static void on_signal(evutil_socket_t fd, short what, void *arg)
     (void)what;
     while (read(fd, &info, sizeof info) == (ssize_t)sizeof info) {
         if (info.ssi_signo == SIGHUP) {
+            roll_call_begin_blocking();
             on_hang_up(d);
+            roll_call_end_blocking();
             continue;
         }
         if (info.ssi_signo == SIGCHLD)

@@ -38,6 +38,7 @@
 #include "net/local_store.h"
 #include "net/sys/disk.h"
 #include "net/sys/log.h"
+#include "net/sys/roll_call.h"
 #include "net/tls/handshake_slots.h"
 #include "net/tls/setup.h"
 #include "volume/engine/location/location_journal_dir.h"
@@ -440,7 +441,9 @@ static void on_state_returned(const struct found_dirs *later, void *arg)
 
     if (p->is_stopping)
         return;
+    roll_call_begin_blocking();
     p->late_rc = start_awaited(p, later);
+    roll_call_end_blocking();
     if (p->late_rc != 0)
         loop_stop(p->main_loop);
 }

@@ -11,6 +11,7 @@
 #include "conf/security.h"
 #include "needle/check.h"
 #include "net/sys/log.h"
+#include "net/sys/roll_call.h"
 
 /* A pipe, or a file that was moved away, would be read as "all defaults". */
 static int check_source(const char *path)
@@ -248,13 +249,16 @@ static void on_dirs_changed(struct dir_reload *dirs)
     struct reload *r = CONTAINER_OF(dirs, struct reload, dirs);
 
     r->busy = false;
+    roll_call_begin_blocking();
     end(r, dirs->why[0] == '\0', dirs->why, (struct reload_keeps){dirs->keeps_max, dirs->keeps_disk_type, dirs->keeps_min_free});
+    roll_call_end_blocking();
     if (r->again)
         reload_options(r);
 }
 
 static void begin(struct reload *r)
 {
+    roll_call_begin_blocking();
     if (r->predicted != NULL)
         config_errors_to_text(r->prediction.options, sizeof r->prediction.options);
     else
@@ -276,6 +280,7 @@ static void begin(struct reload *r)
             .options = &r->next.volume, .loop = r->loop, .done = on_dirs_changed, .is_dry_run = r->predicted != NULL};
         r->calls.change_dirs(&r->dirs, r->calls.arg);
     }
+    roll_call_end_blocking();
 }
 
 void reload_options(struct reload *r)

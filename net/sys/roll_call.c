@@ -10,11 +10,14 @@
 
 static LIST_HEAD(, roll_member) members = LIST_HEAD_INITIALIZER(members);
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
+static _Thread_local struct roll_member *this_thread;
 
 void roll_call_join(struct roll_member *m, bool is_this_thread)
 {
     m->has_cpu_clock = is_this_thread && pthread_getcpuclockid(pthread_self(), &m->cpu_clock) == 0;
     m->thread_id = is_this_thread ? gettid() : 0;
+    if (is_this_thread)
+        this_thread = m;
     pthread_mutex_lock(&lock);
     LIST_INSERT_HEAD(&members, m, link);
     pthread_mutex_unlock(&lock);
@@ -25,6 +28,20 @@ void roll_call_leave(struct roll_member *m)
     pthread_mutex_lock(&lock);
     LIST_REMOVE(m, link);
     pthread_mutex_unlock(&lock);
+    if (this_thread == m)
+        this_thread = NULL;
+}
+
+void roll_call_begin_blocking(void)
+{
+    if (this_thread != NULL)
+        this_thread->blocking_depth++;
+}
+
+void roll_call_end_blocking(void)
+{
+    if (this_thread != NULL)
+        this_thread->blocking_depth--;
 }
 
 /* Whether the thread has used the processor since the last time that this was asked. */
@@ -52,7 +69,7 @@ static void count_wait(struct roll_member *m, uint32_t passed_ms)
         m->waited_ms = m->idle_ms = 0;
     } else if (m->waited_ms < UINT32_MAX - passed_ms) {
         m->waited_ms += passed_ms;
-        m->idle_ms = is_busy || may_starve ? 0 : m->idle_ms + passed_ms;
+        m->idle_ms = is_busy || may_starve || m->blocking_depth > 0 ? 0 : m->idle_ms + passed_ms;
     }
 }
 

@@ -14,7 +14,7 @@
 
 /* Less than a disk needs to count as stalled.  It leaves the leader 10 s to let clients work without this node. */
 #define ROLL_CALL_STOPPED_MS 4000u
-/* The limit for a thread that uses the processor meanwhile, or has a low priority. */
+/* The limit for a thread that uses the processor meanwhile, has a low priority, or has announced that it blocks. */
 #define ROLL_CALL_BUSY_MS    30000u
 #define ROLL_CALL_NAME_BYTES 16u
 
@@ -30,6 +30,7 @@ struct roll_member {
     /* private */
     _Atomic(enum roll_state) state;
     LIST_ENTRY(roll_member) link;
+    atomic_uint blocking_depth;
     bool has_cpu_clock;
     clockid_t cpu_clock;
     pid_t thread_id;
@@ -40,6 +41,10 @@ struct roll_member {
 /* is_this_thread: the member is the calling thread alone, which must leave before it ends.  Otherwise any thread. */
 void roll_call_join(struct roll_member *m, bool is_this_thread);
 void roll_call_leave(struct roll_member *m);
+
+/* Around work for which the calling thread blocks by design, such as a reload.  They nest, and do nothing if it is no member. */
+void roll_call_begin_blocking(void);
+void roll_call_end_blocking(void);
 
 /* Must precede the handover of the work, so that a response follows.  Any thread; never blocks. */
 static inline void roll_member_call(struct roll_member *m)

@@ -39,6 +39,29 @@ static void test_each_excuse_has_its_limit(void **state)
     assert_int_equal(time_to_stop_ms(&(struct roll_member){.name = "disk", .waits_for_disk = always}, false), 0);
 }
 
+static bool stops_soon(void)
+{
+    for (uint32_t passed_ms = 0; passed_ms < 2 * ROLL_CALL_STOPPED_MS; passed_ms += TICK_MS)
+        if (roll_call_tick(TICK_MS).has_stopped)
+            return true;
+    return false;
+}
+
+static void test_announced_blocking_is_excused(void **state)
+{
+    struct roll_member m = {.name = "main"};
+
+    (void)state;
+    roll_call_join(&m, true);
+    m.has_cpu_clock = false; /* as if it slept */
+    roll_member_call(&m);
+    roll_call_begin_blocking();
+    assert_false(stops_soon());
+    roll_call_end_blocking();
+    assert_true(stops_soon());
+    roll_call_leave(&m);
+}
+
 static void test_a_member_that_always_has_work_advances(void **state)
 {
     struct roll_member m = {.name = "writer"};
@@ -57,6 +80,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_each_excuse_has_its_limit),
+        cmocka_unit_test(test_announced_blocking_is_excused),
         cmocka_unit_test(test_a_member_that_always_has_work_advances),
     };
 
