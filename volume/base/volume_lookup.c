@@ -22,6 +22,7 @@ struct ask {
     uint32_t volume_id;
     int rc;
     bool old; /* from before the master fell silent */
+    bool is_partial; /* a server is left out only because its name has no result yet */
     struct volume_locations *found;
 };
 
@@ -116,7 +117,7 @@ static uint32_t known_count(const struct ask *q)
 static void know(struct ask *q)
 {
     struct known *k = known_place(q);
-    if (q->found->count == 0)
+    if (q->found->count == 0 || q->is_partial)
         return;
     free(k->locations);
     k->volume_id = q->volume_id;
@@ -196,7 +197,9 @@ static void run_resolve(struct work *w)
     uint32_t kept = 0;
     for (uint32_t i = 0; i < q->found->count; i++) {
         struct volume_location *v = &q->found->v[i];
-        if (addr_look_up_briefly(&v->addr) != 0)
+        int rc = addr_look_up_briefly(&v->addr);
+        q->is_partial |= rc != 0 && rc != DFS_ENOTFOUND;
+        if (rc != 0)
             continue; /* a name that nobody knows: as if that server were down */
         q->found->v[kept++] = *v;
     }
@@ -432,7 +435,9 @@ void volume_lookup_keep_fresh(struct volume_lookup *l, uint32_t volume_id)
 
 static uint64_t lives_ms(const struct ask *q)
 {
-    return q->old ? VOLUME_LOOKUP_OLD_TTL_MS : q->found->count == 0 ? VOLUME_LOOKUP_MISS_TTL_MS : VOLUME_LOOKUP_TTL_MS;
+    if (q->old)
+        return VOLUME_LOOKUP_OLD_TTL_MS;
+    return q->found->count == 0 || q->is_partial ? VOLUME_LOOKUP_MISS_TTL_MS : VOLUME_LOOKUP_TTL_MS;
 }
 
 static void on_response(struct loop_msg *msg)
