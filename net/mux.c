@@ -28,6 +28,7 @@ struct mux_channel {
     event_callback_fn on_recv;
     void *arg;
     bool in_callback;
+    bool is_probing;
     struct loop_timer wake_timer; /* repeats a wakeup after the loop's other sockets have been served */
     struct buffer input;
     uint64_t output_end; /* the position in the connection's stream after this channel's last data */
@@ -365,6 +366,22 @@ bool mux_is_channel(const struct sock *s)
 const struct sock *mux_carrier(const struct sock *s)
 {
     return mux_is_channel(s) ? &channel_of(s->layer)->mux->sock : s;
+}
+
+void mux_set_probing(struct sock *s, bool on)
+{
+    if (mux_is_channel(s)) {
+        struct mux_channel *c = channel_of(s->layer);
+
+        c->is_probing = on;
+        for (uint32_t i = 0; i < MUX_CHANNELS_MAX; i++) {
+            const struct mux_channel *other = c->mux->open[i];
+
+            if (other != NULL && other != c && other->is_probing)
+                return;
+        }
+    }
+    sock_set_probing(mux_carrier(s), on);
 }
 
 struct mux_position mux_position_of(const struct sock *channel)

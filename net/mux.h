@@ -67,6 +67,8 @@ void mux_attach(struct mux_channel *channel, struct sock *s, event_callback_fn o
 bool mux_is_channel(const struct sock *s);
 /* Returns the connection that carries `s`, or `s` itself if it is not a channel. It is closed if the connection has failed. */
 const struct sock *mux_carrier(const struct sock *s);
+/* sock_set_probing() for the connection that carries `s`. It stays on while any channel wants it. */
+void mux_set_probing(struct sock *s, bool on);
 
 /* How far the connection that carries a channel has got. */
 struct mux_position {

@@ -49,7 +49,7 @@ static void conn_recycle(struct client_conn *conn)
 static void end_watch(struct client_conn *conn)
 {
     if (conn->is_probing)
-        sock_set_probing(mux_carrier(&conn->sock), false);
+        mux_set_probing(&conn->sock, false);
     conn->is_probing = false;
     ack_watch_reset(&conn->acks);
 }
@@ -430,7 +430,7 @@ static void check_acks(struct client_conn *conn)
         return;
     }
     if (state == ACKS_COMPLETE && !conn->is_probing) {
-        sock_set_probing(tcp, true);
+        mux_set_probing(&conn->sock, true);
         conn->is_probing = true;
     }
     wheel_set(&conn->client->wheel, &conn->timeout, state == ACKS_AWAITED ? ACK_WATCH_PERIOD_MS : ACK_WATCH_FIRST_MS);

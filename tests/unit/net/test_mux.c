@@ -277,6 +277,27 @@ static void test_unsent_bytes_are_bounded(void **state)
     assert_true(clients[0].ended && servers[0].ended);
 }
 
+static bool has_keepalives(void)
+{
+    int on = 0;
+    socklen_t len = sizeof on;
+
+    assert_int_equal(getsockopt(mux_carrier(&clients[0].sock)->fd, SOL_SOCKET, SO_KEEPALIVE, &on, &len), 0);
+    return on != 0;
+}
+
+static void test_keepalives_last_while_any_channel_wants_them(void **state)
+{
+    (void)state;
+    open_channels(2);
+    mux_set_probing(&clients[0].sock, true);
+    mux_set_probing(&clients[1].sock, true);
+    mux_set_probing(&clients[0].sock, false);
+    assert_true(has_keepalives());
+    mux_set_probing(&clients[1].sock, false);
+    assert_false(has_keepalives());
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -291,6 +312,7 @@ int main(void)
         TEST(test_declined_channel),
         TEST(test_last_channel_sends_its_bytes_and_closes),
         TEST(test_unsent_bytes_are_bounded),
+        TEST(test_keepalives_last_while_any_channel_wants_them),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
