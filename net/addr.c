@@ -243,6 +243,8 @@ int addr_query(const char *name, char hosts[ADDR_HOST_MAX + 1])
     struct addrinfo *list = NULL;
     int gai = getaddrinfo(name, NULL, &hints, &list);
 
+    if (gai == EAI_SYSTEM || gai == EAI_FAIL)
+        return DFS_EIO;
     if (gai != 0)
         return gai == EAI_AGAIN ? DFS_EAGAIN : gai == EAI_MEMORY ? DFS_ENOMEM : DFS_ENOTFOUND;
     size_t n = list_hosts(list, hosts);

@@ -50,6 +50,12 @@ static struct entry *entry_locked(const char *name)
     return e;
 }
 
+/* To callers, a name without a known address does not exist if its query fails for good. */
+static int public_error(int rc)
+{
+    return rc == DFS_EIO ? DFS_ENOTFOUND : rc;
+}
+
 /* Releases the lock during the query. */
 static void ask_locked(struct entry *e)
 {
@@ -62,7 +68,7 @@ static void ask_locked(struct entry *e)
     if (rc != 0 && rc != DFS_ENOTFOUND && e->has_result && e->rc == 0)
         return;
     e->has_result = true;
-    e->rc = rc;
+    e->rc = public_error(rc);
     memcpy(e->hosts, hosts, sizeof hosts);
 }
 
@@ -125,7 +131,7 @@ int name_cache_look_up(const char *name, enum name_wait wait, char hosts[ADDR_HO
 
     if (e == NULL) {
         pthread_mutex_unlock(&lock);
-        return addr_query(name, hosts);
+        return public_error(addr_query(name, hosts));
     }
     if (wait == NAME_WAIT_FULLY && (!e->has_result || e->rc != 0))
         ask_locked(e);

@@ -24,7 +24,8 @@ int name_cache_look_up(const char *name, enum name_wait wait, char hosts[ADDR_HO
 
 /* addr_look_up() with NAME_WAIT_BRIEFLY, for a thread that others depend on and that asks again later. */
 int addr_look_up_briefly(struct addr *a);
-/* Asks the name server, however long that takes.  Results as above; only name_cache.c calls it. */
+/* Asks the name server, however long that takes.  Results as above, or DFS_EIO if the query itself has failed.
+ * Only name_cache.c calls it. */
 int addr_query(const char *name, char hosts[ADDR_HOST_MAX + 1]);
 
 #endif

@@ -59,6 +59,11 @@ static void an_address_lasts_until_the_name_server_contradicts_it(void **state)
     response = NULL;
     assert_string_equal(look_up(addr_look_up, "moving"), "192.0.2.2");
     assert_string_equal(look_up(addr_look_up, "other"), dfs_err_text(DFS_EAGAIN));
+    for (int i = 0; i < 2; i++) {
+        failure = i == 0 ? EAI_SYSTEM : EAI_FAIL;
+        assert_string_equal(look_up(addr_look_up, "moving"), "192.0.2.2");
+        assert_string_equal(look_up(addr_look_up, "other"), dfs_err_text(DFS_ENOTFOUND));
+    }
     failure = EAI_NONAME;
     await_result("moving", dfs_err_text(DFS_ENOTFOUND));
 }
