@@ -12,6 +12,7 @@
 #include "net/clock/possible_times.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
+#include "net/sys/roll_call.h"
 #include "volume/engine/append/writer_inbox.h"
 #include "volume/engine/flush_mark.h"
 #include "volume/engine/location/disk_location.h"
@@ -113,7 +114,9 @@ void volume_gen_unref(struct volume_gen *g)
         work_submit(loc->maintenance, &g->closing);
         return;
     }
+    roll_call_begin_blocking(); /* the disk monitor does not see a close */
     gen_free(g);
+    roll_call_end_blocking();
 }
 
 struct volume_gen *volume_gen_ref(struct volume *v)
