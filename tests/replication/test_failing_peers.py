@@ -90,8 +90,9 @@ def check_exclusion(c, t, fault, evidence, return_s=RETURN_S):
         c.ok('the status gives the reason', evidence in t.status(), t.status())
         c.ok('the victim stays excluded although it gets no writes', t.s.holds(lambda: t.is_excluded() and not t.is_in_sync(), HOLD_S))
     ended = time.monotonic()
-    t.s.wait('its return', t.is_in_sync, 60)
+    t.s.wait('its return', lambda: t.s.sets()[volume_of(t.fid)]['Filling'] or t.is_in_sync(), 60)
     c.ok('it returns soon after the fault', time.monotonic() - ended < return_s, time.monotonic() - ended)
+    t.s.wait('its backfill', t.is_in_sync, RECOVERY_S)  # a connection that has lost packets first waits for TCP's next retransmission
 
 
 def a_wrong_key(c):
@@ -114,6 +115,7 @@ def a_restart_does_not_hide_lost_packets(c):
     with trial() as t, small_packets(t):
         t.victim.end()
         t.s.wait('a write without the victim', t.writes)
+        time.sleep(1)  # for which its peers find it stopped
         t.victim.start()
         t.s.wait('the evidence', lambda: 'packets' in t.status(), RECOVERY_S)
         c.ok('it was not taken back meanwhile', not t.is_in_sync())
