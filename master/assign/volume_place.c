@@ -57,8 +57,9 @@ static bool has_slot(const struct placing *p, const struct data_node *n)
     return data_node_free_slots_on(n, p->disk_type) > 0;
 }
 
-/* Whether the placement may be degraded, and the server is down, stopping, unresponsive or out of reach, or a failed or full disk has left it
- * without room.  One that has used its slots, is drained or is in maintenance is not absent, because the operator chose that. */
+/* Whether the placement may be degraded, and the server is down, stopping, unresponsive or out of reach, or a failed or full
+ * disk has left it without room.  One that has used its slots, is drained or is in maintenance is not absent, because the operator
+ * chose that. */
 static bool is_absent(const struct placing *p, const struct data_node *n)
 {
     if (p->absent_max == 0)

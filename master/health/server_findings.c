@@ -94,7 +94,8 @@ static void report_unreachable(const struct cluster_check *e, const struct data_
         findings_add(e->out, &f);
         return;
     }
-    finding_say(f.what, "Calls to the volume server %s at its gRPC port %u fail from the master %s: no volume can be created there.",
+    finding_say(f.what,
+                "Calls to the volume server %s at its gRPC port %u fail from the master %s: no volume can be created there.",
                 n->url, n->addr.grpc_port, e->master->self);
     finding_say(f.doing, "The master retries every few seconds. The last error: %s.", n->health->probe.error);
     finding_say(f.advice, "Open or publish that port, and check the server's -ip and -port.grpc.");
