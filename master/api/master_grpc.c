@@ -396,7 +396,7 @@ const struct grpc_method master_grpc_methods[] = {
     {"/master_pb.Seaweed/SendHeartbeat", ANY_MASTER(heartbeat_ops), HEARTBEAT_BYTES_MAX, PERM_SERVER},
     {"/dfs_pb.Sets/Attend", ANY_MASTER(attend_ops), ATTEND_BYTES_MAX, PERM_SERVER},
     {"/dfs_pb.Sets/GetSets", ANY_MASTER(get_sets_ops), 0, PERM_SERVER},
-    {PORT_CHECK_METHOD, ANY_MASTER(echo_ops), 2 * PORT_CHECK_BYTES, PERM_SERVER},
+    {"/dfs_pb.Masters/Echo", ANY_MASTER(echo_ops), 2 * PORT_CHECK_BYTES, PERM_SERVER},
     {"/master_pb.Seaweed/KeepConnected", ANY_MASTER(keep_connected_ops), 0, PERM_CLIENT},
     {"/master_pb.Seaweed/Assign", &assign_method.front, 0, PERM_CLIENT},
     {"/master_pb.Seaweed/StreamAssign", &stream_assign_method.front, 0, PERM_CLIENT},
