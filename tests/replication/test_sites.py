@@ -157,7 +157,8 @@ def a_large_write_crosses_a_link_once(c):
         check_replicas('without faults')
 
         s.network.cut(head, second, [second.port])
-        at_most(c, s, 'a member that the head cannot reach', 2.2, lambda: must_be(write(), (201, '4')), len(DATA))
+        # The overdue write makes the servers send padded probes, which cross the link too.
+        at_most(c, s, 'a member that the head cannot reach', 2.5, lambda: must_be(write(4 * DATA), (201, '4')), 4 * len(DATA))
         check_replicas('with a broken link')
         s.network.heal()
         s.converge()
