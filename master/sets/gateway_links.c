@@ -163,6 +163,13 @@ bool linked_gateway_is_healthy(const struct linked_gateway *g, uint64_t now_ms)
     return has_just_called(g, now_ms) && !g->is_faulty && !g->is_on_faulty_node;
 }
 
+void gateway_links_forget_verdict(struct linked_gateway *g)
+{
+    g->heard_ms = g->chosen_ms = 0;
+    g->is_faulty = false;
+    g->hold_down = (struct hold_down){0};
+}
+
 /* A gateway that has ended is reported too, until its peers have noticed.  It needs no verdict, and its links do not count.  A
  * faulty one holds nothing, and so makes no calls. */
 static bool runs(const struct linked_gateway *g, uint64_t now_ms)

@@ -28,6 +28,7 @@ struct linked_gateway {
     uint32_t fault_count;
 
     bool is_on_faulty_node; /* the owner sets this before a review; its links then do not count */
+    bool shares_process;    /* for the owner: a volume server runs beside it */
     bool is_faulty;         /* the result of the last review */
     struct evidence evidence;
     struct hold_down hold_down;
@@ -59,6 +60,8 @@ void gateway_links_note_call(struct gateway_links *all, enum gateway_service ser
 void gateway_links_review(struct gateway_links *all, uint64_t now_ms);
 /* The entry, or NULL.  Valid until the next review. */
 const struct linked_gateway *gateway_links_find(const struct gateway_links *all, const char *address);
+/* The gateway counts as ended until it calls again. */
+void gateway_links_forget_verdict(struct linked_gateway *g);
 /* Whether the gateway has just called this leader, and is not faulty. */
 bool linked_gateway_is_healthy(const struct linked_gateway *g, uint64_t now_ms);
 

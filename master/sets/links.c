@@ -59,6 +59,11 @@ bool links_take_report(struct session *a, const DfsPb__SetHeartbeat *b)
     bool had_own_fault = l->own_fault[0] != '\0';
 
     CHECK_NO_OTHER_LOOP(a->controller->loop);
+    if (b->number <= l->number) { /* the process has restarted, and a restart is never delayed */
+        l->hold_down = (struct hold_down){0};
+        l->faulty_ms = 0;
+    }
+    l->number = b->number;
     l->disks_are_slow = b->disks_are_slow != 0;
     l->disks_are_fast = b->disks_are_fast != 0;
     l->journal_dir_keeps_up = b->journal_dir_keeps_up != 0;
@@ -372,7 +377,7 @@ static bool is_silent_without_witness(const struct session *a)
            a->controller->ticked_ms < a->heartbeat_ms + SESSION_SUSPECT_MS;
 }
 
-/* What most servers have at once is the fault of none of them.  A restart ends the history too, so it is never delayed. */
+/* What most servers have at once is the fault of none of them. */
 static void note_failures(struct controller *k)
 {
     uint32_t working = 0, failing = 0, running = 0, unheard = 0, unwitnessed = 0;
@@ -394,9 +399,7 @@ static void note_failures(struct controller *k)
 
         if (a == NULL)
             continue;
-        bool has_restarted = n->started_ms + SESSION_LOST_MS > a->links.hold_down.failed_ms;
-
-        if (failing >= working || (has_restarted && a->links.hold_down.failed_ms != 0))
+        if (failing >= working)
             a->links.hold_down = (struct hold_down){0};
         else
             hold_down_note(&a->links.hold_down, is_failing(a), loop_now_ms(k->loop));
@@ -450,7 +453,7 @@ static enum verdict_cause next_cause(const struct session *a)
     return l->choice == CHOSEN_AS_FAULTY ? VERDICT_HELD_DOWN : VERDICT_NONE;
 }
 
-static void set_exclusion(struct session *a, enum exclusion next)
+static void set_exclusion(struct session *a, enum exclusion next, bool has_new_cause)
 {
     bool was_excluded = a->exclusion > EXCLUSION_TENTATIVE;
     struct verdict v;
@@ -461,7 +464,7 @@ static void set_exclusion(struct session *a, enum exclusion next)
     if (next == EXCLUSION_SLOW)
         a->links.excluded_ms = loop_now_ms(a->controller->loop);
     a->exclusion = next;
-    if (next > EXCLUSION_TENTATIVE && verdict_on_server(a->controller->master, a->node, &v))
+    if (next > EXCLUSION_TENTATIVE && has_new_cause && verdict_on_server(a->controller->master, a->node, &v))
         log_warning("volume server %s is excluded from writes, because %s", a->node->url, v.evidence);
     else if (next == EXCLUSION_NONE && was_excluded && session_is_responsive(a))
         log_info("volume server %s is no longer excluded from writes", a->node->url);
@@ -478,12 +481,16 @@ static bool conclude(struct session *a)
     bool is_exempt = next == EXCLUSION_SLOW && l->journal_dir_keeps_up;
     bool has_changed = next != a->exclusion || is_exempt != a->is_journal_dir_exempt;
 
+    enum verdict_cause former_cause = l->cause;
+
     l->cause = next_cause(a);
+    if (links_takes_all_roles(a) && node_roles_is_running(a))
+        l->faulty_ms = loop_now_ms(a->controller->loop);
     l->evidence.is_current &= l->cause != VERDICT_NONE || !remains(a) || l->broken > 0;
     l->choice = NOT_CHOSEN;
     l->is_blamed = false;
     if (next != a->exclusion)
-        set_exclusion(a, next);
+        set_exclusion(a, next, l->cause != former_cause);
     a->is_journal_dir_exempt = is_exempt;
     return has_changed;
 }

@@ -9,6 +9,8 @@
 
 /* A holder renews several times within this time. */
 #define CALLED_LATELY_MS 3500u
+/* A node with a bad link is not heard all the time, and must not get partitions in the gaps. */
+#define UNHEARD_MAX_MS   10000u
 
 /* "" if the process has no such daemon. */
 static const char *address_of(const struct data_node *n, enum own_daemon daemon)
@@ -103,7 +105,7 @@ static void list_faulty(struct controller *k, enum gateway_service service)
             continue;
         if (!links_takes_all_roles(n->session))
             healthy += session_is_responsive(n->session);
-        else if (node_roles_is_running(n->session))
+        else if (n->session->links.faulty_ms != 0 && k->ticked_ms < n->session->links.faulty_ms + UNHEARD_MAX_MS)
             faulty += add_faulty(f, address);
     }
     bool has_healthy = healthy > 0;
@@ -124,6 +126,9 @@ void node_roles_review_gateways(struct controller *k)
         bool is_blamed_for_gateway = a != NULL && a->links.cause == VERDICT_FAILED_WORK && a->links.blamed_ms == 0;
 
         g->is_on_faulty_node = a != NULL && links_takes_all_roles(a) && !is_blamed_for_gateway;
+        if (a == NULL && g->shares_process) /* it has ended with its node, unless it calls again */
+            gateway_links_forget_verdict(g);
+        g->shares_process = a != NULL;
         if (a == NULL)
             continue;
         gateway_links_note_call(&k->gateways, g->service, g->address, 0, k->ticked_ms);

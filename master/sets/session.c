@@ -12,6 +12,7 @@
 #include "master/sets/shard_notes.h"
 #include "master/sets/updates.h"
 #include "needle/err.h"
+#include "net/health/peer_timing.h"
 #include "net/pb/volume.pb-c.h"
 #include "net/sys/log.h"
 
@@ -112,10 +113,13 @@ static void ping(struct session *a)
 {
     VolumeServerPb__PingRequest req = VOLUME_SERVER_PB__PING_REQUEST__INIT;
 
+    /* A link that loses many packets seldom misses the usual deadline, and would pass its hold-down time. */
+    uint32_t deadline_ms = a->exclusion == EXCLUSION_FAULTY && !a->silent ? PEER_PING_MS : PING_MS;
+
     if (a->pinged)
         return;
     a->pinged = data_node_call(a->node, a->controller->loop, "/volume_server_pb.VolumeServer/Ping", &req.base,
-                               &volume_server_pb__ping_response__descriptor, PING_MS, on_pinged, a) == 0;
+                               &volume_server_pb__ping_response__descriptor, deadline_ms, on_pinged, a) == 0;
     review_server(a);
 }
 

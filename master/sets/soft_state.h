@@ -40,6 +40,8 @@ struct server_links {
     enum verdict_cause cause;
     struct evidence evidence;
     struct hold_down hold_down;
+    uint64_t number;        /* of the last heartbeat on any stream */
+    uint64_t faulty_ms;     /* when it was last known both to run and to be faulty */
     uint64_t excluded_ms;
     uint64_t witnessed_ms;  /* when a server on another host than the leader's has last reported it */
     uint64_t blamed_ms;     /* since when the broken links have pointed to it, or 0 */
