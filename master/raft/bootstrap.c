@@ -13,6 +13,7 @@
 #include "net/sys/backoff.h"
 #include "net/sys/log.h"
 #include "net/sys/rand.h"
+#include "net/sys/roll_call.h"
 
 /* At start, how long to wait for a master that neither responds nor refuses the connection. */
 #define ASK_MS 1000u
@@ -197,19 +198,26 @@ static void reload(struct node *n)
 
     node_end_log(n);
     n->next = (struct state_dir_write){0};
-    if (bootstrap_open(n) != 0) {
+    roll_call_begin_blocking();
+    int rc = bootstrap_open(n);
+
+    roll_call_end_blocking();
+    n->reloads++;
+    n->reloaded_ms = loop_now_ms(n->loop);
+    if (rc != 0) {
+        if (rc != DFS_ENOMEM)
+            snprintf(n->halted, sizeof n->halted, "cannot reload the Raft log after a lack of memory: %s", dfs_err_text(rc));
         node_end_log(n);
         n->next = (struct state_dir_write){0};
         n->raftlog.raft_cluster_id = raft_cluster_id; /* or masters without a state might bootstrap another cluster */
         n->phase_ms = loop_now_ms(n->loop);
-        n->reloads++;
         return;
     }
     if (!node_has_log(n))
         n->applied(n, BYTES_NONE, true);
     log_info("this master has reloaded its Raft log, and takes part again");
     node_set_phase(n, NODE_ASKING);
-    n->reloads = 0;
+    n->may_reload = false;
 }
 
 /* ---- a master that has a log ---- */
@@ -543,7 +551,7 @@ static bool has_asked_all(const struct node *n)
 
 void bootstrap_step(struct node *n)
 {
-    if (n->reloads != 0 && !n->writing && loop_now_ms(n->loop) >= n->phase_ms + backoff_ms(RELOAD_BACKOFF, n->reloads))
+    if (n->may_reload && !n->writing && loop_now_ms(n->loop) >= n->phase_ms + backoff_ms(RELOAD_BACKOFF, n->reloads + 1))
         reload(n);
     if (n->peers.listener != NULL)
         keep_links(n);

@@ -13,6 +13,9 @@
 
 /* ---- phases ---- */
 
+/* If memory runs out again sooner after a reload, the pause before the next one goes on growing. */
+#define RELOAD_HELPED_MS 30000u
+
 void node_set_phase(struct node *n, enum node_phase phase)
 {
     static const unsigned stops = 1u << NODE_SUPERSEDED | 1u << NODE_HALTED;
@@ -21,7 +24,7 @@ void node_set_phase(struct node *n, enum node_phase phase)
         [NODE_SEEKING] = 1u << NODE_MEMBER | stops,
         [NODE_MEMBER] = 1u << NODE_SEEKING | stops,
         [NODE_SUPERSEDED] = 1u << NODE_SEEKING | 1u << NODE_HALTED,
-        [NODE_HALTED] = n->reloads != 0 ? 1u << NODE_ASKING : 0,
+        [NODE_HALTED] = n->may_reload ? 1u << NODE_ASKING : 0,
     };
 
     CHECK(allowed[n->phase] & 1u << phase);
@@ -47,7 +50,9 @@ void node_halt_for_memory(struct node *n)
 {
     if (n->phase == NODE_HALTED)
         return;
-    n->reloads = !n->options.recover;
+    n->may_reload = !n->options.recover;
+    if (loop_now_ms(n->loop) >= n->reloaded_ms + RELOAD_HELPED_MS)
+        n->reloads = 0;
     node_halt(n, NODE_HALTED, n->options.recover ? "out of memory for the Raft log: restart this master" : NODE_NO_MEMORY_TEXT);
 }
 

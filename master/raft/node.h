@@ -38,7 +38,9 @@ struct node {
     enum node_phase phase;
     uint64_t phase_ms;
     char halted[RAFT_TEXT_MAX]; /* why it is superseded or halted */
-    uint32_t reloads;           /* not 0: it is halted for lack of memory, and this is the next attempt to reload the log */
+    bool may_reload;            /* it is halted for lack of memory, and will reload the log */
+    uint32_t reloads;           /* the attempts that have not helped for long */
+    uint64_t reloaded_ms;       /* the last of them */
     uint64_t timed_ms, paused_ms; /* node_set_time(): its last call, and what it has left out */
     uint64_t incarnation;
     uint64_t question; /* peer_status.h */

@@ -153,6 +153,8 @@ static void take_update(struct raft_cluster *g, struct update *update)
         show_no_leader(&g->view);
     if (g->is_incomplete)
         g->view = (struct raft_view){.role = MASTER_HALTED, .trouble = NODE_NO_MEMORY_TEXT};
+    if (g->is_incomplete && update->view.role == MASTER_HALTED) /* it may not be able to reload */
+        memcpy(g->view.trouble, update->view.trouble, sizeof g->view.trouble);
     codec_release(&update->entries);
     if (update->from_scratch) /* a snapshot was read, by a thread whose freed memory no other one would use */
         malloc_trim(0);
