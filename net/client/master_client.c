@@ -328,7 +328,7 @@ static int ask_another(struct master_question *q, int rc)
 }
 
 /* The wrong key may be that master's.  So a rejection is final only when each master has had a try, and none of them has asked for
- * patience, as they do while they elect another leader.  Returns whether the question goes on. */
+ * patience, as they do while they elect another leader.  Masters that were slow get another try.  Returns whether the question goes on. */
 static bool ask_after_rejection(struct master_question *q)
 {
     struct master_client *m = q->client;
@@ -340,7 +340,12 @@ static bool ask_after_rejection(struct master_question *q)
     }
     q->unanswered = 0;
     next_master(q);
-    return (q->sends < m->master_count || m->postponing != 0) && loop_now_ms(m->o.loop) < q->give_up_ms && question_send(q) == 0;
+    bool has_slow_master = q->silent != 0 && q->silent < m->master_count;
+
+    q->silent += has_slow_master;
+    if (q->sends >= m->master_count && m->postponing == 0 && !has_slow_master)
+        return false;
+    return loop_now_ms(m->o.loop) < q->give_up_ms && question_send(q) == 0;
 }
 
 static void on_done(void *arg, struct http_call *call, int rc, int status)
