@@ -1,11 +1,13 @@
 /* Reads the kernel's count of retransmissions, and polls the probe, so that a watch needs no event of its own. */
 #include "net/ack_watch.h"
 
+#include <pthread.h>
 #include <stdatomic.h>
 
 #include "needle/check.h"
 #include "net/host_times.h"
 #include "net/slow_links.h"
+#include "net/sys/clock.h"
 
 #define SUSPECT_TIMEOUTS 2u
 #define SUSPECT_PROBES   4u    /* keepalives come every second, so at 5 % loss fewer would be missed too often */
@@ -14,17 +16,25 @@
 #define GRACE_TRIPS      4u    /* on a long link that comes later */
 #define TOGETHER_MS      5000u /* losses that are this close have one cause */
 
-static struct host_times losses, proven_losses;
-static _Atomic uint64_t last_loss_ms, wide_loss_ms;
+static struct host_times losses;
+static _Atomic uint64_t wide_loss_ms;
 
-static void note_loss(const struct sockaddr *host, uint64_t at_ms, uint64_t now_ms)
+/* The table of proven losses tells whether the last one was to the same host. */
+static void note_loss(const struct sockaddr *host, uint64_t at_ms)
 {
-    uint64_t previous_ms = atomic_exchange(&last_loss_ms, now_ms);
+    static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
+    static struct host_times proven;
+    static uint64_t last_ms;
 
-    if (previous_ms != 0 && now_ms < previous_ms + TOGETHER_MS && host_times_get(&proven_losses, host) != previous_ms)
-        wide_loss_ms = now_ms;
-    host_times_advance(&proven_losses, host, now_ms);
     host_times_advance(&losses, host, at_ms);
+    pthread_mutex_lock(&lock);
+    uint64_t now_ms = clock_mono_ms();
+
+    if (last_ms != 0 && now_ms < last_ms + TOGETHER_MS && host_times_get(&proven, host) != last_ms)
+        wide_loss_ms = now_ms;
+    host_times_advance(&proven, host, now_ms);
+    last_ms = now_ms;
+    pthread_mutex_unlock(&lock);
 }
 
 static void close_probe(struct ack_watch *w)
@@ -77,7 +87,7 @@ enum ack_state ack_watch_look(struct ack_watch *w, const struct sock *s, const u
         probe(w, to, now_ms);
     if (w->reached_ms == 0 || (now_ms < verdict_ms(w) && heard_ms >= ack_watch_lost_ms(&to->any)))
         return ACKS_AWAITED;
-    note_loss(&to->any, w->probed_ms - ACK_WATCH_FIRST_MS, now_ms);
+    note_loss(&to->any, w->probed_ms - ACK_WATCH_FIRST_MS);
     ack_watch_reset(w);
     return ACKS_LOST;
 }
