@@ -7,11 +7,12 @@
 #define DFS_MASTER_PORT_CHECK_H
 
 #include "master/raft/raft_cluster.h"
+#include "net/health/peer_probe.h"
 
 /* /healthz returns this header of a request, and the method returns its message. */
-#define PORT_CHECK_HEADER "X-Dfs-Padding"
+#define PORT_CHECK_HEADER PEER_PROBE_PADDING_HEADER
 #define PORT_CHECK_METHOD "/dfs_pb.Masters/Echo"
-#define PORT_CHECK_BYTES  9216u
+#define PORT_CHECK_BYTES  PEER_PROBE_PADDING_BYTES
 
 struct port_check;
 

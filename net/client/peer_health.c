@@ -4,12 +4,12 @@
 #include <stdio.h>
 
 #include "needle/check.h"
+#include "net/health/peer_probe.h"
 #include "net/http/http_client.h"
 #include "net/sys/rand.h"
 
 #define WAYS          16u
 #define PROBE_MS      2000u /* a probe on a broken connection must not hold up the next one */
-#define PROBE_BYTES   9216u /* more than a jumbo packet */
 #define RELAPSES_MAX  2u
 #define DISTRUST_MS   600000u
 #define REQUEST_BYTES (64u << 10) /* what a request counts for, apart from its bytes */
@@ -129,11 +129,11 @@ void peer_health_probe(struct peer_health *h, struct http_client *http, const st
 
     if (r == NULL || r->silent_until_ms == 0 || r->probe != NULL)
         return;
-    char padding[PROBE_BYTES + sizeof "X-Dfs-Padding: \r\n"];
+    char padding[PEER_PROBE_PADDING_BYTES + sizeof PEER_PROBE_PADDING_HEADER ": \r\n"];
     struct http_call_request request = {
         .addr = server, .method = HTTP_HEAD, .target = BYTES_LIT("/healthz"), .deadline_ms = PROBE_MS, .ops = &ops, .arg = r};
 
-    snprintf(padding, sizeof padding, "X-Dfs-Padding: %0*d\r\n", (int)PROBE_BYTES, 0);
+    snprintf(padding, sizeof padding, PEER_PROBE_PADDING_HEADER ": %0*d\r\n", (int)PEER_PROBE_PADDING_BYTES, 0);
     request.headers = bytes_str(padding);
     if (http_call_start(http, &request, &r->probe) != 0)
         r->probe = NULL;
