@@ -199,7 +199,7 @@ class Trial:
             self.c.ok('it is not green', all(status != 0 for status, _ in statuses), [status for status, _ in statuses])
         beginnings = [' '.join(re.split(r'\n\n|  Consequences:', text)[:2]) for status, text in statuses if status in (1, 2)]
         self.c.equal('it begins with the victim', [x[:300] for x in beginnings if re.findall(ADDRESS, x)[:1] != [self.victim.host]], [])
-        if beginnings and self.victim.is_alive():
+        if self.evidence and beginnings and self.victim.is_alive():
             self.c.ok('it names the evidence', re.search(self.evidence, beginnings[-1]), f'{self.evidence} is not in {beginnings[-1]!r}')
 
     def turn_off(self) -> None:
