@@ -61,7 +61,8 @@ bool links_take_report(struct session *a, const DfsPb__SetHeartbeat *b)
     CHECK_NO_OTHER_LOOP(a->controller->loop);
     if (b->number <= l->number) { /* the process has restarted, and a restart is never delayed */
         l->hold_down = (struct hold_down){0};
-        l->faulty_ms = 0;
+        l->cause = VERDICT_NONE;
+        l->faulty_ms = l->blamed_ms = 0;
     }
     l->number = b->number;
     l->disks_are_slow = b->disks_are_slow != 0;
@@ -453,7 +454,7 @@ static enum verdict_cause next_cause(const struct session *a)
     return l->choice == CHOSEN_AS_FAULTY ? VERDICT_HELD_DOWN : VERDICT_NONE;
 }
 
-static void set_exclusion(struct session *a, enum exclusion next, bool has_new_cause)
+static void set_exclusion(struct session *a, enum exclusion next)
 {
     bool was_excluded = a->exclusion > EXCLUSION_TENTATIVE;
     struct verdict v;
@@ -464,10 +465,14 @@ static void set_exclusion(struct session *a, enum exclusion next, bool has_new_c
     if (next == EXCLUSION_SLOW)
         a->links.excluded_ms = loop_now_ms(a->controller->loop);
     a->exclusion = next;
-    if (next > EXCLUSION_TENTATIVE && has_new_cause && verdict_on_server(a->controller->master, a->node, &v))
+    if (next > EXCLUSION_TENTATIVE && a->links.cause != a->links.logged_cause &&
+        verdict_on_server(a->controller->master, a->node, &v)) {
         log_warning("volume server %s is excluded from writes, because %s", a->node->url, v.evidence);
-    else if (next == EXCLUSION_NONE && was_excluded && session_is_responsive(a))
+        a->links.logged_cause = a->links.cause;
+    } else if (next == EXCLUSION_NONE && was_excluded && session_is_responsive(a)) {
         log_info("volume server %s is no longer excluded from writes", a->node->url);
+        a->links.logged_cause = VERDICT_NONE;
+    }
 }
 
 /* Returns whether its exclusion has changed. */
@@ -481,16 +486,16 @@ static bool conclude(struct session *a)
     bool is_exempt = next == EXCLUSION_SLOW && l->journal_dir_keeps_up;
     bool has_changed = next != a->exclusion || is_exempt != a->is_journal_dir_exempt;
 
-    enum verdict_cause former_cause = l->cause;
-
     l->cause = next_cause(a);
+    if (l->cause == VERDICT_NONE)
+        l->logged_cause = VERDICT_NONE;
     if (links_takes_all_roles(a) && node_roles_is_running(a))
         l->faulty_ms = loop_now_ms(a->controller->loop);
     l->evidence.is_current &= l->cause != VERDICT_NONE || !remains(a) || l->broken > 0;
     l->choice = NOT_CHOSEN;
     l->is_blamed = false;
     if (next != a->exclusion)
-        set_exclusion(a, next, l->cause != former_cause);
+        set_exclusion(a, next);
     a->is_journal_dir_exempt = is_exempt;
     return has_changed;
 }

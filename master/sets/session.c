@@ -102,6 +102,8 @@ static void on_pinged(void *arg, enum grpc_status status, struct bytes message, 
                silent ? "responds neither to a peer nor to this master" : "responds again");
     if (silent && !a->silent)
         a->silent_ms = loop_now_ms(a->controller->loop);
+    if (!silent)
+        a->ping_took_ms = loop_now_ms(a->controller->loop) - a->pinged_ms;
     a->pinged = false;
     a->silent = silent;
     session_review_links(a->controller);
@@ -109,17 +111,24 @@ static void on_pinged(void *arg, enum grpc_status status, struct bytes message, 
     updates_wake(a);
 }
 
+/* A link that loses many packets seldom misses the usual deadline, and would pass its hold-down time.  A link that is
+ * only long must pass it. */
+static uint32_t ping_deadline_ms(const struct session *a)
+{
+    if (a->exclusion != EXCLUSION_FAULTY || a->silent)
+        return PING_MS;
+    return (uint32_t)min_u64(PING_MS, max_u64(PEER_PING_MS, 2 * a->ping_took_ms));
+}
+
 static void ping(struct session *a)
 {
     VolumeServerPb__PingRequest req = VOLUME_SERVER_PB__PING_REQUEST__INIT;
 
-    /* A link that loses many packets seldom misses the usual deadline, and would pass its hold-down time. */
-    uint32_t deadline_ms = a->exclusion == EXCLUSION_FAULTY && !a->silent ? PEER_PING_MS : PING_MS;
-
     if (a->pinged)
         return;
+    a->pinged_ms = loop_now_ms(a->controller->loop);
     a->pinged = data_node_call(a->node, a->controller->loop, "/volume_server_pb.VolumeServer/Ping", &req.base,
-                               &volume_server_pb__ping_response__descriptor, deadline_ms, on_pinged, a) == 0;
+                               &volume_server_pb__ping_response__descriptor, ping_deadline_ms(a), on_pinged, a) == 0;
     review_server(a);
 }
 

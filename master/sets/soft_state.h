@@ -38,6 +38,7 @@ struct server_links {
     char own_fault[EVIDENCE_DETAIL_MAX]; /* likewise */
     bool disks_are_slow, disks_are_fast, journal_dir_keeps_up;
     enum verdict_cause cause;
+    enum verdict_cause logged_cause; /* for which its present exclusion was last logged */
     struct evidence evidence;
     struct hold_down hold_down;
     uint64_t number;        /* of the last heartbeat on any stream */
@@ -71,6 +72,7 @@ struct session {
     bool reports_needs_out, supports_moves, supports_shards, backfills_per_disk;
     bool shards_listed; /* it has reported all its shard files */
     bool pinged, silent;
+    uint64_t pinged_ms, ping_took_ms; /* when the last Ping began, and how long the last one with a response took */
     uint64_t silent_ms; /* when `silent` last became true */
     bool was_faulty; /* a report has suggested that at some time */
     bool has_wrong_clock;

@@ -2,6 +2,8 @@
  * a volume server, and a put needs two replicas.  Either one node is faulty, or up to two volume servers stop.  Until one stops,
  * the leader may exclude any one server, rightly or not.  The servers that can reach a new leader do so before their leases end.
  *
+ * A faulty leader is assumed to have a successor, so the model has no time limit for its doubt.
+ *
  * Claims: a healthy node always has an in-sync replica, so the faulty one can be turned off at any moment.  No replica that is OUT
  * serves under a lease.  And deletes come to work again: the in-sync replicas are then all on healthy, running servers. */
 #include <stdint.h>
