@@ -328,7 +328,8 @@ static int ask_another(struct master_question *q, int rc)
 }
 
 /* The wrong key may be that master's.  So a rejection is final only when each master has had a try, and none of them has asked for
- * patience, as they do while they elect another leader.  Masters that were slow get another try.  Returns whether the question goes on. */
+ * patience, as they do while they elect another leader.  If all others were slow, they get one more try.  Returns whether the
+ * question goes on. */
 static bool ask_after_rejection(struct master_question *q)
 {
     struct master_client *m = q->client;
@@ -340,10 +341,9 @@ static bool ask_after_rejection(struct master_question *q)
     }
     q->unanswered = 0;
     next_master(q);
-    bool has_slow_master = q->silent != 0 && q->silent < m->master_count;
+    bool are_others_slow = q->silent != 0 && q->silent == m->master_count - 1 && q->sends == m->master_count;
 
-    q->silent += has_slow_master;
-    if (q->sends >= m->master_count && m->postponing == 0 && !has_slow_master)
+    if (q->sends >= m->master_count && m->postponing == 0 && !are_others_slow)
         return false;
     return loop_now_ms(m->o.loop) < q->give_up_ms && question_send(q) == 0;
 }
