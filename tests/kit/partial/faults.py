@@ -79,7 +79,7 @@ def forgotten(t: 'Trial') -> Steps:
 def thread(t: 'Trial') -> Steps:
     names = list(simulation.threads_of(t.victim.pid).values())
     name = t.variant(sorted(set(names)))
-    t.evidence = 'thread|loop|port|down'  # a thread that sends the reports cannot report itself
+    t.evidence = r'thread|loop|\bport\b|is down'  # a thread that sends the reports cannot report itself
     with simulation.stopped_thread(t.victim.pid, re.escape(name), t.draw('thread').randrange(names.count(name))):
         yield
 
@@ -111,7 +111,7 @@ def own_key_directory() -> str:
 
 
 def memory(t: 'Trial') -> Steps:
-    t.evidence = 'memory|port|down'
+    t.evidence = r'memory|\bport\b|is down'
     with simulation.no_memory(t.victim.pid, int(t.variant([f'from {n} bytes' for n in (1, 1024, 16384, 131072)]).split()[1])):
         yield
 
