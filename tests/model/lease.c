@@ -25,7 +25,7 @@ static const struct trial trials[] = {
     [RENEWS_WHILE_TAKING] = {.name = "renews_while_taking"},   /* a leader renews after it has proposed a TAKE */
     [NEW_LEADER_FORGETS] = {.name = "new_leader_forgets"},     /* a new leader considers a lease expired until it renews it */
     [WAITS_LEASE_ONLY] = {.name = "waits_lease_only"},         /* it waits for the lease, but not for its predecessor to stop */
-    [VERDICT_ENDS_LEASE] = {.name = "verdict_ends_lease"},     /* a leader lets another gateway take over from an excluded one at once */
+    [VERDICT_ENDS_LEASE] = {.name = "verdict_ends_lease"},     /* a leader lets an excluded holder be replaced at once */
     [RENEWS_EXCLUDED] = {.name = "renews_excluded"},           /* a leader renews for any holder whose requests arrive */
     {0},
 };
