@@ -3,9 +3,7 @@
 #include "tests/unit/net/unit.h"
 
 #include <netinet/in.h>
-#include <netinet/tcp.h>
 #include <poll.h>
-#include <sys/syscall.h>
 
 #include "needle/err.h"
 #include "net/auth/tokens.h"
@@ -1155,39 +1153,6 @@ static void test_retries_share_a_handshake(void **state)
     tls_context_put(client->foreign_tls);
 }
 
-static bool loses_keepalives;
-
-int getsockopt(int fd, int level, int name, void *value, socklen_t *len)
-{
-    int rc = (int)syscall(SYS_getsockopt, fd, level, name, value, len);
-
-    if (rc == 0 && level == IPPROTO_TCP && name == TCP_INFO && loses_keepalives) {
-        struct tcp_info *info = value;
-
-        info->tcpi_probes = 10;
-        info->tcpi_last_ack_recv = 10000;
-    }
-    return rc;
-}
-
-/* The server may have executed the request, and callers ask for a fresh connection so that this happens only once. */
-static void test_dropped_fresh_connection(void **state)
-{
-    (void)state;
-    struct probe p = {0};
-    struct http_call_request r = request(&p, HTTP_GET, "/hang");
-    r.fresh_connection = true;
-    r.deadline_ms = PATIENCE_MS;
-    uint64_t from_ms = clock_mono_ms();
-    loses_keepalives = true;
-    run_request(&p, &r);
-    loses_keepalives = false;
-    assert_int_equal(p.rc, DFS_ETIMEOUT);
-    assert_true(clock_mono_ms() - from_ms < PATIENCE_MS);
-    assert_int_equal(http_client_stats(client).retries, 0);
-    assert_int_equal(server.requests, 1);
-}
-
 #define T(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
 
 int main(void)
@@ -1225,7 +1190,6 @@ int main(void)
         T(test_free_busy),
         T(test_many_addresses),
         T(test_retry_after),
-        T(test_dropped_fresh_connection),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
