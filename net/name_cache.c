@@ -50,7 +50,7 @@ static struct entry *entry_locked(const char *name)
     return e;
 }
 
-/* To callers, a name without a known address does not exist if its query fails for good. */
+/* To callers, a name without a known address does not exist if its query fails permanently. */
 static int public_error(int rc)
 {
     return rc == DFS_EIO ? DFS_ENOTFOUND : rc;
