@@ -219,6 +219,7 @@ LINE_MAX = 132
 LINE_MAX_TESTS = 144  # tables of cases
 MAN_EXAMPLE_MAX = 67  # what man leaves of 80 columns
 FILE_LINES_MAX = 1200
+TABLES = {'conf/option_table.c'}  # files that have only rows of data, and so no limit on their lines
 FUNCTION_LINES_MAX = 200
 FUNCTION_LINES_TOLD = 100
 RESULTS_BYTES_MAX = 15000
@@ -559,10 +560,10 @@ def check_headers_speak(t):
 
 
 def check_sizes(t):
-    """no file over FILE_LINES_MAX lines, no function over FUNCTION_LINES_MAX"""
+    """no file but a table over FILE_LINES_MAX lines, no function over FUNCTION_LINES_MAX"""
     for path in t.c_files():
         n = t.text[path].count('\n')
-        if n > FILE_LINES_MAX:
+        if n > FILE_LINES_MAX and path not in TABLES:
             yield f'{path}: {n} lines'
         for item in t.items_of(path):
             if item.body and item.lines > FUNCTION_LINES_MAX:
