@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "master/health/health.h"
 #include "master/health/raft_findings.h"
 #include "master/master.h"
 #include "master/port_check.h"
@@ -196,7 +197,7 @@ static void note_verdicts(struct leader_check *k)
         k->observed.faulty_ids[i] =
             judges && member->voter && verdict_on_master(m, master_name(member->address).text, NULL) ? member->id : 0;
     }
-    k->observed.is_cut_off = judges && verdict_leader_is_cut_off(m);
+    k->observed.is_cut_off = judges && (verdict_leader_is_cut_off(m) || health_is_blocked(m));
 }
 
 /* A volume server that falls silent or gets a verdict may suffer from a fault of this host that no follower has met. */

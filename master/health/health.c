@@ -506,7 +506,7 @@ static void step_probes(void *arg)
 {
     struct health *h = arg;
 
-    if (master_leads(h->master) && !h->master->draining && probes_step(h->master, &h->probes))
+    if ((master_leads(h->master) || h->probes.is_blocked) && !h->master->draining && probes_step(h->master, &h->probes))
         loop_timer_set(&h->probe_timer, BETWEEN_PROBE_STEPS_MS);
 }
 
@@ -536,6 +536,11 @@ static void on_timer(void *arg)
         leader_check_suspect(m);
     if (may_ask(h) && !h->asking && now_ms >= h->ask_ms)
         ask_leader(h);
+}
+
+bool health_is_blocked(const struct master_server *m)
+{
+    return m->health->probes.is_blocked;
 }
 
 int health_new(struct master_server *m, struct health **out)

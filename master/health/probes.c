@@ -3,6 +3,7 @@
 
 #include <stdio.h>
 
+#include "master/assign/replica_calls.h"
 #include "master/health/node_health.h"
 #include "master/master.h"
 #include "master/topology/placement.h"
@@ -13,6 +14,7 @@
 #include "net/pb/master.pb-c.h"
 #include "net/pb/volume.pb-c.h"
 #include "net/sys/log.h"
+#include "net/sys/own_fault.h"
 
 #define PING_EVERY_MS 2000u
 #define PING_DEADLINE_MS 3000u
@@ -39,6 +41,7 @@ static void on_ping(void *arg, enum grpc_status status, struct bytes message, co
     p->running = false;
     if (p->discard || status == GRPC_CANCELLED)
         return;
+    p->is_lost = replica_call_is_lost(status);
     if (status == GRPC_OK || status == GRPC_UNIMPLEMENTED) {
         if (n->ping_fails) {
             log_info("volume server %s is reachable again", n->url);
@@ -67,6 +70,7 @@ static void ping(struct master_server *m, struct data_node *n)
     char file[] = SAMPLE_FILE, token[JWT_TEXT_MAX];
     struct token_grant grant = {.use = TOKEN_WRITE, .file = bytes_str(file), .count = 1, .longer_s = PING_DEADLINE_MS / 1000,
                                 .no_manifest = true, .no_chunks = true};
+    struct grpc_channel *channel;
     int rc;
 
     token_issue(&grant, token);
@@ -76,8 +80,10 @@ static void ping(struct master_server *m, struct data_node *n)
     if (n->ping_fails && n->channel != NULL && grpc_channel_is_idle(n->channel))
         data_node_hang_up(n);
     p->discard = false;
-    rc = data_node_call(n, m->loop, "/volume_server_pb.VolumeServer/Ping", &request.base,
-                        &volume_server_pb__ping_response__descriptor, PING_DEADLINE_MS, on_ping, n);
+    rc = master_leads(m) ? data_node_leader_channel(n, m->loop, &channel) : data_node_channel(n, m->loop, &channel);
+    if (rc == 0)
+        rc = grpc_unary(channel, "/volume_server_pb.VolumeServer/Ping", &request.base, &volume_server_pb__ping_response__descriptor,
+                        PING_DEADLINE_MS, on_ping, n);
     p->running = rc == 0;
     if (rc != 0)
         on_ping(n, GRPC_UNAVAILABLE, bytes_str(n->reachable ? "the call cannot be started" : "its name does not resolve"), NULL);
@@ -95,6 +101,7 @@ static void on_http_response(void *arg, struct http_call *call, int rc, int stat
     if (p->http.discard || rc == DFS_ECANCELLED)
         return;
     p->http.failures = rc != 0 ? p->http.failures + 1 : 0;
+    p->http.passes_unheard = rc == 0 && node_health_is_unresponsive(n) ? p->http.passes_unheard + 1 : 0;
     if (rc != 0 && p->http.failures < PING_FAILURES) {
         p->http.due_ms = 0;
         return;
@@ -116,6 +123,7 @@ static void probe_http(struct master_server *m, struct data_node *n)
     if (m->topology.nodes_up > HTTP_PROBE_NODES_MAX) {
         p->http.rc = 0;
         p->http.done = true;
+        p->http.passes_unheard = 0;
     } else if (n->reachable && !p->http.running && now_ms >= p->http.due_ms) {
         p->http.due_ms = now_ms + HTTP_PROBE_EVERY_MS;
         p->http.discard = false;
@@ -171,7 +179,12 @@ static void probe_node(struct master_server *m, const struct probes *all, struct
                                  .http = {.running = p->http.running, .discard = true}};
         n->ping_fails = false;
     }
-    if (now_ms >= p->due_ms || !probes_are_current(all, n))
+    if (!n->up) { /* a server that can open no connection still responds; one that has ended is left alone */
+        if (p->http.rc == 0)
+            probe_http(m, n);
+        return;
+    }
+    if (master_leads(m) && (now_ms >= p->due_ms || !probes_are_current(all, n)))
         send_peers(m, all, n);
     if (p->implements_ping)
         probe_http(m, n);
@@ -181,8 +194,49 @@ static void probe_node(struct master_server *m, const struct probes *all, struct
     ping(m, n);
 }
 
+/* The results are dropped with the leadership, so a fault ends only when pings pass. */
+static bool is_blocked_from(const struct master_server *m, const struct probes *all, const struct data_node *n)
+{
+    const struct node_probe *p = &n->health->probe;
+
+    if (all->is_blocked)
+        return p->is_lost || (!p->responded && p->failures == 0);
+    return master_leads(m) && p->leader_epoch == m->leader_epoch && n->ping_fails && p->is_lost && p->http.done &&
+           p->http.failures == 0;
+}
+
+static void review_own_path(const struct master_server *m, struct probes *all)
+{
+    const struct data_node *example = NULL;
+    char fault[OWN_FAULT_TEXT_MAX] = "", address[ADDR_TEXT_MAX];
+    uint32_t heard = 0, blocked = 0;
+
+    if (!master_leads(m) && !all->is_blocked)
+        return;
+    TOPOLOGY_FOREACH_NODE (n, &m->topology) {
+        if (!n->up || n->health == NULL || node_health_is_unresponsive(n))
+            continue;
+        heard++;
+        if (!is_blocked_from(m, all, n))
+            continue;
+        blocked++;
+        example = n;
+    }
+    bool is_blocked = blocked > 1 && 2 * blocked > heard && raft_view(m->raft)->member_count > 1;
+
+    if (is_blocked == all->is_blocked)
+        return;
+    all->is_blocked = is_blocked;
+    if (is_blocked) {
+        addr_join(bytes_str(example->addr.host), example->addr.grpc_port, address);
+        snprintf(fault, sizeof fault, "it cannot reach the gRPC ports of most volume servers, such as %.60s", address);
+    }
+    own_fault_set(fault);
+}
+
 void probes_begin_run(const struct master_server *m, struct probes *p)
 {
+    review_own_path(m, p);
     p->left = (uint32_t)min_u64(m->topology.node_count, NODES_PER_RUN);
 }
 
@@ -193,7 +247,7 @@ bool probes_step(struct master_server *m, struct probes *p)
     for (uint32_t i = 0; i < NODES_PER_STEP && p->left > 0; i++, p->left--) {
         struct data_node *n = t->node_array[p->cursor++ % t->node_count];
 
-        if (n->up && node_health_of(n) != NULL)
+        if ((n->up || (n->away && n->keeps_sets && master_leads(m))) && node_health_of(n) != NULL)
             probe_node(m, p, n);
     }
     return p->left > 0;
@@ -206,4 +260,10 @@ bool probes_are_current(const struct probes *p, const struct data_node *n)
 
     return h->probe.epoch == p->epoch && (h->probe.responded || n->ping_fails) &&
            (!h->probe.implements_ping || h->probe.http.done) && (!probes_peers || h->peer_list == h->probe.peer_list);
+}
+
+/* One response may come from a process that has just been continued or started, and whose heartbeat is on its way. */
+bool probes_show_running(const struct data_node *n)
+{
+    return node_health_is_unresponsive(n) && n->health->probe.http.passes_unheard > 1 && n->rejection[0] == '\0';
 }

@@ -1,6 +1,10 @@
 /* The leader's probes of the paths that a write needs and that heartbeats do not exercise.  It pings each volume server at its gRPC
  * port, with a sample write token, requests /healthz at its HTTP port, and tells each server which peers to probe in turn
- * (volume/health/peers.h).  Belongs to the master's loop. */
+ * (volume/health/peers.h).  Belongs to the master's loop.
+ *
+ * A leader is *blocked* if the gRPC ports of most servers do not respond to it, although their HTTP ports do, which no overload
+ * explains.  It can then create no volumes, so it hands over and reports a fault of its own (net/sys/own_fault.h).  Only its own
+ * pings can show the end of that fault, so it goes on with them as a follower. */
 #ifndef DFS_MASTER_HEALTH_PROBES_H
 #define DFS_MASTER_HEALTH_PROBES_H
 
@@ -19,12 +23,14 @@ struct node_probe {
     bool running;          /* a ping is in flight */
     bool discard;          /* it was sent before the last reset */
     bool responded;         /* a ping has succeeded */
+    bool is_lost;          /* the last ping got no response at all */
     bool implements_ping;  /* the last response was no UNIMPLEMENTED; only then is the HTTP port probed */
     char error[160];       /* of the last failed ping */
     char token_error[160]; /* why the server rejected the last sample token; or "" */
     struct {
         uint64_t due_ms;
         uint32_t failures;
+        uint32_t passes_unheard; /* in a row, while the server's heartbeats were missing */
         bool running, discard; /* as above */
         bool done;             /* `rc` is valid */
         int rc;                /* nonzero after repeated failures */
@@ -37,13 +43,17 @@ struct probes {
     struct replica_placement pairs; /* a digit is nonzero if a replication in use has replicas at that distance */
     uint32_t cursor;                /* into the topology's nodes */
     uint32_t left;                  /* servers that the current run has yet to visit */
+    bool is_blocked;
 };
 
-/* Begins a run over a bounded number of servers. */
+/* Updates is_blocked, and begins a run over a bounded number of servers. */
 void probes_begin_run(const struct master_server *m, struct probes *p);
-/* Starts the due probes of the run's next few servers.  Returns whether more remain.  Only on the leader. */
+/* Starts the due probes of the run's next few servers.  Returns whether more remain.  Only on the leader, or on a
+ * master that is blocked. */
 bool probes_step(struct master_server *m, struct probes *p);
 /* Whether all probes of the server, which is up and has a node_health, have a result for the current epoch. */
 bool probes_are_current(const struct probes *p, const struct data_node *n);
+/* Whether the server has gone on responding to probes since its heartbeats stopped arriving. */
+bool probes_show_running(const struct data_node *n);
 
 #endif

@@ -144,6 +144,15 @@ const char *group_health(const struct raft_view *v)
 
 /* ---- findings ---- */
 
+/* 0 if this master is no member. */
+static unsigned own_raft_port(const struct raft_view *v)
+{
+    for (const struct raft_member *m = v->members; m < v->members + v->member_count; m++)
+        if (m->self)
+            return m->raft_port;
+    return 0;
+}
+
 static void check_member(const struct raft_view *v, const struct raft_member *m, struct finding *f, struct findings *out)
 {
     struct master_name name = master_name(m->address);
@@ -151,7 +160,13 @@ static void check_member(const struct raft_view *v, const struct raft_member *m,
 
     if (!m->up) {
         finding_say(f->what, "The master %s has been down since %s.", name.text, phrase_time(m->down_since_s).text);
-        finding_say(advice, "Start %s or, if it is running, open its Raft port %u.", name.text, m->raft_port);
+        if (m->only_listens && own_raft_port(v) != 0)
+            finding_say(advice,
+                        "Check the log and the firewall of %s. It is running, but it hangs or cannot connect to the Raft port %u "
+                        "of this master.",
+                        name.text, own_raft_port(v));
+        else
+            finding_say(advice, "Start %s or, if it is running, open its Raft port %u.", name.text, m->raft_port);
         if (v->leader[0] != '\0')
             finding_say(advice, "If it is permanently lost: %s",
                         advice_command("dfs cluster remove -master %s %s", master_name(v->leader).text, name.text).text);

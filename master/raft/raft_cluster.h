@@ -108,6 +108,7 @@ struct raft_member {
     bool voter;            /* else a standby */
     bool self, up;         /* up: seen within the last two election timeouts, or one second if that is longer */
     bool cannot_write;     /* its disk is full or broken */
+    bool only_listens;     /* it is not up, and its link to this master has ended, but the one to it has not */
     uint64_t down_since_s; /* wall clock; 0 while it is up */
     uint64_t last_index;   /* of its log, as last reported */
     uint32_t feature_version; /* the highest that it supports */

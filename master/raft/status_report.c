@@ -250,6 +250,7 @@ static void fill_member(const struct node *n, const struct status_report *t, con
     out->voter = m->role == MEMBER_VOTER;
     out->self = s == self;
     out->up = out->self || node_peer(n, m) != NULL;
+    out->only_listens = !out->up && p != NULL && p->in == NULL && peer_reached(p);
     if (!out->up)
         out->down_since_s = down_since_s(t, m, p);
     else

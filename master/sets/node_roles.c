@@ -36,6 +36,8 @@ bool node_roles_is_running(const struct session *a)
 
     if (a->stream != NULL && k->ticked_ms < a->heartbeat_ms + SESSION_SUSPECT_MS)
         return true;
+    if (probes_show_running(a->node))
+        return true;
     return h != NULL && h->master_incarnation != 0 &&
            h->master_incarnation == node_roles_master_incarnation(raft_view(k->raft), a->node);
 }

@@ -60,7 +60,7 @@ static void describe_server(const struct session *a, struct verdict *out)
         describe_loss(a, out);
     } else if (l->cause == VERDICT_OWN_FAULT) {
         SAY(out->evidence, "%s", l->own_fault);
-        SAY(out->remedy, "See the log of that node, and restart it.");
+        SAY(out->remedy, "See the log of that node. Fix that fault, or restart the node.");
     } else if (l->cause == VERDICT_SLOW) {
         SAY(out->evidence, "its disks are much slower than those of its peers");
         SAY(out->remedy, "Check the disks of that node.");

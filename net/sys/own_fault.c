@@ -17,7 +17,7 @@
 #define MEMORY_NEEDED_BYTES    (1u << 20)
 
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
-static char fault[OWN_FAULT_TEXT_MAX];
+static char fault[OWN_FAULT_TEXT_MAX], found_by_daemon[OWN_FAULT_TEXT_MAX];
 static uint32_t without_descriptors_ms, without_memory_ms;
 
 static bool has_descriptors(uint32_t wanted)
@@ -70,14 +70,24 @@ bool own_fault_tick(const char *stopped_thread, uint32_t passed_ms)
     uint32_t wanted = without_descriptors_ms > ROLL_CALL_STOPPED_MS ? DESCRIPTORS_TO_RECOVER : DESCRIPTORS_NEEDED;
     bool lacks_descriptors = count_lack(&without_descriptors_ms, has_descriptors(wanted), passed_ms);
     bool lacks_memory = count_lack(&without_memory_ms, has_memory(), passed_ms);
-    char text[OWN_FAULT_TEXT_MAX] = "";
+    char text[OWN_FAULT_TEXT_MAX];
 
+    pthread_mutex_lock(&lock);
+    memcpy(text, found_by_daemon, sizeof text);
+    pthread_mutex_unlock(&lock);
     if (stopped_thread[0] != '\0')
         snprintf(text, sizeof text, "its thread %s has stopped", stopped_thread);
     else if (lacks_descriptors || lacks_memory)
         snprintf(text, sizeof text, "it has run out of %s", lacks_memory ? "memory" : "file descriptors");
     publish(text);
     return text[0] != '\0' || without_descriptors_ms > 0 || without_memory_ms > 0;
+}
+
+void own_fault_set(const char *text)
+{
+    pthread_mutex_lock(&lock);
+    snprintf(found_by_daemon, sizeof found_by_daemon, "%s", text);
+    pthread_mutex_unlock(&lock);
 }
 
 bool own_fault_get(char text[OWN_FAULT_TEXT_MAX])

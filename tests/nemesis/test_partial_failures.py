@@ -18,6 +18,8 @@ PLANS = {
     'mtu_of_the_leader': Plan('mtu', 'both', nodes='3', leads='1', holds='fs', off='never'),
     'firewall_of_a_holder': Plan('port', 'in all', nodes='3', leads='0', holds='s3', off='never'),
     'faulty_leader_is_turned_off': Plan('port', 'in master-grpc', nodes='3', leads='1', off='15'),
+    'leader_cannot_call_volume_servers': Plan('port', 'out volume-grpc', nodes='3', leads='1', off='never'),
+    'node_opens_no_connection': Plan('port', 'out all', nodes='3', leads='0', off='never'),
     'drawn': CHOSEN}
 
 

@@ -14,7 +14,7 @@
 
 #define SAID_MAX 8192u
 
-/* A letter for each master: Leads, follows, Ahead a little, behind, down, stands by, cannot write. */
+/* A letter for each master: Leads, follows, Ahead a little, behind, down, only listens, stands by, cannot write. */
 static void make_view(struct raft_view *v, const char *letters)
 {
     *v = (struct raft_view){.role = MASTER_FOLLOWER, .since_s = 60};
@@ -24,7 +24,9 @@ static void make_view(struct raft_view *v, const char *letters)
         snprintf(m->address, sizeof m->address, "m%u:9333.19333", v->member_count);
         m->raft_port = 29333;
         m->voter = *c != 's';
-        m->up = *c != 'd';
+        m->up = *c != 'd' && *c != 'o';
+        m->only_listens = *c == 'o';
+        m->self = *c == 'L';
         m->cannot_write = *c == 'w';
         m->last_index = *c == 'b' ? 500 : *c == 'A' ? 1001 : *c == 'd' ? 2000 : 1000;
         if (*c == 'L')
@@ -70,6 +72,7 @@ static void each_shape_of_a_group_has_its_advice(void **state)
         {"Lffff", 2, "good", "any 2 of them", "fifth"},
         {"Lfd", 0, "degraded", "dfs cluster remove -master m1:9333 m3:9333", "-recover"},
         {"Lfd", 0, "degraded", "open its Raft port 29333", "-recover"},
+        {"Lfo", 0, "degraded", "cannot connect to the Raft port 29333 of this master", "Start"},
         {"fdd", -1, "down", "m2:9333 or, if it is running, open its Raft port 29333", "remove"},
         {"Lfw", 0, "degraded", "If one more master fails", "remove"},
         {"Lfb", 1, "degraded", "m3:9333 is 500 log entries behind", "remove"},
