@@ -17,6 +17,7 @@
 #include "cli/nbd/disk_undo.h"
 #include "cli/probe.h"
 #include "cli/restore/clone_command.h"
+#include "cli/restore/offline/offline_tenants.h"
 #include "cli/restore/restore_command.h"
 #include "cli/restore/saved_check.h"
 #include "cli/s3/address.h"
@@ -176,7 +177,8 @@ int command_run(struct config *c, enum command_id cmd, int argc, char **argv)
             json_print_divert_text();
         if (restore_is_partial(c, argc))
             return restore_partial(c, argc, argv);
-        return tool_restore(&c->files, saved_check, argc, argv);
+        return tool_restore(&c->files, &(struct saved_hooks){saved_check, offline_tenants_roll_back, offline_tenants_name}, argc,
+                            argv);
     case CMD_CHECK:
     case CMD_FIX:
         return check_main(&c->files, cmd == CMD_FIX && !c->tool.dry_run, argc, argv);

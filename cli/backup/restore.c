@@ -6,6 +6,7 @@
 
 #include "cli/admin/saved_policies.h"
 #include "cli/admin/tool_run.h"
+#include "cli/backup/backup_pins.h"
 #include "cli/backup/earlier_states.h"
 #include "cli/journal/journal_tool.h"
 #include "cli/journal/new_roots.h"
@@ -22,7 +23,7 @@
 #define LOG_NAME "dfs-log" /* the data collection has the same suffix (master/journals/collection_names.h) */
 
 struct journal_restore {
-    saved_check_fn *check;
+    const struct saved_hooks *hooks;
     struct restore_source *source;
     struct saved_journals saved;
     struct key_runs garbage;
@@ -85,8 +86,39 @@ static bool is_obsolete(struct bytes start)
            (journal_header_peek(start, &header) == 0 && header.kind != JOURNAL_BLOB && header.kind != JOURNAL_MANIFEST);
 }
 
-/* What the cluster had lost may still be in the backup, so only the backup can tell whether the journal is whole. */
-static void note_damage(struct journal_restore *r, const struct journal_root *root, bool has_earlier_states)
+/* The pin of the run that has saved this state, or NULL. */
+static const struct journal_pin *pin_of_state(const struct journal_root *root)
+{
+    for (uint32_t i = root->pins.count; i-- > 0;)
+        if (backup_pin_owner(&root->pins.v[i]) != NULL)
+            return &root->pins.v[i];
+    return NULL;
+}
+
+/* A run without recovery points pins all journals under one new name, so one with an older name was left as it was. */
+static void name_outdated_tenants(const struct journal_restore *r)
+{
+    const struct journal_root *end = r->saved.roots + r->saved.count;
+    const struct journal_pin *newest = NULL, *pin;
+
+    for (const struct journal_root *root = r->saved.roots; root < end; root++)
+        if ((pin = pin_of_state(root)) != NULL && (newest == NULL || pin->created_s > newest->created_s))
+            newest = pin;
+    for (const struct journal_root *root = r->saved.roots; root < end && newest != NULL; root++) {
+        pin = pin_of_state(root);
+        if (pin == NULL || pin->created_s == newest->created_s || strcmp(pin->name, newest->name) == 0)
+            continue;
+        if (journal_kind_is_map(root->kind))
+            r->hooks->name_tenants(r->source, root, pin->created_s);
+        else
+            tool_complain(TOOL, "warning: the last backup could not save nbd://%s, so it is restored as it was at %s", root->name,
+                          phrase_time(pin->created_s).text);
+    }
+}
+
+/* What the cluster had lost may still be in the backup, so only the backup can tell whether the journal is whole.  An operator who
+ * accepts the loss gets the newest state. */
+static void settle_damage(struct journal_restore *r, struct journal_root *root, const struct needle_access *access)
 {
     struct journal_label label = journal_label(root->name, root->id);
 
@@ -97,8 +129,11 @@ static void note_damage(struct journal_restore *r, const struct journal_root *ro
     }
     if (!r->source->may_lack_needles)
         return;
-    int rc = r->check(r->source, root);
-    if (rc == DFS_ENOTFOUND && has_earlier_states)
+    int rc = r->hooks->check(r->source, root);
+    if (rc == DFS_ENOTFOUND && journal_kind_is_map(root->kind) && !backup_has_points(r->source->dir) &&
+        !restore_accepts_loss(r->source, root->name))
+        rc = r->hooks->roll_back_tenants(r->source, root, access);
+    if (rc == DFS_ENOTFOUND && earlier_states_exist(root))
         restore_note_loss(r->source, root->name,
                           "%s is damaged, because the backup lacks the newest data of some tenants. Once the new cluster runs, "
                           "`dfs restore BACKUP ADDRESS -overwrite` restores each of them as it was when it was last whole",
@@ -114,12 +149,12 @@ static int register_root(struct journal_restore *r, struct journal_root *root)
     const struct needle_access access = {r, probe_backup, add_needle};
     struct fsm_journals *registers = &r->state.journals;
     struct fsm_journal journal = {0};
-    bool has_earlier_states = earlier_states_exist(root);
+
+    if (!root->is_removed)
+        settle_damage(r, root, &access);
     int rc = new_root_restore(&r->saved, root, &access);
 
     root->epoch = journal_next_generation(root->epoch);
-    if (rc == 0 && !root->is_removed)
-        note_damage(r, root, has_earlier_states);
     if (rc == 0)
         rc = new_root_store(root, true, &access, &journal.reg);
     journal.reg.limit = root->limit;
@@ -147,6 +182,8 @@ static int register_all(struct journal_restore *r)
                               journal_label(root->name, root->id).text);
     new_roots_drop_orphans(&r->saved, true);
     new_roots_make_names_unique(&r->saved);
+    if (r->source->may_lack_needles && !backup_has_points(r->source->dir))
+        name_outdated_tenants(r);
     for (uint32_t i = 0; i < r->saved.count && rc == 0; i++)
         rc = register_root(r, &r->saved.roots[i]);
     return rc;
@@ -263,9 +300,9 @@ static const char *check_options(struct file_tool_options *o, int argc)
     return NULL;
 }
 
-int tool_restore(const struct file_tool_options *o, saved_check_fn *check, int argc, char **argv)
+int tool_restore(const struct file_tool_options *o, const struct saved_hooks *saved, int argc, char **argv)
 {
-    struct journal_restore r = {.check = check};
+    struct journal_restore r = {.hooks = saved};
     const struct restore_hooks hooks = {
         .arg = &r, .prepare = on_prepare, .seed = on_seed, .owner_of_state = restore_owner_of_state};
     struct file_tool_options options = *o;

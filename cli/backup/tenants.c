@@ -42,13 +42,13 @@ size_t tenants_count_damaged(const struct tenants *list)
 }
 
 /* The rows come in the order of the ids. */
-static int add_tenant(struct tenants *list, uint64_t id, const char *prefix, const char *name)
+static int add_tenant(struct tenants *list, uint64_t id, uint64_t created_s, const char *prefix, const char *name)
 {
     if (!ARRAY_RESERVE(list->v, list->cap, list->count + 1))
         return DFS_ENOMEM;
     struct tenant *t = &list->v[list->count];
 
-    *t = (struct tenant){.id = id};
+    *t = (struct tenant){.id = id, .created_s = created_s};
     snprintf(t->address, sizeof t->address, "%.*s/%.*s", (int)JOURNAL_NAME_MAX, prefix, (int)FS_SUBVOLUME_NAME_MAX, name);
     list->count++;
     return 0;
@@ -64,7 +64,7 @@ static int take_bucket(void *survey, struct bytes key, struct bytes value)
     int rc = 0;
 
     if (key.n == ROW_HEAD_BYTES && bucket != NULL && bucket->entry != NULL)
-        rc = add_tenant(s->tenants, be64_get(key.p + 1), "s3:/", bucket->entry->name);
+        rc = add_tenant(s->tenants, be64_get(key.p + 1), bucket->entry->created_s, "s3:/", bucket->entry->name);
     arena_release(&arena);
     return rc;
 }
@@ -95,7 +95,7 @@ static int take_file_system(void *survey, struct bytes key, struct bytes value)
     int rc = fs_system_decode(&arena, value, &system);
 
     if (rc == 0 && key.n == 1)
-        rc = add_tenant(s->tenants, 0, "fs:/", system->entry->name);
+        rc = add_tenant(s->tenants, 0, system->created_ms / 1000, "fs:/", system->entry->name);
     arena_release(&arena);
     return rc == DFS_ENOMEM ? rc : 0;
 }
@@ -110,7 +110,7 @@ static int take_subvolume(void *survey, struct bytes key, struct bytes value)
     if (rc == 0 && subvolume->state == FS__STATE__ACTIVE && s->tenants->count > 0) {
         const struct tenant system = s->tenants->v[0];
 
-        rc = add_tenant(s->tenants, subvolume->id, system.address, subvolume->name);
+        rc = add_tenant(s->tenants, subvolume->id, subvolume->created_ms / 1000, system.address, subvolume->name);
     }
     arena_release(&arena);
     return rc == DFS_ENOMEM ? rc : 0;

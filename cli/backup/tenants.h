@@ -11,6 +11,7 @@
 struct tenant {
     uint64_t id;                      /* of its bucket or subvolume; 0 for the rest of a file system */
     char address[TENANT_ADDRESS_MAX]; /* as `dfs restore` takes it */
+    uint64_t created_s;               /* Unix time */
     uint64_t damage;                  /* of how many of its objects, parts or files the backup lacks content */
 };
 

@@ -20,10 +20,19 @@ int tool_journal_accept(const struct tool_options *o, int argc, char **argv);
 int tool_journal_unpin(const struct tool_options *o, int argc, char **argv);
 
 struct journal_root;
-/* Returns 0 if the backup has all that the root's checkpoint names, or else DFS_ENOTFOUND or the error of a read. */
-typedef int saved_check_fn(struct restore_source *source, const struct journal_root *root);
+struct needle_access;
+
+/* What a restore needs of the code that reads saved journals. */
+struct saved_hooks {
+    /* Returns 0 if the backup has all that the root's checkpoint names, or else DFS_ENOTFOUND or the error of a read. */
+    int (*check)(struct restore_source *source, const struct journal_root *root);
+    /* These two are for partitions; see cli/restore/offline/offline_tenants.h. */
+    int (*roll_back_tenants)(struct restore_source *source, struct journal_root *root, const struct needle_access *access);
+    void (*name_tenants)(struct restore_source *source, const struct journal_root *root, uint64_t saved_s);
+};
+
 /* restore_main() with the hooks that register the volumes, journals and policies of the backup with the new master. */
-int tool_restore(const struct file_tool_options *o, saved_check_fn *check, int argc, char **argv);
+int tool_restore(const struct file_tool_options *o, const struct saved_hooks *saved, int argc, char **argv);
 /* The dir_owner_fn of a restore, for the checks at a server's start. */
 struct dir_owner restore_owner_of_state(const char *dir);
 

@@ -1,9 +1,7 @@
 /* Walks the block map of a saved disk, or the rows of a saved partition. */
 #include "cli/restore/saved_check.h"
 
-#include "cli/backup/pin_check.h"
 #include "cli/nbd/disk_copy.h"
-#include "cli/restore/saved_map.h"
 #include "gateway/fs/store/rows.h"
 
 static int find_needle(void *source, const struct fid *fid)
@@ -11,21 +9,31 @@ static int find_needle(void *source, const struct fid *fid)
     return restore_source_find(source, fid);
 }
 
-static int check_s3_row(void *visitor, struct arena *a, struct saved_row row)
+int saved_row_visit_content(enum journal_kind kind, struct saved_row row, struct needle_visitor *visitor)
 {
-    (void)a;
-    return visit_s3_row(visitor, row.key, row.value);
+    if (kind != JOURNAL_KIND_FS)
+        return visit_s3_row(visitor, row.key, row.value);
+    return row.key.p[0] == FS_ROW_NEEDLE ? visit_fs_row(visitor, row.key, row.value) : 0;
 }
 
-static int check_fs_row(void *visitor, struct arena *a, struct saved_row row)
+struct content_visit {
+    enum journal_kind kind;
+    struct needle_visitor *visitor;
+};
+
+static int visit_row(void *visit, struct arena *a, struct saved_row row)
 {
+    const struct content_visit *v = visit;
+
     (void)a;
-    if (row.key.p[0] != FS_ROW_NEEDLE)
-        return 0;
-    return visit_fs_row(visitor, row.key, row.value);
+    return saved_row_visit_content(v->kind, row, v->visitor);
 }
 
-/* A scan of all rows also reads every table. */
+int saved_map_visit_content(struct saved_map *map, enum journal_kind kind, struct needle_visitor *visitor)
+{
+    return saved_map_each(map, BYTES_LIT(""), visit_row, &(struct content_visit){kind, visitor});
+}
+
 static int check_partition(struct restore_source *source, struct backup_reader *reader, const struct journal_root *root)
 {
     struct needle_visitor visitor = {.visit = find_needle, .arg = source};
@@ -33,7 +41,7 @@ static int check_partition(struct restore_source *source, struct backup_reader *
     int rc = saved_map_open_root(reader, root, &map);
 
     if (rc == 0)
-        rc = saved_map_each(map, BYTES_LIT(""), root->kind == JOURNAL_KIND_FS ? check_fs_row : check_s3_row, &visitor);
+        rc = saved_map_visit_content(map, root->kind, &visitor);
     saved_map_close(map);
     return rc;
 }

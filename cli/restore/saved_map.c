@@ -7,6 +7,7 @@
 #include "cli/journal/needles.h"
 #include "cli/restore/cluster_range.h"
 #include "gateway/service/row_key.h"
+#include "needle/array.h"
 #include "needle/check.h"
 #include "needle/crc.h"
 #include "needle/err.h"
@@ -20,6 +21,11 @@ struct saved_map {
     struct journal_admin *cluster; /* instead of the reader */
     struct lsm_manifest tree;
     struct lsm_fetcher fetcher;
+    struct added_table {
+        const struct lsm_table *table;
+        char *content;
+    } * added;
+    size_t added_count, added_cap;
 };
 
 static int absence_as_corruption(int rc)
@@ -89,10 +95,34 @@ void saved_map_close(struct saved_map *m)
     for (const struct lsm_level *level = m->tree.levels; level < m->tree.levels + LSM_LEVELS; level++)
         for (uint32_t i = 0; i < level->count; i++)
             lsm_cache_forget(m->fetcher.cache, level->v[i]);
+    for (size_t i = 0; i < m->added_count; i++)
+        free(m->added[i].content);
+    free(m->added);
     lsm_manifest_release(&m->tree);
     map_cache_free(m->fetcher.cache);
     pthread_mutex_destroy(&m->lock);
     free(m);
+}
+
+int saved_map_add_table(struct saved_map *m, const struct lsm_table *table, struct bytes content)
+{
+    struct lsm_level *top = &m->tree.levels[0];
+    struct lsm_table *copy = lsm_table_copy(table);
+    char *memory = malloc(content.n);
+
+    if (copy == NULL || memory == NULL || !ARRAY_RESERVE(m->added, m->added_cap, m->added_count + 1) ||
+        lsm_level_insert(top, top->count, copy) != 0) {
+        free(copy);
+        free(memory);
+        return DFS_ENOMEM;
+    }
+    m->added[m->added_count++] = (struct added_table){copy, memcpy(memory, content.p, content.n)};
+    return 0;
+}
+
+int saved_map_encode_manifest(const struct saved_map *m, struct lsm_buffer *out)
+{
+    return lsm_manifest_encode(&m->tree, out);
 }
 
 /* ---- pages ---- */
@@ -114,6 +144,12 @@ static int read_page(void *arg, struct lsm_page *page)
                                        .is_intact = page_is_intact,
                                        .arg = &page->part};
 
+    for (size_t i = 0; i < m->added_count; i++) {
+        if (m->added[i].table == page->table) {
+            memcpy(page->data, m->added[i].content + page->part.offset, page->part.bytes);
+            return 0;
+        }
+    }
     if (m->cluster != NULL)
         return cluster_range_read(m->cluster, &range);
     return absence_as_corruption(backup_reader_read_range(m->reader, &range));

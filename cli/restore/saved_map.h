@@ -23,6 +23,11 @@ int saved_map_open_pinned(struct journal_admin *cluster, struct bytes manifest, 
 /* NULL is allowed. */
 void saved_map_close(struct saved_map *m);
 
+/* Puts a copy of a table that the backup does not have on top of level 0.  No other thread may use the map meanwhile. */
+int saved_map_add_table(struct saved_map *m, const struct lsm_table *table, struct bytes content);
+/* Appends the manifest of the map, with those tables. */
+int saved_map_encode_manifest(const struct saved_map *m, struct lsm_buffer *out);
+
 /* The keys that a scan has yet to visit. */
 struct saved_scan {
     struct lsm_bound from, to;

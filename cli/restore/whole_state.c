@@ -34,8 +34,8 @@ static int find_in_backup(void *reader, const struct fid *fid)
     return rc == DFS_ENOVOLUME ? DFS_ENOTFOUND : rc;
 }
 
-static int survey_state(struct backup_reader *reader, const struct journal_root *root, const struct journal_needle *manifest,
-                        struct tenants *out)
+int whole_state_survey(struct backup_reader *reader, const struct journal_root *root, const struct journal_needle *manifest,
+                       struct tenants *out)
 {
     struct journal_root state = *root;
     struct saved_map *map = NULL;
@@ -82,7 +82,7 @@ static const struct journal_pin *find_best_pin(struct backup_reader *reader, con
 
         if (backup_pin_owner(pin) == NULL || pin->checkpoint == root->checkpoint)
             continue;
-        if (survey_state(reader, root, &pin->manifest, &earlier) == 0 && tenants_damage_of(&earlier, t->id) < least_damage) {
+        if (whole_state_survey(reader, root, &pin->manifest, &earlier) == 0 && tenants_damage_of(&earlier, t->id) < least_damage) {
             least_damage = tenants_damage_of(&earlier, t->id);
             best = pin;
         }
@@ -98,7 +98,7 @@ static const struct journal_pin *find_in_partition(struct backup_reader *reader,
     const struct tenant *t = NULL;
     struct tenants newest = {0};
 
-    if (survey_state(reader, root, &root->manifest, &newest) == 0)
+    if (whole_state_survey(reader, root, &root->manifest, &newest) == 0)
         t = tenant_of(&newest, address);
     if (t != NULL)
         pin = find_best_pin(reader, root, t);

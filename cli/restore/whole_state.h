@@ -4,12 +4,16 @@
 #define DFS_CLI_RESTORE_WHOLE_STATE_H
 
 #include "cli/backup/saved.h"
+#include "cli/backup/tenants.h"
 
 struct whole_state {
     struct journal_root *root;     /* NULL: the address is restored from the newest state */
     const struct journal_pin *pin; /* of that root */
 };
 
+/* Fills an empty list with the tenants of the partition's state that has this manifest.  The errors are those of saved_map.h. */
+int whole_state_survey(struct backup_reader *reader, const struct journal_root *root, const struct journal_needle *manifest,
+                       struct tenants *out);
 /* If the tenant of the address is damaged in the newest state, finds its last whole one, or else the last in which it is least
  * damaged.  A state that cannot be read is skipped.  The result points into `journals`. */
 struct whole_state whole_state_find(struct backup_reader *reader, const struct saved_journals *journals, const char *address);

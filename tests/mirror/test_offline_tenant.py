@@ -8,7 +8,6 @@ import sys
 import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.backup.mirror import RestoreFailed
 from kit.backup.parts import PartSource
 from kit.checks import Checks, arguments, run_cases
 from kit.fs.faults import DrivenMount
@@ -157,11 +156,9 @@ def each_tenant_keeps_its_last_whole_state(c):
         for name, day in ('good', 'wednesday'), ('one', 'monday'), ('two', 'tuesday'):
             s.check(c, f'{name} is restored as it was on {day}', backup, name, day)
         c.ok('-newest takes the damaged state', 'the backup does not have' in s.saved(backup, 's3', 'one', '-newest'))
-        try:
-            with backup.restored():
-                c.ok('the restore of the whole cluster asks for consent', False)
-        except RestoreFailed as error:
-            c.ok('the restore of the whole cluster says how the tenants return', 'last whole' in str(error), error)
+        with backup.restored() as restored:
+            named = [f'{prefix}{name},' in restored.said for name in s.owners for prefix in ('s3://', 'fs://team/', 'nbd://')]
+            c.ok('the restore of the whole cluster names the offline tenants', all(named) and 'good' not in restored.said, restored.said)
         for name in s.must('nbd', 'ls').split():
             if name.startswith('copy'):
                 s.must('nbd', 'rm', name)

@@ -56,7 +56,8 @@ def an_outdated_file_of_the_backup_is_reported(c):
             target = pathlib.Path(temp_dir())
             return run([o.dfs, 'restore', g.mirror.path, f'-dir={target}/data', f'-mdir={target}/m'])[1]
         output = restore()
-        c.ok('as it was left, it only needs consent to the damaged bucket', '-acceptLoss' in output and OUTDATED not in output, output)
+        c.ok('as it was left, it only warns about the offline bucket',
+             's3://scratch, so it is restored as it was' in output and '-acceptLoss' not in output and OUTDATED not in output, output)
         shutil.copy(g.root / 'older.journals', g.mirror.path / 'dfs.journals')
         c.ok('with an older dfs.journals', OUTDATED in (output := restore()), output)
 

@@ -2,8 +2,10 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
+#include "needle/array.h"
 #include "needle/check.h"
 #include "needle/err.h"
+#include "needle/order.h"
 #include "net/health/advice.h"
 #include "net/sys/clock.h"
 #include "net/text/reporter.h"
@@ -13,6 +15,7 @@
 #include "volume/backup/outcome.h"
 #include "volume/backup/pruning.h"
 #include "volume/backup/replica_copy.h"
+#include "volume/tools/choice.h"
 #include "volume/tools/tools.h"
 
 #define TRIES    3 /* a vacuum or a move may interfere */
@@ -23,6 +26,8 @@ struct backup {
     const struct backup_hooks *hooks;
     bool has_journals;
     enum journal_need lacking; /* the most that the journals need of an outdated volume */
+    uint32_t *outdated;        /* the ids of those volumes */
+    size_t outdated_count, outdated_cap;
     struct console console;
     struct backup_dir backup_dir;
     struct catalog catalog;
@@ -43,6 +48,31 @@ static void note_lacking(struct backup *b, enum journal_need need)
 {
     if (need > b->lacking)
         b->lacking = need;
+}
+
+/* Without memory for its id, a restore takes what the volume lacks for lost, and asks. */
+static void add_outdated_id(struct backup *b, uint32_t id)
+{
+    if (ARRAY_RESERVE(b->outdated, b->outdated_cap, b->outdated_count + 1))
+        b->outdated[b->outdated_count++] = id;
+}
+
+static void note_outdated(struct backup *b, const struct backup_volume *v)
+{
+    note_lacking(b, need_of(b, v));
+    add_outdated_id(b, v->id);
+}
+
+/* By this list a restore tells the data that was only offline from what the cluster had lost. */
+static void record_outdated(struct backup *b)
+{
+    struct backup_info *info = &b->backup_dir.info;
+
+    for (size_t i = 0; i < b->catalog.unlisted_count; i++)
+        add_outdated_id(b, b->catalog.unlisted[i]);
+    if (b->outdated_count > 0)
+        qsort(b->outdated, b->outdated_count, sizeof *b->outdated, order_by_u32);
+    volume_choice_format(b->outdated, b->outdated_count, info->outdated_volumes, sizeof info->outdated_volumes);
 }
 
 /* Estimates the work, for the progress bar. */
@@ -124,7 +154,7 @@ static void back_up_volume(struct backup *b, const struct backup_volume *listed)
     if (rc != 0) {
         console_error(&b->console, "volume %u is not up to date: %s: %s", listed->id, rc == DFS_ENOSPC ? b->backup_dir.dir : asked,
                       m.why[0] != '\0' ? m.why : dfs_err_text(rc));
-        note_lacking(b, need_of(b, listed));
+        note_outdated(b, listed);
         return;
     }
     if (m.volume.corrupt != 0)
@@ -153,6 +183,8 @@ static void judge_unlisted(struct backup *b, struct backup_volume *n)
     if (b->catalog.has_loss || catalog_look_up(&b->catalog, n->id) != DFS_ENOTFOUND) {
         console_error(&b->console, "volume %u is not up to date: no server serves it; see `dfs status`", n->id);
         note_lacking(b, need_of(b, n));
+        if (!b->catalog.has_sets) /* otherwise the catalog knows whether it is offline or written off */
+            add_outdated_id(b, n->id);
     } else {
         n->state = VOLUME_GONE;
     }
@@ -210,6 +242,7 @@ static void save_journals(struct backup *b)
     if (rc != 0)
         console_error(&b->console, "cannot read the volumes in '%s': %s", s->dir, dfs_err_text(rc));
     console_clear(&b->console);
+    record_outdated(b);
     if (k->unavailable > 0 || k->has_loss)
         note_lacking(b, NEED_CONTENT);
     if (b->lacking != NEED_NOTHING) /* a restore then looks for damage, also if this run is killed */
@@ -255,8 +288,10 @@ static void back_up_all(struct backup *b, uint64_t began_s)
     if (b->has_journals)
         save_journals(b);
     prune_all(b);
-    if (c->status == 0)
+    if (c->status == 0) {
         b->backup_dir.info.complete_s = began_s;
+        b->backup_dir.info.outdated_volumes[0] = '\0';
+    }
     b->backup_dir.info.failed_run = c->status != 0;
     fingerprints_take(&b->backup_dir);
     write_info(b);
@@ -310,5 +345,6 @@ int backup_main(const struct file_tool_options *o, const struct backup_hooks *ho
     hooks->close(hooks->arg);
     backup_dir_close(&b.backup_dir);
     catalog_close(&b.catalog);
+    free(b.outdated);
     return b.console.status;
 }

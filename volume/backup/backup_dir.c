@@ -39,7 +39,7 @@ struct field {
     const char *key;
     size_t offset;
     size_t text_cap; /* 0: a uint64_t */
-    bool optional;   /* a number that is 0 when the file lacks it */
+    bool optional;   /* it is 0 or "" when the file lacks it */
     bool is_omitted_if_zero;
 };
 
@@ -61,6 +61,7 @@ static const struct field info_fields[] = {
     NEW_FIELD("Promotion", backup_info, promotion),
     NEW_FIELD("RefusedSecond", backup_info, refused_s),
     NEW_FIELD("FailedRun", backup_info, failed_run),
+    {"OutdatedVolumes", offsetof(struct backup_info, outdated_volumes), OUTDATED_VOLUMES_BYTES, true, true},
     NEW_FIELD("LastPoint", backup_info, last_point),
     NEW_FIELD("LastPointSecond", backup_info, last_point_s),
     NEW_FIELD("VolumesFingerprint", backup_info, volumes_fingerprint),
@@ -102,6 +103,8 @@ static int read_field(const json_t *value, const struct field *f, void *out)
 {
     if (f->text_cap == 0 && (json_is_integer(value) || (f->optional && value == NULL)) && json_integer_value(value) >= 0)
         *(uint64_t *)out = (uint64_t)json_integer_value(value);
+    else if (f->optional && value == NULL)
+        *(char *)out = '\0';
     else if (json_is_string(value) && json_string_length(value) < f->text_cap)
         memcpy(out, json_string_value(value), json_string_length(value) + 1);
     else
@@ -150,9 +153,11 @@ static int write_fields(const char *path, unsigned format, const struct field *f
     for (const struct field *f = fields; f->key != NULL; f++) {
         const void *value = (const char *)in + f->offset;
 
+        if (f->is_omitted_if_zero && (f->text_cap != 0 ? *(const char *)value == '\0' : *(const uint64_t *)value == 0))
+            continue;
         if (f->text_cap != 0)
             jsonw_put_str(&w, f->key, value);
-        else if (*(const uint64_t *)value != 0 || !f->is_omitted_if_zero)
+        else
             jsonw_put_u64(&w, f->key, min_u64(*(const uint64_t *)value, INT64_MAX));
     }
     jsonw_object_end(&w);

@@ -29,6 +29,8 @@
 #define POINT_OFFSET_WIDTH 5u
 #define POINT_ROW_BYTES    IDX_ROW_BYTES_5
 
+#define OUTDATED_VOLUMES_BYTES 2048u /* dfs.backup has at most 4 KiB */
+
 /* The values are stored. */
 enum promotion_stage { PROMOTION_NONE, PROMOTION_CUTTING, PROMOTION_CLEANING };
 
@@ -45,6 +47,9 @@ struct backup_info {
     uint64_t refused_s; /* when the journals first prevented a point, since the last complete one; 0: they have not */
     /* Set when a run without -every ends incomplete: one more than the number of the newest point then, or 1 without points. */
     uint64_t failed_run;
+    /* Without points, after such a run: the volumes that it could not bring up to date, as volume_choice_format() lists them.
+     * Earlier releases drop it, which leaves "". */
+    char outdated_volumes[OUTDATED_VOLUMES_BYTES];
     /* The number and the time of the last point that was added.  They are stored after it, and earlier releases drop them. */
     uint64_t last_point, last_point_s;
     /* Without points: what the last run has left (fingerprints.h).  Zeros while a run is under way, or after an earlier release's.

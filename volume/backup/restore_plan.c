@@ -32,6 +32,11 @@ bool restore_plan_accepts(const struct restore_plan *p, const char *name)
     return addr_list_each(bytes_str(p->options->accept_loss), is_name, (void *)(uintptr_t)name) != 0;
 }
 
+bool restore_accepts_loss(struct restore_source *s, const char *name)
+{
+    return restore_plan_accepts(CONTAINER_OF(s, struct restore_plan, source), name);
+}
+
 bool restore_note_loss(struct restore_source *s, const char *name, const char *fmt, ...)
 {
     struct restore_plan *p = CONTAINER_OF(s, struct restore_plan, source);

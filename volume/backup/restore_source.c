@@ -12,6 +12,7 @@
 #include "net/sys/disk.h"
 #include "net/text/reporter.h"
 #include "volume/engine/volume_vif.h"
+#include "volume/tools/choice.h"
 
 #define SOON_S     86400u /* the servers of a restored cluster are expected to start within this time */
 #define DATA_START (NEEDLE_HEADER_BYTES + 4u)
@@ -112,6 +113,16 @@ int restore_source_find(struct restore_source *s, const struct fid *fid)
 }
 
 /* ---- the list of volumes ---- */
+
+bool restore_source_records_outages(const struct restore_source *s)
+{
+    return s->backup_dir->info.outdated_volumes[0] != '\0';
+}
+
+bool restore_source_may_be_outdated(const struct restore_source *s, uint32_t volume_id)
+{
+    return volume_choice_has(s->backup_dir->info.outdated_volumes, volume_id);
+}
 
 /* The Unix time at which the last live record was appended, or 0 if that is unknown. */
 static uint64_t newest_record_s(struct restore_source *s, size_t index, int dat_fd)

@@ -1,6 +1,8 @@
 /* Parses and matches the list of volume ids and ranges in -volumes. */
 #include "volume/tools/choice.h"
 
+#include <stdio.h>
+
 #include "needle/err.h"
 #include "needle/fid.h"
 #include "net/addr.h"
@@ -21,6 +23,23 @@ static int range_has(struct bytes range, void *arg)
 bool volume_choice_has(const char *text, uint32_t id)
 {
     return text[0] == '\0' || addr_list_each(bytes_str(text), range_has, &id) > 0;
+}
+
+void volume_choice_format(const uint32_t *ids, size_t count, char *out, size_t cap)
+{
+    const size_t range_bytes = sizeof ",4294967295-4294967295";
+    size_t used = 0;
+
+    snprintf(out, cap, "none");
+    for (size_t first = 0, last = 0; first < count; first = ++last) {
+        bool takes_rest = used + 2 * range_bytes > cap;
+
+        while (last + 1 < count && (takes_rest || ids[last + 1] - ids[last] <= 1))
+            last++;
+        used += (size_t)snprintf(out + used, cap - used, "%s%u", used > 0 ? "," : "", ids[first]);
+        if (ids[last] != ids[first])
+            used += (size_t)snprintf(out + used, cap - used, "-%u", ids[last]);
+    }
 }
 
 const char *volume_choice_check(const char *text)

@@ -177,6 +177,11 @@ struct restore_source {
 /* Returns 0 if the backup has a live needle with that volume and key, or else DFS_ENOTFOUND or the error of reading the index. */
 int restore_source_find(struct restore_source *s, const struct fid *fid);
 
+/* Whether the last run of a backup without points has recorded the volumes that it left outdated.  Release 0.7.0 has not. */
+bool restore_source_records_outages(const struct restore_source *s);
+/* Whether the volume is one of those.  Without that record, any may be. */
+bool restore_source_may_be_outdated(const struct restore_source *s, uint32_t volume_id);
+
 /* Reads the saved journals or policies, from their file or from the recovery point.  The caller frees out->p.  DFS_ENOTFOUND if the
  * backup has none, or another error of disk_read_file(). */
 int restore_source_saved(const struct restore_source *s, enum saved_part part, struct bytes *out);
@@ -204,6 +209,8 @@ struct restore_changes {
 #define LOSS_JOURNALS   "journals"
 #define LOSS_VOLUMES    "volumes"
 
+/* For prepare(): whether -acceptLoss has that name. */
+bool restore_accepts_loss(struct restore_source *s, const char *name);
 /* For prepare(): prints what cannot be restored, and returns whether -acceptLoss has that name.  If not, the restore will fail. */
 bool restore_note_loss(struct restore_source *s, const char *name, const char *fmt, ...) __attribute__((format(printf, 3, 4)));
 

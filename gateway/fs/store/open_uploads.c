@@ -10,7 +10,7 @@
 
 /* ---- one upload ---- */
 
-static uint64_t cost_of(const struct fs_upload *u)
+uint64_t fs_upload_cost(const struct fs_upload *u)
 {
     return FS_INODE_COST + u->name.key.n + u->row->object.len + u->row->content->content_cost;
 }
@@ -23,7 +23,7 @@ static int decode(struct fs_txn *t, const struct fs_upload_name *name, struct by
     if (rc != 0)
         return rc;
     out->counted_bytes = out->row->bytes;
-    out->counted_cost = cost_of(out);
+    out->counted_cost = fs_upload_cost(out);
     return 0;
 }
 
@@ -82,7 +82,7 @@ static int count(struct fs_txn *t, struct fs_upload *u, uint64_t bytes, uint64_t
 int fs_upload_save(struct fs_txn *t, struct fs_upload *u)
 {
     struct row_key k;
-    int rc = count(t, u, u->row->bytes, cost_of(u));
+    int rc = count(t, u, u->row->bytes, fs_upload_cost(u));
 
     if (rc != 0)
         return rc;

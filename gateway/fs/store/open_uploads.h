@@ -16,6 +16,8 @@ struct fs_upload {
     uint64_t counted_bytes, counted_cost;
 };
 
+/* The bytes of metadata that it counts as.  Pure. */
+uint64_t fs_upload_cost(const struct fs_upload *u);
 /* The name's key is borrowed.  ENOENT. */
 int fs_upload_load(struct fs_txn *t, const struct fs_upload_name *name, struct fs_upload *out);
 /* An upload with a new id and an empty content, which the caller must save.  The key is borrowed. */

@@ -115,8 +115,7 @@ static bool is_detached(const Fs__Subvolume *row)
     return row->state == FS__STATE__REMOVED || row->state == FS__STATE__SWEEPING;
 }
 
-/* The file system counts a detached tree, with its root, as trash.  `times` is 1, or UINT64_MAX in order to subtract. */
-static void count(Fs__Counters *total, const Fs__Subvolume *row, const Fs__Counters *c, uint64_t times)
+void fs_subvolume_count(Fs__Counters *total, const Fs__Subvolume *row, const Fs__Counters *c, uint64_t times)
 {
     if (row->state == FS__STATE__ACTIVE) {
         total->subvolumes += times;
@@ -180,8 +179,8 @@ static int save(struct fs_txn *t, struct fs_subvolume *s)
     struct row_key k;
 
     fs_counters_seal(s->counters);
-    count(t->counters, before, &s->stored_counters, UINT64_MAX);
-    count(t->counters, now, s->counters, 1);
+    fs_subvolume_count(t->counters, before, &s->stored_counters, UINT64_MAX);
+    fs_subvolume_count(t->counters, now, s->counters, 1);
     if (now->state != before->state)
         save_indexes(t, s);
     if (now->state == FS__STATE__SWEPT) {

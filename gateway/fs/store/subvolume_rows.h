@@ -31,5 +31,8 @@ int fs_subvolume_quota_bytes(struct fs_txn *t, uint64_t id, uint64_t *out);
 bool fs_subvolume_has_excess(const struct fs_txn *t, const struct fs_subvolume *s);
 /* Writes what has changed, and brings the file system's counters, which are loaded, in line with it.  EDQUOT. */
 int fs_subvolumes_save(struct fs_txn *t);
+/* Adds a subvolume's state to the counters of its file system, which count a detached tree, with its root, as trash.  `times` is 1,
+ * or UINT64_MAX in order to subtract.  Pure. */
+void fs_subvolume_count(Fs__Counters *total, const Fs__Subvolume *row, const Fs__Counters *c, uint64_t times);
 
 #endif

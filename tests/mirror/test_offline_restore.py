@@ -1,0 +1,247 @@
+#!/usr/bin/env python3
+"""The only server of some tenants is down during the last backup.  The restore of the whole cluster asks nothing, gives them their last
+whole state, and gives the others their newest.  The changes are seeded.
+sim: yes"""
+import contextlib
+import os
+import random
+import sys
+import time
+
+sys.path.insert(1, os.path.dirname(sys.path[0]))
+from kit.backup.mirror import Mirror, RestoreFailed
+from kit.checks import Checks, arguments, run_cases, seed_of
+from kit.fs.faults import DrivenMount
+from kit.fs.placement import TwoTypes
+from kit.fs.servers import FsGateway
+from kit.s3.servers import S3Gateway
+
+o = arguments(__doc__)
+SEED = seed_of('offline restore')
+BYTES = 100 << 10  # too many for a deferred write
+NAMES = 'abcde'
+
+
+class Site(TwoTypes):
+    """One server has the only replicas of the collections s3@scratch and fs@scratch.  `objects` and `files` are the contents of each
+    bucket, and of each subvolume or other directory of the file system `team`."""
+
+    def __init__(self, partitions=1):
+        super().__init__(o.dfs, ssds=0, hdds=2)
+        self.scratch, self.partitions = self.add_server(), partitions
+        self.scratch.use_disks({self.scratch.data: 'scratch'})
+        self.rng, self.objects, self.files = random.Random(SEED), {}, {}
+
+    def begin(self, *options):
+        self.up()
+        self.s3_gateway, self.mount = S3Gateway(o.dfs, self.masters, [f'-partitions={self.partitions}']), DrivenMount(self, 'team', {})
+        self.extras += [self.s3_gateway.up(), self.mount]
+        for base in 's3', 'fs':
+            self.must('collection', 'set', f'{base}@scratch', '-disk=scratch', '-replication=000')
+        self.must('fs', 'create', 'team', *options)
+        self.mount.up()
+        self.s3, self.calls, self.backup = self.s3_gateway.client(), self.mount.connect(), Mirror(o.dfs, self.masters)
+        return self
+
+    def add_bucket(self, name, is_scratch):
+        self.must('s3', 'bucket', name, *['-collection=s3@scratch'] * is_scratch)
+        self.objects[name] = {}
+
+    def add_tenant(self, name, is_scratch):
+        self.add_bucket(name, is_scratch)
+        self.must('fs', 'create', f'team/{name}', '-collection=' + ('fs@scratch' if is_scratch else 'fs'))
+        self.files[name] = {}
+
+    def change_bucket(self, bucket):
+        objects = self.objects[bucket]
+        for step in range(10, -1, -1):
+            key, other, content = *self.rng.sample(NAMES, 2), self.rng.randbytes(BYTES)
+            change = self.rng.choice(['put', 'parts', 'upload', *['copy', 'delete'] * (key in objects)]) if step else 'put'
+            if change == 'put':
+                self.s3.put(bucket, key, content).must()
+                objects[key] = content
+            elif change == 'parts':
+                self.s3.put_multipart(bucket, key, [content])
+                objects[key] = content
+            elif change == 'upload':
+                self.s3.put_part(bucket, key, self.s3.create_upload(bucket, key), 1, content)
+            elif change == 'copy':
+                self.s3.copy(bucket, other, bucket, key).must()
+                objects[other] = objects[key]
+            else:
+                self.s3.delete(bucket, key).must()
+                del objects[key]
+
+    def change_files(self, directory):
+        files = self.files[directory]
+        for step in range(10, -1, -1):
+            name, other = self.rng.sample(NAMES, 2)
+            change = self.rng.choice(['write', *['rename', 'unlink'] * (name in files)]) if step else 'write'
+            if change == 'write':
+                files[name] = self.rng.randbytes(self.rng.choice([10, 6000, BYTES]) if step else BYTES)
+                with self.calls.opened(f'{directory}/{name}', os.O_CREAT | os.O_WRONLY):
+                    self.calls.truncate(0)
+                    self.calls.write(files[name])
+            elif change == 'rename':
+                self.calls.rename(f'{directory}/{name}', f'{directory}/{other}')
+                files[other] = files.pop(name)
+            else:
+                self.calls.unlink(f'{directory}/{name}')
+                del files[name]
+
+    def change(self, *tenants):
+        for name in tenants:
+            if name in self.objects:
+                self.change_bucket(name)
+            if name in self.files:
+                self.change_files(name)
+        time.sleep(5)
+
+    def state_of(self, name):
+        return dict(self.objects.get(name, {})), dict(self.files.get(name, {}))
+
+    def expect(self, name, state):
+        for contents, part in zip((self.objects, self.files), state):
+            if name in contents:
+                contents[name] = part
+
+    def back_up_during_outage(self):
+        self.scratch.kill()
+        self.wait('the outage', lambda: self.replica_status()['Unavailable'] > 0)
+        status, text = self.backup.command()
+        assert status == 1, text
+
+
+@contextlib.contextmanager
+def restored(s, *options):
+    with s.backup.restored(options=options) as r, FsGateway(o.dfs, r.masters).up() as r.gateway:
+        with S3Gateway(o.dfs, r.masters).up() as gateway:
+            mount = DrivenMount(r, 'team', {})
+            r.extras.append(mount)
+            mount.up()
+            r.s3_gateway, r.s3, r.calls = gateway, gateway.client(), mount.connect()
+            yield r
+
+
+def check_contents(c, s, r):
+    time.sleep(60)  # in which the holders delete their garbage
+    for bucket, objects in s.objects.items():
+        c.ok(f'the objects of {bucket}', {key: r.s3.get(bucket, key).body for key in r.s3.keys(bucket)} == objects)
+    for directory, files in s.files.items():
+        c.ok(f'the files of {directory}', {x: r.calls.read_file(f'{directory}/{x}') for x in r.calls.list(directory)} == files)
+    for service in 's3', 'fs', 'journal':
+        status, text = r.s3_gateway.command(service, 'check')
+        c.ok(f'dfs {service} check', status == 0, text)
+    status, text = Mirror(o.dfs, r.masters).command()
+    c.ok('the new cluster can be backed up', status == 0, text)
+
+
+def exists(calls, directory):
+    with contextlib.suppress(FileNotFoundError):
+        return calls.list(directory) is not None
+    return False
+
+
+def warnings_about(text, address):
+    return [line for line in text.splitlines() if 'warning' in line and f'{address},' in line and ' at ' in line]
+
+
+def offline_tenants_get_their_last_whole_state(c):
+    with Site() as s:
+        s.begin().add_tenant('good', False)
+        for name in 'early', 'late', 'quiet':
+            s.add_tenant(name, True)
+        s.change('good', 'early', 'late', 'quiet')
+        s.backup.must()
+        whole = {'early': s.state_of('early'), 'new': ({}, {})}
+        s.change('good', 'early')
+        s.back_up_during_outage()
+        s.scratch.start()
+        s.converge()
+        for name in 'new', 'removed':
+            s.add_tenant(name, True)
+        whole['late'] = s.state_of('late')
+        s.change('good', 'late', 'new', 'removed')
+        s.must('fs', 'snapshot', 'team/late@damaged')
+        s.must('fs', 'snapshot', 'team/good@whole')
+        s.must('s3', 'bucket', 'late', '-public')
+        s.s3.put('quiet', 'brief', bytes(BYTES)).must()
+        s.s3.delete('quiet', 'brief').must()
+        s.calls.write_file('quiet/brief', bytes(BYTES))
+        s.calls.unlink('quiet/brief')
+        for key in s.objects.pop('removed'):
+            s.s3.delete('removed', key).must()
+        s.s3.delete('removed').must()
+        s.must('fs', 'rm', 'team/removed')
+        del s.files['removed']
+        s.back_up_during_outage()
+        for name, state in whole.items():
+            s.expect(name, state)
+        with restored(s) as r:
+            check_contents(c, s, r)
+            for prefix in 's3://', 'fs://team/':
+                c.equal(f'the warnings about {prefix}', [x for x in s.files if warnings_about(r.said, prefix + x)], ['early', 'late', 'new'])
+            c.equal('the earlier objects have the earlier settings', r.s3.with_key(None).get('late', min(s.objects['late'])).status, 403)
+            snapshots = ''.join(r.gateway.must('info', f'team/{x}') for x in ('good', 'late'))
+            c.ok('only the damaged snapshot is left out', 'whole' in snapshots and 'damaged' not in snapshots, snapshots)
+        with restored(s, '-acceptLoss=s3/0,fs/1') as r:
+            c.ok('-acceptLoss gives the newest state', r.s3.keys('new') and r.calls.list('new'))
+
+
+def the_rest_of_a_file_system_is_a_tenant_too(c):
+    with Site() as s:
+        s.begin('-collection=fs@scratch').add_tenant('good', False)
+        s.add_tenant('gone', False)
+        s.calls.mkdir('plain')
+        s.files['plain'] = {}
+        s.change('good', 'plain')
+        s.backup.must()
+        whole = s.state_of('plain')
+        s.add_tenant('added', False)
+        s.must('fs', 'rm', 'team/gone')
+        del s.files['gone']
+        s.calls.mkdir('later')
+        s.change('good', 'added', 'plain')
+        s.back_up_during_outage()
+        s.expect('plain', whole)
+        with restored(s) as r:
+            check_contents(c, s, r)
+            c.equal('what is gone', [x for x in ('plain', 'later', 'added', 'gone') if not exists(r.calls, x)], ['later', 'gone'])
+
+
+def a_tenant_with_a_partition_of_its_own_is_named(c):
+    with Site(partitions=4) as s:
+        s.begin()
+        for name in 'first', 'second':
+            s.add_bucket(name, True)
+        s.change('first', 'second')
+        s.backup.must()
+        s.change('first', 'second')
+        s.back_up_during_outage()
+        with s.backup.restored() as r:
+            c.equal('each has one warning', [len(warnings_about(r.said, f's3://{x}')) for x in s.objects], [1, 1])
+
+
+def a_volume_that_is_written_off_needs_consent(c):
+    with Site() as s:
+        s.begin().add_tenant('good', False)
+        s.add_tenant('lost', True)
+        s.change('good', 'lost')
+        s.backup.must()
+        s.change('good', 'lost')
+        s.back_up_during_outage()
+        for number in s.scratch.dats():
+            s.wait('the write-off', lambda number=number: s.s3_gateway.command('volume', 'accept', str(number), 'none')[0] == 0)
+        s.wait('the status', lambda: s.replica_status()['Unavailable'] == 0)
+        c.equal('the next run fails too', s.backup.command()[0], 1)
+        try:
+            with s.backup.restored() as r:
+                c.ok('the restore fails', False, r.said)
+        except RestoreFailed as error:
+            c.ok('the restore names both partitions', all(f"'{x}' is damaged" in str(error) for x in ('s3/0', 'fs/1')), error)
+
+
+checks = Checks()
+run_cases(checks, [offline_tenants_get_their_last_whole_state, the_rest_of_a_file_system_is_a_tenant_too,
+                   a_tenant_with_a_partition_of_its_own_is_named, a_volume_that_is_written_off_needs_consent])
+checks.done()
