@@ -12,7 +12,7 @@
 #include "net/sys/roll_call.h"
 
 #define DESCRIPTORS_NEEDED     4u
-/* An excluded node closes some connections, which it will need again. */
+/* A process at its limit gets a few back whenever connections end, and will need them again. */
 #define DESCRIPTORS_TO_RECOVER 32u
 #define MEMORY_NEEDED_BYTES    (1u << 20)
 
@@ -67,7 +67,7 @@ static void publish(const char text[OWN_FAULT_TEXT_MAX])
 
 bool own_fault_tick(const char *stopped_thread, uint32_t passed_ms)
 {
-    uint32_t wanted = without_descriptors_ms > ROLL_CALL_STOPPED_MS ? DESCRIPTORS_TO_RECOVER : DESCRIPTORS_NEEDED;
+    uint32_t wanted = without_descriptors_ms > 0 ? DESCRIPTORS_TO_RECOVER : DESCRIPTORS_NEEDED;
     bool lacks_descriptors = count_lack(&without_descriptors_ms, has_descriptors(wanted), passed_ms);
     bool lacks_memory = count_lack(&without_memory_ms, has_memory(), passed_ms);
     char text[OWN_FAULT_TEXT_MAX];

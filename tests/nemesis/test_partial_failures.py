@@ -20,6 +20,7 @@ PLANS = {
     'faulty_leader_is_turned_off': Plan('port', 'in master-grpc', nodes='3', leads='1', off='15'),
     'leader_cannot_call_volume_servers': Plan('port', 'out volume-grpc', nodes='3', leads='1', off='never'),
     'node_opens_no_connection': Plan('port', 'out all', nodes='3', leads='0', off='never'),
+    'relay_beside_a_stopped_loop': Plan('thread', 'dfs-fs', nodes='3', leads='0', holds='fs', off='never'),
     'drawn': CHOSEN}
 
 

@@ -2,7 +2,10 @@
  *
  * A call travels as an envelope with a copy of its request, so its caller may free everything as soon as it has cancelled.  The
  * owner's loop returns each envelope once with a result, unless a cancel comes first, and confirms each cancel.  Messages keep
- * their order, so the caller's loop frees an envelope on the result, or on the confirmation if it has cancelled. */
+ * their order, so the caller's loop frees an envelope on the result, or on the confirmation if it has cancelled.
+ *
+ * The owner's loop enforces the timeout of a call.  It may hang, however, so the caller's loop does the same a little later.  That
+ * time is counted in ticks, so a pause of the whole process ends no call. */
 #include "gateway/map/partitions/state.h"
 
 #include <stdatomic.h>
@@ -17,6 +20,9 @@
 #define UNREAD_BYTES_MAX     (1u << 20)
 #define REPEAT_MS            1u
 #define REPEATS_MAX          4u /* at a time */
+
+#define TICK_MS     500u
+#define GRACE_TICKS 3u /* after the timeout, so that the owner's result comes first, which names the cause */
 
 /* The messages of one step of a loop cross together, as the chain of the first. */
 struct message {
@@ -34,6 +40,8 @@ struct partition_envelope {
     struct message trip, cancel; /* each goes to the owner's loop, and back */
     struct partition_proxy *proxy;
     struct partition_call *caller; /* the caller's loop; NULL once it has cancelled */
+    LIST_ENTRY(partition_envelope) awaited_link; /* likewise, as is the next; only while there is a caller */
+    uint64_t due_tick;
 
     /* The owner's loop. */
     struct partition_call call;
@@ -50,6 +58,8 @@ struct partition_envelope {
     char request[];
 };
 
+LIST_HEAD(envelope_list, partition_envelope);
+
 struct partition_proxy {
     struct partitions *owner, *front;
     _Atomic size_t unread_bytes;
@@ -57,6 +67,9 @@ struct partition_proxy {
     /* The caller's loop. */
     struct outbox calls;
     struct partitions_view view;
+    struct envelope_list awaited;
+    struct loop_timer tick;
+    uint64_t ticks;
 
     /* The owner's loop. */
     _Alignas(64) struct outbox results;
@@ -135,6 +148,7 @@ static void on_result(struct message *m)
 
     if (call == NULL)
         return;
+    LIST_REMOVE(e, awaited_link);
     adopt_view(e->proxy, e);
     call->envelope = NULL;
     call->error = e->rc == 0 ? NULL : e->response != NULL ? e->response : dfs_err_text(e->rc);
@@ -230,6 +244,10 @@ int proxy_start(struct partition_proxy *x, struct partition_call *call)
     e->call.request.p = e->request;
     e->call.done = on_done;
     call->envelope = e;
+    e->due_tick = call->timeout_ms != 0 ? x->ticks + call->timeout_ms / TICK_MS + GRACE_TICKS : UINT64_MAX;
+    LIST_INSERT_HEAD(&x->awaited, e, awaited_link);
+    if (!loop_timer_pending(&x->tick))
+        loop_timer_set(&x->tick, TICK_MS);
     send_later(&x->calls, &e->trip, on_start);
     return 0;
 }
@@ -240,7 +258,33 @@ void proxy_cancel(struct partition_call *call)
 
     call->envelope = NULL;
     e->caller = NULL;
+    LIST_REMOVE(e, awaited_link);
     send_later(&e->proxy->calls, &e->cancel, on_cancel);
+}
+
+/* A done() may cancel or start other calls, so the calls to end are first moved to a list of their own. */
+static void end_overdue(void *arg)
+{
+    struct partition_proxy *x = arg;
+    struct envelope_list due = LIST_HEAD_INITIALIZER(due);
+
+    x->ticks++;
+    for (struct partition_envelope *e = LIST_FIRST(&x->awaited), *next; e != NULL; e = next) {
+        next = LIST_NEXT(e, awaited_link);
+        if (e->due_tick <= x->ticks) {
+            LIST_REMOVE(e, awaited_link);
+            LIST_INSERT_HEAD(&due, e, awaited_link);
+        }
+    }
+    while (!LIST_EMPTY(&due)) {
+        struct partition_call *call = LIST_FIRST(&due)->caller;
+
+        proxy_cancel(call);
+        call->error = "the thread of this gateway that calls the partitions does not respond";
+        call->done(call, DFS_ETIMEOUT, BYTES_NONE);
+    }
+    if (!LIST_EMPTY(&x->awaited))
+        loop_timer_set(&x->tick, TICK_MS);
 }
 
 struct partitions_view proxy_view(const struct partition_proxy *x)
@@ -268,6 +312,7 @@ int partitions_new_proxy(struct partitions *owner, struct loop *loop, struct par
     *x = (struct partition_proxy){
         .owner = owner, .front = front, .calls.to = owner->loop, .view.collections = &front->collections, .results.to = loop};
     TAILQ_INIT(&x->parked);
+    loop_timer_init(&x->tick, loop, end_overdue, x);
     loop_timer_init(&x->repeat, owner->loop, repeat_parked, x);
     LIST_INSERT_HEAD(&owner->proxies, x, link);
     front->loop = loop;
@@ -284,6 +329,7 @@ void proxy_release(struct partition_proxy *x)
     flush(&x->results);
     loop_run_posted(x->front->loop);
     CHECK(x->unread_bytes == 0 && TAILQ_EMPTY(&x->parked));
+    loop_timer_release(&x->tick);
     loop_timer_release(&x->repeat);
     LIST_REMOVE(x, link);
     free(x);
