@@ -150,19 +150,51 @@ static void add_if_outside(struct controller *k, struct set_view *s, uint32_t lo
         add_replica(k, s, location, ROLE_OUTSIDE);
 }
 
+/* Whether the server is lost or excluded, and has reported no set for the volume. */
+static bool is_absent_without_set(struct controller *k, const struct session *a, uint32_t volume_id)
+{
+    if (a == NULL || !a->node->keeps_sets || a->location_count == 0)
+        return false;
+    const struct replica_note *note = soft_state_find(a, volume_id);
+
+    return (note == NULL || note->report.generation == 0) &&
+           (a->exclusion != EXCLUSION_NONE || (soft_state_location_state(k, a->locations[0]) & LOCATION_FENCED));
+}
+
+/* The writes to a new volume wait for its first set.  If puts can do without the absent servers, that set is made as if they were
+ * down already, which a silent one is only after three heartbeats, and an excluded one never. */
+static bool begins_without_absent(struct controller *k, const struct set_view *s)
+{
+    uint32_t present = 0;
+
+    if (s->set.generation != 0 || s->volume == NULL)
+        return false;
+    for (const struct replica *r = s->volume->replicas; r < s->volume->replicas + s->volume->replica_count; r++) {
+        if (r->file_count != 0 || !r->node->keeps_sets)
+            return false;
+        present += !is_absent_without_set(k, r->node->session, s->set.volume_id);
+    }
+    return present >= min_replicas_required(k->fsm->min_replicas, replica_placement_copies(s->volume->layout->placement));
+}
+
 static void add_those_outside(struct controller *k, struct set_view *s)
 {
     uint32_t id = s->set.volume_id;
+    bool omits_absent = begins_without_absent(k, s);
 
     for (uint32_t i = 0; s->volume != NULL && i < s->volume->replica_count; i++) {
         const struct replica *r = &s->volume->replicas[i];
         const struct session *a = r->node->session;
 
-        add_if_outside(k, s, location_of(s, a, a != NULL ? soft_state_find(a, id) : NULL, r));
+        if (!omits_absent || !is_absent_without_set(k, a, id))
+            add_if_outside(k, s, location_of(s, a, a != NULL ? soft_state_find(a, id) : NULL, r));
     }
-    for (const struct replica_note *c = soft_state_first(k, id); c != NULL; c = c->next)
+    for (const struct replica_note *c = soft_state_first(k, id); c != NULL; c = c->next) {
+        if (omits_absent && is_absent_without_set(k, c->session, id))
+            continue;
         if (!replica_report_says_gone(&c->report) && rejected_replicas_find(&c->session->node->rejected, id) == NULL)
             add_if_outside(k, s, location_of(s, c->session, c, NULL));
+    }
 }
 
 /* The volume's properties come from its full members; without a set, from any replica. */

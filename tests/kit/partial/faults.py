@@ -16,6 +16,7 @@ if TYPE_CHECKING:
     from kit.partial.trial import Trial
 
 Steps = Iterator[None]
+LEAK_S = 3
 
 
 @dataclasses.dataclass
@@ -117,9 +118,18 @@ def memory(t: 'Trial') -> Steps:
 
 
 def descriptors(t: 'Trial') -> Steps:
-    t.evidence = 'descriptors'
-    with simulation.no_descriptors(t.victim.pid):
+    """As with a leak, what the victim closes is soon gone too.  Otherwise its exclusion would free enough to end the fault."""
+    t.evidence, is_over, pid = 'descriptors', threading.Event(), t.victim.pid
+
+    def leak() -> None:
+        while not is_over.wait(LEAK_S) and simulation.threads_of(pid):
+            simulation.take_free_descriptors(pid)
+    leaker = threading.Thread(target=leak, daemon=True)
+    with simulation.no_descriptors(pid):
+        leaker.start()
         yield
+        is_over.set()
+        leaker.join()
 
 
 def mount(t: 'Trial') -> Steps:

@@ -174,11 +174,17 @@ def no_memory(pid: int, from_bytes: int = 1) -> Iterator[None]:
         control.sim_refuse_memory(pid, 0)
 
 
-@contextlib.contextmanager
-def no_descriptors(pid: int) -> Iterator[None]:
-    """Lowers the limit to the first free descriptor, so the process can only reuse those that it closes."""
+def take_free_descriptors(pid: int) -> tuple[int, int]:
+    """Lowers the limit to the first free descriptor, so the process can only reuse those that it closes.  Returns the former limits."""
     used, limits = set(map(int, os.listdir(f'/proc/{pid}/fd'))), resource.prlimit(pid, resource.RLIMIT_NOFILE)
     resource.prlimit(pid, resource.RLIMIT_NOFILE, (min(set(range(len(used) + 1)) - used), limits[1]))
+    return limits
+
+
+@contextlib.contextmanager
+def no_descriptors(pid: int) -> Iterator[None]:
+    """Calls take_free_descriptors(), and restores the limit at its end."""
+    limits = take_free_descriptors(pid)
     try:
         yield
     finally:
