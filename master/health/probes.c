@@ -3,7 +3,6 @@
 
 #include <stdio.h>
 
-#include "master/assign/replica_calls.h"
 #include "master/health/node_health.h"
 #include "master/master.h"
 #include "master/topology/placement.h"
@@ -41,7 +40,7 @@ static void on_ping(void *arg, enum grpc_status status, struct bytes message, co
     p->running = false;
     if (p->discard || status == GRPC_CANCELLED)
         return;
-    p->is_lost = replica_call_is_lost(status);
+    p->is_lost = status == GRPC_DEADLINE_EXCEEDED || status == GRPC_UNAVAILABLE;
     if (status == GRPC_OK || status == GRPC_UNIMPLEMENTED) {
         if (n->ping_fails) {
             log_info("volume server %s is reachable again", n->url);
