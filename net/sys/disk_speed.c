@@ -18,8 +18,10 @@ void disk_speed_tick(struct disk_speed_history *s, const struct disk_health *h)
     s->flushes_begun = h->last.io[DISK_IO_FLUSH].begun;
     s->blocked = s->blocked << 1 | is_blocked;
     s->probe_blocked = s->probe_blocked << 1 | probe_waits;
-    if (s->speed == DISK_SLOW && count_latest(s->blocked, RECOVERY_TICKS) > 0)
+    if (s->speed >= DISK_RECOVERING && count_latest(s->blocked, RECOVERY_TICKS) > 0) {
+        s->speed = count_latest(s->blocked, WINDOW_TICKS / 2) > 0 ? DISK_SLOW : DISK_RECOVERING;
         return;
+    }
     uint32_t blocked = count_latest(s->blocked, WINDOW_TICKS);
 
     if (blocked >= WINDOW_TICKS / 2 && count_latest(s->probe_blocked, WINDOW_TICKS) > 0)

@@ -11,7 +11,12 @@
 
 struct disk_monitor;
 
-enum disk_speed { DISK_FAST, DISK_BUSY, DISK_SLOW }; /* busy: a tick of the last 4 s was blocked */
+enum disk_speed {
+    DISK_FAST,
+    DISK_BUSY,       /* a tick of the last 4 s was blocked */
+    DISK_RECOVERING, /* still slow, but not blocked in the last 2 s; equal disks may be fast already when their load has ended */
+    DISK_SLOW,
+};
 
 /* Zeroed, it is a fast disk. */
 struct disk_speed_history {

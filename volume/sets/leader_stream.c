@@ -220,7 +220,7 @@ static void give_up(struct leader_stream *a, const char *why)
 
 struct disks_summary {
     uint64_t background_bytes_per_s;
-    uint32_t count, slow, fast; /* without the journal directory, because a fast SSD must not hide a slow array */
+    uint32_t count, slow, recovering, fast; /* without the journal directory, because a fast SSD must not hide a slow array */
     bool journal_dir_keeps_up;
 };
 
@@ -234,12 +234,13 @@ static struct disks_summary summarize_disks(const struct sets_deps *s)
             continue;
         enum disk_speed speed = store_disk_speed(s->store, i);
         if (disk_type_is_journal(store_disk_type(s->store, i))) {
-            sum.journal_dir_keeps_up = speed != DISK_SLOW;
+            sum.journal_dir_keeps_up = speed < DISK_RECOVERING;
             continue;
         }
         sum.background_bytes_per_s += budget_rate(s->budget, i);
         sum.count++;
-        sum.slow += speed == DISK_SLOW && dir.disk.state != DISK_FAILED;
+        sum.slow += speed >= DISK_RECOVERING && dir.disk.state != DISK_FAILED;
+        sum.recovering += speed == DISK_RECOVERING;
         sum.fast += speed == DISK_FAST;
     }
     return sum;
@@ -258,6 +259,7 @@ static void send_reports(struct leader_stream *a, bool even_empty)
         b->m.background_bytes_per_s = disks.background_bytes_per_s;
         b->m.disks_are_slow = disks.count > 0 && disks.slow == disks.count;
         b->m.disks_are_fast = disks.fast == disks.count;
+        b->m.disks_recover = disks.recovering > 0;
         b->m.journal_dir_keeps_up = disks.journal_dir_keeps_up;
         if (even_empty)
             add_put_times(a, b);

@@ -168,6 +168,25 @@ static void a_saturated_disk_is_slow_only_if_the_probe_waits_too(void **state)
     assert_int_equal(speed_under_load(2, 2), DISK_SLOW);
 }
 
+static void a_slow_disk_recovers_after_its_load(void **state)
+{
+    struct disk d = {0};
+    struct disk_speed_history history = {0};
+    enum disk_speed speeds[20000 / DISK_TICK_MS];
+
+    (void)state;
+    for (uint32_t tick = 0; tick < 20000 / DISK_TICK_MS; tick++) {
+        d.sample.probe.call = tick < 5000 / DISK_TICK_MS;
+        disk_health_tick(&d.health, &d.sample);
+        disk_speed_tick(&history, &d.health);
+        speeds[tick] = history.speed;
+    }
+    assert_int_equal(speeds[6000 / DISK_TICK_MS], DISK_SLOW);
+    assert_int_equal(speeds[7000 / DISK_TICK_MS], DISK_RECOVERING);
+    assert_int_equal(speeds[14000 / DISK_TICK_MS], DISK_RECOVERING);
+    assert_int_equal(speeds[15000 / DISK_TICK_MS], DISK_FAST);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -175,6 +194,7 @@ int main(void)
         cmocka_unit_test(a_stall_ends_as_soon_as_the_call_returns),
         cmocka_unit_test(a_saturated_disk_is_healthy_until_one_call_is_overdue),
         cmocka_unit_test(a_saturated_disk_is_slow_only_if_the_probe_waits_too),
+        cmocka_unit_test(a_slow_disk_recovers_after_its_load),
         cmocka_unit_test(errors_count_only_in_a_row),
         cmocka_unit_test(a_failed_disk_stays_so_until_it_passes_or_is_cleared),
         cmocka_unit_test(a_disk_that_flaps_is_held_down_for_longer),
