@@ -23,7 +23,9 @@ static const struct {
     [KIND(LARGE_PACKETS)] = {3, "can exchange small packets, but no large ones, with its port",
                              "it can exchange small packets, but no large ones, with",
                              "Check the MTU of that node's network interface, and that of its switch port."},
-    [KIND(WRONG_KEY)] = {4, "has its key or certificate rejected at its port", "its key or certificate is rejected by",
+    [KIND(PACKET_LOSS)] = {4, "loses many packets on the way to or from its port", "it loses many packets on the way to or from",
+                           "Check the cable, the network interface and the switch port of that node."},
+    [KIND(WRONG_KEY)] = {5, "has its key or certificate rejected at its port", "its key or certificate is rejected by",
                          "Give that node the same cluster key as the others, and a certificate of the same CA."},
 };
 

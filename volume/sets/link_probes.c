@@ -11,11 +11,12 @@
 #include "net/grpc/pb_text.h"
 #include "net/health/peer_timing.h"
 #include "net/http/http_client_tls.h"
+#include "net/loss_probe.h"
 #include "net/slow_links.h"
 #include "net/tls/tls.h"
 #include "volume/sets/member_locations.h"
 
-#define TICK_MS           100u
+#define TICK_MS           LOSS_PROBE_STEP_MS
 #define REPEATED_EVERY_MS 200u /* a server that has returned gets no writes until the next probe reaches it */
 #define SURVEY_ATTEMPTS   2u   /* one failure may be a connection to a process that has restarted since */
 #define READ_BYTES        4096u
@@ -61,6 +62,8 @@ struct probe {
         uint32_t failures; /* in a row */
         bool is_owed;      /* the peer has been stopped, and its verdict stays until a padded probe has passed */
     } padded;
+
+    struct loss_probe loss;
 
     struct {
         uint64_t blamed_ms; /* when the evidence last was against the peer; 0: it is not blamed */
@@ -117,7 +120,9 @@ static DfsPb__PeerFaultKind describe_writes(const struct probe *p, char detail[D
 static bool describe(struct probe *p)
 {
     p->detail[0] = '\0';
-    if (p->verdict != 0) {
+    if (p->loss.score.is_lossy) { /* it explains every other failure */
+        p->kind = DFS_PB__PEER_FAULT_KIND__PEER_FAULT_KIND_PACKET_LOSS;
+    } else if (p->verdict != 0) {
         p->kind = p->verdict == DFS_EDENIED ? DFS_PB__PEER_FAULT_KIND__PEER_FAULT_KIND_WRONG_KEY
                                             : DFS_PB__PEER_FAULT_KIND__PEER_FAULT_KIND_NO_RESPONSE;
         snprintf(p->detail, sizeof p->detail, "%s", link_probes_error_text(p->verdict));
@@ -191,7 +196,7 @@ static bool are_failures_explained(const struct probe *p)
     if (p->obstacle == OBSTACLE_FAULT)
         return false;
     return p->verdict != 0 || p->obstacle != OBSTACLE_NONE || p->writes.is_admitted || drops_large_packets(p) ||
-           slow_links_server_heard_ms(address_of(p)) + PEER_PROBE_MS > loop_now_ms(p->all->loop);
+           p->loss.score.is_lossy || slow_links_server_heard_ms(address_of(p)) + PEER_PROBE_MS > loop_now_ms(p->all->loop);
 }
 
 static void judge_writes(struct probe *p)
@@ -427,6 +432,7 @@ static void set_contact(struct probe *p, struct contact *c)
         p->contact->is_unreachable = false;
     c->is_unreachable = p->is_failing;
     p->writes.blamed_ms = 0;
+    loss_probe_stop(&p->loss);
     p->contact = c;
 }
 
@@ -452,6 +458,8 @@ static void follow_location(struct link_probes *all, const struct member_locatio
     p->doubts_key |= atomic_exchange(&c->writes.rejects_key, false);
     p->is_wanted |= is_wanted;
     p->is_running |= !location->stopped;
+    if (has_failed && p->is_suspect)
+        loss_probe_start(&p->loss, address_of(p), loop_now_ms(all->loop));
 }
 
 static void follow_locations(struct link_probes *all)
@@ -465,13 +473,14 @@ static void follow_locations(struct link_probes *all)
 
 static bool is_in_doubt(const struct probe *p)
 {
-    return p->is_wanted || p->is_failing || p->doubts_key || p->padded.call != NULL || p->padded.failures > 0;
+    return p->is_wanted || p->is_failing || p->doubts_key || p->padded.call != NULL || p->padded.failures > 0 || p->loss.is_running;
 }
 
 static void end_suspicion(struct probe *p)
 {
     if (p->padded.call != NULL)
         http_call_cancel(p->padded.call);
+    loss_probe_stop(&p->loss);
     p->padded.failures = 0;
     p->padded.is_owed = p->writes.is_admitted = p->is_suspect = false;
     p->writes.blamed_ms = 0;
@@ -484,6 +493,7 @@ static void step_probe(struct probe *p, bool has_stalled)
 {
     if (p->is_suspect) {
         p->padded.is_owed |= p->verdict != 0 && !p->is_running;
+        loss_probe_step(&p->loss, loop_now_ms(p->all->loop));
         judge_writes(p);
         publish(p);
     }
@@ -627,6 +637,8 @@ void link_probes_free(struct link_probes *all)
 {
     if (all == NULL)
         return;
+    for (struct probe *p = all->probes; p < all->probes + PROBED_PEERS_MAX; p++)
+        loss_probe_stop(&p->loss);
     http_client_free(all->http);
     http_client_free(all->padded_http);
     loop_timer_release(&all->timer);

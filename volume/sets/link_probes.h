@@ -7,7 +7,7 @@
  *
  * An excluded peer gets no writes, so probes must show when its fault ends.  A suspect therefore also gets padded probes, unless it
  * stores large writes.  If its writes keep failing (write_evidence.h) and no probe shows why, the verdict lasts for a fixed time.
- * Control loop. */
+ * A write that fails or is overdue also starts a test for packet loss (net/loss_probe.h).  Control loop. */
 #ifndef DFS_VOLUME_SETS_LINK_PROBES_H
 #define DFS_VOLUME_SETS_LINK_PROBES_H
 

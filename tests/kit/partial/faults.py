@@ -50,6 +50,7 @@ def mtu(t: 'Trial') -> Steps:
 
 def loss(t: 'Trial') -> Steps:
     simulation.drop_around(t.victim.host, 30)
+    t.evidence = 'loses many packets'
     yield
 
 
