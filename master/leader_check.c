@@ -193,9 +193,11 @@ static void note_verdicts(struct leader_check *k)
 
     for (uint32_t i = 0; i < RAFT_MEMBERS_MAX; i++) {
         const struct raft_member *member = &v->members[i];
+        bool is_judged = judges && member->voter;
 
-        k->observed.faulty_ids[i] =
-            judges && member->voter && verdict_on_master(m, master_name(member->address).text, NULL) ? member->id : 0;
+        k->observed.faulty_ids[i] = is_judged && verdict_on_master(m, master_name(member->address).text, NULL) ? member->id : 0;
+        k->observed.unsteady_ids[i] =
+            is_judged && verdict_finds_master_unsteady(m, master_name(member->address).text) ? member->id : 0;
     }
     k->observed.is_cut_off = judges && (verdict_leader_is_cut_off(m) || health_is_blocked(m));
 }

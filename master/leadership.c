@@ -51,6 +51,8 @@ void leadership_update(void *arg)
         m->leader_epoch = v->leader_epoch;
         on_gained(m);
     }
+    if (v->is_unsteady != (m->unsteady_ms != 0))
+        m->unsteady_ms = v->is_unsteady ? loop_now_ms(m->loop) : 0;
     leader_check_update(m->leader_check);
     min_replicas_update(m);
     policies_update(m);

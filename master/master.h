@@ -76,6 +76,7 @@ struct master_server {
     struct raft_cluster *raft;
     uint64_t leader_epoch; /* these two: of the view that leadership.c has acted on */
     char leader[ADDR_TEXT_MAX];
+    uint64_t unsteady_ms; /* since when that view has said that this node is unsteady, or 0 */
     struct sequencer *sequencer;
     struct topology topology;
     struct registration_queue registration_queue;

@@ -693,6 +693,21 @@ static bool is_ours_to_answer(const struct master_req *q)
            ((q->route->flags & ROUTE_LOCAL) != 0 && http_params_bool(&q->params, "local", false));
 }
 
+/* A client changes its master only after a failure.  On a link that flaps or loses packets, its requests would succeed each time,
+ * but only after seconds.  So each connection from before the verdict gets one failure.  A client without another master connects
+ * anew, and is served. */
+static bool sends_client_elsewhere(struct master_req *q)
+{
+    if ((q->route->run != master_assign && q->route->run != master_lookup) ||
+        http_req_connected_ms(q->http) >= q->master->unsteady_ms)
+        return false;
+    http_req_close_after(q->http);
+    master_reply_rejected(q, 503, "unsteady",
+                          "the link of this master is unreliable: it is " WIRE_UNAVAILABLE ", " WIRE_TRY_AGAIN
+                          ", if possible at another master");
+    return true;
+}
+
 static void run_route(struct http_req *r)
 {
     struct master_req *q = r->user;
@@ -720,6 +735,8 @@ static void on_end(struct http_req *r)
         }
     }
     if (q->submit != NULL && !submit_whole(q))
+        return;
+    if (q->route != NULL && sends_client_elsewhere(q))
         return;
     if (q->route == NULL)
         reply_unknown(r);

@@ -505,6 +505,7 @@ static int run_renew(struct journal_call *call)
     if (rc != 0)
         return rc;
     attachments_note_source(call, reg);
+    verdict_list_excluded_servers(call->master, call->response.excluded_servers);
     lease->report = call->request.report;
     lease->report_ms = clock_mono_ms();
     lease->report_version = reg->version;

@@ -80,7 +80,7 @@ static void code_port_state(struct codec *c, uint8_t *state)
 /* While nothing is suspected, this adds two bytes. */
 static void code_checks(struct codec *c, struct peer_status *s)
 {
-    bool has_checks = s->check_round_ms != 0 || s->checks.count != 0 || s->checks.has_doubt;
+    bool has_checks = s->check_round_ms != 0 || s->checks.count != 0 || s->checks.has_doubt || s->you_are_unsteady;
 
     if (c->reads && c->in.n == 0)
         return;
@@ -93,6 +93,7 @@ static void code_checks(struct codec *c, struct peer_status *s)
     codec_u64(c, &s->check_round_ms);
     codec_u64(c, &s->checks.term);
     codec_bool(c, &s->checks.has_doubt);
+    codec_bool(c, &s->you_are_unsteady);
     codec_count(c, &s->checks.count, RAFT_MEMBERS_MAX);
     for (struct check_result *r = s->checks.list; r < s->checks.list + s->checks.count; r++) {
         codec_u64(c, &r->id);

@@ -48,6 +48,7 @@ struct peer_status {
     uint64_t your_incarnation, your_question, your_id; /* as it last said */
     bool lists_you;                                    /* a member has your address */
     bool you_were_removed;                             /* leader only */
+    bool you_are_unsteady;                             /* leader only; sent with the checks */
 
     /* These change often, so a change does not trigger a send. */
     struct peer_progress {

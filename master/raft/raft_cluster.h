@@ -97,6 +97,7 @@ struct raft_observations {
     struct check_results results;
     /* Only on the leader (master/sets/verdict.h). */
     uint64_t faulty_ids[RAFT_MEMBERS_MAX]; /* the masters on whose nodes it has a verdict; the other places are 0 */
+    uint64_t unsteady_ids[RAFT_MEMBERS_MAX]; /* likewise, by verdict_finds_master_unsteady() */
     bool is_cut_off;
 };
 
@@ -142,6 +143,7 @@ struct raft_view {
     uint64_t check_round_ms; /* the round of checks that the leader asks for (check_rounds.h); 0 = none */
     uint64_t acquitted_ms;   /* on the leader: when the last round began that has not found it faulty; 0 = none */
     uint32_t check_limit_ms; /* raft_check_limit_ms() */
+    bool is_unsteady;        /* another master leads, and says that this node is held down or loses packets */
     uint64_t leader_changes;
     uint64_t refused_connections; /* at the Raft port */
 };

@@ -16,6 +16,14 @@
 #define TROUBLE_FIRST_MS 1500u
 #define TROUBLE_AGAIN_MS 10000u
 
+static bool is_unsteady(const struct node *n, uint64_t id)
+{
+    for (uint32_t i = 0; id != 0 && i < RAFT_MEMBERS_MAX; i++)
+        if (n->observed.unsteady_ids[i] == id)
+            return true;
+    return false;
+}
+
 void status_report_send(struct node *n, const struct status_report *t)
 {
     const struct member_list *r = &n->consensus.member_list;
@@ -34,6 +42,7 @@ void status_report_send(struct node *n, const struct status_report *t)
         s.lists_you = member_list_at(r, &p->addr) != NULL;
         s.you_were_removed = s.leads && p->status.raft_cluster_id == s.raft_cluster_id && p->status.progress.last_index != 0 &&
                              member_list_find(r, s.your_id) == NULL && n->consensus.members_index <= n->consensus.applied;
+        s.you_are_unsteady = s.leads && is_unsteady(n, s.your_id);
         s.progress.you_have =
             s.you_were_removed && s.your_id == n->rejoin_id ? UINT64_MAX : consensus_matched(&n->consensus, s.your_id);
         peer_send_status(p, &s);
@@ -282,6 +291,7 @@ static void fill_leader(const struct node *n, struct status_report *t, const str
         v->leader_at.grpc_port = self->leader.grpc_port;
     }
     v->check_round_ms = p != NULL ? p->status.check_round_ms : self->check_round_ms;
+    v->is_unsteady = p != NULL && p->status.you_are_unsteady;
     v->acquitted_ms = n->round.acquitted_ms;
     v->check_limit_ms = raft_check_limit_ms(n->options.election_timeout_ms);
     v->leader_changes = t->view.leader_changes;

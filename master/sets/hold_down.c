@@ -3,9 +3,19 @@
 
 #include "needle/bytes.h"
 
+bool hold_down_may_relapse(const struct hold_down *h, uint64_t now_ms)
+{
+    return h->failed_ms != 0 && now_ms < h->until_ms + HOLD_DOWN_RELAPSE_MS;
+}
+
+bool hold_down_has_settled(const struct hold_down *h, uint64_t now_ms)
+{
+    return !h->is_failing && now_ms + h->time_ms >= h->until_ms + HOLD_DOWN_SETTLE_MS;
+}
+
 static void begin_failure(struct hold_down *h, uint64_t now_ms)
 {
-    if (h->failed_ms == 0 || now_ms >= h->until_ms + HOLD_DOWN_RELAPSE_MS)
+    if (!hold_down_may_relapse(h, now_ms))
         h->time_ms = 0;
     else if (now_ms >= h->until_ms)
         h->time_ms = (uint32_t)min_u64(max_u64(2ull * h->time_ms, HOLD_DOWN_MIN_MS), HOLD_DOWN_MAX_MS);
@@ -14,6 +24,8 @@ static void begin_failure(struct hold_down *h, uint64_t now_ms)
 
 void hold_down_note(struct hold_down *h, bool is_failing, uint64_t now_ms)
 {
+    if (!h->is_failing && h->failed_ms != 0 && h->time_ms == 0 && !hold_down_has_settled(h, now_ms))
+        return;
     if (is_failing && !h->is_failing)
         begin_failure(h, now_ms);
     if (is_failing || h->is_failing)

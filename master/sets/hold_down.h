@@ -14,6 +14,9 @@
 #define HOLD_DOWN_MAX_MS     40000u
 /* A failure within this time of the node's return is a relapse. */
 #define HOLD_DOWN_RELAPSE_MS 60000u
+/* After an outage, old connections stay silent until net/ack_watch.h has replaced them.  What ends within this time is no relapse.
+ */
+#define HOLD_DOWN_SETTLE_MS  3000u
 
 /* Zeroed, the node has never failed. */
 struct hold_down {
@@ -27,6 +30,10 @@ struct hold_down {
 void hold_down_note(struct hold_down *h, bool is_failing, uint64_t now_ms);
 /* Whether the node has relapsed, and has not worked for long enough since. */
 bool hold_down_is_on(const struct hold_down *h, uint64_t now_ms);
+/* Whether the node has failed so lately that its next failure is a relapse. */
+bool hold_down_may_relapse(const struct hold_down *h, uint64_t now_ms);
+/* Whether its last failure has ended at least HOLD_DOWN_SETTLE_MS ago. */
+bool hold_down_has_settled(const struct hold_down *h, uint64_t now_ms);
 /* Lets the node return now.  Its next failure is still a relapse. */
 void hold_down_end(struct hold_down *h, uint64_t now_ms);
 

@@ -16,6 +16,8 @@
 #define RECOVERY_MS 15000u
 /* Such a server would be slow again as soon as it has caught up, so it is not excluded for this long. */
 #define BUSY_MS     600000u
+/* Under an overload of equal servers, the queue moves from one to another.  So one that was slow within this time is not faster. */
+#define OVERLOAD_MS 30000u
 
 struct candidate {
     struct session *session;
@@ -66,7 +68,10 @@ bool links_take_report(struct session *a, const DfsPb__SetHeartbeat *b)
     }
     l->number = b->number;
     l->disks_are_slow = b->disks_are_slow != 0;
-    l->disks_are_fast = b->disks_are_fast != 0;
+    if (l->disks_are_slow)
+        l->overloaded_until_ms = loop_now_ms(a->controller->loop) + OVERLOAD_MS;
+    l->disks_are_fast = b->disks_are_fast != 0 && loop_now_ms(a->controller->loop) >= l->overloaded_until_ms;
+    l->disks_recover = b->disks_recover != 0;
     l->journal_dir_keeps_up = b->journal_dir_keeps_up != 0;
     label_text(bytes_str(b->own_fault), l->own_fault, sizeof l->own_fault);
     l->unreachable_count = 0;
@@ -147,9 +152,7 @@ static struct candidate describe(struct session *a)
 
 static bool has_failed_lately(const struct session *a)
 {
-    const struct hold_down *h = &a->links.hold_down;
-
-    return a->links.own_fault[0] != '\0' || (h->failed_ms != 0 && a->controller->ticked_ms < h->until_ms + HOLD_DOWN_RELAPSE_MS);
+    return a->links.own_fault[0] != '\0' || hold_down_may_relapse(&a->links.hold_down, a->controller->ticked_ms);
 }
 
 /* The stale replicas lead a new leader to the choice of its predecessor. */
@@ -262,12 +265,14 @@ static void note_load(struct session *a)
 }
 
 /* Slow writes are better than none, so all its replicated volumes must accept puts without it.  A drain must be able to finish, and
- * stale replicas to catch up. */
+ * stale replicas to catch up.  After an overload of all servers, the last to recover is not slower than the others. */
 static bool can_do_without(struct session *slow)
 {
     struct candidate c = describe(slow);
 
-    if (!c.has_peers || slow->node->draining || (c.stale_replicas > 0 && slow->exclusion != EXCLUSION_SLOW))
+    if (!c.has_peers || slow->node->draining)
+        return false;
+    if ((c.stale_replicas > 0 || slow->links.disks_recover) && slow->exclusion != EXCLUSION_SLOW)
         return false;
     for (uint32_t i = 0; i < slow->node->volume_count; i++) {
         const struct topo_volume *v = slow->node->volumes[i];
@@ -303,15 +308,17 @@ static uint32_t count_sound_peers(const struct topo_volume *v, const struct data
     return count;
 }
 
-/* These faults need not stop writes, so a server that those need stays.  One with a wrong clock works with the cluster's time. */
-static bool puts_work_without(const struct data_node *n, enum min_replicas setting)
+/* These faults need not stop writes, so a server that those need stays.  One with a wrong clock works with the cluster's time.  No
+ * put needs a volume whose creation is unfinished, and a faulty server often leaves such a volume. */
+static bool puts_work_without(const struct data_node *n, const struct fsm *fsm)
 {
     bool has_peers = false;
 
     for (uint32_t i = 0; i < n->volume_count; i++) {
         uint32_t wanted = replica_placement_copies(n->volumes[i]->layout->placement);
 
-        if (wanted > 1 && count_sound_peers(n->volumes[i], n) < min_replicas_required(setting, wanted))
+        if (wanted > 1 && count_sound_peers(n->volumes[i], n) < min_replicas_required(fsm->min_replicas, wanted) &&
+            fsm_plan(fsm, n->volumes[i]->id) == NULL)
             return false;
         has_peers |= wanted > 1;
     }
@@ -342,7 +349,7 @@ static void choose_spared(struct controller *k)
             continue;
         bool is_registering = !n->named_all && hold_down_is_on(&a->links.hold_down, loop_now_ms(k->loop));
 
-        if (is_registering || puts_work_without(n, k->fsm->min_replicas))
+        if (is_registering || puts_work_without(n, k->fsm))
             a->links.choice = reason;
         else
             hold_down_end(&a->links.hold_down, loop_now_ms(k->loop));
@@ -368,7 +375,7 @@ static bool is_failing(const struct session *a)
 {
     if (session_is_responsive(a))
         return a->links.cause == VERDICT_OWN_FAULT || (a->links.blamed_ms != 0 && a->links.cause == VERDICT_FAILED_WORK);
-    return a->links.hold_down.is_failing || is_unheard_for(a, SESSION_SUSPECT_MS);
+    return a->links.hold_down.is_failing || (a->silent && !a->leaving) || is_unheard_for(a, SESSION_SUSPECT_MS);
 }
 
 /* Only the leader's own host has failed to reach the server. */
@@ -410,15 +417,14 @@ static void note_failures(struct controller *k)
 
 /* ---- the result ---- */
 
-/* One review never suffices, unless the server is under suspicion already. */
+/* One review never suffices, unless the server has a verdict already, which must not lapse when it is heard again after a gap. */
 static bool is_blame_confirmed(const struct session *a)
 {
     const struct server_links *l = &a->links;
 
     if (!l->is_blamed)
         return false;
-    return a->exclusion > EXCLUSION_TENTATIVE || is_known_as_faulty(a) ||
-           loop_now_ms(a->controller->loop) >= l->blamed_ms + PEER_CONFIRM_MS;
+    return l->cause != VERDICT_NONE || is_known_as_faulty(a) || loop_now_ms(a->controller->loop) >= l->blamed_ms + PEER_CONFIRM_MS;
 }
 
 static enum exclusion next_exclusion(const struct session *a)
@@ -530,5 +536,6 @@ void links_forget(struct controller *k)
             n->session->links = (struct server_links){.busy_until_ms = n->session->links.busy_until_ms};
     k->gateways = (struct gateway_links){0};
     memset(k->faulty_gateways, 0, sizeof k->faulty_gateways);
+    k->excluded_servers[0] = '\0';
     k->is_cut_off = false;
 }

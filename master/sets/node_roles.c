@@ -1,4 +1,4 @@
-/* Maps daemons to the volume server of their process, and lists the faulty gateways. */
+/* Maps daemons to the volume server of their process, and lists the faulty gateways and servers. */
 #include "master/sets/node_roles.h"
 
 #include <stdio.h>
@@ -82,15 +82,40 @@ bool node_roles_excludes_gateway(const struct controller *k, enum gateway_servic
     return k->faulty_gateways[service].are_excluded && faulty_gateways_has(&k->faulty_gateways[service], address);
 }
 
+static bool was_faulty_lately(const struct session *a)
+{
+    return a->links.faulty_ms != 0 && a->controller->ticked_ms < a->links.faulty_ms + UNHEARD_MAX_MS;
+}
+
+/* Returns whether it has fitted. */
+static bool append(char list[REGISTER_EXCLUDED_MAX], const char *address)
+{
+    size_t used = strlen(list);
+
+    if (used + 1 + strlen(address) >= REGISTER_EXCLUDED_MAX)
+        return false;
+    snprintf(list + used, REGISTER_EXCLUDED_MAX - used, "%s%s", used > 0 ? "," : "", address);
+    return true;
+}
+
 /* Returns whether it was added.  A gateway that does not fit keeps its partitions. */
 static bool add_faulty(struct faulty_gateways *f, const char *address)
 {
-    size_t used = strlen(f->addresses);
+    return !faulty_gateways_has(f, address) && append(f->addresses, address);
+}
 
-    if (faulty_gateways_has(f, address) || used + 1 + strlen(address) >= sizeof f->addresses)
-        return false;
-    snprintf(f->addresses + used, sizeof f->addresses - used, "%s%s", used > 0 ? "," : "", address);
-    return true;
+/* A server that is known to have ended is left out, so that those which are gone do not fill the list. */
+static void list_excluded_servers(struct controller *k)
+{
+    k->excluded_servers[0] = '\0';
+    TOPOLOGY_FOREACH_NODE (n, k->topology) {
+        const struct session *a = n->session;
+
+        if (a == NULL || a->links.cause == VERDICT_NONE || a->links.cause == VERDICT_SLOW || a->links.cause == VERDICT_CLOCK)
+            continue;
+        if (was_faulty_lately(a) && (a->exclusion > EXCLUSION_TENTATIVE || !session_is_responsive(a)))
+            (void)append(k->excluded_servers, n->url);
+    }
 }
 
 /* If most gateways look faulty, the leader is the likelier cause, and the few others might be overloaded. */
@@ -107,7 +132,7 @@ static void list_faulty(struct controller *k, enum gateway_service service)
             continue;
         if (!links_takes_all_roles(n->session))
             healthy += session_is_responsive(n->session);
-        else if (n->session->links.faulty_ms != 0 && k->ticked_ms < n->session->links.faulty_ms + UNHEARD_MAX_MS)
+        else if (was_faulty_lately(n->session))
             faulty += add_faulty(f, address);
     }
     bool has_healthy = healthy > 0;
@@ -143,4 +168,5 @@ void node_roles_review_gateways(struct controller *k)
         k->has_faulty_gateway |= g->is_faulty;
     for (enum gateway_service service = 0; service < GATEWAY_SERVICES; service++)
         list_faulty(k, service);
+    list_excluded_servers(k);
 }

@@ -19,7 +19,7 @@ const struct linked_gateway *node_roles_faulty_gateway(const struct session *a);
 bool node_roles_excludes_gateway(const struct controller *k, enum gateway_service service, const char *address);
 /* Whether the gateway is in the list of the faulty ones. */
 bool faulty_gateways_has(const struct faulty_gateways *f, const char *address);
-/* Judges the gateways, and sets k->faulty_gateways.  Call it after each tick's links_review(). */
+/* Judges the gateways, and sets k->faulty_gateways and k->excluded_servers.  Call it after each tick's links_review(). */
 void node_roles_review_gateways(struct controller *k);
 
 static inline enum own_daemon daemon_of_service(enum gateway_service service)

@@ -12,13 +12,10 @@
 #include "master/sets/shard_notes.h"
 #include "master/sets/updates.h"
 #include "needle/err.h"
-#include "net/health/peer_timing.h"
 #include "net/pb/volume.pb-c.h"
 #include "net/sys/log.h"
 
 #define PING_MS      1000u
-/* A server that half works may never follow the order to step down.  Without a lease it can be marked OUT all the same. */
-#define OBEY_MS      2000u
 #define GET_SETS_MAX 65536u
 
 static struct controller *controller_of(struct grpc_call *call)
@@ -36,7 +33,7 @@ static const char *why_avoided(const struct session *a)
         return "on a server that stops";
     if (a->exclusion == EXCLUSION_FAULTY)
         return "on a faulty server";
-    if (a->pinged || a->silent)
+    if (a->is_suspected || a->silent)
         return "on a silent server";
     if (a->exclusion == EXCLUSION_SLOW)
         return on_slow_disks;
@@ -102,22 +99,11 @@ static void on_pinged(void *arg, enum grpc_status status, struct bytes message, 
                silent ? "responds neither to a peer nor to this master" : "responds again");
     if (silent && !a->silent)
         a->silent_ms = loop_now_ms(a->controller->loop);
-    if (!silent)
-        a->ping_took_ms = loop_now_ms(a->controller->loop) - a->pinged_ms;
-    a->pinged = false;
+    a->pinged = a->is_suspected = false;
     a->silent = silent;
     session_review_links(a->controller);
     review_server(a);
     updates_wake(a);
-}
-
-/* A link that loses many packets seldom misses the usual deadline, and would pass its hold-down time.  A link that is
- * only long must pass it. */
-static uint32_t ping_deadline_ms(const struct session *a)
-{
-    if (a->exclusion != EXCLUSION_FAULTY || a->silent)
-        return PING_MS;
-    return (uint32_t)min_u64(PING_MS, max_u64(PEER_PING_MS, 2 * a->ping_took_ms));
 }
 
 static void ping(struct session *a)
@@ -128,16 +114,33 @@ static void ping(struct session *a)
         return;
     a->pinged_ms = loop_now_ms(a->controller->loop);
     a->pinged = data_node_call(a->node, a->controller->loop, "/volume_server_pb.VolumeServer/Ping", &req.base,
-                               &volume_server_pb__ping_response__descriptor, ping_deadline_ms(a), on_pinged, a) == 0;
+                               &volume_server_pb__ping_response__descriptor, PING_MS, on_pinged, a) == 0;
+}
+
+/* It gets no new data until it has responded. */
+static void suspect(struct session *a)
+{
+    a->timed_out_ms = loop_now_ms(a->controller->loop);
+    ping(a);
+    a->is_suspected = a->pinged;
     review_server(a);
+}
+
+/* A server that gets few writes, or none because it is excluded, could otherwise fail again without anybody noticing. */
+static bool is_ping_due(const struct session *a)
+{
+    const struct hold_down *h = &a->links.hold_down;
+    uint64_t now_ms = a->controller->ticked_ms;
+
+    if (a->silent)
+        return true;
+    return hold_down_may_relapse(h, now_ms) && hold_down_has_settled(h, now_ms) && now_ms >= a->pinged_ms + PING_MS;
 }
 
 void session_note_step_down(struct session *a, uint32_t volume_id)
 {
-    if (a->ordered_volume_id != 0)
-        return;
-    a->ordered_volume_id = volume_id;
-    a->ordered_ms = loop_now_ms(a->controller->loop);
+    if (a->ordered_volume_id == 0)
+        a->ordered_volume_id = volume_id;
 }
 
 static bool is_ordered_out(const struct replica_note *c)
@@ -145,7 +148,8 @@ static bool is_ordered_out(const struct replica_note *c)
     return c != NULL && c->order == DFS_PB__ORDER_KIND__ORDER_STEP_DOWN;
 }
 
-/* One order is watched at a time.  It lasts until its replica is OUT. */
+/* A server that half works may never follow the order to step down.  Without a lease it can be marked OUT all the same.  One order
+ * is watched at a time, and lasts until its replica is OUT. */
 static void watch_orders(struct session *a)
 {
     bool is_faulty = a->exclusion == EXCLUSION_CONFIRMED || a->exclusion == EXCLUSION_FAULTY;
@@ -156,7 +160,7 @@ static void watch_orders(struct session *a)
             if (is_ordered_out(c))
                 session_note_step_down(a, c->volume_id);
     }
-    a->ignores_orders = a->ordered_volume_id != 0 && a->controller->ticked_ms >= a->ordered_ms + OBEY_MS;
+    a->owes_step_down = a->ordered_volume_id != 0;
 }
 
 void session_tick(struct session *a, uint64_t paused_ms)
@@ -164,7 +168,7 @@ void session_tick(struct session *a, uint64_t paused_ms)
     a->heartbeat_ms = min_u64(a->heartbeat_ms + paused_ms, a->controller->ticked_ms);
     review_speed(a);
     watch_orders(a);
-    if (a->silent || (a->exclusion == EXCLUSION_FAULTY && hold_down_is_on(&a->links.hold_down, a->controller->ticked_ms)))
+    if (is_ping_due(a))
         ping(a);
     if (a->heartbeat != a->acked_heartbeat)
         updates_wake(a);
@@ -234,7 +238,7 @@ void session_reset(struct session *a, const char *why)
         soft_state_location(a->controller, a->locations[i])->owner = NULL;
         soft_state_check_location(a->controller, a->locations[i]);
     }
-    a->leaving = a->pinged = a->silent = a->has_wrong_clock = a->ignores_orders = false;
+    a->leaving = a->pinged = a->is_suspected = a->silent = a->has_wrong_clock = a->owes_step_down = false;
     a->exclusion = EXCLUSION_NONE;
     a->is_journal_dir_exempt = false;
     a->speed = (struct server_speed){0};
@@ -420,10 +424,8 @@ static void take_heartbeat(struct session *a, const DfsPb__SetHeartbeat *b)
     for (size_t i = 0; a->controller->rules && i < b->n_silent; i++) {
         struct session *peer = session_at(a->controller, b->silent[i]);
 
-        if (peer == NULL)
-            continue;
-        peer->timed_out_ms = loop_now_ms(a->controller->loop);
-        ping(peer);
+        if (peer != NULL)
+            suspect(peer);
     }
     updates_wake(a);
 }

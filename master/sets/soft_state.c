@@ -319,7 +319,7 @@ static bool is_fenced(const struct controller *k, const struct location_note *p)
         return false;
     if (a == NULL || a->stream == NULL)
         return k->ticked_ms >= p->broken_ms + LEASE_GRACE_MS;
-    return a->silent || a->ignores_orders || k->ticked_ms >= a->heartbeat_ms + SESSION_LOST_MS;
+    return a->silent || a->owes_step_down || k->ticked_ms >= a->heartbeat_ms + SESSION_LOST_MS;
 }
 
 static bool is_in_doubt(const struct controller *k, const struct location_note *p)

@@ -36,7 +36,7 @@ struct server_links {
     struct session *unreachable[UNREACHABLE_PEERS_MAX]; /* as of its last heartbeat */
     uint32_t unreachable_count;
     char own_fault[EVIDENCE_DETAIL_MAX]; /* likewise */
-    bool disks_are_slow, disks_are_fast, journal_dir_keeps_up;
+    bool disks_are_slow, disks_are_fast, disks_recover, journal_dir_keeps_up;
     enum verdict_cause cause;
     enum verdict_cause logged_cause; /* for which its present exclusion was last logged */
     struct evidence evidence;
@@ -47,6 +47,7 @@ struct server_links {
     uint64_t witnessed_ms;  /* when a server on another host than the leader's has last reported it */
     uint64_t blamed_ms;     /* since when the broken links have pointed to it, or 0 */
     uint64_t busy_until_ms; /* until then, its load explains why its disks are slow */
+    uint64_t overloaded_until_ms; /* until then, its disks do not count as fast */
     /* During a review: */
     uint32_t broken; /* its links to the servers that are not chosen */
     bool is_reported, is_blamed;
@@ -72,15 +73,15 @@ struct session {
     bool reports_needs_out, supports_moves, supports_shards, backfills_per_disk;
     bool shards_listed; /* it has reported all its shard files */
     bool pinged, silent;
-    uint64_t pinged_ms, ping_took_ms; /* when the last Ping began, and how long the last one with a response took */
+    bool is_suspected;  /* a peer's report waits for that Ping */
+    uint64_t pinged_ms; /* when the last one began */
     uint64_t silent_ms; /* when `silent` last became true */
     bool was_faulty; /* a report has suggested that at some time */
     bool has_wrong_clock;
     enum exclusion exclusion;
     bool is_journal_dir_exempt; /* from that */
     uint32_t ordered_volume_id; /* one whose replica it was told to take out of service because of that, or 0 */
-    uint64_t ordered_ms;
-    bool ignores_orders; /* that order is overdue, so it gets no lease */
+    bool owes_step_down;        /* a tick has found such an order, so it gets no lease */
     bool dropping;    /* legacy server: a VolumeDelete is in flight */
     uint64_t drop_ms; /* no VolumeDelete before this time */
     LIST_HEAD(, replica_note) notes;
@@ -176,6 +177,7 @@ struct controller {
         uint64_t called_ms;
     } faulty_gateways[GATEWAY_SERVICES];
     bool has_faulty_gateway; /* in `gateways` */
+    char excluded_servers[REGISTER_EXCLUDED_MAX]; /* verdict_list_excluded_servers() */
     uint32_t last_move_id;
     struct unavailable_volumes unavailable;
     uint64_t unavailable_epoch; /* the leader_epoch of that list */

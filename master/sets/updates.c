@@ -428,7 +428,7 @@ static bool may_grant_lease(struct session *a)
 {
     struct controller *k = a->controller;
 
-    if (a->heartbeat == a->acked_heartbeat || !a->listed || a->silent || a->ignores_orders || k->short_of_memory ||
+    if (a->heartbeat == a->acked_heartbeat || !a->listed || a->silent || a->owes_step_down || k->short_of_memory ||
         (k->rules && !a->briefed))
         return false;
     for (uint32_t i = 0; i < a->location_count; i++)

@@ -105,6 +105,16 @@ bool verdict_on_master(const struct master_server *m, const char *address, struc
     return a != NULL && links_takes_all_roles(a) && verdict_on_server(m, a->node, out);
 }
 
+bool verdict_finds_master_unsteady(const struct master_server *m, const char *address)
+{
+    const struct session *a = node_roles_find(m->controller, OWN_MASTER, address);
+
+    if (a == NULL || a->links.cause == VERDICT_NONE)
+        return false;
+    return hold_down_is_on(&a->links.hold_down, m->controller->ticked_ms) ||
+           (a->links.evidence.is_current && a->links.evidence.kind == DFS_PB__PEER_FAULT_KIND__PEER_FAULT_KIND_PACKET_LOSS);
+}
+
 static bool verdict_on_lone_gateway(const struct controller *k, const struct linked_gateway *g, struct verdict *out)
 {
     if (g == NULL || !g->is_faulty)
@@ -141,6 +151,11 @@ bool verdict_next_lone_gateway(const struct master_server *m, uint32_t *cursor, 
             return verdict_on_lone_gateway(k, g, out);
     }
     return false;
+}
+
+void verdict_list_excluded_servers(const struct master_server *m, char urls[REGISTER_EXCLUDED_MAX])
+{
+    (void)snprintf(urls, REGISTER_EXCLUDED_MAX, "%s", m->controller->excluded_servers);
 }
 
 bool verdict_leader_is_cut_off(const struct master_server *m)

@@ -40,8 +40,12 @@ struct verdict {
 bool verdict_on_server(const struct master_server *m, const struct data_node *n, struct verdict *out);
 bool verdict_on_master(const struct master_server *m, const char *address, struct verdict *out);
 bool verdict_on_gateway(const struct master_server *m, const char *address, struct verdict *out);
+/* Whether the node of that master is held down or loses packets, so that requests to it succeed, but may each take seconds. */
+bool verdict_finds_master_unsteady(const struct master_server *m, const char *address);
 /* Fills in the next faulty gateway that has no volume server beside it.  *cursor starts at 0.  Returns false after the last. */
 bool verdict_next_lone_gateway(const struct master_server *m, uint32_t *cursor, struct verdict *out);
+/* Copies the URLs of the running servers that get no new data because their work fails, separated by commas, as far as they fit. */
+void verdict_list_excluded_servers(const struct master_server *m, char urls[REGISTER_EXCLUDED_MAX]);
 /* Whether this leader has lost more than half of the volume servers that are known to run, or several of which no other host
  * complains, so that its own node is the likely cause. */
 bool verdict_leader_is_cut_off(const struct master_server *m);

@@ -201,6 +201,7 @@ static const struct field response_fields[] = {
     FIELD(journal_message, space.expects_servers, "expectsServers", FLAG),
     FIELD(journal_message, is_new_cluster, "newCluster", FLAG),
     FIELD(journal_message, excluded_gateways, "excludedGateways", TEXT),
+    FIELD(journal_message, excluded_servers, "excludedServers", TEXT),
     {0},
 };
 

@@ -123,6 +123,8 @@ struct journal_message {
     /* After a RENEW or a TAKE of a partition: the addresses of the service's gateways that the leader has excluded, separated by
      * commas.  If the call was rejected for that reason, with DFS_EBUSY, the caller is among them and `error` has the evidence. */
     char excluded_gateways[REGISTER_EXCLUDED_MAX];
+    /* After any RENEW: the URLs of the faulty volume servers that get no new data, likewise. */
+    char excluded_servers[REGISTER_EXCLUDED_MAX];
 };
 
 /* Appends the form; out->failed reports failure. */

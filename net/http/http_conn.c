@@ -502,6 +502,7 @@ static struct http_conn *conn_new(struct http_lane *lane, const struct sockaddr_
         return NULL;
     }
     c->lane = lane;
+    c->opened_ms = loop_now_ms(lane->loop);
     c->row = row;
     c->standing = lane_has_budget(lane) ? STANDING_NEW : STANDING_AUTHORIZED;
     copy_peer(c, peer);

@@ -163,6 +163,7 @@ struct http_conn {
     uint64_t charged_bytes;
     struct http_conn *ready_next;
     struct http_exchange *x; /* NULL between requests */
+    uint64_t opened_ms;
     uint64_t since_ms;       /* when it joined its queue */
     uint64_t arrived;        /* of the reply under way, when it joined WAIT_WRITE */
     uint64_t first_byte_ns;  /* of the head in the buffer */

@@ -118,6 +118,11 @@ int http_req_fd(const struct http_req *r)
     return mux_carrier(&r->conn->sock)->fd;
 }
 
+uint64_t http_req_connected_ms(const struct http_req *r)
+{
+    return r->conn->opened_ms;
+}
+
 const struct sockaddr_storage *http_req_peer_addr(const struct http_req *r)
 {
     struct http_exchange *x = (struct http_exchange *)r; /* a cache behind the caller's view */

@@ -172,6 +172,8 @@ struct bytes http_req_id(struct http_req *r);
 int http_req_keep_trailers(struct http_req *r);
 /* From on_end on: the value of the first trailer with that name (any case), or BYTES_NONE.  Valid until on_close returns. */
 struct bytes http_req_trailer(struct http_req *r, const char *name);
+/* When the request's connection was accepted, as a time of loop_now_ms(). */
+uint64_t http_req_connected_ms(const struct http_req *r);
 /* The connection's socket, to ask for its local address. */
 int http_req_fd(const struct http_req *r);
 /* Peer address as text, without port. */

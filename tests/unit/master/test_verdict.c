@@ -36,6 +36,7 @@ static void spend(struct hold_down *h, bool is_failing, uint32_t ms)
 /* Returns how long the node then stays out. */
 static uint64_t fail_once(struct hold_down *h)
 {
+    spend(h, false, HOLD_DOWN_SETTLE_MS);
     spend(h, true, 2000);
     uint64_t recovered_ms = now_ms;
 
@@ -56,12 +57,25 @@ static void test_the_time_doubles_with_each_relapse(void **state)
     assert_int_equal(fail_once(&h), 0);
 }
 
+static void test_the_aftermath_of_an_outage_is_no_relapse(void **state)
+{
+    struct hold_down h = {0};
+
+    (void)state;
+    assert_int_equal(fail_once(&h), 0);
+    spend(&h, true, HOLD_DOWN_SETTLE_MS - 1000);
+    spend(&h, false, 2000);
+    assert_false(hold_down_is_on(&h, now_ms));
+    assert_int_equal(fail_once(&h), HOLD_DOWN_MIN_MS);
+}
+
 static void test_a_flapping_node_stays_out_and_returns_soon_after(void **state)
 {
     struct hold_down h = {0};
 
     (void)state;
     assert_int_equal(fail_once(&h), 0);
+    spend(&h, false, HOLD_DOWN_SETTLE_MS);
     for (int round = 0; round < 100; round++) {
         spend(&h, true, 2000);
         spend(&h, false, 8000);
@@ -194,6 +208,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup(test_the_time_doubles_with_each_relapse, begin),
+        cmocka_unit_test_setup(test_the_aftermath_of_an_outage_is_no_relapse, begin),
         cmocka_unit_test_setup(test_a_flapping_node_stays_out_and_returns_soon_after, begin),
         cmocka_unit_test_setup(test_an_early_end_keeps_the_history, begin),
         cmocka_unit_test_setup(test_who_is_faulty, begin),
