@@ -40,18 +40,25 @@ static uint64_t hash_of(const struct sockaddr *host)
     return hash_of_v4(v4->sin_addr.s_addr, v4->sin_port);
 }
 
+void host_times_advance_key(struct host_times *t, uint64_t hash, uint64_t at_ms)
+{
+    if (at_ms > host_times_get_key(t, hash))
+        atomic_store_explicit(&t->slots[hash % HOST_TIMES_SLOTS], (hash & ~TIME_MASK) | (at_ms & TIME_MASK), memory_order_relaxed);
+}
+
+uint64_t host_times_get_key(const struct host_times *t, uint64_t hash)
+{
+    uint64_t slot = atomic_load_explicit(&t->slots[hash % HOST_TIMES_SLOTS], memory_order_relaxed);
+
+    return (slot & ~TIME_MASK) == (hash & ~TIME_MASK) ? slot & TIME_MASK : 0;
+}
+
 void host_times_advance(struct host_times *t, const struct sockaddr *host, uint64_t at_ms)
 {
-    uint64_t hash = hash_of(host);
-
-    if (at_ms > host_times_get(t, host))
-        atomic_store_explicit(&t->slots[hash % HOST_TIMES_SLOTS], (hash & ~TIME_MASK) | (at_ms & TIME_MASK), memory_order_relaxed);
+    host_times_advance_key(t, hash_of(host), at_ms);
 }
 
 uint64_t host_times_get(const struct host_times *t, const struct sockaddr *host)
 {
-    uint64_t hash = hash_of(host);
-    uint64_t slot = atomic_load_explicit(&t->slots[hash % HOST_TIMES_SLOTS], memory_order_relaxed);
-
-    return (slot & ~TIME_MASK) == (hash & ~TIME_MASK) ? slot & TIME_MASK : 0;
+    return host_times_get_key(t, hash_of(host));
 }

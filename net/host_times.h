@@ -16,5 +16,8 @@ struct host_times {
 void host_times_advance(struct host_times *t, const struct sockaddr *host, uint64_t at_ms);
 /* Returns the host's time, or 0. */
 uint64_t host_times_get(const struct host_times *t, const struct sockaddr *host);
+/* The same for a table whose owner tells its entries apart by a hash of its own, in which all bits are well mixed. */
+void host_times_advance_key(struct host_times *t, uint64_t hash, uint64_t at_ms);
+uint64_t host_times_get_key(const struct host_times *t, uint64_t hash);
 
 #endif

@@ -10,6 +10,7 @@
 #include "gateway/journal/injected_bugs.h"
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/client/excluded_servers.h"
 #include "net/client/timing.h"
 
 #define BLOB_IDS 256u                /* few, because a successor deletes all that are open */
@@ -66,6 +67,8 @@ static bool is_fresh(const struct journal *j, const struct range *r)
     if (r->supply == SUPPLY_SSD && r->bytes > 0 && journal_now_ms(j) >= r->assigned_ms + SSD_RANGE_MS)
         return false;
     if (r->supply == RANGE_LARGE_RECORDS && r->plan_version != j->writer.plan.version)
+        return false;
+    if (excluded_servers_has_since(r->server, r->assigned_ms))
         return false;
     if (r->may_be_far && r->bytes > 0 && writer_should_return_to_site(&j->writer, r->assigned_ms))
         return false;

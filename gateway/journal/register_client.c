@@ -7,7 +7,9 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/client/excluded_servers.h"
 #include "net/clock/cluster_clock.h"
+#include "net/sys/clock.h"
 #include "net/wrong_clocks.h"
 
 struct register_exchange {
@@ -63,6 +65,7 @@ static int take_response(struct register_call *call, int status, struct bytes bo
     if (call->op == REGISTER_RENEW) {
         memcpy(call->requests, m.requests, sizeof call->requests);
         call->request_count = m.request_count;
+        excluded_servers_note(m.excluded_servers, clock_mono_ms());
     }
     call->page_count = m.page_count;
     if (call->op != REGISTER_REBUILD_PUT) /* its caller repeats it with the same names */

@@ -11,6 +11,7 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/client/excluded_servers.h"
 #include "net/client/timing.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
@@ -127,7 +128,7 @@ static bool is_old(const struct open_grant *g)
         return true;
     if (g->may_be_far && writer_should_return_to_site(g->supply->target->writer, g->opened_ms))
         return true;
-    return now_ms(g->supply) - g->opened_ms >= clock_interval_ms(USABLE_MS);
+    return excluded_servers_has_since(g->server, g->opened_ms) || now_ms(g->supply) - g->opened_ms >= clock_interval_ms(USABLE_MS);
 }
 
 /* Whether it needs no successor yet. */

@@ -1,0 +1,16 @@
+/* When the leader has last told this process that a volume server is faulty, and gets no new data (master/sets/verdict.h).
+ *
+ * A writer keeps ids for up to a minute, and each names a primary.  Its own failures make it drop those of a dead server, but
+ * writes to a server that half works may go on succeeding, each after many seconds.  So it also replaces the ids that are older
+ * than this time.  Times are those of clock_mono_ms().  Any thread. */
+#ifndef DFS_NET_CLIENT_EXCLUDED_SERVERS_H
+#define DFS_NET_CLIENT_EXCLUDED_SERVERS_H
+
+#include "net/addr.h"
+
+/* Takes the servers' URLs, separated by commas.  Malformed ones are ignored. */
+void excluded_servers_note(const char *urls, uint64_t now_ms);
+/* Whether the server has been named after that time. */
+bool excluded_servers_has_since(const struct addr *server, uint64_t since_ms);
+
+#endif
