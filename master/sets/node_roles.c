@@ -82,7 +82,7 @@ bool node_roles_excludes_gateway(const struct controller *k, enum gateway_servic
     return k->faulty_gateways[service].are_excluded && faulty_gateways_has(&k->faulty_gateways[service], address);
 }
 
-static bool was_faulty_lately(const struct session *a)
+bool node_roles_was_faulty_lately(const struct session *a)
 {
     return a->links.faulty_ms != 0 && a->controller->ticked_ms < a->links.faulty_ms + UNHEARD_MAX_MS;
 }
@@ -113,7 +113,7 @@ static void list_excluded_servers(struct controller *k)
 
         if (a == NULL || a->links.cause == VERDICT_NONE || a->links.cause == VERDICT_SLOW || a->links.cause == VERDICT_CLOCK)
             continue;
-        if (was_faulty_lately(a) && (a->exclusion > EXCLUSION_TENTATIVE || !session_is_responsive(a)))
+        if (node_roles_was_faulty_lately(a) && (a->exclusion > EXCLUSION_TENTATIVE || !session_is_responsive(a)))
             (void)append(k->excluded_servers, n->url);
     }
 }
@@ -132,7 +132,7 @@ static void list_faulty(struct controller *k, enum gateway_service service)
             continue;
         if (!links_takes_all_roles(n->session))
             healthy += session_is_responsive(n->session);
-        else if (was_faulty_lately(n->session))
+        else if (node_roles_was_faulty_lately(n->session))
             faulty += add_faulty(f, address);
     }
     bool has_healthy = healthy > 0;

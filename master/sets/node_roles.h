@@ -13,6 +13,8 @@ const struct session *node_roles_find(const struct controller *k, enum own_daemo
 uint64_t node_roles_master_incarnation(const struct raft_view *view, const struct data_node *n);
 /* Whether the server's heartbeats arrive, or the master in the process that has sent the last ones is up. */
 bool node_roles_is_running(const struct session *a);
+/* Whether it was known both to run and to be faulty within the last few seconds. */
+bool node_roles_was_faulty_lately(const struct session *a);
 /* A gateway in the server's process that its peers have shown to be faulty, or NULL.  Valid until the next review. */
 const struct linked_gateway *node_roles_faulty_gateway(const struct session *a);
 /* Whether the leader gives that gateway no lease. */

@@ -79,6 +79,15 @@ static void describe_server(const struct session *a, struct verdict *out)
     }
 }
 
+/* Such a node is often not heard for some seconds, which then does not mean that it has stopped. */
+static bool is_unsteady(const struct session *a)
+{
+    const struct server_links *l = &a->links;
+
+    return hold_down_is_on(&l->hold_down, a->controller->ticked_ms) ||
+           (l->evidence.is_current && l->evidence.kind == DFS_PB__PEER_FAULT_KIND__PEER_FAULT_KIND_PACKET_LOSS);
+}
+
 bool verdict_on_server(const struct master_server *m, const struct data_node *n, struct verdict *out)
 {
     const struct session *a = n->session;
@@ -88,7 +97,7 @@ bool verdict_on_server(const struct master_server *m, const struct data_node *n,
     if (out == NULL)
         return true;
     *out = (struct verdict){.cause = a->links.cause,
-                            .is_running = node_roles_is_running(a),
+                            .is_running = node_roles_is_running(a) || (is_unsteady(a) && node_roles_was_faulty_lately(a)),
                             .is_excluded_from_writes = a->exclusion != EXCLUSION_NONE || !session_is_responsive(a)};
     SAY(out->node, "%s", n->url);
     describe_server(a, out);
@@ -109,10 +118,7 @@ bool verdict_finds_master_unsteady(const struct master_server *m, const char *ad
 {
     const struct session *a = node_roles_find(m->controller, OWN_MASTER, address);
 
-    if (a == NULL || a->links.cause == VERDICT_NONE)
-        return false;
-    return hold_down_is_on(&a->links.hold_down, m->controller->ticked_ms) ||
-           (a->links.evidence.is_current && a->links.evidence.kind == DFS_PB__PEER_FAULT_KIND__PEER_FAULT_KIND_PACKET_LOSS);
+    return a != NULL && a->links.cause != VERDICT_NONE && is_unsteady(a);
 }
 
 static bool verdict_on_lone_gateway(const struct controller *k, const struct linked_gateway *g, struct verdict *out)

@@ -33,16 +33,18 @@ static void spend(struct hold_down *h, bool is_failing, uint32_t ms)
         hold_down_note(h, is_failing, now_ms);
 }
 
-/* Returns how long the node then stays out. */
+/* Returns how long the node then stays out, and lets it work until its connections have settled. */
 static uint64_t fail_once(struct hold_down *h)
 {
-    spend(h, false, HOLD_DOWN_SETTLE_MS);
     spend(h, true, 2000);
     uint64_t recovered_ms = now_ms;
 
     for (hold_down_note(h, false, now_ms); hold_down_is_on(h, now_ms); now_ms += TICK_MS)
         hold_down_note(h, false, now_ms);
-    return now_ms - recovered_ms;
+    uint64_t out_ms = now_ms - recovered_ms;
+
+    spend(h, false, HOLD_DOWN_SETTLE_MS);
+    return out_ms;
 }
 
 static void test_the_time_doubles_with_each_relapse(void **state)
@@ -62,7 +64,8 @@ static void test_the_aftermath_of_an_outage_is_no_relapse(void **state)
     struct hold_down h = {0};
 
     (void)state;
-    assert_int_equal(fail_once(&h), 0);
+    spend(&h, true, 2000);
+    spend(&h, false, 500);
     spend(&h, true, HOLD_DOWN_SETTLE_MS - 1000);
     spend(&h, false, 2000);
     assert_false(hold_down_is_on(&h, now_ms));
@@ -75,7 +78,6 @@ static void test_a_flapping_node_stays_out_and_returns_soon_after(void **state)
 
     (void)state;
     assert_int_equal(fail_once(&h), 0);
-    spend(&h, false, HOLD_DOWN_SETTLE_MS);
     for (int round = 0; round < 100; round++) {
         spend(&h, true, 2000);
         spend(&h, false, 8000);
