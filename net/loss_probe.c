@@ -18,6 +18,10 @@
 #define REPEATED_MS 1000u /* TCP has then sent its request again */
 #define REST_MS     1000u /* between two tests, because a peer that is merely busy is suspected all the time */
 
+#define RETRANSMISSION_MS 190u /* TCP waits 200 ms at least, by a coarse clock */
+#define SLOW_CALLS        2u   /* the first may have needed a new connection */
+#define QUICK_CALLS       20u
+
 _Static_assert(RUN_COUNTED < LOSSY_POINTS / LOSS_POINTS, "one interruption must not make a link lossy");
 _Static_assert(LOSS_TRIALS_MAX > LOST_MS / LOSS_PROBE_STEP_MS, "the trials that are pending together must fit");
 
@@ -65,19 +69,29 @@ static bool begin_trial(struct loss_probe *p, uint64_t now_ms)
     return fd != -1;
 }
 
-void loss_probe_start(struct loss_probe *p, const struct addr *to, uint64_t now_ms)
+void loss_probe_start(struct loss_probe *p, const union addr_socket *to, uint64_t now_ms)
 {
-    struct addr_sockets sockets;
-
-    if (p->is_running || (p->ended_ms != 0 && now_ms < p->ended_ms + REST_MS) || addr_sockets(to, false, &sockets) != 0)
+    if (p->is_running || (p->ended_ms != 0 && now_ms < p->ended_ms + REST_MS))
         return;
-    p->to = sockets.v[sockets.first];
-    p->is_running = true;
+    *p = (struct loss_probe){.is_running = true, .to = *to};
+}
+
+void loss_probe_note_call(struct loss_probe *p, uint64_t took_ms)
+{
+    bool is_slow = took_ms >= RETRANSMISSION_MS;
+
+    p->slow_calls += is_slow && p->slow_calls < SLOW_CALLS;
+    p->quick_calls_in_a_row = is_slow ? 0 : p->quick_calls_in_a_row + 1;
+}
+
+bool loss_probe_has_verdict(const struct loss_probe *p)
+{
+    return p->score.is_lossy && p->slow_calls == SLOW_CALLS;
 }
 
 void loss_probe_step(struct loss_probe *p, uint64_t now_ms)
 {
-    bool goes_on = true;
+    bool goes_on = p->quick_calls_in_a_row < QUICK_CALLS;
 
     if (!p->is_running)
         return;

@@ -9,6 +9,9 @@
  * link.  Only the beginning of a run of losses counts, so that one interruption is not taken for a lossy link.  A late success
  * shows a long queue, in which the others may merely wait, and clears the score.
  *
+ * A firewall or a full accept queue may drop only new connections.  So the verdict also needs calls on an established connection
+ * that were slow, and a run of quick ones ends the test.
+ *
  * Times are readings of the monotonic clock.  One thread at a time. */
 #ifndef DFS_NET_LOSS_PROBE_H
 #define DFS_NET_LOSS_PROBE_H
@@ -33,12 +36,13 @@ struct loss_score {
 /* Counts the next trial.  Returns false when the test is over, because the link is sound or is down altogether.  Pure. */
 bool loss_score_add(struct loss_score *s, enum trial_result result);
 
-/* Embedded, and zeroed before use.  The owner may read is_running and score.is_lossy. */
+/* Embedded, and zeroed before use.  The owner may read is_running. */
 struct loss_probe {
     bool is_running;
     struct loss_score score;
     union addr_socket to;
     uint64_t ended_ms;
+    uint32_t slow_calls, quick_calls_in_a_row;
     uint32_t count;
     struct loss_trial {
         int fd; /* while it is pending */
@@ -48,8 +52,12 @@ struct loss_probe {
     } trials[LOSS_TRIALS_MAX]; /* the oldest first */
 };
 
-/* Begins a test of the link to that address, unless one is running or has just ended, or the host is not numeric. */
-void loss_probe_start(struct loss_probe *p, const struct addr *to, uint64_t now_ms);
+/* Begins a test of the link to that address, unless one is running or has just ended. */
+void loss_probe_start(struct loss_probe *p, const union addr_socket *to, uint64_t now_ms);
+/* A small call to that address has ended after so long.  The owner makes a few of them each second while the test runs. */
+void loss_probe_note_call(struct loss_probe *p, uint64_t took_ms);
+/* Whether the running test has found the link lossy. */
+bool loss_probe_has_verdict(const struct loss_probe *p);
 /* Call it every LOSS_PROBE_STEP_MS.  It does nothing unless a test is running. */
 void loss_probe_step(struct loss_probe *p, uint64_t now_ms);
 /* Ends the test without a verdict, and closes its connections. */

@@ -104,16 +104,18 @@ static bool add_faulty(struct faulty_gateways *f, const char *address)
     return !faulty_gateways_has(f, address) && append(f->addresses, address);
 }
 
-/* A server that is known to have ended is left out, so that those which are gone do not fill the list. */
+/* Only servers that no assign names, or their ids would be replaced again and again.  Those that have ended must not fill the list.
+ */
 static void list_excluded_servers(struct controller *k)
 {
     k->excluded_servers[0] = '\0';
     TOPOLOGY_FOREACH_NODE (n, k->topology) {
         const struct session *a = n->session;
 
-        if (a == NULL || a->links.cause == VERDICT_NONE || a->links.cause == VERDICT_SLOW || a->links.cause == VERDICT_CLOCK)
+        if (a == NULL || k->is_cut_off || a->links.cause == VERDICT_NONE || a->links.cause == VERDICT_SLOW ||
+            a->links.cause == VERDICT_CLOCK)
             continue;
-        if (node_roles_was_faulty_lately(a) && (a->exclusion > EXCLUSION_TENTATIVE || !session_is_responsive(a)))
+        if (node_roles_was_faulty_lately(a) && (a->exclusion > EXCLUSION_TENTATIVE || a->silent || !n->up))
             (void)append(k->excluded_servers, n->url);
     }
 }

@@ -88,7 +88,8 @@ void session_review_links(struct controller *k)
 static void on_pinged(void *arg, enum grpc_status status, struct bytes message, const ProtobufCMessage *response)
 {
     struct session *a = arg;
-    bool silent = replica_call_is_lost(status);
+    /* Without a peer's complaint, a late response from a server whose heartbeats arrive may only show a full link. */
+    bool silent = replica_call_is_lost(status) && (a->is_suspected || a->silent || a->heartbeat_ms < a->pinged_ms);
 
     (void)message;
     (void)response;
@@ -96,7 +97,9 @@ static void on_pinged(void *arg, enum grpc_status status, struct bytes message, 
         return;
     if (silent != a->silent)
         log_at(silent ? LOG_WARNING : LOG_INFO, "volume server %s %s", a->node->url,
-               silent ? "responds neither to a peer nor to this master" : "responds again");
+               !silent          ? "responds again"
+               : a->is_suspected ? "responds neither to a peer nor to this master"
+                                 : "responds to this master no longer");
     if (silent && !a->silent)
         a->silent_ms = loop_now_ms(a->controller->loop);
     a->pinged = a->is_suspected = false;

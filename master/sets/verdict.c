@@ -30,8 +30,8 @@ static void describe_hold_down(const struct hold_down *h, const struct evidence 
 
 static void describe_gateway(const struct linked_gateway *g, struct verdict *out)
 {
-    out->cause = g->hold_down.is_failing ? VERDICT_FAILED_WORK : VERDICT_HELD_DOWN;
-    if (g->hold_down.is_failing)
+    out->cause = g->hold_down.is_failing || g->hold_down.time_ms == 0 ? VERDICT_FAILED_WORK : VERDICT_HELD_DOWN;
+    if (out->cause == VERDICT_FAILED_WORK)
         describe_evidence(&g->evidence, out);
     else
         describe_hold_down(&g->hold_down, &g->evidence, out);

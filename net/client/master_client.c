@@ -341,7 +341,7 @@ static bool ask_after_rejection(struct master_question *q)
     }
     q->unanswered = 0;
     next_master(q);
-    bool are_others_slow = q->silent != 0 && q->silent == m->master_count - 1 && q->sends == m->master_count;
+    bool are_others_slow = q->silent != 0 && q->silent == m->master_count - 1 && q->sends < 2 * m->master_count;
 
     if (q->sends >= m->master_count && m->postponing == 0 && !are_others_slow)
         return false;

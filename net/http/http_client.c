@@ -558,6 +558,17 @@ bool http_client_is_unreached(struct http_client *c, const struct addr *name)
     return peer_get(c, name, &peer) == 0 && peer->is_unreached;
 }
 
+int http_client_socket_of(struct http_client *c, const struct addr *name, union addr_socket *out)
+{
+    struct client_peer *peer;
+    int rc = peer_get(c, name, &peer);
+
+    if (rc != 0 || peer->to.count == 0)
+        return rc != 0 ? rc : DFS_ENOTFOUND;
+    *out = peer->to.v[peer->to.first];
+    return 0;
+}
+
 bool http_client_is_tls_rejected(struct http_client *c, const struct addr *name)
 {
     struct client_peer *peer;

@@ -126,6 +126,8 @@ void http_call_cancel(struct http_call *call);
 /* Makes new connections to `name` go to the addresses in `numeric`, a copy of it after addr_look_up().  DFS_EINVAL: `numeric` is
  * not numeric, or its port is 0; DFS_EBUSY; DFS_ENOMEM. */
 int http_client_set_address(struct http_client *c, const struct addr *name, const struct addr *numeric);
+/* The address to which the next connection to `name` goes first.  DFS_ENOTFOUND: it is not resolved; DFS_EBUSY; DFS_ENOMEM. */
+int http_client_socket_of(struct http_client *c, const struct addr *name, union addr_socket *out);
 /* Whether the last attempt to connect to `name` has failed, or is still in progress.  Loop thread. */
 bool http_client_is_unreached(struct http_client *c, const struct addr *name);
 

@@ -120,7 +120,7 @@ static DfsPb__PeerFaultKind describe_writes(const struct probe *p, char detail[D
 static bool describe(struct probe *p)
 {
     p->detail[0] = '\0';
-    if (p->loss.score.is_lossy) { /* it explains every other failure */
+    if (loss_probe_has_verdict(&p->loss)) { /* it explains every other failure */
         p->kind = DFS_PB__PEER_FAULT_KIND__PEER_FAULT_KIND_PACKET_LOSS;
     } else if (p->verdict != 0) {
         p->kind = p->verdict == DFS_EDENIED ? DFS_PB__PEER_FAULT_KIND__PEER_FAULT_KIND_WRONG_KEY
@@ -196,7 +196,8 @@ static bool are_failures_explained(const struct probe *p)
     if (p->obstacle == OBSTACLE_FAULT)
         return false;
     return p->verdict != 0 || p->obstacle != OBSTACLE_NONE || p->writes.is_admitted || drops_large_packets(p) ||
-           p->loss.score.is_lossy || slow_links_server_heard_ms(address_of(p)) + PEER_PROBE_MS > loop_now_ms(p->all->loop);
+           loss_probe_has_verdict(&p->loss) ||
+           slow_links_server_heard_ms(address_of(p)) + PEER_PROBE_MS > loop_now_ms(p->all->loop);
 }
 
 static void judge_writes(struct probe *p)
@@ -310,6 +311,7 @@ static void take_obstacle(struct probe *p)
 
 static void end_probe(struct probe *p, int rc)
 {
+    loss_probe_note_call(&p->loss, age_ms(p));
     if (rc == 0) {
         p->took_ms = (uint32_t)age_ms(p);
         take_obstacle(p);
@@ -444,6 +446,7 @@ static void follow_location(struct link_probes *all, const struct member_locatio
     bool is_wanted = has_failed || location->stopped;
     /* Servers that never return must leave room for the others. */
     uint32_t limit = has_failed ? SUSPECTED_PEERS_MAX : SUSPECTED_PEERS_MAX / 2;
+    union addr_socket to;
 
     if (is_wanted && all->suspects < limit) {
         if (p == NULL)
@@ -458,8 +461,8 @@ static void follow_location(struct link_probes *all, const struct member_locatio
     p->doubts_key |= atomic_exchange(&c->writes.rejects_key, false);
     p->is_wanted |= is_wanted;
     p->is_running |= !location->stopped;
-    if (has_failed && p->is_suspect)
-        loss_probe_start(&p->loss, address_of(p), loop_now_ms(all->loop));
+    if (has_failed && p->is_suspect && http_client_socket_of(all->http, address_of(p), &to) == 0)
+        loss_probe_start(&p->loss, &to, loop_now_ms(all->loop));
 }
 
 static void follow_locations(struct link_probes *all)

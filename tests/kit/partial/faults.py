@@ -34,7 +34,7 @@ def port(t: 'Trial') -> Steps:
     for node in targets:
         number = node.cluster_ports().get(name, simulation.LISTENING_PORTS)
         simulation.drop_packets(None if direction == 'in' else t.victim.host, node.host, number)
-    t.evidence = 'port|connect|reach' if name == 'all' else '|'.join(str(node.cluster_ports()[name]) for node in targets)
+    t.evidence = r'\bport\b|connect|reach' if name == 'all' else '|'.join(str(node.cluster_ports()[name]) for node in targets)
     yield
 
 
@@ -44,7 +44,7 @@ def mtu(t: 'Trial') -> Steps:
         simulation.limit_packet_size(None, t.victim.host)
     if variant != 'in':
         simulation.limit_packet_size(t.victim.host, None)
-    t.evidence = 'MTU|packets'
+    t.evidence = 'large (ones|packets)'
     yield
 
 

@@ -26,7 +26,7 @@ from kit.life.clients import DISK, FILE_SYSTEM
 from kit.network import Network
 from kit.partial.clients import BUCKETS, STALL_S, Blobs, Guest, Mount, Objects, Timed
 from kit.partial.faults import FAULTS, Fault, own_key_directory
-from kit.partial.harmless import HARMLESS
+from kit.partial.harmless import HARMLESS, rolling_restart
 from kit.partial.site import PartialNode, PartialSite
 from kit.security.deployment import secured
 from kit.system import preload
@@ -200,7 +200,8 @@ class Trial:
         beginnings = [' '.join(re.split(r'\n\n|  Consequences:', text)[:2]) for status, text in statuses if status in (1, 2)]
         self.c.equal('it begins with the victim', [x[:300] for x in beginnings if re.findall(ADDRESS, x)[:1] != [self.victim.host]], [])
         if self.evidence and beginnings and self.victim.is_alive():
-            self.c.ok('it names the evidence', re.search(self.evidence, beginnings[-1]), f'{self.evidence} is not in {beginnings[-1]!r}')
+            cause = re.sub(r'To do:.*', '', beginnings[-1])  # advice lists what else might be wrong
+            self.c.ok('it names the evidence', re.search(self.evidence, cause), f'{self.evidence} is not in {cause!r}')
 
     def turn_off(self) -> None:
         self.site.enter(f'{self.victim} is turned off')
@@ -274,7 +275,9 @@ class Trial:
         if self.leader:
             self.check_leader()
         lines = [line for node, length in lengths.items() for line in node.log_text()[length:].splitlines()]
-        self.c.equal('nobody is excluded', [line for line in lines if ' is excluded' in line][:3], [])
+        self.c.equal('nobody is excluded', [line for line in lines if re.search(' is excluded|has excluded it', line)][:3], [])
+        if event is not rolling_restart:
+            self.c.equal('no replica leaves its set', [line for line in lines if 'left the replica set' in line][:3], [])
 
     # ---- the data ----
 

@@ -110,6 +110,22 @@ static void a_long_queue_is_no_loss(void **state)
     }
 }
 
+static void lost_connection_requests_alone_are_no_verdict(void **state)
+{
+    struct loss_probe p = {.is_running = true, .score.is_lossy = true};
+
+    (void)state;
+    loss_probe_note_call(&p, 1000);
+    loss_probe_note_call(&p, 1);
+    assert_false(loss_probe_has_verdict(&p));
+    loss_probe_note_call(&p, 210);
+    assert_true(loss_probe_has_verdict(&p));
+    for (int i = 0; i < 20; i++)
+        loss_probe_note_call(&p, 1);
+    loss_probe_step(&p, 1);
+    assert_false(p.is_running || loss_probe_has_verdict(&p));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -119,6 +135,7 @@ int main(void)
         cmocka_unit_test(one_interruption_is_no_loss_however_long),
         cmocka_unit_test(a_link_that_is_down_every_other_second_is_lossy),
         cmocka_unit_test(a_long_queue_is_no_loss),
+        cmocka_unit_test(lost_connection_requests_alone_are_no_verdict),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
