@@ -723,6 +723,7 @@ int config_finish(struct config *c, int cmd)
         c->tool.sets_iops = config_given(c, "iops", IN(NBD_SET));
     }
     if (cmd == CMD_S3_BUCKET) {
+        c->tool.sets_trash_requests = config_given(c, "trashRequests", IN(S3_BUCKET));
         c->tool.sets_public = config_given(c, "public", IN(S3_BUCKET));
         c->tool.sets_quota = config_given(c, "quota", IN(S3_BUCKET));
     }

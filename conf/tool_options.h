@@ -37,6 +37,7 @@ struct tool_options {
     uint32_t list_depth;             /* restore: -depth, or 0 */
     bool is_admin, may_create;       /* s3 key new */
     const char *trust, *issuer, *audience, *subject, *jwks, *issuer_ca; /* s3 role; "" if not given */
+    bool trash_requests, sets_trash_requests; /* s3 bucket */
     bool is_public, sets_public, sets_quota; /* s3 bucket */
     const char *storage_class;               /* s3 bucket */
     const char *file_system;                 /* s3 bucket: -fs, or "" */

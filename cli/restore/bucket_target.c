@@ -28,7 +28,7 @@ static S3__Bucket settings_of(const struct bucket_copy *b)
     S3__Bucket settings = *b->source;
 
     settings.may_lack_names = false;
-    settings.n_other_collections = 0;
+    settings.n_other_collections = settings.n_earlier_policies = 0;
     if (bucket_copy_renames(b)) {
         settings.acl = S3__ACL__PRIVATE;
         settings.public_get = false;
@@ -210,6 +210,8 @@ static int apply_settings(const struct creation *c, S3__Result **out)
         set.setting = (S3__Setting)s3__setting__descriptor.values[i].value;
         if (set.setting == S3__SETTING__VERSIONING && c->settings->versioning == S3__VERSIONING__OFF)
             continue;
+        if (set.setting == S3__SETTING__TRASH_REQUESTS && !c->settings->denies_trash_requests)
+            continue;
         if (set.setting == S3__SETTING__LOCK && !c->settings->lock_enabled)
             continue;
         if (set.setting == S3__SETTING__COLLECTIONS && c->settings->n_collections == 0)
@@ -256,6 +258,8 @@ static void warn_if_settings_differ(const struct creation *c)
     c->settings->entry = c->copy->target->entry;
     c->settings->other_collections = c->copy->target->other_collections;
     c->settings->n_other_collections = c->copy->target->n_other_collections;
+    c->settings->earlier_policies = c->copy->target->earlier_policies;
+    c->settings->n_earlier_policies = c->copy->target->n_earlier_policies;
     struct bytes saved = arena_pack(a, &c->settings->base);
     struct bytes present = arena_pack(a, &c->copy->target->base);
     if (!a->failed && !bytes_eq(saved, present))

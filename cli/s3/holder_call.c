@@ -100,6 +100,16 @@ int holder_require_collections(struct partition_client *c, struct arena *arena)
     return require_revision(c, arena, all_know_collections, S3_IGNORES_COLLECTIONS);
 }
 
+static bool all_limit_trash(const S3__Result *gateways)
+{
+    return gateways->all_limit_trash;
+}
+
+int holder_require_trash_setting(struct partition_client *c, struct arena *arena)
+{
+    return require_revision(c, arena, all_limit_trash, S3_IGNORES_TRASH_SETTING);
+}
+
 static bool all_serve_files(const S3__Result *gateways)
 {
     return gateways->all_serve_files;

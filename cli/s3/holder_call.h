@@ -20,6 +20,8 @@ int holder_probe_bucket(struct partition_client *c, struct arena *arena, const S
 int holder_require_upgraded_gateways(struct partition_client *c, struct arena *arena);
 /* The same for S3_REVISION_COLLECTIONS. */
 int holder_require_collections(struct partition_client *c, struct arena *arena);
+/* The same for S3_REVISION_TRASH. */
+int holder_require_trash_setting(struct partition_client *c, struct arena *arena);
 /* The same for S3_REVISION_FILES. */
 int holder_require_files(struct partition_client *c, struct arena *arena);
 

@@ -8,6 +8,7 @@
 #include "cli/journal/needles.h"
 #include "cli/s3/abort_uploads.h"
 #include "cli/s3/command_run.h"
+#include "cli/s3/holder_call.h"
 #include "cli/s3/policy_warnings.h"
 #include "cli/s3/s3_bindings.h"
 #include "cli/s3/s3_collections.h"
@@ -445,6 +446,7 @@ static int change_setting(struct command_run *run, const S3__BucketEntry *entry,
         return rc;
     values.public_get = run->options->is_public;
     values.quota_bytes = run->options->quota_bytes;
+    values.denies_trash_requests = !run->options->trash_requests;
     set.setting = setting;
     set.values = &values;
     run->has_changed |= setting != S3__SETTING__QUOTA; /* the holder enforces a quota itself */
@@ -489,6 +491,7 @@ static void put_bucket(struct jsonw *w, const S3__Bucket *b, const S3__Usage *u,
     jsonw_put_str(w, "Acl",
                   b->acl == S3__ACL__PRIVATE ? "private" : b->acl == S3__ACL__PUBLIC_READ ? "public-read" : "public-read-write");
     jsonw_put_bool(w, "HasPolicy", b->policy[0] != '\0');
+    jsonw_put_bool(w, "TrashRequests", !b->denies_trash_requests);
     jsonw_put_str(w, "Versioning", versioning_of(b));
     jsonw_put_u64(w, "QuotaBytes", b->quota_bytes);
     limit_put(w, (struct rate_limit){b->rate_bytes, b->iops});
@@ -516,6 +519,8 @@ static void print_bucket(const S3__Bucket *b, const S3__Usage *u, const char *un
     printf("%sbucket '%s'\n", is_new ? "created the " : "", b->entry->name);
     printf("  %-13s %s, by '%s'\n", "created", phrase_time(b->entry->created_s).text, b->entry->owner);
     printf("  %-13s %s\n", "public", publicity_of(b).text);
+    if (b->denies_trash_requests)
+        printf("  %-13s %s\n", "trash by S3", "off: only `dfs undo` restores objects");
     if (b->binding != NULL) {
         printf("  %-13s %s\n", "limit", limit_describe((struct rate_limit){b->rate_bytes, b->iops}).text);
         printf("  %-13s fs://%s\n", "serves", b->binding->name);
@@ -633,6 +638,8 @@ static int apply_to_bucket(struct command_run *run)
         return command_fail(run, rc, "there is no bucket '%s'; `new BUCKET` creates one with a limit", run->bucket_name);
     if (rc == 0 || is_new)
         rc = s3_collections_check(run);
+    if (rc == 0 && !run->options->trash_requests)
+        rc = holder_require_trash_setting(&run->client, &run->arena);
     if (rc == 0)
         rc = s3_binding_find(run, &binding);
     if (rc == 0 && is_new)
@@ -643,6 +650,8 @@ static int apply_to_bucket(struct command_run *run)
         rc = is_new ? change_setting(run, entry, S3__SETTING__COLLECTIONS) : change_collection(run, entry);
     if (rc == 0 && run->options->sets_quota)
         rc = change_setting(run, entry, S3__SETTING__QUOTA);
+    if (rc == 0 && run->options->sets_trash_requests)
+        rc = change_setting(run, entry, S3__SETTING__TRASH_REQUESTS);
     if (rc == 0 && limit_is_given(run->options))
         rc = s3_limits_store(run, entry, &result);
     if (rc == 0)
@@ -799,6 +808,8 @@ int tool_s3_bucket(const struct tool_options *o, int argc, char **argv)
         return tool_usage(tool, "expected `BUCKET`, `remove BUCKET`, `abort BUCKET`, or no name to list all");
     if ((lists || removes || aborts) && limit_is_given(o))
         return tool_usage(tool, "-rate and -iops apply only to `BUCKET` and `new BUCKET`");
+    if ((lists || removes || aborts) && o->sets_trash_requests)
+        return tool_usage(tool, "-trashRequests applies only to `BUCKET` and `new BUCKET`");
     if (s3_collections_usage_error(o) != NULL)
         return tool_usage(tool, s3_collections_usage_error(o));
     if ((lists || removes || aborts) && o->collection[0] != '\0')

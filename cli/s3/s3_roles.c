@@ -175,6 +175,7 @@ static int put_role(struct command_run *run, bool replaces)
     rc = command_call(run, NULL, S3_CALL(PUT_ROLE, put_role, &put), &result);
     if (rc == DFS_EEXIST)
         return command_fail(run, rc, "a key or role '%s' already exists; `dfs s3 role set` changes whom a role trusts", role.name);
+    run->has_changed = rc == 0 && replaces; /* later deletions must carry its new stamp */
     if (rc == 0)
         report_role(run, &role, false);
     return rc;

@@ -29,6 +29,15 @@ static int read_quota(const struct line *l)
     return s3_declare_setting(l->reader, S3__SETTING__QUOTA, l->where) | line_read_quota(l, &values_of(l)->quota_bytes);
 }
 
+static int read_trash_requests(const struct line *l)
+{
+    bool is_on = true;
+    int rc = line_read_switch(l, &is_on);
+
+    values_of(l)->denies_trash_requests = !is_on;
+    return rc | s3_declare_setting(l->reader, S3__SETTING__TRASH_REQUESTS, l->where);
+}
+
 static int read_versioning(const struct line *l)
 {
     bool is_on = false;
@@ -179,6 +188,7 @@ static const struct setting bucket_settings[] = {
     {"quota", read_quota, 0, SETTING_ONCE},
     {"fs", read_files, 0, SETTING_ONCE},
     {"versioning", read_versioning, 0, SETTING_ONCE},
+    {"trashRequests", read_trash_requests, 0, SETTING_ONCE},
     {"objectLock", read_object_lock, 0, SETTING_ONCE},
     {"retention", read_retention, 0, SETTING_ONCE},
     POLICY_SETTINGS,

@@ -168,7 +168,7 @@ DIRECTORY_MAY_INCLUDE = {
     'gateway/service': {'gateway/journal', 'gateway/map', 'gateway/map/partitions'},
     'gateway/s3': {*S3_BASE, 'gateway/core', 'gateway/s3/api', 'gateway/s3/auth', 'gateway/s3/data', 'gateway/s3/load', 'gateway/s3/store',
                    'gateway/s3/provision', 'gateway/s3/ui'},
-    'gateway/s3/api': {*S3_BASE, 'gateway/s3/auth', 'gateway/s3/data', 'gateway/s3/load'},
+    'gateway/s3/api': {*S3_BASE, 'gateway/s3/auth', 'gateway/s3/data', 'gateway/s3/load', 'gateway/s3/store/rows.h'},
     'gateway/s3/auth': S3_BASE,
     'gateway/s3/base': {*S3_BASE, 'gateway/fs/base/call.h'},
     'gateway/s3/data': {*S3_BASE, 'gateway', 'gateway/fs/base', 'gateway/s3/auth/payload.h', 'gateway/s3/load'},

@@ -3,42 +3,15 @@ sim: yes"""
 import json
 import os
 import sys
-import urllib.parse
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 from kit.checks import Checks, arguments, run_cases
 from kit.s3.needles import check
 from kit.s3.servers import S3Server
+from kit.s3.trash import DENIED, RESTORED, discard, page, restore, trash
 
 o = arguments(__doc__)
-DENIED, RESTORED = (403, 'AccessDenied'), (204, None)
 SSE = 'x-amz-server-side-encryption'
-
-
-def page(client, bucket, **query):
-    return client.get(bucket, **{'dfs-trash': '', **{name.replace('_', '-'): value for name, value in query.items()}})
-
-
-def trash(bucket, **query):
-    """The keys and ids of all pages.  A common prefix has no id."""
-    found, token = [], ''
-    while token is not None:
-        response = page(s3, bucket, continuation_token=token, **query).must()
-        found += zip(response.texts('Deleted/Key'), response.texts('Deleted/Id'))
-        found += [(prefix, None) for prefix in response.texts('CommonPrefixes/Prefix')]
-        token = response.text('NextContinuationToken')
-    return [(urllib.parse.unquote(key), entry) for key, entry in found]
-
-
-def restore(client, bucket, key, entry, headers=None):
-    return client.post(bucket, key, headers={'x-amz-dfs-value': entry, **(headers or {})}, **{'dfs-trash': ''}).outcome
-
-
-def discard(bucket, key, headers=None):
-    """Writes an object, deletes it, and returns its id in the trash."""
-    s3.put(bucket, key, key.encode(), headers).must()
-    s3.delete(bucket, key).must()
-    return trash(bucket, prefix=key)[0][1]
 
 
 def set_policy(bucket, *statements, principal='*'):
@@ -51,14 +24,14 @@ def any_version_returns(c):
     b, key = s3.create_bucket('history'), 'a <\x01> b'
     for content in (b'1', b'2', b'3'):
         s3.put(b, key, content, {'x-amz-meta-of': content.decode()}).must()
-    (_, second), (_, first) = trash(b)
+    (_, second), (_, first) = trash(s3, b)
     c.equal('the oldest is restored', (restore(s3, b, key, first), s3.get(b, key).body, s3.head(b, key).headers['x-amz-meta-of']),
             (RESTORED, b'1', '1'))
-    entries = [entry for _, entry in trash(b)]
+    entries = [entry for _, entry in trash(s3, b)]
     c.equal('the list now has what it has replaced instead', (len(entries), entries[1]), (2, second))
-    c.equal('a repetition changes nothing', (restore(s3, b, key, first), [entry for _, entry in trash(b)]), (RESTORED, entries))
+    c.equal('a repetition changes nothing', (restore(s3, b, key, first), [entry for _, entry in trash(s3, b)]), (RESTORED, entries))
     c.equal('the restore can be undone', (restore(s3, b, key, entries[0]), s3.get(b, key).body), (RESTORED, b'3'))
-    entry = discard(b, 'big')
+    entry = discard(s3, b, 'big')
     server.must('s3', 'bucket', b, '-quota=1')
     c.equal('a quota holds', restore(s3, b, 'big', entry)[1], 'QuotaExceeded')
     c.equal('the counters are right', check(server)['Clean'], True)
@@ -72,17 +45,17 @@ def pages_skip_what_cannot_be_restored(c):
     for _ in range(300):
         s3.delete(b, 'b/0', versionId=s3.delete(b, 'b/0').must().version).must()
     for limit in (1, 2, 1000):
-        c.equal(f'pages of {limit}', sorted(key for key, _ in trash(b, delimiter='/', max_keys=limit)), ['a', 'b/', 'c/', 'd'])
-    listed = trash(b, prefix='b/')
+        c.equal(f'pages of {limit}', sorted(key for key, _ in trash(s3, b, delimiter='/', max_keys=limit)), ['a', 'b/', 'c/', 'd'])
+    listed = trash(s3, b, prefix='b/')
     c.equal('a prefix', [key for key, _ in listed], ['b/1', 'b/2'])
-    c.equal('a version returns, and leaves the trash', (restore(s3, b, *listed[0]), s3.keys(b), trash(b, prefix='b/')),
+    c.equal('a version returns, and leaves the trash', (restore(s3, b, *listed[0]), s3.keys(b), trash(s3, b, prefix='b/')),
             (RESTORED, ['b/1'], listed[1:]))
 
 
 def tokens_hide_the_keys_below_a_prefix(c):
     b = s3.create_bucket('tokens')
     for key in ('a', 'home/secret'):
-        discard(b, key)
+        discard(s3, b, key)
     token = page(s3, b, delimiter='/', max_keys=1).text('NextContinuationToken')
     c.equal('a token has only the prefix', [x in bytes.fromhex(token) for x in (b'home/', b'secret')], [True, False])
     inside = page(s3, b, max_keys=1).text('NextContinuationToken')
@@ -91,8 +64,8 @@ def tokens_hide_the_keys_below_a_prefix(c):
 
 def bad_input_is_rejected(c):
     mine, other = s3.create_bucket('mine'), s3.create_bucket('other')
-    entry = discard(other, 'secret-1')
-    discard(other, 'secret-2')
+    entry = discard(s3, other, 'secret-1')
+    discard(s3, other, 'secret-2')
     token = page(s3, other, max_keys=1).text('NextContinuationToken')
     for name, bucket, query in (('another bucket', mine, {}), ('another prefix', other, {'prefix': 'x'})):
         c.equal(f'a token of {name}', page(s3, bucket, continuation_token=token, **query).code, 'InvalidArgument')
@@ -105,9 +78,9 @@ def bad_input_is_rejected(c):
 
 def rights_apply(c):
     b = s3.create_bucket('rights', {'x-amz-acl': 'public-read-write'})
-    entry = discard(b, 'k', {'x-amz-acl': 'public-read'})
     reader, stranger, anonymous = (server.client(x) for x in (server.new_key('reader', rights='read'), server.new_key('stranger'), None))
     set_policy(b, ('Allow', '*', '', {}), ('Allow', '*', '/*', {}))
+    entry = discard(s3, b, 'k', {'x-amz-acl': 'public-read'})
     for name, client in (('a stranger', stranger), ('an anonymous client', anonymous)):
         c.equal(f'{name} may list the public bucket, but not use its trash',
                 (client.get(b).status, page(client, b).outcome, restore(client, b, 'k', entry)), (200, DENIED, DENIED))
@@ -120,7 +93,7 @@ def rights_apply(c):
 def policies_apply(c):
     b = s3.create_bucket('policies')
     app = server.client(server.new_key('app', policies='write'))
-    entries = {key: discard(b, key, headers) for key, headers in (
+    entries = {key: discard(s3, b, key, headers) for key, headers in (
         ('unread/k', None), ('unwritten/k', None), ('plain/k', None), ('tagged', {'x-amz-tagging': 'level=secret'}),
         ('public', {'x-amz-acl': 'public-read'}), ('copied/k', None), ('allowed', None))}
     set_policy(b, ('Deny', 'GetObject', '/unread/*', {}), ('Deny', 'PutObject', '/unwritten/*', {}),
@@ -139,7 +112,7 @@ def policies_apply(c):
 def a_protected_version_stays(c):
     b = s3.create_bucket('protected')
     app = server.client(server.new_key('writer', protected='write'))
-    deleted, replaced = discard(b, 'deleted'), discard(b, 'replaced')
+    deleted, replaced = discard(s3, b, 'deleted'), discard(s3, b, 'replaced')
     s3.put(b, 'replaced', b'kept').must()
     s3.set_versioning(b)
     set_policy(b, ('Deny', 'DeleteObjectVersion', '/*', {}), principal={'AWS': 'writer'})

@@ -263,15 +263,18 @@ def restore(label):
 def the_trash(c):
     key = f'../{MARKUP}\x01'
     s3.create_bucket('mistakes')
+    for content in (b'of an earlier', b'user'):
+        s3.put('mistakes', 'hidden/earlier', content).must()
+    visitor, writer = server.new_key('visitor', mistakes='read'), server.new_key('writer', mistakes='write')
     for name, content in ((key, b'first'), (key, b'second'), ('gone', b'x')):
         s3.put('mistakes', name, content).must()
     s3.delete('mistakes', 'gone').must()
-    sign_in(server.new_key('visitor', mistakes='read'))
+    sign_in(visitor)
     go('mistakes')
     c.equal('the trash has a directory and an object', show('trash'), ['../', 'gonedeleted'])
     restore('gone')
     expect(c, '#error', 'Cannot restore gone', 'does not have the right')
-    sign_in(server.new_key('writer', mistakes='write'))
+    sign_in(writer)
     go('mistakes')
     show('trash')
     b.look(c, 's3-trash')
@@ -282,6 +285,10 @@ def the_trash(c):
     restore(key)
     expect(c, '#done', 'Restored')
     c.equal('an overwrite is reverted', (s3.get('mistakes', key).body, b.each('img')), (b'first', []))
+    server.must('s3', 'bucket', 'mistakes', '-trashRequests=false')
+    go('mistakes')
+    show('trash')
+    expect(c, '#error', 'turned off', 'dfs undo')
 
 
 def versions(c):

@@ -513,10 +513,10 @@ static inline void rig_audit_catalog(void)
     struct row_key k;
     const struct memory_row *row = memory_map_row(row_begin(&k, ROW_CATALOG));
     const S3__Catalog *catalog = rig_decode(&s3__catalog__descriptor, row != NULL ? row->value : BYTES_NONE);
-    size_t first, count = rig_rows(row_begin(&k, ROW_PERMIT), &first);
+    size_t first, count = rig_rows(row_begin(&k, ROW_PERMIT), &first), stamps = 0;
 
     CHECK(catalog->keys == rig_count(ROW_ACCESS_KEY) && catalog->keys == rig_count(ROW_KEY_NAME));
-    CHECK(catalog->keys == rig_count(ROW_KEY_NUMBER) && count == rig_count(ROW_PERMIT_INDEX));
+    CHECK(count == rig_count(ROW_PERMIT_INDEX));
     CHECK(catalog->buckets == rig_count(ROW_ENTRY) && catalog->buckets == rig_count(ROW_ENTRY_ID));
     for (size_t i = first; i < first + count; i++) {
         uint64_t key = be64_get(memory_map.rows[i]->key.p + 1), bucket = be64_get(memory_map.rows[i]->key.p + ROW_HEAD_BYTES);
@@ -524,7 +524,9 @@ static inline void rig_audit_catalog(void)
         CHECK(memory_map_row(row_of_number(&k, ROW_KEY_NUMBER, key)) != NULL);
         CHECK(memory_map_row(row_of_number(&k, ROW_ENTRY_ID, bucket)) != NULL);
         CHECK(memory_map_row(row_of_pair(&k, ROW_PERMIT_INDEX, bucket, key)) != NULL);
+        stamps += memory_map_row(row_of_pair(&k, ROW_PERMIT_STAMP, key, bucket)) != NULL;
     }
+    CHECK(catalog->keys + stamps == rig_count(ROW_KEY_NUMBER));
 }
 
 /* Checks the invariants that gateway/s3/store/DESIGN.md lists.  `has_own_chunks`: all grants are those of rig_chunk(). */

@@ -200,7 +200,7 @@ const struct s3_operation s3_admin_operations[] = {
     {"DfsSetRight", HTTP_PUT, S3_ON_BUCKET, "dfs-right", NULL, "", S3__RIGHT__OWN, S3_FOR_ADMINS, set_right},
     {"DfsSetQuota", HTTP_PUT, S3_ON_BUCKET, "dfs-quota", NULL, "", S3__RIGHT__OWN, S3_FOR_ADMINS, set_quota},
     {"DfsSetPublic", HTTP_PUT, S3_ON_BUCKET, "dfs-public", NULL, "", S3__RIGHT__OWN, S3_FOR_ADMINS, set_public},
-    {"DfsListTrash", HTTP_GET, S3_ON_BUCKET, S3_TRASH_SUBRESOURCE, NULL, "s3:ListBucket", S3__RIGHT__READ, 0, s3_list_trash},
-    {"DfsRestore", HTTP_POST, S3_ON_OBJECT, S3_TRASH_SUBRESOURCE, NULL, "s3:PutObject", S3__RIGHT__WRITE, 0, s3_restore_trash},
+    {"DfsListTrash", HTTP_GET, S3_ON_BUCKET, S3_TRASH_SUBRESOURCE, NULL, "s3:ListBucket", S3__RIGHT__READ, 0, s3_use_trash},
+    {"DfsRestore", HTTP_POST, S3_ON_OBJECT, S3_TRASH_SUBRESOURCE, NULL, "s3:PutObject", S3__RIGHT__WRITE, 0, s3_use_trash},
 };
 const size_t s3_admin_operation_count = ARRAY_LEN(s3_admin_operations);

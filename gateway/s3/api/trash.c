@@ -1,16 +1,24 @@
-/* A row of the trash never changes, so a restore can fetch it with one call, be authorized by it, and restore it with a second. */
+/* A list fetches plain rows, drops those from before the sender's right, and forms the common prefixes from the rest.  So it hides
+ * the same rows if the holder is of release 0.7.0.
+ *
+ * A row of the trash never changes, so a restore can fetch it with one call, be authorized by it, and restore it with a second. */
 #include "gateway/s3/api/trash.h"
-
-#include <sodium.h>
 
 #include "gateway/s3/api/arguments.h"
 #include "gateway/s3/api/fields.h"
+#include "gateway/s3/api/trash_token.h"
 #include "gateway/s3/auth/auth.h"
+#include "gateway/s3/auth/trash_limit.h"
+#include "gateway/s3/base/object_key.h"
 #include "gateway/s3/base/percent_encoding.h"
 #include "gateway/s3/base/xml.h"
+#include "gateway/s3/store/rows.h"
 
 /* The id of a row is its time, followed by its number. */
-#define TRASH_ID_BYTES (2 * (size_t)S3_ID_TEXT_BYTES)
+#define TRASH_ID_BYTES   (2 * (size_t)S3_ID_TEXT_BYTES)
+/* A page ends, however short it is, after so many calls or when their results have taken so much memory. */
+#define PAGE_CALLS       32u
+#define PAGE_ARENA_BYTES (1u << 20)
 
 /* What its owner has deleted is no longer public, even if the bucket is.  `object` is NULL for a list. */
 static bool may_read(const struct s3_request *r, const char *action, const S3__Object *object)
@@ -26,6 +34,13 @@ static bool may_read(const struct s3_request *r, const char *action, const S3__O
 }
 
 /* ---- listing ---- */
+
+struct listing {
+    struct trash_limit limit;
+    struct bytes prefix, delimiter, start;
+    uint32_t count, max_count, calls;
+    const S3__TrashItem *items[S3_PAGE_MAX];
+};
 
 static void write_item(struct xml_writer *w, const S3__TrashItem *item)
 {
@@ -47,51 +62,161 @@ static void write_item(struct xml_writer *w, const S3__TrashItem *item)
     xml_close(w, element);
 }
 
-static void on_listed(struct s3_request *r, S3__Result *result)
+static void send_page(struct s3_request *r, struct bytes next, bool is_sealed)
 {
-    const ProtobufCBinaryData *next = result->position != NULL ? &result->position->row : NULL;
-    char *token = next != NULL ? s3_alloc(r, 2 * next->len + 1) : NULL;
+    const struct listing *l = r->state;
+    char *token = next.n != 0 ? trash_token_write(r, next, is_sealed) : NULL;
     struct xml_writer w;
 
-    if (next != NULL && token == NULL)
+    if (next.n != 0 && token == NULL)
         return;
     s3_begin(r, 200);
     xml_begin(&w, "Trash");
-    for (size_t i = 0; i < result->n_trash_items; i++)
-        write_item(&w, result->trash_items[i]);
-    if (next != NULL)
-        xml_text(&w, "NextContinuationToken", sodium_bin2hex(token, 2 * next->len + 1, next->data, next->len));
+    for (size_t i = 0; i < l->count; i++)
+        write_item(&w, l->items[i]);
+    if (token != NULL)
+        xml_text(&w, "NextContinuationToken", token);
     xml_send(r, &w);
 }
 
-/* The holder checks that the row lies in this bucket, and has the prefix. */
-static bool read_token(struct s3_request *r, ProtobufCBinaryData *row)
+static struct bytes prefix_of(const struct listing *l, struct bytes key)
 {
-    struct bytes token = bytes_str(s3_param(r, "continuation-token"));
-
-    if (token.n == 0)
-        return true;
-    if ((row->data = s3_alloc(r, token.n)) == NULL)
-        return false;
-    return sodium_hex2bin(row->data, token.n, token.p, token.n, NULL, &row->len, NULL) == 0 ||
-           s3_failf(r, S3_INVALID_ARGUMENT, "The continuation token is invalid.");
+    return key.n > l->prefix.n ? common_prefix_of(key, l->prefix.n, l->delimiter) : BYTES_NONE;
 }
 
-void s3_list_trash(struct s3_request *r)
+static bool is_listed(const struct listing *l, struct bytes prefix)
+{
+    return prefix.n != 0 && l->count != 0 && bytes_eq(prefix, bytes_str(l->items[l->count - 1]->key));
+}
+
+/* The position of the first row whose key is not below `key`. */
+static struct bytes position_at(struct row_key *k, const struct s3_request *r, struct bytes key)
+{
+    return row_of_trash(k, ROW_TRASH, r->bucket->entry->id, key, (struct trash_stamp){UINT64_MAX, UINT64_MAX});
+}
+
+/* Ends the page before an item that the next one will list, so that the token reveals nothing. */
+static void end_before(struct s3_request *r, const S3__TrashItem *item, struct bytes prefix)
+{
+    struct trash_stamp stamp = {item->time_ms, item->number};
+    struct row_key k;
+
+    if (prefix.n != 0)
+        send_page(r, position_at(&k, r, prefix), false);
+    else
+        send_page(r, row_of_trash(&k, ROW_TRASH, r->bucket->entry->id, bytes_str(item->key), stamp), false);
+}
+
+/* Moves a position past the rest of a common prefix that is listed.  A key is UTF-8, so its last byte can be raised. */
+static void skip_listed(struct row_key *k, const struct s3_request *r, struct bytes *position)
+{
+    struct row_fields row;
+    char after[S3_KEY_MAX];
+    struct bytes prefix = row_parse(*position, &row) == 0 ? prefix_of(r->state, row.key) : BYTES_NONE;
+
+    if (!is_listed(r->state, prefix))
+        return;
+    memcpy(after, prefix.p, prefix.n);
+    after[prefix.n - 1] = (char)((uint8_t)after[prefix.n - 1] + 1);
+    *position = position_at(k, r, bytes_of(after, prefix.n));
+}
+
+static void fetch_rows(struct s3_request *r, struct bytes from);
+
+static void on_rows(struct s3_request *r, S3__Result *result)
+{
+    struct listing *l = r->state;
+    struct row_key k;
+
+    for (size_t i = 0; i < result->n_trash_items; i++) {
+        S3__TrashItem *item = result->trash_items[i];
+        struct bytes prefix = prefix_of(l, bytes_str(item->key));
+
+        if (!trash_limit_admits(&l->limit, r, item) || is_listed(l, prefix))
+            continue;
+        if (l->count == l->max_count) {
+            end_before(r, item, prefix);
+            return;
+        }
+        item->is_prefix = prefix.n != 0;
+        if (item->is_prefix)
+            item->key[prefix.n] = '\0';
+        l->items[l->count++] = item;
+    }
+    struct bytes next = result->position != NULL ? bytes_of(result->position->row.data, result->position->row.len) : BYTES_NONE;
+
+    skip_listed(&k, r, &next);
+    if (next.n != 0 && ++l->calls < PAGE_CALLS && r->arena.total < PAGE_ARENA_BYTES)
+        fetch_rows(r, next);
+    else
+        send_page(r, next, true);
+}
+
+/* The holder checks that the position lies in this bucket, and has the prefix. */
+static void fetch_rows(struct s3_request *r, struct bytes from)
 {
     S3__ListTrash list = S3__LIST_TRASH__INIT;
     S3__Position position = S3__POSITION__INIT;
+
+    position.row = (ProtobufCBinaryData){from.n, (uint8_t *)from.p};
+    list.prefix = s3_param_or_empty(r, "prefix");
+    list.limit = S3_PAGE_MAX;
+    list.position = &position;
+    s3_call(r, r->bucket, S3_CALL(LIST_TRASH, list_trash, &list), on_rows);
+}
+
+static bool may_list(const struct s3_request *r)
+{
     bool has_versions = r->bucket->versioning != S3__VERSIONING__OFF;
 
-    if (!may_read(r, "s3:ListBucket", NULL) || (has_versions && !may_read(r, "s3:ListBucketVersions", NULL))) {
+    return may_read(r, "s3:ListBucket", NULL) && (!has_versions || may_read(r, "s3:ListBucketVersions", NULL));
+}
+
+static void limit_listing(struct s3_request *r)
+{
+    struct listing *l = r->state;
+
+    if (trash_limit_step(&l->limit, r, may_list))
+        s3_wait(r, 0, limit_listing);
+    else
+        fetch_rows(r, l->start);
+}
+
+/* A policy may hide the keys below a common prefix, and a forged position inside one could search for them. */
+static bool read_start(struct s3_request *r, struct listing *l)
+{
+    struct row_fields row;
+    bool is_sealed;
+
+    if (!trash_token_read(r, &l->start, &is_sealed))
+        return false;
+    if (is_sealed || l->start.n == 0)
+        return true;
+    if (l->start.p[0] == ROW_TRASH && row_parse(l->start, &row) == 0) {
+        size_t prefix_bytes = prefix_of(l, row.key).n;
+
+        if (prefix_bytes == 0 || prefix_bytes == row.key.n)
+            return true;
+    }
+    return s3_failf(r, S3_INVALID_ARGUMENT, TRASH_TOKEN_INVALID);
+}
+
+static void start_listing(struct s3_request *r)
+{
+    if (!may_list(r)) {
         s3_fail(r, S3_ACCESS_DENIED);
         return;
     }
-    list.prefix = s3_param_or_empty(r, "prefix");
-    list.delimiter = s3_param_or_empty(r, "delimiter");
-    list.position = &position;
-    if (s3_page_argument(r, "max-keys", bytes_str(s3_param(r, "max-keys")), &list.limit) && read_token(r, &position.row))
-        s3_call(r, r->bucket, S3_CALL(LIST_TRASH, list_trash, &list), on_listed);
+    struct listing *l = s3_new_state(r, sizeof *l);
+
+    if (l == NULL)
+        return;
+    l->prefix = bytes_str(s3_param_or_empty(r, "prefix"));
+    l->delimiter = bytes_str(s3_param_or_empty(r, "delimiter"));
+    if (!s3_page_argument(r, "max-keys", bytes_str(s3_param(r, "max-keys")), &l->max_count) || !read_start(r, l))
+        return;
+    trash_limit_init(&l->limit, r);
+    limit_listing(r);
 }
 
 /* ---- restoring ---- */
@@ -99,6 +224,8 @@ void s3_list_trash(struct s3_request *r)
 struct restore {
     S3__RestoreTrash call;
     S3__TrashItem item;
+    const S3__Object *object;
+    struct trash_limit limit;
 };
 
 static void on_restored(struct s3_request *r, S3__Result *result)
@@ -124,21 +251,45 @@ static bool may_replace(const struct s3_request *r, const S3__Result *found)
     return !found->existed || found->versioning != S3__VERSIONING__ENABLED || s3_allows(r, &access);
 }
 
+static bool may_restore(const struct s3_request *r)
+{
+    const struct restore *restore = r->state;
+
+    return may_read(r, "s3:GetObject", restore->object) && s3_allows_new_object(r, restore->object);
+}
+
+static void limit_restore(struct s3_request *r)
+{
+    struct restore *restore = r->state;
+
+    if (trash_limit_step(&restore->limit, r, may_restore)) {
+        s3_wait(r, 0, limit_restore);
+    } else if (!trash_limit_admits(&restore->limit, r, &restore->item)) {
+        s3_failf(r, S3_ACCESS_DENIED,
+                 "This version was deleted before the key got its present right. An admin key can restore it.");
+    } else {
+        restore->call.is_dry = false;
+        s3_call(r, r->bucket, S3_CALL(RESTORE_TRASH, restore_trash, &restore->call), on_restored);
+    }
+}
+
 static void on_found(struct s3_request *r, S3__Result *result)
 {
     struct restore *restore = r->state;
 
+    restore->object = result->object;
+    restore->item.rights_stamp = result->rights_stamp;
     if (result->error == S3_NO_SUCH_VERSION) {
         s3_failf(r, S3_NO_SUCH_VERSION, "The trash does not have this version.");
     } else if (result->error != S3_OK) {
         s3_fail_with(r, result);
     } else if (result->object == NULL) {
         s3_fail(r, S3_INTERNAL_ERROR);
-    } else if (!may_read(r, "s3:GetObject", result->object) || !may_replace(r, result)) {
+    } else if (!may_restore(r) || !may_replace(r, result)) {
         s3_fail(r, S3_ACCESS_DENIED);
-    } else if (s3_authorize_new_object(r, result->object)) {
-        restore->call.is_dry = false;
-        s3_call(r, r->bucket, S3_CALL(RESTORE_TRASH, restore_trash, &restore->call), on_restored);
+    } else {
+        trash_limit_init(&restore->limit, r);
+        limit_restore(r);
     }
 }
 
@@ -155,7 +306,7 @@ static bool read_id(struct s3_request *r, S3__TrashItem *item)
            s3_failf(r, S3_INVALID_ARGUMENT, "x-amz-dfs-value must be the Id of an entry of the trash.");
 }
 
-void s3_restore_trash(struct s3_request *r)
+static void start_restore(struct s3_request *r)
 {
     struct restore *restore = s3_new_state(r, sizeof *restore);
 
@@ -168,4 +319,39 @@ void s3_restore_trash(struct s3_request *r)
     restore->item.key = r->key;
     if (read_id(r, &restore->item))
         s3_try_call(r, r->bucket, S3_CALL(RESTORE_TRASH, restore_trash, &restore->call), on_found);
+}
+
+/* ---- both requests ---- */
+
+static void start(struct s3_request *r)
+{
+    if (r->operation->target == S3_ON_BUCKET)
+        start_listing(r);
+    else
+        start_restore(r);
+}
+
+static void on_role(struct s3_request *r, S3__Result *result)
+{
+    if (result->access_key == NULL || result->access_key->number != r->signer->number) {
+        s3_fail(r, S3_ACCESS_DENIED);
+        return;
+    }
+    r->signer = result->access_key;
+    start(r);
+}
+
+/* A role can be assumed at once under a new trust, while its cached key still has the stamp of the earlier users. */
+void s3_use_trash(struct s3_request *r)
+{
+    S3__GetKey get = S3__GET_KEY__INIT;
+
+    if (r->bucket->denies_trash_requests) {
+        s3_failf(r, S3_ACCESS_DENIED, S3_TRASH_REQUESTS_DENIED);
+    } else if (r->signer != NULL && r->signer->trust != NULL) {
+        get.id = r->signer->id;
+        s3_call(r, NULL, S3_CALL(GET_KEY, get_key, &get), on_role);
+    } else {
+        start(r);
+    }
 }

@@ -4,8 +4,7 @@
 
 #include "gateway/s3/base/request.h"
 
-/* Handlers, by the conventions of request.h. */
-void s3_list_trash(struct s3_request *r);
-void s3_restore_trash(struct s3_request *r);
+/* The handler of both, by the conventions of request.h. */
+void s3_use_trash(struct s3_request *r);
 
 #endif

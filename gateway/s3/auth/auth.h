@@ -37,6 +37,8 @@ struct s3_access {
 
 /* Judges by the signer's rights, the canned ACLs, and the policies of the bucket, the key and the session. */
 bool s3_allows(const struct s3_request *r, const struct s3_access *access);
+/* The decision of s3_authorize_new_object().  Does not respond. */
+bool s3_allows_new_object(const struct s3_request *r, const S3__Object *object);
 /* Whether the signer's key has a policy, or the right to the request's bucket, whatever else applies.  Does not respond. */
 bool s3_signer_has_right(const struct s3_request *r, S3__Right right);
 /* The action that a request needs instead if it names a version: a static text, or `action` itself.  Pure. */

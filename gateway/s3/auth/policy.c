@@ -481,6 +481,23 @@ bool policy_is_public(const struct policy *p)
     return false;
 }
 
+bool policy_has_deny(const struct policy *p)
+{
+    for (const struct statement *s = p->statements; s < p->statements + p->count; s++)
+        if (s->denies)
+            return true;
+    return false;
+}
+
+uint64_t policy_last_turn_s(const struct policy *p, uint64_t unix_s)
+{
+    uint64_t last_s = 0;
+
+    for (const struct statement *s = p->statements; s < p->statements + p->count; s++)
+        last_s = max_u64(last_s, conditions_last_turn_s(&s->conditions, unix_s));
+    return last_s;
+}
+
 const char *policy_principal(const struct policy *p, size_t index)
 {
     for (const struct statement *s = p->statements; s < p->statements + p->count; s++) {

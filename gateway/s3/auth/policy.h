@@ -31,6 +31,10 @@ const char *policy_warning(const struct policy *p);
 /* Whether the policy is public as AWS defines it: a statement allows something to "*", and no condition limits that statement to
  * fixed keys or to small networks.  A Deny does not change that. */
 bool policy_is_public(const struct policy *p);
+/* Whether some statement is a Deny. */
+bool policy_has_deny(const struct policy *p);
+/* The latest second, up to `unix_s`, at whose start a condition on the time may have changed its result; 0 if there is none. */
+uint64_t policy_last_turn_s(const struct policy *p, uint64_t unix_s);
 /* The principals other than "*", from index 0 on; NULL after the last.  A name may come twice, and lives as long as the policy. */
 const char *policy_principal(const struct policy *p, size_t index);
 

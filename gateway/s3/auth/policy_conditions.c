@@ -306,6 +306,21 @@ bool conditions_hold(const struct conditions *all, const struct policy_request *
     return true;
 }
 
+/* Depending on its operator, a condition turns at its date or a second later. */
+uint64_t conditions_last_turn_s(const struct conditions *all, uint64_t unix_s)
+{
+    uint64_t last_s = 0;
+
+    for (const struct condition *c = all->first; c != NULL; c = c->next) {
+        if ((KEY_BIT(c->key) & (KEY(CURRENT_TIME) | KEY(EPOCH_TIME))) == 0 || c->op->test == TEST_NULL)
+            continue;
+        for (size_t i = 0; i < c->patterns.count; i++)
+            if (c->operands[i].number <= unix_s)
+                last_s = max_u64(last_s, min_u64(c->operands[i].number + 1, unix_s));
+    }
+    return last_s;
+}
+
 /* ---- the public ---- */
 
 static bool is_private(const struct whitelist_entry *network)

@@ -102,7 +102,7 @@ static struct bytes value_of(struct policy_context *c, const struct s3_request *
         return bytes_str(r->signer == NULL ? "Anonymous" : r->signer->trust != NULL ? "AssumedRole" : "User");
     case CONDITION_CURRENT_TIME:
     case CONDITION_EPOCH_TIME:
-        return number_text(c->now, clock_wall_s());
+        return number_text(c->now, r->policy_time_s != 0 ? r->policy_time_s : clock_wall_s());
     case CONDITION_PREFIX:
         return a->prefix != NULL ? bytes_str(a->prefix) : param_or(r, "prefix", "");
     case CONDITION_DELIMITER:

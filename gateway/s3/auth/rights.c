@@ -269,7 +269,7 @@ bool s3_authorize(struct s3_request *r, const S3__Object *object, const S3__Obje
     return require(r, &access);
 }
 
-bool s3_authorize_new_object(struct s3_request *r, const S3__Object *object)
+bool s3_allows_new_object(const struct s3_request *r, const S3__Object *object)
 {
     const char *const actions[] = {
         "s3:PutObject",
@@ -281,9 +281,14 @@ bool s3_authorize_new_object(struct s3_request *r, const S3__Object *object)
     struct s3_access access = {.right = S3__RIGHT__WRITE, .bucket = r->bucket, .key = r->key, .written = object};
 
     for (size_t i = 0; i < ARRAY_LEN(actions); i++)
-        if ((access.action = actions[i]) != NULL && !require(r, &access))
+        if ((access.action = actions[i]) != NULL && !s3_allows(r, &access))
             return false;
     return true;
+}
+
+bool s3_authorize_new_object(struct s3_request *r, const S3__Object *object)
+{
+    return (r->bucket != NULL && s3_allows_new_object(r, object)) || s3_fail(r, S3_ACCESS_DENIED);
 }
 
 bool s3_authorize_new_bucket(struct s3_request *r, const S3__Bucket *settings)

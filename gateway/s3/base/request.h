@@ -89,6 +89,7 @@ struct s3_request {
     const S3__AccessKey *signer;      /* NULL: the request is anonymous.  Of a session, it is the parent */
     const struct s3_session *session; /* gateway/s3/auth/session.h; NULL unless the credentials are temporary */
     const S3__Bucket *bucket;    /* may be a second old; the holder judges versioning, locks and quotas itself */
+    uint64_t policy_time_s;      /* the Unix time for the conditions of policies; 0: the present */
     /* Headers from a link's query or a form's fields, with names in lower case.  A form's replace those of the HTTP request. */
     struct http_header *extra_headers;
     uint32_t extra_header_count;

@@ -119,6 +119,8 @@ static void start_call(struct s3_request *r, const S3__Bucket *bucket, S3__Call 
         s3_fail(r, S3_INTERNAL_ERROR);
         return;
     }
+    if (bucket != NULL && bucket->binding == NULL && r->signer != NULL)
+        call->rights_stamp = r->signer->last_stamp;
     *c = how;
     c->cleanup.run = cancel_call;
     c->request = r;

@@ -83,6 +83,16 @@ static void find_exposing_rules(struct provisioner *p, const S3__Bucket *stored,
 
 /* ---- writing ---- */
 
+static void on_gateways_checked_for_trash(struct provisioner *p, const S3__Result *result)
+{
+    p->progress.may_deny_trash = result->all_limit_trash;
+    if (!p->progress.may_deny_trash && provision_await_gateways(p))
+        return;
+    if (!p->progress.may_deny_trash)
+        reject_setting(p, S3__SETTING__TRASH_REQUESTS, p->item->settings[S3__SETTING__TRASH_REQUESTS], S3_IGNORES_TRASH_SETTING);
+    write_next_setting(p, NULL);
+}
+
 static void write_next_setting(struct provisioner *p, const S3__Result *unused)
 {
     S3__SetBucket set = S3__SET_BUCKET__INIT;
@@ -95,6 +105,11 @@ static void write_next_setting(struct provisioner *p, const S3__Result *unused)
     set.setting = (S3__Setting)__builtin_ctz(p->differing);
     if (set.setting == S3__SETTING__LIFECYCLE && next_exposing_rule(p) < p->item->values->n_lifecycle) {
         list_exposed_objects(p, next_exposing_rule(p));
+        return;
+    }
+    if (set.setting == S3__SETTING__TRASH_REQUESTS && p->item->values->denies_trash_requests && !p->progress.may_deny_trash) {
+        provision_call(p, NULL, S3_CALL(CHECK_GATEWAYS, check_gateways, &(S3__Empty)S3__EMPTY__INIT), S3_NOT_IMPLEMENTED,
+                       on_gateways_checked_for_trash);
         return;
     }
     set.values = p->item->values;
@@ -196,6 +211,8 @@ static bool differs(struct provisioner *p, const S3__Bucket *stored, S3__Setting
         return stored->quota_bytes != wanted->quota_bytes;
     case S3__SETTING__VERSIONING:
         return (stored->versioning == S3__VERSIONING__ENABLED) != (wanted->versioning == S3__VERSIONING__ENABLED);
+    case S3__SETTING__TRASH_REQUESTS:
+        return stored->denies_trash_requests != wanted->denies_trash_requests;
     case S3__SETTING__LOCK:
         return s3_lock_differs(stored, wanted);
     case S3__SETTING__POLICY:
@@ -252,6 +269,7 @@ static void on_bucket(struct provisioner *p, const S3__Result *result)
     if (provision_prepare_binding(p, result->bucket, result->usage))
         return;
     bucket.entry = p->entry;
+    bucket.denies_trash_requests = false; /* that follows at once, with a check of the gateways */
     if (bucket.versioning == S3__VERSIONING__SUSPENDED)
         bucket.versioning = S3__VERSIONING__OFF;
     if (!changes_collections(p, NULL))

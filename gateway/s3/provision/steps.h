@@ -18,6 +18,7 @@ typedef void provision_file_step(struct provisioner *p, const Fs__Result *result
 struct provision_progress {
     uint32_t valid_collections;   /* how many of a bucket's pairs the masters have accepted */
     bool may_name_collections;    /* all of them, and the gateways know collections */
+    bool may_deny_trash;          /* all gateways would enforce that */
     uint32_t right_index;         /* of a key or a role: its rights among the earlier declarations have been lowered */
     struct binding_search search; /* for the files that a bucket is to serve */
     bool has_found_files;         /* so the binding of that is complete, and is still to be stored */

@@ -7,8 +7,10 @@
 #include "gateway/s3/store/bindings.h"
 #include "gateway/s3/store/collections.h"
 #include "gateway/s3/store/events.h"
+#include "gateway/s3/store/rights_history.h"
 
-#define SETTINGS_MAX (448u << 10) /* of an encoded Bucket, which a transaction writes twice: as a row and as its response */
+/* Of an encoded Bucket without its earlier policies.  A transaction writes all of it twice: as a row and as its response. */
+#define SETTINGS_MAX (448u << 10)
 /* Terraform destroys such a bucket only if it gets exactly AWS's message. */
 #define VERSIONING_IS_LOCKED "An Object Lock configuration is present on this bucket, so the versioning state cannot be changed."
 
@@ -24,7 +26,9 @@ static int check_settings(struct s3_txn *t, const S3__Bucket *b)
         return S3_INVALID_RETENTION_PERIOD;
     if (b->lock_days > S3_RETENTION_DAYS_MAX || b->lock_years > S3_RETENTION_YEARS_MAX)
         return S3_INVALID_RETENTION_PERIOD;
-    return s3__bucket__get_packed_size(b) <= SETTINGS_MAX ? 0 : S3_MAX_MESSAGE_LENGTH_EXCEEDED;
+    S3__Bucket present = *b;
+    present.n_earlier_policies = 0;
+    return s3__bucket__get_packed_size(&present) <= SETTINGS_MAX ? 0 : S3_MAX_MESSAGE_LENGTH_EXCEEDED;
 }
 
 static int write_bucket(struct s3_txn *t, S3__Bucket *bucket)
@@ -53,7 +57,7 @@ static int prepare_new(struct s3_txn *t, S3__Bucket *bucket)
         return S3_INVALID_ARGUMENT;
     if (bucket->lock_enabled)
         bucket->versioning = S3__VERSIONING__ENABLED;
-    bucket->n_collections = 0;
+    bucket->n_collections = bucket->n_earlier_policies = 0;
     return collections_change(t, bucket, &wanted, false);
 }
 
@@ -114,6 +118,13 @@ static int set_collections(struct s3_txn *t, const S3__Bucket *values)
     return rc == 0 ? write_bucket(t, t->bucket) : rc;
 }
 
+static int set_policy(struct s3_txn *t, char *policy)
+{
+    int rc = policy_replace_in_bucket(t, t->bucket, policy);
+
+    return rc == 0 ? write_bucket(t, t->bucket) : rc;
+}
+
 int s3_serve_set_bucket(struct s3_txn *t, const S3__Call *call)
 {
     const S3__Bucket *values = call->set_bucket->values;
@@ -161,12 +172,14 @@ int s3_serve_set_bucket(struct s3_txn *t, const S3__Call *call)
         b->lock_years = values->lock_years;
         break;
     case S3__SETTING__POLICY:
-        b->policy = values->policy;
-        break;
+        return set_policy(t, values->policy);
     case S3__SETTING__ENCRYPTION:
         b->encrypts = values->encrypts;
         b->has_bucket_key = values->has_bucket_key;
         b->customer_keys = values->customer_keys;
+        break;
+    case S3__SETTING__TRASH_REQUESTS:
+        b->denies_trash_requests = values->denies_trash_requests;
         break;
     case S3__SETTING__OWNERSHIP:
         b->ownership = values->ownership;
@@ -206,6 +219,7 @@ int s3_serve_check_gateways(struct s3_txn *t, const S3__Call *call)
     t->result.all_enforce_limits = partitions != NULL && partitions_all_have_revision(partitions, S3_REVISION_LIMITS);
     t->result.all_know_collections = partitions != NULL && partitions_all_have_revision(partitions, S3_REVISION_COLLECTIONS);
     t->result.all_serve_files = partitions != NULL && partitions_all_have_revision(partitions, S3_REVISION_FILES);
+    t->result.all_limit_trash = partitions != NULL && partitions_all_have_revision(partitions, S3_REVISION_TRASH);
     return partitions != NULL && partitions_all_have_revision(partitions, S3_REVISION_RESTRICTIONS) ? 0 : S3_NOT_IMPLEMENTED;
 }
 

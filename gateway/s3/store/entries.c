@@ -7,6 +7,7 @@
 #include "gateway/map/capacity.h"
 #include "gateway/s3/base/bucket_name.h"
 #include "gateway/s3/store/keys.h"
+#include "gateway/s3/store/rights_history.h"
 
 /* *out becomes NULL if the name has no entry. */
 static int find_entry(struct s3_txn *t, const char *name, S3__BucketEntry **out)
@@ -67,7 +68,7 @@ static int create_entry(struct s3_txn *t, const S3__AddEntry *add, const S3__Acc
     entry->created_s = t->now_s;
     if (creator != NULL) {
         entry->creator = creator->number;
-        permit_set(t, creator->number, entry->id, S3__RIGHT__OWN);
+        permit_set(t, creator->number, entry->id, S3__RIGHT__OWN, 0); /* it precedes all deletions in the bucket */
     }
     rc = link_entry(t, catalog, entry);
     return rc == 0 ? respond(t, entry) : rc;
@@ -92,12 +93,14 @@ int s3_serve_add_entry(struct s3_txn *t, const S3__Call *call)
     return entry != NULL ? respond(t, entry) : create_entry(t, add, creator);
 }
 
-/* Moves the rights to the entry's bucket into `removed`. */
+/* Moves the rights to the entry's bucket into `removed`.  It goes on after a stamp has missed a block, so that the map fetches
+ * their blocks together. */
 static int take_rights(struct s3_txn *t, S3__RemovedEntry *removed)
 {
     struct row_key k;
     struct map_cursor *cursor;
     struct permit_row row;
+    bool has_missed = false;
     int rc = s3_txn_scan(t, row_of_number(&k, ROW_PERMIT_INDEX, removed->entry->id), &cursor);
 
     while (rc == 0 && (rc = permit_next(cursor, &row)) == 0) {
@@ -107,12 +110,15 @@ static int take_rights(struct s3_txn *t, S3__RemovedEntry *removed)
             return DFS_ENOMEM;
         right->key = row.key;
         right->right = row.right;
-        rc = s3_txn_append(t, &removed->rights, &removed->n_rights, right);
+        rc = s3_txn_get_number(t, row_of_pair(&k, ROW_PERMIT_STAMP, row.key, row.bucket), &right->stamp);
+        has_missed |= rc == DFS_EAGAIN;
+        if (rc == 0 || rc == DFS_EAGAIN)
+            rc = s3_txn_append(t, &removed->rights, &removed->n_rights, right);
     }
-    if (rc != DFS_ENOTFOUND)
-        return rc;
+    if (has_missed || rc != DFS_ENOTFOUND)
+        return has_missed ? DFS_EAGAIN : rc;
     for (size_t i = 0; i < removed->n_rights; i++)
-        permit_set(t, removed->rights[i]->key, removed->entry->id, S3__RIGHT__NO_RIGHT);
+        permit_set(t, removed->rights[i]->key, removed->entry->id, S3__RIGHT__NO_RIGHT, 0);
     return 0;
 }
 
@@ -207,14 +213,14 @@ int s3_serve_purge_entry(struct s3_txn *t, const S3__Call *call)
 }
 
 /* Does nothing if the key has been removed. */
-static int restore_right(struct s3_txn *t, uint64_t key, uint64_t bucket, S3__Right right)
+static int restore_right(struct s3_txn *t, uint64_t key, uint64_t bucket, S3__Right right, uint64_t stamp)
 {
     struct row_key k;
     struct bytes id;
     int rc = map_get(t->map, row_of_number(&k, ROW_KEY_NUMBER, key), &id);
 
     if (rc == 0)
-        permit_set(t, key, bucket, right);
+        permit_set(t, key, bucket, right, stamp);
     return rc == DFS_ENOTFOUND ? 0 : rc;
 }
 
@@ -223,7 +229,7 @@ static int restore_rights(struct s3_txn *t, const S3__RemovedEntry *removed)
     int rc = 0;
 
     for (size_t i = 0; i < removed->n_rights && rc == 0; i++)
-        rc = restore_right(t, removed->rights[i]->key, removed->entry->id, removed->rights[i]->right);
+        rc = restore_right(t, removed->rights[i]->key, removed->entry->id, removed->rights[i]->right, removed->rights[i]->stamp);
     return rc;
 }
 
@@ -269,7 +275,11 @@ static int recover_rights(struct s3_txn *t, const S3__BucketEntry *entry)
         map_delete(t->map, row_of_pair(&k, ROW_GARBAGE, fields.stamp.time_ms, fields.stamp.number));
         return restore_rights(t, removed);
     }
-    return rc == DFS_ENOTFOUND ? restore_right(t, entry->creator, entry->id, S3__RIGHT__OWN) : rc;
+    if (rc != DFS_ENOTFOUND)
+        return rc;
+    uint64_t stamp = 0; /* the creator may have lost its right meanwhile */
+    rc = rights_stamp_next(t, &stamp);
+    return rc == 0 ? restore_right(t, entry->creator, entry->id, S3__RIGHT__OWN, stamp) : rc;
 }
 
 /* *out becomes NULL if the bucket has no entry. */

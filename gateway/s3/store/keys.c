@@ -6,6 +6,7 @@
 #include "gateway/s3/base/call.h"
 #include "gateway/s3/base/credentials.h"
 #include "gateway/s3/store/buckets.h"
+#include "gateway/s3/store/rights_history.h"
 #include "needle/order.h"
 
 #define LISTED_PERMITS_MAX 100000u /* a list of keys omits further permits, and says that it is truncated */
@@ -30,9 +31,9 @@ int catalog_save(struct s3_txn *t, const S3__Catalog *catalog)
 
 /* ---- permits ---- */
 
-void permit_set(struct s3_txn *t, uint64_t key, uint64_t bucket, S3__Right right)
+void permit_set(struct s3_txn *t, uint64_t key, uint64_t bucket, S3__Right right, uint64_t stamp)
 {
-    struct row_key by_key, by_bucket;
+    struct row_key by_key, by_bucket, of_stamp;
     struct bytes rows[] = {row_of_pair(&by_key, ROW_PERMIT, key, bucket), row_of_pair(&by_bucket, ROW_PERMIT_INDEX, bucket, key)};
 
     for (size_t i = 0; i < 2; i++) {
@@ -41,6 +42,10 @@ void permit_set(struct s3_txn *t, uint64_t key, uint64_t bucket, S3__Right right
         else
             map_delete(t->map, rows[i]);
     }
+    if (right == S3__RIGHT__NO_RIGHT)
+        map_delete(t->map, row_of_pair(&of_stamp, ROW_PERMIT_STAMP, key, bucket));
+    else if (stamp != 0)
+        s3_txn_put_number(t, row_of_pair(&of_stamp, ROW_PERMIT_STAMP, key, bucket), stamp);
 }
 
 int permit_next(struct map_cursor *cursor, struct permit_row *out)
@@ -82,6 +87,31 @@ int access_key_load_permits(struct s3_txn *t, S3__AccessKey *key)
     return rc == DFS_ENOTFOUND ? 0 : rc;
 }
 
+/* Release 0.7.0 leaves the stamp of a right that it removes, so a stamp may have no permit. */
+static int load_stamps(struct s3_txn *t, S3__AccessKey *key)
+{
+    struct row_key from, to;
+    struct map_cursor *cursor;
+    struct bytes row, value;
+    size_t at = 0;
+
+    if (key->n_permits == 0)
+        return 0;
+    int rc = map_scan(t->map, row_of_pair(&from, ROW_PERMIT_STAMP, key->number, 0),
+                      row_of_pair(&to, ROW_PERMIT_STAMP, key->number, UINT64_MAX), &cursor);
+    while (rc == 0 && (rc = map_next(cursor, &row, &value)) == 0) {
+        if (row.n != ROW_HEAD_BYTES + 8 || value.n != 8)
+            return DFS_ECORRUPT;
+        uint64_t bucket = be64_get(row.p + ROW_HEAD_BYTES);
+
+        while (at + 1 < key->n_permits && key->permits[at]->bucket < bucket)
+            at++;
+        if (key->permits[at]->bucket == bucket)
+            key->permits[at]->stamp = be64_get(value.p);
+    }
+    return rc == DFS_ENOTFOUND ? 0 : rc;
+}
+
 /* ---- keys ---- */
 
 static bool is_text(const char *text, size_t max)
@@ -120,7 +150,11 @@ int s3_serve_get_key(struct s3_txn *t, const S3__Call *call)
 {
     int rc = access_key_find(t, call->get_key->id, &t->result.access_key);
 
-    return rc == 0 ? access_key_load_permits(t, t->result.access_key) : rc;
+    if (rc == 0)
+        rc = access_key_load_permits(t, t->result.access_key);
+    if (rc == 0)
+        rc = load_stamps(t, t->result.access_key);
+    return rc == 0 ? rights_stamp_last(t, &t->result.access_key->last_stamp) : rc;
 }
 
 int s3_serve_has_key(struct s3_txn *t, const S3__Call *call)
@@ -185,6 +219,13 @@ static int check_ambiguity(struct s3_txn *t, const S3__AccessKey *wanted, const 
     return rc < 0 ? rc : 0;
 }
 
+/* For a key or a role that may now have other users, who must not see the trash of the earlier ones. */
+static int begin_history(struct s3_txn *t, S3__AccessKey *key)
+{
+    key->n_earlier_policies = 0;
+    return rights_stamp_next(t, &key->stamp);
+}
+
 /* A key that is replaced keeps its rights, and its policy unless `wanted` has one.  A role is never replaced. */
 static int put_key(struct s3_txn *t, const S3__AccessKey *wanted, bool replaces)
 {
@@ -212,13 +253,17 @@ static int put_key(struct s3_txn *t, const S3__AccessKey *wanted, bool replaces)
         map_delete(t->map, row_of_text(&k, ROW_ACCESS_KEY, bytes_str(key->id)));
     else if ((rc = count_new_key(t, &key)) != 0)
         return rc;
+    if (wanted->has_policy)
+        rc = policy_replace_in_key(t, key, wanted->policy);
+    if (rc == 0 && strcmp(key->id, wanted->id) != 0)
+        rc = begin_history(t, key);
+    if (rc != 0)
+        return rc;
     key->id = wanted->id;
     key->name = wanted->name;
     key->admin = wanted->admin;
     key->may_create = wanted->may_create;
     key->trust = wanted->trust;
-    if (wanted->has_policy)
-        key->policy = wanted->policy;
     t->result.access_key = key;
     map_put(t->map, row_of_text(&k, ROW_KEY_NAME, bytes_str(key->name)), bytes_str(key->id));
     map_put(t->map, row_of_number(&k, ROW_KEY_NUMBER, key->number), bytes_str(key->id));
@@ -261,6 +306,13 @@ static int resolve_trust(struct s3_txn *t, S3__Trust *trust)
     return trusted->trust == NULL ? 0 : s3_txn_reject(t, S3_INVALID_REQUEST, "A role cannot trust another role.");
 }
 
+/* An issuer's keys and certificates only verify the same users. */
+static bool admits_same_users(const S3__Trust *a, const S3__Trust *b)
+{
+    return a->key == b->key && strcmp(a->issuer, b->issuer) == 0 && strcmp(a->audience, b->audience) == 0 &&
+           strcmp(a->subject, b->subject) == 0;
+}
+
 int s3_serve_put_role(struct s3_txn *t, const S3__Call *call)
 {
     S3__AccessKey *wanted = call->put_role->key, *role = NULL;
@@ -278,9 +330,13 @@ int s3_serve_put_role(struct s3_txn *t, const S3__Call *call)
         return rc;
     if (role->trust == NULL)
         return s3_txn_reject(t, S3_INVALID_REQUEST, "This is the name of a key, and not of a role.");
-    role->trust = wanted->trust;
     if (wanted->has_policy)
-        role->policy = wanted->policy;
+        rc = policy_replace_in_key(t, role, wanted->policy);
+    if (rc == 0 && !admits_same_users(role->trust, wanted->trust))
+        rc = begin_history(t, role);
+    if (rc != 0)
+        return rc;
+    role->trust = wanted->trust;
     t->result.access_key = role;
     return save_key(t, role, s3_key_secret(role));
 }
@@ -294,8 +350,8 @@ int s3_serve_set_key_policy(struct s3_txn *t, const S3__Call *call)
     if (rc != 0 || (rc = find_named(t, call->set_key_policy->key_name, &key)) != 0)
         return rc;
     struct bytes secret = s3_key_secret(key);
-    key->policy = policy;
-    return save_key(t, key, secret);
+    rc = policy_replace_in_key(t, key, policy);
+    return rc == 0 ? save_key(t, key, secret) : rc;
 }
 
 int s3_serve_set_key_limit(struct s3_txn *t, const S3__Call *call)
@@ -330,7 +386,7 @@ int s3_serve_remove_key(struct s3_txn *t, const S3__Call *call)
     if (rc != 0)
         return rc;
     for (size_t i = 0; i < key->n_permits; i++)
-        permit_set(t, key->number, key->permits[i]->bucket, S3__RIGHT__NO_RIGHT);
+        permit_set(t, key->number, key->permits[i]->bucket, S3__RIGHT__NO_RIGHT, 0);
     map_delete(t->map, row_of_text(&k, ROW_ACCESS_KEY, bytes_str(key->id)));
     map_delete(t->map, row_of_text(&k, ROW_KEY_NAME, bytes_str(key->name)));
     map_delete(t->map, row_of_number(&k, ROW_KEY_NUMBER, key->number));
@@ -376,6 +432,7 @@ static int decode_listed(struct s3_txn *t, struct bytes value, S3__AccessKey **o
     if (key != NULL) {
         key->has_policy = key->policy[0] != '\0';
         key->secret = key->policy = (char *)protobuf_c_empty_string;
+        key->n_earlier_policies = 0;
         if (key->trust != NULL) {
             key->trust->n_public_keys = 0;
             key->trust->ca = (char *)protobuf_c_empty_string;
@@ -419,13 +476,18 @@ int s3_serve_set_permit(struct s3_txn *t, const S3__Call *call)
     S3__AccessKey *key = NULL;
     struct row_key k;
     struct bytes name;
+    uint64_t present = 0, stamp = 0;
 
     if (permit == NULL)
         return S3_INVALID_ARGUMENT;
     int rc = find_named(t, call->set_permit->key_name, &key);
     if (rc == 0)
         rc = map_get(t->map, row_of_number(&k, ROW_ENTRY_ID, permit->bucket), &name);
+    if (rc == 0 && permit->right != S3__RIGHT__NO_RIGHT)
+        rc = s3_txn_get_number(t, row_of_pair(&k, ROW_PERMIT, key->number, permit->bucket), &present);
+    if (rc == 0 && (uint64_t)permit->right > present)
+        rc = rights_stamp_next(t, &stamp);
     if (rc == 0)
-        permit_set(t, key->number, permit->bucket, permit->right);
+        permit_set(t, key->number, permit->bucket, permit->right, stamp);
     return rc == DFS_ENOTFOUND ? S3_NO_SUCH_BUCKET : rc;
 }

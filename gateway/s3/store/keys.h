@@ -20,8 +20,9 @@ int catalog_save(struct s3_txn *t, const S3__Catalog *catalog);
 int access_key_find(struct s3_txn *t, const char *id, S3__AccessKey **out);
 /* Reads the permits of a key that was found. */
 int access_key_load_permits(struct s3_txn *t, S3__AccessKey *key);
-/* Writes, or for NO_RIGHT deletes, both rows of the right that the key with this number has to a bucket. */
-void permit_set(struct s3_txn *t, uint64_t key, uint64_t bucket, S3__Right right);
+/* Writes, or for NO_RIGHT deletes, the rows of the right that the key with this number has to a bucket.  With a `stamp` of 0, a
+ * right keeps the stamp that it has, if any. */
+void permit_set(struct s3_txn *t, uint64_t key, uint64_t bucket, S3__Right right, uint64_t stamp);
 /* The next row of a cursor over ROW_PERMIT or ROW_PERMIT_INDEX.  DFS_ENOTFOUND. */
 int permit_next(struct map_cursor *cursor, struct permit_row *out);
 

@@ -3,6 +3,7 @@
 #include "gateway/s3/store/repair.h"
 
 #include "gateway/s3/store/garbage_queue.h"
+#include "gateway/s3/store/rights_history.h"
 
 /* The arithmetic wraps, as that of a counter that was too low has done. */
 static int repair_usage(struct s3_txn *t, const S3__Usage *stored, const S3__Usage *counted)
@@ -54,7 +55,10 @@ static int repair_entry(struct s3_txn *t, S3__BucketEntry *listed)
     if (listed->id != t->bucket_id || listed->partition != t->holder->index)
         return S3_INVALID_ARGUMENT;
     if (b->entry == NULL || strcmp(b->entry->name, listed->name) != 0) {
-        b->policy = defaults.policy;
+        int rc = policy_replace_in_bucket(t, b, defaults.policy);
+
+        if (rc != 0)
+            return rc;
         b->acl = defaults.acl;
         b->public_get = false;
     }

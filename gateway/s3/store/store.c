@@ -21,6 +21,7 @@
 #include "gateway/s3/store/objects.h"
 #include "gateway/s3/store/repair.h"
 #include "gateway/s3/store/restore.h"
+#include "gateway/s3/store/rights_history.h"
 #include "gateway/s3/store/sweep.h"
 #include "gateway/s3/store/targets.h"
 #include "gateway/s3/store/totals.h"
@@ -169,6 +170,7 @@ static int serve(void *state, struct map_txn *map, struct bytes request)
     if (call == NULL)
         return s3_txn_end(&t, t.arena.failed ? DFS_ENOMEM : DFS_EPROTO);
     t.requester = call->requester;
+    rights_stamp_note(&t, call);
     if (!s3_call_changes(call))
         map_declare_read_only(map);
     int rc = run_call(&t, call);

@@ -61,7 +61,8 @@ static int copy_small_settings(struct s3_txn *t, struct bytes rest, struct text_
             return DFS_ECORRUPT;
         if (f.number == BUCKET_LIFECYCLE)
             t->has_lifecycle = true;
-        else if (f.number != BUCKET_TAGS && f.number != BUCKET_CORS && f.number != BUCKET_POLICY)
+        else if (f.number != BUCKET_TAGS && f.number != BUCKET_CORS && f.number != BUCKET_POLICY &&
+                 f.number != BUCKET_EARLIER_POLICIES)
             text_append(out, bytes_of(start, (size_t)(rest.p - start)));
     }
     return out->failed ? DFS_ENOMEM : 0;

@@ -43,6 +43,7 @@ struct s3_holder {
     } *collections; /* collections.h */
     size_t collection_count, collection_cap;
     uint64_t reserve_bytes; /* of the rows that deletions have added since the store became full */
+    uint64_t rights_stamp;  /* the latest that a call has brought (rights_history.h) */
 };
 
 struct s3_txn {
@@ -56,6 +57,7 @@ struct s3_txn {
     S3__Result result;
     bool has_responded; /* the call has used map_respond() itself, and `result` is not sent */
     S3__Requester *requester; /* of the call, for events; or NULL */
+    uint64_t rights_stamp;    /* for its rows of the trash */
     bool is_expiry;           /* a lifecycle rule makes the changes */
 
     /* The bucket that s3_txn_enter() has selected. */
@@ -73,7 +75,7 @@ int s3_txn_end(struct s3_txn *t, int rc);
 
 /* Selects the bucket that the other functions work on, which may be a deleted one.  Writes the counters of the previous one. */
 int s3_txn_enter(struct s3_txn *t, uint64_t bucket);
-/* The same for work on objects, which is frequent.  It does not decode the bucket's tags, CORS rules, lifecycle rules and policy,
+/* The same for work on objects, which is frequent.  It does not decode the bucket's tags, CORS rules, lifecycle rules and policies,
  * which may have hundreds of kilobytes. */
 int s3_txn_enter_objects(struct s3_txn *t, uint64_t bucket);
 /* Makes `usage` available.  Changes to it are written when the transaction ends or selects another bucket. */

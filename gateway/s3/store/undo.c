@@ -6,6 +6,7 @@
  * interrupted command can be run again.  An undo never hides a key: it restores no delete marker, and leaves new keys alone. */
 #include "gateway/s3/store/undo.h"
 
+#include "gateway/s3/base/call.h"
 #include "gateway/s3/base/object_key.h"
 #include "gateway/s3/store/bodies.h"
 #include "gateway/s3/store/garbage_queue.h"
@@ -614,7 +615,14 @@ static int list_row(struct undo *u, struct map_cursor *cursor, const struct row_
     item->number = row->stamp.number;
     item->size = trash->object->size;
     item->was_replaced = trash->was_replaced;
+    item->rights_stamp = trash->rights_stamp;
     return 0;
+}
+
+/* A gateway of release 0.7.0 ignores the setting. */
+static int check_requests(struct s3_txn *t)
+{
+    return t->bucket->denies_trash_requests ? s3_txn_reject(t, S3_ACCESS_DENIED, S3_TRASH_REQUESTS_DENIED) : 0;
 }
 
 int s3_serve_list_trash(struct s3_txn *t, const S3__Call *call)
@@ -626,7 +634,7 @@ int s3_serve_list_trash(struct s3_txn *t, const S3__Call *call)
     bool is_last = false;
     int rc = begin(&u, list->prefix, list->position);
 
-    if (rc != 0 || (rc = open_cursor(&u, ROW_TRASH, &cursor)) != 0)
+    if (rc != 0 || (rc = check_requests(t)) != 0 || (rc = open_cursor(&u, ROW_TRASH, &cursor)) != 0)
         return rc;
     size_t prefix_bytes = u.key.n > u.wanted.n ? common_prefix_of(u.key, u.wanted.n, delimiter).n : 0;
     if (prefix_bytes != 0 && prefix_bytes < u.key.n) /* a forged position could search for the keys below that prefix */
@@ -657,7 +665,7 @@ int s3_serve_restore_trash(struct s3_txn *t, const S3__Call *call)
     S3__Trash *trash;
     int rc = item != NULL ? begin(&u, item->key, NULL) : S3_INVALID_ARGUMENT;
 
-    if (rc != 0)
+    if (rc != 0 || (rc = check_requests(t)) != 0)
         return rc;
     struct trash_stamp stamp = {item->time_ms, item->number};
     rc = map_get(t->map, row_of_trash(&k, ROW_TRASH, t->bucket_id, u.wanted, stamp), &value);
@@ -672,6 +680,7 @@ int s3_serve_restore_trash(struct s3_txn *t, const S3__Call *call)
         return rc;
     t->result.existed = present != NULL && !is_same_write(present, trash->object);
     t->result.object = trash->object;
+    t->result.rights_stamp = trash->rights_stamp;
     return restore_from_trash(&u, u.wanted, stamp, trash);
 }
 

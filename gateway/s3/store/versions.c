@@ -257,6 +257,7 @@ static int trash_version(struct s3_txn *t, struct bytes key, struct version v, b
     t->usage->trash_bytes += v.object->size;
     trash.object = v.object;
     trash.was_replaced = was_replaced;
+    trash.rights_stamp = t->rights_stamp;
     garbage.kind = S3__GARBAGE__KIND__TRASH;
     garbage.bucket = t->bucket_id;
     garbage.key = arena_text(&t->arena, key);

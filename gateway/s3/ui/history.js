@@ -78,6 +78,7 @@ async function listTrash(place, signal) {
   } while (rows.length === 0 && next);
   return {
     columns: ['Name', 'Size', 'In the trash since', ''], rows, next, empty: emptyText(place, 'The trash has nothing here.'),
-    hint: 'The trash keeps objects for a limited time, and for less when space is short.',
+    hint: 'The trash keeps objects for a limited time, and for less when space is short. ' +
+        'Unless your key is an admin key, you see only what was deleted after it got its present right.',
   };
 }
