@@ -476,7 +476,7 @@ static void deliver_segment(struct tcp_socket *s, struct tcp_socket *to)
 
 static void note_progress(struct tcp_socket *s)
 {
-    s->cut_since_ns = s->recovery.timeout_ns = s->recovery.unacknowledged = 0;
+    s->cut_since_ns = s->recovery.timeout_ns = s->recovery.unacknowledged = s->recovery.spare_packets = 0;
 }
 
 static void back_off(struct tcp_socket *s)
@@ -534,7 +534,7 @@ static uint64_t passable_bytes(const struct tcp_socket *s)
 }
 
 /* One round trip.  The packets before the first lost one arrive.  Any acknowledgement lets the sender go on at once, as a selective
- * one does.  Without one it waits for its timeout, and sends nothing new until the old bytes are acknowledged. */
+ * one does.  Without one it waits for its timeout, after which it sends nothing new until the old bytes are acknowledged. */
 static void send_window(struct tcp_socket *s)
 {
     struct recovery *r = &s->recovery;
@@ -557,6 +557,7 @@ static void send_window(struct tcp_socket *s)
     r->passable_bytes -= r->is_wedged ? taken : 0;
     r->unacknowledged += taken;
     if (!is_acknowledged) {
+        r->spare_packets = r->timeout_ns == 0 && !r->is_wedged ? (uint32_t)(window - packets) : 0;
         back_off(s);
         return;
     }
@@ -566,6 +567,22 @@ static void send_window(struct tcp_socket *s)
         transmit(s);
     else
         await_keepalive(s);
+}
+
+/* Until its first timeout, a sender sends new data behind a lost packet.  The acknowledgement of that starts a fast retransmission.
+ */
+static void send_behind_loss(struct tcp_socket *s)
+{
+    struct recovery *r = &s->recovery;
+
+    if (r->spare_packets == 0 || r->is_wedged)
+        return;
+    r->spare_packets--;
+    if (!passes(s, OUTBOUND) || !passes(s, INBOUND))
+        return;
+    r->window = r->spare_packets / 2 + 2;
+    note_progress(s);
+    set_due(s, NEVER);
 }
 
 static void deliver_filtered(struct tcp_socket *s)
@@ -688,6 +705,7 @@ void tcp_send(struct tcp_socket *s, const void *p, size_t n, size_t write_bytes)
     copy(buffer, (const char *)p + first, n - first);
     s->peer->sent += n;
     count_crossing(s, n);
+    send_behind_loss(s);
     transmit(s);
 }
 

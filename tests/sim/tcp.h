@@ -30,6 +30,7 @@ struct recovery {
     uint64_t timeout_ns;     /* until the next retransmission; 0 if the last one was acknowledged */
     uint64_t unacknowledged; /* bytes that have arrived */
     uint32_t window;         /* packets in one round trip; 0: the initial number */
+    uint32_t spare_packets;  /* that the window still allows before the first timeout */
     bool is_wedged;          /* by a packet that is too large */
     uint64_t passable_bytes; /* those before that packet which have yet to arrive */
     bool is_idle;            /* only a keepalive is due */
