@@ -32,6 +32,7 @@ struct node_health {
     struct traffic traffic;
     struct dir_history dirs;
     struct own_daemons daemons;
+    bool has_left;               /* it has ended its heartbeats on purpose since the last report */
     uint64_t master_incarnation; /* of the master among those, at the last report (master/sets/verdict.h) */
     uint32_t count;
     struct finding list[];

@@ -543,6 +543,10 @@ static void on_message(struct grpc_call *call, struct bytes message)
 
 static void on_half_close(struct grpc_call *call)
 {
+    struct data_node *n = grpc_call_user(call);
+
+    if (n != NULL && n->stream == call)
+        verdict_note_leave(n);
     grpc_call_finish(call, GRPC_OK, NULL);
 }
 

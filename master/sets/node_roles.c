@@ -36,10 +36,11 @@ bool node_roles_is_running(const struct session *a)
 
     if (a->stream != NULL && k->ticked_ms < a->heartbeat_ms + SESSION_SUSPECT_MS)
         return true;
+    if (h == NULL || h->has_left)
+        return false;
     if (probes_show_running(a->node))
         return true;
-    return h != NULL && h->master_incarnation != 0 &&
-           h->master_incarnation == node_roles_master_incarnation(raft_view(k->raft), a->node);
+    return h->master_incarnation != 0 && h->master_incarnation == node_roles_master_incarnation(raft_view(k->raft), a->node);
 }
 
 const struct session *node_roles_find(const struct controller *k, enum own_daemon daemon, const char *address)

@@ -175,8 +175,15 @@ void verdict_note_health_report(const struct master_server *m, struct data_node 
 {
     uint64_t incarnation = node_roles_master_incarnation(raft_view(m->raft), n);
 
+    n->health->has_left = false;
     if (incarnation != 0) /* Raft may count that master as down for a moment */
         n->health->master_incarnation = incarnation;
+}
+
+void verdict_note_leave(struct data_node *n)
+{
+    if (n->health != NULL)
+        n->health->has_left = true;
 }
 
 int verdict_take_gateway_report(const struct master_server *m, const struct http_params *params)

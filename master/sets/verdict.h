@@ -52,6 +52,8 @@ bool verdict_leader_is_cut_off(const struct master_server *m);
 
 /* Call it on every master after a server's health report, which names the other daemons of its process. */
 void verdict_note_health_report(const struct master_server *m, struct data_node *n);
+/* Call it when a server has ended its heartbeats on purpose.  That its process goes on running then shows no fault. */
+void verdict_note_leave(struct data_node *n);
 /* Takes the faults in the parameters of /gateway/report.  DFS_EINVAL. */
 int verdict_take_gateway_report(const struct master_server *m, const struct http_params *params);
 /* Call it for each RENEW and TAKE of a journal of that kind.  `known` is the number of gateways in the caller's report, or 0.

@@ -10,6 +10,7 @@ import time
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit import client, pace, simulation
 from kit.checks import Checks, arguments, run_cases
+from kit.grpc_client import Peer
 from kit.network import make_network
 from kit.partial.site import PartialSite
 from kit.security.deployment import secured
@@ -18,8 +19,8 @@ BUCKET, SETTLE_S = 'photos', 15
 
 
 @contextlib.contextmanager
-def cluster():
-    with make_network() as network, secured(o.dfs, network), PartialSite(o.dfs, network, 3) as site:
+def cluster(secure=secured):
+    with make_network() as network, secure(o.dfs, network), PartialSite(o.dfs, network, 3) as site:
         site.start()
         site.await_health()
         site.make_leader(site[0])
@@ -84,11 +85,21 @@ def heavy_loss_is_named_for_as_long_as_it_lasts(c):
         site.await_health()
 
 
+def a_server_that_leaves_on_request_is_not_faulty(c):
+    with cluster(lambda *_: contextlib.nullcontext()) as site:  # the tests' client of gRPC has no TLS
+        with Peer(f'{site[2].host}:{site[2].vgrpc}') as peer:
+            peer.unary('/volume_server_pb.VolumeServer/VolumeServerLeave')
+        work(site, SETTLE_S)
+        c.ok('the gateway beside it stays ready', site[2].is_ready())
+        c.ok('the status calls the server down', ' is faulty' not in (text := site.run('status')[1]) and site[2].host in text, text)
+
+
 os.environ['OPENSSL_CONF'] = os.devnull  # a system's own choice of curves can make the handshakes several times as expensive
 o = arguments(__doc__)
 checks = Checks()
 if not simulation.ACTIVE:
     checks.skip_all('its faults exist only in the simulation')
 pace.economize()
-run_cases(checks, [a_flapping_master_sends_each_client_elsewhere_once, heavy_loss_is_named_for_as_long_as_it_lasts])
+run_cases(checks, [a_flapping_master_sends_each_client_elsewhere_once, heavy_loss_is_named_for_as_long_as_it_lasts,
+                   a_server_that_leaves_on_request_is_not_faulty])
 checks.done()
