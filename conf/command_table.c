@@ -242,7 +242,7 @@ const struct command command_table[CMD_COUNT] = {
                      .group = GROUP_S3,
                      .mixed = true},
     [CMD_S3_BUCKET] = {.name = "s3 bucket",
-                       .args = "[BUCKET | remove BUCKET | abort BUCKET]",
+                       .args = "[BUCKET | remove BUCKET | abort BUCKET | tie BUCKET]",
                        .summary = "list, create, change or remove buckets, or abort uploads",
                        .example = "dfs s3 bucket photos -quota 100g",
                        .group = GROUP_S3,

@@ -9,6 +9,7 @@
 #include "cli/s3/abort_uploads.h"
 #include "cli/s3/command_run.h"
 #include "cli/s3/holder_call.h"
+#include "cli/s3/older_acls.h"
 #include "cli/s3/policy_warnings.h"
 #include "cli/s3/s3_bindings.h"
 #include "cli/s3/s3_collections.h"
@@ -665,6 +666,8 @@ static int apply_to_bucket(struct command_run *run)
     if (!run->options->json)
         print_bucket(result->bucket, result->usage, unknown, is_new);
     report_pinned(run, entry);
+    if (result->bucket->binding != NULL && unknown == NULL)
+        older_acls_print(run, older_acls_look(run, result->bucket));
     if (is_new && binding == NULL)
         report_creation(run);
     else if (!is_new && sets_collection && !run->options->json)
@@ -737,6 +740,8 @@ static int list_bucket(struct command_run *run, const S3__BucketEntry *entry, in
 
         jsonw_object(&run->json);
         put_bucket(&run->json, b, u, unknown);
+        enum older_acls older = older_acls_are_likely(b) && unknown == NULL ? older_acls_look(run, b) : OLDER_ACLS_NONE;
+
         jsonw_object_end(&run->json);
         if (!run->options->json) {
             printf(BUCKET_ROW, width, entry->name, phrase_number(u->objects).text,
@@ -746,6 +751,8 @@ static int list_bucket(struct command_run *run, const S3__BucketEntry *entry, in
             s3_collections_print_brief(b);
             if (b->binding != NULL)
                 printf("  (serves fs://%s%s%s)", b->binding->name, unknown != NULL ? ", but " : "", unknown != NULL ? unknown : "");
+            if (older != OLDER_ACLS_NONE)
+                printf("  (%s older ACLs)", older == OLDER_ACLS_SOME ? "has" : "may have");
             putchar('\n');
         }
     }
@@ -794,6 +801,14 @@ static int run_abort(const char *tool, struct command_run *run)
     return command_run_step(tool, run, abort_old_uploads);
 }
 
+static int tie_older_acls(struct command_run *run)
+{
+    S3__BucketEntry *entry = NULL;
+    int rc = find_bucket(run, &entry);
+
+    return rc != 0 ? rc : older_acls_tie(run, entry);
+}
+
 int tool_s3_bucket(const struct tool_options *o, int argc, char **argv)
 {
     static const char tool[] = "s3 bucket";
@@ -802,13 +817,16 @@ int tool_s3_bucket(const struct tool_options *o, int argc, char **argv)
     bool creates = argc == 2 && command_is_verb(argv[0], "new");
     bool removes = argc == 2 && command_is_verb(argv[0], "remove");
     bool aborts = argc == 2 && strcmp(argv[0], "abort") == 0;
+    bool ties = argc == 2 && strcmp(argv[0], "tie") == 0;
     bool has_settings = o->sets_public || o->sets_quota;
 
-    if (argc > 1 && !creates && !removes && !aborts)
-        return tool_usage(tool, "expected `BUCKET`, `remove BUCKET`, `abort BUCKET`, or no name to list all");
+    if (argc > 1 && !creates && !removes && !aborts && !ties)
+        return tool_usage(tool, "expected `BUCKET`, `remove BUCKET`, `abort BUCKET`, `tie BUCKET`, or no name to list all");
+    if (ties && (has_settings || limit_is_given(o) || o->collection[0] != '\0' || o->file_system[0] != '\0'))
+        return tool_usage(tool, "`tie` changes no setting of the bucket");
     if ((lists || removes || aborts) && limit_is_given(o))
         return tool_usage(tool, "-rate and -iops apply only to `BUCKET` and `new BUCKET`");
-    if ((lists || removes || aborts) && o->sets_trash_requests)
+    if ((lists || removes || aborts || ties) && o->sets_trash_requests)
         return tool_usage(tool, "-trashRequests applies only to `BUCKET` and `new BUCKET`");
     if (s3_collections_usage_error(o) != NULL)
         return tool_usage(tool, s3_collections_usage_error(o));
@@ -822,8 +840,8 @@ int tool_s3_bucket(const struct tool_options *o, int argc, char **argv)
         return tool_usage(tool, "-public and -quota do not apply to `remove`");
     if (aborts && has_settings)
         return tool_usage(tool, "-public and -quota do not apply to `abort`");
-    if (o->dry_run && !removes && !aborts)
-        return tool_usage(tool, "-dryRun applies only to `remove` and `abort`");
+    if (o->dry_run && !removes && !aborts && !ties)
+        return tool_usage(tool, "-dryRun applies only to `remove`, `abort` and `tie`");
     if (o->until[0] != '\0' && !aborts)
         return tool_usage(tool, "-until applies only to `abort BUCKET`");
     if (lists && has_settings)
@@ -835,6 +853,8 @@ int tool_s3_bucket(const struct tool_options *o, int argc, char **argv)
         return tool_usage(tool, "the name of a bucket has " S3_BUCKET_NAME_RULE);
     if (aborts)
         return run_abort(tool, &run);
+    if (ties)
+        return command_run_step(tool, &run, tie_older_acls);
     if (removes)
         return command_run_step(tool, &run, o->dry_run ? rehearse_removal : remove_bucket);
     run.is_creation = creates;

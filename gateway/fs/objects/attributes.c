@@ -1,5 +1,6 @@
 #include "gateway/fs/objects/attributes.h"
 
+#include "gateway/fs/base/stamp_acls.h"
 #include "gateway/fs/store/xattrs.h"
 #include "gateway/s3/base/metadata_rules.h"
 #include "gateway/s3/base/parts.h"
@@ -30,7 +31,6 @@ static S3__Object stamp_of(const S3__Object *object)
             stamp.checksum = object->checksum;
     }
     stamp.owner = object->owner;
-    stamp.acl = object->acl;
     stamp.storage_class = object->storage_class;
     return stamp;
 }
@@ -47,13 +47,16 @@ S3__Object *object_read_stamp(struct object_txn *o, const struct fs_node *n)
     return stamp;
 }
 
-int object_write_stamp(struct object_txn *o, struct fs_node *n, const S3__Object *object)
+/* The ACLs stay as they are. */
+static int write_stamp(struct fs_txn *t, struct fs_node *n, const S3__Object *object)
 {
     const S3__Object stamp = stamp_of(object);
+    struct stamp_acls acls;
 
-    fs_node_change(o->txn, n);
-    n->row->stamp = fs_binary(arena_pack(&o->txn->arena, &stamp.base));
-    return o->txn->arena.failed ? DFS_ENOMEM : 0;
+    fs_node_change(t, n);
+    int rc = stamp_acls_read(&t->arena, n->row, &acls);
+
+    return rc != 0 ? rc : stamp_acls_write(&t->arena, &acls, fs_binary(arena_pack(&t->arena, &stamp.base)), &n->row->stamp);
 }
 
 /* ---- queries ---- */
@@ -209,7 +212,7 @@ int object_write_tags(struct object_txn *o, struct fs_node *n, const S3__Object 
 
 int object_write_attributes(struct object_txn *o, struct fs_node *n, const S3__Object *object)
 {
-    int rc = object_write_stamp(o, n, object);
+    int rc = write_stamp(o->txn, n, object);
 
     if (rc == 0)
         rc = write_pairs(o->txn, n, FS_S3_HEADERS_XATTR, headers_of(object));
@@ -250,6 +253,7 @@ static bool complete_stamp(struct object_txn *o, const struct fs_node *n, S3__Ob
     if (S_ISREG(n->inode->mode)) {
         object->size = n->inode->size;
         object->body = n->id;
+        object->has_links = object_has_links(n);
     }
     return object->md5.len != 0 || derive_etag(o->txn, n, object);
 }

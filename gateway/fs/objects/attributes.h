@@ -1,5 +1,6 @@
-/* The object that stands for an inode.  Its ETag, checksum, owner, ACL and class are in the inode's stamp, which only S3 writes.
- * Its headers and tags are xattrs in the form of a URL's query, which mounts may write too.  The conventions of keys.h apply. */
+/* The object that stands for an inode.  Its ETag, checksum, owner and class are in the inode's stamp, which only S3 writes.
+ * Its headers and tags are xattrs in the form of a URL's query, which mounts may write too.  Its ACL depends on the key, so every
+ * object here is private; see object_acls.h.  The conventions of keys.h apply. */
 #ifndef DFS_GATEWAY_FS_OBJECTS_ATTRIBUTES_H
 #define DFS_GATEWAY_FS_OBJECTS_ATTRIBUTES_H
 
@@ -8,8 +9,12 @@
 /* A copy of the stamp, which is empty if the inode has none.  It has an md5 only if S3 has written the content.  NULL: memory has
  * run out. */
 S3__Object *object_read_stamp(struct object_txn *o, const struct fs_node *n);
-/* Replaces the stamp by those fields of the object, and changes the inode. */
-int object_write_stamp(struct object_txn *o, struct fs_node *n, const S3__Object *object);
+
+/* Whether the inode may stand for other objects too, which share all of this. */
+static inline bool object_has_links(const struct fs_node *n)
+{
+    return S_ISREG(n->inode->mode) && n->inode->links > 1;
+}
 
 /* The object without its headers and tags.  NULL: memory has run out. */
 S3__Object *object_describe(struct object_txn *o, const struct fs_node *n);

@@ -150,8 +150,9 @@ static int publish(struct object_txn *o, const S3__CompleteUpload *call, struct 
 /* A client that has lost the response repeats the call.  It succeeds again while the key has the unchanged file. */
 static int complete_again(struct object_txn *o, const S3__CompleteUpload *call)
 {
-    struct fs_node *n = NULL;
-    int rc = call->key[0] != '\0' ? object_find(o, bytes_str(call->key), &n) : 0;
+    struct object_name name = {0};
+    int rc = call->key[0] != '\0' ? object_find(o, bytes_str(call->key), &name) : 0;
+    const struct fs_node *n = name.node;
 
     if (rc != 0)
         return rc;

@@ -116,16 +116,16 @@ struct fs_node *object_at(const struct object_place *place)
     return place->node != NULL && !fs_node_is_implicit(place->node) ? place->node : NULL;
 }
 
-int object_find(struct object_txn *o, struct bytes key, struct fs_node **out)
+int object_find(struct object_txn *o, struct bytes key, struct object_name *out)
 {
     struct object_place place;
     int rc = object_walk(o, key, &place);
 
-    *out = rc == 0 ? object_at(&place) : NULL;
+    *out = (struct object_name){.key = key, .directory = place.directory, .node = rc == 0 ? object_at(&place) : NULL};
     return rc;
 }
 
-int object_require(struct object_txn *o, const char *key, const S3__VersionId *version, struct fs_node **out)
+int object_require(struct object_txn *o, const char *key, const S3__VersionId *version, struct object_name *out)
 {
     enum s3_error error = object_key_error(key);
 
@@ -135,7 +135,7 @@ int object_require(struct object_txn *o, const char *key, const S3__VersionId *v
         return object_reject(o, S3_NO_SUCH_VERSION, "");
     int rc = object_find(o, bytes_str(key), out);
 
-    if (rc != 0 || *out != NULL)
+    if (rc != 0 || out->node != NULL)
         return rc;
     return object_reject(o, version != NULL ? S3_NO_SUCH_VERSION : S3_NO_SUCH_KEY, "");
 }

@@ -11,6 +11,7 @@
 struct object_txn {
     struct fs_txn *txn;
     const Fs__ObjectCall *call;
+    uint64_t bucket; /* the id for which its ACLs are stored */
     S3__Result result;
     Fs__ObjectResult *response; /* gets `result` in the end */
     bool ignores_leases;        /* lookups recall none, and so may miss buffered changes */
@@ -22,6 +23,13 @@ struct object_place {
     struct bytes rest;    /* of the key, below that directory */
     struct fs_node *node; /* the file or directory at the key, even an implicit one; or NULL */
     bool is_blocked;      /* the first name of `rest` is hidden, or is of the other type */
+};
+
+/* A key that exists.  A file with hard links has several. */
+struct object_name {
+    struct bytes key;
+    uint64_t directory; /* that has the last name of the key */
+    struct fs_node *node;
 };
 
 /* Sets the result's error.  The message is static, and empty for the error's usual text.  Returns FS_OBJECT_REJECTED. */
@@ -42,10 +50,10 @@ bool object_take_name(struct bytes *key, struct bytes *name);
 int object_walk(struct object_txn *o, struct bytes key, struct object_place *out);
 /* The inode at the place, unless that is implicit; or NULL. */
 struct fs_node *object_at(const struct object_place *place);
-/* The same for a key.  FS_LEASED. */
-int object_find(struct object_txn *o, struct bytes key, struct fs_node **out);
+/* The same for a key, in out->node.  The key is borrowed.  FS_LEASED. */
+int object_find(struct object_txn *o, struct bytes key, struct object_name *out);
 /* The same for a key and a version that a call names, which it rejects unless there is such an object. */
-int object_require(struct object_txn *o, const char *key, const S3__VersionId *version, struct fs_node **out);
+int object_require(struct object_txn *o, const char *key, const S3__VersionId *version, struct object_name *out);
 
 /* What an ordinary bucket would say about the key. */
 enum s3_error object_key_error(const char *key);

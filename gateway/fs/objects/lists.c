@@ -4,6 +4,7 @@
 
 #include "gateway/fs/objects/attributes.h"
 #include "gateway/fs/objects/levels.h"
+#include "gateway/fs/objects/object_acls.h"
 #include "gateway/s3/base/object_key.h"
 
 /* Hidden names give no item, so a call also ends after this many steps.  A name is one, and a directory's cursor costs more. */
@@ -20,7 +21,7 @@ struct path {
 struct walk {
     struct object_txn *objects;
     struct bytes prefix, delimiter;
-    bool lists_versions;
+    bool lists_versions, lists_older_acls;
     uint32_t room; /* for further items */
     uint32_t steps;
     struct level *level; /* the deepest; NULL at the end of the page */
@@ -122,7 +123,10 @@ static int add_object(struct walk *w, const struct fs_name *name)
 
     if (object == NULL)
         return DFS_ENOMEM;
-    object->acl = S3__ACL__PRIVATE; /* a list has none */
+    if (w->lists_older_acls)
+        rc = object_read_untied_acl(w->objects, &(struct object_name){view(&w->key), name->directory, n}, &object->acl);
+    if (rc != 0)
+        return fs_txn_defer(w->objects->txn, rc);
     return add_item(w, view(&w->key), object);
 }
 
@@ -281,6 +285,7 @@ int object_serve_list(struct object_txn *o, const S3__List *list)
                      .prefix = bytes_str(list->prefix),
                      .delimiter = bytes_str(list->delimiter),
                      .lists_versions = list->listing == S3__LISTING__VERSIONS,
+                     .lists_older_acls = list->listing == S3__LISTING__OLDER_ACLS,
                      .page = S3__RESULT__INIT};
 
     if (position.n > PATH_BYTES_MAX || o->call->listed > limit || (position.n != 0 && s3_key_order(position, w.prefix) < 0))

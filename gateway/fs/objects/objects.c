@@ -103,8 +103,9 @@ int fs_serve_objects(struct fs_txn *t)
     o.response = FS_NEW(t, object_result);
     if (t->arena.failed)
         return DFS_ENOMEM;
-    if (call == NULL || s3_call_changes(call) != o.call->changes)
+    if (call == NULL || call->bucket == 0 || s3_call_changes(call) != o.call->changes)
         return EINVAL;
+    o.bucket = o.call->acl_bucket != 0 ? o.call->acl_bucket : call->bucket;
     t->only_removes = call->op_case == S3__CALL__OP_DELETE_OBJECTS || call->op_case == S3__CALL__OP_ABORT_UPLOAD;
     int rc = check_binding(t, o.call->subvolume);
 

@@ -2,6 +2,7 @@
 #include "gateway/fs/objects/reads.h"
 
 #include "gateway/fs/objects/attributes.h"
+#include "gateway/fs/objects/object_acls.h"
 #include "gateway/fs/objects/parts.h"
 #include "gateway/fs/store/extents.h"
 #include "gateway/s3/base/object_key.h"
@@ -135,38 +136,38 @@ static int respond_parts(struct object_txn *o, const S3__GetObject *get, const s
     return get->part_number != 0 || lists_first ? respond_only_part(o, object) : 0;
 }
 
-/* A stranger must not be able to recall leases.  No mount can make an object public, so this look misses no right. */
+/* A stranger must not be able to recall leases.  No mount can set an ACL, so this look can miss a right only while a mount
+ * buffers the rename that gives a file its public name back. */
 static int require_public_acl(struct object_txn *o, const char *key)
 {
-    struct fs_node *n = NULL;
+    struct object_name name = {0};
+    S3__Acl acl = S3__ACL__PRIVATE;
 
     o->ignores_leases = true;
-    int rc = object_key_error(key) == S3_OK ? object_find(o, bytes_str(key), &n) : 0;
+    int rc = object_key_error(key) == S3_OK ? object_find(o, bytes_str(key), &name) : 0;
 
     o->ignores_leases = false;
+    if (rc == 0 && name.node != NULL)
+        rc = object_read_acl(o, &name, &acl);
     if (rc != 0)
         return rc;
-    if (n == NULL)
-        return object_reject(o, S3_ACCESS_DENIED, "");
-    const S3__Object *stamp = object_read_stamp(o, n);
-
-    if (stamp == NULL)
-        return DFS_ENOMEM;
-    return stamp->acl != S3__ACL__PRIVATE ? 0 : object_reject(o, S3_ACCESS_DENIED, "");
+    return acl != S3__ACL__PRIVATE ? 0 : object_reject(o, S3_ACCESS_DENIED, "");
 }
 
 int object_serve_get(struct object_txn *o, const S3__GetObject *get)
 {
-    struct fs_node *n;
+    struct object_name name;
     int rc = get->needs_public_acl ? require_public_acl(o, get->key) : 0;
 
     if (rc == 0)
-        rc = object_require(o, get->key, get->version, &n);
+        rc = object_require(o, get->key, get->version, &name);
     if (rc == 0)
-        rc = object_describe_fully(o, n, bytes_str(get->key), &o->result.object);
+        rc = object_describe_fully(o, name.node, name.key, &o->result.object);
     if (rc == 0)
-        rc = add_only_chunk(o->txn, n, o->result.object);
+        rc = object_read_acl(o, &name, &o->result.object->acl);
+    if (rc == 0)
+        rc = add_only_chunk(o->txn, name.node, o->result.object);
     if (rc != 0 || (get->part_number == 0 && get->parts_limit == 0))
         return rc;
-    return respond_parts(o, get, n, o->result.object);
+    return respond_parts(o, get, name.node, o->result.object);
 }

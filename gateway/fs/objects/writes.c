@@ -4,18 +4,21 @@
 #include "gateway/fs/base/injected_bugs.h"
 #include "gateway/fs/objects/attributes.h"
 #include "gateway/fs/objects/inodes.h"
+#include "gateway/fs/objects/object_acls.h"
 #include "gateway/fs/store/extents.h"
 #include "gateway/fs/store/space.h"
 #include "gateway/s3/base/etag.h"
 #include "gateway/s3/base/metadata_rules.h"
 #include "gateway/s3/base/parts.h"
-#include "gateway/s3/base/public_access.h"
 #include "gateway/service/grants.h"
 
 #define OWNER_BYTES_MAX 128u
 
 #define DIRECTORY_HAS_NO_CONTENT "A key that ends with a slash is a directory, and cannot have content."
 #define FILES_HAVE_NO_LOCKS      "A bucket that serves files supports neither object lock nor encryption."
+#define LINKS_SHARE_METADATA                                                                                                       \
+    "The file has other hard links, whose metadata would change too. Copy the object onto itself, or upload it again, to give "    \
+    "this key a file of its own."
 
 _Static_assert(S3_CHUNK_BYTES <= FS_NEEDLE_BYTES, "every chunk is one needle");
 
@@ -36,11 +39,6 @@ int object_check_new_key(struct object_txn *o, const char *key)
             return object_reject(o, S3_INVALID_ARGUMENT, "The key of a file cannot have an empty name, `.` or `..` in its path.");
     }
     return 0;
-}
-
-static int check_acl(struct object_txn *o, S3__Acl acl)
-{
-    return acl != S3__ACL__PRIVATE && o->call->blocks_acls ? object_reject(o, S3_ACCESS_DENIED, S3_PUBLIC_ACL_BLOCKED) : 0;
 }
 
 int object_prepare_new(struct object_txn *o, S3__Object *object)
@@ -179,10 +177,11 @@ static int respond(struct object_txn *o, const struct fs_node *n)
     return o->result.object != NULL ? 0 : DFS_ENOMEM;
 }
 
-/* Gives the inode the object's stamp, headers and tags, and the present time.  A directory becomes a key. */
-static int store_metadata(struct object_txn *o, struct fs_node *n, const S3__Object *object)
+/* Gives the key the object's ACL, and its inode the stamp, headers and tags, and the present time.  A directory becomes a key. */
+static int store_metadata(struct object_txn *o, const struct object_name *name, const S3__Object *object)
 {
-    int rc = check_acl(o, object->acl);
+    struct fs_node *n = name->node;
+    int rc = object_write_acl(o, name, object->acl);
 
     if (rc == 0)
         rc = object_write_attributes(o, n, object);
@@ -214,7 +213,7 @@ int object_publish(struct object_txn *o, const char *key, const S3__Conditions *
         fs_content_copy(n->row, content);
         n->row->new_extents = 0; /* the cleaner could not lay them out better */
     }
-    return store_metadata(o, n, object);
+    return store_metadata(o, &(struct object_name){bytes_str(key), n->row->directory, n}, object);
 }
 
 static int put_part(struct object_txn *o, const S3__PutObject *put)
@@ -241,16 +240,19 @@ static bool is_source(const struct fs_node *n, const S3__Object *source)
 
 static int copy_onto_itself(struct object_txn *o, const S3__PutObject *put)
 {
-    struct fs_node *n;
+    struct object_name name;
 
     if (strcmp(put->source_key, put->key) != 0) /* a needle belongs to one content */
         return object_reject(o, S3_INVALID_ARGUMENT, "");
-    int rc = object_find(o, bytes_str(put->key), &n);
+    int rc = object_find(o, bytes_str(put->key), &name);
+    const struct fs_node *n = name.node;
 
     if (rc != 0)
         return rc;
-    if (!is_source(n, put->source))
+    if (!is_source(n, put->source) || (object_has_links(n) && !put->source->has_links))
         return object_reject(o, S3_SERVICE_UNAVAILABLE, "The source has changed during the copy. Try again.");
+    if (object_has_links(n)) /* only a gateway of release 0.7.0 does not copy the content then */
+        return object_reject(o, S3_KEY_CONFLICT, LINKS_SHARE_METADATA);
     rc = check_conditions(o, n, put->conditions);
     if (rc != 0)
         return rc;
@@ -261,7 +263,7 @@ static int copy_onto_itself(struct object_txn *o, const S3__PutObject *put)
     put->object->md5 = stamp->md5;
     put->object->parts = stamp->parts;
     put->object->checksum = stamp->checksum;
-    return store_metadata(o, n, put->object);
+    return store_metadata(o, &name, put->object);
 }
 
 int object_serve_put(struct object_txn *o, const S3__PutObject *put)
@@ -279,44 +281,39 @@ int object_serve_put(struct object_txn *o, const S3__PutObject *put)
 
 /* ---- single attributes ---- */
 
-static int set_tags(struct object_txn *o, struct fs_node *n, S3__Object *values)
+static int set_tags(struct object_txn *o, struct fs_node *n, const S3__Object *present, S3__Object *values)
 {
     int rc = object_check_tags(o, values);
 
-    return rc != 0 ? rc : object_write_tags(o, n, values);
-}
-
-static int set_acl(struct object_txn *o, struct fs_node *n, S3__Acl acl)
-{
-    S3__Object *stamp = object_read_stamp(o, n);
-
-    if (stamp == NULL)
-        return DFS_ENOMEM;
-    int rc = check_acl(o, acl);
-
-    if (rc != 0 || stamp->acl == acl)
+    if (rc != 0)
         return rc;
-    stamp->acl = acl;
-    return object_write_stamp(o, n, stamp);
+    if (!object_has_links(n))
+        return object_write_tags(o, n, values);
+    return s3_has_tags(present, values->tags, values->n_tags) ? 0 : object_reject(o, S3_KEY_CONFLICT, LINKS_SHARE_METADATA);
 }
 
 int object_serve_set(struct object_txn *o, const S3__SetObject *set)
 {
-    struct fs_node *n;
+    struct object_name name;
     S3__Object *present;
 
     if (set->values == NULL)
         return object_reject(o, S3_INVALID_ARGUMENT, "");
-    if (set->attribute != S3__ATTRIBUTE__OBJECT_TAGS && set->attribute != S3__ATTRIBUTE__OBJECT_ACL)
+    if (set->attribute == S3__ATTRIBUTE__RETENTION || set->attribute == S3__ATTRIBUTE__LEGAL_HOLD)
         return object_reject(o, S3_NOT_IMPLEMENTED, FILES_HAVE_NO_LOCKS);
-    int rc = object_require(o, set->key, set->version, &n);
+    int rc = object_require(o, set->key, set->version, &name);
 
     if (rc == 0)
-        rc = object_describe_fully(o, n, bytes_str(set->key), &present);
+        rc = object_describe_fully(o, name.node, name.key, &present);
     if (rc != 0)
         return rc;
     if (!s3_has_expected_tags(present, set))
         return object_reject(o, S3_SERVICE_UNAVAILABLE, "The object's tags have changed during the request. Try again.");
-    rc = set->attribute == S3__ATTRIBUTE__OBJECT_TAGS ? set_tags(o, n, set->values) : set_acl(o, n, set->values->acl);
-    return rc != 0 ? rc : respond(o, n);
+    if (set->attribute == S3__ATTRIBUTE__OBJECT_TAGS)
+        rc = set_tags(o, name.node, present, set->values);
+    else if (set->attribute == S3__ATTRIBUTE__OBJECT_ACL)
+        rc = object_write_acl(o, &name, set->values->acl);
+    else
+        rc = object_tie_acl(o, &name);
+    return rc != 0 ? rc : respond(o, name.node);
 }

@@ -3,6 +3,7 @@
 
 #include "gateway/fs/store/acls.h"
 #include "gateway/fs/store/lease_checks.h"
+#include "gateway/fs/store/older_acls.h"
 #include "gateway/fs/store/space.h"
 #include "gateway/fs/store/trash.h"
 
@@ -89,6 +90,7 @@ int fs_name_attach(struct fs_txn *t, struct fs_node *directory, struct bytes nam
         return EMLINK;
     fs_node_change(t, n);
     change_directory(t, directory);
+    fs_older_acl_note_attach(t, directory->id, name, n);
     n->row->directory = directory->id;
     n->row->name = fs_binary(name);
     directory->row->entries++;
@@ -103,6 +105,7 @@ void fs_name_detach(struct fs_txn *t, struct fs_node *directory, struct bytes na
 
     fs_node_change(t, n);
     change_directory(t, directory);
+    fs_older_acl_note_detach(t, directory->id, name, n);
     n->has_lost_name = true;
     directory->row->entries--;
     directory->inode->links -= is_directory(n);

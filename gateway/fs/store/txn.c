@@ -3,6 +3,7 @@
 
 #include "gateway/fs/base/injected_bugs.h"
 #include "gateway/fs/store/lease_checks.h"
+#include "gateway/fs/store/older_acls.h"
 #include "gateway/fs/store/placement.h"
 #include "gateway/fs/store/quotas.h"
 #include "gateway/fs/store/subvolume_rows.h"
@@ -16,7 +17,7 @@
 #define REPORT_MS           2000u /* the report is brought up to date at most this often */
 #define STEP_BYTES          (64u << 10)
 #define UNWRITTEN_BYTES_MAX (128u << 10)
-#define NODE_GROWTH_BYTES   (FS_NAME_MAX + 128u) /* by which a change can lengthen a row, with the row's key */
+#define NODE_GROWTH_BYTES   (FS_NAME_MAX + 208u) /* by which a change can lengthen a row, with the row's key */
 
 void fs_txn_init(struct fs_txn *t, struct fs_holder *holder, struct map_txn *map)
 {
@@ -472,6 +473,7 @@ void fs_node_change(struct fs_txn *t, struct fs_node *n)
 
     fs_node_save(t, n);
     note_writer(t, n);
+    fs_older_acl_note_change(t, n);
     n->inode->version = fs_txn_version(t);
     n->row->implicit_version = is_implicit ? n->inode->version : 0;
     if (t->call != NULL) {
@@ -706,6 +708,8 @@ int fs_txn_finish(struct fs_txn *t, int rc)
 {
     if (t->has_missed)
         return DFS_EAGAIN;
+    if (rc == 0 && t->arena.failed)
+        return DFS_ENOMEM;
     for (struct fs_node *n = t->first_changed; n != NULL && rc == 0; n = n->next_changed)
         rc = write_node(t, n);
     if (rc == 0 && t->counters != NULL)

@@ -7,6 +7,7 @@
 #include "gateway/fs/store/extents.h"
 #include "gateway/fs/store/lease_checks.h"
 #include "gateway/fs/store/names.h"
+#include "gateway/fs/store/older_acls.h"
 #include "gateway/fs/store/subvolume_rows.h"
 #include "gateway/fs/store/trash.h"
 #include "gateway/service/outcome.h"
@@ -294,11 +295,12 @@ static void mark_restored(struct fs_node *n, const struct fs_garbage *g)
 static int exchange_name(struct fs_txn *t, const struct fs_garbage *g, struct fs_node *directory, struct fs_node *n,
                          struct fs_node *present)
 {
-    if (present != NULL) {
-        int rc = fs_name_remove(t, directory, fs_bytes(g->row->name), present, true);
-        if (rc != 0)
-            return rc;
-    }
+    int rc = fs_older_acl_follow_name(t, g, directory, n);
+
+    if (rc == 0 && present != NULL)
+        rc = fs_name_remove(t, directory, fs_bytes(g->row->name), present, true);
+    if (rc != 0)
+        return rc;
     n->row->trash_ms = 0;
     n->row->trash_number = 0; /* if that is another entry, it stays as a name */
     if (S_ISDIR(n->inode->mode)) {
@@ -516,7 +518,8 @@ static int give_key(struct walk *w, const struct fs_garbage *g, struct bytes pat
 
     if (rc != 0 || w->is_dry)
         return rc;
-    return fs_directory_key_restore(w->txn, directory, key);
+    rc = fs_directory_key_restore(w->txn, directory, key);
+    return rc != 0 ? rc : fs_older_acl_follow_key(w->txn, g, directory);
 }
 
 /* `n` stays in the trash, and its entries return to `present`, which has taken its name. */

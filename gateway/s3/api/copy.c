@@ -224,8 +224,8 @@ static bool can_share_body(const struct s3_request *r, const struct copy *c)
     const S3__Object *source = c->source.extent.object;
     bool is_composite = source->checksum != NULL && source->checksum->composite;
 
-    if (r->bucket->binding != NULL) /* new content would replace the inode, and part it from its other links */
-        return asks_for_same_body(r, c) && strcmp(c->source.call.key, r->key) == 0;
+    if (r->bucket->binding != NULL) /* the other links of a file are other objects, so new content parts this key from them */
+        return asks_for_same_body(r, c) && strcmp(c->source.call.key, r->key) == 0 && !source->has_links;
     return asks_for_same_body(r, c) && (!is_composite || source->size > S3_PART_MAX);
 }
 

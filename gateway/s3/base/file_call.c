@@ -31,6 +31,8 @@ static int send_call(struct file_call *c)
     wrapped.position = fs_binary(bytes_of(c->position.data, c->position.len));
     wrapped.listed = c->listed;
     wrapped.blocks_acls = s3_public_block(c->bucket).blocks_acls;
+    wrapped.bound_ms = binding->bound_ms;
+    wrapped.acl_bucket = c->bucket->acl_bucket;
     if (c->changes)
         fs_call_set_time(call, clock_wall_ns());
     call->file_system = binding->file_system;

@@ -85,17 +85,19 @@ bool s3_pairs_sort(S3__Pair **pairs, size_t count)
     return true;
 }
 
-bool s3_has_expected_tags(const S3__Object *object, const S3__SetObject *set)
+bool s3_has_tags(const S3__Object *object, S3__Pair *const *tags, size_t count)
 {
-    if (!set->expects_tags)
-        return true;
-    if (object->n_tags != set->n_expected_tags)
+    if (object->n_tags != count)
         return false;
-    for (size_t i = 0; i < object->n_tags; i++)
-        if (strcmp(object->tags[i]->name, set->expected_tags[i]->name) != 0 ||
-            strcmp(object->tags[i]->value, set->expected_tags[i]->value) != 0)
+    for (size_t i = 0; i < count; i++)
+        if (strcmp(object->tags[i]->name, tags[i]->name) != 0 || strcmp(object->tags[i]->value, tags[i]->value) != 0)
             return false;
     return true;
+}
+
+bool s3_has_expected_tags(const S3__Object *object, const S3__SetObject *set)
+{
+    return !set->expects_tags || s3_has_tags(object, set->expected_tags, set->n_expected_tags);
 }
 
 const char *s3_tags_check(S3__Pair **tags, size_t count)

@@ -32,6 +32,8 @@ enum s3_error s3_header_tally_error(const struct s3_header_tally *tally, const c
 
 /* Sorts the pairs by name, and returns whether the names differ. */
 bool s3_pairs_sort(S3__Pair **pairs, size_t count);
+/* Whether the object has exactly these tags.  Both lists are sorted. */
+bool s3_has_tags(const S3__Object *object, S3__Pair *const *tags, size_t count);
 /* Whether the object has the tags that the call expects, if it expects any. */
 bool s3_has_expected_tags(const S3__Object *object, const S3__SetObject *set);
 /* Sorts the tags by name.  Returns NULL, or the static message of an InvalidTag.  It does not limit their number. */

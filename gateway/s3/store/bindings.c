@@ -22,6 +22,18 @@ int binding_check_change(struct s3_txn *t, const S3__Binding *wanted)
     return s3_txn_reject(t, S3_INVALID_BUCKET_STATE, "The bucket serves other files. End that first, with -fs none.");
 }
 
+void binding_complete(const struct s3_txn *t, S3__Binding *wanted)
+{
+    const S3__Binding *present = t->bucket->binding;
+
+    if (present != NULL) {
+        wanted->bound_ms = present->bound_ms;
+        wanted->has_tied_acls |= present->has_tied_acls;
+    } else if (wanted->bound_ms == 0) {
+        wanted->bound_ms = t->now_ms;
+    }
+}
+
 static bool is_about_trash(const S3__Call *call)
 {
     switch (call->op_case) {

@@ -12,6 +12,8 @@
 int binding_check_settings(struct s3_txn *t, const S3__Bucket *bucket);
 /* Rejects a binding for the transaction's bucket if it is invalid, or would replace another one. */
 int binding_check_change(struct s3_txn *t, const S3__Binding *wanted);
+/* Gives a new binding its time, and a repeated one what the present one says about ACLs. */
+void binding_complete(const struct s3_txn *t, S3__Binding *wanted);
 /* Rejects a call about the objects or the trash of the transaction's bucket if that has a binding. */
 int binding_check_call(struct s3_txn *t, const S3__Call *call);
 

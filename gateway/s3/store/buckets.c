@@ -242,6 +242,10 @@ int s3_serve_bind_bucket(struct s3_txn *t, const S3__Call *call)
     S3__Binding *binding = call->bind_bucket->binding;
     int rc = binding != NULL ? binding_check_change(t, binding) : 0;
 
+    if (call->bind_bucket->only_repeats && t->bucket->binding == NULL)
+        return s3_txn_reject(t, S3_INVALID_BUCKET_STATE, "The bucket no longer serves files.");
+    if (binding != NULL)
+        binding_complete(t, binding);
     t->bucket->binding = binding;
     if (binding == NULL)
         return write_bucket(t, t->bucket);

@@ -1,0 +1,16 @@
+/* The ACL of a key in the call's bucket.  gateway/fs/base/stamp_acls.h has the rules.  The conventions of keys.h apply. */
+#ifndef DFS_GATEWAY_FS_OBJECTS_OBJECT_ACLS_H
+#define DFS_GATEWAY_FS_OBJECTS_OBJECT_ACLS_H
+
+#include "gateway/fs/objects/keys.h"
+
+/* These two recall no lease.  The second gives PRIVATE unless the ACL is an untied one. */
+int object_read_acl(struct object_txn *o, const struct object_name *name, S3__Acl *out);
+int object_read_untied_acl(struct object_txn *o, const struct object_name *name, S3__Acl *out);
+/* Changes the inode, unless the key has that ACL already.  It rejects the call if the bucket blocks public ACLs, or if the inode
+ * has too many. */
+int object_write_acl(struct object_txn *o, const struct object_name *name, S3__Acl acl);
+/* Ties the untied ACL to the key, if it has effect there.  It rejects the call if the inode has too many ACLs. */
+int object_tie_acl(struct object_txn *o, const struct object_name *name);
+
+#endif

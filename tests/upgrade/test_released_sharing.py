@@ -1,0 +1,145 @@
+#!/usr/bin/env python3
+"""What release 0.7.0 has made public (fixtures/released/make_sharing.py) stays public where it was served, and nowhere else.
+sim: yes"""
+import ast
+import contextlib
+import json
+import os
+import pathlib
+import shlex
+import sys
+import time
+
+sys.path.insert(1, os.path.dirname(sys.path[0]))
+from kit import simulation
+from kit.backup.fixed_site import FixedSite, unpack
+from kit.checks import Checks, arguments, run_cases
+from kit.system import FIXTURES
+
+FIXTURE = pathlib.Path(FIXTURES, 'released', 'sharing')
+FACTS = ast.literal_eval((FIXTURE / 'facts.txt').read_text())
+PUBLIC = set(FACTS['Public'])
+OFF_S = 3600
+
+
+class Site:
+    def __init__(self, g, gateway, s3, anonymous):
+        self.g, self.gateway, self.must, self.s3, self.anonymous = g, gateway, gateway.must, s3, anonymous
+
+    def public(self, bucket='site'):
+        return {key for key in self.s3.keys(bucket) if self.anonymous.get(bucket, key).status == 200}
+
+    def set_acl(self, bucket, key, acl):
+        self.s3.put(bucket, key, headers={'x-amz-acl': acl}, acl='').must()
+
+    def json_of(self, *words):
+        output = self.must('s3', 'bucket', '-json', *words)
+        return json.JSONDecoder().raw_decode(output, output.index('{'))[0]
+
+
+@contextlib.contextmanager
+def upgraded(c, point=None):
+    with simulation.paused():
+        g = FixedSite(o.dfs, unpack(FIXTURE))
+    with g:
+        if point:
+            g.start_from_point(point)
+        else:
+            g.start().healthy()
+        with g.fs_gateway().up(), g.s3_gateway().up() as gateway, gateway.client() as s3, gateway.client(None) as anonymous:
+            yield Site(g, gateway, s3, anonymous)
+            for tool in 'fs check', 's3 check':
+                status, output = g.tool(tool)
+                c.ok(tool, status == 0, output)
+
+
+def change_names(c, s):
+    """The same must hold before and after a tie."""
+    s.must('s3', 'bucket', 'further', '-fs=team/web')
+    c.equal('a further binding', s.public('further'), set())
+    with s.g.driven_mount('team/web', 'web') as files:
+        for old, new in ('index.html', 'moved'), ('pub', 'private'), ('pub/deep', 'deep'), ('alias', 'pub/alias'), ('folder', 'other'):
+            files.rename(old, new)
+            c.equal(f'{old} is renamed', s.public(), {x for x in PUBLIC if x != old and not x.startswith(old + '/')})
+            files.rename(new, old)
+            c.equal('and back', s.public(), PUBLIC)
+        for old in 'linked', 'pub/a':
+            files.link(old, old + '.link')
+            with files.opened(old, os.O_RDONLY):
+                files.set_attributes(0o600)
+        c.equal('links and chmod', [s.public(x) for x in ('site', 'also', 'further')], [PUBLIC, PUBLIC, set()])
+        files.unlink('pub/a')
+        c.equal('the link that remains', s.public(), PUBLIC - {'pub/a'})
+        s.must('undo', 'fs://team/web/pub/a')
+        c.equal('an undo', s.public(), PUBLIC)
+    s.set_acl('further', 'index.html', 'private')
+    s.set_acl('site', 'linked.link', 'private')
+    s.set_acl('site', 'pub/b', 'public-read')
+    c.equal('ACLs of other buckets and keys', [s.public(x) for x in ('site', 'also', 'further')], [PUBLIC, PUBLIC, set()])
+    s.set_acl('site', 'alias', 'private')
+    c.equal('one link is withdrawn', s.public(), PUBLIC - {'alias'})
+
+
+def names_change_before_a_tie(c):
+    with upgraded(c) as s:
+        c.equal('the keys', s.s3.keys('site'), FACTS['Keys'])
+        c.equal('both buckets publish', [s.public('site'), s.public('also')], [PUBLIC, PUBLIC])
+        change_names(c, s)
+        c.equal('a withdrawal holds in both', s.public('also'), PUBLIC - {'alias'})
+
+
+def names_change_after_a_tie(c):
+    with upgraded(c) as s:
+        c.ok('the list of buckets says so', 'has older ACLs' in s.must('s3', 'bucket'))
+        c.equal('a dry run lists them', {x['Key'] for x in s.json_of('-dryRun', 'tie', 'site')['Objects']}, PUBLIC)
+        report = ' '.join(s.must('s3', 'bucket', 'site').replace('\\\n', '').split())
+        words = shlex.split(report[report.index('dfs s3 bucket'):])
+        output = s.must(*words[1:])
+        c.ok('the advised command ties them', f'tied {len(PUBLIC)} older ACLs' in output and 'public-read-write  open' in output, output)
+        c.equal('none is left', [s.json_of('site')['OlderAcls'], s.json_of('also')['OlderAcls'], s.json_of('tie', 'site')['Tied']],
+                ['none', 'none', 0])
+        for files in 'none', 'team/web', 'team/web':
+            s.must('s3', 'bucket', 'site', '-fs=' + files)
+        s.must('s3', 'bucket', 'also', '-fs=team/web')
+        c.equal('after a new and a repeated binding', [s.public('site'), s.public('also')], [PUBLIC, PUBLIC])
+        change_names(c, s)
+
+
+def the_trash_returns_to_its_names(c):
+    with upgraded(c) as s:
+        s.must('s3', 'bucket', 'further', '-fs=team/web')
+        s.s3.put('site', 'gone/new').must()  # another directory takes the name
+        s.must('undo', 'fs://team/web', '-since=2d')
+        c.equal('the undo', [s.public('site'), s.public('further')], [PUBLIC | set(FACTS['DeletedPublic']), set()])
+        s.must('undo', 's3://photos', '-since=2d')
+        c.equal('an ordinary bucket', {key: s.s3.get('photos', key).body.decode() for key in FACTS['Trash']}, {x: x for x in FACTS['Trash']})
+
+
+def an_undo_publishes_no_other_name(c):
+    with upgraded(c) as s:
+        with s.g.driven_mount('team/web', 'web') as files:
+            files.rename('pub', 'private')
+            files.rename('folder', 'other')
+            for key in 'private/a', 'private/b', 'private/deep/c', 'other/', 'private/':
+                s.s3.delete('site', key).must()
+        for key in 'private/new', 'other/new':
+            s.s3.put('site', key).must()
+        for path in 'private', 'other':
+            s.must('undo', 'fs://team/web/' + path, '-since=10m')
+        c.ok('the keys are back', {'private/a', 'private/deep/c', 'other/'} <= set(s.s3.keys('site')), s.s3.keys('site'))
+        c.equal('and are private', s.public(), {x for x in PUBLIC if not x.startswith(('pub/', 'folder/'))})
+
+
+def the_backup_is_restored(c):
+    with upgraded(c, FACTS['Point']) as s:
+        c.equal('both buckets publish', [s.public('site'), s.public('also')], [PUBLIC, PUBLIC])
+
+
+o = arguments(__doc__)
+checks = Checks()
+if not simulation.ACTIVE:
+    checks.skip_all('the fixture has the times of the simulation')
+time.sleep(FACTS['Written'] + OFF_S - time.time())
+run_cases(checks, [names_change_before_a_tie, names_change_after_a_tie, the_trash_returns_to_its_names, an_undo_publishes_no_other_name,
+                   the_backup_is_restored])
+checks.done()
