@@ -1,0 +1,38 @@
+#!/usr/bin/env python3
+"""Every key and the anonymous client can read and change exactly what a model allows, while names, bindings and rights change at random.
+ROUNDS lengthens a run.
+sim: yes"""
+import os
+import sys
+
+sys.path.insert(1, os.path.dirname(sys.path[0]))
+from kit.checks import Checks, arguments, run_cases, seed_of
+from kit.release import released_program
+from kit.s3.file_buckets import FileBucketServer
+from kit.s3.rights_mix import RightsMix, Violation
+
+ROUNDS = int(os.environ.get('ROUNDS', '2'))
+
+
+def the_model_holds(c):
+    with FileBucketServer(o.dfs).up() as server, RightsMix(server, seed) as mix:
+        mix.run(ROUNDS)
+        for what in 'anonymous reads by an ACL', 'ACLs of another key or bucket':
+            c.ok('the run has met ' + what, mix.counts[what] > 0)
+        c.equal('the checks', [server.command(x, 'check')[0] for x in ('s3', 'fs')], [0, 0])
+
+
+def release_0_7_0_breaks_it(c):
+    with FileBucketServer(released_program('85552a6d8')).up() as server, RightsMix(server, seed) as mix:
+        try:
+            mix.run(ROUNDS)
+            c.ok('a violation is found', False)
+        except Violation as violation:
+            c.ok('a violation is found: ' + str(violation).splitlines()[0], True)
+
+
+o = arguments(__doc__)
+checks = Checks()
+seed = seed_of('seeded rights')
+run_cases(checks, [the_model_holds, release_0_7_0_breaks_it])
+checks.done()
