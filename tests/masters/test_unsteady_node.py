@@ -13,6 +13,7 @@ from kit.checks import Checks, arguments, run_cases
 from kit.grpc_client import Peer
 from kit.network import make_network
 from kit.partial.site import PartialSite
+from kit.s3.servers import S3Gateway
 from kit.security.deployment import secured
 
 BUCKET, SETTLE_S = 'photos', 15
@@ -85,6 +86,27 @@ def heavy_loss_is_named_for_as_long_as_it_lasts(c):
         site.await_health()
 
 
+def a_gateway_replaces_the_ids_of_an_excluded_server(c):
+    """It has no volume server of its own to prefer, and does not write while the fault is found.  An old id would then cost a timeout."""
+    def longest_put_s():
+        times = [time.monotonic()]
+        for i in range(24):
+            s3.put(f'{BUCKET}{i % 8}', 'key', os.urandom(100000)).must()
+            times.append(time.monotonic())
+        return max(b - a for a, b in zip(times, times[1:]))
+    with cluster() as site:
+        gateway = site.on_new_host(S3Gateway(o.dfs, site.masters, ['-loops=1']))
+        gateway.choose_s3_ports()
+        with gateway.start().wait_serving().client() as s3:
+            for i in range(8):
+                s3.create_bucket(f'{BUCKET}{i}')
+            longest_put_s()
+            lose(site, 30)
+            work(site, SETTLE_S)
+            simulation.drop_packets(gateway.host, site[2].host)
+            c.ok('no put waits for that server', (took_s := longest_put_s()) < 0.5, took_s)
+
+
 def a_server_that_leaves_on_request_is_not_faulty(c):
     with cluster(lambda *_: contextlib.nullcontext()) as site:  # the tests' client of gRPC has no TLS
         with Peer(f'{site[2].host}:{site[2].vgrpc}') as peer:
@@ -101,5 +123,5 @@ if not simulation.ACTIVE:
     checks.skip_all('its faults exist only in the simulation')
 pace.economize()
 run_cases(checks, [a_flapping_master_sends_each_client_elsewhere_once, heavy_loss_is_named_for_as_long_as_it_lasts,
-                   a_server_that_leaves_on_request_is_not_faulty])
+                   a_gateway_replaces_the_ids_of_an_excluded_server, a_server_that_leaves_on_request_is_not_faulty])
 checks.done()
