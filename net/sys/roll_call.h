@@ -1,8 +1,8 @@
 /* Finds a thread of this process that has stopped, as in a deadlock.
  *
- * Each loop, writer, flusher and pool is a member.  Whoever gives it work calls it, and it responds when it takes work.  A member
- * has stopped when a call has had no response for ROLL_CALL_STOPPED_MS.  That time is counted in ticks and never read from a clock,
- * so a pause of the whole process blames nobody. */
+ * Each loop, writer, flusher and thread of a pool is a member.  Whoever gives it work calls it, and it responds when it takes work.
+ * A member has stopped when a call has had no response for ROLL_CALL_STOPPED_MS.  That time is counted in ticks and never read from
+ * a clock, so a pause of the whole process blames nobody. */
 #ifndef DFS_NET_SYS_ROLL_CALL_H
 #define DFS_NET_SYS_ROLL_CALL_H
 

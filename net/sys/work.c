@@ -24,6 +24,7 @@ struct worker {
     struct worker *next_idle;
     pthread_t thread;
     pthread_cond_t wake;
+    struct roll_member roll; /* an item may take any time, so only a wake-up is a call */
     bool privileged_only;
     bool woken;
 };
@@ -34,7 +35,6 @@ struct work_pool {
     bool normal_turn; /* which queue a general thread takes from when both have work */
     bool stop, low_priority, elastic;
     struct worker *idle_general, *idle_privileged;
-    struct roll_member rolls[2]; /* by privileged_only; an item may take any time, so only a wake-up is a call */
     uint32_t pending;
     char name[16];
     uint32_t threads, started;
@@ -85,6 +85,7 @@ static void sleep_locked(struct worker *self)
     *list = self;
     while (!self->woken)
         pthread_cond_wait(&self->wake, &pool->lock);
+    roll_member_respond(&self->roll);
 }
 
 /* Takes one out of the list; to be signalled without the lock, so that it does not wake up to wait for it. */
@@ -94,7 +95,7 @@ static struct worker *take_idle_locked(struct worker **list)
     if (worker != NULL) {
         *list = worker->next_idle;
         worker->woken = true;
-        roll_member_call(&worker->pool->rolls[worker->privileged_only]);
+        roll_member_call(&worker->roll);
     }
     return worker;
 }
@@ -140,11 +141,13 @@ static void *worker_main(void *arg)
     pthread_setname_np(pthread_self(), pool->name);
     if (pool->low_priority)
         thread_lower_priority();
+    snprintf(self->roll.name, sizeof self->roll.name, "%s", pool->name);
+    self->roll.has_low_priority = pool->low_priority;
+    roll_call_join(&self->roll, false);
 
     pthread_mutex_lock(&pool->lock);
     for (;;) {
         struct work *w = next_work_locked(self);
-        roll_member_respond(&pool->rolls[self->privileged_only]);
         if (w != NULL) {
             if (w->adds_threads && pool->idle_general == NULL && may_grow_locked(pool))
                 (void)start_worker(pool, false);
@@ -158,6 +161,7 @@ static void *worker_main(void *arg)
         }
     }
     pthread_mutex_unlock(&pool->lock);
+    roll_call_leave(&self->roll);
     return NULL;
 }
 
@@ -189,11 +193,6 @@ static int pool_new(const char *name, uint32_t initial, uint32_t threads, bool l
     snprintf(pool->name, sizeof pool->name, "%s", name);
     pool->threads = threads;
     pool->low_priority = low_priority;
-    for (struct roll_member *m = pool->rolls; m < pool->rolls + ARRAY_LEN(pool->rolls); m++) {
-        snprintf(m->name, sizeof m->name, "%s", name);
-        m->has_low_priority = low_priority;
-        roll_call_join(m, false);
-    }
 
     uint32_t share = initial < 2 ? 0 : initial < 4 ? 1 : initial / 4;
     for (uint32_t i = 0; i < initial; i++) {
@@ -273,8 +272,6 @@ void work_pool_free(struct work_pool *pool)
         run_one(pool, w);
     for (uint32_t i = 0; i < pool->started; i++)
         pthread_cond_destroy(&pool->worker[i].wake);
-    for (size_t i = 0; i < ARRAY_LEN(pool->rolls); i++)
-        roll_call_leave(&pool->rolls[i]);
     pthread_mutex_destroy(&pool->lock);
     free(pool);
 }
