@@ -107,7 +107,7 @@ static void add_report(struct replica_table *t, struct set_heartbeat *b, struct 
     r->disk_failed = c->disk_failed;
     r->low_space = c->low_space;
     r->rejected_put = c->rejected_put_until_ms != 0;
-    r->stalled = c->stalled;
+    r->stalled = c->stalled || (c->state == DFS_PB__REPLICA_STATE__REPLICA_BROKEN && !c->broken && c->unsaved && c->starved);
     r->loading = c->present && !c->open && !c->broken;
     r->lacks_writes = loss_is_open(c->loss);
     r->done_bytes = c->done_bytes;

@@ -58,6 +58,7 @@ struct local_replica {
     struct replica_spec *kind;
     bool partial; /* a backfill has begun, and the replica has not been in sync since */
     bool unsaved; /* its set could not be written, so it rejects writes */
+    bool starved; /* with `unsaved`: only descriptors or memory were lacking */
     uint32_t guard_generation; /* that the store has accepted */
     enum set_task set_task;
     struct local_move move;

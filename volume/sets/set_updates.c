@@ -269,6 +269,7 @@ static void save(struct set_updates *in, uint64_t dirs)
             log_error("cannot write '%s/" SET_FILE_NAME "': %s; volumes there reject writes if their replica set changes",
                       in->files[i].dir, dfs_err_text(rc));
         in->failed = rc != 0 ? in->failed | bit : in->failed & ~bit;
+        in->starved = rc == DFS_ENOFILES || rc == DFS_ENOMEM ? in->starved | bit : in->starved & ~bit;
     }
 }
 
@@ -281,7 +282,11 @@ static void install(struct set_updates *in)
     for (struct local_replica *c = NULL; (c = replica_table_next(t, c)) != NULL;) {
         if (c->coming == NULL && !c->unsaved)
             continue;
-        c->unsaved = (in->failed >> local_replica_dir(c, newest(c)) & 1) != 0;
+        uint32_t dir_index = local_replica_dir(c, newest(c));
+        bool starved = (in->starved >> dir_index & 1) != 0;
+        c->unsaved = (in->failed >> dir_index & 1) != 0;
+        c->unreported |= c->starved != starved;
+        c->starved = starved;
         if (c->coming != NULL)
             local_replica_install(t, c);
         else

@@ -34,6 +34,7 @@ struct set_updates {
     size_t waiting_bytes;
     bool busy, maintains, maintenance_due;
     uint64_t failed; /* a bit for each directory whose file could not be written */
+    uint64_t starved; /* of those, the ones for which only descriptors or memory were lacking */
     struct set_file files[STORE_LOCATIONS_MAX];
     atomic_bool writing[STORE_LOCATIONS_MAX];
 };
