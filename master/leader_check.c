@@ -5,7 +5,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "master/health/health.h"
 #include "master/health/raft_findings.h"
 #include "master/master.h"
 #include "master/port_check.h"
@@ -14,6 +13,7 @@
 #include "master/sets/verdict.h"
 #include "needle/err.h"
 #include "net/sys/log.h"
+#include "net/sys/own_fault.h"
 
 #define TICK_MS           200u
 /* The pause after a check, unless the leader asks for the next.  A leader that is busy may be suspected all the time. */
@@ -51,6 +51,7 @@ struct leader_check {
     uint64_t term;
     uint64_t relay_retries;
     uint32_t server_troubles;
+    char blocked_from[ADDR_TEXT_MAX];
     struct target targets[RAFT_MEMBERS_MAX]; /* in the order of the view's members */
     struct patrol patrol;
     struct raft_observations observed, told;
@@ -199,7 +200,38 @@ static void note_verdicts(struct leader_check *k)
         k->observed.unsteady_ids[i] =
             is_judged && verdict_finds_master_unsteady(m, master_name(member->address).text) ? member->id : 0;
     }
-    k->observed.is_cut_off = judges && (verdict_leader_is_cut_off(m) || health_is_blocked(m));
+    k->observed.is_cut_off = judges && (verdict_leader_is_cut_off(m) || k->blocked_from[0] != '\0');
+}
+
+/* The port at which the last check could make no connection, or 0. */
+static unsigned closed_port(const struct target *t, const struct raft_member *member)
+{
+    struct addr at;
+
+    if (t->result.id == 0 || addr_parse(bytes_str(member->address), &at) != 0)
+        return 0;
+    return t->result.ports.http == PORT_UNREACHABLE ? at.port : t->result.ports.grpc == PORT_UNREACHABLE ? at.grpc_port : 0;
+}
+
+/* Raft works with those masters, and a busy one still accepts connections.  The gateways of this node share its path to them. */
+static void report_own_path(const struct leader_check *k)
+{
+    const struct raft_view *v = raft_view(k->master->raft);
+    char fault[OWN_FAULT_TEXT_MAX] = "";
+    unsigned closed = 0, leader_port = 0;
+
+    for (uint32_t i = 0; i < v->member_count; i++) {
+        unsigned port = closed_port(&k->targets[i], &v->members[i]);
+
+        closed += port != 0;
+        if (member_leads(v, &v->members[i]))
+            leader_port = port;
+    }
+    if (leader_port != 0 && 2 * closed > v->member_count)
+        snprintf(fault, sizeof fault, "it cannot connect to the leader's port %u, nor to most other masters", leader_port);
+    else if (k->blocked_from[0] != '\0')
+        snprintf(fault, sizeof fault, "it cannot reach the gRPC ports of most volume servers, such as %.60s", k->blocked_from);
+    own_fault_set(fault);
 }
 
 /* A volume server that falls silent or gets a verdict may suffer from a fault of this host that no follower has met. */
@@ -276,6 +308,7 @@ static void on_tick(void *arg)
         suspect_self(k);
     step_patrol(k);
     note_verdicts(k);
+    report_own_path(k);
     leader_check_update(k);
     loop_timer_set(&k->timer, raft_view(m->raft)->member_count > 1 ? TICK_MS : LATE_MS);
 }
@@ -286,6 +319,11 @@ void leader_check_suspect(struct master_server *m)
 
     for (uint32_t i = 0; i < v->member_count; i++)
         m->leader_check->targets[i].is_suspected |= !v->members[i].self && member_leads(v, &v->members[i]);
+}
+
+void leader_check_note_blocked(struct master_server *m, const char *address)
+{
+    snprintf(m->leader_check->blocked_from, sizeof m->leader_check->blocked_from, "%s", address);
 }
 
 bool leader_check_has_passed(struct master_server *m, uint64_t since_ms)

@@ -5,7 +5,10 @@
  * connects to an HTTP port every few seconds, and makes a whole check every few minutes.
  *
  * The results go to the Raft thread, with the leader's verdicts on the masters' nodes.  It passes them on, and decides who should
- * lead (raft/succession.h).  Runs on the master's loop. */
+ * lead (raft/succession.h).
+ *
+ * A master also judges its own path, and reports a fault of its node (net/sys/own_fault.h): if it can connect neither to the leader
+ * nor to most masters, or cannot call most volume servers (health/probes.h).  Runs on the master's loop. */
 #ifndef DFS_MASTER_LEADER_CHECK_H
 #define DFS_MASTER_LEADER_CHECK_H
 
@@ -24,6 +27,8 @@ void leader_check_update(struct leader_check *k);
 
 /* A call of this follower to the leader has failed, or has stalled for about a second.  Cheap. */
 void leader_check_suspect(struct master_server *m);
+/* This master cannot call most volume servers, and `address`, which is copied, is the gRPC address of one; or it is "". */
+void leader_check_note_blocked(struct master_server *m, const char *address);
 
 /* On the leader: whether checks that began after since_ms, a time of loop_now_ms(), have an outcome other than that this master is
  * faulty.  If not, it asks for such checks.  A sole master has always passed.  Cheap. */

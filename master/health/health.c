@@ -505,8 +505,9 @@ void health_serve(struct master_server *m, struct http_req *r, void (*serve)(str
 static void step_probes(void *arg)
 {
     struct health *h = arg;
+    bool does_probe = master_leads(h->master) || h->probes.blocked_from[0] != '\0';
 
-    if ((master_leads(h->master) || h->probes.is_blocked) && !h->master->draining && probes_step(h->master, &h->probes))
+    if (does_probe && !h->master->draining && probes_step(h->master, &h->probes))
         loop_timer_set(&h->probe_timer, BETWEEN_PROBE_STEPS_MS);
 }
 
@@ -530,17 +531,13 @@ static void on_timer(void *arg)
             writes_retry_growth(m, &writes);
         }
         probes_begin_run(m, &h->probes);
+        leader_check_note_blocked(m, h->probes.blocked_from);
         step_probes(h);
     }
     if (h->asking && h->ask_ms != 0 && now_ms >= h->ask_ms)
         leader_check_suspect(m);
     if (may_ask(h) && !h->asking && now_ms >= h->ask_ms)
         ask_leader(h);
-}
-
-bool health_is_blocked(const struct master_server *m)
-{
-    return m->health->probes.is_blocked;
 }
 
 int health_new(struct master_server *m, struct health **out)

@@ -28,8 +28,6 @@ void health_metrics(const struct master_server *m, struct text_buffer *out);
 const struct findings *health_findings(const struct master_server *m);
 /* Whether this master has run for less than a minute, and has not yet seen the cluster complete its start. */
 bool health_is_starting(const struct master_server *m);
-/* Whether this master cannot call most volume servers (probes.h). */
-bool health_is_blocked(const struct master_server *m);
 /* Reports the findings of one check of cluster_findings.h, as this master sees them now.  /cluster/status is built from this. */
 void health_report(const struct master_server *m, void (*check)(const struct cluster_check *e), const struct reporter *s);
 /* The reports of the mirrors, for a caller that changes them. */

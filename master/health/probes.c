@@ -13,7 +13,6 @@
 #include "net/pb/master.pb-c.h"
 #include "net/pb/volume.pb-c.h"
 #include "net/sys/log.h"
-#include "net/sys/own_fault.h"
 
 #define PING_EVERY_MS 2000u
 #define PING_DEADLINE_MS 3000u
@@ -198,7 +197,7 @@ static bool is_blocked_from(const struct master_server *m, const struct probes *
 {
     const struct node_probe *p = &n->health->probe;
 
-    if (all->is_blocked)
+    if (all->blocked_from[0] != '\0')
         return p->is_lost || (!p->responded && p->failures == 0);
     return master_leads(m) && p->leader_epoch == m->leader_epoch && n->ping_fails && p->is_lost && p->http.done &&
            p->http.failures == 0;
@@ -207,10 +206,9 @@ static bool is_blocked_from(const struct master_server *m, const struct probes *
 static void review_own_path(const struct master_server *m, struct probes *all)
 {
     const struct data_node *example = NULL;
-    char fault[OWN_FAULT_TEXT_MAX] = "", address[ADDR_TEXT_MAX];
     uint32_t heard = 0, blocked = 0;
 
-    if (!master_leads(m) && !all->is_blocked)
+    if (!master_leads(m) && all->blocked_from[0] == '\0')
         return;
     TOPOLOGY_FOREACH_NODE (n, &m->topology) {
         if (!n->up || n->health == NULL || node_health_is_unresponsive(n))
@@ -221,16 +219,10 @@ static void review_own_path(const struct master_server *m, struct probes *all)
         blocked++;
         example = n;
     }
-    bool is_blocked = blocked > 1 && 2 * blocked > heard && raft_view(m->raft)->member_count > 1;
-
-    if (is_blocked == all->is_blocked)
-        return;
-    all->is_blocked = is_blocked;
-    if (is_blocked) {
-        addr_join(bytes_str(example->addr.host), example->addr.grpc_port, address);
-        snprintf(fault, sizeof fault, "it cannot reach the gRPC ports of most volume servers, such as %.60s", address);
-    }
-    own_fault_set(fault);
+    if (blocked < 2 || 2 * blocked <= heard || raft_view(m->raft)->member_count == 1)
+        all->blocked_from[0] = '\0';
+    else if (all->blocked_from[0] == '\0')
+        addr_join(bytes_str(example->addr.host), example->addr.grpc_port, all->blocked_from);
 }
 
 void probes_begin_run(const struct master_server *m, struct probes *p)

@@ -3,7 +3,7 @@
  * (volume/health/peers.h).  Belongs to the master's loop.
  *
  * A leader is *blocked* if the gRPC ports of most servers do not respond to it, although their HTTP ports do, which no overload
- * explains.  It can then create no volumes, so it hands over and reports a fault of its own (net/sys/own_fault.h).  Only its own
+ * explains.  It can then create no volumes, so it hands over and reports a fault of its own (master/leader_check.h).  Only its own
  * pings can show the end of that fault, so it goes on with them as a follower. */
 #ifndef DFS_MASTER_HEALTH_PROBES_H
 #define DFS_MASTER_HEALTH_PROBES_H
@@ -43,10 +43,10 @@ struct probes {
     struct replica_placement pairs; /* a digit is nonzero if a replication in use has replicas at that distance */
     uint32_t cursor;                /* into the topology's nodes */
     uint32_t left;                  /* servers that the current run has yet to visit */
-    bool is_blocked;
+    char blocked_from[ADDR_TEXT_MAX];   /* if this master is blocked, one of those gRPC addresses; or else "" */
 };
 
-/* Updates is_blocked, and begins a run over a bounded number of servers. */
+/* Updates blocked_from, and begins a run over a bounded number of servers. */
 void probes_begin_run(const struct master_server *m, struct probes *p);
 /* Starts the due probes of the run's next few servers.  Returns whether more remain.  Only on the leader, or on a
  * master that is blocked. */

@@ -19,6 +19,8 @@ PLANS = {
     'firewall_of_a_holder': Plan('port', 'in all', nodes='3', leads='0', holds='s3', off='never'),
     'faulty_leader_is_turned_off': Plan('port', 'in master-grpc', nodes='3', leads='1', off='15'),
     'leader_cannot_call_volume_servers': Plan('port', 'out volume-grpc', nodes='3', leads='1', off='never'),
+    'follower_cannot_call_masters': Plan('port', 'out master', nodes='3', leads='0', holds='s3', off='never'),
+    'replica_set_cannot_be_saved': Plan('descriptors', nodes='5', leads='0', off='10'),
     'node_opens_no_connection': Plan('port', 'out all', nodes='3', leads='0', off='never'),
     'relay_beside_a_stopped_loop': Plan('thread', 'dfs-fs', nodes='3', leads='0', holds='fs', off='never'),
     'drawn': CHOSEN}

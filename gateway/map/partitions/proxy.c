@@ -39,8 +39,10 @@ struct outbox {
 struct partition_envelope {
     struct message trip, cancel; /* each goes to the owner's loop, and back */
     struct partition_proxy *proxy;
-    struct partition_call *caller;               /* the caller's loop; NULL once it has cancelled */
-    LIST_ENTRY(partition_envelope) awaited_link; /* likewise, as is the next; only while there is a caller */
+    struct partition_call *caller; /* the caller's loop; NULL once it has cancelled */
+
+    /* The caller's loop, while there is a caller. */
+    LIST_ENTRY(partition_envelope) awaited_link;
     uint64_t due_tick;
 
     /* The owner's loop. */
