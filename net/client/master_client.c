@@ -32,6 +32,9 @@
 #define LIST_RETRY_MS      200u  /* a new list is tried again while some of its names do not resolve */
 #define NAME_RETRY_MS      5000u /* and a name server is asked again for such a name */
 
+#define SERVER_PAUSE ((struct backoff){.first_ms = MASTER_OUTAGE_MS, .limit_ms = 4 * MASTER_OUTAGE_MS})
+#define VOLUME_PAUSE ((struct backoff){.first_ms = MASTER_OUTAGE_MS, .limit_ms = MASTER_OUTAGE_MS})
+
 _Static_assert(MASTER_PLACES_MAX <= PEER_HEALTH_SORT_MAX, "all places of a volume can be sorted");
 
 /* What is known of one volume, or being asked. */
@@ -617,7 +620,7 @@ static bool places_fresh(const struct master_client *m, const struct places *p)
 
 void master_client_mark_silent(struct master_client *m, const struct addr *server)
 {
-    peer_health_mark_silent(&m->health, server, loop_now_ms(m->o.loop), MASTER_OUTAGE_MS);
+    peer_health_note_failure(&m->health, peer_key_of_server(server), SERVER_PAUSE, loop_now_ms(m->o.loop));
 }
 
 void master_client_probe(struct master_client *m, uint32_t volume_id, const struct addr *primary)
@@ -630,7 +633,10 @@ void master_client_probe(struct master_client *m, uint32_t volume_id, const stru
 
 void master_client_note_write(struct master_client *m, uint32_t volume_id, const struct addr *primary, int rc, int call_rc)
 {
-    peer_health_avoid_volume(&m->health, volume_id, rc != 0 ? loop_now_ms(m->o.loop) + MASTER_OUTAGE_MS : 0);
+    if (rc == 0)
+        peer_health_note_success(&m->health, peer_key_of_volume(volume_id));
+    else
+        peer_health_note_failure(&m->health, peer_key_of_volume(volume_id), VOLUME_PAUSE, loop_now_ms(m->o.loop));
     if (call_rc == DFS_ETIMEOUT || call_rc == DFS_EUNAVAILABLE)
         master_client_mark_silent(m, primary);
     if (call_rc == DFS_ETIMEOUT)
@@ -641,13 +647,14 @@ bool master_client_avoids(struct master_client *m, uint32_t volume_id, const str
 {
     const struct addr *replicas[MASTER_PLACES_MAX];
 
-    return peer_health_avoids(&m->health, volume_id, primary, loop_now_ms(m->o.loop)) ||
+    return peer_health_is_avoided(&m->health, peer_key_of_volume(volume_id), loop_now_ms(m->o.loop)) ||
+           master_client_is_silent(m, primary) ||
            (master_client_places(m, volume_id, replicas) > 0 && master_client_is_silent(m, replicas[0]));
 }
 
 bool master_client_is_silent(const struct master_client *m, const struct addr *server)
 {
-    return server != NULL && peer_health_is_silent(&m->health, server, loop_now_ms(m->o.loop));
+    return server != NULL && peer_health_is_avoided(&m->health, peer_key_of_server(server), loop_now_ms(m->o.loop));
 }
 
 const struct addr *master_client_local_replica(struct master_client *m, uint32_t volume_id)

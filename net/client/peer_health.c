@@ -9,8 +9,8 @@
 #include "net/sys/rand.h"
 
 #define WAYS          16u
-#define PROBE_MS      2000u /* a probe on a broken connection must not hold up the next one */
-#define RELAPSES_MAX  2u
+#define SERVER_BIT    (UINT64_C(1) << 63) /* of a key */
+#define PROBE_MS      2000u               /* a probe on a broken connection must not hold up the next one */
 #define DISTRUST_MS   600000u
 #define REQUEST_BYTES (64u << 10) /* what a request counts for, apart from its bytes */
 #define FAILURE_MS    500u        /* a failure counts as a read that takes at least this long */
@@ -19,16 +19,31 @@
 /* ---- rows ---- */
 
 /* It does not use xxHash, because programs that only link the client do not have that library (net/DESIGN.md). */
-static uint64_t key_of(const struct addr *server)
+uint64_t peer_key_of_server(const struct addr *server)
 {
     uint64_t key = rand_mix64(server->port);
 
     for (const char *p = addr_name(server); *p != '\0'; p++)
         key = rand_mix64(key ^ (unsigned char)*p);
-    return key;
+    return key | SERVER_BIT;
 }
 
-/* PEER_HEALTH_ROWS if the key has no row. */
+uint64_t peer_key_of_volume(uint32_t volume_id)
+{
+    return volume_id;
+}
+
+uint64_t peer_key_of_shard(uint64_t shard_set, uint32_t shard)
+{
+    return rand_mix64(rand_mix64(shard_set) + shard) & ~SERVER_BIT;
+}
+
+static bool is_server(const struct peer_row *r)
+{
+    return (r->key & SERVER_BIT) != 0;
+}
+
+/* PEER_HEALTH_ROWS if the key has no row.  take_row() never passes over a row that has not been used yet. */
 static uint32_t index_of(const struct peer_health *h, uint64_t key)
 {
     for (uint32_t way = 0; way < WAYS; way++) {
@@ -36,6 +51,8 @@ static uint32_t index_of(const struct peer_health *h, uint64_t key)
 
         if (h->rows[i].key == key)
             return i;
+        if (h->rows[i].key == 0)
+            break;
     }
     return PEER_HEALTH_ROWS;
 }
@@ -59,7 +76,7 @@ static struct peer_row *find_row(struct peer_health *h, uint64_t key)
 
 static uint64_t distrusted_until_ms(const struct peer_row *r)
 {
-    return r->silent_until_ms != 0 ? r->silent_until_ms + DISTRUST_MS : 0;
+    return is_server(r) && r->avoided_until_ms != 0 ? r->avoided_until_ms + DISTRUST_MS : 0;
 }
 
 static uint64_t timed_until_ms(const struct peer_row *r)
@@ -99,17 +116,37 @@ static struct peer_row *take_row(struct peer_health *h, uint64_t key)
 
 /* ---- failures ---- */
 
-void peer_health_mark_silent(struct peer_health *h, const struct addr *server, uint64_t now_ms, uint64_t period_ms)
+void peer_health_note_failure(struct peer_health *h, uint64_t key, struct backoff pause, uint64_t now_ms)
 {
-    struct peer_row *r = take_row(h, key_of(server));
+    struct peer_row *r = take_row(h, key);
 
     if (r == NULL)
         return;
-    if (r->silent_until_ms == 0 || now_ms >= r->silent_until_ms + period_ms)
+    if (r->avoided_until_ms == 0 || now_ms >= r->avoided_until_ms + pause.first_ms)
         r->relapses = 0;
-    else if (now_ms >= r->silent_until_ms && r->relapses < RELAPSES_MAX)
+    else if (now_ms >= r->avoided_until_ms)
         r->relapses++;
-    r->silent_until_ms = now_ms + (period_ms << r->relapses);
+    r->avoided_until_ms = now_ms + backoff_ms(pause, r->relapses + 1);
+    if (is_server(r))
+        h->silent_until_ms = max_u64(h->silent_until_ms, r->avoided_until_ms);
+}
+
+void peer_health_note_success(struct peer_health *h, uint64_t key)
+{
+    struct peer_row *r = find_row(h, key);
+
+    if (r != NULL)
+        r->avoided_until_ms = 0;
+}
+
+bool peer_health_has_failed(const struct peer_health *h, uint64_t key)
+{
+    return view_row(h, key)->avoided_until_ms != 0;
+}
+
+bool peer_health_is_avoided(const struct peer_health *h, uint64_t key, uint64_t now_ms)
+{
+    return now_ms < view_row(h, key)->avoided_until_ms;
 }
 
 static void on_probed(void *arg, struct http_call *call, int rc, int status)
@@ -119,15 +156,15 @@ static void on_probed(void *arg, struct http_call *call, int rc, int status)
     (void)call;
     r->probe = NULL;
     if (rc == 0 && status == 200)
-        r->silent_until_ms = 0;
+        r->avoided_until_ms = 0;
 }
 
 void peer_health_probe(struct peer_health *h, struct http_client *http, const struct addr *server)
 {
     static const struct http_call_ops ops = {.on_done = on_probed};
-    struct peer_row *r = find_row(h, key_of(server));
+    struct peer_row *r = find_row(h, peer_key_of_server(server));
 
-    if (r == NULL || r->silent_until_ms == 0 || r->probe != NULL)
+    if (r == NULL || r->avoided_until_ms == 0 || r->probe != NULL)
         return;
     char padding[PEER_PROBE_PADDING_BYTES + sizeof PEER_PROBE_PADDING_HEADER ": \r\n"];
     struct http_call_request request = {
@@ -139,42 +176,24 @@ void peer_health_probe(struct peer_health *h, struct http_client *http, const st
         r->probe = NULL;
 }
 
-bool peer_health_is_silent(const struct peer_health *h, const struct addr *server, uint64_t now_ms)
-{
-    return now_ms < view_row(h, key_of(server))->silent_until_ms;
-}
-
 bool peer_health_has_silent(const struct peer_health *h, uint64_t now_ms)
 {
-    for (uint32_t i = 0; i < PEER_HEALTH_ROWS; i++)
-        if (now_ms < h->rows[i].silent_until_ms)
+    for (uint32_t i = 0; i < PEER_HEALTH_ROWS && now_ms < h->silent_until_ms; i++)
+        if (is_server(&h->rows[i]) && now_ms < h->rows[i].avoided_until_ms)
             return true;
     return false;
 }
 
 bool peer_health_is_distrusted(const struct peer_health *h, const struct addr *server, uint64_t now_ms)
 {
-    return now_ms < distrusted_until_ms(view_row(h, key_of(server)));
-}
-
-void peer_health_avoid_volume(struct peer_health *h, uint32_t volume_id, uint64_t until_ms)
-{
-    struct peer_row *r = until_ms != 0 ? take_row(h, volume_id) : find_row(h, volume_id);
-
-    if (r != NULL)
-        r->avoided_until_ms = until_ms;
-}
-
-bool peer_health_avoids(const struct peer_health *h, uint32_t volume_id, const struct addr *server, uint64_t now_ms)
-{
-    return now_ms < view_row(h, volume_id)->avoided_until_ms || peer_health_is_silent(h, server, now_ms);
+    return now_ms < distrusted_until_ms(view_row(h, peer_key_of_server(server)));
 }
 
 /* ---- outstanding work ---- */
 
 struct peer_work peer_health_add_work(struct peer_health *h, const struct addr *server, uint64_t bytes)
 {
-    struct peer_work w = {.row = take_row(h, key_of(server)), .amount = min_u64(bytes, UINT32_MAX) + REQUEST_BYTES};
+    struct peer_work w = {.row = take_row(h, peer_key_of_server(server)), .amount = min_u64(bytes, UINT32_MAX) + REQUEST_BYTES};
 
     if (w.row != NULL)
         w.row->work += w.amount;
@@ -213,7 +232,7 @@ void peer_health_sort_by_work(const struct peer_health *h, const struct addr **s
 
     CHECK(count <= PEER_HEALTH_SORT_MAX);
     for (uint32_t i = 0; i < count; i++)
-        costs[i] = view_row(h, key_of(servers[i]))->work;
+        costs[i] = view_row(h, peer_key_of_server(servers[i]))->work;
     sort_by_cost(servers, costs, count);
 }
 
@@ -221,7 +240,7 @@ void peer_health_sort_by_work(const struct peer_health *h, const struct addr **s
 
 void peer_health_note_read_start(struct peer_health *h, const struct addr *server, uint64_t now_ms)
 {
-    struct peer_row *r = find_row(h, key_of(server));
+    struct peer_row *r = find_row(h, peer_key_of_server(server));
 
     if (r != NULL)
         r->asked_ms = now_ms;
@@ -229,7 +248,7 @@ void peer_health_note_read_start(struct peer_health *h, const struct addr *serve
 
 static void note_read(struct peer_health *h, const struct addr *server, uint64_t bytes, uint64_t took_ms, uint64_t now_ms)
 {
-    struct peer_row *r = take_row(h, key_of(server));
+    struct peer_row *r = take_row(h, peer_key_of_server(server));
 
     if (r == NULL)
         return;
@@ -275,12 +294,12 @@ void peer_health_sort_by_site(const struct peer_health *h, const struct addr **s
         return;
     for (uint32_t i = 0; i < count; i++)
         if ((near >> i & 1) == 0)
-            far_ms = min_u64(far_ms, best_read_ms(view_row(h, key_of(servers[i])), now_ms));
+            far_ms = min_u64(far_ms, best_read_ms(view_row(h, peer_key_of_server(servers[i])), now_ms));
     for (uint32_t i = 0; i < count; i++) {
         if ((near >> i & 1) == 0)
             costs[i] = COST_FAR;
         else
-            costs[i] = is_avoided(view_row(h, key_of(servers[i])), far_ms, now_ms) ? COST_SLOW : COST_NEAR;
+            costs[i] = is_avoided(view_row(h, peer_key_of_server(servers[i])), far_ms, now_ms) ? COST_SLOW : COST_NEAR;
     }
     sort_by_cost(servers, costs, count);
 }

@@ -1,9 +1,10 @@
-/* What one client knows of the volume servers that it uses, in one row for each: whether the server is silent, how long its latest
- * reads took, and how much work the client has outstanding there.  The client orders the replicas of a volume by that.  A
- * volume to which a write has failed gets a row too, because the error does not tell which of its servers is at fault.
+/* What one client knows of the targets of its requests, in one row for each.  A target is a volume server, a volume or a shard.
+ * One that has failed is *avoided* for a time, which means that it is tried last.  An avoided server is called *silent*.  Volumes
+ * and shards have rows of their own, because their errors do not tell which server or disk is at fault.  A server's row also says
+ * how long its latest reads took, and how much work the client has outstanding there.  The client orders replicas by that.
  *
- * A server is identified by its name and its port, so no address is borrowed beyond a call.  One without a row counts as healthy
- * and idle.  Times are those of loop_now_ms().  Embedded in its owner, zeroed before use.  One thread. */
+ * A server is identified by its name and its port, so no address is borrowed beyond a call.  A target without a row counts as
+ * healthy and idle.  Times are those of loop_now_ms().  Embedded in its owner, zeroed before use.  One thread. */
 #ifndef DFS_NET_CLIENT_PEER_HEALTH_H
 #define DFS_NET_CLIENT_PEER_HEALTH_H
 
@@ -12,8 +13,9 @@
 
 #include "net/addr.h"
 #include "net/load/peer_speed.h"
+#include "net/sys/backoff.h"
 
-#define PEER_HEALTH_ROWS     256u /* with more servers, what is least needed is forgotten */
+#define PEER_HEALTH_ROWS     1024u /* with more targets, what is least needed is forgotten */
 #define PEER_HEALTH_SORT_MAX 32u
 
 struct http_client;
@@ -21,36 +23,42 @@ struct http_client;
 /* Private. */
 struct peer_health {
     struct peer_row {
-        uint64_t key; /* a hash of the server's name and port, or the volume's id */
+        uint64_t key;
         uint64_t work;
-        uint64_t silent_until_ms;    /* 0 if it has never been silent, or has responded to a probe since */
-        uint32_t relapses;           /* silences in a row that have each begun soon after the last */
-        uint64_t avoided_until_ms;   /* the only member that a volume uses */
+        uint64_t avoided_until_ms;   /* 0 if it has never failed, or has succeeded since */
+        uint32_t relapses;           /* failures in a row that have each come soon after the last pause */
         struct http_call *probe;     /* or NULL */
         uint64_t asked_ms, noted_ms; /* when a read last began, and when one last ended */
         struct peer_speed reads;
     } rows[PEER_HEALTH_ROWS];
+    uint64_t silent_until_ms; /* no server is silent after that, which spares a search */
 };
 
 /* ---- failures ---- */
 
-/* Notes that a request to the server has timed out, so that it counts as silent for period_ms.  Each return to it may cost a
- * timeout, so that time doubles, twice at most, if its last silence has run out less than period_ms ago. */
-void peer_health_mark_silent(struct peer_health *h, const struct addr *server, uint64_t now_ms, uint64_t period_ms);
-/* Asks a server that was marked for its health, and ends its silence if it responds with 200.  The request is padded, so that it
+/* The keys of targets. */
+uint64_t peer_key_of_server(const struct addr *server);
+uint64_t peer_key_of_volume(uint32_t volume_id);
+uint64_t peer_key_of_shard(uint64_t shard_set, uint32_t shard);
+
+/* Makes the target avoided for pause.first_ms.  Each return to it may cost a timeout, so that time doubles, up to pause.limit_ms,
+ * if the last one has run out less than pause.first_ms ago. */
+void peer_health_note_failure(struct peer_health *h, uint64_t key, struct backoff pause, uint64_t now_ms);
+/* Forgets the target's failures. */
+void peer_health_note_success(struct peer_health *h, uint64_t key);
+/* Whether the target has failed since its last success, even if it is no longer avoided. */
+bool peer_health_has_failed(const struct peer_health *h, uint64_t key);
+/* Whether the pause after its last failure still lasts. */
+bool peer_health_is_avoided(const struct peer_health *h, uint64_t key, uint64_t now_ms);
+
+/* Asks a server that has failed for its health, and ends its silence if it responds with 200.  The request is padded, so that it
  * fails where large packets are lost.  The address is borrowed, and the table must stay, until `http` is freed. */
 void peer_health_probe(struct peer_health *h, struct http_client *http, const struct addr *server);
-/* Whether the server counts as silent. */
-bool peer_health_is_silent(const struct peer_health *h, const struct addr *server, uint64_t now_ms);
-/* Whether any server does. */
+/* Whether any server is silent. */
 bool peer_health_has_silent(const struct peer_health *h, uint64_t now_ms);
-/* Whether it is silent, or was within the last ten minutes.  Only this client may be cut off from it, and each further try would
+/* Whether this one is, or was within the last ten minutes.  Only this client may be cut off from it, and each further try would
  * cost a timeout. */
 bool peer_health_is_distrusted(const struct peer_health *h, const struct addr *server, uint64_t now_ms);
-/* Makes new writes avoid the volume until that time, or with 0 no longer. */
-void peer_health_avoid_volume(struct peer_health *h, uint32_t volume_id, uint64_t until_ms);
-/* Whether the volume is avoided, or the server is silent. */
-bool peer_health_avoids(const struct peer_health *h, uint32_t volume_id, const struct addr *server, uint64_t now_ms);
 
 /* ---- outstanding work ---- */
 

@@ -11,6 +11,7 @@
 #include "needle/check.h"
 #include "needle/erasure/code.h"
 #include "needle/err.h"
+#include "net/client/peer_health.h"
 #include "net/wheel.h"
 #include "volume/shards/range_fetch.h"
 
@@ -21,12 +22,6 @@
 /* A shard that has failed is asked last for some time. Then one read tries it. That costs more if its holder is silent. */
 #define AVOID_FAILED_MS 1000u
 #define AVOID_SILENT_MS 5000u
-#define AVOIDED_SLOTS   1024u
-
-struct avoided_shard {
-    uint64_t key;
-    uint64_t until_ms; /* 0: the slot is free */
-};
 
 /* The masks have bit i for shard i. */
 struct job_part {
@@ -67,7 +62,7 @@ struct shard_reader {
     struct loop_timer admit_timer;
     struct wheel wheel;
     struct buffer_cache buffers;
-    struct avoided_shard avoided[AVOIDED_SLOTS];
+    struct peer_health health;
 };
 
 static void proceed(struct shard_job *j);
@@ -89,33 +84,23 @@ static uint32_t count_of(uint32_t mask)
 
 /* ---- shards that have failed recently ---- */
 
-/* Collisions only affect the order in which shards are asked. */
-static uint64_t avoided_key(const struct shard_job *j, uint32_t shard)
+static uint64_t key_of(const struct shard_job *j, uint32_t shard)
 {
-    return j->layout.id * 37 + shard;
+    return peer_key_of_shard(j->layout.id, shard);
 }
 
-static struct avoided_shard *avoided_slot(const struct shard_job *j, uint32_t shard)
-{
-    return &j->reader->avoided[avoided_key(j, shard) % AVOIDED_SLOTS];
-}
-
+/* The pause does not grow, because a further try delays a read only until it asks other shards. */
 static void avoid(struct shard_job *j, uint32_t shard, uint32_t ms)
 {
-    *avoided_slot(j, shard) = (struct avoided_shard){avoided_key(j, shard), loop_now_ms(j->reader->o.loop) + ms};
-}
+    struct shard_reader *s = j->reader;
 
-/* 0 if the shard's last fetch has not failed. */
-static uint64_t avoided_until_ms(const struct shard_job *j, uint32_t shard)
-{
-    const struct avoided_shard *a = avoided_slot(j, shard);
-
-    return a->key == avoided_key(j, shard) ? a->until_ms : 0;
+    peer_health_note_failure(&s->health, key_of(j, shard), (struct backoff){.first_ms = ms, .limit_ms = ms},
+                             loop_now_ms(s->o.loop));
 }
 
 static bool is_avoided(const struct shard_job *j, uint32_t shard)
 {
-    return avoided_until_ms(j, shard) > loop_now_ms(j->reader->o.loop);
+    return peer_health_is_avoided(&j->reader->health, key_of(j, shard), loop_now_ms(j->reader->o.loop));
 }
 
 /* ---- memory for reconstructions ---- */
@@ -199,8 +184,7 @@ static void note_end(struct shard_job *j, uint32_t shard, int rc)
 {
     j->part.running &= ~bit(shard);
     j->part.silent &= ~bit(shard);
-    if (avoided_until_ms(j, shard) != 0)
-        avoided_slot(j, shard)->until_ms = 0;
+    peer_health_note_success(&j->reader->health, key_of(j, shard)); /* a failure begins a new pause */
     if (rc != 0)
         note_failure(j, shard, rc);
 }
@@ -241,7 +225,7 @@ static void ask(struct shard_job *j, uint32_t shard)
         return;
     }
     p->running |= bit(shard);
-    if (avoided_until_ms(j, shard) != 0) /* other reads keep away until this one knows more */
+    if (peer_health_has_failed(&s->health, key_of(j, shard))) /* other reads keep away until this one knows more */
         avoid(j, shard, AVOID_FAILED_MS);
 }
 

@@ -355,6 +355,26 @@ static void silent_holders_are_not_waited_for(void **state)
     close_reader();
 }
 
+static void a_silent_shard_is_asked_last(void **state)
+{
+    (void)state;
+    encode(2, 1);
+    open_reader(SOON_MS, NEVER_MS, UINT32_MAX);
+    behaviors[0] = SILENT;
+    assert_int_equal(read_range((struct shard_range){0, 0, 100}, 0), 0);
+
+    uint64_t hedged = metric_value(&stats.hedged);
+
+    assert_int_equal(read_range((struct shard_range){0, 100, 100}, 0), 0);
+    assert_int_equal(metric_value(&stats.hedged), hedged);
+
+    /* The same shard of another set has not failed. */
+    layout.id++;
+    assert_int_equal(read_range((struct shard_range){0, 0, 100}, 0), 0);
+    assert_true(metric_value(&stats.hedged) > hedged);
+    close_reader();
+}
+
 static void too_many_silent_holders_fail_a_read(void **state)
 {
     struct tested_read reads[READS_MAX];
@@ -443,6 +463,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_rebuild_does_not_wait_for_a_second_lost_shard, setup, teardown),
         cmocka_unit_test_setup_teardown(bad_responses_are_not_used, setup, teardown),
         cmocka_unit_test_setup_teardown(silent_holders_are_not_waited_for, setup, teardown),
+        cmocka_unit_test_setup_teardown(a_silent_shard_is_asked_last, setup, teardown),
         cmocka_unit_test_setup_teardown(too_many_silent_holders_fail_a_read, setup, teardown),
         cmocka_unit_test_setup_teardown(a_stop_ends_reads, setup, teardown),
         cmocka_unit_test_setup_teardown(the_blocking_client_reads_and_stops, setup, teardown),
