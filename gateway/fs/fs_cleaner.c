@@ -80,6 +80,11 @@ static void end_batch(struct fs_cleaner *c, int rc)
     loop_timer_set(&c->next, 0);
 }
 
+static void note_result(struct fs_cleaner *c, int rc)
+{
+    failing_collections_note(&c->rewriter.failures, c->batch.plan->collection, rc, loop_now_ms(c->rewriter.objects->loop));
+}
+
 static void call_holder(struct fs_cleaner *c, Fs__Call *call,
                         void (*done)(struct partition_call *call, int rc, struct bytes response))
 {
@@ -136,11 +141,12 @@ static void on_put(struct chunk_put *put, int rc, struct granted_id id)
 
     c->batch.id = id;
     if (rc == 0) {
+        note_result(c, 0);
         send_move(c);
     } else if (rc == DFS_ENOSPC && c->batch.tries < FULL_TRIES) {
         loop_timer_set(&c->retry, FULL_PAUSE_MS);
     } else {
-        fs_rewriter_avoid(&c->rewriter, c->batch.plan->collection);
+        note_result(c, rc);
         end_batch(c, rc);
     }
 }
@@ -200,7 +206,7 @@ static void on_fetched(struct fetch *f, int rc)
         return;
     }
     if (rc == DFS_EUNAVAILABLE || rc == DFS_ETIMEOUT) /* the needle is most likely in that collection too */
-        fs_rewriter_avoid(&c->rewriter, c->batch.plan->collection);
+        note_result(c, rc);
     if (rc != 0) {
         end_batch(c, rc);
         return;
@@ -327,10 +333,11 @@ static void begin_batch(void *arg)
     }
     if (c->file_system == 0)
         return;
-    char *avoided[FS_REWRITE_AVOIDED_MAX];
-    Fs__PlanCleaning *plan = FS_MESSAGE(PlanCleaning, plan_cleaning, .avoided = avoided);
+    char **avoided;
+    size_t count =
+        failing_collections_list(&c->rewriter.failures, loop_now_ms(c->rewriter.objects->loop), &c->batch.arena, &avoided);
+    Fs__PlanCleaning *plan = FS_MESSAGE(PlanCleaning, plan_cleaning, .n_avoided = count, .avoided = avoided);
 
-    plan->n_avoided = fs_rewriter_list_avoided(&c->rewriter, avoided);
     call_holder(c, FS_CALL(PLAN_CLEANING, plan_cleaning, plan), on_planned);
 }
 
@@ -349,7 +356,7 @@ int fs_cleaner_new(const struct object_client *objects, struct partitions *parti
 
     if (c == NULL)
         return DFS_ENOMEM;
-    c->rewriter = (struct fs_rewriter){.objects = objects, .partitions = partitions, .uses_reserve = true};
+    fs_rewriter_init(&c->rewriter, objects, partitions, true);
     loop_timer_init(&c->next, objects->loop, begin_batch, c);
     loop_timer_init(&c->retry, objects->loop, write_needle, c);
     *out = c;

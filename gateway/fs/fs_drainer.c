@@ -199,11 +199,11 @@ static void on_put(struct chunk_put *put, int rc, struct granted_id id)
 {
     struct transfer *t = CONTAINER_OF(put, struct transfer, put);
     struct round *r = &t->worker->round;
+    struct fs_rewriter *rewriter = &t->worker->drainer->rewriter;
 
     t->id = id;
     t->put_rc = rc;
-    if (rc != 0)
-        fs_rewriter_avoid(&t->worker->drainer->rewriter, t->drain->collection);
+    failing_collections_note(&rewriter->failures, t->drain->collection, rc, loop_now_ms(rewriter->objects->loop));
     r->running--;
     if (r->running == 0)
         send_drains(t->worker);
@@ -299,10 +299,10 @@ static void on_planned(struct partition_call *call, int rc, struct bytes respons
 static void begin_round(void *arg)
 {
     struct worker *w = arg;
-    char *avoided[FS_REWRITE_AVOIDED_MAX];
-    Fs__PlanDrain *plan = FS_MESSAGE(PlanDrain, plan_drain, .first_content = w->next_content, .avoided = avoided);
+    struct fs_rewriter *r = &w->drainer->rewriter;
+    Fs__PlanDrain *plan = FS_MESSAGE(PlanDrain, plan_drain, .first_content = w->next_content);
 
-    plan->n_avoided = fs_rewriter_list_avoided(&w->drainer->rewriter, avoided);
+    plan->n_avoided = failing_collections_list(&r->failures, loop_now_ms(r->objects->loop), &w->round.arena, &plan->avoided);
     w->next_content = 0;
     w->is_due_again = false;
     int rc = call_holder(w, &w->round.call, FS_CALL(PLAN_DRAIN, plan_drain, plan), on_planned);
@@ -359,7 +359,7 @@ int fs_drainer_new(const struct object_client *objects, struct partitions *parti
 
     if (d == NULL)
         return DFS_ENOMEM;
-    d->rewriter = (struct fs_rewriter){.objects = objects, .partitions = partitions};
+    fs_rewriter_init(&d->rewriter, objects, partitions, false);
     *out = d;
     return 0;
 }

@@ -1,7 +1,6 @@
 /* Creates a partition's pool of ids with its first put, and frees it by a timer. */
 #include "gateway/fs/rewriter.h"
 
-#include <stdio.h>
 #include <stdlib.h>
 
 #include "gateway/fs/base/format.h"
@@ -19,6 +18,12 @@ struct rewrite_ids {
     struct fs_id_source source;
     struct loop_timer idle;
 };
+
+void fs_rewriter_init(struct fs_rewriter *r, const struct object_client *objects, struct partitions *partitions, bool uses_reserve)
+{
+    *r = (struct fs_rewriter){.objects = objects, .partitions = partitions, .uses_reserve = uses_reserve};
+    failing_collections_init(&r->failures, clock_interval_ms(AVOID_MS));
+}
 
 int fs_rewriter_call(const struct fs_rewriter *r, struct partition_call *call, const Fs__Call *message, struct arena *arena)
 {
@@ -73,33 +78,6 @@ int fs_rewriter_put(struct fs_rewriter *r, uint64_t file_system, struct chunk_pu
     return 0;
 }
 
-void fs_rewriter_avoid(struct fs_rewriter *r, const char *collection)
-{
-    struct avoided_collection *slot = &r->avoided[0];
-
-    for (struct avoided_collection *a = r->avoided; a < r->avoided + FS_REWRITE_AVOIDED_MAX; a++) {
-        if (strcmp(a->name, collection) == 0) {
-            slot = a;
-            break;
-        }
-        if (a->until_ms < slot->until_ms)
-            slot = a;
-    }
-    snprintf(slot->name, sizeof slot->name, "%s", collection);
-    slot->until_ms = clock_mono_ms() + clock_interval_ms(AVOID_MS);
-}
-
-size_t fs_rewriter_list_avoided(struct fs_rewriter *r, char *out[FS_REWRITE_AVOIDED_MAX])
-{
-    uint64_t now_ms = clock_mono_ms();
-    size_t count = 0;
-
-    for (uint32_t i = 0; i < FS_REWRITE_AVOIDED_MAX; i++)
-        if (now_ms < r->avoided[i].until_ms)
-            out[count++] = r->avoided[i].name;
-    return count;
-}
-
 void fs_rewriter_set_idle(struct fs_rewriter *r, uint32_t partition)
 {
     struct rewrite_ids *ids = r->ids[partition];
@@ -113,4 +91,5 @@ void fs_rewriter_release(struct fs_rewriter *r)
     for (uint32_t i = 0; i < PARTITIONS_MAX; i++)
         if (r->ids[i] != NULL)
             free_ids(r->ids[i]);
+    failing_collections_release(&r->failures);
 }

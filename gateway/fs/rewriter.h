@@ -8,32 +8,25 @@
 #include "gateway/service/chunk_put.h"
 
 #define FS_REWRITE_PATIENCE_MS 10000u /* with an outage */
-#define FS_REWRITE_AVOIDED_MAX 16u
 
 struct fs_rewriter {
-    /* The owner sets these, and zeroes the rest.  They are borrowed until fs_rewriter_release(). */
     const struct object_client *objects;
     struct partitions *partitions;
-    bool uses_reserve; /* see grant_pool_use_reserve() */
+    bool uses_reserve;                   /* see grant_pool_use_reserve() */
+    struct failing_collections failures; /* the owner notes final results, and its plans avoid the collections that fail */
 
     /* private */
     struct rewrite_ids *ids[PARTITIONS_MAX];
-    struct avoided_collection {
-        char name[JOURNAL_NAME_MAX];
-        uint64_t until_ms;
-    } avoided[FS_REWRITE_AVOIDED_MAX];
 };
 
+/* The pointers are borrowed until fs_rewriter_release(). */
+void fs_rewriter_init(struct fs_rewriter *r, const struct object_client *objects, struct partitions *partitions, bool uses_reserve);
 /* Packs the message in the arena, and starts the call, of which the caller has set `index` and `done`.  DFS_ENOMEM, or an error of
  * partition_start(). */
 int fs_rewriter_call(const struct fs_rewriter *r, struct partition_call *call, const Fs__Call *message, struct arena *arena);
 /* Starts the put, of which the caller has set `partition`, `collection`, `needle`, `prepare` and `done`.  The partition's
  * pool then stays until fs_rewriter_set_idle().  DFS_ENOMEM. */
 int fs_rewriter_put(struct fs_rewriter *r, uint64_t file_system, struct chunk_put *put);
-/* A write to the collection has failed.  Plans avoid it for a while, so that it does not keep the others waiting. */
-void fs_rewriter_avoid(struct fs_rewriter *r, const char *collection);
-/* Sets the `avoided` of a plan, as views of *r, and returns their number. */
-size_t fs_rewriter_list_avoided(struct fs_rewriter *r, char *out[FS_REWRITE_AVOIDED_MAX]);
 /* All puts of the partition have ended, and their ids are released. */
 void fs_rewriter_set_idle(struct fs_rewriter *r, uint32_t partition);
 /* The same must be true of all partitions. */

@@ -3,8 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define STALL_MS        2000u  /* of failures without a success, after which a collection counts as stalled */
-#define FAILURE_KEPT_MS 30000u /* a failure that no other attempt has followed for so long says nothing about the next write */
+#define STALL_MS 2000u /* of failures without a success, after which a collection counts as stalled */
 
 struct failing_collection {
     LIST_ENTRY(failing_collection) link;
@@ -19,19 +18,25 @@ static void remove_entry(struct failing_collections *f, struct failing_collectio
     free(c);
 }
 
-/* Also removes the entries that have expired.  The caller has the lock. */
-static struct failing_collection *find_entry(struct failing_collections *f, const char *collection, uint64_t now_ms)
+/* The caller has the lock, as for the next. */
+static void remove_expired(struct failing_collections *f, uint64_t now_ms)
 {
-    struct failing_collection *found = NULL;
-
     for (struct failing_collection *c = LIST_FIRST(&f->all), *next; c != NULL; c = next) {
         next = LIST_NEXT(c, link);
-        if (now_ms >= c->last_ms + FAILURE_KEPT_MS)
+        if (now_ms >= c->last_ms + f->kept_ms)
             remove_entry(f, c);
-        else if (strcmp(c->name, collection) == 0)
-            found = c;
     }
-    return found;
+}
+
+static struct failing_collection *find_entry(struct failing_collections *f, const char *collection, uint64_t now_ms)
+{
+    struct failing_collection *c;
+
+    remove_expired(f, now_ms);
+    LIST_FOREACH (c, &f->all, link)
+        if (strcmp(c->name, collection) == 0)
+            break;
+    return c;
 }
 
 static void add_entry(struct failing_collections *f, const char *collection, uint64_t now_ms)
@@ -48,9 +53,9 @@ static void add_entry(struct failing_collections *f, const char *collection, uin
     f->count++;
 }
 
-void failing_collections_init(struct failing_collections *f)
+void failing_collections_init(struct failing_collections *f, uint64_t kept_ms)
 {
-    *f = (struct failing_collections){0};
+    *f = (struct failing_collections){.kept_ms = kept_ms};
     pthread_mutex_init(&f->lock, NULL);
 }
 
@@ -92,4 +97,17 @@ enum collection_writes failing_collections_get(struct failing_collections *f, co
         writes = now_ms < c->first_ms + STALL_MS ? WRITES_FAIL : WRITES_ARE_STALLED;
     pthread_mutex_unlock(&f->lock);
     return writes;
+}
+
+size_t failing_collections_list(struct failing_collections *f, uint64_t now_ms, struct arena *a, char ***names)
+{
+    size_t count = 0;
+
+    pthread_mutex_lock(&f->lock);
+    remove_expired(f, now_ms);
+    *names = arena_array(a, f->count, sizeof **names);
+    for (const struct failing_collection *c = LIST_FIRST(&f->all); c != NULL && !a->failed; c = LIST_NEXT(c, link))
+        (*names)[count++] = arena_text(a, bytes_str(c->name));
+    pthread_mutex_unlock(&f->lock);
+    return a->failed ? 0 : count;
 }

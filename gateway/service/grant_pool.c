@@ -27,6 +27,7 @@
 #define TICK_MS         1000u
 #define UPDATE_MAX      256u /* grants that one call renews, and that it returns */
 #define CALL_TIMEOUT_MS 30000u
+#define FAILURE_KEPT_MS 30000u /* an older failure says nothing about the next write */
 #define STOP_MS         2000u
 #define STOP_POLL_MS    10u
 
@@ -836,7 +837,7 @@ void grant_pool_init(struct grant_pool *p, struct writer *w, struct partitions *
                      const struct grant_service *service, void *arg)
 {
     *p = (struct grant_pool){.writer = w, .loop = w->client->loop, .partitions = partitions, .service = service, .arg = arg};
-    failing_collections_init(&p->own_shared.failures);
+    failing_collections_init(&p->own_shared.failures, FAILURE_KEPT_MS);
     p->shared = &p->own_shared;
     add_target(p, &p->base, w);
     loop_timer_init(&p->stop_timer, p->loop, on_stop_timer, p);
