@@ -14,7 +14,6 @@
 #define DISTRUST_MS   600000u
 #define REQUEST_BYTES (64u << 10) /* what a request counts for, apart from its bytes */
 #define FAILURE_MS    500u        /* a failure counts as a read that takes at least this long */
-#define READS_KEPT_MS 30000u
 
 /* ---- rows ---- */
 
@@ -79,17 +78,12 @@ static uint64_t distrusted_until_ms(const struct peer_row *r)
     return is_server(r) && r->avoided_until_ms != 0 ? r->avoided_until_ms + DISTRUST_MS : 0;
 }
 
-static uint64_t timed_until_ms(const struct peer_row *r)
-{
-    return r->reads.count != 0 ? r->noted_ms + READS_KEPT_MS : 0;
-}
-
 /* A request or a probe points to its row, which therefore cannot be given away. */
 static uint64_t needed_until_ms(const struct peer_row *r)
 {
     if (r->work != 0 || r->probe != NULL)
         return UINT64_MAX;
-    return max_u64(r->avoided_until_ms, max_u64(distrusted_until_ms(r), timed_until_ms(r)));
+    return max_u64(r->avoided_until_ms, max_u64(distrusted_until_ms(r), peer_speed_kept_until_ms(&r->reads)));
 }
 
 /* Finds the key's row, or gives it the least needed one.  NULL if all that it could have are in use. */
@@ -243,19 +237,15 @@ void peer_health_note_read_start(struct peer_health *h, const struct addr *serve
     struct peer_row *r = find_row(h, peer_key_of_server(server));
 
     if (r != NULL)
-        r->asked_ms = now_ms;
+        peer_speed_note_start(&r->reads, now_ms);
 }
 
 static void note_read(struct peer_health *h, const struct addr *server, uint64_t bytes, uint64_t took_ms, uint64_t now_ms)
 {
     struct peer_row *r = take_row(h, peer_key_of_server(server));
 
-    if (r == NULL)
-        return;
-    if (now_ms >= timed_until_ms(r))
-        r->reads = (struct peer_speed){0};
-    peer_speed_note(&r->reads, bytes, took_ms);
-    r->noted_ms = now_ms;
+    if (r != NULL)
+        peer_speed_note(&r->reads, &slow_against_far, bytes, took_ms, now_ms);
 }
 
 void peer_health_note_read(struct peer_health *h, const struct addr *server, uint64_t bytes, uint64_t started_ms, uint64_t now_ms)
@@ -268,18 +258,9 @@ void peer_health_note_failed_read(struct peer_health *h, const struct addr *serv
     note_read(h, server, 0, max_u64(now_ms - started_ms, FAILURE_MS), now_ms);
 }
 
-/* 0 if the server has had too few reads lately. */
-static uint64_t best_read_ms(const struct peer_row *r, uint64_t now_ms)
+static const struct peer_speed *reads_of(const struct peer_health *h, const struct addr *server)
 {
-    return now_ms < timed_until_ms(r) ? peer_speed_best_ms(&r->reads, &slow_against_far) : 0;
-}
-
-static bool is_avoided(const struct peer_row *near, uint64_t far_ms, uint64_t now_ms)
-{
-    uint64_t near_ms = best_read_ms(near, now_ms);
-    uint64_t trial_ms = max_u64(near->asked_ms, near->noted_ms) + slow_rule_pause_ms(&slow_against_far, near_ms);
-
-    return slow_rule_applies(&slow_against_far, near_ms, far_ms) && now_ms < trial_ms;
+    return &view_row(h, peer_key_of_server(server))->reads;
 }
 
 void peer_health_sort_by_site(const struct peer_health *h, const struct addr **servers, uint32_t count, uint32_t near,
@@ -287,19 +268,21 @@ void peer_health_sort_by_site(const struct peer_health *h, const struct addr **s
 {
     enum { COST_NEAR, COST_FAR, COST_SLOW };
     uint64_t costs[PEER_HEALTH_SORT_MAX];
-    uint64_t far_ms = UINT64_MAX;
+    const struct peer_speed *far[PEER_HEALTH_SORT_MAX];
+    uint32_t far_count = 0;
 
     CHECK(count <= PEER_HEALTH_SORT_MAX);
     if (near == 0 || (uint32_t)__builtin_popcount(near) == count)
         return;
     for (uint32_t i = 0; i < count; i++)
         if ((near >> i & 1) == 0)
-            far_ms = min_u64(far_ms, best_read_ms(view_row(h, peer_key_of_server(servers[i])), now_ms));
+            far[far_count++] = reads_of(h, servers[i]);
     for (uint32_t i = 0; i < count; i++) {
         if ((near >> i & 1) == 0)
             costs[i] = COST_FAR;
         else
-            costs[i] = is_avoided(view_row(h, peer_key_of_server(servers[i])), far_ms, now_ms) ? COST_SLOW : COST_NEAR;
+            costs[i] =
+                peer_speed_is_avoided(reads_of(h, servers[i]), &slow_against_far, far, far_count, now_ms) ? COST_SLOW : COST_NEAR;
     }
     sort_by_cost(servers, costs, count);
 }

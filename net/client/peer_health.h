@@ -25,10 +25,9 @@ struct peer_health {
     struct peer_row {
         uint64_t key;
         uint64_t work;
-        uint64_t avoided_until_ms;   /* 0 if it has never failed, or has succeeded since */
-        uint32_t relapses;           /* failures in a row that have each come soon after the last pause */
-        struct http_call *probe;     /* or NULL */
-        uint64_t asked_ms, noted_ms; /* when a read last began, and when one last ended */
+        uint64_t avoided_until_ms; /* 0 if it has never failed, or has succeeded since */
+        uint32_t relapses;         /* failures in a row that have each come soon after the last pause */
+        struct http_call *probe;   /* or NULL */
         struct peer_speed reads;
     } rows[PEER_HEALTH_ROWS];
     uint64_t silent_until_ms; /* no server is silent after that, which spares a search */

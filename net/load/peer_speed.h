@@ -13,6 +13,8 @@ struct slow_rule {
     uint32_t samples;           /* so many requests in a row must be slow, so that one outlier changes nothing */
     uint32_t factor, margin_ms; /* a slow peer takes that multiple of the other's time, and the margin in addition */
     uint32_t pause_max_ms;
+    uint32_t kept_ms;   /* the samples are forgotten when none has followed for so long */
+    bool trusts_others; /* another peer is taken at its best, and without samples as quick; otherwise at its worst, and as slow */
 };
 
 /* For peers that should be equally quick, but whose loads differ. */
@@ -20,22 +22,27 @@ extern const struct slow_rule slow_among_equals;
 /* For a near peer against a far one.  The factor is smaller, because the time of the far one already includes its distance. */
 extern const struct slow_rule slow_against_far;
 
-/* The times of a peer's latest requests.  It begins zeroed. */
+/* The times of a peer's latest requests.  It begins zeroed, and is always used with the same rule.  Private. */
 struct peer_speed {
     uint32_t ms_per_mib[PEER_SPEED_SAMPLES_MAX]; /* the latest first */
     uint32_t count;
+    uint64_t kept_until_ms;
+    uint64_t used_ms;  /* when a request last began or ended */
+    uint32_t pause_ms; /* from then on, if it is slow */
 };
 
+/* Notes that a request begins whose time will be noted.  So a slow peer gets only one after each pause. */
+void peer_speed_note_start(struct peer_speed *s, uint64_t now_ms);
 /* Notes that so many bytes have taken so long.  Less than a MiB counts as one. */
-void peer_speed_note(struct peer_speed *s, uint64_t bytes, uint64_t took_ms);
-/* The shortest time for a MiB among the samples of the rule, or 0 if there are too few. */
-uint64_t peer_speed_best_ms(const struct peer_speed *s, const struct slow_rule *rule);
-/* The longest of them, or UINT64_MAX if there are too few. */
-uint64_t peer_speed_worst_ms(const struct peer_speed *s, const struct slow_rule *rule);
+void peer_speed_note(struct peer_speed *s, const struct slow_rule *rule, uint64_t bytes, uint64_t took_ms, uint64_t now_ms);
+/* Whether the peer is slow beside at least half of the others, so that one quick peer does not attract all requests, and its pause
+ * still lasts.  One quick response ends that.  A NULL among the others stands for a peer that cannot be used. */
+bool peer_speed_is_avoided(const struct peer_speed *s, const struct slow_rule *rule, const struct peer_speed *const *others,
+                           uint32_t count, uint64_t now_ms);
+/* When the samples will be forgotten, or 0 if there have been none. */
+uint64_t peer_speed_kept_until_ms(const struct peer_speed *s);
 
 /* Whether a peer that takes took_ms for a MiB is slow beside one that takes other_ms. */
 bool slow_rule_applies(const struct slow_rule *rule, uint64_t took_ms, uint64_t other_ms);
-/* For how long a slow peer is avoided after a request that has taken so long. */
-uint64_t slow_rule_pause_ms(const struct slow_rule *rule, uint64_t took_ms);
 
 #endif

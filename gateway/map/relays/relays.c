@@ -16,11 +16,6 @@
 #define RECOVERY_MS   10000u
 #define TIMED_BYTES   (256u << 10) /* the time of a smaller task is mostly latency */
 
-struct relay_speed {
-    struct peer_speed tasks;
-    uint64_t trial_ms; /* then a slow relay gets a task again */
-};
-
 struct relay {
     struct partitions *set;
     char address[ADDR_TEXT_MAX];
@@ -37,7 +32,7 @@ struct relay {
 
     uint64_t outstanding_bytes;
     uint64_t turn; /* of its last task */
-    struct relay_speed read_speed, write_speed;
+    struct peer_speed read_speed, write_speed;
 };
 
 struct relay_exchange {
@@ -214,27 +209,19 @@ static bool goes_before(const struct relay *a, const struct relay *b)
     return a->turn < b->turn;
 }
 
-static struct relay_speed *speed_of(struct relay *r, bool is_write)
+static struct peer_speed *speed_of(struct relay *r, bool is_write)
 {
     return is_write ? &r->write_speed : &r->read_speed;
 }
 
-/* One quick relay must not attract the tasks of all.  The quickest is never slow. */
 static bool is_slower_than_most(struct relay *r, struct relay *const *relays, uint32_t count, bool is_write)
 {
-    const struct relay_speed *speed = speed_of(r, is_write);
-    uint64_t best_ms = peer_speed_best_ms(&speed->tasks, &slow_among_equals);
-    uint32_t quicker = 0;
+    const struct peer_speed *all[RELAY_CHOICES_MAX];
 
-    if (now_ms(r) >= speed->trial_ms)
-        return false;
-    for (uint32_t i = 0; i < count; i++) {
-        uint64_t other_ms = peer_speed_worst_ms(&speed_of(relays[i], is_write)->tasks, &slow_among_equals);
-
-        if (relays[i]->is_usable && slow_rule_applies(&slow_among_equals, best_ms, other_ms))
-            quicker++;
-    }
-    return 2 * quicker >= count;
+    CHECK(count <= RELAY_CHOICES_MAX);
+    for (uint32_t i = 0; i < count; i++)
+        all[i] = relays[i]->is_usable ? speed_of(relays[i], is_write) : NULL;
+    return peer_speed_is_avoided(speed_of(r, is_write), &slow_among_equals, all, count, now_ms(r));
 }
 
 struct relay *relay_choose(struct relay *const *relays, uint32_t count, bool is_write, const struct relay *except)
@@ -327,11 +314,9 @@ static bool is_fault_of_relay(int rc)
 static void note_speed(const struct relay_exchange *x)
 {
     struct relay *r = x->call->relay;
-    struct relay_speed *speed = speed_of(r, x->call->data.n != 0);
-    uint64_t took_ms = now_ms(r) - x->began_ms;
+    uint64_t bytes = max_u64(x->outstanding_bytes, r->outstanding_bytes);
 
-    peer_speed_note(&speed->tasks, max_u64(x->outstanding_bytes, r->outstanding_bytes), took_ms);
-    speed->trial_ms = now_ms(r) + slow_rule_pause_ms(&slow_among_equals, took_ms);
+    peer_speed_note(speed_of(r, x->call->data.n != 0), &slow_among_equals, bytes, now_ms(r) - x->began_ms, now_ms(r));
 }
 
 static void note_success(const struct relay_exchange *x)
@@ -416,6 +401,8 @@ int relay_call_start(struct relay *r, struct relay_call *c)
     c->exchange = x;
     r->outstanding_bytes += c->load_bytes;
     x->outstanding_bytes = r->outstanding_bytes;
+    if (c->load_bytes >= TIMED_BYTES)
+        peer_speed_note_start(speed_of(r, c->data.n != 0), now_ms(r));
     take_turn(r);
     return 0;
 }

@@ -6,6 +6,7 @@
 #include "gateway/map/partitions/partitions.h"
 
 #define RELAY_PATIENCE_MS 2000u /* for which either side waits without progress */
+#define RELAY_CHOICES_MAX 16u   /* in the list that a function chooses from */
 
 /* ---- at a gateway ---- */
 
