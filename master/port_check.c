@@ -7,6 +7,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/grpc/grpc.h"
+#include "net/health/probe_padding.h"
 #include "net/http/http_client.h"
 #include "net/sys/sock.h"
 
@@ -57,15 +58,12 @@ static void on_http_done(void *arg, struct http_call *call, int rc, int status)
 static int call_http(struct port_check *c)
 {
     static const struct http_call_ops ops = {.on_done = on_http_done};
-    char *headers = loop_scratch(c->loop), *end = stpcpy(headers, PORT_CHECK_HEADER ": ");
 
-    memset(end, 'x', PORT_CHECK_BYTES);
-    end = stpcpy(end + PORT_CHECK_BYTES, "\r\n");
     return http_call_start(c->client,
                            &(struct http_call_request){.addr = &c->at,
                                                        .method = HTTP_GET,
                                                        .target = BYTES_LIT("/healthz"),
-                                                       .headers = bytes_of(headers, (size_t)(end - headers)),
+                                                       .headers = probe_padding_line(),
                                                        .ops = &ops,
                                                        .arg = c},
                            NULL);

@@ -1,10 +1,8 @@
 /* A hash table of fixed size.  A row is among the WAYS that follow its key, and never moves. */
 #include "net/client/peer_health.h"
 
-#include <stdio.h>
-
 #include "needle/check.h"
-#include "net/health/peer_probe.h"
+#include "net/health/probe_padding.h"
 #include "net/http/http_client.h"
 #include "net/sys/rand.h"
 
@@ -160,12 +158,10 @@ void peer_health_probe(struct peer_health *h, struct http_client *http, const st
 
     if (r == NULL || r->avoided_until_ms == 0 || r->probe != NULL)
         return;
-    char padding[PEER_PROBE_PADDING_BYTES + sizeof PEER_PROBE_PADDING_HEADER ": \r\n"];
     struct http_call_request request = {
         .addr = server, .method = HTTP_HEAD, .target = BYTES_LIT("/healthz"), .deadline_ms = PROBE_MS, .ops = &ops, .arg = r};
 
-    snprintf(padding, sizeof padding, PEER_PROBE_PADDING_HEADER ": %0*d\r\n", (int)PEER_PROBE_PADDING_BYTES, 0);
-    request.headers = bytes_str(padding);
+    request.headers = probe_padding_line();
     if (http_call_start(http, &request, &r->probe) != 0)
         r->probe = NULL;
 }

@@ -95,7 +95,7 @@ DIRECTORY_MAY_INCLUDE = {
     'conf': {'conf/parsers', 'conf/provision', 'conf/security'},
     'net': {'net/sys', 'net/text'},
     'net/auth': {'net', 'net/clock', 'net/grpc/grpc.h', 'net/http', 'net/sys', 'net/text', 'net/tls/tls.h'},
-    'net/client': {'net/cluster/uuid.h', 'net/health/advice.h', 'net/health/findings.h', 'net/health/peer_probe.h',
+    'net/client': {'net/cluster/uuid.h', 'net/health/advice.h', 'net/health/findings.h', 'net/health/probe_padding.h',
                    'net', 'net/auth/tokens.h', 'net/grpc/grpc_caller.h', 'net/health/placement_error.h', 'net/health/quota_error.h',
                    'net/tls/tls.h',
                    'net/clock', 'net/http', 'net/load/peer_speed.h', 'net/pb', 'net/sys', 'net/text'},

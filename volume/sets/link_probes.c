@@ -10,6 +10,7 @@
 #include "needle/err.h"
 #include "net/grpc/pb_text.h"
 #include "net/health/peer_timing.h"
+#include "net/health/probe_padding.h"
 #include "net/http/http_client_tls.h"
 #include "net/loss_probe.h"
 #include "net/slow_links.h"
@@ -32,7 +33,6 @@
 
 /* Release 0.7.0 does not say whether a probe proves the key.  It checks the key of this write, and then finds no file id in it. */
 #define KEY_PROBE_TARGET "/probe?type=replicate&gen=1"
-#define PADDING_PREFIX   PEER_PROBE_PADDING_HEADER ": "
 
 enum obstacle { OBSTACLE_NONE, OBSTACLE_KEY, OBSTACLE_FAULT, OBSTACLE_DISK };
 
@@ -93,7 +93,6 @@ struct link_probes {
     void (*survey_done)(void *arg);
     void *survey_arg;
     struct probe probes[PROBED_PEERS_MAX];
-    char padding[sizeof PADDING_PREFIX + PEER_PROBE_PADDING_BYTES + 2]; /* the line of the header */
 };
 
 /* ---- the verdict ---- */
@@ -267,7 +266,7 @@ static void send_padded_probe(struct probe *p)
         .addr = address_of(p),
         .method = HTTP_HEAD,
         .target = BYTES_LIT("/healthz?" PEER_PROBE_QUERY),
-        .headers = bytes_str(p->all->padding),
+        .headers = probe_padding_line(),
         .silence_ms = PADDED_SILENCE_MS + PADDED_ROUND_TRIPS * (uint32_t)min_u64(p->took_ms, PEER_TIMELY_MS),
         .ops = &ops,
         .arg = p,
@@ -630,7 +629,6 @@ int link_probes_new(struct loop *loop, struct member_locations *locations, void 
         free(all);
         return rc;
     }
-    snprintf(all->padding, sizeof all->padding, PADDING_PREFIX "%0*d\r\n", (int)PEER_PROBE_PADDING_BYTES, 0);
     loop_timer_init(&all->timer, loop, on_tick, all);
     *out = all;
     return 0;

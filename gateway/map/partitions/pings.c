@@ -10,11 +10,11 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/health/gateway_faults.h"
+#include "net/health/peer_probe.h"
 #include "net/pb/sets.pb-c.h"
 
 #define FAULT(name) DFS_PB__PEER_FAULT_KIND__PEER_FAULT_KIND_##name
 
-#define LARGE_BYTES 9216u /* more than a jumbo frame */
 #define PATIENT_MS  2500u
 #define QUICK_MS    900u
 #define FAILING_S   3u
@@ -137,7 +137,7 @@ static void on_quick_response(struct peer_call *c, int rc, const struct peer_ent
 
 static void send_ping(struct ping_series *s)
 {
-    static const char padding[LARGE_BYTES];
+    static const char padding[PEER_PROBE_PADDING_BYTES];
     struct watched_peer *w = s->peer;
     struct peer_call *c = s->patient.http == NULL ? &s->patient : &s->quick;
 
@@ -148,8 +148,9 @@ static void send_ping(struct ping_series *s)
     } else {
         *c = (struct peer_call){.done = on_quick_response, .silence_ms = QUICK_MS, .needs_new_connection = true};
     }
-    peer_message_add(&c->message,
-                     &(struct peer_entry){.kind = PEER_PING, .payload = bytes_of(padding, s == &w->large ? LARGE_BYTES : 0)});
+    peer_message_add(
+        &c->message,
+        &(struct peer_entry){.kind = PEER_PING, .payload = bytes_of(padding, s == &w->large ? PEER_PROBE_PADDING_BYTES : 0)});
     int rc = peer_call_start(w->set, c, w->address, 0);
 
     if (rc != 0)

@@ -36,10 +36,6 @@
 #define PEER_REPORT_MS       (PEER_SILENCE_MS / 2) /* between the interim responses of a holder that runs a task */
 #define PEER_CONNECTIONS_MAX 1024u                 /* from one process to one gateway */
 
-/* Makes a request and its response larger than a jumbo frame, so that they fail on a link that loses only large packets.  As a
- * header it is ignored by release 0.7.0, and takes nothing from the memory of keys. */
-#define PADDING_HEADER "x-dfs-padding"
-
 /* A request to the peer port of a gateway.  The caller zeroes it, adds entries to `message`, and sets done(). */
 struct peer_call {
     struct peer_message message;
@@ -47,7 +43,7 @@ struct peer_call {
     void (*done)(struct peer_call *c, int rc, const struct peer_entry *entries, uint32_t count);
     uint32_t silence_ms;  /* after which it times out; 0: PEER_SILENCE_MS */
     bool asks_to_forward; /* a receiver that is not the holder passes the request on */
-    bool is_padded;       /* see PADDING_HEADER */
+    bool is_padded;       /* in both directions, by a header, which takes nothing from the memory of keys */
     bool uses_aes;        /* the receiver has offered it */
     bool is_relayed;      /* it goes to a relay loop */
     bool needs_new_connection;
@@ -657,9 +653,6 @@ int peer_client_init(struct partitions *p);
 void peer_client_release(struct partitions *p);
 /* *out is valid during this step of the loop.  DFS_EAGAIN: the name is being resolved.  Otherwise the errors of resolver_get(). */
 int peer_client_resolve(struct peer_client *c, const char *address, struct addr **out);
-/* The value of PADDING_HEADER, and its whole line.  Both are constant.  Any thread. */
-struct bytes peer_padding(void);
-struct bytes peer_padding_line(void);
 /* Returns 0 if done() will be called.  DFS_EAGAIN: the name is being resolved. */
 int peer_call_start(struct partitions *p, struct peer_call *c, const char *address, uint32_t index);
 /* Ends the call without done() if it is running, and frees its buffers. */

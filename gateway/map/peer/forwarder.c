@@ -3,6 +3,7 @@
 #include "gateway/map/peer/peer_request.h"
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/health/probe_padding.h"
 
 /* Each takes one of the connections to the holder, which this gateway's own calls need too. */
 #define KEY_REQUESTS_MAX   (PEER_CONNECTIONS_MAX / 2)
@@ -97,7 +98,7 @@ static int send_to_holder(struct served_request *q)
         .addr = addr,
         .method = HTTP_POST,
         .target = BYTES_LIT(PEER_ROUTE),
-        .headers = q->is_padded ? peer_padding_line() : BYTES_NONE,
+        .headers = q->is_padded ? probe_padding_line() : BYTES_NONE,
         .body = sealed,
         .body_count = ARRAY_LEN(sealed),
         .on_interim = on_interim,

@@ -6,10 +6,9 @@
 
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/health/probe_padding.h"
 #include "net/http/http_workers.h"
 
-#define PADDING_NAME          PADDING_HEADER ": "
-#define PADDING_BYTES         9216u
 #define CONNECTIONS_PER_RELAY 64u
 #define SHORT_RESPONSE_BYTES  4096u /* with the header, the fields of its entry and the tag */
 
@@ -65,29 +64,6 @@ int peer_client_resolve(struct peer_client *c, const char *address, struct addr 
     if (rc != 0 && rc != DFS_EAGAIN) /* the next call asks the name server again */
         c->resolve_since_ms = loop_now_ms(c->loop) + 1;
     return rc;
-}
-
-static char padding_line[sizeof PADDING_NAME - 1 + PADDING_BYTES + 2];
-
-static void fill_padding_line(void)
-{
-    memset(padding_line, 'x', sizeof padding_line);
-    memcpy(padding_line, PADDING_NAME, sizeof PADDING_NAME - 1);
-    padding_line[sizeof padding_line - 2] = '\r';
-    padding_line[sizeof padding_line - 1] = '\n';
-}
-
-struct bytes peer_padding_line(void)
-{
-    static pthread_once_t once = PTHREAD_ONCE_INIT;
-
-    pthread_once(&once, fill_padding_line);
-    return bytes_of(padding_line, sizeof padding_line);
-}
-
-struct bytes peer_padding(void)
-{
-    return bytes_of(peer_padding_line().p + sizeof PADDING_NAME - 1, PADDING_BYTES);
 }
 
 static void on_head(void *arg, struct http_call *call, const struct http_head *head)
@@ -213,7 +189,7 @@ int peer_call_start(struct partitions *p, struct peer_call *c, const char *addre
         .addr = addr,
         .method = HTTP_POST,
         .target = target_of(c),
-        .headers = c->is_padded ? peer_padding_line() : BYTES_NONE,
+        .headers = c->is_padded ? probe_padding_line() : BYTES_NONE,
         .body = &c->message.sealed,
         .body_count = 1,
         .room = offer_room,

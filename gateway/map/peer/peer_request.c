@@ -7,6 +7,7 @@
 #include "gateway/map/relays/relays.h"
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/health/probe_padding.h"
 
 #define REQUEST_BYTES_MAX (64u << 20) /* of all requests together */
 /* Requests with a key carry the contents of files, so they have a limit of their own.  Its last quarter is for small requests. */
@@ -127,7 +128,7 @@ void peer_request_reply(struct served_request *q, struct bytes sealed, bool is_s
     if (is_secret_old)
         http_reply_header(q->http, OLD_SECRET_HEADER, BYTES_LIT("1"));
     if (q->is_padded)
-        http_reply_header(q->http, PADDING_HEADER, peer_padding());
+        http_reply_header(q->http, PEER_PROBE_PADDING_HEADER, probe_padding_value());
     http_reply_bytes(q->http, sealed);
 }
 
@@ -382,7 +383,7 @@ void peer_request_begin(struct http_req *r)
     *q = (struct served_request){.partitions = p, .http = r, .secrets = peer_keyring_get(p)};
     loop_timer_init(&q->report, r->loop, report_progress, q);
     q->asks_to_forward = bytes_eq(r->head.query, BYTES_LIT(FORWARD_QUERY));
-    q->is_padded = http_header_get(&r->head, PADDING_HEADER).n != 0;
+    q->is_padded = http_header_get(&r->head, PEER_PROBE_PADDING_HEADER).n != 0;
     q->reader.pool = &p->buffers;
     q->reader.secret = q->secrets.current;
     q->reader.other_secret = secrets_phase(&q->secrets) != SECRET_SINGLE ? q->secrets.other : NULL;
