@@ -17,7 +17,7 @@ ROUNDS = int(os.environ.get('ROUNDS', '2'))
 def the_model_holds(c):
     with FileBucketServer(o.dfs).up() as server, RightsMix(server, seed) as mix:
         mix.run(ROUNDS)
-        for what in 'anonymous reads by an ACL', 'ACLs of another key or bucket':
+        for what in 'anonymous reads by an ACL', 'ACLs of another key or bucket', 'deletions before a right':
             c.ok('the run has met ' + what, mix.counts[what] > 0)
         c.equal('the checks', [server.command(x, 'check')[0] for x in ('s3', 'fs')], [0, 0])
 

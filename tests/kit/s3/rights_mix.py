@@ -6,9 +6,11 @@ import os
 import random
 import time
 
+from kit.backup.mirror import Mirror
 from kit.fs.faults import DrivenMount
 from kit.s3.client import tagging
 from kit.s3.rights_model import ADMIN, ANONYMOUS, DENIED_PREFIX, OPEN_TAG, PARTNER, PARTNERS_PREFIX, USERS, Bucket, File, Tree
+from kit.s3.rights_trash import TrashSteps
 from kit.s3.sts import allow, deny, policy, set_policy
 from kit.system import temp_dir
 from kit.tokens import write_private
@@ -49,6 +51,7 @@ class RightsMix(contextlib.ExitStack):
         self.create_bucket('site')
         self.create_bucket('also', has_policy=True)
         self.change_right()
+        self.trash, self.backup = TrashSteps(self), Mirror(self.server.dfs, self.server.masters)
 
     def note(self, text):
         self.history.append(text)
@@ -117,6 +120,7 @@ class RightsMix(contextlib.ExitStack):
             self.expect(f'the keys of {bucket.name}', [key for key in self.admin.keys(bucket.name) if not key.endswith('/')], sorted(files))
             for key, file in files.items():
                 self.verify_key(bucket, key, file)
+        self.trash.verify()
 
     # ---- requests ----
 
@@ -276,12 +280,32 @@ class RightsMix(contextlib.ExitStack):
         self.must('undo', f'fs://{SOURCE}/{key}')
         self.tree.undo(key)
 
+    def restore(self, old, new):
+        """The file is deleted after the backup, so that the restored one can take its key."""
+        saved = self.tree.files()[old]
+        self.note(f'save, delete {old}, and restore it to {new}')
+        self.backup.must()
+        self.admin.delete('site', old).must()
+        self.tree.delete(old)
+        self.must('restore', str(self.backup.path), f'fs://{SOURCE}/{old}', *([f'-to=fs://{SOURCE}/{new}'] if new != old else []))
+        self.tree.put(new, saved.copy(keeps_acls=new == old))
+
+    def restore_elsewhere(self):
+        """The copy then gets the name of the original, which must not publish it either."""
+        new, old = self.free_key(), self.any_file()
+        if new not in self.tree.files():
+            self.restore(old, new)
+            self.verify()
+            self.rename(new, old)
+
     def run(self, rounds):
         """Each round has every kind of step, in a random order."""
         self.start()
+        trash = self.trash
         steps = [*[self.put, self.link, self.set_acl, self.rename_file] * 2, self.delete, self.copy, self.copy_onto_itself, self.set_tag,
                  self.forbidden_request, self.rename_directory, self.chmod, self.write, self.create_bucket_again, self.bind_again,
-                 self.clone, self.change_right, self.undo]
+                 self.clone, self.change_right, self.undo, self.restore_elsewhere,
+                 trash.delete, trash.delete, trash.restore, trash.change_right, trash.create_key_again]
         for _ in range(rounds):
             for step in self.rng.sample(steps, len(steps)):
                 step()
