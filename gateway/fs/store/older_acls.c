@@ -9,21 +9,6 @@ static int save(struct fs_txn *t, struct fs_node *n, const struct stamp_acls *ac
     return stamp_acls_write(&t->arena, acls, n->row->stamp, &n->row->stamp);
 }
 
-/* The caller may have counted a new link already. */
-void fs_older_acl_note_change(struct fs_txn *t, struct fs_node *n)
-{
-    if (n->row->stamp.len == 0 || n->inode->version != n->stored_version)
-        return;
-    Fs__Inode inode = *n->inode;
-    Fs__InodeRow stored = *n->row;
-    struct stamp_acls acls;
-
-    inode.links = n->stored_links;
-    stored.inode = &inode;
-    if (stamp_acls_read(&t->arena, &stored, &acls) == 0 && acls.is_as_released)
-        (void)save(t, n, &acls);
-}
-
 static void note_name_of_file(struct fs_txn *t, uint64_t directory, struct bytes name, struct fs_node *n)
 {
     struct stamp_acls acls;

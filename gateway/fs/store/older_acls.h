@@ -5,8 +5,6 @@
 
 #include "gateway/fs/store/txn.h"
 
-/* Precedes each new version and ctime of an inode. */
-void fs_older_acl_note_change(struct fs_txn *t, struct fs_node *n);
 /* The inode, which has been changed, gets the name.  Its row still has the previous one. */
 void fs_older_acl_note_attach(struct fs_txn *t, uint64_t directory, struct bytes name, struct fs_node *n);
 /* The inode, which has been changed, loses the name. */

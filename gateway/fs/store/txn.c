@@ -2,8 +2,8 @@
 #include "gateway/fs/store/txn.h"
 
 #include "gateway/fs/base/injected_bugs.h"
+#include "gateway/fs/base/stamp_acls.h"
 #include "gateway/fs/store/lease_checks.h"
-#include "gateway/fs/store/older_acls.h"
 #include "gateway/fs/store/placement.h"
 #include "gateway/fs/store/quotas.h"
 #include "gateway/fs/store/subvolume_rows.h"
@@ -467,13 +467,29 @@ static bool keeps_directories_implicit(const struct fs_txn *t)
     return t->call == NULL || fs_txn_is_for_bucket(t) || t->call->op_case == FS__CALL__OP_UNDO;
 }
 
+/* An S3 ACL of release 0.7.0 keeps the version and the ctime that are about to change; see older_acls.h.  The caller may have
+ * counted a new link already.  fs_txn_finish() notices a lack of memory. */
+static void date_untied_acl(struct fs_txn *t, struct fs_node *n)
+{
+    if (n->row->stamp.len == 0 || n->inode->version != n->stored_version)
+        return;
+    Fs__Inode inode = *n->inode;
+    Fs__InodeRow stored = *n->row;
+    struct stamp_acls acls;
+
+    inode.links = n->stored_links;
+    stored.inode = &inode;
+    if (stamp_acls_read(&t->arena, &stored, &acls) == 0 && acls.is_as_released)
+        (void)stamp_acls_write(&t->arena, &acls, n->row->stamp, &n->row->stamp);
+}
+
 void fs_node_change(struct fs_txn *t, struct fs_node *n)
 {
     bool is_implicit = fs_node_is_implicit(n) && keeps_directories_implicit(t);
 
     fs_node_save(t, n);
     note_writer(t, n);
-    fs_older_acl_note_change(t, n);
+    date_untied_acl(t, n);
     n->inode->version = fs_txn_version(t);
     n->row->implicit_version = is_implicit ? n->inode->version : 0;
     if (t->call != NULL) {
