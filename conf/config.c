@@ -726,6 +726,7 @@ int config_finish(struct config *c, int cmd)
         c->tool.sets_trash_requests = config_given(c, "trashRequests", IN(S3_BUCKET));
         c->tool.sets_public = config_given(c, "public", IN(S3_BUCKET));
         c->tool.sets_quota = config_given(c, "quota", IN(S3_BUCKET));
+        c->tool.sets_implicit_dirs = config_given(c, "implicitDirs", IN(S3_BUCKET));
     }
     if (cmd == CMD_FS_CREATE || cmd == CMD_FS_SET || cmd == CMD_FS_CLONE) {
         c->tool.sets_quota = config_given(c, "quota", IN(FS_SET));

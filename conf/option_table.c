@@ -880,6 +880,8 @@ const struct option option_table[] = {
      "File system or subvolume, such as team/web, whose files the bucket serves; none ends that. If omitted, it is kept.", NULL},
     {"trashRequests", NULL, IN(S3_BUCKET), OPTION_BOOL, TOOL(trash_requests), 0, 0, 0, NULL, "true", NULL,
      "Let access keys list the bucket's trash and restore from it, as the web UI does. If omitted, the setting is kept.", NULL},
+    {"implicitDirs", NULL, IN(S3_BUCKET), OPTION_BOOL, TOOL(has_implicit_dirs), 0, 0, 0, NULL, "false", NULL,
+     "In a bucket that serves files, make a directory a key only if it is empty or was uploaded. If omitted, it is kept.", NULL},
     {"quota", NULL, IN(S3_BUCKET), OPTION_BYTES, TOOL(quota_bytes), 0, 0, 0, NULL, "0", "size",
      "Limit for the bucket's objects, old versions and open uploads, such as 100g; 0 removes it. If omitted, it is kept.", NULL},
     {"rate", NULL, IN_LIMITS, OPTION_BYTES, TOOL(rate_bytes), 0, 0, 1e15, NULL, "0", "size",

@@ -41,6 +41,7 @@ struct tool_options {
     bool is_public, sets_public, sets_quota; /* s3 bucket */
     const char *storage_class;               /* s3 bucket */
     const char *file_system;                 /* s3 bucket: -fs, or "" */
+    bool has_implicit_dirs, sets_implicit_dirs; /* s3 bucket */
     uint64_t quota_bytes;                    /* s3 bucket; fs create, fs set */
     const char *webhook, *token_file, *ca_file, *buckets; /* s3 target new, or "" */
     uint64_t quota_files;                    /* fs create, fs set */

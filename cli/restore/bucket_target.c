@@ -216,6 +216,8 @@ static int apply_settings(const struct creation *c, S3__Result **out)
             continue;
         if (set.setting == S3__SETTING__COLLECTIONS && c->settings->n_collections == 0)
             continue;
+        if (set.setting == S3__SETTING__IMPLICIT_DIRS && !c->settings->has_implicit_dirs)
+            continue;
         rc = call(c, c->settings->entry, S3_CALL(SET_BUCKET, set_bucket, &set), out);
     }
     return rc;

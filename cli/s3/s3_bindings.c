@@ -127,6 +127,18 @@ int s3_binding_find(struct command_run *run, S3__Binding **out)
 
 /* ---- the bucket's side ---- */
 
+int s3_binding_require(struct command_run *run, const S3__BucketEntry *entry)
+{
+    S3__Result *result = NULL;
+    int rc = 0;
+
+    if (entry != NULL && run->options->file_system[0] == '\0')
+        rc = command_call(run, entry, S3_CALL(GET_BUCKET, get_bucket, &(S3__Empty)S3__EMPTY__INIT), &result);
+    if (rc != 0 || (result != NULL && result->bucket != NULL && result->bucket->binding != NULL))
+        return rc;
+    return command_fail(run, DFS_EINVAL, "-implicitDirs applies only to a bucket that serves files: add -fs with their name");
+}
+
 static int store_binding(struct command_run *run, const S3__BucketEntry *entry, S3__Binding *binding)
 {
     S3__BindBucket bind = S3__BIND_BUCKET__INIT;

@@ -9,6 +9,8 @@ const char *s3_binding_usage_error(const struct tool_options *o);
 /* Finds the files that -fs names, and checks that all gateways could serve them.  It changes nothing.  *out is in the run's arena,
  * or is NULL if the option is omitted or says none. */
 int s3_binding_find(struct command_run *run, S3__Binding **out);
+/* For -implicitDirs without files to bind: fails unless the bucket has a binding, and keeps it.  `entry` is NULL for a new one. */
+int s3_binding_require(struct command_run *run, const S3__BucketEntry *entry);
 /* Gives the bucket that binding.  After an interruption it can be repeated. */
 int s3_binding_set(struct command_run *run, const S3__BucketEntry *entry, S3__Binding *binding);
 /* The same for removing its binding, if it has one.  It aborts the open uploads, or warns if it cannot. */

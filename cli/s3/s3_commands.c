@@ -448,6 +448,7 @@ static int change_setting(struct command_run *run, const S3__BucketEntry *entry,
     values.public_get = run->options->is_public;
     values.quota_bytes = run->options->quota_bytes;
     values.denies_trash_requests = !run->options->trash_requests;
+    values.has_implicit_dirs = run->options->has_implicit_dirs;
     set.setting = setting;
     set.values = &values;
     run->has_changed |= setting != S3__SETTING__QUOTA; /* the holder enforces a quota itself */
@@ -498,6 +499,7 @@ static void put_bucket(struct jsonw *w, const S3__Bucket *b, const S3__Usage *u,
     limit_put(w, (struct rate_limit){b->rate_bytes, b->iops});
     s3_collections_put(w, b);
     jsonw_put_str(w, "FileSystem", b->binding != NULL ? b->binding->name : "");
+    jsonw_put_bool(w, "ImplicitDirs", b->has_implicit_dirs);
     if (unknown != NULL)
         jsonw_put_str(w, "FileSystemError", unknown);
     jsonw_put_u64(w, "Objects", u->objects);
@@ -525,6 +527,7 @@ static void print_bucket(const S3__Bucket *b, const S3__Usage *u, const char *un
     if (b->binding != NULL) {
         printf("  %-13s %s\n", "limit", limit_describe((struct rate_limit){b->rate_bytes, b->iops}).text);
         printf("  %-13s fs://%s\n", "serves", b->binding->name);
+        printf("  %-13s %s\n", "directories", b->has_implicit_dirs ? "are keys only if empty or uploaded" : "are keys");
         if (unknown != NULL)
             printf("  %-13s unknown, because %s\n", "files", unknown);
         else
@@ -643,6 +646,8 @@ static int apply_to_bucket(struct command_run *run)
         rc = holder_require_trash_setting(&run->client, &run->arena);
     if (rc == 0)
         rc = s3_binding_find(run, &binding);
+    if (rc == 0 && binding == NULL && run->options->has_implicit_dirs)
+        rc = s3_binding_require(run, is_new ? NULL : entry);
     if (rc == 0 && is_new)
         rc = create_bucket(run, &entry);
     if (rc == 0 && binding == NULL && run->options->file_system[0] != '\0') /* first, so that the bucket can get a quota */
@@ -653,6 +658,8 @@ static int apply_to_bucket(struct command_run *run)
         rc = change_setting(run, entry, S3__SETTING__QUOTA);
     if (rc == 0 && run->options->sets_trash_requests)
         rc = change_setting(run, entry, S3__SETTING__TRASH_REQUESTS);
+    if (rc == 0 && run->options->sets_implicit_dirs)
+        rc = change_setting(run, entry, S3__SETTING__IMPLICIT_DIRS);
     if (rc == 0 && limit_is_given(run->options))
         rc = s3_limits_store(run, entry, &result);
     if (rc == 0)
@@ -832,8 +839,8 @@ int tool_s3_bucket(const struct tool_options *o, int argc, char **argv)
         return tool_usage(tool, s3_collections_usage_error(o));
     if ((lists || removes || aborts) && o->collection[0] != '\0')
         return tool_usage(tool, "-collection applies only to `BUCKET` and `new BUCKET`");
-    if ((lists || removes || aborts) && o->file_system[0] != '\0')
-        return tool_usage(tool, "-fs applies only to `BUCKET` and `new BUCKET`");
+    if ((lists || removes || aborts) && (o->file_system[0] != '\0' || o->sets_implicit_dirs))
+        return tool_usage(tool, "-fs and -implicitDirs apply only to `BUCKET` and `new BUCKET`");
     if (s3_binding_usage_error(o) != NULL)
         return tool_usage(tool, s3_binding_usage_error(o));
     if (removes && has_settings)

@@ -102,6 +102,12 @@ static int read_files(const struct line *l)
     return rc | s3_keep_text(l->reader, bytes_str(strcmp(l->value, "none") != 0 ? l->value : ""), &d->files);
 }
 
+static int read_implicit_dirs(const struct line *l)
+{
+    return s3_declare_setting(l->reader, S3__SETTING__IMPLICIT_DIRS, l->where) |
+           s3_read_switch(l, &values_of(l)->has_implicit_dirs);
+}
+
 /* Rules have sections of their own, so the provisioner rejects those. */
 static int check_files(const struct s3_declaration *d)
 {
@@ -187,6 +193,7 @@ static const struct setting bucket_settings[] = {
     {"public", read_public, 0, SETTING_ONCE},
     {"quota", read_quota, 0, SETTING_ONCE},
     {"fs", read_files, 0, SETTING_ONCE},
+    {"implicitDirs", read_implicit_dirs, 0, SETTING_ONCE},
     {"versioning", read_versioning, 0, SETTING_ONCE},
     {"trashRequests", read_trash_requests, 0, SETTING_ONCE},
     {"objectLock", read_object_lock, 0, SETTING_ONCE},

@@ -29,7 +29,7 @@ DECLARED = {
     **LEAST, 'replicas': 3, 'volumeServers': 1,
     'buckets': [{'name': 'photos', 'objectLock': True, 'retention': 'compliance 1y', 'fs': 'none', 'lifecycle': [RULE], 'cors': [CORS]},
                 {'name': 'site', 'policy': json.loads(policy(allow('s3:GetObject', 'site/*', Principal='*'))), 'lifecycle': []},
-                {'name': 'plain', 'policy': {}, 'cors': [], 'fs': 'home'}],
+                {'name': 'plain', 'policy': {}, 'cors': [], 'fs': 'home', 'implicitDirs': True}],
     'users': [{**USER, 'policy': POLICY}, {**USER, 'name': 'true', 'id': '007', 'read': ['*'], 'create': True}],
     'roles': [{'name': 'reader', 'trust': 'app', 'read': ['photos', 'site']},
               {'name': 'ci', 'issuer': 'https://issuer.example.org', 'audience': 'dfs', 'subject': 'repo:team/*', 'own': ['*']}],

@@ -18,6 +18,7 @@ from kit.fs.faults import DrivenMount
 from kit.fs.servers import FsGateway
 from kit.release import released_program
 from kit.s3.client import MIB, document, etag_of, tagging
+from kit.s3.file_bucket_model import parent_of
 from kit.s3.file_buckets import FileBucketServer
 from kit.s3.servers import S3Gateway, S3Server
 from kit.system import temp_dir
@@ -195,14 +196,7 @@ def page(bucket, query):
     return [response.texts(x) for x in ('Contents/Key', 'CommonPrefixes/Prefix', 'IsTruncated', 'NextMarker')]
 
 
-def lists_equal_those_of_an_ordinary_bucket(c):
-    with bound('tree') as m:
-        keys = sorted(fill(m, '', 0))
-    s3.create_bucket('flat')
-    for key in keys:
-        s3.put('flat', key).must()
-    c.equal('all keys', s3.keys('tree'), keys)
-    c.equal('all versions', s3.get('tree', versions='').texts('Version/Key'), keys)
+def differing_pages(bucket, other, keys):
     wrong = []
     for _ in range(400):
         near = rng.choice(keys)
@@ -210,9 +204,81 @@ def lists_equal_those_of_an_ordinary_bucket(c):
         query = {'prefix': rng.choice(('', '', near[:rng.randint(0, len(near))])), 'max-keys': rng.randint(1, 12),
                  'marker': rng.choice(('', near, start + random_text('a.-!b0/', 3), rng.choice(keys))),
                  'delimiter': rng.choice(('', '/', '/', '.', 'a/', '-', '/a'))}
-        if page('tree', query) != page('flat', query):
+        if page(bucket, query) != page(other, query):
             wrong.append(query)
-    c.equal('pages that differ', wrong[:3], [])
+    return wrong
+
+
+def make_hidden(m, path):
+    m.call(OPEN, os.O_CREAT | os.O_WRONLY, path)
+    with m.closing_file():
+        pass
+
+
+def lists_equal_those_of_an_ordinary_bucket(c, has_implicit_dirs):
+    """Some directories have only hidden names, and some have lost their keys."""
+    name = 'implicit' if has_implicit_dirs else 'tree'
+    with bound(name) as m:
+        paths = sorted(fill(m, '', 0))
+        directories = [x for x in paths if x.endswith('/')]
+        hiding = set(rng.sample(directories, len(directories) // 2))
+        for path in sorted(hiding):
+            make_hidden(m, path.encode() + b'\xff')
+    keys = set(paths)
+    if has_implicit_dirs:
+        server.must('s3', 'bucket', name, '-implicitDirs')
+        keys -= hiding | {parent_of(x) for x in paths}
+        for key in rng.sample(directories, 3):
+            s3.put(name, key).must()
+            keys.add(key)
+    emptied = tuple(rng.sample(sorted(hiding), len(hiding) // 2))
+    deleted = [x for x in sorted(keys) if x.startswith(emptied) or rng.random() < 0.2]
+    s3.delete_many(name, rng.sample(deleted, len(deleted))).must()
+    keys = sorted(keys - set(deleted))
+    flat = s3.create_bucket('flat-' + name)
+    for key in keys:
+        s3.put(flat, key).must()
+    c.equal('all keys', s3.keys(name), keys)
+    c.equal('all versions', s3.get(name, versions='').texts('Version/Key'), keys)
+    c.equal('the directories that HEAD finds', [x for x in directories if s3.head(name, x).status == 200],
+            [x for x in keys if x in directories])
+    c.equal('pages that differ', differing_pages(name, flat, paths)[:3], [])
+
+
+def directories_follow_the_setting(c):
+    def setting(bucket):
+        return json.loads(server.must('s3', 'bucket', bucket, '-json'))['ImplicitDirs']
+
+    with bound('plain-view') as m:
+        server.must('s3', 'bucket', 'table-view', '-fs=team/plain-view', '-implicitDirs')
+        for path in ('empty', 'kept', 'table', 'table/p=0'):
+            m.mkdir(path)
+        s3.put('table-view', 'kept/').must()
+        for path in ('kept/f', 'table/p=0/f'):
+            m.write_file(path, b'f')
+        c.equal('it belongs to one bucket', (setting('plain-view'), setting('table-view')), (False, True))
+        c.equal('the default', s3.keys('plain-view'), ['empty/', 'kept/', 'kept/f', 'table/', 'table/p=0/', 'table/p=0/f'])
+        c.equal('with the setting', s3.keys('table-view'), ['empty/', 'kept/', 'kept/f', 'table/p=0/f'])
+        s3.delete('table-view', 'table/').must()
+        c.equal('the deletion of what is no key changes nothing', s3.head('plain-view', 'table/').status, 200)
+        s3.delete_many('table-view', ['kept/f', 'table/p=0/f']).must()
+        c.equal('a deletion makes no key appear', s3.keys('table-view'), ['empty/', 'kept/'])
+        c.equal('because it removes the emptied directories', s3.keys('plain-view'), ['empty/', 'kept/'])
+    server.must('undo', 'fs://team/plain-view/table', '-since=1h')
+    c.equal('nor does an undo', s3.keys('table-view', 'table'), ['table/p=0/f'])
+    server.must('s3', 'bucket', 'table-view', '-implicitDirs=false')
+    c.equal('it can be taken back', s3.keys('table-view'), s3.keys('plain-view'))
+    fails_with(c, 'it needs files', 'add -fs', 's3', 'bucket', 'no-files', '-implicitDirs')
+    c.equal('and creates no bucket without them', s3.head('no-files').status, 404)
+
+
+def an_older_holder_ignores_the_setting(c):
+    with S3Server(o.dfs, name='mixed').up() as mixed, mixed.client() as client, \
+            FsGateway(released_program('85552a6d8'), mixed.masters).up() as holder:
+        holder.create('home')
+        mixed.must('s3', 'bucket', 'home', '-fs=home', '-implicitDirs')
+        client.put('home', 'd/f', b'f').must()
+        c.equal('the bucket works', (client.keys('home'), client.get('home', 'd/f').body), (['d/f'], b'f'))
 
 
 def a_list_passes_hidden_names(c):
@@ -221,13 +287,15 @@ def a_list_passes_hidden_names(c):
         for name in ('d/a', 'd/z'):
             m.write_file(name, b'')
         for i in range(HIDDEN_NAMES):
-            m.call(OPEN, os.O_CREAT | os.O_WRONLY, b'd/m\xff%d' % i)
-            with m.closing_file():
-                pass
+            make_hidden(m, b'd/m\xff%d' % i)
         c.equal('one page', page('hidden', {})[:3], [['d/', 'd/a', 'd/z'], [], ['false']])
         c.equal('a full one', page('hidden', {'max-keys': 2})[:3], [['d/', 'd/a'], [], ['true']])
         c.equal('one that begins with them', page('hidden', {'marker': 'd/a'})[:3], [['d/z'], [], ['false']])
         c.equal('`dfs ls`', [json.loads(x)['key'] for x in server.must('ls', 's3://hidden', '-json').splitlines()], ['d/', 'd/a', 'd/z'])
+        s3.delete_many('hidden', ['d/', 'd/a']).must()
+        c.equal('a common prefix whose only key follows them', page('hidden', {'delimiter': '/'})[:3], [[], ['d/'], ['false']])
+        s3.delete('hidden', 'd/z').must()
+        c.equal('none without a key', page('hidden', {'delimiter': '/'})[:3], [[], [], ['false']])
         deep = ['e' * 255]
         while len(deep) < 5:
             deep.append(deep[-1] + '/' + deep[0])
@@ -461,7 +529,8 @@ def a_binding_needs_upgraded_gateways(c):
 with FileBucketServer(o.dfs, ['-s3.loops=2']).up() as server, server.client() as s3:
     server.must('fs', 'create', 'team')
     run_cases(checks, [every_layout_is_read, a_damaged_needle_is_an_error, an_etag_follows_the_content, no_key_leaves_the_subvolume,
-                       lists_equal_those_of_an_ordinary_bucket, a_list_passes_hidden_names, buffered_changes_are_seen,
+                       *((lists_equal_those_of_an_ordinary_bucket, x) for x in (False, True)), directories_follow_the_setting,
+                       an_older_holder_ignores_the_setting, a_list_passes_hidden_names, buffered_changes_are_seen,
                        a_change_that_waits_ends_with_its_binding,
                        a_download_has_one_version, a_missing_needle_mixes_no_versions, a_download_follows_the_cleaner, a_download_begins_again,
                        other_features_are_rejected, a_binding_is_checked, a_removed_subvolume_is_no_empty_bucket,

@@ -52,7 +52,7 @@ policy = none
 {{- define "dfs.s3Declarations" -}}
 {{- range $index, $bucket := .Values.buckets }}
 [bucket {{ $bucket.name }}]
-{{- include "dfs.settings" (dict "of" $bucket "names" (list "fs" "quota" "versioning" "public" "objectLock" "retention")) }}
+{{- include "dfs.settings" (dict "of" $bucket "names" (list "fs" "implicitDirs" "quota" "versioning" "public" "objectLock" "retention")) }}
 {{- include "dfs.policySetting" (dict "of" $bucket "variable" (printf "POLICY_OF_BUCKETS_%d" $index)) }}
 {{- range list "lifecycle" "cors" }}
 {{- if and (hasKey $bucket .) (not (get $bucket .)) }}

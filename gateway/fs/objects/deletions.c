@@ -11,7 +11,8 @@
 #define NAME_REMOVAL_BYTES    384u /* the most that the removal of a name writes, apart from three copies of that name */
 #define PREFETCHED_MAX        256u /* about as many keys as one transaction deletes */
 
-/* Removes the name, and the implicit directories that this empties.  A directory has only one name, which its row records. */
+/* Removes the name, and the directories that this empties, unless they were keys.  So a deletion never makes a new key appear.
+ * A directory has only one name, which its row records. */
 static int remove_with_parents(struct object_txn *o, const struct object_place *place)
 {
     struct bytes rest = place->rest, name;
@@ -25,7 +26,7 @@ static int remove_with_parents(struct object_txn *o, const struct object_place *
 
         if (rc == 0)
             rc = fs_name_remove(o->txn, directory, name, n, false);
-        if (rc != 0 || parent == object_root(o) || directory->row->entries != 0 || !fs_node_is_implicit(directory))
+        if (rc != 0 || parent == object_root(o) || directory->row->entries != 0 || !object_is_only_parent(o, directory))
             return rc;
         if (INJECTED(FS_BUG_KEEPS_EMPTY_PARENTS))
             return 0;

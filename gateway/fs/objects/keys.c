@@ -2,6 +2,7 @@
  * entries, and a read would wait for that record. */
 #include "gateway/fs/objects/keys.h"
 
+#include "gateway/fs/objects/attributes.h"
 #include "gateway/fs/store/lease_checks.h"
 #include "gateway/s3/base/object_key.h"
 
@@ -68,6 +69,26 @@ enum s3_error object_key_error(const char *key)
     return key[0] != '\0' ? s3_key_error(key) : S3_INVALID_ARGUMENT;
 }
 
+/* A lack of memory fails the transaction in the end. */
+static bool was_uploaded(struct object_txn *o, const struct fs_node *n)
+{
+    const S3__Object *stamp = n->row->stamp.len != 0 ? object_read_stamp(o, n) : NULL;
+
+    return stamp != NULL && stamp->md5.len != 0;
+}
+
+bool object_is_only_parent(struct object_txn *o, const struct fs_node *directory)
+{
+    return fs_node_is_implicit(directory) || (o->call->has_implicit_dirs && !was_uploaded(o, directory));
+}
+
+bool object_is_key(struct object_txn *o, const struct fs_node *n)
+{
+    if (!S_ISDIR(n->inode->mode))
+        return true;
+    return n->row->entries != 0 ? !object_is_only_parent(o, n) : !fs_node_is_implicit(n);
+}
+
 bool object_take_name(struct bytes *key, struct bytes *name)
 {
     const char *slash = memchr(key->p, '/', key->n);
@@ -108,12 +129,15 @@ int object_walk(struct object_txn *o, struct bytes key, struct object_place *out
         if (out->is_blocked)
             return 0;
     } while (key.n != 0);
-    return object_load(o, &entry, &out->node);
+    int rc = object_load(o, &entry, &out->node);
+
+    out->is_key = rc == 0 && object_is_key(o, out->node);
+    return rc;
 }
 
 struct fs_node *object_at(const struct object_place *place)
 {
-    return place->node != NULL && !fs_node_is_implicit(place->node) ? place->node : NULL;
+    return place->is_key ? place->node : NULL;
 }
 
 int object_find(struct object_txn *o, struct bytes key, struct object_name *out)

@@ -21,7 +21,8 @@ struct object_txn {
 struct object_place {
     uint64_t directory;   /* the last that exists above the key */
     struct bytes rest;    /* of the key, below that directory */
-    struct fs_node *node; /* the file or directory at the key, even an implicit one; or NULL */
+    struct fs_node *node; /* the file or directory at the key, even one that is no key; or NULL */
+    bool is_key;          /* of that node */
     bool is_blocked;      /* the first name of `rest` is hidden, or is of the other type */
 };
 
@@ -44,11 +45,15 @@ int object_read_name(struct object_txn *o, uint64_t directory, struct bytes name
 int object_name_is_visible(struct object_txn *o, const struct fs_name *name, bool *out);
 /* Loads the inode of a visible name.  FS_LEASED. */
 int object_load(struct object_txn *o, const struct fs_name *name, struct fs_node **out);
+/* Whether a directory is no key of the bucket while it has entries, and so goes with the last of them. */
+bool object_is_only_parent(struct object_txn *o, const struct fs_node *directory);
+/* Whether the inode of a visible name is a key. */
+bool object_is_key(struct object_txn *o, const struct fs_node *n);
 /* Takes the first name from a key, and its slash.  Returns whether it had one, and so is that of a directory. */
 bool object_take_name(struct bytes *key, struct bytes *name);
 /* The key is not empty.  FS_LEASED. */
 int object_walk(struct object_txn *o, struct bytes key, struct object_place *out);
-/* The inode at the place, unless that is implicit; or NULL. */
+/* The inode at the place, if that is a key; or NULL. */
 struct fs_node *object_at(const struct object_place *place);
 /* The same for a key, in out->node.  The key is borrowed.  FS_LEASED. */
 int object_find(struct object_txn *o, struct bytes key, struct object_name *out);

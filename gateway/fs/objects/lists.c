@@ -1,5 +1,5 @@
-/* Walks the tree in the order of its keys.  It enters no directory that a common prefix stands for, and seeks past the other names
- * of such a prefix, so a page costs about as many rows as it has items. */
+/* Walks the tree in the order of its keys.  A common prefix is listed when the walk reaches the first key that it stands for, and
+ * its other names are skipped, so a page costs a few rows for each item. */
 #include "gateway/fs/objects/lists.h"
 
 #include "gateway/fs/objects/attributes.h"
@@ -7,7 +7,8 @@
 #include "gateway/fs/objects/object_acls.h"
 #include "gateway/s3/base/object_key.h"
 
-/* Hidden names give no item, so a call also ends after this many steps.  A name is one, and a directory's cursor costs more. */
+/* Hidden names and directories that are no keys give no item, so a call also ends after this many steps.  A name is one, and
+ * a directory's cursor costs more. */
 #define STEPS_MAX   4096u
 #define LEVEL_STEPS 4u
 
@@ -130,17 +131,41 @@ static int add_object(struct walk *w, const struct fs_name *name)
     return add_item(w, view(&w->key), object);
 }
 
-/* The prefix is longer than the path of the level, which the walk would otherwise not have entered. */
+/* It leaves the directories that the prefix stands for.  The prefix is a view of the present key. */
 static int add_common_prefix(struct walk *w, struct bytes prefix)
 {
     int rc = add_item(w, prefix, NULL);
 
     if (rc != 0)
         return rc;
-    w->low.n = prefix.n;
+    while (w->level->path_bytes >= prefix.n)
+        w->level = w->level->parent;
+    set_path(&w->low, 0, prefix);
     if (!pass_prefix(&w->low)) /* UTF-8 has no such byte */
         return DFS_ECORRUPT;
     return level_skip(w->level, rest_of_low(w, w->level->path_bytes));
+}
+
+/* For a further item.  False: the page is full, and has ended. */
+static bool take_room(struct walk *w)
+{
+    if (w->room == 0) {
+        w->objects->result.is_truncated = true;
+        w->level = NULL;
+        return false;
+    }
+    w->room--;
+    return true;
+}
+
+/* Takes the outcome of a read below a common prefix, which may be empty for none.  A damaged block does not prove that the prefix
+ * has no key, and must not hide its neighbors.  After a missing block the walk goes on too, so that all are fetched together. */
+static int assume_key_if_unread(struct walk *w, struct bytes prefix, int rc)
+{
+    if (prefix.n == 0 || (rc != DFS_EAGAIN && rc != DFS_ECORRUPT))
+        return rc;
+    (void)fs_txn_defer(w->objects->txn, rc);
+    return take_room(w) ? add_common_prefix(w, prefix) : 0;
 }
 
 /* ---- the walk ---- */
@@ -153,18 +178,18 @@ static int is_visible(struct walk *w, const struct fs_name *name, bool *out)
     return fs_txn_defer(w->objects->txn, object_name_is_visible(w->objects, name, out));
 }
 
-/* The one that stands for the present key, or nothing. */
-static struct bytes common_prefix(const struct walk *w)
+/* The one that stands for so many bytes of the present key, or nothing. */
+static struct bytes common_prefix(const struct walk *w, size_t key_bytes)
 {
-    if (!s3_key_begins_with(view(&w->key), w->prefix))
-        return BYTES_NONE;
-    return common_prefix_of(view(&w->key), w->prefix.n, w->delimiter);
+    struct bytes key = bytes_of(w->key.p, key_bytes);
+
+    return s3_key_begins_with(key, w->prefix) ? common_prefix_of(key, w->prefix.n, w->delimiter) : BYTES_NONE;
 }
 
 /* For an entry whose own key is done.  The keys below a directory may not be. */
 static int visit_earlier(struct walk *w, const struct fs_name *name)
 {
-    bool enters = S_ISDIR(name->type) && s3_key_begins_with(view(&w->low), view(&w->key)) && common_prefix(w).n == 0;
+    bool enters = S_ISDIR(name->type) && s3_key_begins_with(view(&w->low), view(&w->key));
     int rc = enters ? is_visible(w, name, &enters) : 0;
 
     if (rc != 0 || !enters)
@@ -178,17 +203,22 @@ static int enter(struct walk *w, const struct fs_name *name)
     return descend(w, name->id);
 }
 
-/* For a name that no common prefix stands for. */
-static int is_implicit(struct walk *w, const struct fs_name *name, bool *out)
+/* Without the bucket's setting, no buffered change takes the key from a directory, so a common prefix needs no recall. */
+static int is_key(struct walk *w, const struct fs_name *name, struct bytes prefix, bool *out)
 {
+    struct object_txn *o = w->objects;
     struct fs_node *n;
 
+    *out = true;
     if (!S_ISDIR(name->type))
         return 0;
-    int rc = object_load(w->objects, name, &n);
+    o->ignores_leases = prefix.n != 0 && !o->call->has_implicit_dirs;
+    int rc = object_load(o, name, &n);
 
-    *out = rc == 0 && fs_node_is_implicit(n);
-    return fs_txn_defer(w->objects->txn, rc);
+    o->ignores_leases = false;
+    if (rc == 0)
+        *out = object_is_key(o, n);
+    return fs_txn_defer(o->txn, rc);
 }
 
 /* For an entry whose key is `low`.  After FS_LEASED it has added no item. */
@@ -200,21 +230,15 @@ static int visit(struct walk *w, const struct fs_name *name)
     w->steps++;
     if (rc != 0 || !is_listed)
         return rc;
-    struct bytes prefix = common_prefix(w);
-    bool has_no_item = false;
+    struct bytes prefix = common_prefix(w, w->key.n);
 
-    if (prefix.n == 0)
-        rc = is_implicit(w, name, &has_no_item);
-    if (rc != 0)
-        return rc;
-    if (has_no_item)
-        return enter(w, name);
-    if (w->room == 0) {
-        w->objects->result.is_truncated = true;
-        w->level = NULL;
+    rc = is_key(w, name, prefix, &is_listed);
+    if (rc == 0 && !is_listed)
+        rc = enter(w, name);
+    if (rc != 0 || !is_listed)
+        return assume_key_if_unread(w, prefix, rc);
+    if (!take_room(w))
         return 0;
-    }
-    w->room--;
     if (prefix.n != 0)
         return add_common_prefix(w, prefix);
     if (S_ISDIR(name->type))
@@ -234,7 +258,7 @@ static int take_step(struct walk *w)
         return 0;
     }
     if (rc != 0)
-        return rc;
+        return assume_key_if_unread(w, common_prefix(w, w->level->path_bytes), rc);
     set_path(&w->key, w->level->path_bytes, name.name);
     if (S_ISDIR(name.type))
         w->key.p[w->key.n++] = '/';

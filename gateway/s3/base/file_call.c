@@ -16,6 +16,9 @@ static const struct backoff lease_backoff = {.first_ms = 20, .limit_ms = 200};
 
 #define ROOM_PAUSE_MS 200u
 
+/* A page that has items ends after so many calls, however few they are.  Only a mass of hidden names takes that long. */
+#define LIST_CALLS_MAX 32u
+
 static void on_response(struct partition_call *call, int rc, struct bytes response);
 
 static int send_call(struct file_call *c)
@@ -33,6 +36,7 @@ static int send_call(struct file_call *c)
     wrapped.blocks_acls = s3_public_block(c->bucket).blocks_acls;
     wrapped.bound_ms = binding->bound_ms;
     wrapped.acl_bucket = c->bucket->acl_bucket;
+    wrapped.has_implicit_dirs = c->bucket->has_implicit_dirs;
     if (c->changes)
         fs_call_set_time(call, clock_wall_ns());
     call->file_system = binding->file_system;
@@ -90,6 +94,19 @@ static void finish_list(struct file_call *c, struct arena *arena, struct bytes h
     finish(c, bytes_of(whole, head.n + c->items.len));
 }
 
+static void finish_short_page(struct file_call *c, struct arena *arena)
+{
+    S3__Result result = S3__RESULT__INIT;
+
+    result.is_truncated = true;
+    struct bytes head = arena_pack(arena, &result.base);
+
+    if (head.p != NULL)
+        finish_list(c, arena, head);
+    else
+        fail(c, DFS_ENOMEM, NULL);
+}
+
 /* ---- repeating ---- */
 
 void file_call_send(struct file_call *c)
@@ -127,8 +144,11 @@ static void take_result(struct file_call *c, struct arena *arena, const Fs__Resu
     text_append(&c->items, fs_bytes(part->items));
     text_release(&c->position);
     text_append(&c->position, fs_bytes(part->position));
+    c->list_calls += result->lease_wait_ms == 0;
     if (c->items.failed || c->position.failed) {
         fail(c, DFS_ENOMEM, NULL);
+    } else if (part->has_more && c->items.len != 0 && c->list_calls >= LIST_CALLS_MAX) {
+        finish_short_page(c, arena);
     } else if (part->has_more) {
         c->listed = part->listed;
         c->waits = 0;
@@ -189,6 +209,7 @@ int file_call_start(struct file_call *c)
     CHECK(!c->is_running);
     c->is_running = true;
     c->listed = 0;
+    c->list_calls = 0;
     c->waits = 0;
     c->deadline_ms = loop_now_ms(c->loop) + c->timeout_ms;
     loop_timer_init(&c->pause, c->loop, send_again, c);

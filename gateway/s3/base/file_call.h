@@ -28,7 +28,7 @@ struct file_call {
     struct partition_call call;
     struct arena packed;
     struct text_buffer items, position; /* of a list */
-    uint32_t listed, waits;
+    uint32_t listed, list_calls, waits;
     uint64_t deadline_ms;
     struct loop_timer pause;
     bool is_running;

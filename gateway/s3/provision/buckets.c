@@ -207,6 +207,8 @@ static bool differs(struct provisioner *p, const S3__Bucket *stored, S3__Setting
     switch (setting) {
     case S3__SETTING__PUBLIC:
         return stored->public_get != wanted->public_get;
+    case S3__SETTING__IMPLICIT_DIRS:
+        return stored->has_implicit_dirs != wanted->has_implicit_dirs;
     case S3__SETTING__QUOTA:
         return stored->quota_bytes != wanted->quota_bytes;
     case S3__SETTING__VERSIONING:

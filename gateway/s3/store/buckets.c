@@ -144,6 +144,9 @@ int s3_serve_set_bucket(struct s3_txn *t, const S3__Call *call)
     case S3__SETTING__QUOTA:
         b->quota_bytes = values->quota_bytes;
         break;
+    case S3__SETTING__IMPLICIT_DIRS:
+        b->has_implicit_dirs = values->has_implicit_dirs;
+        break;
     case S3__SETTING__TAGS:
         b->tags = values->tags;
         b->n_tags = values->n_tags;
