@@ -9,6 +9,7 @@
 #include "cli/admin/table.h"
 #include "cli/admin/tool_run.h"
 #include "cli/fs/fs_address.h"
+#include "cli/fs/fs_buckets.h"
 #include "cli/fs/fs_check.h"
 #include "cli/fs/fs_keys.h"
 #include "cli/fs/fs_placement.h"
@@ -74,6 +75,11 @@ static void put_file_system(struct jsonw *w, const Fs__Entry *entry, const Fs__F
     jsonw_put_u64(w, "DeferredBytes", c->deferred_bytes);
 }
 
+static struct served_files files_of(struct command_run *run, const Fs__Entry *entry)
+{
+    return (struct served_files){.admin = &run->admin, .options = run->options, .entry = entry};
+}
+
 static int describe(struct command_run *run, const Fs__Entry *entry)
 {
     struct register_call partition;
@@ -94,14 +100,17 @@ static int describe(struct command_run *run, const Fs__Entry *entry)
         return rc;
     put_file_system(&run->json, entry, fs, c);
     jsonw_put_u64(&run->json, "PinnedBytes", partition.reg.usage.pinned_bytes);
-    if (run->options->json)
+    if (run->options->json) {
+        fs_buckets_describe(files_of(run, entry), fs, &run->json);
         return fs_snapshots_describe(&run->admin, entry, NULL, &run->json, false);
+    }
     printf("file system '%s'\n", entry->name);
     printf("  %-10s %s\n", "created", phrase_time(fs->created_ms / 1000).text);
     printf("  %-10s " FS_SERVICE "/%" PRIu32 "\n", "partition", entry->partition);
     printf("  %-10s %" PRIu64 "\n", "format", max_u64(fs->format, FS_FORMAT_1));
     printf("  %-10s %s\n", "ACLs", acl_state(fs));
     fs_usage_print(usage_of(entry, fs, c));
+    fs_buckets_describe(files_of(run, entry), fs, &run->json);
     if (partition.reg.usage.pins != 0)
         printf("  %-10s at least %s, freed when its snapshots and backups are removed or replaced\n", "pinned",
                phrase_bytes(partition.reg.usage.pinned_bytes).text);
@@ -366,11 +375,13 @@ static int preview_removal(struct command_run *run, const Fs__Entry *entry)
     Fs__Result *result;
     int rc = fs_admin_get_file_system(&run->admin, entry, &result);
 
-    if (rc == 0)
-        printf("would remove the file system '%s', which has %s with %s, and %s\n", run->name,
-               phrase_files(result->counters->files).text, phrase_bytes(result->counters->bytes).text,
-               phrase_count(result->counters->clients, "mount", "mounts").text);
-    return rc;
+    if (rc != 0)
+        return rc;
+    printf("would remove the file system '%s', which has %s with %s, and %s\n", run->name,
+           phrase_files(result->counters->files).text, phrase_bytes(result->counters->bytes).text,
+           phrase_count(result->counters->clients, "mount", "mounts").text);
+    fs_buckets_warn_of_loss(files_of(run, entry), command_table[CMD_FS_RM].name);
+    return 0;
 }
 
 static int remove_file_system(struct command_run *run)
@@ -396,6 +407,7 @@ static int remove_file_system(struct command_run *run)
     if (result->file_system->state == FS__STATE__REMOVED)
         printf("; `dfs undo fs://%s` restores it", run->name);
     putchar('\n');
+    fs_buckets_warn_of_loss(files_of(run, remove->entry), command_table[CMD_FS_RM].name);
     return 0;
 }
 

@@ -3,6 +3,7 @@
 
 #include "cli/admin/limit_options.h"
 #include "cli/admin/tool_run.h"
+#include "cli/fs/fs_buckets.h"
 #include "cli/fs/fs_placement.h"
 #include "cli/fs/fs_snapshots.h"
 #include "cli/fs/fs_usage.h"
@@ -37,28 +38,33 @@ static int find(struct command_run *run, Fs__Entry **entry, Fs__Subvolume **out)
     return fs_admin_get_subvolume(&run->admin, *entry, run->subvolume, out);
 }
 
+static struct served_files files_of(struct command_run *run, const Fs__Entry *entry, const Fs__Subvolume *s)
+{
+    return (struct served_files){.admin = &run->admin, .options = run->options, .entry = entry, .subvolume = s->id};
+}
+
 int subvolume_show(struct command_run *run)
 {
     Fs__Entry *entry;
     Fs__Subvolume *s;
+    Fs__Result *found;
     int rc = find(run, &entry, &s);
 
+    if (rc == 0)
+        rc = fs_admin_get_file_system(&run->admin, entry, &found);
     if (rc != 0)
         return rc;
-    fs_usage_put(&run->json, usage_of(s));
-    if (run->options->json)
-        return fs_snapshots_describe(&run->admin, entry, s, &run->json, false);
     struct fs_usage usage = usage_of(s);
-    Fs__Result *found;
 
-    rc = fs_admin_get_file_system(&run->admin, entry, &found);
-    if (rc != 0)
-        return rc;
-    usage.inherited = fs_named_collection(found->file_system->placement);
-    printf("subvolume '%s/%s'\n", run->name, s->name);
-    printf("  %-10s %s\n", "created", phrase_time(s->created_ms / 1000).text);
-    fs_usage_print(usage);
-    return fs_snapshots_describe(&run->admin, entry, s, &run->json, true);
+    fs_usage_put(&run->json, usage);
+    if (!run->options->json) {
+        usage.inherited = fs_named_collection(found->file_system->placement);
+        printf("subvolume '%s/%s'\n", run->name, s->name);
+        printf("  %-10s %s\n", "created", phrase_time(s->created_ms / 1000).text);
+        fs_usage_print(usage);
+    }
+    fs_buckets_describe(files_of(run, entry, s), found->file_system, &run->json);
+    return fs_snapshots_describe(&run->admin, entry, s, &run->json, !run->options->json);
 }
 
 /* Takes the outcome of a call that may have had a limit, and says who would ignore that. */
@@ -203,6 +209,7 @@ int subvolume_remove(struct command_run *run)
         printf("would remove the subvolume '%s/%s', which has %s with %s, and %s\n", run->name, s->name,
                phrase_files(s->counters->files).text, phrase_bytes(s->counters->bytes).text,
                phrase_count(s->counters->keys, "key", "keys").text);
+        fs_buckets_warn_of_loss(files_of(run, entry, s), "fs rm");
         return 0;
     }
     Fs__RemoveSubvolume *remove = FS_MESSAGE(RemoveSubvolume, remove_subvolume, .id = s->id, .is_forced = run->options->force);
@@ -212,7 +219,9 @@ int subvolume_remove(struct command_run *run)
                              run->name, s->name);
     if (rc == 0)
         rc = clone_pins_drop(&run->admin, entry, run->subvolume);
-    if (rc == 0)
-        printf("removed the subvolume and its keys; `dfs undo fs://%s/%s` restores its files\n", run->name, s->name);
-    return rc;
+    if (rc != 0)
+        return rc;
+    printf("removed the subvolume and its keys; `dfs undo fs://%s/%s` restores its files\n", run->name, s->name);
+    fs_buckets_warn_of_loss(files_of(run, entry, s), "fs rm");
+    return 0;
 }

@@ -6,6 +6,7 @@
 
 #include "cli/admin/tool_run.h"
 #include "cli/fs/fs_admin.h"
+#include "cli/fs/fs_buckets.h"
 #include "cli/undo/since.h"
 #include "cli/undo/undo_json.h"
 #include "gateway/fs/base/format.h"
@@ -372,6 +373,12 @@ static void take_purged(struct command *c, const Fs__Change *change)
                loss_of(change), phrase_time(change->deleted_ms / 1000).text);
 }
 
+static void warn_of_buckets(struct command *c, const Fs__Entry *entry, uint64_t subvolume)
+{
+    fs_buckets_warn_of_loss((struct served_files){.admin = &c->admin, .options = c->o, .entry = entry, .subvolume = subvolume},
+                            c->tool);
+}
+
 static int purge_subvolume(void *arg, const Fs__Subvolume *s)
 {
     const struct subvolume_visit *v = arg;
@@ -391,10 +398,12 @@ static int purge_subvolume(void *arg, const Fs__Subvolume *s)
         rc = fs_admin_call(&c->admin, v->entry, FS_CALL(REMOVE_SUBVOLUME, remove_subvolume, remove), NULL);
     if (rc == EAGAIN)
         return fs_admin_fail(&c->admin, rc, "the subvolume '%s' was restored just now, and is not purged", s->name);
-    if (rc == 0)
-        printf("The subvolume '%s/%s' that was removed at %s %s.\n", c->target.name, s->name, when.text,
-               c->o->dry_run ? "would be purged" : "is purged; its data is being deleted");
-    return rc == ENOENT ? 0 : rc;
+    if (rc != 0)
+        return rc == ENOENT ? 0 : rc;
+    printf("The subvolume '%s/%s' that was removed at %s %s.\n", c->target.name, s->name, when.text,
+           c->o->dry_run ? "would be purged" : "is purged; its data is being deleted");
+    warn_of_buckets(c, v->entry, s->id);
+    return 0;
 }
 
 static int purge_files(struct command *c, const Fs__Entry *entry)
@@ -430,10 +439,12 @@ static int purge_file_system(struct command *c, const Fs__Entry *entry, const Fs
         return fs_admin_fail(&c->admin, rc, "the file system was restored just now, and is not purged");
     if (rc == 0 && !c->o->dry_run && entry->removed_ms == 0)
         rc = fs_admin_remove_entry(&c->admin, (Fs__Entry *)entry);
-    if (rc == 0)
-        printf("The file system '%s' that was removed at %s %s.\n", entry->name, when.text,
-               c->o->dry_run ? "would be purged" : "is purged; its data is being deleted");
-    return rc;
+    if (rc != 0)
+        return rc;
+    printf("The file system '%s' that was removed at %s %s.\n", entry->name, when.text,
+           c->o->dry_run ? "would be purged" : "is purged; its data is being deleted");
+    warn_of_buckets(c, entry, 0);
+    return 0;
 }
 
 static int purge_target(struct command *c)

@@ -41,8 +41,9 @@ static int find_recent_part(struct aborting *a, S3__Upload upload, bool *is_acti
     return rc;
 }
 
-static int visit_upload(struct aborting *a, const S3__Item *item)
+static int visit_upload(void *arg, const S3__Item *item)
 {
+    struct aborting *a = arg;
     S3__Upload upload = S3__UPLOAD__INIT;
     struct arena arena = {0};
     bool is_active = item->object->time_s > a->until_s;
@@ -63,45 +64,6 @@ static int visit_upload(struct aborting *a, const S3__Item *item)
     tally->uploads++;
     tally->bytes += item->object->size;
     return 0;
-}
-
-static int visit_page(struct aborting *a, const S3__Result *page)
-{
-    int rc = 0;
-
-    for (size_t i = 0; i < page->n_items && rc == 0; i++) {
-        if (page->items[i]->object == NULL)
-            return command_incomplete(a->run);
-        rc = visit_upload(a, page->items[i]);
-    }
-    return rc;
-}
-
-static int visit_all(struct aborting *a)
-{
-    struct arena arenas[2] = {0}; /* the key at which a page continues is in the previous one */
-    S3__VersionId after = S3__VERSION_ID__INIT;
-    S3__List list = S3__LIST__INIT;
-    int rc = 0;
-
-    list.listing = S3__LISTING__UPLOADS;
-    list.limit = PAGE_ENTRIES;
-    for (unsigned turn = 0;; turn ^= 1) {
-        S3__Result *page = NULL;
-
-        arena_release(&arenas[turn]);
-        rc = bucket_client_call(&a->bucket, &arenas[turn], S3_CALL(LIST, list, &list), &page);
-        if (rc == 0)
-            rc = visit_page(a, page);
-        if (rc != 0 || !page->is_truncated || page->n_items == 0)
-            break;
-        list.after_key = page->items[page->n_items - 1]->key;
-        after.number = page->items[page->n_items - 1]->object->body;
-        list.after_version = &after;
-    }
-    arena_release(&arenas[0]);
-    arena_release(&arenas[1]);
-    return rc;
 }
 
 static void print_outcome(const struct aborting *a)
@@ -126,7 +88,7 @@ int abort_uploads(struct command_run *run, const S3__BucketEntry *bucket, uint64
     struct aborting a = {.run = run, .until_s = until_s};
 
     bucket_client_init(&a.bucket, &run->client, &run->arena, bucket);
-    int rc = visit_all(&a);
+    int rc = bucket_client_each_upload(&a.bucket, visit_upload, &a);
 
     bucket_client_close(&a.bucket);
     if (rc != 0)

@@ -198,6 +198,46 @@ int bucket_client_call(struct bucket_client *b, struct arena *arena, S3__Call *c
     return rc == 0 ? follow_binding(b, arena, call, out) : rc;
 }
 
+int bucket_client_each_upload(struct bucket_client *b, int (*visit)(void *arg, const S3__Item *item), void *arg)
+{
+    struct arena arenas[2] = {0}; /* the key at which a page continues is in the previous one */
+    S3__VersionId after = S3__VERSION_ID__INIT;
+    S3__List list = S3__LIST__INIT;
+    int rc = 0;
+
+    list.listing = S3__LISTING__UPLOADS;
+    list.limit = S3_PAGE_MAX;
+    for (unsigned turn = 0;; turn ^= 1) {
+        S3__Result *page = NULL;
+
+        arena_release(&arenas[turn]);
+        rc = bucket_client_call(b, &arenas[turn], S3_CALL(LIST, list, &list), &page);
+        for (size_t i = 0; rc == 0 && i < page->n_items; i++) {
+            if (page->items[i]->object != NULL)
+                rc = visit(arg, page->items[i]);
+            else
+                rc = journal_admin_fail(&b->client->admin, DFS_EPROTO, "the gateway's response is incomplete");
+        }
+        if (rc != 0 || !page->is_truncated || page->n_items == 0)
+            break;
+        list.after_key = page->items[page->n_items - 1]->key;
+        after.number = page->items[page->n_items - 1]->object->body;
+        list.after_version = &after;
+    }
+    arena_release(&arenas[0]);
+    arena_release(&arenas[1]);
+    return rc;
+}
+
+static int count_upload(void *arg, const S3__Item *item)
+{
+    S3__Usage *usage = arg;
+
+    usage->uploads++;
+    usage->upload_bytes += item->object->size;
+    return 0;
+}
+
 int holder_get_file_usage(struct partition_client *c, struct arena *arena, const S3__BucketEntry *entry, S3__Usage **out)
 {
     struct bucket_client bucket;
@@ -206,6 +246,8 @@ int holder_get_file_usage(struct partition_client *c, struct arena *arena, const
 
     if (rc == 0)
         rc = bucket_client_call(&bucket, arena, S3_CALL(GET_USAGE, get_usage, &(S3__Empty)S3__EMPTY__INIT), &result);
+    if (rc == 0 && result != NULL && result->usage != NULL && bucket.bucket->binding != NULL)
+        rc = bucket_client_each_upload(&bucket, count_upload, result->usage);
     bucket_client_close(&bucket);
     if (rc != 0)
         return rc;

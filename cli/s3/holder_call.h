@@ -41,11 +41,14 @@ void bucket_client_init(struct bucket_client *b, struct partition_client *c, str
 /* The same, but it reads them at once.  Call bucket_client_close() in any case.  S3_NO_SUCH_BUCKET. */
 int bucket_client_open(struct bucket_client *b, struct partition_client *c, struct arena *arena, const S3__BucketEntry *entry);
 int bucket_client_call(struct bucket_client *b, struct arena *arena, S3__Call *call, S3__Result **out);
+/* Calls visit() for each open upload, whose item has its object, and stops with its first error.  One page is in memory at a time.
+ */
+int bucket_client_each_upload(struct bucket_client *b, int (*visit)(void *arg, const S3__Item *item), void *arg);
 /* Also allowed for zeroed memory. */
 void bucket_client_close(struct bucket_client *b);
 
-/* The usage of the subvolume or file system that a bucket serves.  S3_INVALID_BUCKET_STATE: that is removed, or the binding is not
- * complete. */
+/* The usage of the subvolume or file system that a bucket serves.  The open uploads are those of the bucket, and `bytes` includes
+ * them.  S3_INVALID_BUCKET_STATE: the files are removed, or the binding is not complete. */
 int holder_get_file_usage(struct partition_client *c, struct arena *arena, const S3__BucketEntry *entry, S3__Usage **out);
 
 #endif

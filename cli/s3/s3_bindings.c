@@ -139,6 +139,23 @@ int s3_binding_require(struct command_run *run, const S3__BucketEntry *entry)
     return command_fail(run, DFS_EINVAL, "-implicitDirs applies only to a bucket that serves files: add -fs with their name");
 }
 
+/* The bucket's present binding if it is known to serve nothing, and otherwise NULL.  It keeps the error of the run. */
+static S3__Binding *find_broken_binding(struct command_run *run, const S3__BucketEntry *entry)
+{
+    char error[sizeof run->client.admin.error];
+    struct bucket_client bucket;
+
+    memcpy(error, run->client.admin.error, sizeof error);
+    int rc = bucket_client_open(&bucket, &run->client, &run->arena, entry);
+
+    if (rc == 0)
+        rc = bucket_client_call(&bucket, &run->arena, S3_CALL(GET_USAGE, get_usage, &(S3__Empty)S3__EMPTY__INIT), NULL);
+    bucket_client_close(&bucket);
+    memcpy(run->client.admin.error, error, sizeof error);
+    return rc == S3_INVALID_BUCKET_STATE && bucket.bucket != NULL ? bucket.bucket->binding : NULL;
+}
+
+/* One call replaces a binding whose files are removed, so that the bucket is never an ordinary one in between. */
 static int store_binding(struct command_run *run, const S3__BucketEntry *entry, S3__Binding *binding)
 {
     S3__BindBucket bind = S3__BIND_BUCKET__INIT;
@@ -147,6 +164,10 @@ static int store_binding(struct command_run *run, const S3__BucketEntry *entry, 
     bind.binding = binding;
     int rc = command_call(run, entry, S3_CALL(BIND_BUCKET, bind_bucket, &bind), &result);
 
+    if (rc != 0 && result != NULL && result->error == S3_INVALID_BUCKET_STATE)
+        bind.replaced = find_broken_binding(run, entry);
+    if (bind.replaced != NULL)
+        rc = command_call(run, entry, S3_CALL(BIND_BUCKET, bind_bucket, &bind), &result);
     if (rc == DFS_EBUSY && result != NULL)
         return command_fail(run, rc, "the bucket '%s' has objects or open uploads: only an empty one can serve files", entry->name);
     run->has_changed |= rc == 0;

@@ -531,7 +531,9 @@ static void print_bucket(const S3__Bucket *b, const S3__Usage *u, const char *un
         if (unknown != NULL)
             printf("  %-13s unknown, because %s\n", "files", unknown);
         else
-            print_usage("files", u->objects, u->bytes);
+            print_usage("files", u->objects, u->bytes - min_u64(u->bytes, u->upload_bytes));
+        if (unknown == NULL)
+            print_usage("open uploads", u->uploads, u->upload_bytes);
         return;
     }
     printf("  %-13s %s\n", "versioning", versioning_of(b));
@@ -752,7 +754,7 @@ static int list_bucket(struct command_run *run, const S3__BucketEntry *entry, in
         jsonw_object_end(&run->json);
         if (!run->options->json) {
             printf(BUCKET_ROW, width, entry->name, phrase_number(u->objects).text,
-                   phrase_bytes(u->bytes + u->old_bytes + u->upload_bytes).text,
+                   phrase_bytes(b->binding != NULL ? u->bytes : u->bytes + u->old_bytes + u->upload_bytes).text,
                    b->quota_bytes != 0 ? phrase_bytes(b->quota_bytes).text : "-", phrase_bytes(u->trash_bytes).text,
                    publicity_of(b).word, entry->owner);
             s3_collections_print_brief(b);

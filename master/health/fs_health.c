@@ -119,6 +119,8 @@ static void advise_higher_quota(const struct cluster_check *e, const char *name,
                                  advice_size(2 * max_u64(r->quota_bytes, r->bytes)).text, name);
     else
         command = advice_command("dfs fs set -master %s -files %s %s", e->master->self, files, name);
+    if (e->out->s3.partitions != 0)
+        finding_say(f->what, "The open uploads of its buckets count too, and `dfs fs info` shows them.");
     finding_say(f->advice, "Remove files, or raise the quota: %s", command.text);
 }
 

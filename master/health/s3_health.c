@@ -1,6 +1,7 @@
 /* Turns the registers of the S3 partitions into a summary, findings, metrics and a table. */
 #include "master/health/s3_health.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 
 #include "master/health/health.h"
@@ -156,6 +157,63 @@ static void report_invalid_policies(const struct cluster_check *e, const struct 
     findings_add(e->out, &f);
 }
 
+static struct advice_command undo_command(const struct cluster_check *e, const struct s3_broken_bindings *b)
+{
+    size_t length = b->fault == S3_BINDING_FILE_SYSTEM_REMOVED ? strcspn(b->files, "/") : strlen(b->files);
+    char address[sizeof "fs://" + sizeof b->files], since[24];
+
+    snprintf(address, sizeof address, "fs://%.*s", (int)length, b->files);
+    snprintf(since, sizeof since, "%" PRIu64, b->undo_since_s);
+    if (b->undo_since_s != 0)
+        return advice_command("dfs undo -master %s -since %s %s", e->master->self, since, address);
+    return advice_command("dfs undo -master %s %s", e->master->self, address);
+}
+
+/* Each fault has one command, so that a script which follows the advice does not undo its own work. */
+static void explain_binding(const struct cluster_check *e, const struct s3_broken_bindings *b, struct finding *f)
+{
+    struct advice_command bind = advice_command("dfs s3 bucket -master %s -fs %s %s", e->master->self, b->files, b->bucket);
+
+    switch (b->fault) {
+    case S3_BINDING_INCOMPLETE:
+        finding_say(f->what, "Its binding to '%s' is incomplete.", b->files);
+        finding_say(f->advice, "Complete the binding: %s", bind.text);
+        break;
+    case S3_BINDING_SUBVOLUME_REMOVED:
+    case S3_BINDING_FILE_SYSTEM_REMOVED:
+        finding_say(f->what, "It is bound to '%s', which has been removed.", b->files);
+        finding_say(f->advice, "If that was intended, delete the bucket or end its binding. Otherwise restore the files: %s",
+                    undo_command(e, b).text);
+        break;
+    case S3_BINDING_REPLACED:
+        finding_say(f->what, "Its files were removed, and it does not follow their name '%s' to the files that have it now.",
+                    b->files);
+        finding_say(f->advice, "If the bucket's users may read and change those files, bind it to them: %s", bind.text);
+        break;
+    case S3_BINDING_NO_GATEWAY:
+        finding_say(f->what, "It is bound to '%s', but the cluster has no file systems.", b->files);
+        finding_say(f->advice, "Start a gateway with `dfs fs` or `dfs server -fs`, or end the binding: %s",
+                    advice_command("dfs s3 bucket -master %s -fs none %s", e->master->self, b->bucket).text);
+        break;
+    default:
+        finding_say(f->what, "It is bound to '%s', which no longer exists.", b->files);
+        finding_say(f->advice, "Restore the files from a backup, or end the binding: %s",
+                    advice_command("dfs s3 bucket -master %s -fs none %s", e->master->self, b->bucket).text);
+    }
+}
+
+static void report_broken_bindings(const struct cluster_check *e, const struct s3_broken_bindings *broken)
+{
+    struct finding f = finding_of(FINDING_S3_BINDING, SEVERITY_AT_RISK, "");
+
+    finding_say(f.what, "The bucket '%s' serves nothing, and rejects all requests for objects.", broken->bucket);
+    explain_binding(e, broken, &f);
+    if (broken->count > 1)
+        finding_say(f.what, "`dfs s3 bucket` shows %s without files.",
+                    phrase_count(broken->count - 1, "other bucket", "other buckets").text);
+    findings_add(e->out, &f);
+}
+
 static void report_held_events(const struct cluster_check *e, const struct s3_queue *q)
 {
     struct finding f = finding_of(FINDING_S3_EVENTS, SEVERITY_FINE, "");
@@ -204,6 +262,7 @@ void check_s3(const struct cluster_check *e, const struct s3_summary *before)
     struct partition_status p, unprovisioned = {0};
     struct worst_partitions worst = {0};
     struct s3_invalid_policies invalid = {0};
+    struct s3_broken_bindings broken = {0};
 
     for (uint32_t cursor = 0; partition_status_next(e->master, JOURNAL_KIND_MAP, &cursor, &p);) {
         add_partition(s, &p);
@@ -214,6 +273,10 @@ void check_s3(const struct cluster_check *e, const struct s3_summary *before)
             invalid = p.view.report.s3.invalid_policies;
         else
             invalid.count += p.view.report.s3.invalid_policies.count;
+        if (broken.count == 0)
+            broken = p.view.report.s3.broken_bindings;
+        else
+            broken.count += p.view.report.s3.broken_bindings.count;
     }
     if (s->partitions == 0)
         return;
@@ -225,6 +288,8 @@ void check_s3(const struct cluster_check *e, const struct s3_summary *before)
         report_full_buckets(e);
     if (invalid.count > 0)
         report_invalid_policies(e, &invalid);
+    if (broken.count > 0)
+        report_broken_bindings(e, &broken);
     if (s->queues_listed > 0 && strcmp(s->queue_list[0].error, S3_QUEUE_HELD) == 0)
         report_held_events(e, &s->queue_list[0]);
     else if (s->queues_listed > 0 && s3_queue_is_in_trouble(&s->queue_list[0]))

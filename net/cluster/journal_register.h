@@ -171,6 +171,26 @@ struct s3_invalid_policies {
     char bucket[64]; /* the name of one of them, or "" */
 };
 
+/* Why a bucket that is bound to files serves nothing.  The values are sent to the masters. */
+enum s3_binding_fault {
+    S3_BINDING_WORKS,
+    S3_BINDING_INCOMPLETE,
+    S3_BINDING_SUBVOLUME_REMOVED, /* an undo can restore these two */
+    S3_BINDING_FILE_SYSTEM_REMOVED,
+    S3_BINDING_REPLACED, /* the files are removed, and others have their name */
+    S3_BINDING_DELETED,
+    S3_BINDING_NO_GATEWAY, /* the cluster has never had one for file systems */
+};
+
+/* The buckets of a partition that have such a fault.  All members but the first describe one of them. */
+struct s3_broken_bindings {
+    uint32_t count;
+    uint32_t fault;        /* an enum s3_binding_fault */
+    uint64_t undo_since_s; /* the Unix time of the removal, if an undo needs it to choose the right files; otherwise 0 */
+    char bucket[64];
+    char files[200]; /* NAME or NAME/DIR */
+};
+
 /* The events of one bucket for one target. */
 struct s3_queue {
     char bucket[64], target[65];
@@ -204,6 +224,7 @@ struct s3_report {
     struct s3_totals totals;
     struct s3_largest_buckets largest;
     struct s3_invalid_policies invalid_policies;
+    struct s3_broken_bindings broken_bindings;
     struct s3_queues queues;
     char unprovisioned[S3_UNPROVISIONED_MAX]; /* "the key 'app': why", if the holder cannot apply one of its declarations */
 };

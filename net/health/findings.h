@@ -59,6 +59,7 @@ enum severity { SEVERITY_FINE, SEVERITY_AT_RISK, SEVERITY_UNREADABLE };
     X(CERTIFICATE, "certificate", "a certificate expires soon")                                                                    \
     X(SECURITY, "security", "the security settings have a weakness")                                                               \
     X(S3_PROVISION, "s3_provision", "a declared S3 key, bucket or right is not in effect")                                         \
+    X(S3_BINDING, "s3_binding", "a bucket is bound to files that it cannot serve")                                                 \
     X(WEAK_REPLICATION, "weak_replication", "existing data has too low a replication")                                             \
     X(PLACEMENT, "placement", "a replica is misplaced")                                                                            \
     X(CONVERSION, "conversion", "volumes do not follow the policy of their collection yet")                                        \

@@ -199,7 +199,7 @@ DIRECTORY_MAY_INCLUDE = {
     'cli/backup': {'cli/admin', 'cli/journal', 'cli/s3', 'cli/undo/since.h'},
     'cli/csi': {'cli/admin', 'cli/fs', 'cli/restore/clone.h'},
     'cli/files': {'cli/admin', 'cli/undo/since.h'},
-    'cli/fs': {'cli/admin', 'cli/journal', 'cli/notify.h', 'cli/undo'},
+    'cli/fs': {'cli/admin', 'cli/journal', 'cli/notify.h', 'cli/s3/holder_call.h', 'cli/undo'},
     'cli/journal': {'cli/admin', 'cli/backup/backup_pins.h', 'cli/backup/saved.h', 'cli/undo/since.h'},
     'cli/nbd': {'cli/admin', 'cli/journal/journal_admin.h', 'cli/backup/saved.h', 'cli/undo/since.h', 'cli/undo/undo_json.h'},
     'cli/restore': {'cli/admin', 'cli/fs', 'cli/journal', 'cli/backup/pin_check.h', 'cli/backup/saved.h', 'cli/nbd', 'cli/s3',

@@ -83,6 +83,7 @@ static inline bool fs_call_changes(const Fs__Call *call)
     case FS__CALL__OP_GET_COLLECTION:
     case FS__CALL__OP_LIST_SUBVOLUMES:
     case FS__CALL__OP_PLAN_CLEANING:
+    case FS__CALL__OP_COUNT_UPLOADS:
         return false;
     case FS__CALL__OP_UNDO:
         return !call->undo->is_dry;

@@ -8,6 +8,8 @@
 #define IDLE_MS  (FS_UPLOAD_IDLE_DAYS * UINT64_C(86400000))
 #define PAUSE_MS 3600000u /* between two passes, as long as there are uploads */
 
+#define COUNTED_MAX 256u /* uploads in one call */
+
 /* ---- one upload ---- */
 
 uint64_t fs_upload_cost(const struct fs_upload *u)
@@ -109,6 +111,55 @@ int fs_upload_abort(struct fs_txn *t, struct fs_upload *u, uint32_t *budget)
     if (rc != 0)
         return rc;
     return fs_trash_discard(t, u->name.subvolume, 0, u->row->content, budget);
+}
+
+/* ---- their sum ---- */
+
+/* The rows are too large to keep them all in the transaction's arena. */
+static int add_to_sum(struct bytes key, struct bytes value, Fs__UploadCount *sum)
+{
+    struct arena scratch = {0};
+    struct fs_upload_name name;
+    Fs__UploadRow *row;
+    int rc = fs_upload_key_decode(key, &name);
+
+    if (rc == 0)
+        rc = fs_upload_row_decode(&scratch, name.id, value, &row);
+    if (rc == 0) {
+        sum->uploads++;
+        sum->bytes += row->bytes;
+    }
+    arena_release(&scratch);
+    return rc;
+}
+
+/* It reads the rows, because a holder of release 0.7.0 would not keep a counter of its own up to date. */
+int fs_serve_count_uploads(struct fs_txn *t)
+{
+    const Fs__CountUploads *call = t->call->count_uploads;
+    struct row_key k, end;
+    struct bytes prefix = call->is_whole ? row_begin(&k, FS_ROW_UPLOAD) : row_of_number(&k, FS_ROW_UPLOAD, call->subvolume);
+    struct bytes from = call->position.len != 0 ? fs_bytes(call->position) : prefix;
+    Fs__UploadCount *sum = FS_NEW(t, upload_count);
+    struct map_cursor *cursor;
+    struct bytes key, value;
+
+    if (sum == NULL)
+        return DFS_ENOMEM;
+    if (from.n < prefix.n || from.n > ROW_KEY_MAX || memcmp(from.p, prefix.p, prefix.n) != 0)
+        return EINVAL;
+    t->result.upload_count = sum;
+    int rc = map_scan(t->rows.map, from, row_after(&end, prefix), &cursor);
+
+    while (rc == 0) {
+        rc = map_next(cursor, &key, &value);
+        if (rc != 0 || sum->uploads == COUNTED_MAX)
+            break;
+        rc = add_to_sum(key, value, sum);
+    }
+    if (rc == 0)
+        sum->position = fs_binary(key);
+    return rc == DFS_ENOTFOUND ? 0 : rc;
 }
 
 /* ---- the sweep ---- */

@@ -29,6 +29,9 @@ int fs_upload_close(struct fs_txn *t, struct fs_upload *u);
 /* The same, but the content is deleted too: as many of its rows as the budget allows, and the others by the sweep. */
 int fs_upload_abort(struct fs_txn *t, struct fs_upload *u, uint32_t *budget);
 
+/* The call of net/pb/fs.proto. */
+int fs_serve_count_uploads(struct fs_txn *t);
+
 /* Aborts the uploads of a subvolume.  FS_UNFINISHED. */
 int fs_uploads_abort_all(struct fs_txn *t, uint64_t subvolume, uint32_t *budget);
 /* The same for those of one bucket. */

@@ -17,6 +17,7 @@
 #include "gateway/fs/store/listing.h"
 #include "gateway/fs/store/locks.h"
 #include "gateway/fs/store/names.h"
+#include "gateway/fs/store/open_uploads.h"
 #include "gateway/fs/store/placement_rows.h"
 #include "gateway/fs/store/squash.h"
 #include "gateway/fs/store/subvolumes.h"
@@ -143,6 +144,7 @@ static const struct call_type call_types[] = {
     [FS__CALL__OP_PURGE] = {.serve = fs_serve_purge, .scope = CLIENT},
     [FS__CALL__OP_ENABLE_BUCKETS] = {.serve = fs_serve_enable_buckets, .scope = SYSTEM},
     [FS__CALL__OP_OBJECT_CALL] = {.serve = serve_objects, .scope = SYSTEM},
+    [FS__CALL__OP_COUNT_UPLOADS] = {.serve = fs_serve_count_uploads, .scope = SYSTEM},
 };
 
 /* NULL: this release does not know the call. */

@@ -1,8 +1,12 @@
-/* Keeps a bucket that serves files from having anything of its own. */
+/* Keeps a bucket that serves files from having anything of its own, and lists such buckets. */
 #include "gateway/s3/store/bindings.h"
 
 #include "gateway/s3/base/binding_rules.h"
 #include "gateway/s3/base/call.h"
+
+/* A call that lists bindings ends after this many buckets, or bytes of their settings. */
+#define LISTED_BUCKETS_MAX 128u
+#define LISTED_BYTES_MAX   (256u << 10)
 
 int binding_check_settings(struct s3_txn *t, const S3__Bucket *bucket)
 {
@@ -11,13 +15,18 @@ int binding_check_settings(struct s3_txn *t, const S3__Bucket *bucket)
     return message != NULL ? s3_txn_reject(t, S3_NOT_IMPLEMENTED, message) : 0;
 }
 
-int binding_check_change(struct s3_txn *t, const S3__Binding *wanted)
+static bool has_same_files(const S3__Binding *a, const S3__Binding *b)
 {
-    const S3__Binding *present = t->bucket->binding;
+    return b != NULL && a->file_system == b->file_system && a->subvolume == b->subvolume;
+}
+
+int binding_check_change(struct s3_txn *t, const S3__BindBucket *bind)
+{
+    const S3__Binding *present = t->bucket->binding, *wanted = bind->binding;
 
     if (wanted->file_system == 0 || wanted->partition == 0 || wanted->partition >= PARTITIONS_MAX)
         return S3_INVALID_ARGUMENT;
-    if (present == NULL || (present->file_system == wanted->file_system && present->subvolume == wanted->subvolume))
+    if (present == NULL || has_same_files(present, wanted) || has_same_files(present, bind->replaced))
         return 0;
     return s3_txn_reject(t, S3_INVALID_BUCKET_STATE, "The bucket serves other files. End that first, with -fs none.");
 }
@@ -26,7 +35,7 @@ void binding_complete(const struct s3_txn *t, S3__Binding *wanted)
 {
     const S3__Binding *present = t->bucket->binding;
 
-    if (present != NULL) {
+    if (has_same_files(wanted, present)) {
         wanted->bound_ms = present->bound_ms;
         wanted->has_tied_acls |= present->has_tied_acls;
     } else if (wanted->bound_ms == 0) {
@@ -64,4 +73,45 @@ int binding_check_call(struct s3_txn *t, const S3__Call *call)
         arena_printf(&t->arena, "The bucket serves the files of a file system. Use fs://%s/KEY instead.", binding->name);
 
     return message != NULL ? s3_txn_reject(t, S3_INVALID_BUCKET_STATE, message) : DFS_ENOMEM;
+}
+
+/* One damaged bucket must not hide the others. */
+static int add_if_bound(struct s3_txn *t, struct bytes value)
+{
+    S3__Bucket *bucket;
+    int rc = s3_txn_decode(t, value, &s3__bucket__descriptor, &bucket);
+
+    if (rc != 0 || bucket->binding == NULL || bucket->entry == NULL)
+        return rc == DFS_ECORRUPT ? 0 : rc;
+    S3__BoundBucket *bound = arena_message(&t->arena, &s3__bound_bucket__descriptor);
+
+    if (bound == NULL)
+        return DFS_ENOMEM;
+    bound->name = bucket->entry->name;
+    bound->binding = bucket->binding;
+    return s3_txn_append(t, &t->result.bound_buckets, &t->result.n_bound_buckets, bound);
+}
+
+int s3_serve_list_bindings(struct s3_txn *t, const S3__Call *call)
+{
+    struct row_key from, prefix, to;
+    struct map_cursor *cursor;
+    struct bytes row, value;
+    size_t read_bytes = 0;
+
+    row_of_number(&from, ROW_BUCKET, call->list_bindings->after);
+    int rc = map_scan(t->map, row_add_byte(&from, 0), row_after(&to, row_begin(&prefix, ROW_BUCKET)), &cursor);
+
+    for (uint32_t visited = 0; rc == 0 && visited < LISTED_BUCKETS_MAX && read_bytes < LISTED_BYTES_MAX; visited++) {
+        rc = map_next(cursor, &row, &value);
+        if (rc != 0)
+            break;
+        if (row.n != ROW_HEAD_BYTES)
+            return DFS_ECORRUPT;
+        t->result.id = be64_get(row.p + 1);
+        read_bytes += value.n;
+        rc = add_if_bound(t, value);
+    }
+    t->result.is_truncated = rc == 0;
+    return rc == DFS_ENOTFOUND ? 0 : rc;
 }

@@ -10,11 +10,14 @@
 
 /* Rejects a bucket that has both a binding and a setting that does not apply to files. */
 int binding_check_settings(struct s3_txn *t, const S3__Bucket *bucket);
-/* Rejects a binding for the transaction's bucket if it is invalid, or would replace another one. */
-int binding_check_change(struct s3_txn *t, const S3__Binding *wanted);
 /* Gives a new binding its time, and a repeated one what the present one says about ACLs. */
 void binding_complete(const struct s3_txn *t, S3__Binding *wanted);
+/* Rejects a binding for the transaction's bucket if it is invalid, or would replace another one than the call names. */
+int binding_check_change(struct s3_txn *t, const S3__BindBucket *bind);
 /* Rejects a call about the objects or the trash of the transaction's bucket if that has a binding. */
 int binding_check_call(struct s3_txn *t, const S3__Call *call);
+
+/* The call of net/pb/s3.proto. */
+int s3_serve_list_bindings(struct s3_txn *t, const S3__Call *call);
 
 #endif

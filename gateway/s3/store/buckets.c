@@ -243,7 +243,7 @@ static int require_no_rows(struct s3_txn *t, enum row_type type)
 int s3_serve_bind_bucket(struct s3_txn *t, const S3__Call *call)
 {
     S3__Binding *binding = call->bind_bucket->binding;
-    int rc = binding != NULL ? binding_check_change(t, binding) : 0;
+    int rc = binding != NULL ? binding_check_change(t, call->bind_bucket) : 0;
 
     if (call->bind_bucket->only_repeats && t->bucket->binding == NULL)
         return s3_txn_reject(t, S3_INVALID_BUCKET_STATE, "The bucket no longer serves files.");

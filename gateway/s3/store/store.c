@@ -6,6 +6,7 @@
 #include "gateway/journal/generation.h"
 #include "gateway/map/capacity.h"
 #include "gateway/s3/base/call.h"
+#include "gateway/s3/store/binding_watch.h"
 #include "gateway/s3/store/bindings.h"
 #include "gateway/s3/store/bodies.h"
 #include "gateway/s3/store/buckets.h"
@@ -96,6 +97,7 @@ static const struct call_type call_types[] = {
     [S3__CALL__OP_OPEN_GRANT] = {s3_serve_open_grant, ANY_PARTITION, false},
     [S3__CALL__OP_UPDATE_GRANTS] = {s3_serve_update_grants, ANY_PARTITION, false},
     [S3__CALL__OP_LIST_QUEUES] = {s3_serve_list_queues, ANY_PARTITION, false},
+    [S3__CALL__OP_LIST_BINDINGS] = {s3_serve_list_bindings, ANY_PARTITION, false},
 };
 
 static const struct sweep_job_type sweep_jobs[SWEEP_JOBS] = {
@@ -180,7 +182,8 @@ static int serve(void *state, struct map_txn *map, struct bytes request)
     if (rc > 0)
         reject(&t, rc);
     if (call->op_case == S3__CALL__OP_CREATE_BUCKET || call->op_case == S3__CALL__OP_SET_BUCKET ||
-        call->op_case == S3__CALL__OP_DELETE_BUCKET || call->op_case == S3__CALL__OP_REPAIR)
+        call->op_case == S3__CALL__OP_DELETE_BUCKET || call->op_case == S3__CALL__OP_REPAIR ||
+        call->op_case == S3__CALL__OP_BIND_BUCKET)
         sweep_note_settings(state);
     return s3_txn_end(&t, rc >= 0 ? respond(&t) : rc);
 }
@@ -192,9 +195,10 @@ static void *held(void *arg, uint32_t index, struct map *map)
     if (h == NULL)
         return NULL;
     *h = (struct s3_holder){.gateway = arg, .index = index, .generation = journal_generation(map_epoch(map)), .map = map};
-    if (s3_sweep_start(h, sweep_jobs) == 0 && event_sender_new(h, &h->sender) == 0)
+    if (binding_watch_new(h, &h->binding_watch) == 0 && s3_sweep_start(h, sweep_jobs) == 0 && event_sender_new(h, &h->sender) == 0)
         return h;
     sweep_free(h->sweep);
+    binding_watch_free(h->binding_watch);
     free(h);
     return NULL;
 }
@@ -206,6 +210,7 @@ static void report(void *state, struct journal_report *out)
     memcpy(out->s3.endpoint, h->gateway->endpoint, sizeof out->s3.endpoint);
     memcpy(out->s3.unprovisioned, h->gateway->unprovisioned, sizeof out->s3.unprovisioned);
     sweep_report(h, out);
+    binding_watch_report(h->binding_watch, &out->s3.broken_bindings);
     event_sender_report(h->sender, &out->s3.queues);
 }
 
@@ -215,6 +220,7 @@ static void releasing(void *state)
 
     sweep_stop(h->sweep);
     event_sender_stop(h->sender);
+    binding_watch_stop(h->binding_watch);
 }
 
 static void released(void *state)
@@ -224,6 +230,7 @@ static void released(void *state)
     sweep_free(h->sweep);
     tenant_sizes_drop(client_load_sizes(h->gateway->load), h->index);
     event_sender_free(h->sender);
+    binding_watch_free(h->binding_watch);
     collections_release(h);
     free(h);
 }

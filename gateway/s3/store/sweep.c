@@ -6,6 +6,7 @@
 
 #include "gateway/client_load.h"
 #include "gateway/s3/base/lifecycle.h"
+#include "gateway/s3/store/binding_watch.h"
 #include "gateway/s3/store/collections.h"
 #include "gateway/s3/store/expiry.h"
 #include "gateway/tenant_sizes.h"
@@ -48,7 +49,10 @@ static void on_pass_completed(void *arg, uint32_t job, const struct sweep_step *
     if (job == SWEEP_TOTALS) {
         h->sums.totals = sums->totals;
         h->sums.largest = sums->largest;
+        h->sums.has_bindings = sums->has_bindings;
         h->has_totals = true;
+        if (sums->has_bindings)
+            binding_watch_wake(h->binding_watch);
         tenant_sizes_publish(client_load_sizes(h->gateway->load), h->index);
     } else if (job == SWEEP_POLICIES) {
         h->sums.invalid_policies = sums->invalid_policies;

@@ -24,6 +24,7 @@ struct s3_sums {
     struct s3_totals totals;
     struct s3_largest_buckets largest;
     struct s3_invalid_policies invalid_policies;
+    bool has_bindings;
     struct skipped_trash skipped;
 };
 
@@ -36,6 +37,7 @@ struct s3_holder {
     struct sweep *sweep;                     /* NULL in a command */
     const struct sweep_job_type *sweep_jobs; /* sweep.h */
     struct event_sender *sender;             /* event_sender.h; NULL in a command */
+    struct binding_watch *binding_watch;     /* binding_watch.h; NULL in a command */
     struct s3_sums sums;               /* of the last complete passes */
     bool has_totals;
     struct watched_collection {
