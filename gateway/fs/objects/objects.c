@@ -8,6 +8,7 @@
 #include "gateway/fs/objects/upload_list.h"
 #include "gateway/fs/objects/uploads.h"
 #include "gateway/fs/objects/writes.h"
+#include "gateway/fs/store/space.h"
 #include "gateway/fs/store/subvolume_rows.h"
 #include "gateway/s3/base/call.h"
 
@@ -85,6 +86,18 @@ static int dispatch(struct object_txn *o, const S3__Call *call)
     }
 }
 
+/* As in an ordinary bucket, the client decides whether to wait for room, and is told to retry while a server is expected back. */
+static int reject_for_space(struct object_txn *o)
+{
+    const struct map_txn *map = o->txn->rows.map;
+
+    if (map_is_full(map))
+        return object_reject(o, map_stays_full(map) ? S3_INSUFFICIENT_STORAGE : S3_SERVICE_UNAVAILABLE, "");
+    if (fs_space_rejects_names(o->txn))
+        return object_reject(o, S3_INSUFFICIENT_STORAGE, "The index of this bucket's file system is full. Delete objects.");
+    return object_reject(o, S3_INSUFFICIENT_STORAGE, "");
+}
+
 static void keep_only_error(struct object_txn *o)
 {
     S3__Result result = S3__RESULT__INIT;
@@ -111,6 +124,8 @@ int fs_serve_objects(struct fs_txn *t)
 
     if (rc == 0)
         rc = dispatch(&o, call);
+    if (rc == ENOSPC)
+        rc = reject_for_space(&o);
     if (rc == FS_OBJECT_REJECTED)
         keep_only_error(&o);
     else if (rc != 0)

@@ -244,6 +244,8 @@ static int copy_onto_itself(struct object_txn *o, const S3__PutObject *put)
 
     if (strcmp(put->source_key, put->key) != 0) /* a needle belongs to one content */
         return object_reject(o, S3_INVALID_ARGUMENT, "");
+    if (fs_space_rejects_names(o->txn))
+        return ENOSPC;
     int rc = object_find(o, bytes_str(put->key), &name);
     const struct fs_node *n = name.node;
 

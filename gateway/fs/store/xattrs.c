@@ -103,8 +103,6 @@ int fs_xattr_write(struct fs_txn *t, struct fs_node *n, struct bytes name, struc
 
     if (rc != 0 || bytes_eq(x.value, value))
         return rc;
-    if (value.n > x.value.n && fs_space_rejects_names(t))
-        return ENOSPC;
     return store(t, n, &x, value.n != 0 ? &value : NULL);
 }
 

@@ -13,7 +13,8 @@ int fs_serve_set_xattr(struct fs_txn *t);
 int fs_xattr_replace(struct fs_txn *t, struct fs_node *n, struct bytes name, struct bytes old, struct bytes value);
 /* *out is empty if the inode has no such xattr.  An inode without any costs no read. */
 int fs_xattr_read(struct fs_txn *t, const struct fs_node *n, struct bytes name, struct bytes *out);
-/* Like fs_xattr_replace(), but it reads the present value itself, and leaves the inode alone if that is the same. */
+/* Like fs_xattr_replace(), but it reads the present value itself, and leaves the inode alone if that is the same.  A full store
+ * accepts it, as it does the tags of any object. */
 int fs_xattr_write(struct fs_txn *t, struct fs_node *n, struct bytes name, struct bytes value);
 
 #endif

@@ -156,10 +156,22 @@ static void on_read(struct object_op *op, int rc)
 
     if (rc == DFS_ECANCELLED)
         return;
-    if (g->at == g->to)
+    if (g->at == g->to) {
         on_all_received(g);
-    else
+    } else if (!g->is_unverified || (op->got_bytes == 0 && rc != DFS_ECORRUPT)) {
         fail(g, rc, op->error);
+    } else { /* such a response has no ETag, so the client cannot resume it */
+        g->is_unverified = rc != DFS_ECORRUPT;
+        if (!g->is_paused)
+            read_rest(g);
+    }
+}
+
+/* A volume server keeps an unverified range in memory until it is sent, so a slow client must not make it hold more than a window.
+ */
+static uint32_t bytes_to_request(const struct chunk_get *g)
+{
+    return g->is_unverified ? (uint32_t)min_u64(g->to - g->at, room(g)) : g->to - g->at;
 }
 
 static void read_rest(struct chunk_get *g)
@@ -170,8 +182,9 @@ static void read_rest(struct chunk_get *g)
         .kind = OBJECT_READ,
         .fid = g->fid,
         .tenant = g->request->tenant,
+        .query = g->is_unverified ? BYTES_LIT("?verify=false") : BYTES_NONE,
         .offset = g->at,
-        .length = is_whole ? 0 : g->to - g->at,
+        .length = is_whole ? 0 : bytes_to_request(g),
         .resume = OBJECT_RESUME_ONLY,
         .retry = {.is_persistent = true, .fails_if_denied = true, .bytes = g->needle_bytes, .patience_ms = S3_OUTAGE_MS},
         .unchecked = true,
@@ -320,6 +333,20 @@ static void select_blocks(struct chunk_get *g, const S3__Chunk *chunk)
     g->needle_bytes = fs_stored_bytes(g->size);
     g->from = first * FS_STORED_BLOCK_BYTES;
     g->to = (uint32_t)min_u64((uint64_t)(last + 1) * FS_STORED_BLOCK_BYTES, g->needle_bytes);
+    g->is_unverified = g->to - g->from < g->needle_bytes; /* so damage elsewhere in the needle does not matter */
+}
+
+/* After a damaged block.  The volume server then finds the damage too, turns to another replica, and starts the repair. */
+static int read_again_verified(struct chunk_get *g)
+{
+    object_cancel(&g->op);
+    loop_timer_cancel(&g->stall);
+    g->at = g->offset / FS_BLOCK_BYTES * FS_STORED_BLOCK_BYTES;
+    g->handed = g->released = g->filled = 0;
+    g->is_unverified = g->is_paused = false;
+    g->is_awaited = true;
+    read_rest(g);
+    return DFS_EAGAIN;
 }
 
 /* The window gets a copy, because the read may outlive the result that has the chunk. */
@@ -352,13 +379,15 @@ static uint32_t content_of_blocks(const struct chunk_get *g, uint32_t stored_byt
     return stored_bytes >= fs_stored_bytes(rest) ? rest : stored_bytes / FS_STORED_BLOCK_BYTES * FS_BLOCK_BYTES;
 }
 
-/* Verifies those blocks, and removes their checksums in place. */
+/* Verifies those blocks, and removes their checksums in place.  DFS_EAGAIN: they are being read again. */
 static int open_blocks(struct chunk_get *g, char *stored, uint32_t stored_bytes, struct bytes *out)
 {
     uint32_t bytes = content_of_blocks(g, stored_bytes);
     uint32_t skipped = g->offset % FS_BLOCK_BYTES;
 
     if (!fs_blocks_are_intact(stored, bytes, g->fid.key, g->offset / FS_BLOCK_BYTES)) {
+        if (g->is_unverified && !g->is_local)
+            return read_again_verified(g);
         record_failure(g, DFS_ECORRUPT, "a block does not match its checksum");
         return DFS_ECORRUPT;
     }
@@ -410,6 +439,7 @@ void chunk_get_start(struct s3_data *d, struct chunk_get *g, const S3__Chunk *ch
     g->offset = g->from = offset;
     g->left = length;
     g->to = offset + length;
+    g->is_unverified = false;
     if (g->form == CHUNK_BLOCKS) {
         select_blocks(g, chunk);
     } else if (g->key != NULL) {

@@ -38,6 +38,7 @@ struct chunk_get {
     struct bytes split_block; /* in the window: the beginning of the block in which the last local piece has ended */
     int rc;
     bool has_promise, has_handed, is_paused, is_awaited, is_local;
+    bool is_unverified; /* the volume server reads only the blocks that are asked for, and leaves their checksums to this side */
     struct s3_turn turn;
     uint64_t pause_began_ms, paused_ms; /* the latter: in all earlier pauses */
     struct local_get local;

@@ -508,8 +508,8 @@ static void a_full_store_takes_only_the_abort(void **state)
     (void)state;
     put_part(id, 1, 10, 1);
     memory_map.is_full = true;
-    assert_int_equal(try_create(KEY).error, ENOSPC);
-    assert_int_equal(send_call(completion_of(id, 1, 1)).error, ENOSPC);
+    assert_int_equal(try_create(KEY).s3->error, S3_INSUFFICIENT_STORAGE);
+    assert_int_equal(send_call(completion_of(id, 1, 1)).s3->error, S3_INSUFFICIENT_STORAGE);
     assert_int_equal(abort_upload(id), S3_OK);
     assert_no_content_is_left();
 }

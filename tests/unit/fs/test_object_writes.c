@@ -635,14 +635,17 @@ static void a_trash_beyond_the_free_space_stops_replacements(void **state)
     assert_string_equal(keys(), "");
 }
 
-static void a_full_store_takes_only_deletions(void **state)
+static void a_full_store_takes_only_tags_and_deletions(void **state)
 {
     S3__PutObject *call = rig_new_put("g", 1, 10);
 
     (void)state;
     put("d/f", 10);
     memory_map.is_full = true;
-    assert_int_equal(fs_error_of_put(call), ENOSPC);
+    assert_int_equal(rig_s3(S3_CALL(PUT_OBJECT, put_object, call))->error, S3_INSUFFICIENT_STORAGE);
+    memory_map.expects_servers = true;
+    assert_int_equal(rig_s3(S3_CALL(PUT_OBJECT, put_object, call))->error, S3_SERVICE_UNAVAILABLE);
+    assert_int_equal(set("d/f", S3__ATTRIBUTE__OBJECT_TAGS, with_metadata(rig_new_put("f", 0, 0))->object), S3_OK);
     delete_key("d/f");
     assert_string_equal(keys(), "");
 }
@@ -758,7 +761,7 @@ int main(void)
         TEST(the_quota_counts_a_replacement_once),
         TEST(empty_objects_meet_the_limit_on_metadata),
         TEST(a_trash_beyond_the_free_space_stops_replacements),
-        TEST(a_full_store_takes_only_deletions),
+        TEST(a_full_store_takes_only_tags_and_deletions),
         TEST(a_put_waits_for_a_lease_on_its_directory),
         TEST(deletions_before_an_exclusive_lease_count),
         TEST(a_stranger_recalls_a_lease_only_for_a_public_object),
