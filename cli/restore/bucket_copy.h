@@ -12,6 +12,7 @@ struct bucket_copy {
     struct saved_map *catalog, *rows; /* the first partition, and that of the source */
     S3__Bucket *source, *target;      /* each has its entry */
     bool lacks_target;                /* a dry run has not created it */
+    bool is_created;                  /* by this run, under a name that was free; or a dry run would do so */
     const char *collection;           /* -collection, where "" is the base; NULL: the target chooses by the class */
 };
 

@@ -27,9 +27,13 @@ static S3__Bucket settings_of(const struct bucket_copy *b)
 {
     S3__Bucket settings = *b->source;
 
+    settings.binding = NULL;
     settings.may_lack_names = false;
     settings.n_other_collections = settings.n_earlier_policies = 0;
+    if (b->source->binding != NULL && settings.acl_bucket == 0) /* its files have ACLs for the saved id */
+        settings.acl_bucket = b->source->entry->id;
     if (bucket_copy_renames(b)) {
+        settings.acl_bucket = 0;
         settings.acl = S3__ACL__PRIVATE;
         settings.public_get = false;
         settings.policy = (char *)protobuf_c_empty_string;
@@ -243,6 +247,7 @@ static int create(const struct creation *c)
         rc = call(c, c->settings->entry, S3_CALL(CREATE_BUCKET, create_bucket, c->settings), &result);
         if (rc == 0 && result->existed && !had_entry)
             rc = apply_settings(c, &result);
+        c->copy->is_created = rc == 0 && !had_entry;
         if (rc == 0)
             return take_target(c, result);
         if (rc == S3_NO_SUCH_BUCKET) /* the entry is that of a deleted bucket */
@@ -258,6 +263,8 @@ static void warn_if_settings_differ(const struct creation *c)
     struct arena *a = &c->worker->arena;
 
     c->settings->entry = c->copy->target->entry;
+    c->settings->binding = c->copy->target->binding;
+    c->settings->acl_bucket = c->copy->target->acl_bucket;
     c->settings->other_collections = c->copy->target->other_collections;
     c->settings->n_other_collections = c->copy->target->n_other_collections;
     c->settings->earlier_policies = c->copy->target->earlier_policies;
@@ -266,6 +273,12 @@ static void warn_if_settings_differ(const struct creation *c)
     struct bytes present = arena_pack(a, &c->copy->target->base);
     if (!a->failed && !bytes_eq(saved, present))
         printf("the bucket '%s' keeps its settings, which differ from those in the backup\n", c->copy->to.bucket);
+}
+
+/* A file bucket that was never deleted can only lack objects, which are files.  One with a new id may be an earlier run's. */
+static bool takes_no_objects(const struct bucket_copy *b)
+{
+    return b->target->binding != NULL && (b->source->binding == NULL || b->target->entry->id == b->source->entry->id);
 }
 
 static int reject_files(struct worker *w, const S3__Bucket *bucket)
@@ -292,7 +305,7 @@ int bucket_copy_open_target(struct worker *w, struct bucket_copy *b)
         rc = call(&c, entry, S3_CALL(GET_BUCKET, get_bucket, &empty), &result);
     if (rc == 0) {
         rc = take_target(&c, result);
-        if (rc == 0 && b->target->binding != NULL)
+        if (rc == 0 && takes_no_objects(b))
             return reject_files(w, b->target);
         if (rc == 0 && b->from.key[0] == '\0')
             warn_if_settings_differ(&c);
@@ -306,6 +319,7 @@ int bucket_copy_open_target(struct worker *w, struct bucket_copy *b)
     if (w->run->options->dry_run) {
         b->target = c.settings;
         b->lacks_target = true;
+        b->is_created = true;
         printf("would create the bucket '%s'\n", b->to.bucket);
         return 0;
     }

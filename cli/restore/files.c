@@ -13,6 +13,7 @@
 #include "cli/restore/kinds.h"
 #include "cli/restore/omissions.h"
 #include "cli/restore/quota_plan.h"
+#include "cli/restore/stamp_copy.h"
 #include "needle/array.h"
 #include "needle/check.h"
 #include "needle/err.h"
@@ -35,6 +36,7 @@ struct name {
     uint64_t saved_id; /* first, for order_by_u64() */
     const struct directory *parent;
     char *text;
+    struct stamp_state state; /* that the inode is to have; in the arena of the worker that restores it */
 
     /* What has the name now. */
     uint64_t present_id; /* 0: nothing */
@@ -107,7 +109,27 @@ static const char *check(const char *address, const struct tool_options *o)
 
 static struct place place_of(const struct name *n)
 {
-    return (struct place){.directory = n->parent->id, .name = bytes_str(n->text), .is_free = n->present_id == 0};
+    return (struct place){.directory = n->parent->id, .name = bytes_str(n->text), .is_free = n->present_id == 0, .state = n->state};
+}
+
+/* For all selected names of one inode.  An ACL belongs to a name, so a copy has none in another place. */
+static int plan_state(struct worker *w, const struct tree_restore *t, const Fs__InodeRow *saved, struct name *names, size_t count)
+{
+    size_t kept = strcmp(t->from.name, t->to.name) == 0 && strcmp(t->from.path, t->to.path) == 0 ? count : 0;
+
+    if (!t->copy.keeps_stamps)
+        return 0;
+    struct saved_name *places = arena_array(&w->arena, count, sizeof *places);
+
+    if (places == NULL)
+        return DFS_ENOMEM;
+    for (size_t i = 0; i < kept; i++)
+        places[i] = (struct saved_name){.directory = names[i].parent->saved_id, .text = names[i].text};
+    int rc = stamp_copy_plan(w, &t->copy, saved, places, kept, &names[0].state);
+
+    for (size_t i = 1; i < count; i++)
+        names[i].state = names[0].state;
+    return rc;
 }
 
 /* Makes it the worker's present item.  *out is NULL if the name is free, and otherwise valid until the next call. */
@@ -160,9 +182,21 @@ static bool is_readable(struct worker *w, const struct tree_restore *t, const Fs
     return true;
 }
 
+static int compare_metadata(struct worker *w, const struct tree_restore *t, const Fs__InodeRow *saved, struct name *n)
+{
+    struct stamp_state present;
+    int rc = inode_has_saved_xattrs(w, &t->copy, saved->inode, n->present_id, &n->is_same);
+
+    if (rc != 0 || !n->is_same || !t->copy.keeps_stamps || !S_ISREG(saved->inode->mode))
+        return rc;
+    rc = stamp_copy_read(w, &t->copy, n->present_id, &present);
+    n->is_same = rc == 0 && stamp_copy_is_same(w, saved, n->state, present);
+    return rc;
+}
+
 /* A program can change a file and set its mtime back, and a lost volume changes no metadata.  So -overwrite spares a file only if
  * it is certain to be the same.  What a clone has was written by an earlier run from the same source. */
-static int examine(struct worker *w, const struct tree_restore *t, const Fs__Inode *saved, struct name *n)
+static int examine(struct worker *w, const struct tree_restore *t, const Fs__InodeRow *saved, struct name *n)
 {
     Fs__Inode *present;
     int rc = look_up(w, t, n, &present);
@@ -173,11 +207,11 @@ static int examine(struct worker *w, const struct tree_restore *t, const Fs__Ino
     n->is_directory = S_ISDIR(present->mode);
     n->present_bytes = present->live_bytes;
     n->present_links = present->links;
-    if (!looks_the_same(saved, present))
+    if (!looks_the_same(saved->inode, present))
         return 0;
     if (!w->run->options->overwrite || w->run->is_clone)
-        return inode_has_saved_xattrs(w, &t->copy, saved, n->present_id, &n->is_same);
-    n->is_same = is_unchanged(saved, present) && is_readable(w, t, saved);
+        return compare_metadata(w, t, saved, n);
+    n->is_same = is_unchanged(saved->inode, present) && is_readable(w, t, saved->inode);
     return 0;
 }
 
@@ -280,18 +314,18 @@ static int restore_file(struct worker *w, struct tree_restore *t, const Fs__Inod
 {
     bool has_failed = false;
     uint64_t id = 0;
+    int rc = plan_state(w, t, saved, names, count);
 
-    for (size_t i = 0; i < count; i++) {
-        int rc = examine(w, t, saved->inode, &names[i]);
-
-        if (rc != 0)
-            return rc;
+    for (size_t i = 0; i < count && rc == 0; i++) {
+        rc = examine(w, t, saved, &names[i]);
         if (names[i].is_same)
             id = names[i].present_id;
     }
+    if (rc != 0)
+        return rc;
     const struct quota_need need = need_of(w, saved->inode, names, count, id != 0);
-    int rc = quota_plan_reserve(w, &t->copy, &t->quotas, need);
 
+    rc = quota_plan_reserve(w, &t->copy, &t->quotas, need);
     if (rc == EDQUOT)
         return postpone_or_stop(w, t, names, count);
     if (rc != 0)
@@ -369,6 +403,29 @@ static int reuse_directory(struct worker *w, const struct tree_restore *t, const
         rc = directory_adopt(w, &t->copy, saved, d->id);
     if (rc == 0 && d->is_selected)
         rc = remove_temporary_names(w, &t->copy, (struct place){.directory = d->id, .name = BYTES_LIT("")});
+    return rc;
+}
+
+/* The key of a directory that exists is restored like an object: if it is missing, or with -overwrite if it differs. */
+static int restore_key(struct worker *w, const struct tree_restore *t, const Fs__InodeRow *saved, const struct name *n,
+                       Fs__Inode *directory)
+{
+    const struct tool_options *o = w->run->options;
+    struct stamp_state present;
+    int rc = stamp_copy_read(w, &t->copy, directory->id, &present);
+
+    if (rc != 0 || (!o->overwrite && stamp_copy_is_same(w, saved, n->state, present)))
+        return rc;
+    if (!present.is_implicit && !o->overwrite) {
+        printf("%s keeps an S3 key that differs from the backup; -overwrite restores it\n", w->name);
+        return 0;
+    }
+    if (!o->dry_run && present.is_implicit)
+        rc = directory_copy_key_xattrs(w, &t->copy, saved->inode, directory->id, &directory->xattrs);
+    if (rc == 0 && !o->dry_run)
+        rc = stamp_copy_write(w, &t->copy, saved, n->state, directory->id);
+    if (rc == 0 && present.is_implicit && !n->state.is_implicit)
+        worker_count_restored(w, 0);
     return rc;
 }
 
@@ -480,24 +537,32 @@ static int create_directory(struct worker *w, struct tree_restore *t, const Fs__
     return rc;
 }
 
-static int restore_directory(struct worker *w, struct tree_restore *t, const Fs__InodeRow *saved, const struct name *n,
-                             bool is_selected, const struct directory **out)
+static int restore_directory(struct worker *w, struct tree_restore *t, const Fs__InodeRow *saved, struct name *n, bool is_selected,
+                             const struct directory **out)
 {
     struct directory d = {.saved_id = saved->inode->id, .is_selected = is_selected};
     Fs__Inode *present;
-    int rc = look_up(w, t, n, &present);
+    int rc = 0;
 
+    if (is_selected || strcmp(t->from.path, t->to.path) == 0)
+        rc = plan_state(w, t, saved, n, 1);
+    else /* the backup has no such directory, and so no such key */
+        n->state.is_implicit = t->copy.keeps_stamps;
+    if (rc == 0)
+        rc = look_up(w, t, n, &present);
     if (rc != 0)
         return rc;
     if (present != NULL && !S_ISDIR(present->mode))
         return worker_reject(w, "it is not a directory: rename it, or use -to with a new name");
     if (present != NULL) {
-        const Fs__Inode found = *present;
+        Fs__Inode found = *present;
 
         d.id = found.id;
         d.subvolume = found.subvolume;
         if (found.subvolume == found.id && becomes_subvolume(saved, n, is_selected))
             rc = root_is_unused(w, t, d.id, &d.is_unfinished);
+        if (rc == 0 && is_selected && t->copy.keeps_stamps && found.subvolume != found.id)
+            rc = restore_key(w, t, saved, n, &found);
         if (rc == 0)
             rc = reuse_directory(w, t, saved->inode, &found, &d);
     } else {
@@ -772,6 +837,8 @@ static int restore_root(struct worker *w, struct tree_restore *t, const Fs__Inod
     worker_set_name(w, FS_SCHEME "%s", t->to.name);
     d.is_new = t->copy.target.id == 0;
     d.id = d.is_new ? 0 : FS_ROOT_ID;
+    if (rc == 0 && !d.is_new)
+        rc = stamp_copy_prepare(w, &t->copy);
     if (rc == 0 && d.is_selected && !d.is_new && !d.is_unfinished)
         rc = root_is_unused(w, t, FS_ROOT_ID, &d.is_unfinished);
     if (rc == 0 && !d.is_new)

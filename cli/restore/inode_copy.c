@@ -7,7 +7,9 @@
 #include <stdlib.h>
 #include <sys/stat.h>
 
+#include "cli/restore/stamp_copy.h"
 #include "gateway/fs/base/id_source.h"
+#include "gateway/fs/store/xattr_rows.h"
 #include "gateway/service/outcome.h"
 #include "needle/check.h"
 #include "needle/crc.h"
@@ -206,6 +208,24 @@ int directory_remove_other_xattrs(struct worker *w, const struct tree_copy *t, c
     for (struct bytes name; rc == 0 && bytes_split(&names, '\0', &name);)
         rc = remove_unless_saved(&p, name);
     return rc;
+}
+
+int directory_copy_key_xattrs(struct worker *w, const struct tree_copy *t, const Fs__Inode *saved, uint64_t id, uint32_t *xattrs)
+{
+    static const char *const names[] = {FS_S3_HEADERS_XATTR, FS_S3_TAGS_XATTR};
+    struct inode_pair p = {.worker = w, .tree = t, .saved = saved, .id = id};
+    int rc = 0;
+
+    for (size_t i = 0; i < ARRAY_LEN(names) && (rc == 0 || rc == DFS_ENOTFOUND); i++) {
+        struct row_key k;
+        struct saved_row row = {.key = row_of_key(&k, FS_ROW_XATTR, saved->id, bytes_str(names[i]))};
+
+        rc = saved_map_get(t->source.rows, row.key, &w->arena, &row.value);
+        if (rc == 0)
+            rc = copy_xattr(&p, &w->arena, row);
+        *xattrs += rc == 0;
+    }
+    return rc == DFS_ENOTFOUND ? 0 : rc;
 }
 
 int directory_is_unfinished(struct worker *w, const struct tree_copy *t, uint64_t id, bool *out)
@@ -484,8 +504,10 @@ bool is_temporary_name(struct bytes name)
 static void try_to_unlink(struct worker *w, const struct tree_copy *t, uint64_t directory, ProtobufCBinaryData name, uint32_t mode)
 {
     Fs__Unlink *unlink = FS_MESSAGE(Unlink, unlink, .directory = directory, .name = name, .is_directory = S_ISDIR(mode));
+    Fs__Call *call = FS_CALL(UNLINK, unlink, unlink);
 
-    (void)fs_admin_call(&w->cluster, &t->target, FS_CALL(UNLINK, unlink, unlink), NULL);
+    call->ignores_quotas = true; /* so an implicit directory stays one */
+    (void)fs_admin_call(&w->cluster, &t->target, call, NULL);
 }
 
 int remove_temporary_names(struct worker *w, const struct tree_copy *t, struct place at)
@@ -555,6 +577,8 @@ int inode_copy(struct worker *w, const struct tree_copy *t, const Fs__InodeRow *
     p.id = result->inodes[0]->id;
     snprintf(p.collection, sizeof p.collection, "%s", t->collection != NULL ? t->collection : result->collection);
     rc = fill_inode(&p, saved->content);
+    if (rc == 0 && (to.state.stamp.n != 0 || to.state.is_implicit))
+        rc = stamp_copy_write(w, t, saved, to.state, p.id);
     if (rc == 0 && !is_in_place)
         rc = rename_into_place(w, t, create->name, to, w->run->options->overwrite && !S_ISDIR(create->mode));
     if (rc == 0)

@@ -10,13 +10,21 @@ struct tree_copy {
     struct saved_tree source;
     Fs__Entry target;
     const char *collection; /* for all needles, in its normal form; NULL: those that the target names */
+    bool keeps_stamps;      /* see stamp_copy.h */
+};
+
+/* What S3 has said about an inode, as in net/pb/stamps.proto.  Zeroed, it is that of a new one. */
+struct stamp_state {
+    struct bytes stamp;
+    bool is_implicit;
 };
 
 /* A name in a directory of the target.  The directory is 0 if a dry run has not created it. */
 struct place {
     uint64_t directory;
     struct bytes name;
-    bool is_free; /* as far as the run knows */
+    bool is_free;             /* as far as the run knows */
+    struct stamp_state state; /* for a new inode */
 };
 
 /* Calls the target, which ignores its quotas; see quota_plan.h.  `expected` is an errno that is returned without a cause, or 0. The
@@ -38,6 +46,8 @@ int inode_has_saved_xattrs(struct worker *w, const struct tree_copy *t, const Fs
 int directory_adopt(struct worker *w, const struct tree_copy *t, const Fs__Inode *saved, uint64_t id);
 /* Gives it the saved attributes, and removes the xattrs that the saved one lacks, ACLs included, but not the mark. */
 int directory_remove_other_xattrs(struct worker *w, const struct tree_copy *t, const Fs__Inode *saved, uint64_t id);
+/* Gives an implicit one the headers and tags of the saved one's key, and adds their number to *xattrs. */
+int directory_copy_key_xattrs(struct worker *w, const struct tree_copy *t, const Fs__Inode *saved, uint64_t id, uint32_t *xattrs);
 /* Whether a restore has marked it, and has yet to finish it. */
 int directory_is_unfinished(struct worker *w, const struct tree_copy *t, uint64_t id, bool *out);
 /* Sets its times again, which its new entries have changed, and removes the mark. */

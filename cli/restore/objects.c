@@ -4,6 +4,7 @@
 #include <stdio.h>
 
 #include "cli/restore/bucket_copy.h"
+#include "cli/restore/file_bucket.h"
 #include "cli/restore/kinds.h"
 #include "cli/restore/listing.h"
 #include "gateway/s3/store/rows.h"
@@ -126,6 +127,11 @@ static int open_bucket(struct worker *w, struct bucket_copy *b)
     return rc;
 }
 
+static bool restores_bucket_itself(const struct worker *w, const struct bucket_copy *b)
+{
+    return !w->run->options->lists_backup && b->from.key[0] == '\0' && b->to.key[0] == '\0' && !bucket_copy_renames(b);
+}
+
 /* Call close_source() in any case.  A listing takes every key as a prefix, as `dfs ls` does. */
 static int open_source(struct worker *w, struct selection *s)
 {
@@ -135,6 +141,8 @@ static int open_source(struct worker *w, struct selection *s)
     if (w->run->options->lists_backup)
         b->from.is_prefix = true;
     int rc = open_bucket(w, b);
+    if (rc == 0 && b->source->binding != NULL && restores_bucket_itself(w, b))
+        return 0;
     if (rc == 0 && b->source->binding != NULL)
         return worker_reject(w, "this bucket served the files of a file system: use fs://%s/KEY instead", b->source->binding->name);
     if (rc == 0)
@@ -345,6 +353,11 @@ static int restore(struct worker *w)
     int rc = open_source(w, &s);
     bool is_deleted = !s.copy.from.is_prefix && s.objects.key[0] == '\0';
 
+    if (rc == 0 && s.copy.source->binding != NULL) {
+        rc = file_bucket_restore(w, &s.copy);
+        close_source(&s);
+        return rc;
+    }
     if (rc == 0)
         rc = bucket_copy_open_target(w, &s.copy);
     if (rc == 0) {

@@ -133,6 +133,12 @@ def an_undo_publishes_no_other_name(c):
 def the_backup_is_restored(c):
     with upgraded(c, FACTS['Point']) as s:
         c.equal('both buckets publish', [s.public('site'), s.public('also')], [PUBLIC, PUBLIC])
+    with upgraded(c) as s:
+        s.must('s3', 'bucket', 'further', '-fs=team/web')
+        s.s3.delete_many('site', FACTS['Keys']).must()
+        for options in [], ['-to=fs://team/web/copy']:
+            s.must('restore', str(s.g.mirror.path), 'fs://team/web', *options)
+        c.equal('a partial restore', [s.public(x) for x in ('site', 'also', 'further')], [PUBLIC, PUBLIC, set()])
 
 
 o = arguments(__doc__)

@@ -29,6 +29,10 @@ static S3__Object stamp_of(const S3__Object *object)
         stamp.parts = object->parts;
         if (object->checksum != NULL && checksum_is_whole(object->checksum))
             stamp.checksum = object->checksum;
+    } else { /* a restore has set them, for derive_etag() */
+        stamp.born = object->born;
+        stamp.body = object->body;
+        stamp.version = object->version;
     }
     stamp.owner = object->owner;
     stamp.storage_class = object->storage_class;
@@ -221,7 +225,8 @@ int object_write_attributes(struct object_txn *o, struct fs_node *n, const S3__O
 
 /* ---- objects ---- */
 
-/* The key of a directory has no content, and so the MD5 of no bytes. */
+/* The key of a directory has no content, and so the MD5 of no bytes.  A restored file has the ETag of the saved one, whose file
+ * system, inode and data version are in its stamp. */
 static bool derive_etag(struct fs_txn *t, const struct fs_node *n, S3__Object *object)
 {
     uint8_t *etag = arena_alloc(&t->arena, MD5_BYTES);
@@ -232,9 +237,11 @@ static bool derive_etag(struct fs_txn *t, const struct fs_node *n, S3__Object *o
         return false;
     md5_init(&md5);
     if (S_ISREG(n->inode->mode)) {
-        be64_put(identity, t->call->file_system);
-        be64_put(identity + 8, n->id);
-        be64_put(identity + 16, n->stored_data_version);
+        bool is_restored = object->body != 0;
+
+        be64_put(identity, is_restored ? object->born : t->call->file_system);
+        be64_put(identity + 8, is_restored ? object->body : n->id);
+        be64_put(identity + 16, is_restored ? object->version : n->stored_data_version);
         md5_update(&md5, bytes_of(identity, sizeof identity));
         object->parts = 1; /* so that no client takes the ETag for the MD5 of the content */
     }
@@ -245,6 +252,9 @@ static bool derive_etag(struct fs_txn *t, const struct fs_node *n, S3__Object *o
 
 static bool complete_stamp(struct object_txn *o, const struct fs_node *n, S3__Object *object)
 {
+    if (object->md5.len == 0 && !derive_etag(o->txn, n, object))
+        return false;
+    object->born = 0;
     object->time_s = n->inode->mtime_s < 0 ? 0 : min_u64((uint64_t)n->inode->mtime_s, LAST_DATE_S);
     if (object->owner[0] == '\0')
         object->owner = o->call->owner;
@@ -255,7 +265,7 @@ static bool complete_stamp(struct object_txn *o, const struct fs_node *n, S3__Ob
         object->body = n->id;
         object->has_links = object_has_links(n);
     }
-    return object->md5.len != 0 || derive_etag(o->txn, n, object);
+    return true;
 }
 
 S3__Object *object_describe(struct object_txn *o, const struct fs_node *n)

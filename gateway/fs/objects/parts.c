@@ -5,8 +5,6 @@
 #include "gateway/fs/store/quotas.h"
 #include "gateway/s3/base/parts.h"
 
-#define SUMMARY_COST 128u /* with its entry in the list */
-
 /* ---- reading ---- */
 
 int part_read_summary(struct fs_txn *t, uint64_t content, uint32_t number, S3__Part **out)
@@ -120,7 +118,7 @@ int part_drop(struct fs_txn *t, struct fs_upload *u, uint32_t number, const Fs__
     if (rc != 0)
         return rc;
     map_delete(t->rows.map, fs_part_key(&k, u->name.id, FS_PART_SUMMARY, number));
-    return subtract_cost(u, SUMMARY_COST);
+    return subtract_cost(u, FS_PART_SUMMARY_COST);
 }
 
 int part_append(struct fs_txn *t, struct fs_upload *u, uint32_t number, const Fs__PartExtents *part)
@@ -192,7 +190,7 @@ int part_store(struct fs_txn *t, struct fs_upload *u, const S3__Part *part)
     if (rc != 0)
         return rc;
     u->row->bytes += part->size;
-    node.row->content_cost += SUMMARY_COST + part->n_chunks * FS_EXTENT_COST;
+    node.row->content_cost += FS_PART_SUMMARY_COST + part->n_chunks * FS_EXTENT_COST;
     summary.number = part->number;
     summary.size = part->size;
     summary.md5 = part->md5;

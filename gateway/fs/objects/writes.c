@@ -265,6 +265,9 @@ static int copy_onto_itself(struct object_txn *o, const S3__PutObject *put)
     put->object->md5 = stamp->md5;
     put->object->parts = stamp->parts;
     put->object->checksum = stamp->checksum;
+    put->object->born = stamp->born;
+    put->object->body = stamp->body;
+    put->object->version = stamp->version;
     return store_metadata(o, &name, put->object);
 }
 

@@ -6,7 +6,8 @@
 #include "gateway/fs/store/txn.h"
 #include "gateway/fs/store/upload_rows.h"
 
-#define FS_UPLOAD_IDLE_DAYS 7u /* after which an upload is aborted, if it has got no part */
+#define FS_UPLOAD_IDLE_DAYS  7u   /* after which an upload is aborted, if it has got no part */
+#define FS_PART_SUMMARY_COST 128u /* the bytes of metadata of a part's summary, with its entry in the list */
 
 struct fs_upload {
     struct fs_upload_name name;

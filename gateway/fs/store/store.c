@@ -20,6 +20,7 @@
 #include "gateway/fs/store/open_uploads.h"
 #include "gateway/fs/store/placement_rows.h"
 #include "gateway/fs/store/squash.h"
+#include "gateway/fs/store/stamps.h"
 #include "gateway/fs/store/subvolumes.h"
 #include "gateway/fs/store/system.h"
 #include "gateway/fs/store/undo.h"
@@ -59,8 +60,15 @@ static int serve_register(struct fs_txn *t)
     return fs_open_files_load(t);
 }
 
+static int serve_get_xattr(struct fs_txn *t)
+{
+    return bytes_eq(fs_bytes(t->call->get_xattr->name), FS_STAMP_XATTR) ? fs_serve_get_stamp(t) : fs_serve_get_xattr(t);
+}
+
 static int serve_set_xattr(struct fs_txn *t)
 {
+    if (bytes_eq(fs_bytes(t->call->set_xattr->name), FS_STAMP_XATTR))
+        return fs_serve_set_stamp(t);
     if (fs_acl_type_of(fs_bytes(t->call->set_xattr->name)) != FS_ACL_NONE)
         return fs_serve_set_acl(t);
     return fs_serve_set_xattr(t);
@@ -105,7 +113,7 @@ static const struct call_type call_types[] = {
     [FS__CALL__OP_MOVE] = {.serve = fs_serve_move, .scope = TREE},
     [FS__CALL__OP_RESIZE] = {.serve = fs_serve_resize, .scope = TREE},
     [FS__CALL__OP_PUNCH] = {.serve = fs_serve_punch, .scope = TREE},
-    [FS__CALL__OP_GET_XATTR] = {.serve = fs_serve_get_xattr, .scope = CLIENT},
+    [FS__CALL__OP_GET_XATTR] = {.serve = serve_get_xattr, .scope = CLIENT},
     [FS__CALL__OP_SET_XATTR] = {.serve = serve_set_xattr, .scope = TREE},
     [FS__CALL__OP_ENABLE_ACLS] = {.serve = fs_serve_enable_acls, .scope = CLIENT},
     [FS__CALL__OP_TEST_LOCK] = {.serve = fs_serve_test_lock, .scope = CLIENT},

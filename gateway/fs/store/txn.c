@@ -461,10 +461,12 @@ static void note_writer(const struct fs_txn *t, struct fs_node *n)
     n->row->writer_since = buffers ? n->inode->version : 0;
 }
 
-/* An undo brings back the keys that a bucket has had, and no others. */
+/* An undo or a restore brings back the keys that a bucket has had, and no others.  Only a restore or a clone ignores quotas. */
 static bool keeps_directories_implicit(const struct fs_txn *t)
 {
-    return t->call == NULL || fs_txn_is_for_bucket(t) || t->call->op_case == FS__CALL__OP_UNDO;
+    if (t->call == NULL || fs_txn_is_for_bucket(t) || t->call->op_case == FS__CALL__OP_UNDO)
+        return true;
+    return t->call->client == 0 && t->call->ignores_quotas;
 }
 
 /* An S3 ACL of release 0.7.0 keeps the version and the ctime that are about to change; see older_acls.h.  The caller may have
@@ -538,12 +540,13 @@ static void store_overwritten_version(const struct fs_txn *t, const struct fs_no
         n->row->overwritten_version = n->inode->version;
 }
 
-/* A restore or a clone writes the xattrs of a new file before its content. */
+/* A restore or a clone writes the xattrs of a new file before its content and its parts. */
 static bool is_copying(const struct fs_txn *t)
 {
     if (t->call == NULL || t->client != 0)
         return false;
-    return t->call->op_case == FS__CALL__OP_COMMIT || t->call->op_case == FS__CALL__OP_RESIZE;
+    return t->call->op_case == FS__CALL__OP_COMMIT || t->call->op_case == FS__CALL__OP_RESIZE ||
+           t->call->op_case == FS__CALL__OP_SET_XATTR;
 }
 
 /* The inode has its new version already, so only the row and its counts are left to change. */

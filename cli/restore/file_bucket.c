@@ -1,0 +1,93 @@
+/* A binding gives the files to everybody who has a right to the bucket.  Other files of the saved name may belong to another
+ * tenant, and so may a bucket that this run has not created, so both are left to the operator. */
+#include "cli/restore/file_bucket.h"
+
+#include <stdio.h>
+
+#include "needle/err.h"
+#include "net/health/advice.h"
+
+/* Returns ENOENT if the cluster does not have the files with these ids, and otherwise as the calls of fs_admin.h do. */
+static int ask_for_files(struct fs_admin *a, const S3__Binding *binding)
+{
+    Fs__Entry *entry = FS_MESSAGE(Entry, entry, .name = binding->name, .id = binding->file_system, .partition = binding->partition);
+    Fs__GetSubvolume *get = FS_MESSAGE(GetSubvolume, get_subvolume, .id = binding->subvolume);
+    const char *slash = strchr(binding->name, '/');
+    bool is_listed = false;
+    Fs__Result *result;
+    int rc = fs_admin_list_entries(a, &result);
+
+    for (size_t i = 0; rc == 0 && i < result->n_file_systems; i++)
+        is_listed |= result->file_systems[i]->id == entry->id && result->file_systems[i]->partition == entry->partition;
+    if (rc == DFS_ENOTFOUND || (rc == 0 && !is_listed))
+        return ENOENT;
+    if (rc == 0)
+        rc = fs_admin_get_file_system(a, entry, &result);
+    if (rc == 0 && (result->file_system->state != FS__STATE__ACTIVE || !result->file_system->has_buckets))
+        return ENOENT;
+    if (rc != 0 || binding->subvolume == 0)
+        return rc;
+    rc = fs_admin_call(a, entry, FS_CALL(GET_SUBVOLUME, get_subvolume, get), &result);
+    if (rc != 0)
+        return rc;
+    const Fs__Subvolume *found = result->n_subvolumes == 1 ? result->subvolumes[0] : NULL;
+
+    return found != NULL && found->state == FS__STATE__ACTIVE && slash != NULL && strcmp(found->name, slash + 1) == 0 ? 0 : ENOENT;
+}
+
+static int find_files(struct worker *w, const S3__Binding *binding, bool *exist)
+{
+    struct worker files;
+    int rc = worker_open(&files, w->run, FS_SERVICE);
+
+    if (rc == 0)
+        rc = ask_for_files(&files.cluster, binding);
+    *exist = rc == 0;
+    if (rc != 0 && rc != ENOENT)
+        rc = worker_fail(w, "cannot look for the files of '%s': %s", binding->name, files.cluster.client.admin.error);
+    worker_close(&files);
+    return rc == ENOENT ? 0 : rc;
+}
+
+static int bind_bucket(struct worker *w, const struct bucket_copy *b)
+{
+    S3__Binding binding = *b->source->binding;
+    S3__BindBucket bind = S3__BIND_BUCKET__INIT;
+
+    binding.bound_ms = max_u64(binding.bound_ms, 1); /* it decides which ACLs of release 0.7.0 apply, and 0 would mean now */
+    bind.binding = &binding;
+    if (w->run->options->dry_run) {
+        printf("would bind it to the files of '%s'\n", binding.name);
+        return 0;
+    }
+    if (holder_call(&w->cluster.client, &w->arena, b->target->entry, S3_CALL(BIND_BUCKET, bind_bucket, &bind), NULL) != 0)
+        return worker_call_failed(w);
+    printf("the bucket '%s' serves the files of '%s' again\n", b->to.bucket, binding.name);
+    return 0;
+}
+
+int file_bucket_restore(struct worker *w, struct bucket_copy *b)
+{
+    const S3__Binding *saved = b->source->binding;
+    bool files_exist = false;
+
+    if (w->run->options->collection[0] != '\0')
+        return worker_reject(w, "this bucket served the files of '%s', so it takes no -collection", saved->name);
+    int rc = find_files(w, saved, &files_exist);
+
+    if (rc == 0 && files_exist && holder_require_files(&w->cluster.client, &w->arena) != 0)
+        rc = worker_call_failed(w);
+    if (rc == 0)
+        rc = bucket_copy_open_target(w, b);
+    if (rc != 0)
+        return rc;
+    if (b->is_created && files_exist)
+        rc = bind_bucket(w, b);
+    else if (b->target->binding == NULL)
+        printf("the bucket '%s' is not bound, because %s; to let it serve the present files of '%s', run: %s\n", b->to.bucket,
+               files_exist ? "it existed already" : "the files that it served are gone", saved->name,
+               advice_command("dfs s3 bucket %s -fs %s", b->to.bucket, saved->name).text);
+    if (rc == 0)
+        printf("its objects are files: restore them with the address fs://%s\n", saved->name);
+    return rc;
+}

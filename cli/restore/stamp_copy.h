@@ -1,0 +1,28 @@
+/* Gives the copy of an inode what makes it the same object of a bucket: its stamp and its parts, or for a directory whether it is a
+ * key.  gateway/fs/objects/DESIGN.md explains those.  The functions block, and fail as run.h describes; any thread. */
+#ifndef DFS_CLI_RESTORE_STAMP_COPY_H
+#define DFS_CLI_RESTORE_STAMP_COPY_H
+
+#include "cli/restore/inode_copy.h"
+
+/* A name in the backup. */
+struct saved_name {
+    uint64_t directory;
+    const char *text;
+};
+
+/* Sets t->keeps_stamps for a target that exists, and lets that have buckets if the source has had some.  It says if a gateway of an
+ * earlier release prevents that. */
+int stamp_copy_prepare(struct worker *w, struct tree_copy *t);
+/* What the copy of the saved inode is to have, in the worker's arena.  It has ACLs only for `names`, which are those that the copy
+ * gets in their saved places. */
+int stamp_copy_plan(struct worker *w, const struct tree_copy *t, const Fs__InodeRow *saved, const struct saved_name *names,
+                    size_t count, struct stamp_state *out);
+/* Reads that of an inode of the target, into the worker's arena. */
+int stamp_copy_read(struct worker *w, const struct tree_copy *t, uint64_t id, struct stamp_state *out);
+/* Whether S3 sees `present` as the saved inode, or as its planned copy. */
+bool stamp_copy_is_same(struct worker *w, const Fs__InodeRow *saved, struct stamp_state planned, struct stamp_state present);
+/* Gives it to an inode of the target.  A file is new, has all its content, and also gets the saved parts. */
+int stamp_copy_write(struct worker *w, const struct tree_copy *t, const Fs__InodeRow *saved, struct stamp_state state, uint64_t id);
+
+#endif

@@ -1,0 +1,245 @@
+#!/usr/bin/env python3
+"""A file bucket is filled by seeded requests and by a mount, saved, changed, and restored in each way.  Then everything that S3 and a
+mount can see is compared with what was saved.
+It cannot be simulated, because only a kernel's mount shows all attributes and xattrs.
+tier: gate"""
+import contextlib
+import json
+import os
+import pathlib
+import random
+import shutil
+import sys
+
+sys.path.insert(1, os.path.dirname(sys.path[0]))
+from kit.backup.parts import PartSource
+from kit.checks import Checks, arguments, run_cases, seed_of
+from kit.fs import trees
+from kit.fs.mounts import Mount, isolate
+from kit.fs.servers import FsGateway
+from kit.s3.client import MIB, checksum_of, document, tagging
+from kit.s3.file_buckets import FileBucketServer
+from kit.s3.servers import S3Gateway
+from kit.wait import eventually
+
+o = arguments(__doc__)
+checks = Checks()
+isolate(checks)
+rng = random.Random(seed_of('restores of file buckets'))
+DIRECTORIES = '', 'a/', 'a/b/', 'c/', 'c/d/e/'
+PUBLIC = {'x-amz-acl': 'public-read'}
+NOT_OF_THE_OBJECT = 'date', 'x-amz-request-id', 'x-amz-id-2', 'connection', 'vary'
+POLICY = {'Version': '2012-10-17',
+          'Statement': [{'Effect': 'Allow', 'Principal': '*', 'Action': 's3:GetObject', 'Resource': 'arn:aws:s3:::site/open/*'}]}
+CORS = document('CORSConfiguration', {'CORSRule': {'AllowedOrigin': 'https://www.example.com', 'AllowedMethod': 'GET'}})
+
+
+# ---- changes ----
+
+def any_key():
+    return rng.choice(DIRECTORIES) + rng.choice(['index.html', 'x.css', 'y'])
+
+
+def any_headers():
+    choices = [PUBLIC, {'content-type': 'text/x-odd'}, {'x-amz-meta-color': 'red'}, {'x-amz-tagging': 'team=web'},
+               {'x-amz-storage-class': 'STANDARD_IA'}]
+    return {name: value for choice in choices if rng.random() < 0.5 for name, value in choice.items()}
+
+
+def change_by_s3():
+    key, body = any_key(), rng.randbytes(rng.choice([0, 100, 20000]))
+    change = rng.choice(['put', 'put', 'put', 'directory', 'delete', 'acl', 'tags'])
+    if change == 'put':
+        s3.put('site', key, body, {**any_headers(), 'x-amz-checksum-sha256': checksum_of('sha256', body)}).must()
+    elif change == 'directory':
+        s3.put('site', rng.choice(DIRECTORIES[1:]), b'', any_headers()).must()
+    elif change == 'delete':
+        s3.delete('site', rng.choice([key, rng.choice(DIRECTORIES[1:])])).must()
+    elif change == 'acl':
+        s3.put('site', key, b'', {'x-amz-acl': rng.choice(['private', 'public-read'])}, acl='')
+    else:
+        s3.put('site', key, tagging({'n': str(rng.randrange(100))}), tagging='')
+
+
+def change_by_mount():
+    path, other = web() / any_key(), web() / any_key()
+    changes = [lambda: path.write_bytes(rng.randbytes(9000)), lambda: path.chmod(0o640), lambda: os.link(path, other),
+               lambda: path.rename(other), lambda: os.setxattr(path, 'user.note', b'x')]
+    with contextlib.suppress(FileNotFoundError, FileExistsError):
+        rng.choice(changes)()
+
+
+def change(steps):
+    for _ in range(steps):
+        rng.choice([change_by_s3, change_by_s3, change_by_mount])()
+
+
+def fill():
+    """Beside the seeded changes, it has one object of each kind."""
+    change(40)
+    s3.put('site', 'implicit/deep/public', b'page', PUBLIC).must()
+    s3.put('site', 'uploaded/', b'', {**PUBLIC, 'x-amz-meta-kind': 'folder', 'x-amz-tagging': 'a=b'}).must()
+    s3.put('site', 'uploaded/file', b'x').must()
+    s3.put_multipart('site', 'parts/two', [rng.randbytes(5 * MIB), b'end'], PUBLIC)
+    s3.put_multipart('site', 'parts/empty', [b''], {'content-type': 'text/x-empty'})
+    (web() / 'mounted').mkdir()
+    (web() / 'mounted/page.html').write_text('written')
+    s3.put('site', 'mounted/page.html', b'', PUBLIC, acl='').must()
+
+
+def delete_all():
+    s3.delete_many('site', s3.keys('site')).must()
+
+
+# ---- what can be seen ----
+
+def web():
+    return pathlib.Path(mount.path) / 'web'
+
+
+def objects_of(client, bucket, prefix=''):
+    """{key without the prefix: {field: value}}."""
+    found = {}
+    with client.with_key(None) as anybody:
+        for key in client.keys(bucket, prefix):
+            got = client.get(bucket, key, {'x-amz-checksum-mode': 'ENABLED'}).must()
+            found[key[len(prefix):]] = {
+                **{name: value for name, value in got.headers.items() if name not in NOT_OF_THE_OBJECT},
+                'content': checksum_of('sha256', got.body), 'anonymous': anybody.get(bucket, key).status,
+                'acl': client.get(bucket, key, acl='').must().body, 'tags': client.get(bucket, key, tagging='').must().body,
+                'attributes': client.get(bucket, key, {'x-amz-object-attributes': 'ETag,Checksum,ObjectParts'}, attributes='').must().body,
+                'first part': client.head(bucket, key, partNumber=1).headers.get('content-range')}
+    return found
+
+
+def differences(got, want):
+    return trees.differences(got, want, ()) + trees.differences(want, got, ())
+
+
+def is_as_saved(c, what):
+    c.equal(f'{what}: by S3', differences(objects_of(s3, 'site'), saved_objects), [])
+    eventually(lambda: not trees.differences(web(), saved_files), 5)  # the kernel caches attributes for a second
+    c.equal(f'{what}: on the mount', trees.differences(web(), saved_files), [])
+
+
+def settings():
+    return [s3.get('site', **{what: ''}).body for what in ('policy', 'cors', 'tagging')]
+
+
+def delete_bucket():
+    server.must('s3', 'bucket', 'site', '-fs=none')
+    s3.delete('site').must()
+    server.must('purge', 's3://site')
+
+
+# ---- the ways ----
+
+def a_whole_cluster(c):
+    with backup.restored() as r, FsGateway(o.dfs, r.masters).up() as files, S3Gateway(o.dfs, r.masters).up() as gateway:
+        with gateway.client() as client, Mount(files, 'team') as restored:
+            c.equal('by S3', differences(objects_of(client, 'site'), saved_objects), [])
+            c.equal('on the mount', trees.differences(restored / 'web', saved_files), [])
+
+
+def everything_after_a_recursive_delete(c):
+    change(15)
+    delete_all()
+    backup.must_restore('fs://team/web')
+    c.equal('by S3', differences(objects_of(s3, 'site'), saved_objects), [])
+    text = backup.must_restore('fs://team/web')
+    c.ok('a second run finds nothing to do', text.startswith('restored 0 files'), text)
+    s3.copy('site', 'mounted/page.html', 'site', 'mounted/page.html', {'x-amz-metadata-directive': 'REPLACE'}).must()
+    saved_etag = saved_objects['mounted/page.html']['etag']
+    c.equal('new metadata leaves the ETag', s3.head('site', 'mounted/page.html').headers['etag'], saved_etag)
+    (web() / 'mounted/page.html').write_text('changed')
+    c.ok('new content does not', s3.head('site', 'mounted/page.html').headers['etag'] != saved_etag)
+
+
+def what_differs_with_overwrite(c):
+    change(25)
+    (web() / 'implicit/deep').chmod(0o700)
+    for key in sorted(set(s3.keys('site')) - saved_objects.keys(), reverse=True):  # a restore deletes nothing
+        if key != 'implicit/deep/':
+            s3.delete('site', key).must()
+    backup.must_restore('fs://team/web', '-overwrite')
+    is_as_saved(c, 'after -overwrite')
+
+
+def single_keys(c):
+    for key in 'implicit/deep/public', 'uploaded/':
+        s3.delete('site', key).must()
+    for path in 'implicit/deep/public', 'uploaded':
+        backup.must_restore('fs://team/web/' + path)
+    c.equal('by S3', differences(objects_of(s3, 'site'), saved_objects), [])
+    s3.put('site', 'implicit/deep/public', b'', {'x-amz-acl': 'private'}, acl='').must()
+    status, text = backup.restore('fs://team/web/implicit')
+    is_private = anybody.get('site', 'implicit/deep/public').status == 403
+    c.ok('an object that was made private differs, and stays so', status == 1 and is_private, text)
+    backup.must_restore('fs://team/web', '-overwrite')
+
+
+def another_place(c):
+    private = {key: {**fields, 'anonymous': 403, 'acl': None} for key, fields in saved_objects.items()}
+    backup.must_restore('fs://team/web', '-to=fs://other/web')
+    server.must('s3', 'bucket', 'other', '-fs=other/web')
+    backup.must_restore('fs://team/web', '-to=fs://team/web/new/copy')
+    for bucket, prefix in ('other', ''), ('site', 'new/copy/'):
+        copies = objects_of(s3, bucket, prefix)
+        copies.pop('', None)
+        c.equal(f'{bucket} has no public ACL', [key for key, fields in copies.items() if b'AllUsers' in fields['acl']], [])
+        c.equal(f'{bucket} has all else', differences({key: {**fields, 'acl': None} for key, fields in copies.items()}, private), [])
+    c.equal('on the mount', trees.differences(web() / 'new/copy', saved_files), [])
+    c.ok('the new parent is no key', 'new/' not in s3.keys('site'))
+    shutil.rmtree(web() / 'new')
+    backup.must_restore('fs://team/web', '-overwrite')
+
+
+def a_deleted_bucket(c):
+    backup.fails(c, 1, 'fs://team/web', 's3://site')
+    delete_bucket()
+    c.ok('a dry run', 'would bind' in backup.must_restore('s3://site', '-dryRun') and s3.head('site').status == 404)
+    backup.must_restore('s3://site')
+    backup.must_restore('s3://site')
+    c.ok('its settings', eventually(lambda: settings() == saved_settings))
+    c.ok('its rights', eventually(lambda: [reader.get('site', 'uploaded/file').status, reader.put('site', 'x').status] == [200, 403]))
+    is_as_saved(c, 'it serves its files again')
+
+
+def a_bucket_of_somebody_else_is_not_bound(c):
+    delete_bucket()
+    with server.client(server.new_key('stranger', '-create')) as stranger:
+        stranger.create_bucket('site')
+        text = backup.must_restore('s3://site')
+        c.ok('it stays empty', 'is not bound' in text and stranger.keys('site') == [], text)
+        stranger.delete('site').must()
+
+
+def a_deleted_bucket_whose_files_are_gone(c):
+    server.must('fs', 'rm', 'team/web', '-force')
+    server.must('fs', 'create', 'team/web')
+    c.ok('the new subvolume', eventually(lambda: os.listdir(web()) == []))
+    backup.must_restore('fs://team/web')
+    text = backup.must_restore('s3://site')
+    c.ok('its settings', eventually(lambda: settings() == saved_settings))
+    c.equal('it does not serve other files of that name', s3.keys('site'), [])
+    command = next(line for line in text.splitlines() if 'is not bound' in line).rpartition(': ')[2].split()
+    server.must(*command[1:])
+    eventually(lambda: s3.keys('site'))
+    is_as_saved(c, 'after the printed command')
+    c.equal('the checks', [server.command(service, 'check')[0] for service in ('s3', 'fs')], [0, 0])
+
+
+with FileBucketServer(o.dfs).up() as server, PartSource(o.dfs, server.masters, 'plain') as backup:
+    server.must('fs', 'create', 'team')
+    server.must('fs', 'create', 'team/web')
+    server.must('s3', 'bucket', 'site', '-fs=team/web')
+    s3, anybody, reader = server.client(), server.client(None), server.client(server.new_key('reader', site='read'))
+    for what, body in ('policy', json.dumps(POLICY).encode()), ('cors', CORS), ('tagging', tagging({'cost': 'web'})):
+        s3.put('site', '', body, **{what: ''}).must()
+    with Mount(server, 'team') as mount:
+        fill()
+        saved_objects, saved_files, saved_settings = objects_of(s3, 'site'), trees.describe(web()), settings()
+        backup.take()
+        run_cases(checks, [a_whole_cluster, everything_after_a_recursive_delete, what_differs_with_overwrite, single_keys, another_place,
+                           a_deleted_bucket, a_bucket_of_somebody_else_is_not_bound, a_deleted_bucket_whose_files_are_gone])
+checks.done()
