@@ -22,7 +22,6 @@ PLANS = {
     'follower_cannot_call_masters': Plan('port', 'out master', nodes='3', leads='0', holds='s3', off='never'),
     'replica_set_cannot_be_saved': Plan('descriptors', nodes='5', leads='0', off='10'),
     'node_opens_no_connection': Plan('port', 'out all', nodes='3', leads='0', off='never'),
-    'relay_beside_a_stopped_loop': Plan('thread', 'dfs-fs', nodes='3', leads='0', holds='fs', off='never'),
     'drawn': CHOSEN}
 
 

@@ -13,6 +13,7 @@ from kit import simulation
 from kit.checks import Checks, arguments, run_cases
 from kit.client import NoResponse, ask, json_of
 from kit.cluster import ReplicaCluster
+from kit.hosts.clients import FAILURES
 from kit.network import make_network
 from kit.s3.servers import S3Gateway
 
@@ -20,6 +21,7 @@ BUCKETS = [f'bucket{i}' for i in range(6)]
 FORM = {'Content-Type': 'application/x-www-form-urlencoded'}
 LIMIT_S = 15
 LASTS_S = 20
+OUTAGE_S = 30  # for which a request waits for its partition
 LARGE = {'x-amz-meta-padding': 'x' * 1900}
 
 
@@ -141,6 +143,22 @@ def try_writes(g):
             s3.put(bucket, 'k', b'x')
 
 
+def requests_end_while_the_loop_of_the_partitions_hangs(c):
+    """The loops that serve requests pass their calls to that one, as the relay loops of a file system do."""
+    def status_of(client):
+        with contextlib.suppress(*FAILURES):
+            return client.get(BUCKETS[0], 'absent').status
+    s.extras.append(g := add_gateway('two-loops', '-loops=2'))
+    g.up()
+    with contextlib.ExitStack() as stack, concurrent.futures.ThreadPoolExecutor(4) as pool:
+        clients = [stack.enter_context(g.client(timeout=OUTAGE_S + 5)) for _ in range(4)]
+        c.equal('all connections work', {status_of(x) for x in clients}, {404})
+        with simulation.stopped_thread(g.pid, 'dfs-s3'):
+            statuses = list(pool.map(status_of, clients))
+        c.equal('the requests get an error', set(statuses), {503})
+    g.end()
+
+
 def add_gateway(name, *options):
     g = S3Gateway(o.dfs, s.masters, [f'-partitions={len(BUCKETS)}', '-loops=1', *options], name=name, host=network.new_host())
     network.connect(g)
@@ -160,5 +178,6 @@ with make_network() as network, ReplicaCluster(o.dfs, masters=0, servers=0) as s
             admin.create_bucket(name)
     together(S3Gateway.up, gateways[1:])
     run_cases(checks, [a_stalled_cluster_excludes_nobody, its_peer_port_is_blocked, it_reaches_no_peer_port, large_packets_do_not_arrive,
-                       it_stores_nothing, one_without_partitions_that_cannot_read_is_not_ready])
+                       it_stores_nothing, one_without_partitions_that_cannot_read_is_not_ready,
+                       requests_end_while_the_loop_of_the_partitions_hangs])
 checks.done()
