@@ -163,7 +163,7 @@ static struct map *new_map(const struct journal_client *client, struct map_cache
     m->fetcher = (struct lsm_fetcher){.cache = cache, .client = client, .fetched = on_fetched};
     TAILQ_INIT(&m->fetcher.queue);
     TAILQ_INIT(&m->log.pending);
-    TAILQ_INIT(&m->txns.runnable);
+    fair_queue_init(&m->txns.runnable, (struct fair_queue_options){0});
     TAILQ_INIT(&m->txns.fetching);
     TAILQ_INIT(&m->txns.throttled);
     TAILQ_INIT(&m->txns.oversized);

@@ -114,6 +114,8 @@ struct map_call {
      * DFS_ECHANGED: the session has ended, or the slot has a higher counter.  Nothing was run now. */
     void (*done)(struct map_call *call, int rc, struct bytes response);
     struct map_ticket ticket;
+    /* Tenants get equal shares of the time of run(), and the transactions of each begin in order.  Any number is allowed. */
+    uint64_t tenant;
     /* Instead of run() and a ticket: opens a session, whose id is the response (8 bytes, big-endian). */
     bool opens_session;
     bool is_trial; /* with that: it stores the same record, but the id is 0, so that trials use one row and no ticket can name it */

@@ -8,17 +8,19 @@
 #include "gateway/map/gaps.h"
 #include "gateway/map/merge.h"
 #include "gateway/map/record.h"
+#include "net/load/fair_queue.h"
 
 #define LSM_STEP_NS 200000u /* after this time a step gives the loop back */
 /* The size of records and flushed tables on a full store.  The last part of the reserve accepts writes of twice as much. */
 #define LSM_FULL_WRITE_BYTES (128u << 10)
 
-/* A transaction from map_start() to done().  It is always in one of the lists of `struct lsm_txns`, or running. */
+/* A transaction from map_start() to done().  It is always in the queue or one of the lists of `struct lsm_txns`, or running. */
 struct map_txn {
     struct map *map;
     struct map_call *call;
     uint64_t new_session; /* the id that every attempt to open a session uses */
     TAILQ_ENTRY(map_txn) link;
+    struct fair_ticket turn; /* while it is runnable */
     struct lsm_holds holds; /* of its last attempt */
     uint64_t event;         /* see map_await() */
     struct loop_timer event_timer;
@@ -50,7 +52,7 @@ struct lsm_attempt {
 };
 
 struct lsm_txns {
-    struct lsm_txn_list runnable;
+    struct fair_queue runnable; /* its costs are nanoseconds, and its window is not used */
     struct lsm_txn_list fetching;
     struct lsm_txn_list throttled; /* they write, and the map accepts no writes now */
     struct lsm_txn_list oversized; /* they need more pages than the cache has room for, and wait to become `large` */

@@ -17,6 +17,27 @@
 /* Reads stop waiting for a record of this age, which may lack space or servers for long.  Repeating them at once would
  * double the work of most lists under load.  The next renewal of the lease runs the step that notices the age. */
 #define STALL_MS 500u
+#define ATTEMPT_COST_MIN_NS 1000u /* so that turns end even if the clock is coarse */
+
+static void make_runnable(struct map_txn *t)
+{
+    fair_queue_add(&t->map->txns.runnable, &t->turn);
+}
+
+/* Takes it from that list. */
+static void resume(struct map_txn *t, struct lsm_txn_list *list)
+{
+    TAILQ_REMOVE(list, t, link);
+    make_runnable(t);
+}
+
+/* The transaction whose turn it is, or NULL.  No client gives up here, so the order does not depend on the time. */
+static struct map_txn *next_runnable(const struct lsm_txns *txns)
+{
+    struct fair_ticket *turn = fair_queue_peek(&txns->runnable, 0);
+
+    return turn != NULL ? CONTAINER_OF(turn, struct map_txn, turn) : NULL;
+}
 
 int map_start(struct map *m, struct map_call *call)
 {
@@ -28,7 +49,11 @@ int map_start(struct map *m, struct map_call *call)
     t->map = m;
     t->call = call;
     call->txn = t;
-    TAILQ_INSERT_TAIL(m->state <= MAP_OPEN ? &m->txns.runnable : &m->txns.late, t, link);
+    t->turn.tenant = call->tenant;
+    if (m->state <= MAP_OPEN)
+        make_runnable(t);
+    else
+        TAILQ_INSERT_TAIL(&m->txns.late, t, link);
     lsm_wake(m);
     if (call->ticket.session == 0) /* a client's change can wait for a poll, so that others may join its record */
         loop_timer_expedite(&m->timer);
@@ -51,9 +76,8 @@ static void end_wait(struct map_txn *t)
     struct lsm_txns *txns = &t->map->txns;
 
     loop_timer_release(&t->event_timer);
-    TAILQ_REMOVE(&txns->waiting, t, link);
     txns->waiting_count--;
-    TAILQ_INSERT_TAIL(&txns->runnable, t, link);
+    resume(t, &txns->waiting);
 }
 
 static void end_all_waits(struct map *m)
@@ -106,8 +130,9 @@ static uint64_t hold_limit(const struct map_txn *t)
     return min_u64(max_u64(HOLD_BYTES_MIN, t->holds.bytes + lsm_cache_room(t->map->cache)), HOLD_BYTES_MAX);
 }
 
-/* The pages of the attempt before are released only now, so each attempt gets at least as far as that one. */
-static void wait_for_pages(struct map_txn *t)
+/* The pages of the attempt before are released only now, so each attempt gets at least as far as that one.  False: it need
+ * not wait, and is in no list. */
+static bool wait_for_pages(struct map_txn *t)
 {
     struct lsm_txns *txns = &t->map->txns;
     struct lsm_holds *latest = &t->map->attempt.holds, earlier = t->holds;
@@ -118,8 +143,11 @@ static void wait_for_pages(struct map_txn *t)
         txns->large = t;
     if (!lsm_holds_are_ready(&t->holds))
         TAILQ_INSERT_TAIL(&txns->fetching, t, link);
+    else if (txns->large != t)
+        TAILQ_INSERT_TAIL(&txns->oversized, t, link);
     else
-        TAILQ_INSERT_TAIL(txns->large == t ? &txns->runnable : &txns->oversized, t, link);
+        return false;
+    return true;
 }
 
 static void end_attempts(struct map_txn *t, struct lsm_txn_list *next)
@@ -130,7 +158,8 @@ static void end_attempts(struct map_txn *t, struct lsm_txn_list *next)
     TAILQ_INSERT_TAIL(next, t, link);
     if (txns->large == t) {
         txns->large = NULL;
-        TAILQ_CONCAT(&txns->runnable, &txns->oversized, link);
+        while (!TAILQ_EMPTY(&txns->oversized))
+            resume(TAILQ_FIRST(&txns->oversized), &txns->oversized);
     }
 }
 
@@ -153,7 +182,8 @@ static int reject(struct map_call *call, struct map_txn *t)
     return DFS_ETOOBIG;
 }
 
-static void attempt(struct map_txn *t)
+/* Puts the transaction in the list of its next state.  False: it is in none, and must run again. */
+static bool attempt(struct map_txn *t)
 {
     struct map *m = t->map;
     struct lsm_attempt *a = &m->attempt;
@@ -168,9 +198,9 @@ static void attempt(struct map_txn *t)
     if (t->ignores_pending)
         lsm_memtable_freeze(m->memtable, LSM_UNCOMMITTED);
 
-    bool writes = a->changes.n > 0 || a->has_unique;
+    bool writes = a->changes.n > 0 || a->has_unique, is_listed = true;
     if (t->rc == DFS_EAGAIN) {
-        wait_for_pages(t);
+        is_listed = wait_for_pages(t);
     } else if (writes && is_throttled) {
         lsm_discard(t);
         end_attempts(t, &m->txns.throttled);
@@ -189,6 +219,7 @@ static void attempt(struct map_txn *t)
     lsm_buffer_release(&a->sizes);
     if (a->changes.cap > CHANGES_KEPT_BYTES)
         lsm_buffer_release(&a->changes);
+    return is_listed;
 }
 
 static void resume_fetched(struct lsm_txns *txns)
@@ -196,39 +227,48 @@ static void resume_fetched(struct lsm_txns *txns)
     txns->has_fetched = false;
     for (struct map_txn *t = TAILQ_FIRST(&txns->fetching), *next; t != NULL; t = next) {
         next = TAILQ_NEXT(t, link);
-        if (lsm_holds_are_ready(&t->holds)) {
-            TAILQ_REMOVE(&txns->fetching, t, link);
-            TAILQ_INSERT_TAIL(&txns->runnable, t, link);
-        }
+        if (lsm_holds_are_ready(&t->holds))
+            resume(t, &txns->fetching);
     }
 }
 
-/* The list whose first transaction runs next, or NULL.  Those that were throttled have waited longest. */
-static struct lsm_txn_list *next_list(struct map *m)
+/* The transaction that runs next, or NULL.  Those that were throttled have waited longest. */
+static struct map_txn *next_attempt(struct map *m)
 {
     if (m->state == MAP_ENDING)
         return NULL;
     if (!TAILQ_EMPTY(&m->txns.throttled) && !lsm_checkpoint_throttles(m))
-        return &m->txns.throttled;
-    return TAILQ_EMPTY(&m->txns.runnable) ? NULL : &m->txns.runnable;
+        return TAILQ_FIRST(&m->txns.throttled);
+    return next_runnable(&m->txns);
+}
+
+/* The cost is known only afterwards, so the turn waits in the queue during the attempt.  Returns the time of its end. */
+static uint64_t take_turn(struct map_txn *t, uint64_t start_ns)
+{
+    struct lsm_txns *txns = &t->map->txns;
+
+    if (t->turn.state == FAIR_IDLE)
+        resume(t, &txns->throttled);
+    bool is_listed = attempt(t);
+    uint64_t end_ns = clock_mono_ns();
+
+    t->turn.cost = max_u64(end_ns - start_ns, ATTEMPT_COST_MIN_NS);
+    fair_queue_start(&txns->runnable, &t->turn, 0);
+    fair_queue_remove(&txns->runnable, &t->turn);
+    if (!is_listed)
+        make_runnable(t);
+    return end_ns;
 }
 
 static void run_attempts(struct map *m)
 {
-    struct lsm_txn_list *list = next_list(m);
-    uint64_t end_ns = list != NULL ? clock_mono_ns() + LSM_STEP_NS : 0;
+    struct map_txn *t = next_attempt(m);
+    uint64_t now_ns = t != NULL ? clock_mono_ns() : 0, end_ns = now_ns + LSM_STEP_NS;
 
-    while (list != NULL) {
-        struct map_txn *t = TAILQ_FIRST(list);
-
-        TAILQ_REMOVE(list, t, link);
-        attempt(t);
-        list = next_list(m);
-        if (list != NULL && clock_mono_ns() >= end_ns) {
-            lsm_wake(m);
-            return;
-        }
-    }
+    for (; t != NULL && now_ns < end_ns; t = next_attempt(m))
+        now_ns = take_turn(t, now_ns);
+    if (t != NULL)
+        lsm_wake(m);
 }
 
 /* ---- completing ---- */
@@ -249,8 +289,7 @@ static void repeat_without_pending(struct map_txn *t)
     free(t->response);
     t->response = NULL;
     t->response_bytes = 0;
-    TAILQ_REMOVE(&txns->ended, t, link);
-    TAILQ_INSERT_TAIL(&txns->runnable, t, link);
+    resume(t, &txns->ended);
     lsm_wake(t->map);
 }
 
@@ -287,17 +326,20 @@ bool lsm_txns_are_done(const struct map *m)
 {
     const struct lsm_txns *t = &m->txns;
 
-    return TAILQ_EMPTY(&t->runnable) && TAILQ_EMPTY(&t->fetching) && TAILQ_EMPTY(&t->throttled) && TAILQ_EMPTY(&t->oversized) &&
+    return t->runnable.waiting == 0 && TAILQ_EMPTY(&t->fetching) && TAILQ_EMPTY(&t->throttled) && TAILQ_EMPTY(&t->oversized) &&
            TAILQ_EMPTY(&t->ended) && TAILQ_EMPTY(&t->waiting);
 }
 
 void lsm_txns_stop(struct map *m)
 {
     struct lsm_txns *txns = &m->txns;
-    struct lsm_txn_list *lists[] = {&txns->ended,    &txns->throttled, &txns->oversized,
-                                    &txns->fetching, &txns->runnable, &txns->late};
+    struct lsm_txn_list *lists[] = {&txns->ended, &txns->throttled, &txns->oversized, &txns->fetching, &txns->late};
 
     end_all_waits(m);
+    for (struct map_txn *t = next_runnable(txns); t != NULL; t = next_runnable(txns)) {
+        fair_queue_remove(&txns->runnable, &t->turn);
+        TAILQ_INSERT_TAIL(&txns->late, t, link);
+    }
     for (size_t i = 0; i < ARRAY_LEN(lists); i++) {
         for (struct map_txn *t = TAILQ_FIRST(lists[i]), *next; t != NULL; t = next) {
             next = TAILQ_NEXT(t, link);

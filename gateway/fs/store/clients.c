@@ -20,6 +20,7 @@ struct fs_heard {
     uint64_t census;        /* the last for which it has reported */
     bool has_no_open_files; /* as its last call has said */
     uint64_t subvolume;     /* as in its row */
+    uint64_t key;           /* likewise */
     uint64_t locks;         /* the ranges that it has got from this holder */
     uint32_t relays;        /* these two as its last Poll has said */
     uint32_t reachable_relays;
@@ -62,6 +63,16 @@ static struct fs_heard *find_heard(const struct fs_hearing *h, uint64_t client)
     uint32_t i = lower_bound_u64(h->clients, sizeof *h->clients, h->count, client);
 
     return i < h->count && h->clients[i].client == client ? &h->clients[i] : NULL;
+}
+
+bool fs_hearing_find_subvolume(const struct fs_hearing *h, uint64_t client, uint64_t key, uint64_t *out)
+{
+    const struct fs_heard *heard = find_heard(h, client);
+
+    if (heard == NULL || heard->key != key)
+        return false;
+    *out = heard->subvolume;
+    return true;
 }
 
 /* While the holder's own job cannot run, mounts wait for responses and send nothing.  That time is not their silence. */
@@ -125,6 +136,7 @@ int fs_client_enter(struct fs_txn *t, Fs__Client **out)
     if (heard != NULL) {
         heard->uses_leases = t->call->uses_leases;
         heard->subvolume = (*out)->subvolume;
+        heard->key = (*out)->key;
     }
     t->client = t->call->client;
     t->client_subvolume = (*out)->subvolume;

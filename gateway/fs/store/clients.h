@@ -17,6 +17,8 @@
 /* Every client counts as heard now. */
 void fs_hearing_init(struct fs_hearing *h);
 void fs_hearing_release(struct fs_hearing *h);
+/* The subvolume of a client, or 0.  False: this holder has not heard that client with that key, which is 0 for none. */
+bool fs_hearing_find_subvolume(const struct fs_hearing *h, uint64_t client, uint64_t key, uint64_t *out);
 
 /* Reads the row of the call's client.  FS_CLIENT_EXPIRED.  EPERM: it is not of the call's key. */
 int fs_client_load(struct fs_txn *t, Fs__Client **out);

@@ -23,6 +23,7 @@
 #include "gateway/fs/store/stamps.h"
 #include "gateway/fs/store/subvolumes.h"
 #include "gateway/fs/store/system.h"
+#include "gateway/fs/store/turns.h"
 #include "gateway/fs/store/undo.h"
 #include "gateway/fs/store/xattrs.h"
 #include "gateway/service/grants.h"
@@ -526,6 +527,7 @@ const struct partition_service fs_store_service = {
     .charge_key = charge_key,
     .removes_keys = fs_request_removes_keys,
     .session_limit = fs_key_session_limit,
+    .tenant_of = fs_tenant_of_request,
     .report = report,
     .admits_pin = admits_pin,
     .releasing = releasing,

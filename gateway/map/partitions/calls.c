@@ -1,7 +1,8 @@
 /* Runs the calls of this process: gives each change a ticket, starts a call on the local map or sends it to the holder, and repeats
  * it until it has a result or times out.
  *
- * A running call is in exactly one place: in a queue, in a batch, or in the local map. */
+ * A running call is in exactly one place: in a queue, in a batch, or in the local map.  The response to a batch waits for all its
+ * calls, so a batch has those of one tenant. */
 #include "gateway/map/partitions/state.h"
 
 #include <stdio.h>
@@ -13,6 +14,7 @@
 #include "net/sys/clock.h"
 
 #define BATCHES_MAX 16u /* under way to one partition; further calls collect for the next batch */
+#define BATCHES_OF_ALL_MAX 64u /* up to this many, a tenant that has none under way may send one */
 #define TASKS_MAX               64u /* the same for tasks.  Each has a batch of its own, because it may take long */
 #define BATCH_BYTES (256u << 10) /* a batch that has this size takes no further call */
 #define SILENT_MS 500u /* the register is looked up while a batch is older */
@@ -37,6 +39,7 @@ struct partition_exchange {
     bool may_have_run; /* an attempt with this ticket has ended without a result */
     LIST_ENTRY(partition_exchange) link;
 
+    struct fair_ticket turn; /* for a slot */
     struct exchange_queue *queue;
     TAILQ_ENTRY(partition_exchange) queue_link;
     struct partition_exchange **in_batch;
@@ -48,7 +51,7 @@ struct partition_exchange {
 struct batch {
     struct peer_call peer;
     struct partition *part;
-    uint64_t holder, sent_ms;
+    uint64_t holder, sent_ms, tenant;
     uint32_t *counter; /* batch_count or task_count */
     TAILQ_ENTRY(batch) link;
     uint32_t count;
@@ -60,11 +63,22 @@ struct batch {
 static void leave_place(struct partition_exchange *x)
 {
     if (x->queue != NULL)
-        TAILQ_REMOVE(x->queue, x, queue_link);
+        TAILQ_REMOVE(&x->queue->list, x, queue_link);
+    if (x->turn.state != FAIR_IDLE)
+        fair_queue_remove(&x->part->calls.unticketed, &x->turn);
     if (x->in_batch != NULL)
         *x->in_batch = NULL;
     x->queue = NULL;
     x->in_batch = NULL;
+}
+
+static void append(struct exchange_queue *queue, struct partition_exchange *x)
+{
+    const struct partition_exchange *last = TAILQ_LAST(&queue->list, exchanges);
+
+    queue->is_mixed = last != NULL && (queue->is_mixed || last->turn.tenant != x->turn.tenant);
+    TAILQ_INSERT_TAIL(&queue->list, x, queue_link);
+    x->queue = queue;
 }
 
 static void enqueue(struct partition_exchange *x)
@@ -73,12 +87,13 @@ static void enqueue(struct partition_exchange *x)
 
     leave_place(x);
     if (x->kind == PEER_TASK || x->call->awaits_event)
-        x->queue = &c->tasks;
+        append(&c->tasks, x);
     else if (!x->call->changes)
-        x->queue = &c->reads;
+        append(&c->reads, x);
+    else if (x->has_slot)
+        append(&c->changes, x);
     else
-        x->queue = x->has_slot ? &c->changes : &c->unticketed;
-    TAILQ_INSERT_TAIL(x->queue, x, queue_link);
+        fair_queue_add(&c->unticketed, &x->turn);
     partition_wake(x->part, 0);
 }
 
@@ -128,7 +143,7 @@ static void free_slot(struct partition_exchange *x)
         return;
     x->has_slot = false;
     c->free_slots[c->free_slot_count++] = (uint8_t)x->local.ticket.slot;
-    if (!TAILQ_EMPTY(&c->unticketed))
+    if (c->unticketed.waiting != 0)
         partition_wake(x->part, 0);
 }
 
@@ -154,9 +169,15 @@ static void issue_tickets(struct partition *part)
 {
     struct calls *c = &part->calls;
 
-    while (!TAILQ_EMPTY(&c->unticketed) && take_ticket(TAILQ_FIRST(&c->unticketed)))
-        enqueue(TAILQ_FIRST(&c->unticketed));
-    if (TAILQ_EMPTY(&c->unticketed) || c->session != 0 || c->opening.exchange != NULL)
+    while (c->unticketed.waiting != 0) {
+        struct partition_exchange *x = CONTAINER_OF(fair_queue_peek(&c->unticketed, 0), struct partition_exchange, turn);
+
+        if (!take_ticket(x))
+            break;
+        fair_queue_start(&c->unticketed, &x->turn, 0);
+        enqueue(x);
+    }
+    if (c->unticketed.waiting == 0 || c->session != 0 || c->opening.exchange != NULL)
         return;
     c->opening = (struct partition_call){.index = part->index, .timeout_ms = OPEN_SESSION_TIMEOUT_MS, .done = on_session};
     (void)calls_start(part, &c->opening, PEER_OPEN_SESSION); /* the next step tries again */
@@ -335,8 +356,8 @@ static bool start_locally(struct partition_exchange *x)
 
 static void start_queue_locally(struct partition *part, struct exchange_queue *queue)
 {
-    while (!TAILQ_EMPTY(queue) && part->tenure == TENURE_HELD) {
-        struct partition_exchange *x = TAILQ_FIRST(queue);
+    while (!TAILQ_EMPTY(&queue->list) && part->tenure == TENURE_HELD) {
+        struct partition_exchange *x = TAILQ_FIRST(&queue->list);
 
         if (x->kind == PEER_HEARTBEAT) /* it was meant for a predecessor */
             finish(x, DFS_ECANCELLED, BYTES_NONE, dfs_err_text(DFS_ECANCELLED));
@@ -471,23 +492,65 @@ static void add_to_batch(struct batch *b, struct partition_exchange *x)
     *x->in_batch = x;
 }
 
+static bool has_batch(const struct calls *c, uint64_t tenant)
+{
+    const struct batch *b;
+
+    TAILQ_FOREACH (b, &c->batches, link)
+        if (b->tenant == tenant && b->counter == &c->batch_count)
+            return true;
+    return false;
+}
+
+/* The first call of the queue that may begin a batch now, or NULL. */
+static struct partition_exchange *first_to_send(const struct calls *c, const struct exchange_queue *queue)
+{
+    struct partition_exchange *x = TAILQ_FIRST(&queue->list);
+
+    if (queue == &c->tasks)
+        return c->task_count < TASKS_MAX ? x : NULL;
+    if (c->batch_count < BATCHES_MAX)
+        return x;
+    while (x != NULL && c->batch_count < BATCHES_OF_ALL_MAX) {
+        uint64_t tenant = x->turn.tenant;
+
+        if (!has_batch(c, tenant))
+            return x;
+        if (!queue->is_mixed)
+            return NULL;
+        while (x != NULL && x->turn.tenant == tenant)
+            x = TAILQ_NEXT(x, queue_link);
+    }
+    return NULL;
+}
+
+static void fill_batch(struct batch *b, struct partition_exchange *x, uint32_t calls_max)
+{
+    b->tenant = x->turn.tenant;
+    while (x != NULL && b->count < calls_max && peer_message_bytes(&b->peer.message) < BATCH_BYTES) {
+        struct partition_exchange *next = TAILQ_NEXT(x, queue_link);
+
+        if (x->turn.tenant == b->tenant)
+            add_to_batch(b, x);
+        x = next;
+    }
+}
+
 /* Returns false if nothing was sent. */
 static bool send_batch(struct partition *part, struct exchange_queue *queue, const struct partition *route)
 {
     struct calls *c = &part->calls;
     bool is_task = queue == &c->tasks;
     uint32_t *counter = is_task ? &c->task_count : &c->batch_count;
-    struct batch *b = !TAILQ_EMPTY(queue) && *counter < (is_task ? TASKS_MAX : BATCHES_MAX) ? malloc(sizeof *b) : NULL;
+    struct partition_exchange *first = first_to_send(c, queue);
+    struct batch *b = first != NULL ? malloc(sizeof *b) : NULL;
 
     if (b == NULL)
         return false;
     *b = (struct batch){.peer.done = on_batch_response, .part = part, .holder = route->holder, .sent_ms = partition_now_ms(part)};
     b->counter = counter;
     b->peer.silence_ms = is_task ? PEER_TASK_SILENCE_MS : PEER_SILENCE_MS;
-    uint32_t calls_max = is_task ? 1 : PEER_ENTRIES_MAX - site_is_set();
-
-    while (!TAILQ_EMPTY(queue) && b->count < calls_max && peer_message_bytes(&b->peer.message) < BATCH_BYTES)
-        add_to_batch(b, TAILQ_FIRST(queue));
+    fill_batch(b, first, is_task ? 1 : PEER_ENTRIES_MAX - site_is_set());
     if (site_is_set())
         peer_message_add(&b->peer.message,
                          &(struct peer_entry){.kind = PEER_SITE, .position = b->count, .payload = bytes_str(site_name())});
@@ -641,10 +704,11 @@ int calls_start(struct partition *part, struct partition_call *call, enum peer_e
         return DFS_ENOMEM;
     *x = (struct partition_exchange){.part = part, .call = call, .kind = kind, .started_ms = now_ms};
     x->deadline_ms = call->timeout_ms == 0 && part->set->options.waits_out_outages ? UINT64_MAX : now_ms + call->timeout_ms;
+    x->turn = (struct fair_ticket){.tenant = call->tenant, .cost = 1};
     call->exchange = x;
     LIST_INSERT_HEAD(&c->all, x, link);
 
-    bool is_ready = !call->changes || (TAILQ_EMPTY(&c->unticketed) && take_ticket(x));
+    bool is_ready = !call->changes || (c->unticketed.waiting == 0 && take_ticket(x));
     if (is_ready && kind == PEER_CALL && part->tenure == TENURE_HELD && now_ms >= c->resume_ms && start_locally(x)) {
         partition_wake(part, now_ms + EXPIRY_CHECK_MS);
         return 0;
@@ -659,10 +723,10 @@ void calls_init(struct partition *part)
 {
     struct calls *c = &part->calls;
 
-    TAILQ_INIT(&c->unticketed);
-    TAILQ_INIT(&c->reads);
-    TAILQ_INIT(&c->changes);
-    TAILQ_INIT(&c->tasks);
+    fair_queue_init(&c->unticketed, (struct fair_queue_options){0});
+    TAILQ_INIT(&c->reads.list);
+    TAILQ_INIT(&c->changes.list);
+    TAILQ_INIT(&c->tasks.list);
     TAILQ_INIT(&c->batches);
     c->task_window = REPLAY_WINDOW_UNKNOWN;
     /* The slot that was freed last is used first, so a session stores only as many responses as it has calls at a time. */

@@ -68,6 +68,9 @@ struct partition_service {
     bool (*removes_keys)(struct bytes request);
     /* The map_call.session_limit of the key with that permit.  May be NULL. */
     uint32_t (*session_limit)(struct bytes permit);
+    /* The map_call.tenant of a request from another process, which is not validated yet and may be empty.  `key` is 0 without one.
+     * NULL: all calls run in the order of their arrival. */
+    uint64_t (*tenant_of)(void *state, uint64_t key, struct bytes request);
     /* See map_events.report(). */
     void (*report)(void *state, struct journal_report *report);
     /* See map_events.admits_pin().  May be NULL. */
@@ -188,6 +191,7 @@ struct partition_call {
     struct bytes request;
     bool changes;        /* the request takes effect at most once, however often it is sent; false if it only reads */
     bool awaits_event;   /* only for a read of a tool: the holder may delay it, so it shares no request with other calls */
+    uint64_t tenant;     /* any number; the call does not wait in this process for the calls of other tenants */
     uint32_t timeout_ms; /* for which the call waits for a holder, and is repeated */
     /* Called once, and never inside partition_start().  The response is valid during the call.  DFS_ETIMEOUT: the outcome is
      * unknown; a change also gets it without a limit, if its session has ended.

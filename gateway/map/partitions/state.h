@@ -15,6 +15,7 @@
 #include "needle/hash_table.h"
 #include "net/client/resolver.h"
 #include "net/http/http_server.h"
+#include "net/load/fair_queue.h"
 #include "net/site.h"
 #include "net/sys/backoff.h"
 #include "net/sys/log.h"
@@ -26,6 +27,9 @@
 #define COMPANY_MS 2000u
 /* Of one partition.  Each keeps blocks or a response in the map while it waits, which the peer port's limits do not count. */
 #define KEY_TRANSACTIONS_MAX 512u
+/* Tenants are hashed into groups.  Each group may have a few of those transactions even if the others have all the rest. */
+#define KEY_GROUPS             64u
+#define KEY_GROUP_TRANSACTIONS 4u
 #define PERMIT_MS            1000u /* for which a permit may be used */
 /* In the response to a request that was sealed with the previous secret.  It is only a hint, and is not authenticated. */
 #define OLD_SECRET_HEADER    "x-dfs-old-secret"
@@ -61,13 +65,16 @@ struct peer_call {
     struct offloaded_peer_call *offloaded; /* or NULL */
 };
 
-TAILQ_HEAD(exchange_queue, partition_exchange);
+struct exchange_queue {
+    TAILQ_HEAD(exchanges, partition_exchange) list;
+    bool is_mixed; /* it may have the calls of several tenants */
+};
 LIST_HEAD(exchange_list, partition_exchange);
 
 /* The calls of this process to one partition. */
 struct calls {
     struct exchange_list all;
-    struct exchange_queue unticketed; /* changes that wait for the session or for a slot */
+    struct fair_queue unticketed; /* changes that wait for the session or for a slot */
     struct exchange_queue reads, changes, tasks; /* ready to be sent */
     TAILQ_HEAD(, batch) batches;          /* sent to the holder, the oldest first */
     uint32_t batch_count, task_count;     /* of those with transactions, and with a task */
@@ -152,6 +159,7 @@ struct partition {
     void *state; /* of the service */
     uint64_t challenge;
     uint32_t key_transactions; /* under way in the map */
+    uint16_t group_transactions[KEY_GROUPS];
     uint64_t permits_end_ms;   /* from then on no gateway has a valid permit */
 
     struct partition_home home;

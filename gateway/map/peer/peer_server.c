@@ -70,13 +70,36 @@ static void count_use(const struct served_call *c, int rc)
         sites_count_calls(c->request->part, c->request->site, 1);
 }
 
+/* Unless the request has no key, it counts a transaction that is about to start.  False: there is no room for it. */
+static bool admit_transaction(const struct served_call *c)
+{
+    struct partition *part = c->request->part;
+    uint16_t *of_group = &part->group_transactions[c->call.tenant % KEY_GROUPS];
+
+    if (!has_key(c->request))
+        return true;
+    if (part->key_transactions >= KEY_TRANSACTIONS_MAX && *of_group >= KEY_GROUP_TRANSACTIONS)
+        return false;
+    part->key_transactions++;
+    ++*of_group;
+    return true;
+}
+
+static void end_transaction(const struct served_call *c)
+{
+    if (!has_key(c->request))
+        return;
+    c->request->part->key_transactions--;
+    c->request->part->group_transactions[c->call.tenant % KEY_GROUPS]--;
+}
+
 static void on_call_done(struct map_call *call, int rc, struct bytes response)
 {
     struct served_call *c = CONTAINER_OF(call, struct served_call, call);
 
     if (call->ticket.session != 0 || response.n != 0) /* a read without a response has only waited for an event */
         count_use(c, rc);
-    c->request->part->key_transactions -= has_key(c->request);
+    end_transaction(c);
     note_secret(c->request, rc);
     count_result(c, rc);
     bool is_trusted_change = !has_key(c->request) && c->kind == PEER_CALL && call->ticket.session != 0;
@@ -86,17 +109,30 @@ static void on_call_done(struct map_call *call, int rc, struct bytes response)
     peer_request_add_result(c->request, c->position, rc, response);
 }
 
+/* What gateways ask of each other takes its turns with the holder's own work, as tenant 0. */
+static uint64_t tenant_of(const struct served_call *c)
+{
+    const struct served_request *q = c->request;
+    const struct partition_service *service = q->partitions->options.service;
+
+    if (service->tenant_of == NULL || (c->kind != PEER_CALL && !has_key(q)))
+        return 0;
+    return service->tenant_of(q->part->state, has_key(q) ? q->reader.header.key : 0,
+                              c->kind == PEER_CALL ? c->payload : BYTES_NONE);
+}
+
 static void start_transaction(struct served_call *c, struct map_call call)
 {
     struct served_request *q = c->request;
 
     c->call = call;
-    if (has_key(q) && q->part->key_transactions == KEY_TRANSACTIONS_MAX)
+    c->call.tenant = tenant_of(c);
+    if (!admit_transaction(c)) {
         peer_request_add_result(q, c->position, DFS_ESTALE, BYTES_NONE);
-    else if (map_start(q->part->map, &c->call) != 0) /* an earlier attempt may have run, so the sender must repeat this one */
+    } else if (map_start(q->part->map, &c->call) != 0) { /* an earlier attempt may have run, so the sender must repeat this one */
+        end_transaction(c);
         peer_request_add_response(q, (struct peer_entry){.kind = PEER_NO_ROOM, .position = c->position});
-    else
-        q->part->key_transactions += has_key(q);
+    }
 }
 
 static int run_admission(struct map_call *call, struct map_txn *t)
@@ -122,7 +158,7 @@ static void on_admitted(struct map_call *call, int rc, struct bytes permit)
     struct served_request *q = c->request;
     const struct partitions_options *o = &q->partitions->options;
 
-    q->part->key_transactions--;
+    end_transaction(c);
     note_secret(q, rc);
     count_use(c, rc);
     if (rc != 0 || q->part->tenure != TENURE_HELD)

@@ -45,6 +45,7 @@ static int send_call(struct file_call *c)
     c->call = (struct partition_call){.index = binding->partition,
                                       .request = arena_pack(&c->packed, &call->base),
                                       .changes = c->changes,
+                                      .tenant = c->bucket->entry->id,
                                       .timeout_ms = c->timeout_ms,
                                       .done = on_response};
     return c->call.request.p != NULL ? partition_start(c->partitions, &c->call) : DFS_ENOMEM;

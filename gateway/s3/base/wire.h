@@ -1,11 +1,8 @@
-/* Reads protobuf's wire format in place, for the entries of lists and the rules of buckets, which are too many to decode with
- * protobuf-c.  Pure; any thread. */
+/* The entries of lists and the rules of buckets are too many to decode with protobuf-c, so they are read in place. */
 #ifndef DFS_GATEWAY_S3_BASE_WIRE_H
 #define DFS_GATEWAY_S3_BASE_WIRE_H
 
-#include "needle/bytes.h"
-
-enum { WIRE_VARINT = 0, WIRE_64_BITS = 1, WIRE_LENGTH = 2, WIRE_32_BITS = 5 };
+#include "gateway/service/wire_field.h"
 
 /* The numbers of the fields of net/pb/s3.proto that are read this way. */
 enum { RESULT_ITEMS = 15 };
@@ -14,56 +11,5 @@ enum { OBJECT_SIZE = 1, OBJECT_MD5, OBJECT_PARTS, OBJECT_TIME, OBJECT_OWNER, OBJ
        OBJECT_BODY, OBJECT_CHECKSUM = 12, OBJECT_STORAGE_CLASS = 21 };
 enum { BUCKET_TAGS = 5, BUCKET_CORS = 6, BUCKET_LIFECYCLE = 8, BUCKET_POLICY = 13, BUCKET_EARLIER_POLICIES = 121 };
 enum { CHECKSUM_KIND = 1, CHECKSUM_COMPOSITE = 3 };
-
-struct wire_field {
-    uint64_t number;
-    uint64_t value;       /* of a varint */
-    struct bytes content; /* of any other type */
-};
-
-static inline bool wire_take_varint(struct bytes *in, uint64_t *out)
-{
-    *out = 0;
-    for (unsigned shift = 0; shift < 64 && in->n != 0; shift += 7) {
-        uint8_t byte = (uint8_t)*in->p++;
-
-        in->n--;
-        *out |= (uint64_t)(byte & 0x7f) << shift;
-        if (byte < 0x80)
-            return true;
-    }
-    return false;
-}
-
-/* Takes one field off the front.  False if it is malformed. */
-__attribute__((always_inline)) static inline bool wire_take(struct bytes *in, struct wire_field *f)
-{
-    uint64_t tag, length;
-
-    if (!wire_take_varint(in, &tag) || tag >> 3 == 0)
-        return false;
-    *f = (struct wire_field){.number = tag >> 3};
-    switch (tag & 7) {
-    case WIRE_VARINT:
-        return wire_take_varint(in, &f->value);
-    case WIRE_64_BITS:
-        length = 8;
-        break;
-    case WIRE_32_BITS:
-        length = 4;
-        break;
-    case WIRE_LENGTH:
-        if (!wire_take_varint(in, &length))
-            return false;
-        break;
-    default:
-        return false;
-    }
-    if (length > in->n)
-        return false;
-    f->content = bytes_of(in->p, length);
-    *in = bytes_of(in->p + length, in->n - length);
-    return true;
-}
 
 #endif

@@ -4,6 +4,7 @@
 #include "gateway/fs/store/clients.h"
 #include "gateway/fs/store/subvolume_rows.h"
 #include "gateway/fs/store/trash.h"
+#include "net/pb/s3.pb-c.h"
 #include "tests/support/fs_subvolume_rig.h"
 
 #define QUOTA_BYTES 100000u
@@ -360,6 +361,70 @@ static void the_mounts_of_a_shared_key_are_removed_in_batches(void **state)
     assert_int_equal(totals()->clients, 0);
 }
 
+static uint64_t tenant_of(uint64_t key, uint64_t client, Fs__Call *call)
+{
+    call->file_system = rig.system;
+    call->client = client;
+    return fs_store_service.tenant_of(&rig.holder, key, arena_pack(&rig.arena, &call->base));
+}
+
+static Fs__Call *any_call(void)
+{
+    static Fs__Lookup lookup = FS__LOOKUP__INIT;
+    Fs__Call *call = RIG_NEW(call);
+
+    call->op_case = FS__CALL__OP_LOOKUP;
+    call->lookup = &lookup;
+    return call;
+}
+
+static uint64_t tenant_of_bucket(uint64_t key, uint64_t bucket)
+{
+    S3__Call inner = S3__CALL__INIT;
+
+    inner.bucket = bucket;
+    Fs__ObjectCall *call =
+        FS_MESSAGE(ObjectCall, object_call, .subvolume = other, .call = fs_binary(arena_pack(&rig.arena, &inner.base)));
+
+    return tenant_of(key, 0, FS_CALL(OBJECT_CALL, object_call, call));
+}
+
+/* Registers a further mount with the rig's key, and lets it make a call. */
+static uint64_t tenant_of_new_mount(const char *subvolume)
+{
+    Fs__Register *r = FS_MESSAGE(Register, register, .top_directory = rig_text(subvolume), .enforces_acls = true);
+
+    rig.client = 0;
+    rig.client = rig_call(FS_CALL(REGISTER_CLIENT, register_client, r))->client;
+    assert_int_equal(RIG_CALL(GET_INODE, GetInode, get_inode, .inode = other)->error, 0);
+    return tenant_of(rig.key, rig.client, any_call());
+}
+
+static void each_subvolume_and_bucket_has_its_own_turns(void **state)
+{
+    uint64_t key = RIG_CALL(ADD_KEY, AddKey, add_key)->keys[0]->id, stranger = key + 1;
+    uint64_t of_other = tenant_of_new_mount("other"), of_limited = tenant_of_new_mount("limited"), of_all = tenant_of_new_mount("");
+    const uint64_t tenants[] = {0,
+                                of_other,
+                                of_limited,
+                                of_all,
+                                tenant_of_bucket(0, other),
+                                tenant_of_bucket(0, other + 1),
+                                tenant_of(0, 0, any_call()),
+                                tenant_of(stranger, 0, any_call())};
+
+    (void)state;
+    for (size_t i = 0; i < ARRAY_LEN(tenants); i++)
+        for (size_t k = 0; k < i; k++)
+            assert_int_not_equal(tenants[i], tenants[k]);
+    rig.key = key;
+    assert_int_equal(tenant_of_new_mount("other"), of_other);
+    assert_int_equal(tenant_of(stranger, rig.client, any_call()), tenants[7]);
+    assert_int_equal(tenant_of_bucket(stranger, other), tenants[7]);
+    assert_int_equal(fs_store_service.tenant_of(&rig.holder, stranger, BYTES_LIT("\x10\xff")), tenants[7]);
+    rig_use_no_key();
+}
+
 static const Fs__Result *register_exclusively(const char *subvolume, uint64_t directory, uint64_t owner)
 {
     Fs__Exclusion *exclusion = FS_MESSAGE(Exclusion, exclusion, .directory = directory, .owner = owner);
@@ -531,6 +596,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(the_mounts_of_a_shared_key_are_removed_in_batches, set_up, tear_down),
         cmocka_unit_test_setup_teardown(the_sweep_empties_the_queue_of_deferred_writes, set_up, tear_down),
         cmocka_unit_test_setup_teardown(an_exclusive_mount_yields_only_when_it_is_silent, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(each_subvolume_and_bucket_has_its_own_turns, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_listing_has_pages, set_up, tear_down),
         cmocka_unit_test_setup_teardown(random_calls_that_miss_blocks_keep_the_rows_consistent, set_up, tear_down),
     };

@@ -204,6 +204,33 @@ static void waiting_transactions_share_a_record(void **state)
         assert_int_equal(calls[i].rc, 0);
 }
 
+static uint32_t attempts_run;
+
+/* Stores its place among the attempts. */
+static int take_place(struct map_txn *t, void *place)
+{
+    (void)t;
+    *(uint32_t *)place = attempts_run++;
+    return 0;
+}
+
+static void tenants_take_turns(void **state)
+{
+    static struct call calls[51];
+    uint32_t places[ARRAY_LEN(calls)];
+    const size_t last = ARRAY_LEN(calls) - 1;
+
+    (void)state;
+    for (size_t i = 0; i <= last; i++) {
+        calls[i] = (struct call){.run = take_place, .arg = &places[i], .call.tenant = i == last ? 2 : 1};
+        start(holder.map, &calls[i]);
+    }
+    RUN_UNTIL(calls[last - 1].rc == 0 && calls[last].rc == 0);
+    assert_int_equal(places[last], 1);
+    for (size_t i = 1; i < last; i++)
+        assert_true(places[i - 1] < places[i]);
+}
+
 static void unique_numbers_rise_across_holders(void **state)
 {
     struct call c = {.run = take_unique};
@@ -1025,6 +1052,7 @@ int main(void)
         TEST(a_checkpoint_has_no_pending_record),
         TEST(a_read_needs_the_lease),
         TEST(waiting_transactions_share_a_record),
+        TEST(tenants_take_turns),
         TEST(unique_numbers_rise_across_holders),
         TEST(the_pin_of_a_check_expires_after_a_day),
         TEST(the_limits_hold_exactly),

@@ -70,6 +70,15 @@ static void *held(void *arg, uint32_t index, struct map *map)
     return calloc(1, sizeof(struct holding));
 }
 
+/* The tenant of the calls that begin next, which is 0 or 1.  The key of a call of tenant 1 has a leading zero. */
+static uint64_t tenant;
+
+static uint64_t tenant_of(void *state, uint64_t key, struct bytes request)
+{
+    (void)state, (void)key;
+    return request.p[1] == '0' && request.n > 2;
+}
+
 static uint32_t session_count;
 
 static int count_sessions(struct map_txn *t)
@@ -137,7 +146,8 @@ static struct gateway *const a = &gateways[0], *const b = &gateways[1], *const c
 
 static void start(struct gateway *g, uint64_t holder)
 {
-    static const struct partition_service service = {.held = held, .serve = serve, .releasing = releasing, .released = released};
+    static const struct partition_service service = {
+        .held = held, .serve = serve, .tenant_of = tenant_of, .releasing = releasing, .released = released};
     struct partitions_options o = {
         &g->client, "s3", partition_count, g != &tool ? &service : NULL, .peer_host = "127.0.0.1", .cache_bytes = 1u << 20};
 
@@ -176,11 +186,12 @@ struct test_call {
     struct partition_call call;
     char request[16];
     bool is_done;
+    uint32_t place; /* among the calls that have ended */
     int rc;
 };
 
 static struct test_call *calls;
-static uint32_t call_count;
+static uint32_t call_count, done_count;
 static char last_error[1024];
 
 static void on_done(struct partition_call *call, int rc, struct bytes response)
@@ -195,6 +206,7 @@ static void on_done(struct partition_call *call, int rc, struct bytes response)
     else
         snprintf(last_error, sizeof last_error, "%s", call->error);
     t->is_done = true;
+    t->place = done_count++;
     t->rc = rc;
 }
 
@@ -203,9 +215,10 @@ static struct test_call *begin_within(struct gateway *g, uint32_t index, enum ve
     struct test_call *t = &calls[call_count++];
 
     assert_true(call_count <= CALLS_MAX);
-    snprintf(t->request, sizeof t->request, "%c%u", verb, key);
+    snprintf(t->request, sizeof t->request, "%c%s%u", verb, tenant != 0 ? "0" : "", key);
     t->call = (struct partition_call){
         .index = index, .request = bytes_str(t->request), .changes = verb == ADD, .timeout_ms = timeout_ms, .done = on_done};
+    t->call.tenant = tenant;
     assert_int_equal(partition_start(g->p, &t->call), 0);
     assert_false(t->is_done);
     return t;
@@ -303,6 +316,27 @@ static void calls_beyond_the_slots_wait_and_large_responses_arrive(void **state)
     begin_within(b, 0, READ_LARGE, 0, NO_TIMEOUT_MS);
     begin_within(b, 0, READ_LARGE, 0, NO_TIMEOUT_MS);
     check_calls(b);
+}
+
+/* The other tenant has more changes than there are slots, and more reads than fit in the batches. */
+static void a_tenant_does_not_wait_for_all_calls_of_another(void **state)
+{
+    static const enum verb verbs[] = {ADD, COUNT_SESSIONS};
+    const uint32_t queued = 5 * MAP_SESSION_SLOTS;
+
+    (void)state;
+    start_pair();
+    for (size_t v = 0; v < ARRAY_LEN(verbs); v++) {
+        done_count = 0;
+        for (uint32_t i = 0; i < queued; i++)
+            begin_within(b, 0, verbs[v], call_count, NO_TIMEOUT_MS);
+        tenant = 1;
+        const struct test_call *single = begin_within(b, 0, verbs[v], call_count, NO_TIMEOUT_MS);
+        tenant = 0;
+        RUN_UNTIL(done_count > queued);
+        assert_int_equal(single->rc, 0);
+        assert_in_range(single->place, 0, queued / 2);
+    }
 }
 
 static void an_ended_session_leaves_only_sent_calls_in_doubt(void **state)
@@ -768,6 +802,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(gateways_that_start_together_agree_and_create_only_what_is_called),
         TEST(calls_beyond_the_slots_wait_and_large_responses_arrive),
+        TEST(a_tenant_does_not_wait_for_all_calls_of_another),
         TEST(an_ended_session_leaves_only_sent_calls_in_doubt),
         TEST(a_replayed_request_opens_no_session),
         TEST(a_heartbeat_to_another_partition_is_rejected),
