@@ -185,8 +185,10 @@ static inline void fake_respond_object(struct fake_event *e)
 
 static inline void fake_respond_assign(struct fake_event *e)
 {
+    static const struct addr server = {.host = "127.0.0.1", .port = 8080};
     struct master_assign *a = e->owner;
 
+    a->addr = &server;
     a->status = fake.is_full && strstr(a->query.p, "reserve=true") == NULL ? 406 : fake_fails() ? 503 : 200;
     a->reply.count = strtoull(a->query.p + strlen("count="), NULL, 10);
     a->reply.max_bytes = UINT64_MAX;
