@@ -130,6 +130,17 @@ def an_undo_publishes_no_other_name(c):
         c.equal('and are private', s.public(), {x for x in PUBLIC if not x.startswith(('pub/', 'folder/'))})
 
 
+def a_part_is_restored(c):
+    with upgraded(c) as s:
+        s.must('s3', 'bucket', 'further', '-fs=team/web')
+        for key in 'pub/a', 'pub/deep/c':
+            s.s3.delete('site', key).must()
+        for target in [], ['-to=fs://team/web/copy']:
+            s.must('restore', str(s.g.mirror.path), 'fs://team/web/pub', *target)
+        c.ok('the copy exists', 'copy/deep/c' in s.s3.keys('site'))
+        c.equal('only the same keys are public', [s.public(x) for x in ('site', 'also', 'further')], [PUBLIC, PUBLIC, set()])
+
+
 def the_backup_is_restored(c):
     with upgraded(c, FACTS['Point']) as s:
         c.equal('both buckets publish', [s.public('site'), s.public('also')], [PUBLIC, PUBLIC])
@@ -147,5 +158,5 @@ if not simulation.ACTIVE:
     checks.skip_all('the fixture has the times of the simulation')
 time.sleep(FACTS['Written'] + OFF_S - time.time())
 run_cases(checks, [names_change_before_a_tie, names_change_after_a_tie, the_trash_returns_to_its_names, an_undo_publishes_no_other_name,
-                   the_backup_is_restored])
+                   a_part_is_restored, the_backup_is_restored])
 checks.done()

@@ -290,6 +290,10 @@ class RightsMix(contextlib.ExitStack):
         self.must('restore', str(self.backup.path), f'fs://{SOURCE}/{old}', *([f'-to=fs://{SOURCE}/{new}'] if new != old else []))
         self.tree.put(new, saved.copy(keeps_acls=new == old))
 
+    def restore_in_place(self):
+        key = self.any_file()
+        self.restore(key, key)
+
     def restore_elsewhere(self):
         """The copy then gets the name of the original, which must not publish it either."""
         new, old = self.free_key(), self.any_file()
@@ -304,7 +308,7 @@ class RightsMix(contextlib.ExitStack):
         trash = self.trash
         steps = [*[self.put, self.link, self.set_acl, self.rename_file] * 2, self.delete, self.copy, self.copy_onto_itself, self.set_tag,
                  self.forbidden_request, self.rename_directory, self.chmod, self.write, self.create_bucket_again, self.bind_again,
-                 self.clone, self.change_right, self.undo, self.restore_elsewhere,
+                 self.clone, self.change_right, self.undo, self.restore_in_place, self.restore_elsewhere,
                  trash.delete, trash.delete, trash.restore, trash.change_right, trash.create_key_again]
         for _ in range(rounds):
             for step in self.rng.sample(steps, len(steps)):
