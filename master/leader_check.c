@@ -230,7 +230,7 @@ static void report_own_path(const struct leader_check *k)
     if (leader_port != 0 && 2 * closed > v->member_count)
         snprintf(fault, sizeof fault, "it cannot connect to the leader's port %u, nor to most other masters", leader_port);
     else if (k->blocked_from[0] != '\0')
-        snprintf(fault, sizeof fault, "it cannot reach the gRPC ports of most volume servers, such as %.60s", k->blocked_from);
+        snprintf(fault, sizeof fault, OWN_FAULT_BLOCKED ", such as %.60s", k->blocked_from);
     own_fault_set(fault);
 }
 

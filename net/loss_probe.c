@@ -51,9 +51,9 @@ static enum trial_result look_at(struct loss_trial *t, uint64_t now_ms)
     if (error == ECONNREFUSED || (error == 0 && sock_other_name(t->fd, &peer) == 0)) {
         if (age_ms >= REPEATED_MS) /* this process has been stalled */
             return TRIAL_VOID;
-        return t->is_overdue ? TRIAL_LATE : TRIAL_PASSED;
+        return t->pending_ms >= OVERDUE_MS ? TRIAL_LATE : TRIAL_PASSED;
     }
-    t->is_overdue = age_ms >= OVERDUE_MS;
+    t->pending_ms = (uint32_t)min_u64(age_ms, LOST_MS);
     return error != 0 || age_ms >= LOST_MS ? TRIAL_LOST : TRIAL_PENDING;
 }
 
@@ -78,7 +78,7 @@ void loss_probe_start(struct loss_probe *p, const union addr_socket *to, uint64_
 
 void loss_probe_note_call(struct loss_probe *p, uint64_t took_ms)
 {
-    bool is_slow = took_ms >= RETRANSMISSION_MS;
+    bool is_slow = took_ms >= p->trip_ms + RETRANSMISSION_MS;
 
     p->slow_calls += is_slow && p->slow_calls < SLOW_CALLS;
     p->quick_calls_in_a_row = is_slow ? 0 : p->quick_calls_in_a_row + 1;
@@ -99,6 +99,8 @@ void loss_probe_step(struct loss_probe *p, uint64_t now_ms)
         if (t->result != TRIAL_PENDING)
             continue;
         t->result = look_at(t, now_ms);
+        if (t->result == TRIAL_PASSED)
+            p->trip_ms = t->pending_ms;
         if (t->result != TRIAL_PENDING)
             sock_drop(t->fd);
     }

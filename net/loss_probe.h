@@ -42,12 +42,13 @@ struct loss_probe {
     struct loss_score score;
     union addr_socket to;
     uint64_t ended_ms;
+    uint32_t trip_ms; /* the pending_ms of the last trial that has passed */
     uint32_t slow_calls, quick_calls_in_a_row;
     uint32_t count;
     struct loss_trial {
         int fd; /* while it is pending */
         enum trial_result result;
-        bool is_overdue;
+        uint32_t pending_ms; /* its age when it was last seen pending */
         uint64_t began_ms;
     } trials[LOSS_TRIALS_MAX]; /* the oldest first */
 };

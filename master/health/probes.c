@@ -5,6 +5,7 @@
 
 #include "master/health/node_health.h"
 #include "master/master.h"
+#include "master/sets/verdict.h"
 #include "master/topology/placement.h"
 #include "needle/err.h"
 #include "net/auth/tokens.h"
@@ -200,7 +201,7 @@ static bool is_blocked_from(const struct master_server *m, const struct probes *
     if (all->blocked_from[0] != '\0')
         return p->is_lost || (!p->responded && p->failures == 0);
     return master_leads(m) && p->leader_epoch == m->leader_epoch && n->ping_fails && p->is_lost && p->http.done &&
-           p->http.failures == 0;
+           p->http.failures == 0 && m->topology.nodes_up <= HTTP_PROBE_NODES_MAX;
 }
 
 static void review_own_path(const struct master_server *m, struct probes *all)
@@ -221,7 +222,7 @@ static void review_own_path(const struct master_server *m, struct probes *all)
     }
     if (blocked < 2 || 2 * blocked <= heard || raft_view(m->raft)->member_count == 1)
         all->blocked_from[0] = '\0';
-    else if (all->blocked_from[0] == '\0')
+    else if (all->blocked_from[0] == '\0' && !verdict_hears_of_blocked_master(m))
         addr_join(bytes_str(example->addr.host), example->addr.grpc_port, all->blocked_from);
 }
 

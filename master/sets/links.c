@@ -54,6 +54,20 @@ static void take_evidence(struct session *a, struct session *peer, const DfsPb__
         evidence_offer(&peer->links.evidence, kind, true, a->node->url, callee, detail);
 }
 
+/* A former leader cannot tell its own firewall from those of the servers.  It is no worse than a leader whose pings fail too. */
+static void take_own_fault(struct session *a, const char *text)
+{
+    struct server_links *l = &a->links;
+
+    label_text(bytes_str(text), l->own_fault, sizeof l->own_fault);
+    l->says_blocked = strncmp(text, OWN_FAULT_BLOCKED, strlen(OWN_FAULT_BLOCKED)) == 0;
+    if (!l->says_blocked)
+        return;
+    TOPOLOGY_FOREACH_NODE (n, a->controller->topology)
+        if (n->up && n->ping_fails && n != a->node)
+            l->own_fault[0] = '\0';
+}
+
 bool links_take_report(struct session *a, const DfsPb__SetHeartbeat *b)
 {
     struct server_links *l = &a->links;
@@ -73,7 +87,7 @@ bool links_take_report(struct session *a, const DfsPb__SetHeartbeat *b)
     l->disks_are_fast = b->disks_are_fast != 0 && loop_now_ms(a->controller->loop) >= l->overloaded_until_ms;
     l->disks_recover = b->disks_recover != 0;
     l->journal_dir_keeps_up = b->journal_dir_keeps_up != 0;
-    label_text(bytes_str(b->own_fault), l->own_fault, sizeof l->own_fault);
+    take_own_fault(a, b->own_fault);
     l->unreachable_count = 0;
     for (size_t i = 0; i < b->n_unreachable && l->unreachable_count < ARRAY_LEN(l->unreachable); i++) {
         const struct data_node *n = topology_node_at(a->controller->topology, bytes_str(b->unreachable[i]));

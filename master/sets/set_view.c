@@ -158,7 +158,7 @@ static bool is_absent_without_set(struct controller *k, const struct session *a,
     const struct replica_note *note = soft_state_find(a, volume_id);
 
     return (note == NULL || note->report.generation == 0) &&
-           (a->exclusion != EXCLUSION_NONE || (soft_state_location_state(k, a->locations[0]) & LOCATION_FENCED));
+           (a->exclusion > EXCLUSION_TENTATIVE || (soft_state_location_state(k, a->locations[0]) & LOCATION_FENCED));
 }
 
 /* The writes to a new volume wait for its first set.  If puts can do without the absent servers, that set is made as if they were

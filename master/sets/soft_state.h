@@ -36,6 +36,7 @@ struct server_links {
     struct session *unreachable[UNREACHABLE_PEERS_MAX]; /* as of its last heartbeat */
     uint32_t unreachable_count;
     char own_fault[EVIDENCE_DETAIL_MAX]; /* likewise */
+    bool says_blocked; /* likewise, even if own_fault omits that */
     bool disks_are_slow, disks_are_fast, disks_recover, journal_dir_keeps_up;
     enum verdict_cause cause;
     enum verdict_cause logged_cause; /* for which its present exclusion was last logged */

@@ -164,6 +164,14 @@ void verdict_list_excluded_servers(const struct master_server *m, char urls[REGI
     (void)snprintf(urls, REGISTER_EXCLUDED_MAX, "%s", m->controller->excluded_servers);
 }
 
+bool verdict_hears_of_blocked_master(const struct master_server *m)
+{
+    TOPOLOGY_FOREACH_NODE (n, &m->topology)
+        if (n->up && n->session != NULL && n->session->links.says_blocked)
+            return true;
+    return false;
+}
+
 bool verdict_leader_is_cut_off(const struct master_server *m)
 {
     return m->controller->is_cut_off;

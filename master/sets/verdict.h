@@ -9,7 +9,9 @@
 
 #include "net/cluster/journal_message.h"
 
-#define VERDICT_TEXT_MAX 512u
+#define VERDICT_TEXT_MAX  512u
+/* How the own fault of a blocked master begins (master/health/probes.h). */
+#define OWN_FAULT_BLOCKED "it cannot reach the gRPC ports of most volume servers"
 
 struct data_node;
 struct master_server;
@@ -46,6 +48,8 @@ bool verdict_finds_master_unsteady(const struct master_server *m, const char *ad
 bool verdict_next_lone_gateway(const struct master_server *m, uint32_t *cursor, struct verdict *out);
 /* Copies the URLs of the running servers that get no new data because their work fails, separated by commas, as far as they fit. */
 void verdict_list_excluded_servers(const struct master_server *m, char urls[REGISTER_EXCLUDED_MAX]);
+/* Whether a server's own fault begins with OWN_FAULT_BLOCKED. */
+bool verdict_hears_of_blocked_master(const struct master_server *m);
 /* Whether this leader has lost more than half of the volume servers that are known to run, or several of which no other host
  * complains, so that its own node is the likely cause. */
 bool verdict_leader_is_cut_off(const struct master_server *m);

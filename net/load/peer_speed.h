@@ -35,7 +35,7 @@ struct peer_speed {
 void peer_speed_note_start(struct peer_speed *s, uint64_t now_ms);
 /* Notes that so many bytes have taken so long.  Less than a MiB counts as one. */
 void peer_speed_note(struct peer_speed *s, const struct slow_rule *rule, uint64_t bytes, uint64_t took_ms, uint64_t now_ms);
-/* Whether the peer is slow beside at least half of the others, so that one quick peer does not attract all requests, and its pause
+/* Whether the peer is slow beside at least half of those given, so that one quick peer does not attract all requests, and its pause
  * still lasts.  One quick response ends that.  A NULL among the others stands for a peer that cannot be used. */
 bool peer_speed_is_avoided(const struct peer_speed *s, const struct slow_rule *rule, const struct peer_speed *const *others,
                            uint32_t count, uint64_t now_ms);

@@ -124,6 +124,21 @@ def also_with_five_masters(c):
     a_faulty_leader_is_replaced(c, 5, 'master', 'grpc', 'mtu')
 
 
+def closed_ports_of_most_servers_blame_no_leader(c, count):
+    """The first leader cannot tell them from a firewall of its own, so it may hand over once."""
+    with cluster() as s:
+        first = s.leader()
+        s.wait('a replicated volume', lambda: 'fid' in first.assign())
+        for node in [*s.others(first), first][:count]:
+            simulation.drop_packets(None, node.host, node.vgrpc)
+        time.sleep(30)
+        before = term(first)
+        time.sleep(60)
+        c.equal('the leadership comes to rest', term(first), before)
+        findings = s.leader().get('/cluster/health')['Findings']
+        c.equal('no node is blamed for its own calls', [f['What'] for f in findings if 'ports of most' in f['What']], [])
+
+
 def also_with_a_verdict_on_the_leader(c):
     with cluster() as s:
         victim = s.leader()
@@ -286,5 +301,6 @@ pace.economize()
 run_cases(checks, [(a_faulty_leader_is_replaced, 3, 'master', 'large responses', 'grpc', 'loop'), a_leader_without_its_raft_thread_says_so,
                    a_follower_with_a_closed_port_is_found, also_with_a_small_mtu_in_an_idle_cluster,
                    the_leader_stays, also_with_an_unsteady_leader, also_with_tls, also_with_five_masters, also_with_a_verdict_on_the_leader,
+                   *((closed_ports_of_most_servers_blame_no_leader, count) for count in (2, 3)),
                    also_with_a_fault_that_follows_the_leader, also_with_a_preferred_master_that_fails, also_beside_release_0_7_0])
 checks.done()

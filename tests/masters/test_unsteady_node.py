@@ -103,7 +103,7 @@ def a_gateway_replaces_the_ids_of_an_excluded_server(c):
             longest_put_s()
             lose(site, 30)
             work(site, SETTLE_S)
-            simulation.drop_packets(gateway.host, site[2].host)
+            simulation.drop_packets(gateway.host, site[2].host, site[2].vport)
             c.ok('no put waits for that server', (took_s := longest_put_s()) < 0.5, took_s)
 
 

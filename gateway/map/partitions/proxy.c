@@ -21,8 +21,10 @@
 #define REPEAT_MS            1u
 #define REPEATS_MAX          4u /* at a time */
 
-#define TICK_MS     500u
-#define GRACE_TICKS 3u /* after the timeout, so that the owner's result comes first, which names the cause */
+#define TICK_MS             500u
+#define GRACE_TICKS         3u /* after the timeout, so that the owner's result comes first, which names the cause */
+/* Cancelled calls keep their memory until the owner's loop confirms, which it never does while it hangs. */
+#define CANCELLED_BYTES_MAX (64u << 20)
 
 /* The messages of one step of a loop cross together, as the chain of the first. */
 struct message {
@@ -39,6 +41,7 @@ struct outbox {
 struct partition_envelope {
     struct message trip, cancel; /* each goes to the owner's loop, and back */
     struct partition_proxy *proxy;
+    size_t bytes;                  /* with the request */
     struct partition_call *caller; /* the caller's loop; NULL once it has cancelled */
 
     /* The caller's loop, while there is a caller. */
@@ -72,6 +75,7 @@ struct partition_proxy {
     struct envelope_list awaited;
     struct loop_timer tick;
     uint64_t ticks;
+    size_t cancelled_bytes;
 
     /* The owner's loop. */
     _Alignas(64) struct outbox results;
@@ -160,7 +164,10 @@ static void on_result(struct message *m)
 
 static void on_cancel_confirmed(struct message *m)
 {
-    free_envelope(CONTAINER_OF(m, struct partition_envelope, cancel));
+    struct partition_envelope *e = CONTAINER_OF(m, struct partition_envelope, cancel);
+
+    e->proxy->cancelled_bytes -= e->bytes;
+    free_envelope(e);
 }
 
 /* ---- on the owner's loop ---- */
@@ -235,12 +242,12 @@ static void on_cancel(struct message *m)
 
 int proxy_start(struct partition_proxy *x, struct partition_call *call)
 {
-    struct partition_envelope *e = malloc(sizeof *e + call->request.n);
+    struct partition_envelope *e = x->cancelled_bytes < CANCELLED_BYTES_MAX ? malloc(sizeof *e + call->request.n) : NULL;
 
     CHECK(call->envelope == NULL && (call->kind == PARTITION_TRANSACTION || call->kind == PARTITION_ADMISSION));
     if (e == NULL)
         return DFS_ENOMEM;
-    *e = (struct partition_envelope){.proxy = x, .caller = call, .call = *call};
+    *e = (struct partition_envelope){.proxy = x, .bytes = sizeof *e + call->request.n, .caller = call, .call = *call};
     if (call->request.n != 0)
         memcpy(e->request, call->request.p, call->request.n);
     e->call.request.p = e->request;
@@ -260,6 +267,7 @@ void proxy_cancel(struct partition_call *call)
 
     call->envelope = NULL;
     e->caller = NULL;
+    e->proxy->cancelled_bytes += e->bytes;
     LIST_REMOVE(e, awaited_link);
     send_later(&e->proxy->calls, &e->cancel, on_cancel);
 }

@@ -126,6 +126,16 @@ static void lost_connection_requests_alone_are_no_verdict(void **state)
     assert_false(p.is_running || loss_probe_has_verdict(&p));
 }
 
+static void calls_on_a_long_link_are_not_slow(void **state)
+{
+    struct loss_probe p = {.is_running = true, .score.is_lossy = true, .trip_ms = 200};
+
+    (void)state;
+    for (int i = 0; i < 10; i++)
+        loss_probe_note_call(&p, 250);
+    assert_false(loss_probe_has_verdict(&p));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -135,6 +145,7 @@ int main(void)
         cmocka_unit_test(one_interruption_is_no_loss_however_long),
         cmocka_unit_test(a_link_that_is_down_every_other_second_is_lossy),
         cmocka_unit_test(a_long_queue_is_no_loss),
+        cmocka_unit_test(calls_on_a_long_link_are_not_slow),
         cmocka_unit_test(lost_connection_requests_alone_are_no_verdict),
     };
 
