@@ -444,7 +444,7 @@ static void judge_unmanaged(const struct set_view *s, struct decision *v)
 static bool was_created_degraded(const struct set_view *s, uint32_t holding)
 {
     FOREACH_REPLICA (c, s)
-        if (!holds(c) || !c->supports_degraded_writes || c->retiring || c->replica->file_count != 0)
+        if (!c->is_omitted && (!holds(c) || !c->supports_degraded_writes || c->retiring || c->replica->file_count != 0))
             return false;
     return holding >= s->required && holding < s->wanted && s->set.generation == 0;
 }
@@ -452,7 +452,7 @@ static bool was_created_degraded(const struct set_view *s, uint32_t holding)
 static void create_degraded_set(const struct set_view *s, struct decision *v)
 {
     FOREACH_REPLICA (c, s)
-        put(s, v, c, ROLE_FULL, CAUSE_CREATED_DEGRADED);
+        put(s, v, c, c->is_omitted ? ROLE_EXPECTED : ROLE_FULL, CAUSE_CREATED_DEGRADED);
     v->set.flags = SET_IS_PUBLISHED | SET_WAS_MANAGED;
 }
 
@@ -461,6 +461,8 @@ static void create_set(const struct set_view *s, struct decision *v)
     uint32_t holding = 0;
 
     FOREACH_REPLICA (c, s) {
+        if (c->is_omitted)
+            continue;
         if (c->role == ROLE_OUTSIDE && !c->heard && !c->fenced) /* it may be about to report a set */
             return;
         holding += holds(c);

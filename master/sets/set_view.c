@@ -161,8 +161,8 @@ static bool is_absent_without_set(struct controller *k, const struct session *a,
            (a->exclusion > EXCLUSION_TENTATIVE || (soft_state_location_state(k, a->locations[0]) & LOCATION_FENCED));
 }
 
-/* The writes to a new volume wait for its first set.  If puts can do without the absent servers, that set is made as if they were
- * down already, which a silent one is only after three heartbeats, and an excluded one never. */
+/* The writes to a new volume wait for its first set.  If puts can do without the absent servers, that set only expects them.  A silent
+ * one would be down only after three heartbeats, and an excluded one never. */
 static bool begins_without_absent(struct controller *k, const struct set_view *s)
 {
     uint32_t present = 0;
@@ -180,21 +180,20 @@ static bool begins_without_absent(struct controller *k, const struct set_view *s
 static void add_those_outside(struct controller *k, struct set_view *s)
 {
     uint32_t id = s->set.volume_id;
-    bool omits_absent = begins_without_absent(k, s);
 
     for (uint32_t i = 0; s->volume != NULL && i < s->volume->replica_count; i++) {
         const struct replica *r = &s->volume->replicas[i];
         const struct session *a = r->node->session;
 
-        if (!omits_absent || !is_absent_without_set(k, a, id))
-            add_if_outside(k, s, location_of(s, a, a != NULL ? soft_state_find(a, id) : NULL, r));
+        add_if_outside(k, s, location_of(s, a, a != NULL ? soft_state_find(a, id) : NULL, r));
     }
-    for (const struct replica_note *c = soft_state_first(k, id); c != NULL; c = c->next) {
-        if (omits_absent && is_absent_without_set(k, c->session, id))
-            continue;
+    for (const struct replica_note *c = soft_state_first(k, id); c != NULL; c = c->next)
         if (!replica_report_says_gone(&c->report) && rejected_replicas_find(&c->session->node->rejected, id) == NULL)
             add_if_outside(k, s, location_of(s, c->session, c, NULL));
-    }
+    if (!begins_without_absent(k, s))
+        return;
+    for (struct replica_view *c = s->replicas; c < s->replicas + s->count; c++)
+        c->is_omitted = c->node != NULL && is_absent_without_set(k, c->node->session, id);
 }
 
 /* The volume's properties come from its full members; without a set, from any replica. */

@@ -73,6 +73,7 @@ struct replica_view {
     bool retiring;               /* controller_retire() is under way */
     bool brought;                /* created by an operator's VolumeCopy */
     bool reported;
+    bool is_omitted; /* from the first set of a new volume, because its server is lost or excluded */
     bool elsewhere;                /* its server has the volume in another directory */
     bool settled;                  /* its server has been up for more than a heartbeat interval */
     bool fenced;                   /* its server is lost or stopping, and holds no lease any more */
