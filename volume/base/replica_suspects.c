@@ -30,7 +30,7 @@ bool replica_suspects_hold(struct replica_suspects *t, const char *url, enum sus
         t->v[i] = t->v[--t->count];
         return false;
     }
-    if (now_ms - t->v[i].probe_ms >= REPLICA_PROBE_MS)
+    if (now_ms - t->v[i].probe_ms >= (t->v[i].scope == SUSPECT_SERVER ? REPLICA_SERVER_PROBE_MS : REPLICA_PROBE_MS))
         return false;
     *silent_ms = now_ms - t->v[i].since_ms;
     return true;

@@ -15,6 +15,8 @@
 /* More than there are replicas that can be stopped before somebody looks; the one suspected longest gives way. */
 #define REPLICA_SUSPECTS_MAX 16u
 #define REPLICA_PROBE_MS 2000u
+/* Instead, if the whole server is silent.  A try then ends within a second, and a short outage must not stall writes for longer. */
+#define REPLICA_SERVER_PROBE_MS 500u
 #define REPLICA_SUSPECT_MS 6000u
 
 /* The disks of a peer that a call needs, or that are suspected: a hanging array says nothing about the SSD beside it. */

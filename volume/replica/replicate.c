@@ -25,7 +25,8 @@
 #include "volume/sets/near_peers.h"
 #include "volume/sets/write_evidence.h"
 
-/* A write that waits for a peer to be marked OUT retries it at this interval, because the peer may return first. */
+/* A write that waits for a peer to be marked OUT retries it at this interval, because the peer may return first.  The first
+ * retry comes sooner, for short outages.  The others must not use up REPLICA_ROUNDS_MAX before the OUT. */
 #define AWAY_AGAIN_MS 1500u
 
 static void choose(struct replicated_write *w);
@@ -165,7 +166,7 @@ static uint32_t patience_ms(const struct replicated_write *w)
 {
     uint32_t left_ms = wait_limit_ms(w) - (uint32_t)min_u64(age_ms(w), wait_limit_ms(w) - 1);
     if (w->is_delete || w->awaits_members)
-        return (uint32_t)min_u64(left_ms, AWAY_AGAIN_MS);
+        return (uint32_t)min_u64(left_ms, w->rounds <= 1 ? REPLICA_SERVER_PROBE_MS : AWAY_AGAIN_MS);
     return w->known_generation == 0 ? left_ms : REPLICA_SET_WAIT_MS;
 }
 

@@ -55,7 +55,7 @@ def loss(t: 'Trial') -> Steps:
 
 
 def flapping(t: 'Trial') -> Steps:
-    variant = t.variant([f'{down} s down, {up} s up' for down, up in ((2, 2), (1, 1), (4, 4), (6, 3), (2, 6))])
+    variant = t.variant([f'{down} s down, {up} s up' for down, up in ((2, 2), (1, 1), (4, 4), (6, 3), (2, 6), (1, 4))])
     down_s, up_s = map(int, re.findall(r'\d+', variant))
     is_over = threading.Event()
 

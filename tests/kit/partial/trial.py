@@ -198,7 +198,9 @@ class Trial:
         if self.first_stall():
             self.c.ok('it is not green', all(status != 0 for status, _ in statuses), [status for status, _ in statuses])
         beginnings = [' '.join(re.split(r'\n\n|  Consequences:', text)[:2]) for status, text in statuses if status in (1, 2)]
-        self.c.equal('it begins with the victim', [x[:300] for x in beginnings if re.findall(ADDRESS, x)[:1] != [self.victim.host]], [])
+        first = 1 if self.first_stall() else 2  # a fault that stalls nobody needs no verdict, and may show as one failing link
+        self.c.equal('it begins with the victim',
+                     [x[:300] for x in beginnings if self.victim.host not in re.findall(ADDRESS, x)[:first]], [])
         if self.evidence and beginnings and self.victim.is_alive():
             cause = re.sub(r'To do:.*', '', beginnings[-1])  # advice lists what else might be wrong
             self.c.ok('it names the evidence', re.search(self.evidence, cause), f'{self.evidence} is not in {cause!r}')

@@ -111,6 +111,7 @@ static void test_an_array_does_not_condemn_the_ssd(void **state)
     assert_true(replica_suspects_hold(&t, "a:1", SUSPECT_DATA, 3503, &silent_ms));
     replica_suspects_note(&t, "a:1", SUSPECT_SERVER, DFS_ETIMEOUT, 3000, 4000);
     assert_true(replica_suspects_hold(&t, "a:1", SUSPECT_JOURNAL, 4001, &silent_ms));
+    assert_false(replica_suspects_hold(&t, "a:1", SUSPECT_JOURNAL, 4000 + REPLICA_SERVER_PROBE_MS, &silent_ms));
 }
 
 int main(void)
