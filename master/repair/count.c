@@ -349,16 +349,21 @@ static bool move_is_over(const struct work_item *c, const struct condition *v)
 }
 
 /* Whether the set looks like that of a volume that was created on a majority of its placement.  Such a volume has never had its
- * other replicas, so there is none to wait for. */
+ * other replicas, so there is none to wait for.  An empty one on a server that was left out of the first set does not count. */
 static bool may_be_created_degraded(const struct set_view *s)
 {
-    return (s->set.flags & SET_MAY_DEGRADE) != 0 && s->required <= s->count && s->count < s->wanted;
+    uint32_t count = 0;
+
+    FOREACH_REPLICA (c, s)
+        count += c->role != ROLE_OUTSIDE || c->replica == NULL || c->replica->file_count != 0;
+    return (s->set.flags & SET_MAY_DEGRADE) != 0 && s->required <= count && count < s->wanted;
 }
 
-/* For an under-replicated volume.  The rebuild of a replica that has left a drained disk has nothing to wait for. */
+/* For an under-replicated volume.  The rebuild of a replica that has left a drained disk has nothing to wait for, and neither has a
+ * volume that the previous leader was still creating. */
 static bool previous_leader_may_have_waited(const struct condition *v)
 {
-    return !may_be_created_degraded(&v->set_view) && !condition_has_replica_in_the_way(v);
+    return !v->set_view.being_made && !may_be_created_degraded(&v->set_view) && !condition_has_replica_in_the_way(v);
 }
 
 static void note_progress(const struct repair *r, struct work_item *c, const struct condition *v)
