@@ -2,9 +2,9 @@
  * port, with a sample write token, requests /healthz at its HTTP port, and tells each server which peers to probe in turn
  * (volume/health/peers.h).  Belongs to the master's loop.
  *
- * A leader is *blocked* if the gRPC ports of most servers do not respond to it, although their HTTP ports do, and no other master says
- * the same of itself.  It can then create no volumes, so it hands over and reports a fault of its own (master/leader_check.h).  Only its own
- * pings can show the end of that fault, so it goes on with them as a follower. */
+ * A leader is *blocked* if the gRPC ports of most servers do not respond to it, although their HTTP ports do, and no other master
+ * says the same of itself.  It can then create no volumes, so it hands over and reports a fault of its own (master/leader_check.h).
+ * Only its own pings can show the end of that fault, so it goes on with them as a follower. */
 #ifndef DFS_MASTER_HEALTH_PROBES_H
 #define DFS_MASTER_HEALTH_PROBES_H
 

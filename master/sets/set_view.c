@@ -161,8 +161,8 @@ static bool is_absent_without_set(struct controller *k, const struct session *a,
            (a->exclusion > EXCLUSION_TENTATIVE || (soft_state_location_state(k, a->locations[0]) & LOCATION_FENCED));
 }
 
-/* The writes to a new volume wait for its first set.  If puts can do without the absent servers, that set only expects them.  A silent
- * one would be down only after three heartbeats, and an excluded one never. */
+/* The writes to a new volume wait for its first set.  If puts can do without the absent servers, that set only expects them.
+ * A silent one would be down only after three heartbeats, and an excluded one never. */
 static bool begins_without_absent(struct controller *k, const struct set_view *s)
 {
     uint32_t present = 0;
