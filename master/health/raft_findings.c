@@ -160,13 +160,13 @@ static void check_member(const struct raft_view *v, const struct raft_member *m,
 
     if (!m->up) {
         finding_say(f->what, "The master %s has been down since %s.", name.text, phrase_time(m->down_since_s).text);
-        if (m->only_listens && own_raft_port(v) != 0)
-            finding_say(advice,
-                        "Check the log and the firewall of %s. It is running, but it hangs or cannot connect to the Raft port %u "
-                        "of this master.",
-                        name.text, own_raft_port(v));
-        else
+        if (m->only_listens && own_raft_port(v) != 0) {
+            finding_say(f->what, "It is running, but it hangs or cannot connect to the Raft port %u of this master.",
+                        own_raft_port(v));
+            finding_say(advice, "Check the log and the firewall of %s.", name.text);
+        } else {
             finding_say(advice, "Start %s or, if it is running, open its Raft port %u.", name.text, m->raft_port);
+        }
         if (v->leader[0] != '\0')
             finding_say(advice, "If it is permanently lost: %s",
                         advice_command("dfs cluster remove -master %s %s", master_name(v->leader).text, name.text).text);
@@ -258,6 +258,16 @@ static void set_origin(const struct raft_view *v, struct finding *f)
         finding_follows_host(f, FAULT_CLOCK, v->wrong_clock);
 }
 
+/* A notice has the evidence before its first colon, and the advice after it. */
+static void say_degraded(const struct raft_view *v, struct finding *f)
+{
+    const char *end = v->notice_count > 0 ? strstr(v->notices[0], ": ") : NULL;
+
+    finding_say(f->what, "The Raft cluster of the masters is degraded.");
+    if (end != NULL)
+        finding_say(f->what, "The reason: %.*s.", (int)(end - v->notices[0]), v->notices[0]);
+}
+
 static void check_unhealthy(const struct raft_view *v, uint64_t now_s, struct findings *out)
 {
     struct finding f = finding_of(v->leader[0] == '\0' ? FINDING_NO_LEADER : FINDING_MASTERS, SEVERITY_AT_RISK, "");
@@ -283,7 +293,7 @@ static void check_unhealthy(const struct raft_view *v, uint64_t now_s, struct fi
     for (uint32_t i = 0; i < v->notice_count; i++)
         finding_advise(out, &f, v->notices[i]);
     if (f.what[0] == '\0')
-        finding_say(f.what, "The Raft cluster of the masters is degraded.");
+        say_degraded(v, &f);
     set_origin(v, &f);
     findings_add(out, &f);
 }
