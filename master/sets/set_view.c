@@ -180,17 +180,20 @@ static bool begins_without_absent(struct controller *k, const struct set_view *s
 static void add_those_outside(struct controller *k, struct set_view *s)
 {
     uint32_t id = s->set.volume_id;
+    bool omits_absent = begins_without_absent(k, s);
 
     for (uint32_t i = 0; s->volume != NULL && i < s->volume->replica_count; i++) {
         const struct replica *r = &s->volume->replicas[i];
         const struct session *a = r->node->session;
+        uint32_t location = location_of(s, a, a != NULL ? soft_state_find(a, id) : NULL, r);
 
-        add_if_outside(k, s, location_of(s, a, a != NULL ? soft_state_find(a, id) : NULL, r));
+        if (location != 0 || !omits_absent || !is_absent_without_set(k, a, id)) /* it may never say which directory it chose */
+            add_if_outside(k, s, location);
     }
     for (const struct replica_note *c = soft_state_first(k, id); c != NULL; c = c->next)
         if (!replica_report_says_gone(&c->report) && rejected_replicas_find(&c->session->node->rejected, id) == NULL)
             add_if_outside(k, s, location_of(s, c->session, c, NULL));
-    if (!begins_without_absent(k, s))
+    if (!omits_absent)
         return;
     for (struct replica_view *c = s->replicas; c < s->replicas + s->count; c++)
         c->is_omitted = c->node != NULL && is_absent_without_set(k, c->node->session, id);
