@@ -53,6 +53,7 @@ struct batch {
     struct partition *part;
     uint64_t holder, sent_ms, tenant;
     uint32_t *counter; /* batch_count or task_count */
+    const struct exchange_queue *queue; /* from which its calls came */
     TAILQ_ENTRY(batch) link;
     uint32_t count;
     struct partition_exchange *exchanges[PEER_ENTRIES_MAX]; /* NULL: ended or queued again */
@@ -492,12 +493,12 @@ static void add_to_batch(struct batch *b, struct partition_exchange *x)
     *x->in_batch = x;
 }
 
-static bool has_batch(const struct calls *c, uint64_t tenant)
+static bool has_batch(const struct calls *c, const struct exchange_queue *queue, uint64_t tenant)
 {
     const struct batch *b;
 
     TAILQ_FOREACH (b, &c->batches, link)
-        if (b->tenant == tenant && b->counter == &c->batch_count)
+        if (b->tenant == tenant && b->queue == queue)
             return true;
     return false;
 }
@@ -514,7 +515,7 @@ static struct partition_exchange *first_to_send(const struct calls *c, const str
     while (x != NULL && c->batch_count < BATCHES_OF_ALL_MAX) {
         uint64_t tenant = x->turn.tenant;
 
-        if (!has_batch(c, tenant))
+        if (!has_batch(c, queue, tenant))
             return x;
         if (!queue->is_mixed)
             return NULL;
@@ -549,6 +550,7 @@ static bool send_batch(struct partition *part, struct exchange_queue *queue, con
         return false;
     *b = (struct batch){.peer.done = on_batch_response, .part = part, .holder = route->holder, .sent_ms = partition_now_ms(part)};
     b->counter = counter;
+    b->queue = queue;
     b->peer.silence_ms = is_task ? PEER_TASK_SILENCE_MS : PEER_SILENCE_MS;
     fill_batch(b, first, is_task ? 1 : PEER_ENTRIES_MAX - site_is_set());
     if (site_is_set())
