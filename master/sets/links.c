@@ -63,9 +63,14 @@ static void take_own_fault(struct session *a, const char *text)
     l->says_blocked = strncmp(text, OWN_FAULT_BLOCKED, strlen(OWN_FAULT_BLOCKED)) == 0;
     if (!l->says_blocked)
         return;
-    TOPOLOGY_FOREACH_NODE (n, a->controller->topology)
-        if (n->up && n->ping_fails && n != a->node)
-            l->own_fault[0] = '\0';
+    uint32_t others = 0, failing = 0;
+
+    TOPOLOGY_FOREACH_NODE (n, a->controller->topology) {
+        others += n->up && n != a->node;
+        failing += n->up && n != a->node && n->ping_fails;
+    }
+    if (2 * failing >= others)
+        l->own_fault[0] = '\0';
 }
 
 bool links_take_report(struct session *a, const DfsPb__SetHeartbeat *b)

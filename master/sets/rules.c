@@ -171,7 +171,8 @@ static bool differ(const struct set_record *a, const struct set_record *b)
 static bool may_degrade(const struct set_view *s, const struct decision *v)
 {
     FOREACH_REPLICA (c, s)
-        if (role_now(v, c) != ROLE_OUTSIDE && !(c->heard ? c->supports_degraded_writes : s->set.flags & SET_MAY_DEGRADE))
+        if (role_now(v, c) != ROLE_OUTSIDE &&
+            !(c->heard || c->is_omitted ? c->supports_degraded_writes : s->set.flags & SET_MAY_DEGRADE))
             return false;
     return s->log_has_min_replicas && !(v->set.flags & (SET_IS_UNMANAGED | SET_IS_DELETED));
 }
@@ -452,7 +453,8 @@ static bool was_created_degraded(const struct set_view *s, uint32_t holding)
 static void create_degraded_set(const struct set_view *s, struct decision *v)
 {
     FOREACH_REPLICA (c, s)
-        put(s, v, c, c->is_omitted ? ROLE_EXPECTED : ROLE_FULL, CAUSE_CREATED_DEGRADED);
+        if (c->supports_degraded_writes) /* an omitted one that is not known to would stop the puts */
+            put(s, v, c, c->is_omitted ? ROLE_EXPECTED : ROLE_FULL, CAUSE_CREATED_DEGRADED);
     v->set.flags = SET_IS_PUBLISHED | SET_WAS_MANAGED;
 }
 

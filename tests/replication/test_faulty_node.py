@@ -102,12 +102,12 @@ def volumes_are_created_without_a_server_that_cannot_be_called(c):
         c.equal('the server gets its replica all the same', len(s.converge().full(volume_of(fid))), 3)
 
 
-def a_new_volume_does_not_wait_for_a_server_that_cannot_report_it(c):
+def a_new_volume_does_not_wait_for_a_server_that_cannot_report_it(c, directories):
     """With two directories, the leader does not even know where that replica is."""
     with make_machines(network) as machines, ReplicaCluster(o.dfs, 0, 0, ['-minReplicas=majority', '-pulseSeconds=5']) as s:
         machines.populate(s, 1, ['r1'] * 3)
         for node in s.volume_nodes:
-            machines.give_disks(node, ['hdd', 'hdd'])
+            machines.give_disks(node, ['hdd'] * directories)
         s.up().requires('majority').put(b'old', '002')
         (healthy, _, victim), leader = s.converge().volume_nodes, s.leader()
         simulation.drop_packets(victim.host, leader.host, leader.grpc)
@@ -185,6 +185,7 @@ with make_network() as network:
     run_cases(checks, [a_faulty_leader_leaves_current_replicas_on_the_healthy_nodes, one_node_takes_no_two_others_out,
                        deletes_work_with_one_replica, deletes_work_if_two_servers_cannot_be_called,
                        volumes_are_created_without_a_server_that_cannot_be_called,
-                       a_new_volume_does_not_wait_for_a_server_that_cannot_report_it, a_relapse_is_held_down,
+                       *((a_new_volume_does_not_wait_for_a_server_that_cannot_report_it, n) for n in (1, 2)),
+                       a_relapse_is_held_down,
                        the_hold_down_ends_when_puts_need_the_server, a_server_that_goes_silent_in_its_backfill_is_expected_back])
 checks.done()

@@ -1,6 +1,6 @@
 /* Replicas that did not answer in time.  A server that is stopped, or whose disk hangs, costs one write its deadline, not each.
  *
- * While a replica is suspected, writes that need it are refused at once, except one every REPLICA_PROBE_MS, which tries it.  Any
+ * While a replica is suspected, writes that need it are refused at once, except one in each probe interval, which tries it.  Any
  * answer from that kind of disk ends the suspicion.  It also ends when nothing was tried for REPLICA_SUSPECT_MS:
  * the server may have been back for long.
  * A refused connection is known at once and is not remembered here.  One table for each loop; its thread only. */
@@ -36,7 +36,7 @@ struct replica_suspects {
  * Asking does not use the probe up, because the write may still be rejected for another reason.  Times from clock_mono_ms(). */
 bool replica_suspects_hold(struct replica_suspects *t, const char *url, enum suspect_scope scope, uint64_t now_ms,
                            uint64_t *silent_ms);
-/* A call to url has started.  If url is a suspect, this call is its probe, and the next one is due after REPLICA_PROBE_MS. */
+/* A call to url has started.  If url is a suspect, this call is its probe, and the next one is due after the interval. */
 void replica_suspects_note_sent(struct replica_suspects *t, const char *url, enum suspect_scope scope, uint64_t now_ms);
 /* Whether the last call to url has timed out. */
 bool replica_suspects_has(const struct replica_suspects *t, const char *url);
