@@ -3,6 +3,7 @@
 ROUNDS lengthens a run.
 sim: yes"""
 import os
+import re
 import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
@@ -14,6 +15,14 @@ from kit.s3.rights_mix import RightsMix, Violation
 ROUNDS = int(os.environ.get('ROUNDS', '2'))
 
 
+class AccessOnly(RightsMix):
+    """It passes over the other differences of release 0.7.0, such as the response to a change of shared tags."""
+
+    def expect(self, what, got, wanted):
+        if re.match(r'\w+ (reads|changes) \w+/', what):
+            super().expect(what, got, wanted)
+
+
 def the_model_holds(c):
     with FileBucketServer(o.dfs).up() as server, RightsMix(server, seed) as mix:
         mix.run(ROUNDS)
@@ -23,7 +32,7 @@ def the_model_holds(c):
 
 
 def release_0_7_0_breaks_it(c):
-    with FileBucketServer(released_program('85552a6d8')).up() as server, RightsMix(server, seed) as mix:
+    with FileBucketServer(released_program('85552a6d8')).up() as server, AccessOnly(server, seed) as mix:
         try:
             mix.run(ROUNDS)
             c.ok('a violation is found', False)

@@ -96,6 +96,7 @@ def names_change_after_a_tie(c):
         words = shlex.split(report[report.index('dfs s3 bucket'):])
         output = s.must(*words[1:])
         c.ok('the advised command ties them', f'tied {len(PUBLIC)} older ACLs' in output and 'public-read-write  open' in output, output)
+        c.equal('the other bucket still has its own', {x['Key'] for x in s.json_of('tie', 'also')['Objects']}, PUBLIC)
         c.equal('none is left', [s.json_of('site')['OlderAcls'], s.json_of('also')['OlderAcls'], s.json_of('tie', 'site')['Tied']],
                 ['none', 'none', 0])
         for files in 'none', 'team/web', 'team/web':
@@ -103,6 +104,25 @@ def names_change_after_a_tie(c):
         s.must('s3', 'bucket', 'also', '-fs=team/web')
         c.equal('after a new and a repeated binding', [s.public('site'), s.public('also')], [PUBLIC, PUBLIC])
         change_names(c, s)
+
+
+def a_request_hides_no_older_acl(c):
+    with upgraded(c) as s:
+        s.must('s3', 'bucket', 'further', '-fs=team/web')
+        s.set_acl('further', 'index.html', 'private')
+        s.set_acl('also', 'linked', 'public-read')
+        c.equal('all are listed and tied', {x['Key'] for x in s.json_of('tie', 'site')['Objects']}, PUBLIC)
+        for files in 'none', 'team/web':
+            s.must('s3', 'bucket', 'site', '-fs=' + files)
+        c.equal('and outlast the binding', s.public(), PUBLIC)
+
+
+def a_deleted_link_loses_its_older_acl(c):
+    with upgraded(c) as s, s.g.driven_mount('team/web', 'web') as files:
+        files.link('index.html', 'kept')
+        s.s3.delete('site', 'index.html').must()
+        files.link('kept', 'index.html')
+        c.equal('the new link is private', [s.public('site'), s.public('also')], [PUBLIC - {'index.html'}] * 2)
 
 
 def the_trash_returns_to_its_names(c):
@@ -157,6 +177,6 @@ checks = Checks()
 if not simulation.ACTIVE:
     checks.skip_all('the fixture has the times of the simulation')
 time.sleep(FACTS['Written'] + OFF_S - time.time())
-run_cases(checks, [names_change_before_a_tie, names_change_after_a_tie, the_trash_returns_to_its_names, an_undo_publishes_no_other_name,
-                   a_part_is_restored, the_backup_is_restored])
+run_cases(checks, [names_change_before_a_tie, names_change_after_a_tie, a_request_hides_no_older_acl, a_deleted_link_loses_its_older_acl,
+                   the_trash_returns_to_its_names, an_undo_publishes_no_other_name, a_part_is_restored, the_backup_is_restored])
 checks.done()

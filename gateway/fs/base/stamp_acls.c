@@ -153,6 +153,18 @@ uint32_t stamp_acls_find(const struct stamp_acls *a, struct stamp_bucket bucket,
     return tied;
 }
 
+bool stamp_acls_has_own(const struct stamp_acls *a, uint64_t bucket, struct bytes key)
+{
+    if (a->count == 0)
+        return false;
+    const struct digest d = digest_of_key(key);
+
+    for (size_t i = 0; i < a->count; i++)
+        if (a->named[i]->bucket == bucket && is_digest(a->named[i]->key, &d))
+            return true;
+    return false;
+}
+
 /* Adds the entry, or replaces that of the same bucket and key. */
 static int put_named(struct arena *arena, struct stamp_acls *a, struct bytes key, const Fs__NamedAcl *values)
 {
@@ -192,7 +204,7 @@ int stamp_acls_set(struct arena *arena, struct stamp_acls *a, struct stamp_bucke
     return 0;
 }
 
-void stamp_acls_keep_only(struct stamp_acls *a, struct bytes key)
+static void filter_by_key(struct stamp_acls *a, struct bytes key, bool keeps_key)
 {
     size_t kept = 0;
 
@@ -201,9 +213,19 @@ void stamp_acls_keep_only(struct stamp_acls *a, struct bytes key)
     const struct digest d = digest_of_key(key);
 
     for (size_t i = 0; i < a->count; i++)
-        if (is_digest(a->named[i]->key, &d))
+        if (is_digest(a->named[i]->key, &d) == keeps_key)
             a->named[kept++] = a->named[i];
     a->count = kept;
+}
+
+void stamp_acls_keep_only(struct stamp_acls *a, struct bytes key)
+{
+    filter_by_key(a, key, true);
+}
+
+void stamp_acls_remove_key(struct stamp_acls *a, struct bytes key)
+{
+    filter_by_key(a, key, false);
 }
 
 /* ---- the untied ACL ---- */

@@ -36,11 +36,15 @@ int stamp_acls_write(struct arena *arena, const struct stamp_acls *a, ProtobufCB
 
 /* The named ACL that has effect for the key in the bucket, or 0. */
 uint32_t stamp_acls_find(const struct stamp_acls *a, struct stamp_bucket bucket, struct bytes key);
+/* Whether the bucket has one of its own for the key, which goes before a tied one. */
+bool stamp_acls_has_own(const struct stamp_acls *a, uint64_t bucket, struct bytes key);
 /* Makes `acl` the result of stamp_acls_find().  If that takes away a tied ACL, the key loses it in all buckets.
  * DFS_ETOOBIG: the inode has STAMP_ACLS_MAX others. */
 int stamp_acls_set(struct arena *arena, struct stamp_acls *a, struct stamp_bucket bucket, struct bytes key, uint32_t acl);
 /* Removes the named ACLs of all other keys. */
 void stamp_acls_keep_only(struct stamp_acls *a, struct bytes key);
+/* Removes those of this key, in all buckets. */
+void stamp_acls_remove_key(struct stamp_acls *a, struct bytes key);
 
 /* ---- the untied ACL; the functions need one ---- */
 

@@ -2,6 +2,7 @@
 
 #include "gateway/fs/base/injected_bugs.h"
 #include "gateway/fs/objects/attributes.h"
+#include "gateway/fs/objects/object_acls.h"
 #include "gateway/fs/store/directory_keys.h"
 #include "gateway/fs/store/names.h"
 #include "gateway/s3/base/etag.h"
@@ -71,9 +72,10 @@ static int delete_key(struct object_txn *o, const S3__Deletion *deletion, S3__It
         rc = check_conditions(o, deletion, place.node, item);
     if (rc != 0 || item->error != S3_OK)
         return rc;
-    if (place.node->row->entries == 0)
-        return remove_with_parents(o, &place);
-    return is_object ? fs_directory_key_delete(o->txn, place.node) : 0; /* the directory goes with its last entry */
+    if (place.node->row->entries != 0)
+        return is_object ? fs_directory_key_delete(o->txn, place.node) : 0; /* the directory goes with its last entry */
+    rc = object_drop_acls(o, &(struct object_name){bytes_str(deletion->key), place.directory, place.node});
+    return rc != 0 ? rc : remove_with_parents(o, &place);
 }
 
 /* The key may take all its parents along. */

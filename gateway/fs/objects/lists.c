@@ -125,7 +125,7 @@ static int add_object(struct walk *w, const struct fs_name *name)
     if (object == NULL)
         return DFS_ENOMEM;
     if (w->lists_older_acls)
-        rc = object_read_untied_acl(w->objects, &(struct object_name){view(&w->key), name->directory, n}, &object->acl);
+        rc = object_read_older_acl(w->objects, &(struct object_name){view(&w->key), name->directory, n}, &object->acl);
     if (rc != 0)
         return fs_txn_defer(w->objects->txn, rc);
     return add_item(w, view(&w->key), object);

@@ -44,6 +44,16 @@ static S3__Acl effective_acl(const struct object_txn *o, const struct object_nam
     return named != 0 ? (S3__Acl)named : untied_acl(o, a);
 }
 
+/* A request through another bucket may have tied it, and so has left it in effect for this one. */
+static S3__Acl older_acl(const struct object_txn *o, const struct object_name *name, const struct key_acls *a)
+{
+    S3__Acl untied = untied_acl(o, a);
+
+    if (untied != S3__ACL__PRIVATE || stamp_acls_has_own(&a->all, o->bucket, name->key))
+        return untied;
+    return effective_acl(o, name, a);
+}
+
 int object_read_acl(struct object_txn *o, const struct object_name *name, S3__Acl *out)
 {
     struct key_acls a;
@@ -54,13 +64,13 @@ int object_read_acl(struct object_txn *o, const struct object_name *name, S3__Ac
     return rc;
 }
 
-int object_read_untied_acl(struct object_txn *o, const struct object_name *name, S3__Acl *out)
+int object_read_older_acl(struct object_txn *o, const struct object_name *name, S3__Acl *out)
 {
     struct key_acls a;
     int rc = load(o, name, &a);
 
     if (rc == 0)
-        *out = untied_acl(o, &a);
+        *out = older_acl(o, name, &a);
     return rc;
 }
 
@@ -89,7 +99,7 @@ static size_t count_acls(const struct key_acls *a)
 static int store(struct object_txn *o, const struct object_name *name, struct key_acls *a, S3__Acl acl)
 {
     struct arena *arena = &o->txn->arena;
-    bool changes = a->is_untied_here || acl != effective_acl(o, name, a);
+    bool changes = a->is_untied_here || older_acl(o, name, a) != S3__ACL__PRIVATE || acl != effective_acl(o, name, a);
     size_t count = count_acls(a);
     int rc = tie(arena, name, a);
 
@@ -119,7 +129,30 @@ int object_tie_acl(struct object_txn *o, const struct object_name *name)
     struct key_acls a;
     int rc = load(o, name, &a);
 
-    if (rc != 0 || untied_acl(o, &a) == S3__ACL__PRIVATE)
+    if (rc != 0 || older_acl(o, name, &a) == S3__ACL__PRIVATE)
         return rc;
     return store(o, name, &a, effective_acl(o, name, &a));
+}
+
+/* As after a tie, the name counts as gained, so the untied ACL does not return with it either. */
+int object_drop_acls(struct object_txn *o, const struct object_name *name)
+{
+    struct arena *arena = &o->txn->arena;
+    struct bytes last_name = stamp_acls_name_of(name->key);
+    struct fs_node *n = name->node;
+    struct stamp_acls all;
+
+    if (!object_has_links(n))
+        return 0;
+    int rc = stamp_acls_read(arena, n->row, &all);
+
+    if (rc != 0 || (all.count == 0 && all.untied == NULL))
+        return rc;
+    stamp_acls_remove_key(&all, name->key);
+    if (all.untied != NULL && stamp_acls_had_name(&all, name->directory, last_name))
+        rc = stamp_acls_note_name(arena, &all, name->directory, last_name);
+    if (rc != 0)
+        return rc;
+    fs_node_change(o->txn, n);
+    return stamp_acls_write(arena, &all, n->row->stamp, &n->row->stamp);
 }

@@ -206,7 +206,10 @@ int object_publish(struct object_txn *o, const char *key, const S3__Conditions *
 
     if (is_directory && (content->content != 0 || object->parts != 0))
         return object_reject(o, S3_INVALID_ARGUMENT, DIRECTORY_HAS_NO_CONTENT);
-    rc = object_make_inode(o, &place, &n);
+    if (place.node != NULL)
+        rc = object_drop_acls(o, &(struct object_name){bytes_str(key), place.directory, place.node});
+    if (rc == 0)
+        rc = object_make_inode(o, &place, &n);
     if (rc != 0)
         return rc;
     if (!is_directory) {

@@ -132,12 +132,14 @@ class RightsMix(contextlib.ExitStack):
             client.put_multipart(bucket.name, key, [file.content], headers)
         else:
             client.put(bucket.name, key, file.content, headers).must()
+        self.tree.withdraw(key)
         self.tree.put(key, file)
 
     def delete(self):
         key = self.any_file()
         bucket, client = self.any_signer(key, 'deletes')
         client.delete(bucket.name, key).must()
+        self.tree.withdraw(key)
         self.tree.delete(key)
 
     def copy(self):
@@ -155,6 +157,7 @@ class RightsMix(contextlib.ExitStack):
         directives = {'x-amz-metadata-directive': 'REPLACE', 'x-amz-tagging-directive': 'REPLACE'}
         client.copy(bucket.name, key, bucket.name, key, headers | directives).must()
         if self.tree.has_links(old):
+            self.tree.withdraw(key)
             self.tree.put(key, file)
         else:
             old.note, old.tag = file.note, file.tag
@@ -216,6 +219,22 @@ class RightsMix(contextlib.ExitStack):
             self.note(f'ln {old} {new}')
             self.calls.link(old, new)
             self.tree.put(new, self.tree.files()[old])
+
+    def link_to_a_withdrawn_key(self):
+        key = self.free_key()
+        other = self.any_file()
+        if key in self.tree.files():
+            return
+        self.note(f'ln {other} {key}, publish and delete that key, and link it again')
+        self.calls.link(other, key)
+        self.tree.put(key, self.tree.files()[other])
+        self.admin.put('site', key, headers={'x-amz-acl': 'public-read'}, acl='').must()
+        self.tree.set_acl(self.buckets['site'], key, True)
+        self.admin.delete('site', key).must()
+        self.tree.withdraw(key)
+        self.tree.delete(key)
+        self.calls.link(other, key)
+        self.tree.put(key, self.tree.files()[other])
 
     def chmod(self):
         key = self.any_file()
@@ -282,13 +301,14 @@ class RightsMix(contextlib.ExitStack):
 
     def restore(self, old, new):
         """The file is deleted after the backup, so that the restored one can take its key."""
-        saved = self.tree.files()[old]
+        saved = self.tree.files()[old].copy(keeps_acls=new == old)
         self.note(f'save, delete {old}, and restore it to {new}')
         self.backup.must()
         self.admin.delete('site', old).must()
+        self.tree.withdraw(old)
         self.tree.delete(old)
         self.must('restore', str(self.backup.path), f'fs://{SOURCE}/{old}', *([f'-to=fs://{SOURCE}/{new}'] if new != old else []))
-        self.tree.put(new, saved.copy(keeps_acls=new == old))
+        self.tree.put(new, saved)
 
     def restore_in_place(self):
         key = self.any_file()
@@ -309,7 +329,7 @@ class RightsMix(contextlib.ExitStack):
         steps = [*[self.put, self.link, self.set_acl, self.rename_file] * 2, self.delete, self.copy, self.copy_onto_itself, self.set_tag,
                  self.forbidden_request, self.rename_directory, self.chmod, self.write, self.create_bucket_again, self.bind_again,
                  self.clone, self.change_right, self.undo, self.restore_in_place, self.restore_elsewhere,
-                 trash.delete, trash.delete, trash.restore, trash.change_right, trash.create_key_again]
+                 self.link_to_a_withdrawn_key, trash.delete, trash.delete, trash.restore, trash.change_right, trash.create_key_again]
         for _ in range(rounds):
             for step in self.rng.sample(steps, len(steps)):
                 step()

@@ -42,6 +42,12 @@ class Tree:
         if file := self.take(key):
             self.trash[top].setdefault(name, []).append(file)
 
+    def withdraw(self, key):
+        """Precedes a request that deletes or replaces the key.  Only a file without other links takes its ACLs into the trash."""
+        file = self.files().get(key)
+        if file and self.has_links(file):
+            file.public = {x for x in file.public if x[1] != key}
+
     def put(self, key, file):
         top, name = key.split('/', 1)
         if self.names[top].get(name) is not file:

@@ -93,6 +93,42 @@ static void no_link_displaces_the_acl_of_another(void **state)
     assert_int_equal(set_acl(name, PUBLIC), S3_OK);
 }
 
+static void link_as(uint64_t id, const char *name)
+{
+    assert_int_equal(RIG_CALL(LINK, Link, link, .inode = id, .directory = top, .name = rig_text(name))->error, 0);
+}
+
+static void delete_key(const char *key)
+{
+    S3__DeleteObjects call = S3__DELETE_OBJECTS__INIT;
+    S3__Deletion deletion = S3__DELETION__INIT, *list = &deletion;
+
+    deletion.key = (char *)key;
+    call.deletions = &list;
+    call.n_deletions = 1;
+    assert_int_equal(rig_s3(S3_CALL(DELETE_OBJECTS, delete_objects, &call))->error, S3_OK);
+}
+
+static void a_deleted_or_replaced_link_leaves_no_acl(void **state)
+{
+    (void)state;
+    put("f", PUBLIC);
+    uint64_t id = rig_lookup(top, "f")->inodes[0]->id;
+
+    for (unsigned i = 0; i <= STAMP_ACLS_MAX; i++) {
+        const char *name = arena_printf(&rig.arena, "%u", i);
+
+        link_as(id, name);
+        assert_int_equal(set_acl(name, PUBLIC), S3_OK);
+        if (i % 2 == 0)
+            put(name, S3__ACL__PRIVATE);
+        delete_key(name);
+        link_as(id, name);
+        assert_int_equal(acl_of(name), S3__ACL__PRIVATE);
+    }
+    assert_int_equal(acl_of("f"), PUBLIC);
+}
+
 static struct stamp_acls read_stamp(struct bytes stamp)
 {
     const Fs__InodeRow *row =
@@ -138,6 +174,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(an_exchange_publishes_nothing),
         TEST(no_link_displaces_the_acl_of_another),
+        TEST(a_deleted_or_replaced_link_leaves_no_acl),
         TEST(an_older_acl_ends_when_its_names_are_too_many),
         TEST(a_damaged_stamp_is_private),
     };
