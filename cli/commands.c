@@ -101,6 +101,16 @@ static int purge_volumes(const struct tool_options *o, int argc, char **argv)
     return status | tool_purge(o, argc, argv);
 }
 
+static int restore_cluster(const struct config *c, int argc, char **argv)
+{
+    struct earlier_files files = {0};
+    const struct saved_hooks hooks = {saved_check, offline_tenants_roll_back, offline_tenants_unbind, offline_tenants_name, &files};
+    int status = tool_restore(&c->files, &hooks, argc, argv);
+
+    free(files.v);
+    return status;
+}
+
 int command_run(struct config *c, enum command_id cmd, int argc, char **argv)
 {
     benchmark_version_text = version_text();
@@ -177,8 +187,7 @@ int command_run(struct config *c, enum command_id cmd, int argc, char **argv)
             json_print_divert_text();
         if (restore_is_partial(c, argc))
             return restore_partial(c, argc, argv);
-        return tool_restore(&c->files, &(struct saved_hooks){saved_check, offline_tenants_roll_back, offline_tenants_name}, argc,
-                            argv);
+        return restore_cluster(c, argc, argv);
     case CMD_CHECK:
     case CMD_FIX:
         return check_main(&c->files, cmd == CMD_FIX && !c->tool.dry_run, argc, argv);

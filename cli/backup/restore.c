@@ -96,24 +96,26 @@ static const struct journal_pin *pin_of_state(const struct journal_root *root)
 }
 
 /* A run without recovery points pins all journals under one new name, so one with an older name was left as it was. */
-static void name_outdated_tenants(const struct journal_restore *r)
+static int name_outdated_tenants(const struct journal_restore *r)
 {
     const struct journal_root *end = r->saved.roots + r->saved.count;
     const struct journal_pin *newest = NULL, *pin;
+    int rc = 0;
 
     for (const struct journal_root *root = r->saved.roots; root < end; root++)
         if ((pin = pin_of_state(root)) != NULL && (newest == NULL || pin->created_s > newest->created_s))
             newest = pin;
-    for (const struct journal_root *root = r->saved.roots; root < end && newest != NULL; root++) {
+    for (const struct journal_root *root = r->saved.roots; root < end && newest != NULL && rc == 0; root++) {
         pin = pin_of_state(root);
         if (pin == NULL || pin->created_s == newest->created_s || strcmp(pin->name, newest->name) == 0)
             continue;
         if (journal_kind_is_map(root->kind))
-            r->hooks->name_tenants(r->source, root, pin->created_s);
+            rc = r->hooks->name_tenants(r->hooks->files, r->source, root, pin);
         else
             tool_complain(TOOL, "warning: the last backup could not save nbd://%s, so it is restored as it was at %s", root->name,
                           phrase_time(pin->created_s).text);
     }
+    return rc;
 }
 
 /* What the cluster had lost may still be in the backup, so only the backup can tell whether the journal is whole.  An operator who
@@ -131,8 +133,13 @@ static void settle_damage(struct journal_restore *r, struct journal_root *root, 
         return;
     int rc = r->hooks->check(r->source, root);
     if (rc == DFS_ENOTFOUND && journal_kind_is_map(root->kind) && !backup_has_points(r->source->dir) &&
-        !restore_accepts_loss(r->source, root->name))
-        rc = r->hooks->roll_back_tenants(r->source, root, access);
+        !restore_accepts_loss(r->source, root->name)) {
+        rc = r->hooks->roll_back_tenants(r->hooks->files, r->source, root, access);
+    } else if (root->kind == JOURNAL_KIND_MAP) {
+        int unbound = r->hooks->unbind_buckets(r->hooks->files, r->source, root, access);
+
+        rc = rc != 0 ? rc : unbound;
+    }
     if (rc == DFS_ENOTFOUND && earlier_states_exist(root))
         restore_note_loss(r->source, root->name,
                           "%s is damaged, because the backup lacks the newest data of some tenants. Once the new cluster runs, "
@@ -144,14 +151,25 @@ static void settle_damage(struct journal_restore *r, struct journal_root *root, 
         restore_note_loss(r->source, root->name, "%s cannot be read from the backup: %s", label.text, dfs_err_text(rc));
 }
 
+/* What becomes of a file system decides about the buckets that serve it. */
+static void settle_all(struct journal_restore *r)
+{
+    const struct needle_access access = {r, probe_backup, add_needle};
+    const struct journal_root *end = r->saved.roots + r->saved.count;
+
+    for (struct journal_root *root = r->saved.roots; root < end; root++)
+        if (!root->is_removed && root->kind == JOURNAL_KIND_FS)
+            settle_damage(r, root, &access);
+    for (struct journal_root *root = r->saved.roots; root < end; root++)
+        if (!root->is_removed && root->kind != JOURNAL_KIND_FS)
+            settle_damage(r, root, &access);
+}
+
 static int register_root(struct journal_restore *r, struct journal_root *root)
 {
     const struct needle_access access = {r, probe_backup, add_needle};
     struct fsm_journals *registers = &r->state.journals;
     struct fsm_journal journal = {0};
-
-    if (!root->is_removed)
-        settle_damage(r, root, &access);
     int rc = new_root_restore(&r->saved, root, &access);
 
     root->epoch = journal_next_generation(root->epoch);
@@ -182,8 +200,10 @@ static int register_all(struct journal_restore *r)
                               journal_label(root->name, root->id).text);
     new_roots_drop_orphans(&r->saved, true);
     new_roots_make_names_unique(&r->saved);
-    if (r->source->may_lack_needles && !backup_has_points(r->source->dir))
-        name_outdated_tenants(r);
+    if (rc == 0 && r->source->may_lack_needles && !backup_has_points(r->source->dir))
+        rc = name_outdated_tenants(r);
+    if (rc == 0)
+        settle_all(r);
     for (uint32_t i = 0; i < r->saved.count && rc == 0; i++)
         rc = register_root(r, &r->saved.roots[i]);
     return rc;

@@ -9,6 +9,7 @@ import sys
 import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
+from kit import dat
 from kit.backup.mirror import Mirror, RestoreFailed
 from kit.checks import Checks, arguments, run_cases, seed_of
 from kit.fs.faults import DrivenMount
@@ -20,6 +21,7 @@ o = arguments(__doc__)
 SEED = seed_of('offline restore')
 BYTES = 100 << 10  # too many for a deferred write
 NAMES = 'abcde'
+MANIFEST = 3  # the kind of a journal's needle, in its sixth byte
 
 
 class Site(TwoTypes):
@@ -146,6 +148,14 @@ def warnings_about(text, address):
     return [line for line in text.splitlines() if 'warning' in line and f'{address},' in line and ' at ' in line]
 
 
+def check_refusal(c, s, reason, partitions=('s3/0', 'fs/1')):
+    try:
+        with s.backup.restored() as r:
+            c.ok('the restore fails', False, r.said)
+    except RestoreFailed as error:
+        c.ok('the restore names the partitions', all(f"'{x}' {reason}" in str(error) for x in partitions), error)
+
+
 def offline_tenants_get_their_last_whole_state(c):
     with Site() as s:
         s.begin().add_tenant('good', False)
@@ -234,14 +244,87 @@ def a_volume_that_is_written_off_needs_consent(c):
             s.wait('the write-off', lambda number=number: s.s3_gateway.command('volume', 'accept', str(number), 'none')[0] == 0)
         s.wait('the status', lambda: s.replica_status()['Unavailable'] == 0)
         c.equal('the next run fails too', s.backup.command()[0], 1)
-        try:
-            with s.backup.restored() as r:
-                c.ok('the restore fails', False, r.said)
-        except RestoreFailed as error:
-            c.ok('the restore names both partitions', all(f"'{x}' is damaged" in str(error) for x in ('s3/0', 'fs/1')), error)
+        check_refusal(c, s, 'is damaged')
+
+
+def a_damaged_earlier_state_needs_consent(c):
+    with Site() as s:
+        s.begin().add_tenant('good', False)
+        s.add_tenant('offline', True)
+        s.change('good', 'offline')
+        s.backup.must()
+        earlier = {(path, key) for path in s.backup.path.glob('dfs-data*.dat') for key in dat.last_records(path)}
+        s.change('good', 'offline')
+        s.back_up_during_outage()
+        for path in s.backup.path.glob('dfs-data*.dat'):
+            for record in list(dat.records(path)):
+                if (path, record.key) in earlier and record.data[5:6] == bytes([MANIFEST]):
+                    dat.flip_bit(path, record)
+                    dat.flip_bit(path, record._replace(offset=record.offset + 1))
+        check_refusal(c, s, 'cannot be read')
+
+
+def an_old_state_needs_consent_without_a_record_of_the_outage(c):
+    with Site() as s:
+        s.begin().add_tenant('good', False)
+        s.add_tenant('offline', True)
+        s.change('good', 'offline')
+        s.backup.must()
+        s.change('good', 'offline')
+        s.back_up_during_outage()
+        s.mount.abort()
+        stopped = [x for x in (s.s3_gateway, s.gateway, *s.everybody()) if x.running]
+        for process in stopped:
+            process.end()
+        time.sleep(4 * 24 * 3600)
+        for node in s.everybody():
+            if node is not s.scratch:
+                node.start()
+        s.gateway.up()
+        s.s3_gateway.up()
+        s.s3 = s.s3_gateway.client()
+        s.wait('the outage', lambda: s.replica_status().get('Unavailable'))
+        s.change_bucket('good')
+        c.equal('the next run fails too', s.backup.command()[0], 1)
+        with s.backup.restored() as r:
+            c.ok('with the record, the age does not matter', warnings_about(r.said, 's3://offline'), r.said)
+        info, = (x for x in s.backup.path.glob('dfs.*') if x.is_file() and b'"OutdatedVolumes"' in x.read_bytes())
+        info.write_bytes(info.read_bytes().replace(b'"OutdatedVolumes"', b'"NoFieldOfBackup"'))  # as release 0.7.0 leaves it
+        check_refusal(c, s, 'is damaged', ['s3/0'])
+
+
+def a_bucket_does_not_publish_earlier_files(c):
+    for is_alone in False, True:  # whether no other tenant changes
+        with Site() as s:
+            s.begin()
+            if not is_alone:
+                s.add_tenant('good', False)
+                s.add_bucket('offline', True)
+                s.must('s3', 'bucket', 'other', '-fs=team/good')
+            s.must('fs', 'create', 'team/web', '-collection=fs@scratch')
+            s.must('s3', 'bucket', 'site', '-fs=team/web')
+            s.s3.put('site', 'secret', bytes(BYTES)).must()
+            s.change('good', 'offline')
+            s.backup.must()
+            s.s3.delete('site', 'secret').must()
+            s.must('s3', 'bucket', 'site', '-public')
+            s.s3.put('site', 'page', bytes(BYTES)).must()
+            s.change('good', 'offline')
+            s.back_up_during_outage()
+            with restored(s) as r:
+                c.equal('the deleted file is back', r.calls.list('web'), ['secret'])
+                c.equal('and is not served', r.s3.with_key(None).get('site', 'secret').status, 403)
+                c.ok('the warning has the command', 'dfs s3 bucket site -fs team/web' in r.said, r.said)
+                if not is_alone:
+                    c.equal('another bucket keeps its files', r.s3.keys('other'), sorted(s.files['good']))
+                r.s3_gateway.must('s3', 'bucket', 'site', '-fs=team/web')
+                r.wait('the binding', lambda r=r: r.s3.with_key(None).get('site', 'secret').status == 200)
+                c.equal('the check', r.s3_gateway.command('s3', 'check')[0], 0)
 
 
 checks = Checks()
 run_cases(checks, [offline_tenants_get_their_last_whole_state, the_rest_of_a_file_system_is_a_tenant_too,
-                   a_tenant_with_a_partition_of_its_own_is_named, a_volume_that_is_written_off_needs_consent])
+                   a_tenant_with_a_partition_of_its_own_is_named, a_volume_that_is_written_off_needs_consent,
+                   a_damaged_earlier_state_needs_consent, an_old_state_needs_consent_without_a_record_of_the_outage,
+                   a_bucket_does_not_publish_earlier_files])
 checks.done()

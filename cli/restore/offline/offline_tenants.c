@@ -12,12 +12,18 @@
 
 #define TOOL "restore"
 
+/* A backup without a record of its outdated volumes looks the same after an outage and after a volume was written off.  The time of
+ * its last complete run stands still in both cases.  An outage may last a weekend, and a longer step back needs consent. */
+#define UNRECORDED_OUTAGE_MAX_S (UINT64_C(3) * 24 * 3600)
+
 struct plan {
     struct restore_source *source;
     struct journal_root *root;
     struct backup_reader *reader;
     struct tenants damaged;
     const struct journal_pin **states; /* for each of those; NULL: it becomes empty */
+    struct earlier_files *files;
+    struct unbound_buckets unbound;
 };
 
 struct address {
@@ -66,36 +72,42 @@ static int list_damaged(struct plan *p)
     return p->states == NULL ? DFS_ENOMEM : rc;
 }
 
-/* A state that cannot be read is skipped.  Returns the number of tenants that get this one. */
-static size_t try_state(struct plan *p, const struct journal_pin *pin)
+/* Adds the number of tenants that get this state to *found. */
+static int try_state(struct plan *p, const struct journal_pin *pin, size_t *found)
 {
     struct tenants earlier = {0};
-    size_t count = 0;
     int rc = whole_state_survey(p->reader, p->root, &pin->manifest, &earlier);
 
     for (size_t i = 0; i < p->damaged.count && rc == 0; i++) {
         if (p->states[i] != NULL || tenants_damage_of(&earlier, p->damaged.v[i].id) != 0)
             continue;
         p->states[i] = pin;
-        count++;
+        (*found)++;
     }
     free(earlier.v);
-    return count;
+    return rc;
 }
 
 /* A tenant that is newer than the last complete run was last known to be whole when it was empty.  If the backup does not record
- * its outdated volumes, only an earlier state shows that there was an outage at all. */
+ * its outdated volumes, only a recent earlier state shows that there was an outage at all. */
 static int choose_states(struct plan *p)
 {
-    uint64_t complete_s = backup_reader_times(p->reader).complete_s;
+    uint64_t complete_s = backup_reader_times(p->reader).complete_s, newest_s = 0;
     bool has_record = restore_source_records_outages(p->source);
     size_t found = 0;
 
     for (uint32_t i = p->root->pins.count; i-- > 0 && found < p->damaged.count;) {
         const struct journal_pin *pin = &p->root->pins.v[i];
 
-        if (backup_pin_owner(pin) != NULL && pin->checkpoint != p->root->checkpoint)
-            found += try_state(p, pin);
+        if (backup_pin_owner(pin) == NULL)
+            continue;
+        newest_s = max_u64(newest_s, pin->created_s);
+        if (pin->checkpoint == p->root->checkpoint || (!has_record && newest_s - pin->created_s > UNRECORDED_OUTAGE_MAX_S))
+            continue;
+        int rc = try_state(p, pin, &found);
+
+        if (rc != 0)
+            return rc;
     }
     for (size_t i = 0; i < p->damaged.count; i++)
         if (p->states[i] == NULL && (!has_record || complete_s == 0 || p->damaged.v[i].created_s < complete_s))
@@ -127,7 +139,18 @@ static int roll_back_to(const struct plan *p, const struct rollback *kind, struc
     return rc;
 }
 
-static int edit_partition(const struct plan *p, struct map_edit *e, bool *has_dropped_trash)
+/* A subvolume that becomes empty has nothing to publish. */
+static int note_earlier_files(const struct plan *p)
+{
+    int rc = 0;
+
+    for (size_t i = 0; i < p->damaged.count && rc == 0; i++)
+        if (p->states[i] != NULL)
+            rc = earlier_files_add(p->files, p->root, p->damaged.v[i].id, p->states[i]);
+    return rc;
+}
+
+static int edit_partition(struct plan *p, struct map_edit *e, bool *has_dropped_trash)
 {
     const struct rollback *kind = p->root->kind == JOURNAL_KIND_FS ? &subvolume_rollback : &bucket_rollback;
     int rc = roll_back_to(p, kind, e, NULL);
@@ -136,6 +159,10 @@ static int edit_partition(const struct plan *p, struct map_edit *e, bool *has_dr
         rc = roll_back_to(p, kind, e, &p->root->pins.v[i]);
     if (rc == 0)
         rc = kind->drop_lacking_trash(e, has_dropped_trash);
+    if (rc == 0 && p->root->kind == JOURNAL_KIND_FS)
+        rc = note_earlier_files(p);
+    else if (rc == 0)
+        rc = earlier_files_unbind(p->files, p->reader, e, &p->unbound);
     return rc != 0 ? rc : map_edit_commit(e);
 }
 
@@ -197,9 +224,10 @@ static void drop_damaged_snapshots(const struct plan *p)
     free(dropped.v);
 }
 
-int offline_tenants_roll_back(struct restore_source *source, struct journal_root *root, const struct needle_access *access)
+int offline_tenants_roll_back(struct earlier_files *files, struct restore_source *source, struct journal_root *root,
+                              const struct needle_access *access)
 {
-    struct plan p = {.source = source, .root = root};
+    struct plan p = {.source = source, .root = root, .files = files};
     struct map_edit edit = {.root = root, .access = access, .find = {find_needle, source}};
     bool has_dropped_trash = false;
     int rc = backup_reader_of_source(source, &p.reader);
@@ -216,6 +244,7 @@ int offline_tenants_roll_back(struct restore_source *source, struct journal_root
         rc = edit_partition(&p, &edit, &has_dropped_trash);
     if (rc == 0) {
         name_damaged(&p);
+        unbound_buckets_warn(&p.unbound, true);
         drop_damaged_snapshots(&p);
     }
     if (rc == 0 && has_dropped_trash)
@@ -225,20 +254,54 @@ int offline_tenants_roll_back(struct restore_source *source, struct journal_root
     saved_map_close(edit.map);
     backup_reader_close(p.reader);
     free(p.damaged.v);
+    free(p.unbound.v);
     free((void *)p.states);
     return rc == DFS_EEXIST ? DFS_ENOTFOUND : rc;
 }
 
-void offline_tenants_name(struct restore_source *source, const struct journal_root *root, uint64_t saved_s)
+int offline_tenants_unbind(const struct earlier_files *files, struct restore_source *source, struct journal_root *root,
+                           const struct needle_access *access)
+{
+    struct map_edit edit = {.root = root, .access = access, .find = {find_needle, source}};
+    struct unbound_buckets unbound = {0};
+    struct backup_reader *reader = NULL;
+
+    if (files->count == 0)
+        return 0;
+    int rc = backup_reader_of_source(source, &reader);
+
+    if (rc == 0)
+        rc = saved_map_open_root(reader, root, &edit.map);
+    if (rc == 0)
+        rc = earlier_files_unbind(files, reader, &edit, &unbound);
+    if (rc == 0 && unbound.count > 0)
+        rc = map_edit_commit(&edit);
+    unbound_buckets_warn(&unbound, rc == 0);
+    free(unbound.v);
+    map_edit_release(&edit);
+    saved_map_close(edit.map);
+    backup_reader_close(reader);
+    return rc;
+}
+
+int offline_tenants_name(struct earlier_files *files, struct restore_source *source, const struct journal_root *root,
+                         const struct journal_pin *pin)
 {
     struct backup_reader *reader = NULL;
     struct tenants list = {0};
+    int rc = backup_reader_of_source(source, &reader);
 
-    if (backup_reader_of_source(source, &reader) == 0)
-        (void)whole_state_survey(reader, root, &root->manifest, &list);
-    for (size_t i = 0; i < list.count; i++)
+    if (rc == 0)
+        rc = whole_state_survey(reader, root, &root->manifest, &list);
+    if (rc != DFS_ENOMEM) /* the check of the partition reports its damage */
+        rc = 0;
+    for (size_t i = 0; i < list.count && rc == 0; i++) {
         if (list.v[i].damage == 0)
-            name_tenant(&list.v[i], saved_s);
+            name_tenant(&list.v[i], pin->created_s);
+        if (root->kind == JOURNAL_KIND_FS)
+            rc = earlier_files_add(files, root, list.v[i].id, pin);
+    }
     free(list.v);
     backup_reader_close(reader);
+    return rc;
 }
