@@ -507,7 +507,9 @@ static void put_bucket(struct jsonw *w, const S3__Bucket *b, const S3__Usage *u,
     jsonw_put_u64(w, "OldVersions", u->old_objects);
     jsonw_put_u64(w, "OldVersionBytes", u->old_bytes);
     jsonw_put_u64(w, "Uploads", u->uploads);
-    jsonw_put_u64(w, "UploadBytes", u->upload_bytes);
+    jsonw_put_u64(w, "UploadBytes", b->binding == NULL ? u->upload_bytes : 0); /* scripts add it to Bytes */
+    if (b->binding != NULL)
+        jsonw_put_u64(w, "FileUploadBytes", u->upload_bytes);
     jsonw_put_u64(w, "TrashObjects", u->trash_objects);
     jsonw_put_u64(w, "TrashBytes", u->trash_bytes);
 }

@@ -83,7 +83,9 @@ def open_uploads_are_shown(c):
     s3.put_part('second', str(i), upload, 1, PART).must()
     c.equal('of a subvolume', uploads_in('fs', 'info', 'team/filled'), (MANY_UPLOADS + 1, 2 * len(PART)))
     c.equal('of its file system', uploads_in('fs', 'info', 'team'), (MANY_UPLOADS + 2, 3 * len(PART)))
-    c.equal('of each bucket', [uploads_in('s3', 'bucket', x) for x in ('filled', 'second')], [(1, len(PART)), (MANY_UPLOADS, len(PART))])
+    shown = [json_of(server, 's3', 'bucket', x) for x in ('filled', 'second')]
+    c.equal('of each bucket', [(x['Uploads'], x['FileUploadBytes']) for x in shown], [(1, len(PART)), (MANY_UPLOADS, len(PART))])
+    c.equal('a sum counts them once', [x['Bytes'] + x['OldVersionBytes'] + x['UploadBytes'] for x in shown], [2 * len(PART)] * 2)
     c.ok('in the text of a bucket', 'open uploads  1 (' in server.must('s3', 'bucket', 'filled'))
     time.sleep(2)
     text = server.must('fs', 'info', 'team/neighbor')
