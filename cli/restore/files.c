@@ -112,10 +112,21 @@ static struct place place_of(const struct name *n)
     return (struct place){.directory = n->parent->id, .name = bytes_str(n->text), .is_free = n->present_id == 0, .state = n->state};
 }
 
+static bool is_in_saved_place(const struct tree_restore *t)
+{
+    return strcmp(t->from.name, t->to.name) == 0 && strcmp(t->from.path, t->to.path) == 0;
+}
+
+static struct copied_name copied_name_of(const struct tree_restore *t, const struct name *n)
+{
+    return (struct copied_name){.saved = {.directory = is_in_saved_place(t) ? n->parent->saved_id : 0, .text = n->text},
+                                .directory = n->parent->id};
+}
+
 /* For all selected names of one inode.  An ACL belongs to a name, so a copy has none in another place. */
 static int plan_state(struct worker *w, const struct tree_restore *t, const Fs__InodeRow *saved, struct name *names, size_t count)
 {
-    size_t kept = strcmp(t->from.name, t->to.name) == 0 && strcmp(t->from.path, t->to.path) == 0 ? count : 0;
+    size_t kept = is_in_saved_place(t) ? count : 0;
 
     if (!t->copy.keeps_stamps)
         return 0;
@@ -190,8 +201,7 @@ static int compare_metadata(struct worker *w, const struct tree_restore *t, cons
     if (rc != 0 || !n->is_same || !t->copy.keeps_stamps || !S_ISREG(saved->inode->mode))
         return rc;
     rc = stamp_copy_read(w, &t->copy, n->present_id, &present);
-    n->is_same = rc == 0 && stamp_copy_is_same(w, saved, n->state, present);
-    return rc;
+    return rc != 0 ? rc : stamp_copy_is_same(w, &t->copy, saved, copied_name_of(t, n), n->state, present, &n->is_same);
 }
 
 /* A program can change a file and set its mtime back, and a lost volume changes no metadata.  So -overwrite spares a file only if
@@ -309,6 +319,34 @@ static int postpone_or_stop(struct worker *w, struct tree_restore *t, const stru
     return rc;
 }
 
+/* A file keeps the ACLs of names that it has lost.  This sets *id to 0 if a link to that file of the target would give one of the
+ * names to be written another ACL than in the backup.  They then share a new copy. */
+static int check_link_target(struct worker *w, const struct tree_restore *t, const Fs__InodeRow *saved, const struct name *names,
+                             size_t count, uint64_t *id)
+{
+    struct stamp_state present;
+    bool is_read = false, may_link = true;
+    int rc = 0;
+
+    if (*id == 0 || !t->copy.keeps_stamps || !S_ISREG(saved->inode->mode))
+        return 0;
+    for (const struct name *n = names; n < names + count && rc == 0 && may_link; n++) {
+        if (!is_written(w, n))
+            continue;
+        if (!is_read)
+            rc = stamp_copy_read(w, &t->copy, *id, &present);
+        is_read = true;
+        if (rc == 0)
+            rc = stamp_copy_may_link(w, &t->copy, saved, copied_name_of(t, n), n->state, present, &may_link);
+        if (rc == 0 && !may_link) {
+            printf("%s/%s gets a file of its own, because as a hard link it would not have its saved S3 ACL\n", n->parent->address,
+                   n->text);
+            *id = 0;
+        }
+    }
+    return rc;
+}
+
 /* Restores an inode that is no directory, with all its selected names. */
 static int restore_file(struct worker *w, struct tree_restore *t, const Fs__InodeRow *saved, struct name *names, size_t count)
 {
@@ -321,6 +359,8 @@ static int restore_file(struct worker *w, struct tree_restore *t, const Fs__Inod
         if (names[i].is_same)
             id = names[i].present_id;
     }
+    if (rc == 0)
+        rc = check_link_target(w, t, saved, names, count, &id);
     if (rc != 0)
         return rc;
     const struct quota_need need = need_of(w, saved->inode, names, count, id != 0);
@@ -412,9 +452,12 @@ static int restore_key(struct worker *w, const struct tree_restore *t, const Fs_
 {
     const struct tool_options *o = w->run->options;
     struct stamp_state present;
+    bool is_same = false;
     int rc = stamp_copy_read(w, &t->copy, directory->id, &present);
 
-    if (rc != 0 || (!o->overwrite && stamp_copy_is_same(w, saved, n->state, present)))
+    if (rc == 0 && !o->overwrite)
+        rc = stamp_copy_is_same(w, &t->copy, saved, copied_name_of(t, n), n->state, present, &is_same);
+    if (rc != 0 || is_same)
         return rc;
     if (!present.is_implicit && !o->overwrite) {
         printf("%s keeps an S3 key that differs from the backup; -overwrite restores it\n", w->name);

@@ -5,12 +5,16 @@
 
 #include "cli/restore/saved_tree.h"
 
+struct saved_binding;
+
 /* The workers only read it. */
 struct tree_copy {
     struct saved_tree source;
     Fs__Entry target;
     const char *collection; /* for all needles, in its normal form; NULL: those that the target names */
     bool keeps_stamps;      /* see stamp_copy.h */
+
+    const struct saved_binding *bindings; /* of the source, if stamps are kept */
 };
 
 /* What S3 has said about an inode, as in net/pb/stamps.proto.  Zeroed, it is that of a new one. */

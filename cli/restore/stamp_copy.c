@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <sys/stat.h>
 
+#include "cli/restore/saved_bindings.h"
 #include "gateway/fs/base/stamp_acls.h"
 #include "gateway/fs/base/stamp_xattr.h"
 #include "gateway/fs/store/upload_rows.h"
@@ -36,7 +37,7 @@ static int enable_buckets(struct worker *w, struct tree_copy *t)
     return tree_call(w, t, FS_CALL(ENABLE_BUCKETS, enable_buckets, FS_MESSAGE(EnableBuckets, enable_buckets)), 0, NULL);
 }
 
-int stamp_copy_prepare(struct worker *w, struct tree_copy *t)
+static int prepare_target(struct worker *w, struct tree_copy *t)
 {
     Fs__GetXattr get = call_to_read(FS_ROOT_ID);
 
@@ -51,6 +52,67 @@ int stamp_copy_prepare(struct worker *w, struct tree_copy *t)
         printf("the gateway is of an earlier release, so restored files lose their S3 ACLs, ETags and checksums, and their "
                "directories become keys; upgrade it, and use -overwrite\n");
     return rc == 0 || rc == EINVAL ? 0 : worker_call_failed(w);
+}
+
+/* Damage to the rows of S3 must not keep the files from being restored. */
+int stamp_copy_prepare(struct worker *w, struct tree_copy *t)
+{
+    int rc = prepare_target(w, t);
+
+    if (rc != 0 || !t->keeps_stamps)
+        return rc;
+    rc = saved_bindings_list(w, t->source.system->entry->id, &t->bindings);
+    if (rc != 0 && rc != DFS_ENOMEM)
+        printf("cannot read all buckets in the backup (%s), so older S3 ACLs may have no effect in a bucket that is bound again\n",
+               dfs_err_text(rc));
+    return rc == DFS_ENOMEM ? rc : 0;
+}
+
+/* ---- keys ---- */
+
+/* The key of a saved name.  It must not move. */
+struct saved_key {
+    struct bytes text; /* empty: the name is no key */
+    const Fs__InodeRow *directories[S3_KEY_MAX / 2 + 1];
+    size_t depth;
+    char room[S3_KEY_MAX];
+};
+
+/* The key is built from its end, and a longer path is no key. */
+static int find_key(struct worker *w, const struct tree_copy *t, const Fs__InodeRow *saved, struct saved_name name,
+                    struct saved_key *out)
+{
+    uint64_t root = saved->inode->subvolume != 0 ? saved->inode->subvolume : FS_ROOT_ID;
+    char *end = out->room + sizeof out->room, *start = end;
+    struct bytes component = bytes_str(name.text);
+
+    out->text = BYTES_NONE;
+    out->depth = 0;
+    if (saved->inode->id == root)
+        return 0;
+    if (S_ISDIR(saved->inode->mode)) {
+        out->directories[out->depth++] = saved;
+        *--start = '/';
+    }
+    for (uint64_t id = name.directory;;) {
+        Fs__InodeRow *above;
+
+        if (component.n == 0 || component.n + (id != root) > (size_t)(start - out->room))
+            return 0;
+        start = memcpy(start - component.n, component.p, component.n);
+        if (id == root)
+            break;
+        *--start = '/';
+        int rc = saved_tree_inode(&t->source, id, &w->arena, &above);
+
+        if (rc != 0)
+            return rc;
+        out->directories[out->depth++] = above;
+        component = fs_bytes(above->name);
+        id = above->directory;
+    }
+    out->text = bytes_of(start, (size_t)(end - start));
+    return 0;
 }
 
 /* ---- the stamp ---- */
@@ -68,42 +130,31 @@ static bool is_implicit(const Fs__InodeRow *row)
     return S_ISDIR(row->inode->mode) && row->implicit_version != 0 && row->implicit_version == row->inode->version;
 }
 
-/* Ties the ACL that release 0.7.0 has stored to the key of this name, if it had effect there.  The key is built from its end, and
- * a longer path is no key. */
+static bool has_older_acl(const struct stamp_acls *acls)
+{
+    for (size_t i = 0; i < acls->count; i++)
+        if (acls->named[i]->bucket == 0)
+            return true;
+    return acls->untied != NULL;
+}
+
+/* Ties the ACL that release 0.7.0 has stored to the key of this name, if it had effect there.  It also names the buckets in which
+ * it had, because those get a new bound_ms if they are bound to a restored subvolume. */
 static int keep_older_acl(struct worker *w, const struct tree_copy *t, const Fs__InodeRow *saved, struct saved_name name,
                           struct stamp_acls *acls)
 {
-    const Fs__InodeRow *directories[S3_KEY_MAX / 2 + 1];
-    uint64_t root = saved->inode->subvolume != 0 ? saved->inode->subvolume : FS_ROOT_ID;
-    char key[S3_KEY_MAX], *end = key + sizeof key, *start = end;
-    struct bytes component = bytes_str(name.text);
-    size_t count = 0;
+    struct saved_key key;
+    int rc = find_key(w, t, saved, name, &key);
 
-    if (saved->inode->id == root)
-        return 0;
-    if (S_ISDIR(saved->inode->mode)) {
-        directories[count++] = saved;
-        *--start = '/';
+    if (rc != 0 || key.text.n == 0)
+        return rc;
+    rc = stamp_acls_keep_older(&w->arena, acls, name.directory, key.text, key.directories, key.depth);
+    for (const struct saved_binding *b = t->bindings; b != NULL && rc == 0; b = b->next) {
+        uint32_t acl = b->subvolume == saved->inode->subvolume ? stamp_acls_find(acls, b->bucket, key.text) : 0;
+
+        if (acl != 0)
+            rc = stamp_acls_set(&w->arena, acls, b->bucket, key.text, acl);
     }
-    for (uint64_t id = name.directory;;) {
-        Fs__InodeRow *above;
-
-        if (component.n == 0 || component.n + (id != root) > (size_t)(start - key))
-            return 0;
-        start = memcpy(start - component.n, component.p, component.n);
-        if (id == root)
-            break;
-        *--start = '/';
-        int rc = saved_tree_inode(&t->source, id, &w->arena, &above);
-
-        if (rc != 0)
-            return rc;
-        directories[count++] = above;
-        component = fs_bytes(above->name);
-        id = above->directory;
-    }
-    int rc = stamp_acls_keep_older(&w->arena, acls, name.directory, bytes_of(start, (size_t)(end - start)), directories, count);
-
     return rc == DFS_ETOOBIG ? 0 : rc;
 }
 
@@ -128,7 +179,7 @@ int stamp_copy_plan(struct worker *w, const struct tree_copy *t, const Fs__Inode
     struct stamp_acls acls = {0};
     int rc = count != 0 ? stamp_acls_read(&w->arena, saved, &acls) : 0;
 
-    for (size_t i = 0; i < count && acls.untied != NULL && rc == 0; i++)
+    for (size_t i = 0; i < count && has_older_acl(&acls) && rc == 0; i++)
         rc = keep_older_acl(w, t, saved, names[i], &acls);
     stamp_acls_drop_untied(&acls);
     if (rc == 0)
@@ -153,17 +204,108 @@ int stamp_copy_read(struct worker *w, const struct tree_copy *t, uint64_t id, st
     return 0;
 }
 
-/* A file that a mount has written counts as the same under another ETag, as it does under another inode number. */
-bool stamp_copy_is_same(struct worker *w, const Fs__InodeRow *saved, struct stamp_state planned, struct stamp_state present)
+/* ---- comparing ---- */
+
+struct acl_comparison {
+    const struct saved_binding *bindings;
+    uint64_t subvolume;
+    struct stamp_acls planned, present;
+    struct saved_key key;
+    uint64_t unknown_bound_ms; /* for a bucket that did not serve the saved files */
+};
+
+static bool agree_in_bucket(const struct acl_comparison *c, uint64_t id)
 {
-    if (planned.is_implicit != present.is_implicit)
+    struct stamp_bucket bucket = {.id = id, .bound_ms = c->unknown_bound_ms};
+
+    for (const struct saved_binding *b = c->bindings; b != NULL; b = b->next)
+        if (b->bucket.id == id && b->subvolume == c->subvolume)
+            bucket = b->bucket;
+    return stamp_acls_find(&c->planned, bucket, c->key.text) == stamp_acls_find(&c->present, bucket, c->key.text);
+}
+
+static bool agree_in_buckets_of(const struct acl_comparison *c, const struct stamp_acls *acls)
+{
+    for (size_t i = 0; i < acls->count; i++)
+        if (acls->named[i]->bucket != 0 && !agree_in_bucket(c, acls->named[i]->bucket))
+            return false;
+    return true;
+}
+
+/* It compares effects and not entries, so a tie changes nothing. */
+static bool agree_in_all_buckets(const struct acl_comparison *c)
+{
+    const struct stamp_bucket any_older = {.id = UINT64_MAX};
+    bool has_buckets = false;
+
+    for (const struct saved_binding *b = c->bindings; b != NULL; b = b->next) {
+        if (b->subvolume != c->subvolume)
+            continue;
+        if (!agree_in_bucket(c, b->bucket.id))
+            return false;
+        has_buckets = true;
+    }
+    if (!has_buckets &&
+        stamp_acls_find(&c->planned, any_older, c->key.text) != stamp_acls_find(&c->present, any_older, c->key.text))
         return false;
-    if (bytes_eq(present.stamp, fs_bytes(saved->stamp)))
-        return true;
+    return agree_in_buckets_of(c, &c->planned) && agree_in_buckets_of(c, &c->present);
+}
+
+static int read_acls(struct worker *w, const Fs__InodeRow *saved, struct stamp_state state, struct stamp_acls *out)
+{
+    Fs__InodeRow row = *saved;
+
+    row.stamp = fs_binary(state.stamp);
+    return stamp_acls_read(&w->arena, &row, out);
+}
+
+/* The target does not tell which of its directories have moved, or when a later bucket was bound.  For a name that exists, the
+ * backup decides.  For a new link, a doubt counts as a difference. */
+static int compare_acls(struct worker *w, const struct tree_copy *t, const Fs__InodeRow *saved, struct copied_name name,
+                        struct stamp_state planned, struct stamp_state present, bool is_new_link, bool *is_same)
+{
+    struct acl_comparison c = {
+        .bindings = t->bindings, .subvolume = saved->inode->subvolume, .unknown_bound_ms = is_new_link ? UINT64_MAX : 0};
+    int rc = read_acls(w, saved, planned, &c.planned);
+
+    if (rc == 0)
+        rc = read_acls(w, saved, present, &c.present);
+    *is_same = rc == 0 && c.planned.count == 0 && c.present.count == 0 && c.present.untied == NULL;
+    if (rc != 0 || *is_same || name.saved.directory == 0)
+        return rc;
+    rc = find_key(w, t, saved, name.saved, &c.key);
+    *is_same = rc == 0 && c.key.text.n == 0;
+    if (rc != 0 || *is_same)
+        return rc;
+    if (is_new_link && c.present.untied != NULL)
+        rc = stamp_acls_note_name(&w->arena, &c.present, name.directory, bytes_str(name.saved.text));
+    if (rc == 0)
+        rc = stamp_acls_keep_older(&w->arena, &c.present, name.directory, c.key.text, c.key.directories,
+                                   is_new_link ? 0 : c.key.depth);
+    *is_same = rc == 0 && agree_in_all_buckets(&c);
+    return rc == DFS_ETOOBIG ? 0 : rc;
+}
+
+/* A file that a mount has written counts as the same under another ETag, as it does under another inode number.  A file without a
+ * stamp is what a restore of release 0.7.0 has left. */
+int stamp_copy_is_same(struct worker *w, const struct tree_copy *t, const Fs__InodeRow *saved, struct copied_name name,
+                       struct stamp_state planned, struct stamp_state present, bool *out)
+{
+    *out = planned.is_implicit == present.is_implicit;
+    if (!*out || bytes_eq(present.stamp, fs_bytes(saved->stamp)) || (S_ISREG(saved->inode->mode) && present.stamp.n == 0))
+        return 0;
     const S3__Object *a = decode_stamp(&w->arena, planned.stamp), *b = decode_stamp(&w->arena, present.stamp);
 
-    return a != NULL && b != NULL && bytes_eq(fs_bytes(a->md5), fs_bytes(b->md5)) && a->acl == b->acl &&
-           a->storage_class == b->storage_class;
+    if (a == NULL || b == NULL)
+        return DFS_ENOMEM;
+    *out = bytes_eq(fs_bytes(a->md5), fs_bytes(b->md5)) && a->storage_class == b->storage_class;
+    return *out ? compare_acls(w, t, saved, name, planned, present, false, out) : 0;
+}
+
+int stamp_copy_may_link(struct worker *w, const struct tree_copy *t, const Fs__InodeRow *saved, struct copied_name name,
+                        struct stamp_state planned, struct stamp_state present, bool *out)
+{
+    return compare_acls(w, t, saved, name, planned, present, true, out);
 }
 
 /* ---- writing ---- */

@@ -11,8 +11,14 @@ struct saved_name {
     const char *text;
 };
 
-/* Sets t->keeps_stamps for a target that exists, and lets that have buckets if the source has had some.  It says if a gateway of an
- * earlier release prevents that. */
+/* A name that the copy has or gets in the target. */
+struct copied_name {
+    struct saved_name saved; /* its directory is 0 if the copy is in another place */
+    uint64_t directory;
+};
+
+/* Sets t->keeps_stamps and t->bindings for a target that exists, and lets that have buckets if the source has had some.  It says if
+ * a gateway of an earlier release prevents that. */
 int stamp_copy_prepare(struct worker *w, struct tree_copy *t);
 /* What the copy of the saved inode is to have, in the worker's arena.  It has ACLs only for `names`, which are those that the copy
  * gets in their saved places. */
@@ -20,8 +26,12 @@ int stamp_copy_plan(struct worker *w, const struct tree_copy *t, const Fs__Inode
                     size_t count, struct stamp_state *out);
 /* Reads that of an inode of the target, into the worker's arena. */
 int stamp_copy_read(struct worker *w, const struct tree_copy *t, uint64_t id, struct stamp_state *out);
-/* Whether S3 sees `present` as the saved inode, or as its planned copy. */
-bool stamp_copy_is_same(struct worker *w, const Fs__InodeRow *saved, struct stamp_state planned, struct stamp_state present);
+/* Whether S3 sees `present`, which has this name, as the saved inode or as its planned copy. */
+int stamp_copy_is_same(struct worker *w, const struct tree_copy *t, const Fs__InodeRow *saved, struct copied_name name,
+                       struct stamp_state planned, struct stamp_state present, bool *out);
+/* Whether the name would have its planned ACLs as a new hard link of `present`. */
+int stamp_copy_may_link(struct worker *w, const struct tree_copy *t, const Fs__InodeRow *saved, struct copied_name name,
+                        struct stamp_state planned, struct stamp_state present, bool *out);
 /* Gives it to an inode of the target.  A file is new, has all its content, and also gets the saved parts. */
 int stamp_copy_write(struct worker *w, const struct tree_copy *t, const Fs__InodeRow *saved, struct stamp_state state, uint64_t id);
 

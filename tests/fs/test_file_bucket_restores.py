@@ -82,9 +82,13 @@ def fill():
     s3.put('site', 'uploaded/file', b'x').must()
     s3.put_multipart('site', 'parts/two', [rng.randbytes(5 * MIB), b'end'], PUBLIC)
     s3.put_multipart('site', 'parts/empty', [b''], {'content-type': 'text/x-empty'})
-    (web() / 'mounted').mkdir()
+    s3.put('site', 'links/first', b'linked', PUBLIC).must()
+    (web() / 'mounted').mkdir()  # this also drops the kernel's cached attributes of the root
     (web() / 'mounted/page.html').write_text('written')
     s3.put('site', 'mounted/page.html', b'', PUBLIC, acl='').must()
+    for name in 'private', 'public':
+        os.link(web() / 'links/first', web() / 'links' / name)
+    s3.put('site', 'links/public', b'', PUBLIC, acl='').must()
 
 
 def delete_all():
@@ -178,6 +182,34 @@ def single_keys(c):
     backup.must_restore('fs://team/web', '-overwrite')
 
 
+def a_hard_link_gets_its_saved_acl(c):
+    for name, acl, status in ('private', 'public-read', 403), ('public', 'private', 200):
+        s3.put('site', 'links/' + name, b'', {'x-amz-acl': acl}, acl='').must()
+        c.equal(f'{name}: another ACL is a difference', backup.restore('fs://team/web/links')[0], 1)
+        (web() / 'links' / name).unlink()
+        text = backup.must_restore('fs://team/web/links')
+        c.equal(f'{name}: as saved', anybody.get('site', 'links/' + name).status, status)
+        c.ok('the command says that it is no link', 'a file of its own' in text, text)
+        backup.must_restore('fs://team/web/links', '-overwrite')
+        eventually(lambda: (web() / 'links' / name).stat().st_nlink == 3)
+        (web() / 'links' / name).unlink()
+        backup.must_restore('fs://team/web/links')
+        c.equal(f'{name}: with the same ACL', anybody.get('site', 'links/' + name).status, status)
+        c.ok('it is a link', eventually(lambda: (web() / 'links' / name).stat().st_nlink == 3))
+
+
+def a_file_without_a_stamp_is_the_same(c):
+    """The mount writes it as a restore of release 0.7.0 does."""
+    path, copy = web() / 'implicit/deep/public', web() / 'copy'
+    shutil.copy2(path, copy)
+    os.chown(copy, path.stat().st_uid, path.stat().st_gid)
+    copy.rename(path)
+    status, text = backup.restore('fs://team/web/implicit/deep/public')
+    c.ok('it is left alone', status == 0 and anybody.get('site', 'implicit/deep/public').status == 403, text)
+    backup.must_restore('fs://team/web', '-overwrite')
+    c.equal('-overwrite completes it', anybody.get('site', 'implicit/deep/public').status, 200)
+
+
 def another_place(c):
     private = {key: {**fields, 'anonymous': 403, 'acl': None} for key, fields in saved_objects.items()}
     backup.must_restore('fs://team/web', '-to=fs://other/web')
@@ -240,6 +272,7 @@ with FileBucketServer(o.dfs).up() as server, PartSource(o.dfs, server.masters, '
         fill()
         saved_objects, saved_files, saved_settings = objects_of(s3, 'site'), trees.describe(web()), settings()
         backup.take()
-        run_cases(checks, [a_whole_cluster, everything_after_a_recursive_delete, what_differs_with_overwrite, single_keys, another_place,
+        run_cases(checks, [a_whole_cluster, everything_after_a_recursive_delete, what_differs_with_overwrite, single_keys,
+                           a_hard_link_gets_its_saved_acl, a_file_without_a_stamp_is_the_same, another_place,
                            a_deleted_bucket, a_bucket_of_somebody_else_is_not_bound, a_deleted_bucket_whose_files_are_gone])
 checks.done()

@@ -161,6 +161,31 @@ def a_part_is_restored(c):
         c.equal('only the same keys are public', [s.public(x) for x in ('site', 'also', 'further')], [PUBLIC, PUBLIC, set()])
 
 
+def a_tie_is_no_difference(c):
+    with upgraded(c) as s:
+        for step in 'before a tie', 'after it':
+            with s.g.driven_mount('team/web', 'web') as files:
+                files.unlink('alias')
+            output = s.must('restore', str(s.g.mirror.path), 'fs://team/web')
+            c.ok(f'{step}, the link returns', output.count('restored 1 file') == 1 and 'of its own' not in output, output)
+            c.equal('and is public', [s.public('site'), s.public('also')], [PUBLIC, PUBLIC])
+            s.must('s3', 'bucket', 'tie', 'site')
+        s.s3.delete('site', 'alias').must()
+        s.must('restore', str(s.g.mirror.path), 'fs://team/web')
+        c.equal('a link that S3 has deleted is public again too', [s.public('site'), s.public('also')], [PUBLIC, PUBLIC])
+
+
+def a_purged_subvolume_is_restored(c):
+    with upgraded(c) as s:
+        s.must('s3', 'bucket', 'further', '-fs=team/web')
+        s.must('fs', 'rm', 'team/web', '-force')
+        s.must('purge', 'fs://team/web')
+        s.must('restore', str(s.g.mirror.path), 'fs://team/web')
+        for bucket in 'site', 'also', 'further':
+            s.must('s3', 'bucket', bucket, '-fs=team/web')
+        c.equal('after the new bindings', [s.public(x) for x in ('site', 'also', 'further')], [PUBLIC, PUBLIC, set()])
+
+
 def the_backup_is_restored(c):
     with upgraded(c, FACTS['Point']) as s:
         c.equal('both buckets publish', [s.public('site'), s.public('also')], [PUBLIC, PUBLIC])
@@ -178,5 +203,6 @@ if not simulation.ACTIVE:
     checks.skip_all('the fixture has the times of the simulation')
 time.sleep(FACTS['Written'] + OFF_S - time.time())
 run_cases(checks, [names_change_before_a_tie, names_change_after_a_tie, a_request_hides_no_older_acl, a_deleted_link_loses_its_older_acl,
-                   the_trash_returns_to_its_names, an_undo_publishes_no_other_name, a_part_is_restored, the_backup_is_restored])
+                   the_trash_returns_to_its_names, an_undo_publishes_no_other_name, a_part_is_restored, a_tie_is_no_difference,
+                   a_purged_subvolume_is_restored, the_backup_is_restored])
 checks.done()
