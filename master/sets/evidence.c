@@ -26,7 +26,7 @@ static const struct {
     [KIND(PACKET_LOSS)] = {4, "loses many packets on the way to or from its port", "it loses many packets on the way to or from",
                            "Check the cable, the network interface and the switch port of that node."},
     [KIND(WRONG_KEY)] = {5, "has its key or certificate rejected at its port", "its key or certificate is rejected by",
-                         "Give that node the same cluster key as the others, and a certificate of the same CA."},
+                         "Give that node the same cluster key as the others, and a certificate of the same CA for its address."},
 };
 
 DfsPb__PeerFaultKind evidence_kind(uint64_t number)
