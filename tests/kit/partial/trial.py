@@ -5,7 +5,7 @@ A fault counts from its beginning, or from its first stall if that comes later. 
 - From SETTLE_S on, the clients of the healthy nodes work, unless the fault is intermittent.  None is stalled for over a third of the time.
 - The healthy gateways are ready.  That of the victim is not if it cannot serve.
 - If any client was stalled, the status is not green.  A status that is not green begins with the victim and the evidence, and none says or
-  advises anything against a healthy node.
+  advises anything against a healthy node.  A flapping link gets STATUS_POLL_S more, because writes must meet two of its outages.
 - If the victim is turned off, the clients work after SETTLE_S, and all data is readable and writable.
 - After the fault the victim returns and catches up.  None of its replicas is rebuilt elsewhere.
 
@@ -196,7 +196,8 @@ class Trial:
         if not fault.blames_victim:
             return
         if self.first_stall():
-            self.c.ok('it is not green', all(status != 0 for status, _ in statuses), [status for status, _ in statuses])
+            codes = [status for status, _ in statuses]
+            self.c.ok('it is not green', 0 not in codes[self.name == 'flapping':], codes)
         beginnings = [' '.join(re.split(r'\n\n|  Consequences:', text)[:2]) for status, text in statuses if status in (1, 2)]
         first = 1 if self.first_stall() else 2  # a fault that stalls nobody needs no verdict, and may show as one failing link
         self.c.equal('it begins with the victim',
