@@ -131,6 +131,12 @@ static void settle_damage(struct journal_restore *r, struct journal_root *root, 
     }
     if (!r->source->may_lack_needles)
         return;
+    if (restore_accepts_loss(r->source, LOSS_INCOMPLETE)) {
+        if (root->kind == JOURNAL_KIND_MAP && r->hooks->unbind_buckets(r->hooks->files, r->source, root, access) != 0)
+            tool_complain(TOOL, "warning: %s is damaged, so its file buckets stay bound, and may publish files of another time",
+                          label.text);
+        return;
+    }
     int rc = r->hooks->check(r->source, root);
     if (rc == DFS_ENOTFOUND && journal_kind_is_map(root->kind) && !backup_has_points(r->source->dir) &&
         !restore_accepts_loss(r->source, root->name)) {

@@ -30,9 +30,10 @@ static S3__Bucket settings_of(const struct bucket_copy *b)
     settings.binding = NULL;
     settings.may_lack_names = false;
     settings.n_other_collections = settings.n_earlier_policies = 0;
-    if (b->source->binding != NULL && settings.acl_bucket == 0) /* its files have ACLs for the saved id */
-        settings.acl_bucket = b->source->entry->id;
+    if ((b->source->binding != NULL || b->source->suspended_binding != NULL) && settings.acl_bucket == 0)
+        settings.acl_bucket = b->source->entry->id; /* its files have ACLs for the saved id */
     if (bucket_copy_renames(b)) {
+        settings.suspended_binding = NULL;
         settings.acl_bucket = 0;
         settings.acl = S3__ACL__PRIVATE;
         settings.public_get = false;
@@ -264,6 +265,7 @@ static void warn_if_settings_differ(const struct creation *c)
 
     c->settings->entry = c->copy->target->entry;
     c->settings->binding = c->copy->target->binding;
+    c->settings->suspended_binding = c->copy->target->suspended_binding;
     c->settings->acl_bucket = c->copy->target->acl_bucket;
     c->settings->other_collections = c->copy->target->other_collections;
     c->settings->n_other_collections = c->copy->target->n_other_collections;

@@ -11,6 +11,7 @@
 #include "gateway/s3/base/gateway.h"
 #include "gateway/s3/base/part_list.h"
 #include "needle/err.h"
+#include "needle/label.h"
 #include "net/pb/s3.pb-c.h"
 
 static Fs__GetXattr call_to_read(uint64_t id)
@@ -139,7 +140,7 @@ static bool has_older_acl(const struct stamp_acls *acls)
 }
 
 /* Ties the ACL that release 0.7.0 has stored to the key of this name, if it had effect there.  It also names the buckets in which
- * it had, because those get a new bound_ms if they are bound to a restored subvolume. */
+ * it had, because those get a new bound_ms if they are bound to a restored subvolume.  DFS_ETOOBIG. */
 static int keep_older_acl(struct worker *w, const struct tree_copy *t, const Fs__InodeRow *saved, struct saved_name name,
                           struct stamp_acls *acls)
 {
@@ -155,7 +156,29 @@ static int keep_older_acl(struct worker *w, const struct tree_copy *t, const Fs_
         if (acl != 0)
             rc = stamp_acls_set(&w->arena, acls, b->bucket, key.text, acl);
     }
-    return rc == DFS_ETOOBIG ? 0 : rc;
+    return rc;
+}
+
+/* The names for which the stamp has no room become private. */
+static int keep_older_acls(struct worker *w, const struct tree_copy *t, const Fs__InodeRow *saved, const struct saved_name *names,
+                           size_t count, struct stamp_acls *acls)
+{
+    char example[S3_KEY_MAX];
+    size_t lost = 0;
+
+    for (size_t i = 0; i < count && has_older_acl(acls); i++) {
+        int rc = keep_older_acl(w, t, saved, names[i], acls);
+
+        if (rc != 0 && rc != DFS_ETOOBIG)
+            return rc;
+        if (rc != 0 && lost++ == 0)
+            label_text(bytes_str(names[i].text), example, sizeof example);
+    }
+    if (lost != 0)
+        printf("warning: a file keeps at most %u S3 ACLs, so %zu of the links of '%s' may be private; a bucket policy can publish "
+               "them\n",
+               STAMP_ACLS_MAX, lost, example);
+    return 0;
 }
 
 int stamp_copy_plan(struct worker *w, const struct tree_copy *t, const Fs__InodeRow *saved, const struct saved_name *names,
@@ -179,8 +202,8 @@ int stamp_copy_plan(struct worker *w, const struct tree_copy *t, const Fs__Inode
     struct stamp_acls acls = {0};
     int rc = count != 0 ? stamp_acls_read(&w->arena, saved, &acls) : 0;
 
-    for (size_t i = 0; i < count && has_older_acl(&acls) && rc == 0; i++)
-        rc = keep_older_acl(w, t, saved, names[i], &acls);
+    if (rc == 0)
+        rc = keep_older_acls(w, t, saved, names, count, &acls);
     stamp_acls_drop_untied(&acls);
     if (rc == 0)
         rc = stamp_acls_write(&w->arena, &acls, packed, &packed);

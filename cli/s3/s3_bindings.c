@@ -224,6 +224,8 @@ int s3_binding_end(struct command_run *run, const S3__BucketEntry *entry)
 
     if (rc == 0 && bucket.bucket->binding != NULL)
         rc = unbind(run, &bucket);
+    else if (rc == 0 && bucket.bucket->suspended_binding != NULL)
+        rc = store_binding(run, entry, NULL);
     else if (rc == 0) /* an interrupted command may not have waited for the gateways */
         run->has_changed = true;
     bucket_client_close(&bucket);

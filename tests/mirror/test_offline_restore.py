@@ -15,6 +15,7 @@ from kit.checks import Checks, arguments, run_cases, seed_of
 from kit.fs.faults import DrivenMount
 from kit.fs.placement import TwoTypes
 from kit.fs.servers import FsGateway
+from kit.release import released_program
 from kit.s3.servers import S3Gateway
 
 o = arguments(__doc__)
@@ -115,9 +116,9 @@ class Site(TwoTypes):
 
 
 @contextlib.contextmanager
-def restored(s, *options):
+def restored(s, *options, declared=''):
     with s.backup.restored(options=options) as r, FsGateway(o.dfs, r.masters).up() as r.gateway:
-        with S3Gateway(o.dfs, r.masters).up() as gateway:
+        with S3Gateway(o.dfs, r.masters, env={'DFS_S3_PROVISION_TEXT': declared} if declared else None).up() as gateway:
             mount = DrivenMount(r, 'team', {})
             r.extras.append(mount)
             mount.up()
@@ -311,7 +312,9 @@ def a_bucket_does_not_publish_earlier_files(c):
             s.s3.put('site', 'page', bytes(BYTES)).must()
             s.change('good', 'offline')
             s.back_up_during_outage()
-            with restored(s) as r:
+            with restored(s, declared='[bucket site]\nfs = team/web\n') as r:
+                time.sleep(30)
+                c.ok('provisioning names the command', r.s3_gateway.says('dfs s3 bucket site -fs team/web'), r.s3_gateway.log_text())
                 c.equal('the deleted file is back', r.calls.list('web'), ['secret'])
                 c.equal('and is not served', r.s3.with_key(None).get('site', 'secret').status, 403)
                 c.ok('the warning has the command', 'dfs s3 bucket site -fs team/web' in r.said, r.said)
@@ -322,9 +325,86 @@ def a_bucket_does_not_publish_earlier_files(c):
                 c.equal('the check', r.s3_gateway.command('s3', 'check')[0], 0)
 
 
+def an_accepted_loss_does_not_publish_earlier_files(c):
+    with Site() as s:
+        s.begin('-collection=fs@scratch').must('s3', 'bucket', 'site', '-fs=team')
+        s.s3.put('site', 'secret', bytes(BYTES)).must()
+        time.sleep(5)
+        s.backup.must()
+        s.s3.delete('site', 'secret').must()
+        s.must('s3', 'bucket', 'site', '-public')
+        s.s3.put('site', 'page', bytes(BYTES)).must()
+        time.sleep(5)
+        s.back_up_during_outage()
+        for option in '-acceptLoss=incomplete', '-accept':
+            with restored(s, option) as r:
+                c.equal('the deleted file is back', r.calls.read_file('secret'), bytes(BYTES))
+                c.equal('and is not served', r.s3.with_key(None).get('site', 'secret').status, 403)
+                c.ok('the warnings', warnings_about(r.said, 'fs://team') and 'dfs s3 bucket site -fs team' in r.said, r.said)
+
+
+def earlier_settings_do_not_publish_newer_files(c):
+    for is_alone in False, True:  # whether the whole partition stays as it was
+        with Site() as s:
+            s.begin().must('fs', 'create', 'team/web')
+            s.add_bucket('offline', True)
+            if not is_alone:
+                s.add_tenant('good', False)
+                s.must('s3', 'bucket', 'other', '-fs=team/good')
+            s.must('s3', 'bucket', 'site', '-fs=team/web', '-public')
+            s.change('good', 'offline')
+            s.backup.must()
+            s.must('s3', 'bucket', 'site', '-fs=none')
+            s.must('s3', 'bucket', 'site', '-public=false', '-collection=s3@scratch')
+            s.objects['site'] = {}
+            s.calls.write_file('web/secret', bytes(BYTES))
+            s.change('good', 'offline', 'site')
+            s.back_up_during_outage()
+            with restored(s) as r:
+                c.equal('the new file is there', r.calls.list('web'), ['secret'])
+                c.equal('and is not served', r.s3.with_key(None).get('site', 'secret').status, 403)
+                c.ok('the warning has the command', 'dfs s3 bucket site -fs team/web' in r.said, r.said)
+                if not is_alone:
+                    c.equal('another bucket keeps its files', r.s3.keys('other'), sorted(s.files['good']))
+                r.s3_gateway.must('s3', 'bucket', 'site', '-fs=none')
+                with S3Gateway(o.dfs, r.masters, env={'DFS_S3_PROVISION_TEXT': '[bucket site]\nfs = team/web\n'}).up():
+                    r.wait('the declared binding', lambda r=r: r.s3.get('site', 'secret').status == 200)
+
+
+def acls_of_release_0_7_0_outlast_the_suspension(c):
+    older, links = released_program('85552a6d8'), [f'link{x}' for x in range(300)]  # more than a file has ACLs
+    with Site() as s:
+        s.begin()
+        for gateway in s.gateway, s.s3_gateway:
+            gateway.end()
+            gateway.dfs = older
+            gateway.up()
+        s.s3 = s.s3_gateway.client()
+        s.must('fs', 'create', 'team/web', '-collection=fs@scratch')
+        s.must('s3', 'bucket', 'site', '-fs=team/web')
+        s.s3.put('site', 'page', bytes(BYTES)).must()
+        for name in links:
+            s.calls.link('web/page', 'web/' + name)
+        s.s3.put('site', 'page', headers={'x-amz-acl': 'public-read'}, acl='').must()
+        time.sleep(5)
+        s.backup.must()
+        s.s3.put('site', 'later', bytes(BYTES)).must()
+        time.sleep(5)
+        s.back_up_during_outage()
+        with restored(s) as r:
+            c.ok('the binding is suspended', 'dfs s3 bucket site -fs team/web' in r.said, r.said)
+            r.s3_gateway.must('s3', 'bucket', 'site', '-fs=team/web')
+            time.sleep(5)
+            c.equal('the file is public again', r.s3.with_key(None).get('site', 'page').status, 200)
+            r.s3.delete_many('site', ['page', *links]).must()
+            text = r.s3_gateway.must('restore', str(s.backup.path), 'fs://team/web')
+            c.ok('a restore of its links warns of the private ones', 'of the links of' in text, text)
+
+
 checks = Checks()
 run_cases(checks, [offline_tenants_get_their_last_whole_state, the_rest_of_a_file_system_is_a_tenant_too,
                    a_tenant_with_a_partition_of_its_own_is_named, a_volume_that_is_written_off_needs_consent,
                    a_damaged_earlier_state_needs_consent, an_old_state_needs_consent_without_a_record_of_the_outage,
-                   a_bucket_does_not_publish_earlier_files])
+                   a_bucket_does_not_publish_earlier_files, an_accepted_loss_does_not_publish_earlier_files,
+                   earlier_settings_do_not_publish_newer_files, acls_of_release_0_7_0_outlast_the_suspension])
 checks.done()

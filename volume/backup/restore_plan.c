@@ -227,7 +227,7 @@ int restore_plan_make(struct restore_plan *p)
     for (size_t i = 0; i < p->backup->count; i++)
         check_volume(p, &p->backup->volumes[i], &p->source.volumes[i]);
     fingerprints_compare(p->backup, p->console);
-    p->source.may_lack_needles = may_have_found_damage(p->backup) && !restore_plan_accepts(p, LOSS_INCOMPLETE);
+    p->source.may_lack_needles = may_have_found_damage(p->backup);
     if (p->hooks->prepare(p->hooks->arg, &p->source, &p->changes) != 0) {
         p->console->status = 1;
         return 1;

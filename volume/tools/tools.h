@@ -167,7 +167,7 @@ struct restore_source {
     size_t count;
     uint32_t *missing; /* the ids of the volumes that the backup should have too, and whose loss is not accepted */
     size_t missing_count;
-    bool may_lack_needles; /* the run may have found a journal damaged in the cluster, and LOSS_INCOMPLETE is not accepted */
+    bool may_lack_needles; /* the run may have found a journal damaged in the cluster, or has left one as it was */
 
     /* private */
     const struct backup_dir *backup_dir;

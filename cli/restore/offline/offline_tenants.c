@@ -294,7 +294,7 @@ int offline_tenants_name(struct earlier_files *files, struct restore_source *sou
     if (rc == 0)
         rc = whole_state_survey(reader, root, &root->manifest, &list);
     if (rc != DFS_ENOMEM) /* the check of the partition reports its damage */
-        rc = 0;
+        rc = root->kind == JOURNAL_KIND_MAP ? earlier_files_add(files, root, 0, pin) : 0;
     for (size_t i = 0; i < list.count && rc == 0; i++) {
         if (list.v[i].damage == 0)
             name_tenant(&list.v[i], pin->created_s);

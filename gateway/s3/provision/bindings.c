@@ -5,6 +5,7 @@
 #include "gateway/s3/provision/steps.h"
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/health/advice.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
 
@@ -131,6 +132,14 @@ static void end_binding(struct provisioner *p, const S3__Bucket *stored)
         provision_fail(p, dfs_err_text(rc));
 }
 
+static void reject_suspended(struct provisioner *p)
+{
+    const char *why = arena_printf(&p->arena, "a restore has suspended its binding. Review the files, and then run: %s",
+                                   advice_command("dfs s3 bucket %s -fs %s", p->item->bucket, p->item->files).text);
+
+    provision_fail(p, why != NULL ? why : dfs_err_text(DFS_ENOMEM));
+}
+
 bool provision_prepare_binding(struct provisioner *p, const S3__Bucket *stored, const S3__Usage *usage)
 {
     const S3__Binding *present = stored != NULL ? stored->binding : NULL;
@@ -146,6 +155,8 @@ bool provision_prepare_binding(struct provisioner *p, const S3__Bucket *stored, 
         end_binding(p, stored);
     } else if (present != NULL) {
         provision_fail(p, "it serves other files; end that first, with `fs = none`");
+    } else if (stored != NULL && stored->suspended_binding != NULL) {
+        reject_suspended(p);
     } else if (has_content(usage)) {
         provision_fail(p, NOT_EMPTY);
     } else {

@@ -33,7 +33,7 @@ int binding_check_change(struct s3_txn *t, const S3__BindBucket *bind)
 
 void binding_complete(const struct s3_txn *t, S3__Binding *wanted)
 {
-    const S3__Binding *present = t->bucket->binding;
+    const S3__Binding *present = t->bucket->binding != NULL ? t->bucket->binding : t->bucket->suspended_binding;
 
     if (has_same_files(wanted, present)) {
         wanted->bound_ms = present->bound_ms;

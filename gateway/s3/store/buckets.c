@@ -250,6 +250,7 @@ int s3_serve_bind_bucket(struct s3_txn *t, const S3__Call *call)
     if (binding != NULL)
         binding_complete(t, binding);
     t->bucket->binding = binding;
+    t->bucket->suspended_binding = NULL;
     if (binding == NULL)
         return write_bucket(t, t->bucket);
     if (rc == 0)
