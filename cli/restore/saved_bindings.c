@@ -17,16 +17,20 @@ static int add_if_bound(void *arg, struct arena *a, struct saved_row row)
     S3__Bucket *bucket;
     int rc = row.key.n == ROW_HEAD_BYTES ? saved_value_decode(row.value, a, &s3__bucket__descriptor, &bucket) : DFS_ECORRUPT;
 
-    if (rc != 0 || bucket->binding == NULL || bucket->binding->file_system != s->file_system)
+    if (rc != 0)
         return rc;
+    const S3__Binding *binding = bucket->binding != NULL ? bucket->binding : bucket->suspended_binding;
+
+    if (binding == NULL || binding->file_system != s->file_system)
+        return 0;
     struct saved_binding *b = arena_alloc(s->arena, sizeof *b);
 
     if (b == NULL)
         return DFS_ENOMEM;
     b->next = s->found;
     b->bucket.id = bucket->acl_bucket != 0 ? bucket->acl_bucket : be64_get(row.key.p + 1);
-    b->bucket.bound_ms = bucket->binding->bound_ms;
-    b->subvolume = bucket->binding->subvolume;
+    b->bucket.bound_ms = binding->bound_ms;
+    b->subvolume = binding->subvolume;
     s->found = b;
     return 0;
 }

@@ -222,12 +222,15 @@ int s3_binding_end(struct command_run *run, const S3__BucketEntry *entry)
     struct bucket_client bucket;
     int rc = bucket_client_open(&bucket, &run->client, &run->arena, entry);
 
-    if (rc == 0 && bucket.bucket->binding != NULL)
+    if (rc == 0 && bucket.bucket->binding != NULL) {
         rc = unbind(run, &bucket);
-    else if (rc == 0 && bucket.bucket->suspended_binding != NULL)
+    } else if (rc == 0 && bucket.bucket->suspended_binding != NULL) {
+        tool_complain(TOOL, "warning: " S3_UPLOADS_ARE_LEFT, entry->name, bucket.bucket->suspended_binding->name,
+                      "its binding is suspended");
         rc = store_binding(run, entry, NULL);
-    else if (rc == 0) /* an interrupted command may not have waited for the gateways */
+    } else if (rc == 0) { /* an interrupted command may not have waited for the gateways */
         run->has_changed = true;
+    }
     bucket_client_close(&bucket);
     return rc;
 }

@@ -329,8 +329,12 @@ def an_accepted_loss_does_not_publish_earlier_files(c):
     with Site() as s:
         s.begin('-collection=fs@scratch').must('s3', 'bucket', 'site', '-fs=team')
         s.s3.put('site', 'secret', bytes(BYTES)).must()
+        s.add_bucket('offline', True)
         time.sleep(5)
         s.backup.must()
+        s.s3.put('offline', 'unsaved', bytes(BYTES)).must()
+        s.add_bucket('saved', False)
+        s.s3.put('saved', 'key', bytes(BYTES)).must()
         s.s3.delete('site', 'secret').must()
         s.must('s3', 'bucket', 'site', '-public')
         s.s3.put('site', 'page', bytes(BYTES)).must()

@@ -146,7 +146,7 @@ void unbound_buckets_warn(const struct unbound_buckets *list, bool is_committed)
         else if (is_committed)
             tool_complain(TOOL,
                           "warning: the bucket '%s' is not bound, because its settings may publish files of '%s' that were deleted "
-                          "before those settings were made. Review the files, and then run: %s",
+                          "before those settings were made. Review both, and then run: %s",
                           b->name, b->files, advice_command("dfs s3 bucket %s -fs %s", b->name, b->files).text);
         else
             tool_complain(TOOL,

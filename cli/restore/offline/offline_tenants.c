@@ -259,10 +259,18 @@ int offline_tenants_roll_back(struct earlier_files *files, struct restore_source
     return rc == DFS_EEXIST ? DFS_ENOTFOUND : rc;
 }
 
+static int ignore_needle(void *arg, const struct fid *fid)
+{
+    (void)arg;
+    (void)fid;
+    return 0;
+}
+
+/* The rows of buckets name no content, so content that is missing must not leave a bucket bound. */
 int offline_tenants_unbind(const struct earlier_files *files, struct restore_source *source, struct journal_root *root,
                            const struct needle_access *access)
 {
-    struct map_edit edit = {.root = root, .access = access, .find = {find_needle, source}};
+    struct map_edit edit = {.root = root, .access = access, .find = {ignore_needle, NULL}};
     struct unbound_buckets unbound = {0};
     struct backup_reader *reader = NULL;
 

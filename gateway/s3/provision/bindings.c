@@ -134,7 +134,7 @@ static void end_binding(struct provisioner *p, const S3__Bucket *stored)
 
 static void reject_suspended(struct provisioner *p)
 {
-    const char *why = arena_printf(&p->arena, "a restore has suspended its binding. Review the files, and then run: %s",
+    const char *why = arena_printf(&p->arena, "a restore has suspended its binding. Review its settings and files, and run: %s",
                                    advice_command("dfs s3 bucket %s -fs %s", p->item->bucket, p->item->files).text);
 
     provision_fail(p, why != NULL ? why : dfs_err_text(DFS_ENOMEM));
