@@ -118,6 +118,16 @@ static int name_outdated_tenants(const struct journal_restore *r)
     return rc;
 }
 
+static int unbind_buckets(struct journal_restore *r, struct journal_root *root, const struct needle_access *access)
+{
+    int rc = root->kind == JOURNAL_KIND_MAP ? r->hooks->unbind_buckets(r->hooks->files, r->source, root, access) : 0;
+
+    if (rc != 0)
+        tool_complain(TOOL, "warning: %s is damaged, so its file buckets stay bound, and may publish files of another time",
+                      journal_label(root->name, root->id).text);
+    return rc;
+}
+
 /* What the cluster had lost may still be in the backup, so only the backup can tell whether the journal is whole.  An operator who
  * accepts the loss gets the newest state. */
 static void settle_damage(struct journal_restore *r, struct journal_root *root, const struct needle_access *access)
@@ -132,17 +142,15 @@ static void settle_damage(struct journal_restore *r, struct journal_root *root, 
     if (!r->source->may_lack_needles)
         return;
     if (restore_accepts_loss(r->source, LOSS_INCOMPLETE)) {
-        if (root->kind == JOURNAL_KIND_MAP && r->hooks->unbind_buckets(r->hooks->files, r->source, root, access) != 0)
-            tool_complain(TOOL, "warning: %s is damaged, so its file buckets stay bound, and may publish files of another time",
-                          label.text);
+        (void)unbind_buckets(r, root, access);
         return;
     }
     int rc = r->hooks->check(r->source, root);
     if (rc == DFS_ENOTFOUND && journal_kind_is_map(root->kind) && !backup_has_points(r->source->dir) &&
         !restore_accepts_loss(r->source, root->name)) {
         rc = r->hooks->roll_back_tenants(r->hooks->files, r->source, root, access);
-    } else if (root->kind == JOURNAL_KIND_MAP) {
-        int unbound = r->hooks->unbind_buckets(r->hooks->files, r->source, root, access);
+    } else {
+        int unbound = unbind_buckets(r, root, access);
 
         rc = rc != 0 ? rc : unbound;
     }
