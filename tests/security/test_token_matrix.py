@@ -100,6 +100,8 @@ class Store:
         self.daemons, self.public = [v, m], f'127.0.0.1:{public}'
         self.master, self.grpc, self.volume, self.vgrpc = m.master, m.grpc, v.volume, v.grpc
         wait_for('an id', lambda: 'fid' in m.assign())
+        if program == o.dfs:
+            wait_for('/servingz', lambda: ask(v.volume, '/servingz')[0] == 200)
         # SeaweedFS stalls after hundreds of assigns to small volumes.  These keys go down, since masters go on above the highest one.
         volume_id = m.assign()['fid'].split(',')[0]
         self.ids = (f'{volume_id},{key:x}637037d6' for key in range(0xfff0, 0x1000, -2))
