@@ -78,7 +78,7 @@ def hosts(c, network, seed, rng):
 
 NEMESES = {'masters': masters, 'replicas': replicas, 'operator': operator, 'erasure': coded, 'disks': disks, 's3': s3, 'fs': fs,
            'hosts': hosts}
-# The nemesis that meets each injected bug.
+# The nemesis that meets each injected bug.  The search leaves the other bugs to the tests that name them.
 MISTAKES = {mistake: name for name, mistakes in {
     'replicas': 'no_generation_check no_spool returned_replica_serves vacuum_drops_tombstones rollbacks_forgotten digest_blind '
                 'too_few_replicas silent_peer_counts',
@@ -88,12 +88,6 @@ MISTAKES = {mistake: name for name, mistakes in {
     's3': 'reads_unacknowledged no_conditions',
     'fs': 'close_does_not_wait no_invalidation opens_old_name appends_at_own_size no_fence new_ticket drain_replaces_newer '
           'no_drain no_directory_recall keeps_data_version'}.items() for mistake in mistakes.split()}
-# The search leaves these bugs to test_injected_journal_bugs.py, test_s3_events.py, test_mirror.py, test_ssd.py,
-# test_injected_fs_bugs.py, test_file_buckets.py, test_file_bucket_differential.py, fs/test_placement.py and test_crash.c.
-UNSEARCHED_MISTAKES = ('ignores_fence', 'writes_unclaimed', 'resumes_blindly', 'remove_when_sent', 'loss_not_counted', 'copy_before_pin',
-                       'reuse_any_pin', 'no_tombstones', 'compact_to_newest', 'ssd_no_fsync', 'ssd_full_is_stored', 'publishes_early',
-                       'fsync_skips_backlog', 'reads_do_not_recall', 'reads_pass_takeover', 'keeps_stamp', 'keeps_empty_parents',
-                       'ignores_conditions', 'no_stall_watch')
 
 
 def run_one(name):
@@ -165,6 +159,13 @@ def summarize(results, mistake):
     return bool(failed) == bool(mistake)
 
 
+def without_test(mistakes):
+    """A script names a bug in lower case, and a C test by its constant."""
+    tests = [path for suffix in ('py', 'c') for path in pathlib.Path(ROOT, 'tests').rglob('test_*.' + suffix)]
+    words = {word for path in tests for word in re.findall(r'\w+', path.read_text())}
+    return mistakes - words - {word.partition('BUG_')[2].lower() for word in words}
+
+
 a = argparse.ArgumentParser(description=__doc__)
 a.add_argument('--dfs', type=os.path.abspath, help='the program; by default ./dfs, or with --mistake the release build of mistaken.c')
 a.add_argument('--nemeses', nargs='+', choices=NEMESES, help='by default all, or the one that meets the mistake')
@@ -182,8 +183,10 @@ o = a.parse_args()
 o.dfs = o.dfs or (MISTAKEN if o.mistake else os.path.join(ROOT, 'dfs'))
 headers = [path for module in ('gateway', 'master', 'volume') for path in pathlib.Path(ROOT, module).rglob('*_bugs.h')]
 built_mistakes = {name.lower() for path in headers for name in re.findall(r'^ +\w*BUG_(\w+),', path.read_text(), re.M)}
-if unmatched := {*MISTAKES, *UNSEARCHED_MISTAKES} ^ built_mistakes:
-    a.error(f'MISTAKES and the headers *_bugs.h differ in {unmatched}')
+if unknown := set(MISTAKES) - built_mistakes:
+    a.error(f'no header *_bugs.h has {unknown}')
+if not o.one and (untested := without_test(built_mistakes - set(MISTAKES))):
+    a.error(f'neither MISTAKES nor a test names {untested}')
 if o.one:
     run_one(o.one)
 outcomes = [summarize(search(mistake), mistake) for mistake in (MISTAKES if o.mistake == 'all' else [o.mistake])]
