@@ -564,10 +564,10 @@ def check_headers_speak(t):
 
 
 def check_sizes(t):
-    """no file but a table over FILE_LINES_MAX lines, no function over FUNCTION_LINES_MAX"""
+    """no file but a table or a test over FILE_LINES_MAX lines, no function over FUNCTION_LINES_MAX"""
     for path in t.c_files():
         n = t.text[path].count('\n')
-        if n > FILE_LINES_MAX and path not in TABLES:
+        if n > FILE_LINES_MAX and path not in TABLES and not path.startswith('tests/'):
             yield f'{path}: {n} lines'
         for item in t.items_of(path):
             if item.body and item.lines > FUNCTION_LINES_MAX:
