@@ -290,7 +290,7 @@ RUN_TESTS = python3 tests/run.py --build $(B) --asan build/asan --tsan build/tsa
 test-here:
 	@$(SUBMAKE) tests-fetch tests-build dfs
 	@$(if $(filter-out quick,$(or $(TIER),all)),$(MAKE) --no-print-directory asan-programs)
-	+@$(if $(filter gate slow,$(TIER)),$(TSAN_MAKE) build/tsan/dfs)
+	+@$(if $(filter slow,$(TIER)),$(TSAN_MAKE) build/tsan/dfs)
 	@$(if $(TIER),,$(MAKE) --no-print-directory tsan-programs clang-check)
 	@$(RUN_TESTS) $(TIER:%=--tier %)
 
@@ -346,7 +346,10 @@ tidy: ## run clang-tidy on the files that have changed
 # as long as a file.  Those of the tests have a process of their own, because their configuration differs.
 TIDY_PARTS = 1
 TIDY_PART = 0
-TIDY_SRC = $(shell printf '%s\n' $(C_SRC) | awk 'NR % $(TIDY_PARTS) == $(TIDY_PART)')
+# TIDY_SINCE=COMMIT leaves out the files that, like their own headers, are as in that commit.  Without that commit, all are checked.
+TIDY_CHANGED = $(shell git diff --name-only $(TIDY_SINCE) -- 2>/dev/null && git ls-files --others --exclude-standard || echo %)
+TIDY_ALL = $(if $(TIDY_SINCE),$(filter $(TIDY_CHANGED:.h=.c),$(C_SRC)),$(C_SRC))
+TIDY_SRC = $(shell printf '%s\n' $(TIDY_ALL) | awk 'NR % $(TIDY_PARTS) == $(TIDY_PART)')
 TIDY_QUICK = $(if $(1),$(call TIDY,'--checks=-clang-analyzer-*' $(1)))
 tidy-quick: $(TIDY_SRC:%.c=$(B)/%.o) ## run clang-tidy without its static analyzer, which is much faster; TIDY_SRC=FILES checks only those
 	$(Q)$(call TIDY_QUICK,$(filter-out tests/%,$(TIDY_SRC)))

@@ -6,6 +6,7 @@ import pathlib
 import re
 
 from kit import simulation
+from kit.release import LAST_RELEASE
 
 # `make gate` runs the first three in turn, of which `make test` is the second.  `make test-slow` runs the fourth, and `make test-full` all.
 GATE_TIERS = ('lint', 'quick', 'gate')
@@ -76,12 +77,10 @@ SANITIZED_SCRIPTS = (
 # The scripts for S3 are repeated with four request loops.  `make test-slow` has those about the memory that the loops share.
 FOUR_LOOPS = {'DFS_S3_LOOPS': '4'}
 SLOW_WITH_LOOPS = ('loops/s3/test_budgets', 'loops/s3/test_bucket_collections', 'loops/s3/test_content_memory')
-# The gate has this one, in which four request loops share their memory.
-TSAN_IN_GATE = 'tsan/s3/test_loops'
 NEMESES = ('masters', 'replicas', 'operator', 'erasure', 'disks', 's3', 'fs')
 # Reads, preallocation and the choice of volumes have code of their own for rotational disks.  These scripts and cases run with it too.
 ALSO_ROTATIONAL = {'nemesis/test_replicas': 'nemesis', 'nemesis/test_s3': 'with_keys_and_tls'}
-# The gate leaves out these long cases, and `make test-slow` runs their scripts whole.  In the gate, nemesis/test_ssd has
+# The gate leaves out these long cases, and `make test-slow` runs only them.  In the gate, nemesis/test_ssd has
 # file systems with keys and TLS, and disks with three replicas.
 SLOW_CASES = {'nemesis/test_fs': 'with_keys_and_tls', 'nemesis/test_disks': 'nemesis 002', 'fs/test_commands': 'the_limit_is_255',
               'disks/test_undo': 'killed_', 'masters/test_bootstrap': 'killed_at_each_flush',
@@ -89,7 +88,7 @@ SLOW_CASES = {'nemesis/test_fs': 'with_keys_and_tls', 'nemesis/test_disks': 'nem
               'mirror/test_offline_tenant': 'ten_minutes', 'storage/test_full_in_outage': 'when_it_stays_away',
               'masters/test_faulty_leader': 'also_',
               'monitoring/test_faulty_node': 'a_node_'}
-TIDY_PARTS = 16
+TIDY_PARTS = 8
 FEWER_CRASHES = {'DFS_CRASH_RUNS': '30'}  # under a sanitizer it is the program that is watched, not the crash points
 
 # These take ten seconds of CPU time or more each, which `make test` does not have.  Those in the gate must catch deliberate bugs.
@@ -113,9 +112,11 @@ SUBJECTS = ('runner', 'sim', 'http', 'storage', 'benchmark', 'masters', 'replica
 
 
 def tidy_steps():
-    """The parts run side by side."""
-    make = ['make', '--no-print-directory', '-j1', 'tidy-quick', f'TIDY_PARTS={TIDY_PARTS}']
-    return [Step(f'lint/clang-tidy-{part}', [*make, f'TIDY_PART={part}'], {'MAKEFLAGS': ''}, 'lint', True) for part in range(TIDY_PARTS)]
+    """The parts run side by side.  The gate checks the files that differ from the last release, and `make test-full` all."""
+    def parts(name, tier, *options):
+        make = ['make', '--no-print-directory', '-j1', 'tidy-quick', f'TIDY_PARTS={TIDY_PARTS}', *options]
+        return [Step(f'lint/{name}-{part}', [*make, f'TIDY_PART={part}'], {'MAKEFLAGS': ''}, tier, True) for part in range(TIDY_PARTS)]
+    return parts('clang-tidy', 'lint', f'TIDY_SINCE={LAST_RELEASE}') + parts('clang-tidy-all', 'full')
 
 
 def binary_steps(root, build, prefix, env, folder):
@@ -170,7 +171,7 @@ def split_off_releases(script):
 def split_off_slow_cases(step):
     if step.name not in SLOW_CASES:
         return [step]
-    return [step.variant('', {'EXCEPT': SLOW_CASES[step.name]}, step.tier), step.variant('whole/', {}, 'slow')]
+    return [step.variant('', {'EXCEPT': SLOW_CASES[step.name]}, step.tier), step.variant('long/', {'ONLY': SLOW_CASES[step.name]}, 'slow')]
 
 
 def steps_with_loops(root, dfs, prefix, env, scale):
@@ -200,7 +201,7 @@ def sanitizer_steps(root, asan, tsan):
         raise LookupError(f'SANITIZED_SCRIPTS names steps that do not exist: {sorted(missing)}')
     for step in s:
         step.tier = 'slow' if step.name in always else 'full'
-        if step.name in in_gate or step.name == TSAN_IN_GATE:
+        if step.name in in_gate:
             step.tier = 'gate'
     return s
 

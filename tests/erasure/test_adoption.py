@@ -1,7 +1,6 @@
 #!/usr/bin/env python3
 """Adoption turns SeaweedFS's erasure-coded volumes into ordinary ones.  No file is lost and no deleted file returns, although
 servers are away, the leader changes, or an interrupted ec.encode has left its .dat.
-tier: slow
 sim: yes"""
 import json
 import os

@@ -8,6 +8,7 @@ from kit.system import ROOT, LeftOut
 
 COMMIT = 'b64e86f'
 BEFORE_SETS = 'af654dc'  # the last with a group of masters and no replica sets
+LAST_RELEASE = '85552a6d8'
 
 
 @simulation.paused()

@@ -1,6 +1,5 @@
 #!/usr/bin/env python3
 """The short form of test_whole_life.py, which grows to seven nodes and ends with four.
-tier: slow
 sim: yes"""
 import os
 import sys

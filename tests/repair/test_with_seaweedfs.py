@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Repair, scrub and conversion where SeaweedFS holds a replica or the operator's lock.
-scale: every"""
+scale: every
+tier: full"""
 import os
 import pathlib
 import subprocess

@@ -56,8 +56,10 @@ def the_parts_have_every_step_once(c):
 
 def a_case_that_the_gate_leaves_out_runs_elsewhere(c):
     shortened = [name for name, step in STEPS.items() if step.env.get('DFS_TEST_RELEASES') == '0']
-    whole = [STEPS['releases/' + name] for name in shortened] + [STEPS['whole/' + name] for name in steps.SLOW_CASES]
-    c.ok('in the slow tier', whole and all(step.tier == 'slow' and not step.env for step in whole), [vars(step) for step in whole])
+    whole = [STEPS['releases/' + name] for name in shortened]
+    c.ok('one with a release', whole and all(step.tier == 'slow' and not step.env for step in whole), [vars(step) for step in whole])
+    c.equal('a long one', [(STEPS['long/' + name].tier, STEPS['long/' + name].env) for name in steps.SLOW_CASES],
+            [('slow', {'ONLY': STEPS[name].env['EXCEPT']}) for name in steps.SLOW_CASES])
 
 
 def a_resumed_run_repeats_nothing(c):
@@ -148,7 +150,7 @@ def a_step_needs_only_its_own_programs(c):
         return steps.programs_of(STEPS[name], ROOT, 'build/release')
     c.equal('a C test', programs('asan/fault/test_crash'), ['build/asan/tests/fault/test_crash'])
     c.equal('a script needs no C test', [name for name in programs('s3/test_objects') if '/test_' in name], [])
-    c.ok('under a sanitizer', 'build/tsan/dfs' in programs(steps.TSAN_IN_GATE))
+    c.ok('under a sanitizer', 'build/tsan/dfs' in programs('tsan/s3/test_loops'))
     c.ok('with a fleet', 'build/release/tests/scale/fleet' in programs('masters/test_fleet'))
 
 

@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 """dfs serves a directory that SeaweedFS wrote, with collections of any name and an erasure-coded volume.  Also tests dfs with such a
 directory under SeaweedFS's master.
-scale: full"""
+scale: full
+tier: full"""
 import json
 import os
 import subprocess

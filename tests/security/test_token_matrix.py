@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 """Every route, with every kind of token, at every port: dfs beside SeaweedFS 4.48, both with the same security.toml.  The routes are
 taken from the tables in the sources.  VERBOSE=1 prints all rows.
-scale: full"""
+scale: full
+tier: full"""
 import json
 import os
 import re

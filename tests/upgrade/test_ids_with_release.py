@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Blocks of ids and uploads without an id in a cluster that is mixed with release 184e384, whichever of the two leads.
-scale: full"""
+scale: full
+tier: full"""
 import contextlib
 import os
 import pathlib

@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
-"""Runs this version and the last one without replica sets in one cluster: upgrades in any order, and downgrades until feature version 2."""
+"""Runs this version and the last one without replica sets in one cluster: upgrades in any order, and downgrades until feature version 2.
+tier: full"""
 import os
 import sys
 

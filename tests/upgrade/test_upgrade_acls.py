@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
-"""Neither a gateway nor a mount of release 0.3.0 ever meets an ACL, which it would not enforce."""
+"""Neither a gateway nor a mount of release 0.3.0 ever meets an ACL, which it would not enforce.
+tier: full"""
 import errno
 import os
 import sys

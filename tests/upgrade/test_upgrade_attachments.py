@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Gateways and masters of 0961982d, which has no attachments and no trash, work with those of this version.
-scale: full"""
+scale: full
+tier: full"""
 import os
 import sys
 

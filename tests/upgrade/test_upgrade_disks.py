@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
-"""Virtual disks need upgraded masters, and only the first disk ends the possibility of a downgrade."""
+"""Virtual disks need upgraded masters, and only the first disk ends the possibility of a downgrade.
+tier: full"""
 import os
 import sys
 

@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
-"""File systems need upgraded masters and volume servers, and only their first partition ends the possibility of a downgrade."""
+"""File systems need upgraded masters and volume servers, and only their first partition ends the possibility of a downgrade.
+tier: full"""
 import os
 import sys
 

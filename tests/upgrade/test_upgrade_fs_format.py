@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
-"""Format 2 of a file system needs upgraded gateways.  Gateways of release 0.3.0 reject it, and its mounts go on working."""
+"""Format 2 of a file system needs upgraded gateways.  Gateways of release 0.3.0 reject it, and its mounts go on working.
+tier: full"""
 import errno
 import json
 import os

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """Release 0.4.0 serves, scrubs, backs up and vacuums volumes of S3 that have holes, and finds no corruption in them.
-tier: slow
+tier: full
 sim: yes"""
 import os
 import sys

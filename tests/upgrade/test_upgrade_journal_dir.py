@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """Volume servers with -journalDir under a master of release 0.3.0, and beside a gateway of that release.
-tier: slow
+tier: full
 sim: yes"""
 import os
 import pathlib
