@@ -91,8 +91,8 @@ static int exchange(struct fs_admin *a, const Fs__Entry *entry, Fs__Call *call, 
     *out = arena_unpack(&a->arena, &fs__result__descriptor, response);
     if (*out == NULL || (*out)->error > INT16_MAX || !is_complete(call, *out))
         return fs_admin_fail(a, DFS_EPROTO, "cannot decode the gateway's response");
-    if ((*out)->error == 0 && (*out)->lease_wait_ms != 0) /* until then, the mounts that it has shut out may open cached files */
-        clock_sleep_ms(min_u64((*out)->lease_wait_ms, FS_LEASE_MS + FS_LEASE_MARGIN_MS));
+    if ((*out)->error == 0 && (*out)->wait_ms != 0) /* until then, the mounts that it has shut out may open cached files */
+        clock_sleep_ms(min_u64((*out)->wait_ms, FS_LEASE_MS + FS_LEASE_MARGIN_MS));
     return (int)(*out)->error;
 }
 

@@ -31,7 +31,7 @@
 #define FS_GRANT_CLOSED   ECANCELED   /* the needles must be written again under other ids */
 #define FS_NOT_DEFERRED   ENOBUFS     /* the data of a Commit that defers must be stored as needles */
 #define FS_REMOVED        ENODEV      /* the partition has no file system with the call's id */
-#define FS_LEASED         EINPROGRESS /* another client has a lease, so the call must be sent again after `lease_wait_ms` */
+#define FS_LEASED         EINPROGRESS /* another client has a lease, so the call must be sent again after `wait_ms` */
 #define FS_LIMITED        FS_LEASED  /* the same for a limit; no other error makes a mount of release 0.6.0 wait for a given time */
 #define FS_OCCUPIED       EADDRINUSE /* only for commands: the partition has another file system than its entry says */
 #define FS_OLD_FORMAT     EMEDIUMTYPE /* the call needs a later format than the file system has */

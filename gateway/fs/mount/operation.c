@@ -534,7 +534,7 @@ static void take_response(struct operation *op, int rc, struct bytes response, c
     } else if (outcome.result->error == FS_CLIENT_EXPIRED && op->client != 0 && !op->mount->is_unregistering) {
         take_expiry(op);
     } else if (outcome.result->error == FS_LEASED) {
-        await_leases(op, outcome.result->lease_wait_ms);
+        await_leases(op, outcome.result->wait_ms);
     } else if (outcome.result->error == EDQUOT && op->may_precede_report) { /* a close may just have made room */
         operation_await_unnamed(op, operation_send);
     } else if (outcome.result->awaits_room) {

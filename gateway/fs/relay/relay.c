@@ -730,7 +730,7 @@ static void end_snapshot_call(struct task *t, struct bytes response)
         count_load(t, counts);
         end_task(t, 0, response);
     } else if (call->uses_leases) {
-        end_with_message(t, &FS_MESSAGE(Result, result, .error = FS_LIMITED, .lease_wait_ms = wait_ms)->base);
+        end_with_message(t, &FS_MESSAGE(Result, result, .error = FS_LIMITED, .wait_ms = wait_ms)->base);
     } else {
         end_task(t, DFS_ESTALE, BYTES_NONE);
     }

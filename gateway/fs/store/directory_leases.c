@@ -314,7 +314,7 @@ static void raise_wait(struct fs_txn *t, uint64_t until_ms)
 {
     uint64_t wait_ms = until_ms - min_u64(until_ms, clock_mono_ms());
 
-    t->result.lease_wait_ms = (uint32_t)max_u64(t->result.lease_wait_ms, wait_ms);
+    t->result.wait_ms = (uint32_t)max_u64(t->result.wait_ms, wait_ms);
 }
 
 static void revoke(struct fs_txn *t, struct lessee *lessee)

@@ -62,7 +62,7 @@ int fs_directory_respond_notices(struct fs_txn *t, uint64_t client, uint64_t aft
 void fs_directory_return(struct fs_txn *t, uint64_t directory, uint64_t number);
 
 /* These two end all leases of a client, and all of every client that has one in the subvolume, or for 0 anywhere.  They raise the
- * result's lease_wait_ms to the time for which those may still be used. */
+ * result's wait_ms to the time for which those may still be used. */
 void fs_directory_leases_revoke_client(struct fs_txn *t, uint64_t client);
 void fs_directory_leases_revoke_subvolume(struct fs_txn *t, uint64_t subvolume);
 /* Frees the leases of the call's client, which has stopped. */

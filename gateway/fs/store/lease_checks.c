@@ -16,7 +16,7 @@ static struct fs_lease_request request_for(const struct fs_txn *t, const struct 
 
 int fs_leases_wait(struct fs_txn *t, uint32_t wait_ms)
 {
-    t->result.lease_wait_ms = wait_ms;
+    t->result.wait_ms = wait_ms;
     return t->call->uses_leases ? FS_LEASED : DFS_ESTALE;
 }
 

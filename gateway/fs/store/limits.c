@@ -113,7 +113,7 @@ static int admit(struct fs_txn *t, uint64_t inode, const struct tenant_counts *c
     if (wait_ms == 0)
         return 0;
     meter->waits = true;
-    t->result.lease_wait_ms = wait_ms;
+    t->result.wait_ms = wait_ms;
     return t->call->uses_leases ? FS_LIMITED : DFS_ESTALE;
 }
 

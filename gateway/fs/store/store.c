@@ -215,7 +215,7 @@ static void reject(struct fs_txn *t, int error)
         result.object_result = t->result.object_result;
     else
         result.error = (uint32_t)error;
-    result.lease_wait_ms = t->result.lease_wait_ms;
+    result.wait_ms = t->result.wait_ms;
     result.directory_lease = t->result.directory_lease;
     result.buffering = t->result.buffering;
     result.awaits_room = t->result.awaits_room;

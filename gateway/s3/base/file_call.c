@@ -145,7 +145,7 @@ static void take_result(struct file_call *c, struct arena *arena, const Fs__Resu
     text_append(&c->items, fs_bytes(part->items));
     text_release(&c->position);
     text_append(&c->position, fs_bytes(part->position));
-    c->list_calls += result->lease_wait_ms == 0;
+    c->list_calls += result->wait_ms == 0;
     if (c->items.failed || c->position.failed) {
         fail(c, DFS_ENOMEM, NULL);
     } else if (part->has_more && c->items.len != 0 && c->list_calls >= LIST_CALLS_MAX) {
@@ -154,7 +154,7 @@ static void take_result(struct file_call *c, struct arena *arena, const Fs__Resu
         c->listed = part->listed;
         c->waits = 0;
         c->deadline_ms = loop_now_ms(c->loop) + c->timeout_ms;
-        await_lease(c, result->lease_wait_ms);
+        await_lease(c, result->wait_ms);
     } else if (c->items.len != 0) {
         finish_list(c, arena, fs_bytes(part->result));
     } else {
@@ -171,7 +171,7 @@ static void take_response(struct file_call *c, struct arena *arena, struct bytes
     else if (result->error == 0 && result->object_result != NULL)
         take_result(c, arena, result);
     else if (result->error == FS_LEASED)
-        await_lease(c, result->lease_wait_ms);
+        await_lease(c, result->wait_ms);
     else if (result->awaits_room && loop_now_ms(c->loop) < c->deadline_ms)
         loop_timer_set(&c->pause, ROOM_PAUSE_MS);
     else if (result->error == EDQUOT)

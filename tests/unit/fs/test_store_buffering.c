@@ -245,7 +245,7 @@ static void every_use_by_another_client_waits_for_the_return(void **state)
     };
 
     for (size_t i = 0; i < ARRAY_LEN(results); i++)
-        assert_true(results[i]->error == FS_LEASED && results[i]->lease_wait_ms != 0 && results[i]->directory_lease == NULL);
+        assert_true(results[i]->error == FS_LEASED && results[i]->wait_ms != 0 && results[i]->directory_lease == NULL);
     assert_int_equal(lookup_as(&b, other_directory, "none"), ENOENT);
     assert_int_equal(lookup_as(&a, directory, "f"), 0);
     assert_int_equal(rig_send_batch(&a, false)->error, 0);
@@ -367,11 +367,11 @@ static void eviction_and_the_removal_of_a_key_end_the_wait_and_the_backlog(void 
     (void)state;
     assert_true(take(&a, directory));
     rig_buffer_create(&a, directory, "new", S_IFREG);
-    assert_true(RIG_CALL(EVICT, Evict, evict, .client = a.client)->lease_wait_ms != 0);
+    assert_true(RIG_CALL(EVICT, Evict, evict, .client = a.client)->wait_ms != 0);
     assert_int_equal(rig_send_batch(&a, false)->error, FS_CLIENT_EXPIRED);
     assert_int_equal(lookup_as(&b, directory, "new"), ENOENT);
     assert_int_equal(lookup_as(&b, subvolume, "none"), FS_LEASED);
-    assert_true(RIG_CALL(REMOVE_KEY, RemoveKey, remove_key, .id = tenant.key)->lease_wait_ms != 0);
+    assert_true(RIG_CALL(REMOVE_KEY, RemoveKey, remove_key, .id = tenant.key)->wait_ms != 0);
     assert_int_equal(lookup_as(&b, subvolume, "none"), ENOENT);
     assert_int_equal(rig.holder.periods.count, 0);
 }

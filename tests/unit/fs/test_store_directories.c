@@ -213,7 +213,7 @@ static void the_removal_of_a_key_says_how_long_its_leases_last(void **state)
     rig.now_ms += 100;
     rig.key = 0;
     rig.client = 0;
-    assert_int_equal(RIG_CALL(REMOVE_KEY, RemoveKey, remove_key, .id = key)->lease_wait_ms, TERM_MS - 100);
+    assert_int_equal(RIG_CALL(REMOVE_KEY, RemoveKey, remove_key, .id = key)->wait_ms, TERM_MS - 100);
     assert_int_equal(touch_as(writer, file), FS_LEASED);
 }
 
