@@ -172,7 +172,7 @@ void fs_batch_note_success(const struct fs_txn *t)
 
     t->holder->store->buffered_changes += t->result.applied;
     t->holder->store->conflicts += t->result.n_conflicts;
-    if (p == NULL || p->recalled_ms == 0)
+    if (p == NULL || p->state == FS_PERIOD_OPEN)
         return;
     for (uint32_t i = 0; i < t->result.applied; i++)
         p->overdraft_bytes += t->call->batch->calls[i].len;

@@ -220,7 +220,7 @@ int fs_buffering_claim_directory(struct fs_txn *t, const struct fs_node *directo
 {
     const struct fs_period *p = fs_period_find(&t->holder->periods, t->client);
 
-    if (p == NULL || p->number != t->call->period || p->recalled_ms != 0 || !is_eligible(t, directory))
+    if (p == NULL || p->number != t->call->period || p->state != FS_PERIOD_OPEN || !is_eligible(t, directory))
         return 0;
     uint32_t wait_ms = fs_directory_clear(t, directory->id, directory->inode->subvolume);
 
@@ -279,7 +279,7 @@ static int review(struct fs_txn *t, struct fs_period *p)
     bool may_go_on = true;
     int rc = 0;
 
-    if (p->recalled_ms == 0 && (t->call->op_case == FS__CALL__OP_POLL || fs_call_changes(t->call)))
+    if (p->state == FS_PERIOD_OPEN && (t->call->op_case == FS__CALL__OP_POLL || fs_call_changes(t->call)))
         rc = may_buffer(t, &may_go_on);
     if (rc == 0 && !may_go_on)
         fs_period_recall(p);
@@ -304,9 +304,9 @@ int fs_buffering_respond(struct fs_txn *t)
         rc = review(t, p);
     if (rc != 0)
         return rc;
-    if (is_batch && is_in_own_period(t) && !p->has_lapsed)
+    if (is_batch && is_in_own_period(t) && p->state != FS_PERIOD_LAPSED)
         lease_buffered_directories(t, p);
-    if (p->recalled_ms != 0) {
+    if (p->state != FS_PERIOD_OPEN) {
         t->result.feed->recalled_period = p->number;
         return 0;
     }

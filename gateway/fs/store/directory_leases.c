@@ -50,19 +50,26 @@ struct lessee {
     uint64_t client;
     uint64_t epoch; /* 0: its leases are not renewed, and it gets no further one before they have ended */
     uint64_t renewed_ms, granted_ms;
-    struct lease_list standing, recalled; /* the second in the order of their ends */
-    struct lease_list draining;           /* those that were exclusive when they were recalled */
+    struct lease_list standing, draining; /* those in these states */
+    struct lease_list recalled;           /* all others, in the order of their ends */
     uint32_t count, notices;              /* of all lists; of the notices that wait for a return */
     struct pause pause;                   /* after a notice that it has not answered */
     struct share *share;
     struct hash_link link;
 };
 
+/* A lease only moves down this list.  ../LEASES.md has the transitions. */
+enum lease_state {
+    LEASE_STANDING, /* polls renew it */
+    LEASE_DRAINING, /* recalled while exclusive; others wait for the backlog */
+    LEASE_RECALLED, /* ends at until_ms, or with its return */
+    LEASE_RETURNED, /* only the kernel's names remain, until until_ms */
+};
+
 struct lease {
     uint64_t directory, subvolume;
     struct lessee *lessee;
-    bool is_recalled, is_draining;
-    bool is_returned; /* except for the names that the kernel has */
+    enum lease_state state;
     bool needs_names, has_ample_notice;
     uint64_t notice;     /* the number of the one that waits for a return, or 0 */
     uint64_t until_ms;   /* once it is recalled */
@@ -162,9 +169,22 @@ static void clear_notice(struct lease *lease)
 
 static struct lease_list *list_of(const struct lease *lease)
 {
-    if (lease->is_draining)
-        return &lease->lessee->draining;
-    return lease->is_recalled ? &lease->lessee->recalled : &lease->lessee->standing;
+    if (lease->state == LEASE_STANDING)
+        return &lease->lessee->standing;
+    return lease->state == LEASE_DRAINING ? &lease->lessee->draining : &lease->lessee->recalled;
+}
+
+static void set_state(struct lease *lease, enum lease_state state)
+{
+    struct lease_list *from = list_of(lease);
+
+    lease->state = state;
+    struct lease_list *to = list_of(lease);
+
+    if (to == from)
+        return;
+    TAILQ_REMOVE(from, lease, link);
+    TAILQ_INSERT_TAIL(to, lease, link);
 }
 
 static void free_lease(struct fs_holder *h, struct lease *lease)
@@ -254,11 +274,9 @@ static bool is_exclusive(const struct fs_holder *h, const struct lease *lease)
 }
 
 /* From now on it ends like a shared one, and may be freed at once. */
-static void end_draining(struct fs_holder *h, struct lease *lease, uint64_t now_ms)
+static void end_draining(struct fs_holder *h, struct lease *lease, enum lease_state state, uint64_t now_ms)
 {
-    TAILQ_REMOVE(&lease->lessee->draining, lease, link);
-    TAILQ_INSERT_TAIL(&lease->lessee->recalled, lease, link);
-    lease->is_draining = false;
+    set_state(lease, state);
     lease->period = 0;
     if (lease->until_ms <= now_ms)
         free_lease(h, lease);
@@ -272,7 +290,7 @@ static void expire(struct fs_holder *h, struct lessee *lessee, uint64_t now_ms)
 
     for (struct lease *lease = TAILQ_FIRST(&lessee->draining), *next; lease != NULL && !is_exclusive(h, lease); lease = next) {
         next = TAILQ_NEXT(lease, link);
-        end_draining(h, lease, now_ms);
+        end_draining(h, lease, LEASE_RECALLED, now_ms);
     }
     for (struct lease *lease = TAILQ_FIRST(&lessee->recalled), *next; lease != NULL && lease->until_ms <= now_ms; lease = next) {
         next = TAILQ_NEXT(lease, link);
@@ -369,7 +387,7 @@ bool fs_directory_is_held(const struct fs_txn *t, uint64_t directory)
 {
     const struct lease *lease = find_lease(&t->holder->directories, directory, t->client);
 
-    return lease != NULL && !lease->is_recalled && lease->lessee->epoch != 0;
+    return lease != NULL && lease->state == LEASE_STANDING && lease->lessee->epoch != 0;
 }
 
 bool fs_directory_is_leased_to(const struct fs_directory_leases *l, uint64_t directory, uint64_t client)
@@ -570,15 +588,8 @@ static struct fs_directory_history *note_change(const struct fs_txn *t, uint64_t
 /* The caller adds the entry to the feed. */
 static void mark_recalled(const struct fs_holder *h, struct lease *lease)
 {
-    struct lessee *lessee = lease->lessee;
-
-    TAILQ_REMOVE(&lessee->standing, lease, link);
-    lease->is_recalled = true;
-    lease->is_draining = is_exclusive(h, lease);
-    lease->until_ms = end_of_term_ms(lessee);
-    struct lease_list *list = list_of(lease);
-
-    TAILQ_INSERT_TAIL(list, lease, link);
+    set_state(lease, is_exclusive(h, lease) ? LEASE_DRAINING : LEASE_RECALLED);
+    lease->until_ms = end_of_term_ms(lease->lessee);
 }
 
 /* Without room for a notice, the lease ends by time. */
@@ -592,7 +603,7 @@ static void notify(struct fs_txn *t, struct lease *lease, bool needs_names, uint
     lease->lessee->notices++;
     lease->notice = fs_leases_next_notice(&t->holder->leases);
     lease->needs_names = needs_names;
-    lease->has_ample_notice = !lease->is_draining && lease->until_ms - now_ms >= AMPLE_NOTICE_MS;
+    lease->has_ample_notice = lease->state != LEASE_DRAINING && lease->until_ms - now_ms >= AMPLE_NOTICE_MS;
     map_signal(t->rows.map, lease->lessee->client);
 }
 
@@ -621,7 +632,7 @@ uint32_t fs_directory_recall_exclusive(struct fs_txn *t, uint64_t directory, uin
         return 0;
     uint64_t now_ms = clock_mono_ms();
 
-    if (!lease->is_recalled) {
+    if (lease->state == LEASE_STANDING) {
         mark_recalled(h, lease);
         fs_feed_add_recall(&h->feed, directory, subvolume, t->client);
         raise_pause(&claim_history(t, directory)->reads, now_ms);
@@ -644,7 +655,7 @@ uint32_t fs_directory_recall(struct fs_txn *t, uint64_t directory, uint64_t subv
         next = hash_table_find_next(link);
         if (lease->lessee->client == t->client)
             continue;
-        if (!lease->is_recalled) {
+        if (lease->state == LEASE_STANDING) {
             mark_recalled(h, lease);
             has_recalled = true;
         }
@@ -654,7 +665,7 @@ uint32_t fs_directory_recall(struct fs_txn *t, uint64_t directory, uint64_t subv
             wait_ms = backlog_ms;
         } else if (lease->until_ms <= now_ms) {
             expire(h, lease->lessee, now_ms);
-        } else if (needs_names || !lease->is_returned) {
+        } else if (needs_names || lease->state != LEASE_RETURNED) {
             notify(t, lease, needs_names, now_ms);
             wait_ms = max_u64(wait_ms, lease->until_ms - now_ms);
         }
@@ -670,7 +681,7 @@ void fs_directory_retire(struct fs_txn *t, uint64_t directory, uint64_t subvolum
 {
     struct lease *lease = find_lease(&t->holder->directories, directory, t->client);
 
-    if (lease == NULL || lease->is_recalled)
+    if (lease == NULL || lease->state != LEASE_STANDING)
         return;
     mark_recalled(t->holder, lease);
     fs_feed_add_recall(&t->holder->feed, directory, subvolume, 0);
@@ -731,11 +742,12 @@ void fs_directory_return(struct fs_txn *t, uint64_t directory, uint64_t number)
     if (lease == NULL || number == 0 || lease->notice != number)
         return;
     clear_notice(lease);
-    lease->is_returned = true;
     if (lease->needs_names)
         free_lease(h, lease);
-    else if (lease->is_draining)
-        end_draining(h, lease, clock_mono_ms());
+    else if (lease->state == LEASE_DRAINING)
+        end_draining(h, lease, LEASE_RETURNED, clock_mono_ms());
+    else
+        set_state(lease, LEASE_RETURNED);
     if (history->directory != directory || awaits_return(&h->directories, directory))
         return;
     for (size_t i = 0; i < ARRAY_LEN(history->changes); i++)

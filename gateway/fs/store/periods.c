@@ -105,7 +105,8 @@ static int follow_row(struct fs_periods *all, uint64_t client, const Fs__Client 
     if (rc != 0)
         return rc;
     fs_period_cover_subvolume(all, p);
-    p->has_lapsed = row->has_lapsed;
+    if (row->has_lapsed)
+        fs_period_lapse(p);
     return 0;
 }
 
@@ -205,33 +206,39 @@ void fs_periods_note_commit(struct fs_periods *all)
 
 /* ---- waiting for a period ---- */
 
+/* Does nothing if the period is in that state or a later one. */
+static void advance(struct fs_period *p, enum fs_period_state state)
+{
+    if (p->state == FS_PERIOD_OPEN)
+        p->recalled_ms = clock_mono_ms();
+    if (p->state < state)
+        p->state = state;
+}
+
 void fs_period_recall(struct fs_period *p)
 {
-    if (p->recalled_ms == 0)
-        p->recalled_ms = max_u64(clock_mono_ms(), 1);
+    advance(p, FS_PERIOD_RECALLED);
 }
 
 void fs_period_cover_subvolume(struct fs_periods *all, struct fs_period *p)
 {
-    fs_period_recall(p);
-    p->covers_subvolume = true;
+    advance(p, FS_PERIOD_COVERING);
     all->has_covered_subvolumes = true;
 }
 
 void fs_period_lapse(struct fs_period *p)
 {
-    fs_period_recall(p);
-    p->has_lapsed = true;
+    advance(p, FS_PERIOD_LAPSED);
 }
 
 bool fs_period_is_in_force(const struct fs_periods *all, struct fs_period *p)
 {
     bool is_silent = running_ms(all) - p->heard_ms >= FS_BUFFERING_SILENCE_MS;
-    bool is_overdue = p->recalled_ms != 0 && clock_mono_ms() >= p->recalled_ms + FS_BUFFERING_RECALL_MS;
+    bool is_overdue = p->state != FS_PERIOD_OPEN && clock_mono_ms() >= p->recalled_ms + FS_BUFFERING_RECALL_MS;
 
     if (is_silent || is_overdue)
         fs_period_lapse(p);
-    return !p->has_lapsed;
+    return p->state != FS_PERIOD_LAPSED;
 }
 
 uint32_t fs_period_retry_ms(uint64_t since_ms)
@@ -254,7 +261,7 @@ uint32_t fs_periods_await_subvolume(struct fs_txn *t, uint64_t subvolume)
     if (t->is_backlog && own != NULL && fs_period_is_in_force(all, own))
         return 0;
     for (struct fs_period *p = all->v; p < all->v + all->count; p++) {
-        if (!p->covers_subvolume || !fs_period_is_in_force(all, p))
+        if (p->state != FS_PERIOD_COVERING || !fs_period_is_in_force(all, p))
             continue;
         if (p != own && p->subvolume == subvolume)
             return fs_period_retry_ms(p->recalled_ms);

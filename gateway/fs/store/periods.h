@@ -1,5 +1,5 @@
 /* The open periods of the mounts that buffer changes (see Batch in fs.proto), and for how long other clients wait for each.  The
- * rows of the clients say which are open, and this table follows them.  DESIGN.md explains the rules.  Times are those of
+ * rows of the clients say which are open, and this table follows them.  ../LEASES.md explains the rules.  Times are those of
  * clock_mono_ms(). The gateway's loop. */
 #ifndef DFS_GATEWAY_FS_STORE_PERIODS_H
 #define DFS_GATEWAY_FS_STORE_PERIODS_H
@@ -15,13 +15,20 @@
 struct fs_holder;
 struct fs_txn;
 
+/* A period only moves down this list.  In all states but the first, results ask its client to end it. */
+enum fs_period_state {
+    FS_PERIOD_OPEN,     /* its client may buffer, and gets exclusive leases */
+    FS_PERIOD_RECALLED, /* others wait for its exclusive leases */
+    FS_PERIOD_COVERING, /* others wait in all of its subvolume, because the holder does not know all those leases */
+    FS_PERIOD_LAPSED,   /* nobody waits for it any longer, but a backlog may still arrive */
+};
+
 struct fs_period {
     uint64_t client, number;
+    enum fs_period_state state;
     uint64_t subvolume;       /* in which the client stays, or 0; all its exclusive leases are there */
-    uint64_t recalled_ms;     /* when the client was first asked to end it, or 0 */
+    uint64_t recalled_ms;     /* when it left FS_PERIOD_OPEN */
     uint64_t overdraft_bytes; /* that its batches have had since then */
-    bool covers_subvolume;    /* the holder does not know all its exclusive leases */
-    bool has_lapsed;          /* nobody waits for it any longer, but a backlog may still arrive */
 
     /* private */
     uint64_t heard_ms; /* by the holder's running time */
