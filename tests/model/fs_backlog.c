@@ -1,4 +1,4 @@
-/* Exclusive leases on directories, and the backlog of a mount with `-o writeback` (gateway/fs/store/DESIGN.md).  Each of two
+/* Exclusive leases on directories, and the backlog of a mount with `-o writeback` (gateway/fs/LEASES.md).  Each of two
  * directories has one name.  The mount and a rival create, write and remove files, and rename them from one directory to the other.
  * The rival's calls take no time, which is the hardest case, and any message of the mount may take forever.
  *

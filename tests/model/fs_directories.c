@@ -1,4 +1,4 @@
-/* The leases on directories (gateway/fs/store/DESIGN.md).  A file is in one of two directories.  A mount caches them, opens the
+/* The leases on directories (gateway/fs/LEASES.md).  A file is in one of two directories.  A mount caches them, opens the
  * file without a call, gives its kernel the name, and renames it from one to the other.  A rival adds names, and writes, links,
  * renames and removes the file, or changes its mode.  The rival's calls take no time, which is the hardest case, and any message of
  * the mount may take forever.  fs_recalls.c has the threads that store names late.

@@ -1,4 +1,4 @@
-/* The leases on a file system's names (gateway/fs/store/DESIGN.md): two mounts look up one name and replace it, and time passes
+/* The leases on a file system's names (gateway/fs/LEASES.md): two mounts look up one name and replace it, and time passes
  * in ticks.  A mode or an owner behaves like the name.
  *
  * Claim: no kernel uses a cached name after another mount has replaced it. */

@@ -1,4 +1,4 @@
-/* The early return of a lease (gateway/fs/store/DESIGN.md).  One mount looks a name up and renames it, another client replaces it,
+/* The early return of a lease (gateway/fs/LEASES.md).  One mount looks a name up and renames it, another client replaces it,
  * and time passes in ticks.  Every message and every step of a return may take forever, as with a dead host, a mount that knows no
  * recalls, or a directory that the kernel keeps locked.  fs_leases.c has the leases of several mounts.
  *

@@ -1,5 +1,5 @@
 /* Asks for leases on directories along with calls that the mount makes anyway, takes them from the results, and keeps their names
- * in step with the mount's own changes.  DESIGN.md has the rules.  Private to this directory; the mount's loop. */
+ * in step with the mount's own changes.  ../LEASES.md has the rules.  Private to this directory; the mount's loop. */
 #ifndef DFS_GATEWAY_FS_MOUNT_DIRECTORIES_H
 #define DFS_GATEWAY_FS_MOUNT_DIRECTORIES_H
 

@@ -1,5 +1,5 @@
 /* Decides what becomes of each call of a mount with `-o writeback`: it is buffered, it waits for the backlog, or it is sent at
- * once.  DESIGN.md has the rules.  Private to this directory; the mount's loop. */
+ * once.  ../LEASES.md has the rules.  Private to this directory; the mount's loop. */
 #ifndef DFS_GATEWAY_FS_MOUNT_WRITEBACK_H
 #define DFS_GATEWAY_FS_MOUNT_WRITEBACK_H
 

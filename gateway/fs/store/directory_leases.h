@@ -1,6 +1,6 @@
 /* The leases under which mounts serve lookups, listings and opens without a call (DirectoryLease in fs.proto).  They have no end of
  * their own: each result with the feed renews all of a client's, and they stand until another client needs one.  They are only in
- * the holder's memory, and stay as they are if a transaction is discarded.  ../LEASES.md explains the rules.  The gateway's loop. */
+ * the holder's memory, and stay as they are if a transaction is discarded.  ../LEASES.md has the rules.  The gateway's loop. */
 #ifndef DFS_GATEWAY_FS_STORE_DIRECTORY_LEASES_H
 #define DFS_GATEWAY_FS_STORE_DIRECTORY_LEASES_H
 
