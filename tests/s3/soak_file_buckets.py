@@ -80,10 +80,10 @@ def rclone_mounts_an_ordinary_bucket(c):
     with clients.session(c, 'rclone', 'http') as s, s.server.client() as s3:
         s3.put('photos', 'd/old', b'old').must()
         try:
-            s.shell(RCLONE + commands('docs/file-buckets.md', 'Existing buckets') + 'cp mnt/d/old mnt/d/new')
+            s.shell(RCLONE + commands('docs/file-buckets.md', 'Existing buckets') + 'cp photos/d/old photos/d/new')
             c.ok('a copy on the mount becomes an object', eventually(lambda: s3.get('photos', 'd/new').body == b'old'))
         finally:
-            force_unmount(s.home / 'mnt')
+            force_unmount(s.home / 'photos')
 
 
 def rclone_moves_an_ordinary_bucket(c):
