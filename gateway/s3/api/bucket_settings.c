@@ -5,9 +5,9 @@
 #include "gateway/s3/api/tags.h"
 #include "gateway/s3/auth/auth.h"
 #include "gateway/s3/auth/policy.h"
+#include "gateway/s3/base/bucket_documents.h"
 #include "gateway/s3/base/call.h"
 #include "gateway/s3/base/catalog.h"
-#include "gateway/s3/base/lifecycle.h"
 #include "gateway/s3/base/names.h"
 #include "gateway/s3/base/public_access.h"
 #include "gateway/s3/base/xml.h"
@@ -149,37 +149,18 @@ void s3_get_lock(struct s3_request *r)
     xml_send(r, &w);
 }
 
-static bool read_default_retention(struct s3_request *r, const struct xml_node *retention, S3__Bucket *values)
-{
-    const char *mode = xml_child_text(retention, "Mode");
-    const char *days = xml_child_text(retention, "Days"), *years = xml_child_text(retention, "Years");
-    uint64_t count;
-
-    if (!xml_has_only(r, retention, NAMES("Mode", "Days", "Years")))
-        return false;
-    if ((!is_text(mode, "GOVERNANCE") && !is_text(mode, "COMPLIANCE")) || (days == NULL) == (years == NULL))
-        return s3_fail(r, S3_MALFORMED_XML);
-    if (!bytes_u64(bytes_str(days != NULL ? days : years), &count) || count == 0 ||
-        count > (days != NULL ? S3_RETENTION_DAYS_MAX : S3_RETENTION_YEARS_MAX))
-        return s3_failf(r, S3_INVALID_RETENTION_PERIOD, "The retention must be between 1 day and %u years.",
-                        S3_RETENTION_YEARS_MAX);
-    values->lock_mode = is_text(mode, "GOVERNANCE") ? S3__LOCK_MODE__GOVERNANCE : S3__LOCK_MODE__COMPLIANCE;
-    *(days != NULL ? &values->lock_days : &values->lock_years) = (uint32_t)count;
-    return true;
-}
-
 void s3_put_lock(struct s3_request *r)
 {
-    const struct xml_node *root = xml_document(r, "ObjectLockConfiguration"), *rule = xml_child(root, "Rule");
+    const struct xml_node *root = xml_document(r, "ObjectLockConfiguration");
+    struct xml_reading reading = {.arena = &r->arena};
     S3__Bucket values = S3__BUCKET__INIT;
 
-    if (root == NULL || !xml_has_only(r, root, NAMES("ObjectLockEnabled", "Rule")))
+    if (root == NULL)
         return;
-    values.lock_enabled = true;
-    if (!is_text(xml_child_text(root, "ObjectLockEnabled"), "Enabled"))
-        s3_fail(r, S3_MALFORMED_XML);
-    else if (rule == NULL || read_default_retention(r, xml_child(rule, "DefaultRetention"), &values))
+    if (s3_read_lock(&reading, root, &values))
         s3_change_setting(r, S3__SETTING__LOCK, &values);
+    else
+        s3_fail_reading(r, &reading);
 }
 
 /* ---- policy ---- */

@@ -5,7 +5,7 @@
 #include "gateway/s3/base/cors.h"
 #include "gateway/s3/base/error_fields.h"
 #include "gateway/s3/base/request.h"
-#include "gateway/s3/base/xml.h"
+#include "gateway/s3/base/xml_reading.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"
@@ -297,33 +297,14 @@ struct xml_node *xml_document(struct s3_request *r, const char *name)
     return NULL;
 }
 
-static bool is_expected(const struct xml_node *node, const char *const *names)
+bool s3_fail_reading(struct s3_request *r, const struct xml_reading *x)
 {
-    size_t n = strlen(node->name);
-
-    for (; *names != NULL; names++)
-        if (strncmp(*names, node->name, n) == 0 && ((*names)[n] == '+' || (*names)[n] == '\0'))
-            return (*names)[n] == '+' || xml_next(node) == NULL;
-    return false;
+    return fail(r, x->error, x->message);
 }
-
-#define INSTEAD_OF_TRANSITIONS " An operator can move old data to slower disks with `dfs collection set -coldAfter`."
 
 bool xml_has_only(struct s3_request *r, const struct xml_node *parent, const char *const *names)
 {
-    static const char *const lacking[] = {
-        "CloudFunctionConfiguration", "DefaultEventHold", "EventBridgeConfiguration", "EventHold", "EventHoldDuration",
-        "NoncurrentVersionTransition", "TopicConfiguration", "Transition", NULL,
-    };
+    struct xml_reading reading = {.arena = &r->arena};
 
-    if (parent != NULL && parent->text[strspn(parent->text, " \t\r\n")] != '\0')
-        return s3_failf(r, S3_MALFORMED_XML, "<%.100s> takes elements, not text.", parent->name);
-    for (const struct xml_node *node = parent != NULL ? parent->child : NULL; node != NULL; node = node->next) {
-        if (is_one_of(bytes_str(node->name), lacking))
-            return s3_failf(r, S3_NOT_IMPLEMENTED, "This server does not implement <%s>.%s", node->name,
-                            strstr(node->name, "Transition") != NULL ? INSTEAD_OF_TRANSITIONS : "");
-        if (!is_expected(node, names))
-            return s3_failf(r, S3_MALFORMED_XML, "<%.100s> is unexpected or repeated in <%.100s>.", node->name, parent->name);
-    }
-    return true;
+    return xml_expect(&reading, parent, names) || s3_fail_reading(r, &reading);
 }

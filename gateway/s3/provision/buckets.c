@@ -55,30 +55,13 @@ static void list_exposed_objects(struct provisioner *p, size_t rule)
     provision_call(p, p->entry, S3_CALL(LIST, list, &list), S3_OK, on_exposed_objects);
 }
 
-/* Whether some rule turns current objects under the prefix into noncurrent versions, without a request of a client. */
-static bool makes_noncurrent(const S3__Bucket *wanted, const char *prefix)
-{
-    for (size_t i = 0; i < wanted->n_lifecycle; i++) {
-        const S3__LifecycleRule *rule = wanted->lifecycle[i];
-
-        if (rule->expiry_days != 0 && strncmp(rule->prefix, prefix, min_u64(strlen(rule->prefix), strlen(prefix))) == 0)
-            return true;
-    }
-    return false;
-}
-
 /* `usage` is NULL if it is unknown. */
 static void find_exposing_rules(struct provisioner *p, const S3__Bucket *stored, const S3__Usage *usage)
 {
     const S3__Bucket *wanted = p->item->values;
 
-    for (size_t i = 0; i < wanted->n_lifecycle; i++) {
-        unsigned exposed = p->item->rules[i].expires_existing ? 0 : s3_rule_exposes(stored, wanted->lifecycle[i]);
-
-        if (usage != NULL && usage->old_objects == 0 && !makes_noncurrent(wanted, wanted->lifecycle[i]->prefix))
-            exposed &= ~(unsigned)S3_EXPOSES_NONCURRENT;
-        p->exposed[i] = (uint8_t)exposed;
-    }
+    for (size_t i = 0; i < wanted->n_lifecycle; i++)
+        p->exposed[i] = p->item->rules[i].expires_existing ? 0 : (uint8_t)s3_rule_exposes(stored, usage, wanted, i);
 }
 
 /* ---- writing ---- */
@@ -187,43 +170,10 @@ static bool must_check_collections(const struct provisioner *p, const S3__Bucket
 
 /* ---- comparing ---- */
 
-static bool has_same_rules(struct provisioner *p, const S3__Bucket *stored, S3__Setting setting)
-{
-    const S3__Bucket *wanted = p->item->values;
-    bool is_cors = setting == S3__SETTING__CORS;
-    size_t count = is_cors ? wanted->n_cors : wanted->n_lifecycle;
-    bool is_same = count == (is_cors ? stored->n_cors : stored->n_lifecycle);
-
-    for (size_t i = 0; i < count && is_same; i++)
-        is_same = is_cors ? provision_is_same(p, &stored->cors[i]->base, &wanted->cors[i]->base)
-                          : provision_is_same(p, &stored->lifecycle[i]->base, &wanted->lifecycle[i]->base);
-    return is_same;
-}
-
 static bool differs(struct provisioner *p, const S3__Bucket *stored, S3__Setting setting)
 {
-    const S3__Bucket *wanted = p->item->values;
-
-    switch (setting) {
-    case S3__SETTING__PUBLIC:
-        return stored->public_get != wanted->public_get;
-    case S3__SETTING__IMPLICIT_DIRS:
-        return stored->has_implicit_dirs != wanted->has_implicit_dirs;
-    case S3__SETTING__QUOTA:
-        return stored->quota_bytes != wanted->quota_bytes;
-    case S3__SETTING__VERSIONING:
-        return (stored->versioning == S3__VERSIONING__ENABLED) != (wanted->versioning == S3__VERSIONING__ENABLED);
-    case S3__SETTING__TRASH_REQUESTS:
-        return stored->denies_trash_requests != wanted->denies_trash_requests;
-    case S3__SETTING__LOCK:
-        return s3_lock_differs(stored, wanted);
-    case S3__SETTING__POLICY:
-        return strcmp(stored->policy, wanted->policy) != 0;
-    case S3__SETTING__COLLECTIONS:
-        return changes_collections(p, stored);
-    default:
-        return !has_same_rules(p, stored, setting);
-    }
+    return setting == S3__SETTING__COLLECTIONS ? changes_collections(p, stored)
+                                               : s3_setting_differs(&p->arena, stored, p->item->values, setting);
 }
 
 static void apply_guard(struct provisioner *p, const S3__Bucket *stored, S3__Setting setting,

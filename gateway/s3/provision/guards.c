@@ -1,4 +1,4 @@
-/* Compares declared locks, policies and lifecycle rules with the stored ones. */
+/* Compares the wanted settings of a bucket with the stored ones. */
 #include "gateway/s3/provision/guards.h"
 
 #include <string.h>
@@ -10,7 +10,7 @@
 
 /* ---- the lock ---- */
 
-bool s3_lock_differs(const S3__Bucket *stored, const S3__Bucket *wanted)
+static bool lock_differs(const S3__Bucket *stored, const S3__Bucket *wanted)
 {
     if (stored->lock_enabled != wanted->lock_enabled)
         return true;
@@ -59,10 +59,11 @@ static bool requires_tag(const S3__LifecycleRule *rule, const S3__Pair *tag)
     return false;
 }
 
-/* Whether `wide` applies to every object that `narrow` applies to.  The latter is declared, and so has no condition on the size. */
+/* Whether `wide` applies to every object that `narrow` applies to. */
 static bool includes(const S3__LifecycleRule *wide, const S3__LifecycleRule *narrow)
 {
-    if (!wide->enabled || s3_has_size_above(wide) || wide->size_below != 0)
+    if (!wide->enabled || (s3_has_size_above(wide) && (!s3_has_size_above(narrow) || narrow->size_above < wide->size_above)) ||
+        (wide->size_below != 0 && (narrow->size_below == 0 || narrow->size_below > wide->size_below)))
         return false;
     for (size_t i = 0; i < wide->n_tags; i++)
         if (!requires_tag(narrow, wide->tags[i]))
@@ -70,20 +71,90 @@ static bool includes(const S3__LifecycleRule *wide, const S3__LifecycleRule *nar
     return strncmp(narrow->prefix, wide->prefix, strlen(wide->prefix)) == 0;
 }
 
-unsigned s3_rule_exposes(const S3__Bucket *stored, const S3__LifecycleRule *rule)
+static bool expires_current(const S3__LifecycleRule *rule)
 {
-    bool exposes_current = rule->expiry_days != 0, exposes_noncurrent = rule->noncurrent_days != 0;
+    return rule->enabled && (rule->expiry_days != 0 || rule->expiry_s != 0);
+}
+
+/* Whether some rule turns current objects under the prefix into noncurrent versions, without a request of a client. */
+static bool makes_noncurrent(const S3__Bucket *wanted, const char *prefix)
+{
+    for (size_t i = 0; i < wanted->n_lifecycle; i++) {
+        const S3__LifecycleRule *rule = wanted->lifecycle[i];
+
+        if (expires_current(rule) && strncmp(rule->prefix, prefix, min_u64(strlen(rule->prefix), strlen(prefix))) == 0)
+            return true;
+    }
+    return false;
+}
+
+unsigned s3_rule_exposes(const S3__Bucket *stored, const S3__Usage *usage, const S3__Bucket *wanted, size_t index)
+{
+    const S3__LifecycleRule *rule = wanted->lifecycle[index];
+    bool may_have_noncurrent = usage == NULL || usage->old_objects != 0 || makes_noncurrent(wanted, rule->prefix);
+    bool exposes_current = expires_current(rule);
+    bool exposes_noncurrent = rule->enabled && rule->noncurrent_days != 0 && may_have_noncurrent;
 
     for (size_t i = 0; i < stored->n_lifecycle; i++) {
         const S3__LifecycleRule *earlier = stored->lifecycle[i];
 
         if (!includes(earlier, rule))
             continue;
-        if (earlier->expiry_days != 0 && earlier->expiry_days <= rule->expiry_days)
+        if ((earlier->expiry_days != 0 && earlier->expiry_days <= rule->expiry_days) ||
+            (earlier->expiry_s != 0 && earlier->expiry_s <= rule->expiry_s))
             exposes_current = false;
         if (earlier->noncurrent_days != 0 && earlier->noncurrent_days <= rule->noncurrent_days &&
             earlier->noncurrent_kept <= rule->noncurrent_kept)
             exposes_noncurrent = false;
     }
     return (exposes_current ? S3_EXPOSES_CURRENT : 0u) | (exposes_noncurrent ? S3_EXPOSES_NONCURRENT : 0u);
+}
+
+/* ---- any setting ---- */
+
+bool s3_is_same_message(struct arena *arena, const ProtobufCMessage *a, const ProtobufCMessage *b)
+{
+    struct bytes first = arena_pack(arena, a), second = arena_pack(arena, b);
+
+    return first.p != NULL && second.p != NULL && bytes_eq(first, second);
+}
+
+/* A bucket that has only the list which is this setting. */
+static S3__Bucket list_of(const S3__Bucket *b, S3__Setting setting)
+{
+    S3__Bucket list = S3__BUCKET__INIT;
+
+    list.cors = b->cors;
+    list.n_cors = setting == S3__SETTING__CORS ? b->n_cors : 0;
+    list.lifecycle = b->lifecycle;
+    list.n_lifecycle = setting == S3__SETTING__LIFECYCLE ? b->n_lifecycle : 0;
+    list.tags = b->tags;
+    list.n_tags = setting == S3__SETTING__TAGS ? b->n_tags : 0;
+    return list;
+}
+
+bool s3_setting_differs(struct arena *arena, const S3__Bucket *stored, const S3__Bucket *wanted, S3__Setting setting)
+{
+    const S3__Bucket stored_list = list_of(stored, setting), wanted_list = list_of(wanted, setting);
+
+    switch (setting) {
+    case S3__SETTING__PUBLIC:
+        return stored->public_get != wanted->public_get;
+    case S3__SETTING__IMPLICIT_DIRS:
+        return stored->has_implicit_dirs != wanted->has_implicit_dirs;
+    case S3__SETTING__QUOTA:
+        return stored->quota_bytes != wanted->quota_bytes;
+    case S3__SETTING__VERSIONING:
+        return (stored->versioning == S3__VERSIONING__ENABLED) != (wanted->versioning == S3__VERSIONING__ENABLED);
+    case S3__SETTING__TRASH_REQUESTS:
+        return stored->denies_trash_requests != wanted->denies_trash_requests;
+    case S3__SETTING__LOCK:
+        return lock_differs(stored, wanted);
+    case S3__SETTING__POLICY:
+        return strcmp(stored->policy, wanted->policy) != 0;
+    case S3__SETTING__ENCRYPTION:
+        return stored->encrypts != wanted->encrypts;
+    default:
+        return !s3_is_same_message(arena, &stored_list.base, &wanted_list.base);
+    }
 }

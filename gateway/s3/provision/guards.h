@@ -1,22 +1,27 @@
 /* Tells where a declaration would take protection away from the data of a bucket.  A declaration is applied again at every start,
- * also an outdated one, and nobody is asked, so it may do less than a client with the same rights.  Pure; any thread. */
+ * also an outdated one, and nobody is asked, so it may do less than a client with the same rights.  `dfs s3 import`
+ * follows the same rules.  Pure; any thread. */
 #ifndef DFS_GATEWAY_S3_PROVISION_GUARDS_H
 #define DFS_GATEWAY_S3_PROVISION_GUARDS_H
 
 #include <stdbool.h>
 
+#include "gateway/service/arena.h"
 #include "net/pb/s3.pb-c.h"
 
-/* Whether the declared lock is not in effect.  One that names no retention accepts any. */
-bool s3_lock_differs(const S3__Bucket *stored, const S3__Bucket *wanted);
+/* Whether two messages of one type have the same content.  False if the memory runs out. */
+bool s3_is_same_message(struct arena *arena, const ProtobufCMessage *a, const ProtobufCMessage *b);
+/* Whether the wanted setting is not in effect.  It is the tags, the encryption, or one that can be declared, except the
+ * collections.  A lock that names no retention accepts any. */
+bool s3_setting_differs(struct arena *arena, const S3__Bucket *stored, const S3__Bucket *wanted, S3__Setting setting);
 /* Why the setting must not change, as a static text; or NULL. */
 const char *s3_objection_to_lock(const S3__Bucket *stored, const S3__Bucket *wanted);
 const char *s3_objection_to_policy(const S3__Bucket *stored, const S3__Bucket *wanted);
 
 enum s3_exposure { S3_EXPOSES_CURRENT = 1 << 0, S3_EXPOSES_NONCURRENT = 1 << 1 };
 
-/* The kinds of versions that the rule may expire earlier than the bucket's stored rules do.  Uploads and lone delete markers are
- * not objects, and do not count. */
-unsigned s3_rule_exposes(const S3__Bucket *stored, const S3__LifecycleRule *rule);
+/* The kinds of versions that the wanted rule with this index may expire earlier than the bucket's stored rules do.  Uploads and
+ * lone delete markers are not objects, and do not count.  `usage` is NULL if it is unknown. */
+unsigned s3_rule_exposes(const S3__Bucket *stored, const S3__Usage *usage, const S3__Bucket *wanted, size_t index);
 
 #endif

@@ -7,6 +7,7 @@
 
 #include "gateway/s3/base/credentials.h"
 #include "gateway/s3/provision/all_buckets.h"
+#include "gateway/s3/provision/guards.h"
 #include "gateway/s3/provision/steps.h"
 
 void provision_get_key(struct provisioner *p, char *id, provision_step *next)
@@ -156,7 +157,7 @@ static void on_role(struct provisioner *p, const S3__Result *result)
         return;
     }
     trust.key = p->trusted_key;
-    bool is_same = stored != NULL && provision_is_same(p, &stored->trust->base, &trust.base);
+    bool is_same = stored != NULL && s3_is_same_message(&p->arena, &stored->trust->base, &trust.base);
 
     if ((!is_same || policy_differs(p->item, stored)) && provision_lower_rights(p))
         return;

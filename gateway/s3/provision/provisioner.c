@@ -126,13 +126,6 @@ bool provision_keep_entry(struct provisioner *p, const S3__Result *result)
     return p->entry != NULL;
 }
 
-bool provision_is_same(struct provisioner *p, const ProtobufCMessage *a, const ProtobufCMessage *b)
-{
-    struct bytes first = arena_pack(&p->arena, a), second = arena_pack(&p->arena, b);
-
-    return first.p != NULL && second.p != NULL && bytes_eq(first, second);
-}
-
 /* ---- the passes ---- */
 
 static void describe(const struct s3_declaration *d, char out[PROVISION_SUBJECT_MAX])

@@ -74,8 +74,6 @@ bool provision_await_gateways(struct provisioner *p);
 void provision_report(struct provisioner *p, const char *why);
 /* The same, and goes on to the next declaration. */
 void provision_fail(struct provisioner *p, const char *why);
-/* Whether two messages of one type have the same content.  False if the memory runs out. */
-bool provision_is_same(struct provisioner *p, const ProtobufCMessage *a, const ProtobufCMessage *b);
 
 /* keys.c.  The result of these two has no access_key if there is none.  Only the first returns the permits. */
 void provision_get_key(struct provisioner *p, char *id, provision_step *next);
