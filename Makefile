@@ -64,7 +64,7 @@ TSAN_MAKE = $(VARIANT_MAKE) B=build/tsan SAN="$(TSAN_FLAGS)"
 # What a bare Debian 12 or 13 needs: libraries first, then what only the tests use.
 DEPS_BUILD := gcc make pkg-config libevent-dev libleveldb-dev libsodium-dev libinih-dev libnghttp2-dev libprotobuf-c-dev \
 	protobuf-c-compiler libisal-dev libjansson-dev libyaml-dev zlib1g-dev libgd-dev libssl-dev libexpat1-dev libxxhash-dev \
-	libfuse3-dev protobuf-compiler
+	libfuse3-dev libzip-dev protobuf-compiler
 DEPS_TEST := libcmocka-dev clang clang-tidy libclang-rt-dev shellcheck python3-venv curl strace mandoc binutils xz-utils \
 	chromium clang-format e2fsprogs iproute2 nftables openssl
 DEPS_TEST += btrfs-progs ca-certificates dpkg-dev lintian systemd procps rsync tzdata xfsprogs zsh
@@ -250,7 +250,7 @@ build/moosefs/usr/sbin/mfsmaster:
 
 # Debian has neither MinIO nor Garage.  Those on the PATH are used if there is no micromamba.
 build/s3-servers/bin/minio:
-	@micromamba create -y -q -p $(CURDIR)/build/s3-servers -c conda-forge minio-server garage
+	@micromamba create -y -q -p $(CURDIR)/build/s3-servers -c conda-forge minio-server minio-client garage
 
 # Without one of them the run continues, and the results say what is missing.
 deps-reference: deps-bench ## also install Ceph, MooseFS, iozone, MinIO and Garage, for the comparisons with them

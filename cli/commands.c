@@ -22,6 +22,7 @@
 #include "cli/restore/saved_check.h"
 #include "cli/s3/address.h"
 #include "cli/s3/check.h"
+#include "cli/s3/import/import.h"
 #include "cli/s3/s3_commands.h"
 #include "cli/s3/s3_ls.h"
 #include "cli/s3/s3_roles.h"
@@ -48,6 +49,7 @@ static int (*const tools[CMD_COUNT])(const struct tool_options *o, int argc, cha
     [CMD_S3_ROLE] = tool_s3_role,
     [CMD_S3_BUCKET] = tool_s3_bucket,
     [CMD_S3_TARGET] = tool_s3_target,
+    [CMD_S3_IMPORT] = tool_s3_import,
     [CMD_NODE_LS] = tool_node_ls,
     [CMD_DISK_LS] = tool_disk_ls,
     [CMD_VOLUME_LS] = tool_volume_ls,

@@ -79,6 +79,7 @@ enum command_id {
     CMD_S3_ROLE,
     CMD_S3_BUCKET,
     CMD_S3_TARGET,
+    CMD_S3_IMPORT,
     CMD_S3_CHECK,
     CMD_FS_CREATE,
     CMD_FS_LS,
@@ -177,7 +178,7 @@ typedef __uint128_t option_scope;
 /* The commands that have -dryRun. */
 #define IN_DRY_RUN                                                                                                                 \
     (IN_CHANGES | IN(EC_ADOPT) | IN(DELETE) | IN(UNDO) | IN(PURGE) | IN(NBD_RM) | IN(JOURNAL_ACCEPT) | IN(S3_CHECK) | IN(FIX) |    \
-     IN(FS_RM) | IN(FS_CHECK) | IN(NBD_ROLLBACK) | IN(S3_BUCKET) | IN(RESTORE))
+     IN(FS_RM) | IN(FS_CHECK) | IN(NBD_ROLLBACK) | IN(S3_BUCKET) | IN(S3_IMPORT) | IN(RESTORE))
 /* The modes of the benchmark that generate load, those that keep a list of their objects, and all. */
 #define IN_LOADS (IN(OBJECTS) | IN(MIX) | IN(RECORDS))
 #define IN_LISTED (IN(OBJECTS) | IN(MIX) | IN(CLEANUP))

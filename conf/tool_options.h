@@ -44,6 +44,7 @@ struct tool_options {
     bool has_implicit_dirs, sets_implicit_dirs; /* s3 bucket */
     uint64_t quota_bytes;                    /* s3 bucket; fs create, fs set */
     const char *webhook, *token_file, *ca_file, *buckets; /* s3 target new, or "" */
+    bool expires_existing;                                /* s3 import */
     uint64_t quota_files;                    /* fs create, fs set */
     uint64_t rate_bytes; /* per second */
     uint32_t iops;

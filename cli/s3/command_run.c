@@ -12,6 +12,7 @@
 #include "net/sys/clock.h"
 #include "net/text/json_print.h"
 
+#define CREATE_ATTEMPTS  3u
 #define NOT_UPGRADED_YET "not all S3 gateways are known to be upgraded yet"
 
 /* A holder that has just taken over cannot tell for a few seconds that all gateways are upgraded. */
@@ -59,6 +60,29 @@ int command_remove_key(struct command_run *run)
     if (rc == 0)
         jsonw_put_str(&run->json, "Removed", run->key_name);
     return rc;
+}
+
+/* The steps are those of gateway/s3/api/buckets.c. */
+int command_create_bucket(struct command_run *run, const char *owner_id, S3__Bucket *bucket, S3__Result **out)
+{
+    S3__AddEntry add = S3__ADD_ENTRY__INIT;
+    int rc = 0;
+
+    add.name = (char *)run->bucket_name;
+    add.key_id = (char *)owner_id;
+    add.partitions = partitions_view(run->client.partitions).count;
+    for (uint32_t attempt = 0; rc == 0 && attempt < CREATE_ATTEMPTS; attempt++) {
+        if ((rc = command_call(run, NULL, S3_CALL(ADD_ENTRY, add_entry, &add), out)) != 0)
+            return rc;
+        if ((*out)->n_entries != 1)
+            return command_incomplete(run);
+        bucket->entry = (*out)->entries[0];
+        rc = command_call(run, bucket->entry, S3_CALL(CREATE_BUCKET, create_bucket, bucket), out);
+        if (rc != DFS_ENOTFOUND)
+            return rc;
+        rc = command_call(run, NULL, S3_CALL(REMOVE_ENTRY, remove_entry, bucket->entry), out); /* that of a deleted bucket */
+    }
+    return rc != 0 ? rc : command_fail(run, DFS_EBUSY, "somebody keeps deleting the bucket '%s'", run->bucket_name);
 }
 
 int command_read_file(struct command_run *run, const char *path, size_t max, struct bytes *out)

@@ -35,6 +35,9 @@ int command_run_step(const char *tool, struct command_run *run, int (*step)(stru
 int command_call(struct command_run *run, const S3__BucketEntry *bucket, S3__Call *request, S3__Result **out);
 /* Removes the key or role run->key_name.  The caller prints the line for people. */
 int command_remove_key(struct command_run *run);
+/* Creates the bucket run->bucket_name with these settings, unless the result says that it `existed`, and sets bucket->entry.  With
+ * the id "", it belongs to no key. */
+int command_create_bucket(struct command_run *run, const char *owner_id, S3__Bucket *bucket, S3__Result **out);
 /* Reads a text file of up to `max` bytes into the run's arena, as s3_file_content() with a final NUL.  An empty one is an error. It
  * needs no open client. */
 int command_read_file(struct command_run *run, const char *path, size_t max, struct bytes *out);

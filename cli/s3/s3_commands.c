@@ -30,7 +30,6 @@
 #include "net/text/jsonw.h"
 #include "net/text/reporter.h"
 
-#define CREATE_ATTEMPTS 3u
 #define BUCKET_ROW "%-*s  %13s  %10s  %10s  %10s  %-6s  %s"
 
 /* ---- calls ---- */
@@ -410,30 +409,21 @@ static int choose_owner(struct command_run *run, char **key_id)
     return command_fail(run, DFS_ENOTFOUND, "there is no admin key that could own the bucket: run `dfs s3 key new admin -admin`");
 }
 
-/* The steps are those of gateway/s3/api/buckets.c.  A new bucket has its quota and collection from the start. */
+/* A new bucket has its quota and collection from the start. */
 static int create_bucket(struct command_run *run, S3__BucketEntry **entry)
 {
-    S3__AddEntry add = S3__ADD_ENTRY__INIT;
     S3__Bucket bucket = S3__BUCKET__INIT;
     S3__Result *result;
-    int rc = choose_owner(run, &add.key_id);
+    char *owner = NULL;
+    int rc = choose_owner(run, &owner);
 
     if (rc == 0 && !collection_is_none(run->options->collection))
         rc = s3_collections_of_options(run, &bucket);
-    add.name = (char *)run->bucket_name;
-    add.partitions = partitions_view(run->client.partitions).count;
     bucket.quota_bytes = run->options->quota_bytes;
-    for (uint32_t attempt = 0; rc == 0 && attempt < CREATE_ATTEMPTS; attempt++) {
-        rc = call_for_entry(run, S3_CALL(ADD_ENTRY, add_entry, &add), entry);
-        if (rc != 0)
-            return rc;
-        bucket.entry = *entry;
-        rc = command_call(run, *entry, S3_CALL(CREATE_BUCKET, create_bucket, &bucket), &result);
-        if (rc != DFS_ENOTFOUND)
-            return rc;
-        rc = command_call(run, NULL, S3_CALL(REMOVE_ENTRY, remove_entry, *entry), &result); /* that of a deleted bucket */
-    }
-    return rc != 0 ? rc : command_fail(run, DFS_EBUSY, "somebody keeps deleting the bucket '%s'", run->bucket_name);
+    if (rc == 0)
+        rc = command_create_bucket(run, owner, &bucket, &result);
+    *entry = bucket.entry;
+    return rc;
 }
 
 static int change_setting(struct command_run *run, const S3__BucketEntry *entry, S3__Setting setting)

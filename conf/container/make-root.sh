@@ -38,8 +38,10 @@ record_package tzdata
 
 # A mount loads the version of libfuse that the program was compiled for.
 libfuse=$(grep -ao 'libfuse3\.so\.[0-9][0-9]*' "$root/usr/bin/dfs" | sort -u)
+# `dfs s3 import` loads any version of libzip.
+libzip=$(/sbin/ldconfig -p | awk '$1 ~ /^libzip\.so\.[45]$/ { print $1; exit }')
 files=/usr/bin/busybox
-for name in $libfuse ${3:-}; do
+for name in $libfuse $libzip ${3:-}; do
     path=$(/sbin/ldconfig -p | awk -v name="$name" '$1 == name { print $NF; exit }')
     files="$files ${path:?there is no library $name}"
 done

@@ -50,7 +50,7 @@ Architecture: $architecture
 Maintainer: $maintainer
 Installed-Size: $(du -sk "$root" | cut -f 1)
 Depends: ${libraries#shlibs:Depends=}, passwd, procps
-Recommends: fuse3, libgd3
+Recommends: fuse3, libgd3, libzip5 | libzip4
 Section: net
 Priority: optional
 Description: distributed store for objects, file systems and disks

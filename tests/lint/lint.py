@@ -194,7 +194,7 @@ DIRECTORY_MAY_INCLUDE = {
     'gateway/nbd': {'gateway', 'gateway/core', 'gateway/journal', 'gateway/nbd/vdisk'},
     'gateway/nbd/vdisk': {'gateway', 'gateway/journal'},
     'cli': {'cli/admin', 'cli/csi', 'cli/files', 'cli/fs', 'cli/journal', 'cli/backup', 'cli/nbd', 'cli/restore', 'cli/s3', 'cli/undo',
-            'cli/restore/offline/offline_tenants.h'},
+            'cli/restore/offline/offline_tenants.h', 'cli/s3/import/import.h'},
     'cli/admin': set(),
     'cli/backup': {'cli/admin', 'cli/journal', 'cli/s3', 'cli/undo/since.h'},
     'cli/csi': {'cli/admin', 'cli/fs', 'cli/restore/clone.h'},
@@ -208,6 +208,7 @@ DIRECTORY_MAY_INCLUDE = {
                             'cli/s3/audit.h'},
     'cli/s3': {'cli/admin', 'cli/files/stream.h', 'cli/journal', 'cli/undo', 'cli/fs/fs_address.h', 'cli/fs/fs_admin.h',
                'cli/fs/unfinished_clone.h'},
+    'cli/s3/import': {'cli/admin', 'cli/files/stream.h', 'cli/journal', 'cli/s3'},
     'cli/undo': {'cli/admin'},
 }
 # needle is bytes in memory: nothing that could reach a file, a socket, a clock or another thread.
@@ -280,6 +281,7 @@ DOORS = {
     'volume/engine/location/location_open.c': (['realpath'], 'the name of a data folder, once, at opening'),
     'cli/nbd/disk_copy.c': (['linkat'], 'gives an exported image its name'),
     'cli/admin/keyboard.c': (['read'], 'keys from the terminal'),
+    'cli/s3/import/export.c': (['stat', 'realpath'], 'whether an export is a directory, and its name'),
     'cli/cert.c': (['fopen', 'symlink'], 'security.toml, and the link to the certificate of this machine'),
     'conf/config.c': (['access'], 'whether a folder has the very name that was given, and has been used'),
     'cli/daemon.c': (['read', 'fopen', 'unlink', 'close'], 'signalfd, pid file, CPU summary'),
