@@ -272,6 +272,21 @@ def directories_follow_the_setting(c):
     c.equal('and creates no bucket without them', s3.head('no-files').status, 404)
 
 
+def a_directory_that_s3_has_changed_stays_a_key(c):
+    changes = {'copied/': lambda key: s3.copy('marked', key, 'marked', key, {'x-amz-metadata-directive': 'REPLACE'}),
+               'public/': lambda key: s3.put('marked', key, headers={'x-amz-acl': 'public-read'}, acl=''),
+               'tagged/': lambda key: s3.put('marked', key, tagging({'a': 'b'}), tagging=''),
+               'unchanged/': lambda key: s3.head('marked', key)}
+    with bound('marked') as m:
+        server.must('s3', 'bucket', 'marked', '-implicitDirs')
+        for key, change in changes.items():
+            m.mkdir(key.rstrip('/'))
+            change(key).must()
+            s3.put('marked', key + 'f', b'f').must()
+            s3.delete('marked', key + 'f').must()
+    c.equal('after its last entry is deleted', s3.keys('marked'), ['copied/', 'public/', 'tagged/'])
+
+
 def an_older_holder_ignores_the_setting(c):
     with S3Server(o.dfs, name='mixed').up() as mixed, mixed.client() as client, \
             FsGateway(released_program('85552a6d8'), mixed.masters).up() as holder:
@@ -530,6 +545,7 @@ with FileBucketServer(o.dfs, ['-s3.loops=2']).up() as server, server.client() as
     server.must('fs', 'create', 'team')
     run_cases(checks, [every_layout_is_read, a_damaged_needle_is_an_error, an_etag_follows_the_content, no_key_leaves_the_subvolume,
                        *((lists_equal_those_of_an_ordinary_bucket, x) for x in (False, True)), directories_follow_the_setting,
+                       a_directory_that_s3_has_changed_stays_a_key,
                        an_older_holder_ignores_the_setting, a_list_passes_hidden_names, buffered_changes_are_seen,
                        a_change_that_waits_ends_with_its_binding,
                        a_download_has_one_version, a_missing_needle_mixes_no_versions, a_download_follows_the_cleaner, a_download_begins_again,

@@ -51,9 +51,9 @@ S3__Object *object_read_stamp(struct object_txn *o, const struct fs_node *n)
     return stamp;
 }
 
-/* The ACLs stay as they are. */
-static int write_stamp(struct fs_txn *t, struct fs_node *n, const S3__Object *object)
+int object_write_stamp(struct object_txn *o, struct fs_node *n, const S3__Object *object)
 {
+    struct fs_txn *t = o->txn;
     const S3__Object stamp = stamp_of(object);
     struct stamp_acls acls;
 
@@ -216,7 +216,7 @@ int object_write_tags(struct object_txn *o, struct fs_node *n, const S3__Object 
 
 int object_write_attributes(struct object_txn *o, struct fs_node *n, const S3__Object *object)
 {
-    int rc = write_stamp(o->txn, n, object);
+    int rc = object_write_stamp(o, n, object);
 
     if (rc == 0)
         rc = write_pairs(o->txn, n, FS_S3_HEADERS_XATTR, headers_of(object));

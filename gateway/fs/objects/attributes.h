@@ -10,6 +10,9 @@
  * run out. */
 S3__Object *object_read_stamp(struct object_txn *o, const struct fs_node *n);
 
+/* Replaces the stamp by what it has of the object.  The ACLs stay as they are.  DFS_ENOMEM. */
+int object_write_stamp(struct object_txn *o, struct fs_node *n, const S3__Object *object);
+
 /* Whether the inode may stand for other objects too, which share all of this. */
 static inline bool object_has_links(const struct fs_node *n)
 {

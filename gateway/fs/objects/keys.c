@@ -2,7 +2,6 @@
  * entries, and a read would wait for that record. */
 #include "gateway/fs/objects/keys.h"
 
-#include "gateway/fs/objects/attributes.h"
 #include "gateway/fs/store/lease_checks.h"
 #include "gateway/s3/base/object_key.h"
 
@@ -69,17 +68,10 @@ enum s3_error object_key_error(const char *key)
     return key[0] != '\0' ? s3_key_error(key) : S3_INVALID_ARGUMENT;
 }
 
-/* A lack of memory fails the transaction in the end. */
-static bool was_uploaded(struct object_txn *o, const struct fs_node *n)
-{
-    const S3__Object *stamp = n->row->stamp.len != 0 ? object_read_stamp(o, n) : NULL;
-
-    return stamp != NULL && stamp->md5.len != 0;
-}
-
+/* Every request that writes to the key of a directory leaves a stamp. */
 bool object_is_only_parent(struct object_txn *o, const struct fs_node *directory)
 {
-    return fs_node_is_implicit(directory) || (o->call->has_implicit_dirs && !was_uploaded(o, directory));
+    return fs_node_is_implicit(directory) || (o->call->has_implicit_dirs && directory->row->stamp.len == 0);
 }
 
 bool object_is_key(struct object_txn *o, const struct fs_node *n)
