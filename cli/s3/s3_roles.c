@@ -6,6 +6,7 @@
 #include "cli/s3/command_run.h"
 #include "conf/option.h"
 #include "gateway/s3/auth/policy.h"
+#include "gateway/s3/auth/policy_input.h"
 #include "gateway/s3/auth/role_arn.h"
 #include "gateway/s3/auth/trust.h"
 #include "gateway/s3/auth/web_token.h"
@@ -56,6 +57,12 @@ static int show_policy(struct command_run *run)
     return 0;
 }
 
+static void warn(void *unused, const char *sentences)
+{
+    (void)unused;
+    tool_complain("s3 policy", "warning: %s", sentences);
+}
+
 static int read_policy(struct command_run *run, struct bytes *text)
 {
     struct policy *policy = NULL;
@@ -64,10 +71,14 @@ static int read_policy(struct command_run *run, struct bytes *text)
 
     if (rc != 0)
         return rc;
+    *text = bytes_str(policy_input_clean(&run->arena, (char *)text->p));
+    if (text->p == NULL)
+        return command_fail(run, DFS_ENOMEM, "out of memory");
     if ((rc = policy_parse(*text, NULL, &policy, why)) != 0)
         return command_fail(run, rc, "the policy in '%s' is rejected. %s", run->file, why);
     if (policy_warning(policy) != NULL)
-        tool_complain("s3 policy", "warning: %s", policy_warning(policy));
+        warn(NULL, policy_warning(policy));
+    policy_input_warn(text->p, warn, NULL);
     policy_free(policy);
     return 0;
 }

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "gateway/s3/auth/policy.h"
+#include "gateway/s3/auth/policy_input.h"
 #include "gateway/s3/base/bucket_name.h"
 #include "gateway/s3/base/credentials.h"
 #include "needle/array.h"
@@ -111,15 +112,26 @@ int s3_read_switch(const struct line *l, protobuf_c_boolean *out)
 
 /* ---- policies ---- */
 
-static int check_policy(const struct line *l, const char *text, const char *bucket)
+static void warn(void *where, const char *sentences)
 {
+    config_error(NULL, where, "warning: %s", sentences);
+}
+
+static int check_policy(const struct line *l, char **text, const char *bucket)
+{
+    struct s3_reader *r = l->reader;
     struct policy *policy = NULL;
     char why[POLICY_WHY_MAX] = "The memory has run out.";
+    char *cleaned = policy_input_clean(&r->out->arena, *text);
 
-    if (policy_parse(bytes_str(text), bucket, &policy, why) != 0)
+    if (cleaned == NULL)
+        return mistake(NULL, "out of memory");
+    *text = cleaned;
+    if (policy_parse(bytes_str(*text), bucket, &policy, why) != 0)
         return mistake(l->where, "the policy is rejected. %s", why);
     if (policy_warning(policy) != NULL)
-        config_error(NULL, l->where, "warning: %s", policy_warning(policy));
+        warn((char *)l->where, policy_warning(policy));
+    policy_input_warn(*text, warn, (char *)l->where);
     policy_free(policy);
     return 0;
 }
@@ -149,5 +161,5 @@ int s3_read_policy(const struct line *l)
                                              : mistake(l->where, "`policy` can only be none; use `policyFile` or `policyVariable`");
     int rc = l->setting->detail == POLICY_IN_FILE ? s3_keep_file(l, POLICY_TEXT_MAX, policy) : keep_policy_variable(l, policy);
 
-    return rc != 0 ? rc : check_policy(l, *policy, d->bucket);
+    return rc != 0 ? rc : check_policy(l, policy, d->bucket);
 }

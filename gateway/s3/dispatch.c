@@ -104,7 +104,7 @@ static bool is_admitted(struct s3_request *r, const S3__Bucket *bucket)
 
     r->bucket = bucket;
     if (bucket == NULL && op->target != S3_ON_SERVICE && !(op->flags & S3_MAY_LACK_BUCKET))
-        return s3_fail(r, S3_NO_SUCH_BUCKET);
+        return !s3_reject_minio_admin(r) && s3_fail(r, S3_NO_SUCH_BUCKET);
     /* A message of its own would let anybody guess the owner's name. */
     if (bucket != NULL && expected.p != NULL && !bytes_eq(expected, bytes_str(bucket->entry->owner)))
         return s3_fail(r, S3_ACCESS_DENIED);

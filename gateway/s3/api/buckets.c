@@ -3,21 +3,25 @@
  * A bucket has an entry in the first partition and its rows in another, so creating and deleting take two steps each: the entry
  * is added first and removed last.  A request that finds an entry without a bucket takes the missing step. */
 #include "gateway/s3/api/acl.h"
+#include "gateway/s3/api/arguments.h"
 #include "gateway/s3/api/bucket_handlers.h"
 #include "gateway/s3/api/fields.h"
 #include "gateway/s3/api/tags.h"
 #include "gateway/s3/auth/auth.h"
+#include "gateway/s3/auth/usable_buckets.h"
 #include "gateway/s3/base/binding_rules.h"
 #include "gateway/s3/base/bucket_name.h"
 #include "gateway/s3/base/call.h"
 #include "gateway/s3/base/catalog.h"
 #include "gateway/s3/base/public_access.h"
 #include "gateway/s3/base/xml.h"
+#include "net/sys/clock.h"
 #include "net/text/ascii.h"
 
 #define DEFAULT_REGION "us-east-1"
 #define LOCATION_MAX 64u
 #define CREATE_ATTEMPTS 3u
+#define FILTER_STEP_NS  200000u
 
 static const char *region_of(const struct s3_request *r)
 {
@@ -111,6 +115,39 @@ static void on_buckets(struct s3_request *r, S3__Result *result)
     xml_send(r, &w);
 }
 
+/* The holder cannot judge a policy, so it returns all entries, and those that the signer can use move to the front. */
+struct bucket_filter {
+    S3__Result *result;
+    size_t judged, kept, limit;
+};
+
+static void filter_buckets(struct s3_request *r)
+{
+    struct bucket_filter *f = r->state;
+    S3__Result *result = f->result;
+    uint64_t until_ns = clock_mono_ns() + FILTER_STEP_NS;
+
+    while (f->judged < result->n_entries && f->kept <= f->limit) {
+        S3__BucketEntry *entry = result->entries[f->judged++];
+
+        if (s3_can_use_bucket(r, entry))
+            result->entries[f->kept++] = entry;
+        if (clock_mono_ns() >= until_ns) {
+            s3_wait(r, 0, filter_buckets);
+            return;
+        }
+    }
+    result->is_truncated = f->kept > f->limit;
+    result->n_entries = min_u64(f->kept, f->limit);
+    on_buckets(r, result);
+}
+
+static void on_all_buckets(struct s3_request *r, S3__Result *result)
+{
+    ((struct bucket_filter *)r->state)->result = result;
+    filter_buckets(r);
+}
+
 void s3_list_buckets(struct s3_request *r)
 {
     S3__ListBuckets list = S3__LIST_BUCKETS__INIT;
@@ -124,11 +161,18 @@ void s3_list_buckets(struct s3_request *r)
         s3_failf(r, S3_NOT_IMPLEMENTED, "This server cannot list buckets by region.");
         return;
     }
-    list.key_id = s3_sees_all_buckets(r) ? NULL : r->signer->id;
     list.prefix = (char *)s3_param(r, "prefix");
     list.after = (char *)s3_param(r, "continuation-token");
-    list.limit = (uint32_t)limit;
-    s3_call(r, NULL, S3_CALL(LIST_BUCKETS, list_buckets, &list), on_buckets);
+    bool sees_all = s3_sees_all_buckets(r);
+
+    if (sees_all || r->signer->policy[0] == '\0') {
+        list.key_id = sees_all ? NULL : r->signer->id;
+        list.limit = (uint32_t)limit;
+        s3_call(r, NULL, S3_CALL(LIST_BUCKETS, list_buckets, &list), on_buckets);
+    } else if (s3_new_state(r, sizeof(struct bucket_filter)) != NULL) {
+        ((struct bucket_filter *)r->state)->limit = limit;
+        s3_call(r, NULL, S3_CALL(LIST_BUCKETS, list_buckets, &list), on_all_buckets);
+    }
 }
 
 /* ---- the steps that creating and deleting share ---- */

@@ -192,11 +192,24 @@ static bool check_arguments(struct s3_request *r)
     return true;
 }
 
+bool s3_reject_minio_admin(struct s3_request *r)
+{
+    if (!bytes_has_iprefix(r->http->head.raw_path, BYTES_LIT("/minio/admin/v")))
+        return false;
+    s3_failf(r, S3_NOT_IMPLEMENTED,
+             "This server is dfs, which does not have the admin API of MinIO. Use `dfs s3 key` for users and access keys, "
+             "`dfs s3 policy` for their policies, `dfs s3 bucket` for quotas, and `dfs status` for the state of the cluster.");
+    return true;
+}
+
 bool s3_choose_operation(struct s3_request *r)
 {
     enum s3_target target = r->key[0] != '\0' ? S3_ON_OBJECT : r->bucket_name[0] != '\0' ? S3_ON_BUCKET : S3_ON_SERVICE;
     const char *subresource = NULL;
 
+    if (strcmp(r->bucket_name, "minio") == 0 &&
+        bytes_contains(http_header_get(&r->http->head, "user-agent"), BYTES_LIT("madmin")) && s3_reject_minio_admin(r))
+        return false;
     if (r->http->head.method == HTTP_OPTIONS) {
         r->operation = find(r, S3_ON_SERVICE, NULL);
         return true;
@@ -209,10 +222,13 @@ bool s3_choose_operation(struct s3_request *r)
         if (!selects_operation(r, p))
             continue;
         if (subresource != NULL)
-            return s3_failf(r, S3_NOT_IMPLEMENTED, "No operation takes both '%.100s' and '%.100s'.", subresource, p->name.p);
+            return !s3_reject_minio_admin(r) &&
+                   s3_failf(r, S3_NOT_IMPLEMENTED, "No operation takes both '%.100s' and '%.100s'.", subresource, p->name.p);
         subresource = p->name.p;
     }
     r->operation = find(r, target, subresource);
+    if (r->operation == NULL && s3_reject_minio_admin(r))
+        return false;
     if (r->operation == NULL && subresource != NULL)
         return s3_failf(r, S3_NOT_IMPLEMENTED, "This server does not implement '%.100s' with this method and path.", subresource);
     if (r->operation == NULL)

@@ -45,6 +45,8 @@ bool s3_signer_has_right(const struct s3_request *r, S3__Right right);
 const char *s3_action_for_version(const char *action);
 /* For ListBuckets: whether the signer sees all buckets, and not only those to which it has a right.  Does not respond. */
 bool s3_sees_all_buckets(const struct s3_request *r);
+/* Whether the key has some right to the bucket with that id, apart from its policy.  Pure. */
+bool s3_has_permit(const S3__AccessKey *key, uint64_t bucket);
 /* False if the policy of the signer denies it every role, whomever that trusts.  Does not respond. */
 bool s3_may_assume_roles(const struct s3_request *r);
 /* Whether the signer may manage keys: see S3_FOR_ADMINS.  Does not respond. */

@@ -587,6 +587,24 @@ static bool applies(const struct statement *s, const struct policy_request *q, c
     return conditions_hold(&s->conditions, q, keys, s->denies);
 }
 
+size_t policy_examples(const struct policy *p, const struct policy_request *q, char (*out)[POLICY_EXAMPLE_BYTES], size_t max)
+{
+    char resource[RESOURCE_MAX];
+    size_t count = 0, n = (size_t)snprintf(resource, sizeof resource, "%.255s/", q->bucket);
+
+    for (const struct statement *s = p->statements; s < p->statements + p->count; s++) {
+        for (size_t i = 0; i < s->resources.count && !s->denies && count < max; i++) {
+            const char *pattern = s->resources.v[i];
+            const char *slash = pattern_fits_prefix(pattern, bytes_of(resource, n)) ? strchr(pattern, '/') : NULL;
+
+            if (slash != NULL && slash[1] != '\0' && pattern_example(slash + 1, q, resource + n, POLICY_EXAMPLE_BYTES) &&
+                pattern_matches(pattern, bytes_str(resource), false, q))
+                memcpy(out[count++], resource + n, strlen(resource + n) + 1);
+        }
+    }
+    return count;
+}
+
 static bool denies_roles(const struct policy *p, const struct policy_request *q)
 {
     for (const struct statement *s = p->statements; s < p->statements + p->count; s++)

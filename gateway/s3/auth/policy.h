@@ -62,6 +62,11 @@ struct policy_request {
     bool must_be_named;    /* an Allow for "*" does not apply */
 };
 
+#define POLICY_EXAMPLE_BYTES 1025u /* the longest key of an object, and a NUL */
+/* Writes the key of an object of q->bucket for each resource of an Allow that names some after a slash, but at most `max`.  Returns
+ * their number. */
+size_t policy_examples(const struct policy *p, const struct policy_request *q, char (*out)[POLICY_EXAMPLE_BYTES], size_t max);
+
 enum policy_effect { POLICY_SILENT, POLICY_ALLOW, POLICY_DENY };
 
 /* A statement that denies outweighs all that allow.  Whatever is not known yet counts in the sender's favour, so such a request

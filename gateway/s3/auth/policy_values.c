@@ -237,6 +237,17 @@ bool pattern_can_match(const char *pattern, const struct policy_request *q)
     return strpbrk(pattern, VARIABLES) == NULL || expand(pattern, q, expanded);
 }
 
+bool pattern_example(const char *pattern, const struct policy_request *q, char *out, size_t cap)
+{
+    char expanded[EXPANDED_MAX];
+
+    if (strlen(pattern) >= sizeof expanded || !expand(pattern, q, expanded) || (size_t)snprintf(out, cap, "%s", expanded) >= cap)
+        return false;
+    while ((out = strpbrk(out, MARKS)) != NULL)
+        *out = 'x';
+    return true;
+}
+
 bool pattern_fits_prefix(const char *pattern, struct bytes prefix)
 {
     return memcmp(pattern, prefix.p, min_u64(strcspn(pattern, MARKS), prefix.n)) == 0;

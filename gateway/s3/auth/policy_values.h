@@ -38,6 +38,9 @@ bool pattern_has_star(const char *pattern);
 bool pattern_ends_with_star(const char *pattern);
 /* Whether each of its variables has a value in `q`. */
 bool pattern_can_match(const char *pattern, const struct policy_request *q);
+/* Writes a text that the pattern matches, in which an x stands for each wildcard.  False: a variable has no value, or the text is
+ * too long. */
+bool pattern_example(const char *pattern, const struct policy_request *q, char *out, size_t cap);
 /* False if the text before the pattern's first wildcard or variable rules out everything that begins with `prefix`. */
 bool pattern_fits_prefix(const char *pattern, struct bytes prefix);
 /* The variables get their values from `q`.  A pattern with a variable that has no value, or with any if q is NULL, matches

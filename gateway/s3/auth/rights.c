@@ -70,6 +70,11 @@ static int compare_permit(const void *bucket_id, const void *permit)
     return (wanted > found) - (wanted < found);
 }
 
+bool s3_has_permit(const S3__AccessKey *key, uint64_t bucket)
+{
+    return key->n_permits != 0 && bsearch(&bucket, key->permits, key->n_permits, sizeof *key->permits, compare_permit) != NULL;
+}
+
 static bool key_allows(const S3__AccessKey *key, const struct s3_access *a)
 {
     if (key == NULL || key->admin || key->n_permits == 0)

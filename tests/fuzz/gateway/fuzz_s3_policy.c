@@ -5,10 +5,28 @@
 #include <stdint.h>
 
 #include "gateway/s3/auth/policy.h"
+#include "gateway/s3/auth/policy_input.h"
 #include "needle/check.h"
 #include "needle/err.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+
+static void on_warning(void *unused, const char *sentences)
+{
+    (void)unused;
+    CHECK(strpbrk(sentences, "\n\x1b") == NULL);
+}
+
+/* As `dfs s3 policy` does. */
+static void set_by_hand(struct bytes input)
+{
+    struct arena arena = {0};
+    char why[POLICY_WHY_MAX], *text = arena_text(&arena, input), *cleaned = text != NULL ? policy_input_clean(&arena, text) : NULL;
+
+    if (cleaned != NULL && policy_parse(bytes_str(cleaned), NULL, NULL, why) == 0)
+        policy_input_warn(cleaned, on_warning, NULL);
+    arena_release(&arena);
+}
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
@@ -25,9 +43,10 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         {.principal = "ann", .principal_id = "ID", .session = "job", .role_userid = "ID:job", .action = "s3:PutObject",
          .bucket = "photos", .key = "home/ann/a", .request_tags = {tags, 2}, .values[CONDITION_SSE] = BYTES_LIT("AES256")},
     };
-    char why[POLICY_WHY_MAX] = "";
+    char why[POLICY_WHY_MAX] = "", examples[2][POLICY_EXAMPLE_BYTES];
     struct policy *p = NULL;
 
+    set_by_hand(bytes_of(data, size));
     int rc = policy_parse(bytes_of(data, size), "photos", NULL, why);
     CHECK(rc == 0 ? memchr(data, '\0', size) == NULL : rc == DFS_EINVAL && why[0] != '\0');
     if (policy_parse_stored(bytes_of(data, size), "photos", &p, why) != 0) {
@@ -40,6 +59,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         early.key = early.key[0] != '\0' ? NULL : "";
         enum policy_effect effect = policy_evaluate(p, &requests[i]), early_effect = policy_evaluate(p, &early);
         CHECK(effect == POLICY_DENY || early_effect == POLICY_ALLOW || early_effect == effect);
+        CHECK(policy_examples(p, &requests[i], examples, ARRAY_LEN(examples)) <= ARRAY_LEN(examples));
     }
     policy_is_public(p);
     policy_free(p);

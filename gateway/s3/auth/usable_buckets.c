@@ -1,0 +1,54 @@
+#include "gateway/s3/auth/usable_buckets.h"
+
+#include "gateway/s3/auth/auth.h"
+#include "gateway/s3/auth/cache.h"
+#include "gateway/s3/auth/policy_context.h"
+#include "gateway/s3/auth/session.h"
+
+#define EXAMPLES_MAX 16u /* of one policy for one bucket; it limits the time for a policy whose examples are all denied */
+
+static bool allows(const struct s3_request *r, const S3__Bucket *bucket, const char *action, const char *key, const char *prefix)
+{
+    return s3_allows(
+        r, &(struct s3_access){.action = action, .right = S3__RIGHT__READ, .bucket = bucket, .key = key, .prefix = prefix});
+}
+
+static bool allows_object(const struct s3_request *r, const S3__Bucket *bucket, const char *key)
+{
+    return allows(r, bucket, "s3:GetObject", key, "") || allows(r, bucket, "s3:PutObject", key, "") ||
+           allows(r, bucket, "s3:DeleteObject", key, "") || allows(r, bucket, "s3:ListBucket", "", key);
+}
+
+/* The examples are copied first, because a decision may evict the policy from the cache. */
+static bool allows_example(const struct s3_request *r, const S3__Bucket *bucket, const struct policy *policy)
+{
+    char examples[EXAMPLES_MAX][POLICY_EXAMPLE_BYTES];
+    struct policy_context context;
+
+    if (policy == NULL)
+        return false;
+    policy_context_init(&context, r, &(struct s3_access){.action = "s3:GetObject", .bucket = bucket, .key = ""}, 0);
+    size_t count = policy_examples(policy, &context.request, examples, EXAMPLES_MAX);
+
+    for (size_t i = 0; i < count; i++)
+        if (allows_object(r, bucket, examples[i]))
+            return true;
+    return false;
+}
+
+static const struct policy *policy_of(const struct s3_request *r, const S3__AccessKey *key)
+{
+    return key != NULL && key->policy[0] != '\0' ? s3_auth_key_policy(r->gateway->auth, key) : NULL;
+}
+
+bool s3_can_use_bucket(const struct s3_request *r, S3__BucketEntry *entry)
+{
+    S3__Bucket bucket = S3__BUCKET__INIT;
+
+    bucket.entry = entry;
+    bucket.versioning = S3__VERSIONING__ENABLED; /* so that each action is judged alone */
+    return s3_has_permit(r->signer, entry->id) || allows(r, &bucket, "s3:ListBucket", "", "") ||
+           allows(r, &bucket, "s3:GetBucketLocation", "", "") || allows_object(r, &bucket, "x") ||
+           allows_example(r, &bucket, policy_of(r, r->signer)) ||
+           (r->session != NULL && allows_example(r, &bucket, r->session->policy));
+}
