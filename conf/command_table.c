@@ -219,7 +219,7 @@ const struct command command_table[CMD_COUNT] = {
                          .mixed = true},
     [CMD_S3_KEY] = {.name = "s3 key",
                     .args = "new NAME | import NAME ID | set NAME | list | remove NAME",
-                    .summary = "create, import, limit, list or remove S3 access keys",
+                    .summary = "create, import, change, list or remove S3 access keys",
                     .example = "dfs s3 key new backup -create",
                     .group = GROUP_S3,
                     .mixed = true},

@@ -683,6 +683,7 @@ static int check_not_empty(const struct config *c, int cmd)
         {CMD_LS, "volumes", c->tool.volumes},
         {CMD_LS, "since", c->tool.since},
         {CMD_LS, "until", c->tool.until},
+        {CMD_S3_KEY, "expires", c->tool.expires},
         {CMD_COLLECTION_SET, "replication", c->tool.replication},
         {CMD_COLLECTION_SET, "disk", c->tool.disk},
         {CMD_COLLECTION_SET, "ttl", c->tool.ttl},
@@ -722,6 +723,8 @@ int config_finish(struct config *c, int cmd)
         c->tool.sets_rate = config_given(c, "rate", IN(NBD_SET));
         c->tool.sets_iops = config_given(c, "iops", IN(NBD_SET));
     }
+    if (cmd == CMD_S3_KEY)
+        c->tool.sets_disabled = config_given(c, "disabled", IN(S3_KEY));
     if (cmd == CMD_S3_BUCKET) {
         c->tool.sets_trash_requests = config_given(c, "trashRequests", IN(S3_BUCKET));
         c->tool.sets_public = config_given(c, "public", IN(S3_BUCKET));

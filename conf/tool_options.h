@@ -36,6 +36,9 @@ struct tool_options {
     bool lists_backup;               /* restore: -list */
     uint32_t list_depth;             /* restore: -depth, or 0 */
     bool is_admin, may_create;       /* s3 key new */
+    bool is_disabled, sets_disabled; /* s3 key set */
+    const char *expires;             /* s3 key set; "" if not given */
+    const char *root_user;           /* s3 import; "" if not given */
     const char *trust, *issuer, *audience, *subject, *jwks, *issuer_ca; /* s3 role; "" if not given */
     bool trash_requests, sets_trash_requests; /* s3 bucket */
     bool is_public, sets_public, sets_quota; /* s3 bucket */

@@ -15,7 +15,7 @@ struct command_run {
     const char *key_id, *secret; /* of a key that is to be stored */
     const char *file;            /* with a policy */
     S3__Right right;
-    uint64_t until_s; /* -until, in Unix seconds */
+    uint64_t until_s; /* -until or -expires, in Unix seconds */
     struct partition_client client;
     struct arena arena; /* has the results */
     struct jsonw json;

@@ -110,6 +110,11 @@ int holder_require_trash_setting(struct partition_client *c, struct arena *arena
     return require_revision(c, arena, all_limit_trash, S3_IGNORES_TRASH_SETTING);
 }
 
+int holder_require_key_terms(struct partition_client *c, struct arena *arena)
+{
+    return require_revision(c, arena, all_limit_trash, S3_REJECTS_IMPORTED_KEYS);
+}
+
 static bool all_serve_files(const S3__Result *gateways)
 {
     return gateways->all_serve_files;

@@ -22,6 +22,8 @@ int holder_require_upgraded_gateways(struct partition_client *c, struct arena *a
 int holder_require_collections(struct partition_client *c, struct arena *arena);
 /* The same for S3_REVISION_TRASH. */
 int holder_require_trash_setting(struct partition_client *c, struct arena *arena);
+/* The same, with the message for keys that have terms or a policy in MinIO's dialect. */
+int holder_require_key_terms(struct partition_client *c, struct arena *arena);
 /* The same for S3_REVISION_FILES. */
 int holder_require_files(struct partition_client *c, struct arena *arena);
 

@@ -21,6 +21,7 @@
 #include "gateway/s3/base/catalog.h"
 #include "gateway/s3/base/credentials.h"
 #include "gateway/s3/base/public_access.h"
+#include "gateway/s3/base/xml.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "needle/order.h"
@@ -98,6 +99,9 @@ static void put_key(struct jsonw *w, const S3__AccessKey *key)
     jsonw_put_bool(w, "MayCreate", key->admin || key->may_create);
     jsonw_put_u64(w, "Created", key->created_s);
     limit_put(w, limit_of_key(key));
+    jsonw_put_bool(w, "Disabled", key->is_disabled);
+    jsonw_put_u64(w, "Expires", key->expires_s);
+    jsonw_put_str(w, "Parent", key->parent_name);
 }
 
 /* The key is stored, unless it exists exactly like this, so that a script can repeat an import. */
@@ -170,17 +174,65 @@ static const char *read_secret(char out[S3_SECRET_FILE_MAX])
     return fault;
 }
 
-static int limit_key(struct command_run *run)
+static bool sets_validity(const struct tool_options *o)
 {
-    S3__Result *result = NULL;
-    int rc = s3_limits_store(run, NULL, &result);
+    return o->sets_disabled || o->expires[0] != '\0';
+}
 
+/* "never" is 0. */
+static bool parse_expiry(const char *text, uint64_t *unix_s)
+{
+    uint64_t unix_ms = 0;
+
+    if (text[0] != '\0' && strcmp(text, "never") != 0 && (iso_time_parse(bytes_str(text), &unix_ms) != 0 || unix_ms < 1000))
+        return false;
+    *unix_s = unix_ms / 1000;
+    return true;
+}
+
+static int store_validity(struct command_run *run, S3__Result **out)
+{
+    const struct tool_options *o = run->options;
+    S3__SetKeyValidity set = S3__SET_KEY_VALIDITY__INIT;
+
+    set.key_name = (char *)run->key_name;
+    set.sets_disabled = o->sets_disabled;
+    set.is_disabled = o->is_disabled;
+    set.sets_expiry = o->expires[0] != '\0';
+    set.expires_s = run->until_s;
+    /* An earlier release rejects a key at once that is to expire later. */
+    int rc = set.expires_s != 0 ? holder_require_key_terms(&run->client, &run->arena) : 0;
+    if (rc == 0)
+        rc = command_call(run, NULL, S3_CALL(SET_KEY_VALIDITY, set_key_validity, &set), out);
+    run->has_changed |= rc == 0;
+    return rc;
+}
+
+static void print_validity(const S3__AccessKey *key)
+{
+    printf("the key '%s' is now %s, and ", key->name, key->is_disabled ? "disabled" : "enabled");
+    if (key->expires_s == 0)
+        puts("never expires");
+    else
+        printf("%s at %s\n", s3_key_has_expired(key, clock_wall_s()) ? "has expired" : "expires", phrase_time(key->expires_s).text);
+}
+
+static int set_key(struct command_run *run)
+{
+    const struct tool_options *o = run->options;
+    S3__Result *result = NULL;
+    int rc = sets_validity(o) ? store_validity(run, &result) : s3_limits_store(run, NULL, &result);
+
+    if (rc == 0 && sets_validity(o) && limit_is_given(o))
+        rc = s3_limits_store(run, NULL, &result);
     if (rc != 0)
         return rc;
     if (result->access_key == NULL)
         return command_incomplete(run);
     put_key(&run->json, result->access_key);
-    if (!run->options->json)
+    if (!o->json && sets_validity(o))
+        print_validity(result->access_key);
+    if (!o->json && limit_is_given(o))
         printf("the limit of the key '%s' is now: %s\n", run->key_name, limit_describe(limit_of_key(result->access_key)).text);
     return 0;
 }
@@ -235,6 +287,20 @@ static void print_key_cells(struct key_columns columns, const char *name, const 
         printf(" %-*s ", columns.limit_width, limit);
 }
 
+static void print_terms(const S3__AccessKey *key)
+{
+    char time[ISO_TIME_BYTES + 1];
+
+    if (key->parent_name[0] != '\0')
+        printf(" parent=%s", key->parent_name);
+    if (key->is_disabled)
+        printf(" disabled");
+    if (key->expires_s == 0)
+        return;
+    iso_time_format(key->expires_s * 1000, time);
+    printf(" %s=%.19sZ", s3_key_has_expired(key, clock_wall_s()) ? "expired" : "expires", time);
+}
+
 static void show_key(struct command_run *run, const S3__AccessKey *key, const S3__Result *buckets, struct key_columns columns)
 {
     bool as_text = !run->options->json;
@@ -254,6 +320,8 @@ static void show_key(struct command_run *run, const S3__AccessKey *key, const S3
                : key->may_create  ? " create"
                                   : "",
                key->has_policy ? " policy" : "");
+    if (as_text)
+        print_terms(key);
     for (size_t i = 0; i < buckets->n_entries && !key->admin; i++) {
         if ((right = right_to(key, buckets->entries[i]->id)) == NULL)
             continue;
@@ -300,8 +368,10 @@ int tool_s3_key(const struct tool_options *o, int argc, char **argv)
         return tool_usage(tool, "expected `import NAME ID`, with the secret on standard input");
     if (!is_new && !is_import && (o->is_admin || o->may_create))
         return tool_usage(tool, "-admin and -create apply only to `dfs s3 key new` and `dfs s3 key import`");
-    if (is_set != limit_is_given(o))
-        return tool_usage(tool, "a key is limited with `set NAME`, and -rate, -iops or both");
+    if (is_set != (limit_is_given(o) || sets_validity(o)))
+        return tool_usage(tool, "a key is changed with `set NAME`, and any of -rate, -iops, -disabled and -expires");
+    if (!parse_expiry(o->expires, &run.until_s))
+        return tool_usage(tool, "-expires takes never, or a time with its zone, such as 2030-03-04T00:00:00Z");
     if (argc == 1 && command_is_verb(argv[0], "list"))
         return command_run_step(tool, &run, show_keys);
     if (!is_new && !is_import && !is_set && (argc != 2 || !command_is_verb(argv[0], "remove")))
@@ -309,7 +379,7 @@ int tool_s3_key(const struct tool_options *o, int argc, char **argv)
     if (!s3_is_key_name(run.key_name))
         return tool_usage(tool, "the name of a key has " S3_KEY_NAME_RULE);
     if (is_set)
-        return command_run_step(tool, &run, limit_key);
+        return command_run_step(tool, &run, set_key);
     if (is_new) {
         s3_credentials_generate(&generated);
         run.key_id = generated.id;

@@ -272,8 +272,8 @@ int tool_s3_role(const struct tool_options *o, int argc, char **argv)
 
     if (!is_new && !is_set && !lists && !removes)
         return tool_usage(tool, "expected `new NAME`, `set NAME`, `list` or `remove NAME`");
-    if (!lists && (!s3_is_key_name(run.key_name) || strcmp(run.key_name, S3_ADMIN_NAME) == 0))
-        return tool_usage(tool, "the name of a role has " S3_KEY_NAME_RULE ", and is not '" S3_ADMIN_NAME "'");
+    if (!lists && (!s3_is_plain_name(run.key_name) || strcmp(run.key_name, S3_ADMIN_NAME) == 0))
+        return tool_usage(tool, "the name of a role has " S3_PLAIN_NAME_RULE ", and is not '" S3_ADMIN_NAME "'");
     if ((lists || removes) && (o->trust[0] != '\0' || has_web_options(o)))
         return tool_usage(tool, "these options apply only to `dfs s3 role new` and `dfs s3 role set`");
     if (lists || removes)

@@ -271,8 +271,8 @@ int tool_s3_target(const struct tool_options *o, int argc, char **argv)
         return command_run_step(tool, &t.run, list_targets);
     if (is_resume && argc == 1)
         return command_run_step(tool, &t.run, resume_targets);
-    if (!s3_is_key_name(argv[1]))
-        return tool_usage(tool, "the name of a target has " S3_KEY_NAME_RULE);
+    if (!s3_is_plain_name(argv[1]))
+        return tool_usage(tool, "the name of a target has " S3_PLAIN_NAME_RULE);
     t.target.name = argv[1];
     if (is_resume)
         return command_run_step(tool, &t.run, resume_targets);

@@ -179,8 +179,8 @@ enum claim { ISSUER, AUDIENCE, SUBJECT };
 
 static int begin_role(void *reader, char *name, const char *where)
 {
-    if (!s3_is_key_name(name))
-        return mistake(where, "the name of a role has " S3_KEY_NAME_RULE);
+    if (!s3_is_plain_name(name))
+        return mistake(where, "the name of a role has " S3_PLAIN_NAME_RULE);
     return add_key(reader, S3_DECLARED_ROLE, name, where);
 }
 

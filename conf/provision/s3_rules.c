@@ -20,8 +20,8 @@ static int begin_rule(struct s3_reader *r, S3__Setting setting, char *operands, 
     const struct s3_declaration *d = s3_find_declaration(r->out, S3_DECLARED_BUCKET, NULL, bucket);
     char *kept_where = NULL;
 
-    if (!s3_is_key_name(rule))
-        return mistake(where, "the section needs a bucket, and then a name for the rule, which has " S3_KEY_NAME_RULE);
+    if (!s3_is_plain_name(rule))
+        return mistake(where, "the section needs a bucket, and then a name for the rule, which has " S3_PLAIN_NAME_RULE);
     if (d == NULL)
         return mistake(where, "the bucket '%.80s' is not declared: add the line [bucket %.80s] above", bucket, bucket);
     size_t count = setting == S3__SETTING__CORS ? d->values->n_cors : d->values->n_lifecycle;

@@ -126,7 +126,7 @@ bool s3_acl_of_new_bucket(struct s3_request *r, const char *owner, S3__Acl *acl)
 {
     struct grants g = {.owner = owner};
 
-    return parse_headers(r, &g) && reduce_grants(r, &g, acl);
+    return (s3_follows_minio(r) || parse_headers(r, &g)) && reduce_grants(r, &g, acl);
 }
 
 /* A bucket without ACLs still accepts one that gives its owner full control, and nothing else.  In AWS, `private` is such an ACL
@@ -144,7 +144,7 @@ bool s3_acl_of_new_object(struct s3_request *r, const char *owner, S3__Acl *acl)
 {
     struct grants g = {.owner = owner};
 
-    if (!parse_headers(r, &g))
+    if (!s3_follows_minio(r) && !parse_headers(r, &g))
         return false;
     if (s3_acls_are_disabled(r->bucket) && !grants_only_bucket_owner(r, &g))
         return s3_fail(r, S3_ACL_NOT_SUPPORTED);

@@ -45,6 +45,11 @@ static void put_key(struct xml_writer *w, const S3__AccessKey *key)
     xml_bool(w, "Admin", key->admin);
     xml_bool(w, "MayCreate", key->may_create);
     xml_bool(w, "HasPolicy", key->has_policy);
+    xml_bool(w, "IsDisabled", key->is_disabled);
+    if (key->expires_s != 0)
+        xml_time(w, "Expires", key->expires_s * 1000);
+    if (key->parent_name[0] != '\0')
+        xml_text(w, "Parent", key->parent_name);
     if (key->trust != NULL && key->trust->key_name[0] != '\0') {
         xml_text(w, "Trust", key->trust->key_name);
     } else if (key->trust != NULL) {

@@ -292,6 +292,7 @@ static void add_entry(struct s3_request *r, S3__Result *previous)
     }
     add.name = r->bucket_name;
     add.key_id = r->signer->id;
+    add.gives_no_right = s3_follows_minio(r);
     add.partitions = partitions_view(r->gateway->partitions).count;
     s3_call(r, NULL, S3_CALL(ADD_ENTRY, add_entry, &add), on_entry_added);
 }

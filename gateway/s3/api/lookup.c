@@ -10,7 +10,9 @@
 bool s3_may_list(const struct s3_request *r, const S3__Bucket *bucket, const char *key)
 {
     struct s3_access access = {.action = "s3:ListBucket", .right = S3__RIGHT__READ, .bucket = bucket, .key = "", .prefix = key};
-    return s3_allows(r, &access);
+    struct s3_access read = {.action = "s3:GetObject", .right = S3__RIGHT__READ, .bucket = bucket, .key = key};
+
+    return s3_allows(r, &access) || (s3_follows_minio(r) && s3_allows(r, &read));
 }
 
 /* A lookup of a file may recall a mount's leases, which a stranger must not be able to cause. */

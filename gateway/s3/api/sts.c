@@ -287,7 +287,7 @@ static void find_role(struct s3_request *r)
     S3__Name name = S3__NAME__INIT;
 
     name.name = role_arn_name(q->values[ROLE_ARN]);
-    if (name.name != NULL && s3_is_key_name(name.name))
+    if (name.name != NULL && s3_is_plain_name(name.name))
         s3_try_call(r, NULL, S3_CALL(GET_NAMED_KEY, get_named_key, &name), on_role);
     else
         s3_failf(r, S3_ACCESS_DENIED, NOT_TRUSTED);
@@ -323,6 +323,8 @@ static void assume_role(struct s3_request *r)
 
     if (r->session != NULL) {
         s3_failf(r, S3_ACCESS_DENIED, "A session cannot assume a role, or create another session.");
+    } else if (r->account != NULL) {
+        s3_failf(r, S3_ACCESS_DENIED, "A service account cannot assume a role, or create a session.");
     } else if (role_arn_name(q->values[ROLE_ARN]) != NULL && !s3_may_assume_roles(r)) {
         s3_failf(r, S3_ACCESS_DENIED, "The policy of the key denies all actions, or all but some of S3, and so also AssumeRole.");
     } else if (check_session(r)) {

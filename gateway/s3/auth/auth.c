@@ -142,6 +142,32 @@ static bool reject_key_id(struct s3_request *r, struct bytes key_id)
     return s3_fail_with_fields(r, S3_INVALID_ACCESS_KEY_ID, (struct s3_error_field[]){{"AWSAccessKeyId", text}, {0}});
 }
 
+static const char *fault_of(const S3__AccessKey *key)
+{
+    struct credential_dates dates = {.expires_s = key->expires_s};
+    uint64_t now_s = key->expires_s != 0 ? credential_time_s(clock_wall_s(), dates) : 0;
+
+    return key->is_disabled ? "is disabled" : s3_key_has_expired(key, now_s) ? "has expired" : NULL;
+}
+
+/* Called once the signature is known to be right, so that only the owner of a key learns its state. */
+static bool accept_signer(struct s3_request *r, const S3__AccessKey *key)
+{
+    bool is_account = key->parent_name[0] != '\0';
+    const char *fault = fault_of(key);
+
+    if (fault != NULL)
+        return s3_failf(r, S3_INVALID_ACCESS_KEY_ID, "The access key %s.", fault);
+    if (is_account && (key->parent == NULL || key->parent->parent_name[0] != '\0'))
+        return s3_failf(r, S3_INVALID_ACCESS_KEY_ID, "The parent of this service account has been removed.");
+    if (is_account && (fault = fault_of(key->parent)) != NULL)
+        return s3_failf(r, S3_INVALID_ACCESS_KEY_ID, "The parent of this service account %s.", fault);
+    r->signer = is_account ? key->parent : key;
+    r->account = is_account ? key : NULL;
+    r->session = r->authentication->session;
+    return true;
+}
+
 /* Checks that the key of a signed request exists, and prepares the signer for it. */
 static bool use_key(struct s3_request *r, const S3__AccessKey *key)
 {
@@ -175,9 +201,7 @@ static bool verify_form(struct s3_request *r, const S3__AccessKey *key)
     if (a->signature.kind == SIGNATURE_V4 ? !sigv4_matches(&a->signer, a->signature.value)
                                           : !signature_v2_matches(a->secret, policy, a->signature.value))
         return s3_fail(r, S3_SIGNATURE_DOES_NOT_MATCH);
-    r->signer = key;
-    r->session = a->session;
-    return s3_accept(r, form_check_policy(a->form, r->bucket_name, clock_wall_s()));
+    return accept_signer(r, key) && s3_accept(r, form_check_policy(a->form, r->bucket_name, clock_wall_s()));
 }
 
 static void on_form_key(struct s3_request *r, const S3__AccessKey *key)
@@ -226,8 +250,6 @@ static struct bytes signed_text(struct s3_request *r, const struct http_head *he
  * proxy expects one, so its connection cannot be used again. */
 static bool adopt_original(struct s3_request *r, const S3__AccessKey *key, const struct http_head *original)
 {
-    r->signer = key;
-    r->session = r->authentication->session;
     if (r->authentication->signature.kind == SIGNATURE_V4) {
         r->sender.host = http_header_get(original, "host");
         r->sender.port = 0; /* the signed host has the port that the client has used */
@@ -236,7 +258,7 @@ static bool adopt_original(struct s3_request *r, const S3__AccessKey *key, const
         r->http->head.method = original->method;
         http_req_close_after(r->http);
     }
-    return true;
+    return accept_signer(r, key);
 }
 
 /* Tries all texts but the usual form of the head that has arrived. */
@@ -272,6 +294,8 @@ static bool verify_request(struct s3_request *r, const S3__AccessKey *key)
         return adopt_original(r, key, head);
     if (signs_other_text(r, key))
         return true;
+    if (s3_has_ended(r))
+        return false;
     text = signed_text(r, head, SIGNED_USUALLY);
     bool signs_parameter = a->signature.kind != SIGNATURE_V4 && text.n > 0 && memchr(text.p, '?', text.n) != NULL;
     return s3_failf(r, S3_SIGNATURE_DOES_NOT_MATCH,
@@ -407,21 +431,24 @@ void s3_authenticate(struct s3_request *r, s3_step *next)
         find_signer(r, s3_header(r, "x-amz-security-token"), on_key);
 }
 
+static const S3__AccessKey *signing_key(const struct s3_request *r)
+{
+    return r->account != NULL ? r->account : r->signer;
+}
+
 static void on_current_key(struct s3_request *r, const S3__AccessKey *key)
 {
-    if (key == NULL || key->number != r->signer->number || !bytes_eq(s3_key_secret(key), s3_key_secret(r->signer))) {
+    if (key == NULL || key->number != signing_key(r)->number || !bytes_eq(s3_key_secret(key), s3_key_secret(signing_key(r))))
         s3_fail(r, S3_INVALID_ACCESS_KEY_ID);
-    } else if (r->session == NULL || check_expiry(r, r->session)) {
-        r->signer = key;
+    else if ((r->session == NULL || check_expiry(r, r->session)) && accept_signer(r, key))
         r->authentication->next(r);
-    }
 }
 
 void s3_authenticate_again(struct s3_request *r, s3_step *next)
 {
     r->authentication->next = next;
     if (r->signer != NULL)
-        s3_find_key(r, r->signer->id, on_current_key);
+        s3_find_key(r, signing_key(r)->id, on_current_key);
     else
         next(r);
 }

@@ -33,14 +33,18 @@ struct s3_access {
     const char *prefix;        /* s3:prefix in a policy; NULL: that of the query */
     bool is_preliminary;       /* `object` and `written` are not known yet, so conditions on tags and locks favour the sender */
     bool ignores_public;       /* what an ACL, a policy or -public grants to everybody does not count */
+    bool counts_as_list;       /* only inside rights.c: MinIO's dialect takes this list of versions for one of objects */
 };
 
-/* Judges by the signer's rights, the canned ACLs, and the policies of the bucket, the key and the session. */
+/* Judges by the signer's rights, the canned ACLs, and the policies of the bucket, the key, and the session or service account. */
 bool s3_allows(const struct s3_request *r, const struct s3_access *access);
 /* The decision of s3_authorize_new_object().  Does not respond. */
 bool s3_allows_new_object(const struct s3_request *r, const S3__Object *object);
 /* Whether the signer's key has a policy, or the right to the request's bucket, whatever else applies.  Does not respond. */
 bool s3_signer_has_right(const struct s3_request *r, S3__Right right);
+/* Whether the signer has a policy in MinIO's dialect, or is a service account.  As in MinIO, it then gets no right by creating a
+ * bucket, and the ACL of what it creates is ignored.  Does not respond. */
+bool s3_follows_minio(const struct s3_request *r);
 /* The action that a request needs instead if it names a version: a static text, or `action` itself.  Pure. */
 const char *s3_action_for_version(const char *action);
 /* For ListBuckets: whether the signer sees all buckets, and not only those to which it has a right.  Does not respond. */

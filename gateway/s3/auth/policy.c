@@ -48,6 +48,7 @@ struct policy {
     struct statement *statements;
     size_t count;
     uint64_t keys;
+    bool is_minio;
     bool has_inapplicable;        /* an action that only a stored policy may have */
     char warning[POLICY_WHY_MAX]; /* or empty */
 };
@@ -298,6 +299,20 @@ static bool accept_partial_allow(const struct policy_parser *p, struct policy *p
     return true;
 }
 
+/* MinIO does not ask whether the resources or the condition keys fit an action. */
+static bool parse_minio_actions(struct policy_parser *p, const struct strings *names, bool excludes, struct statement *s)
+{
+    for (size_t i = 0; i < names->count; i++) {
+        if (!find_actions(p, names->v[i], &s->actions))
+            return false;
+        if (strcmp(names->v[i], "s3:GetObjectVersion") == 0)
+            set_add(&s->actions, index_of("s3:GetObject"));
+    }
+    for (size_t i = 0; excludes && i < ARRAY_LEN(s->actions.words); i++)
+        s->actions.words[i] = ~s->actions.words[i];
+    return true;
+}
+
 static bool parse_actions(struct policy_parser *p, json_t *value, bool excludes, struct policy *policy, struct statement *s)
 {
     struct action_set set = {0};
@@ -306,6 +321,8 @@ static bool parse_actions(struct policy_parser *p, json_t *value, bool excludes,
     if (!strings_parse(p, value, "Action", &names))
         return false;
     s->covers_other_actions = has_lone_star(&names) != excludes;
+    if (policy->is_minio)
+        return parse_minio_actions(p, &names, excludes, s);
     for (size_t i = 0; i < names.count; i++) {
         if (!find_actions(p, names.v[i], &set))
             return false;
@@ -396,7 +413,9 @@ static bool parse_statement(struct policy_parser *p, json_t *object, struct poli
 static bool parse_document(struct policy_parser *p, json_t *root, struct policy *policy)
 {
     json_t *version = json_object_get(root, "Version"), *statements = json_object_get(root, "Statement");
-    if (!has_only(p, root, NAMES("Version", "Id", "ID", "Statement"))) /* MinIO writes "ID" */
+    policy->is_minio = p->bucket == NULL && is_text(json_object_get(root, POLICY_DIALECT), POLICY_MINIO);
+    /* MinIO writes "ID". */
+    if (!has_only(p, root, NAMES("Version", "Id", "ID", "Statement", policy->is_minio ? POLICY_DIALECT : NULL)))
         return false;
     if (version != NULL && !is_text(version, "2012-10-17") && !is_text(version, "2008-10-17"))
         return policy_reject(p, "Version must be 2012-10-17 or 2008-10-17.");
@@ -465,7 +484,12 @@ void policy_free(struct policy *p)
 
 uint64_t policy_keys(const struct policy *p)
 {
-    return p->keys;
+    return p->is_minio && (p->keys & NEW_TAG_KEYS) != 0 ? p->keys | KEY(EXISTING_TAG) : p->keys;
+}
+
+bool policy_is_minio(const struct policy *p)
+{
+    return p->is_minio;
 }
 
 const char *policy_warning(const struct policy *p)
@@ -536,8 +560,12 @@ static bool names_role_as_key(const struct statement *s, const struct policy_req
     return false;
 }
 
+/* For MinIO a bucket ends with a slash, and a pattern without wildcards also matches without a final slash. */
 static bool matches_resource(const struct statement *s, const char *pattern, const struct policy_request *q, struct bytes resource)
 {
+    if (q->is_minio && resource.p[resource.n - 1] == '/' && !pattern_has_wildcard(pattern) &&
+        pattern_matches(pattern, bytes_of(resource.p, resource.n - 1), false, q))
+        return true;
     if (s->denies != s->excludes_resources)
         return pattern_excludes(pattern, resource, false, q);
     return pattern_matches(pattern, resource, false, q);
@@ -619,7 +647,7 @@ enum policy_effect policy_evaluate(const struct policy *p, const struct policy_r
     const struct action *action = action_named(q->action);
     enum policy_effect effect = POLICY_SILENT;
     char resource[RESOURCE_MAX];
-    int n = snprintf(resource, sizeof resource, "%s%s%s", q->bucket, q->key == NULL || q->key[0] != '\0' ? "/" : "",
+    int n = snprintf(resource, sizeof resource, "%s%s%s", q->bucket, q->key == NULL || q->key[0] != '\0' || q->is_minio ? "/" : "",
                      q->key != NULL ? q->key : "");
 
     if (n < 0 || (size_t)n >= sizeof resource)

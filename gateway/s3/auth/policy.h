@@ -10,6 +10,8 @@
 #define POLICY_TEXT_MAX (20u * 1024u)
 #define POLICY_WHY_MAX     272u
 #define POLICY_ASSUME_ROLE "sts:AssumeRole"
+#define POLICY_DIALECT     "Dialect" /* an element that only the policy of a key or a session may have */
+#define POLICY_MINIO       "MinIO"   /* its only value: see minio_rules.h */
 #define ANONYMOUS_ID "anonymous" /* aws:userid of a request without a signature */
 
 struct policy;
@@ -31,6 +33,8 @@ const char *policy_warning(const struct policy *p);
 /* Whether the policy is public as AWS defines it: a statement allows something to "*", and no condition limits that statement to
  * fixed keys or to small networks.  A Deny does not change that. */
 bool policy_is_public(const struct policy *p);
+/* Whether it is in MinIO's dialect. */
+bool policy_is_minio(const struct policy *p);
 /* Whether some statement is a Deny. */
 bool policy_has_deny(const struct policy *p);
 /* The latest second, up to `unix_s`, at whose start a condition on the time may have changed its result; 0 if there is none. */
@@ -45,6 +49,7 @@ struct policy_tags {
 
 struct policy_request {
     const char *principal, *principal_id; /* the name and the id of the signer's key; NULL if the request is anonymous */
+    const char *user_name;                /* NULL, or what replaces both in aws:username and aws:userid */
     const char *session;                  /* the name of the signer's session, or NULL */
     const char *role_userid;              /* "ID:SESSION" if the signer is a role, which has no aws:username; otherwise NULL */
     bool is_named_as_key;                 /* only inside policy.c: the role has ${aws:username} nevertheless */
@@ -60,12 +65,24 @@ struct policy_request {
     uint64_t extra_keys;   /* that apply although the action lacks them */
     uint64_t unknown_keys; /* whose values are not known yet */
     bool must_be_named;    /* an Allow for "*" does not apply */
+    bool is_minio;         /* it is described for a policy in MinIO's dialect */
 };
 
 #define POLICY_EXAMPLE_BYTES 1025u /* the longest key of an object, and a NUL */
 /* Writes the key of an object of q->bucket for each resource of an Allow that names some after a slash, but at most `max`.  Returns
  * their number. */
 size_t policy_examples(const struct policy *p, const struct policy_request *q, char (*out)[POLICY_EXAMPLE_BYTES], size_t max);
+
+/* The values of aws:username and aws:userid for a key, or NULL. */
+static inline const char *policy_user_name(const struct policy_request *q)
+{
+    return q->user_name != NULL ? q->user_name : q->principal;
+}
+
+static inline const char *policy_user_id(const struct policy_request *q)
+{
+    return q->user_name != NULL ? q->user_name : q->principal_id;
+}
 
 enum policy_effect { POLICY_SILENT, POLICY_ALLOW, POLICY_DENY };
 

@@ -243,11 +243,11 @@ static bool passes(const struct condition *c, struct bytes value, const struct p
     return c->op->is_negated;
 }
 
-/* The name of a condition key ignores case, and that includes the name of its tag. */
-static struct bytes value_of_tag(const struct policy_tags *tags, const char *name, size_t index)
+/* The name of a condition key ignores case, and that includes the name of its tag, except for MinIO. */
+static struct bytes value_of_tag(const struct policy_tags *tags, const char *name, bool ignores_case, size_t index)
 {
     for (size_t i = 0; i < tags->count; i++)
-        if (bytes_ieq(bytes_str(tags->v[i]->name), bytes_str(name)) && index-- == 0)
+        if ((ignores_case ? bytes_ieq : bytes_eq)(bytes_str(tags->v[i]->name), bytes_str(name)) && index-- == 0)
             return bytes_str(tags->v[i]->value);
     return BYTES_NONE;
 }
@@ -258,7 +258,7 @@ static struct bytes value_at(const struct condition *c, const struct policy_requ
     if (c->key == CONDITION_REQUEST_TAG_KEYS)
         return i < q->request_tags.count ? bytes_str(q->request_tags.v[i]->name) : BYTES_NONE;
     if (c->tag != NULL)
-        return value_of_tag(c->key == CONDITION_EXISTING_TAG ? &q->existing_tags : &q->request_tags, c->tag, i);
+        return value_of_tag(c->key == CONDITION_EXISTING_TAG ? &q->existing_tags : &q->request_tags, c->tag, !q->is_minio, i);
     if (i > 0)
         return BYTES_NONE;
     if (c->key == CONDITION_SOURCE_IP)
@@ -279,7 +279,7 @@ static bool excludes_role(const struct condition *c, const struct policy_request
 static bool holds(const struct condition *c, const struct policy_request *q, bool applies, bool denies)
 {
     struct bytes value = applies ? value_at(c, q, 0) : BYTES_NONE;
-    bool is_null = value.p == NULL || (value.n == 0 && c->tag == NULL) || (q->default_keys & KEY_BIT(c->key)) != 0;
+    bool is_null = value.p == NULL || (value.n == 0 && c->tag == NULL && !q->is_minio) || (q->default_keys & KEY_BIT(c->key)) != 0;
     bool needs_all = c->tag != NULL && !is_null ? !denies : c->needs_all;
 
     if (c->op->test == TEST_NULL) {

@@ -91,15 +91,15 @@ static struct bytes value_of(struct policy_context *c, const struct s3_request *
     case CONDITION_USER_AGENT:
         return http_header_get(&r->http->head, "user-agent");
     case CONDITION_USERNAME:
-        return c->request.role_userid != NULL ? BYTES_NONE : bytes_str(c->request.principal);
+        return c->request.role_userid != NULL ? BYTES_NONE : bytes_str(policy_user_name(&c->request));
     case CONDITION_USERID:
         if (c->request.role_userid != NULL)
             return bytes_str(c->request.role_userid);
-        return bytes_str(r->signer != NULL ? r->signer->id : ANONYMOUS_ID);
+        return bytes_str(r->signer != NULL ? policy_user_id(&c->request) : ANONYMOUS_ID);
     case CONDITION_PRINCIPAL_ARN:
         return arn_of(c, r->signer);
     case CONDITION_PRINCIPAL_TYPE:
-        return bytes_str(r->signer == NULL ? "Anonymous" : r->signer->trust != NULL ? "AssumedRole" : "User");
+        return bytes_str(r->signer == NULL ? "Anonymous" : r->signer->trust != NULL || r->account != NULL ? "AssumedRole" : "User");
     case CONDITION_CURRENT_TIME:
     case CONDITION_EPOCH_TIME:
         return number_text(c->now, r->policy_time_s != 0 ? r->policy_time_s : clock_wall_s());
@@ -175,6 +175,10 @@ void policy_context_init(struct policy_context *c, const struct s3_request *r, c
         .key = a->key,
         .unknown_keys = (a->is_preliminary ? HANDLER_KEYS : 0) | (a->key == NULL ? KEY(VERSION_ID) : 0),
     };
+    if (r->signer != NULL && r->signer->user_name[0] != '\0') {
+        q->user_name = r->signer->user_name;
+        q->principal_id = NULL;
+    }
     if (q->session != NULL && r->signer != NULL && r->signer->trust != NULL) {
         snprintf(c->role_userid, sizeof c->role_userid, "%s:%s", r->signer->id, q->session);
         q->role_userid = c->role_userid;

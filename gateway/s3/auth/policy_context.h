@@ -10,6 +10,13 @@
 #define CONTEXT_NUMBER_MAX 24u
 #define CONTEXT_SOURCE_MAX 4096u /* more than a bucket's name and a key, both percent-encoded */
 
+/* The actions of one access.  None may be denied. */
+struct action_list {
+    const char *v[4];
+    bool must_be_allowed[4];
+    size_t count;
+};
+
 struct policy_context {
     struct policy_request request;
     char role_userid[S3_CREDENTIAL_MAX + SESSION_NAME_MAX + 2], principal_arn[sizeof ARN_OF_ROLE + S3_CREDENTIAL_MAX];

@@ -134,6 +134,11 @@ bool pattern_is_fixed(const char *pattern)
     return strpbrk(pattern, MARKS) == NULL;
 }
 
+bool pattern_has_wildcard(const char *pattern)
+{
+    return strpbrk(pattern, ANY_TEXT ANY_CHARACTER) != NULL;
+}
+
 bool pattern_has_star(const char *pattern)
 {
     return strchr(pattern, ANY_TEXT[0]) != NULL;
@@ -146,35 +151,36 @@ bool pattern_ends_with_star(const char *pattern)
 
 /* ---- matching ---- */
 
-static bool is_continuation(char c)
+/* For MinIO, each byte is a character. */
+static bool is_continuation(char c, bool by_bytes)
 {
-    return (c & 0xc0) == 0x80;
+    return !by_bytes && (c & 0xc0) == 0x80;
 }
 
-static const char *after_character(const char *text, const char *end)
+static const char *after_character(const char *text, const char *end, bool by_bytes)
 {
     do
         text++;
-    while (text < end && is_continuation(*text));
+    while (text < end && is_continuation(*text, by_bytes));
     return text;
 }
 
 /* The end of the text that has as many characters as the pattern, or all of a shorter text. */
-static const char *tail_for(const char *pattern, const char *text, const char *end)
+static const char *tail_for(const char *pattern, const char *text, const char *end, bool by_bytes)
 {
     for (; *pattern != '\0' && end > text; pattern++) {
-        if (is_continuation(*pattern))
+        if (is_continuation(*pattern, by_bytes))
             continue;
         do
             end--;
-        while (end > text && is_continuation(*end));
+        while (end > text && is_continuation(*end, by_bytes));
     }
     return end;
 }
 
 /* '*' is any text, and '?' one character of UTF-8.  A mismatch returns only to the latest '*', because whatever an earlier one
  * could absorb, that one can too.  Only the names of actions, which are short, ignore case and have wildcards. */
-static bool matches(const char *pattern, const char *text, const char *end, bool ignores_case)
+static bool matches(const char *pattern, const char *text, const char *end, bool ignores_case, bool by_bytes)
 {
     const char *after_star = NULL, *resumed = NULL;
     while (text < end) {
@@ -183,7 +189,7 @@ static bool matches(const char *pattern, const char *text, const char *end, bool
 
             after_star = NULL;
             if (!pattern_has_star(pattern)) {
-                text = tail_for(pattern, text, end);
+                text = tail_for(pattern, text, end, by_bytes);
             } else if (ignores_case || pattern[literal] != ANY_TEXT[0]) {
                 after_star = pattern;
                 resumed = text;
@@ -192,13 +198,13 @@ static bool matches(const char *pattern, const char *text, const char *end, bool
             }
         } else if (*pattern == ANY_CHARACTER[0]) {
             pattern++;
-            text = after_character(text, end);
+            text = after_character(text, end, by_bytes);
         } else if (*pattern != '\0' && (ignores_case ? ascii_lower(*pattern) == ascii_lower(*text) : *pattern == *text)) {
             pattern++;
             text++;
         } else if (after_star != NULL) {
             pattern = after_star;
-            text = resumed = after_character(resumed, end);
+            text = resumed = after_character(resumed, end, by_bytes);
         } else {
             return false;
         }
@@ -211,8 +217,8 @@ static const char *value_of_variable(char variable, const struct policy_request 
     if (q == NULL)
         return NULL;
     if (variable == USERNAME[0])
-        return q->role_userid != NULL && !q->is_named_as_key ? NULL : q->principal;
-    return q->role_userid != NULL ? q->role_userid : q->principal_id;
+        return q->role_userid != NULL && !q->is_named_as_key ? NULL : policy_user_name(q);
+    return q->role_userid != NULL ? q->role_userid : policy_user_id(q);
 }
 
 static bool expand(const char *pattern, const struct policy_request *q, char out[EXPANDED_MAX])
@@ -273,7 +279,7 @@ bool pattern_matches(const char *pattern, struct bytes text, bool ignores_case, 
             return false;
         pattern = expanded;
     }
-    return matches(pattern, text.p, text.p + text.n, ignores_case);
+    return matches(pattern, text.p, text.p + text.n, ignores_case, q != NULL && q->is_minio);
 }
 
 bool pattern_excludes(const char *pattern, struct bytes text, bool ignores_case, const struct policy_request *q)

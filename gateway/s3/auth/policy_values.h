@@ -32,8 +32,9 @@ bool strings_parse(struct policy_parser *p, json_t *value, const char *name, str
 
 /* Turns a text into a pattern, in place.  Without has_wildcards, '*' and '?' stand for themselves. */
 bool pattern_compile(struct policy_parser *p, char *text, bool has_wildcards);
-/* Whether a pattern has neither wildcards nor variables; whether it has a '*'; whether it ends with one. */
+/* Whether a pattern has neither wildcards nor variables; whether it has a wildcard, has a '*', or ends with one. */
 bool pattern_is_fixed(const char *pattern);
+bool pattern_has_wildcard(const char *pattern);
 bool pattern_has_star(const char *pattern);
 bool pattern_ends_with_star(const char *pattern);
 /* Whether each of its variables has a value in `q`. */

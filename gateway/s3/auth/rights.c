@@ -3,6 +3,7 @@
 
 #include "gateway/s3/auth/auth.h"
 #include "gateway/s3/auth/cache.h"
+#include "gateway/s3/auth/minio_rules.h"
 #include "gateway/s3/auth/policy_context.h"
 #include "gateway/s3/auth/session.h"
 #include "gateway/s3/base/names.h"
@@ -10,13 +11,6 @@
 #include "needle/check.h"
 
 #define IS_ONE_OF(action, ...) is_one_of(bytes_str(action), NAMES(__VA_ARGS__))
-
-/* The actions of one access.  None may be denied. */
-struct action_list {
-    const char *v[4];
-    bool must_be_allowed[4];
-    size_t count;
-};
 
 const char *s3_action_for_version(const char *action)
 {
@@ -114,12 +108,17 @@ static enum policy_effect effect_of(const struct policy *policy, bool must_be_na
                                     const struct s3_access *a, const struct action_list *actions)
 {
     struct policy_context context;
+    struct action_list translated;
     enum policy_effect effect = POLICY_ALLOW;
 
     if (policy == NULL || r->sender.address_count == 0)
         return POLICY_DENY;
     policy_context_init(&context, r, a, policy_keys(policy));
     context.request.must_be_named = must_be_named;
+    if (policy_is_minio(policy)) {
+        translated = minio_translate_access(r, a, &context.request);
+        actions = &translated;
+    }
     for (uint32_t k = 0; k < r->sender.address_count; k++) {
         context.request.source = &r->sender.addresses[k].any;
         for (size_t i = 0; i < actions->count; i++) {
@@ -156,9 +155,24 @@ static enum policy_effect effect_of_key(const struct s3_request *r, const struct
     return has_key_policy(r) ? effect_of(s3_auth_key_policy(r->gateway->auth, r->signer), false, r, a, actions) : POLICY_SILENT;
 }
 
-static bool session_allows(const struct s3_request *r, const struct s3_access *a, const struct action_list *actions)
+static bool has_account_policy(const struct s3_request *r)
 {
+    return r->account != NULL && r->account->policy[0] != '\0';
+}
+
+/* The policy of a session or a service account only limits what its parent may do. */
+static bool child_allows(const struct s3_request *r, const struct s3_access *a, const struct action_list *actions)
+{
+    if (has_account_policy(r) && effect_of(s3_auth_key_policy(r->gateway->auth, r->account), false, r, a, actions) != POLICY_ALLOW)
+        return false;
     return r->session == NULL || r->session->policy == NULL || effect_of(r->session->policy, false, r, a, actions) == POLICY_ALLOW;
+}
+
+bool s3_follows_minio(const struct s3_request *r)
+{
+    const struct policy *policy = has_key_policy(r) ? s3_auth_key_policy(r->gateway->auth, r->signer) : NULL;
+
+    return r->account != NULL || (policy != NULL && policy_is_minio(policy));
 }
 
 static bool parent_allows(const struct s3_request *r, const struct s3_access *a, const struct action_list *actions)
@@ -176,16 +190,22 @@ bool s3_allows(const struct s3_request *r, const struct s3_access *access)
 {
     struct action_list actions = actions_of(access);
 
-    return session_allows(r, access, &actions) && parent_allows(r, access, &actions);
+    if (child_allows(r, access, &actions) && parent_allows(r, access, &actions))
+        return true;
+    if (strcmp(access->action, "s3:ListBucketVersions") != 0 || !s3_follows_minio(r))
+        return false;
+    struct s3_access as_list = *access;
+    as_list.counts_as_list = true;
+    return child_allows(r, &as_list, &actions) && parent_allows(r, &as_list, &actions);
 }
 
-/* For what no bucket can decide: the effect of the key's policy, or a Deny if the session's policy does not allow the action. */
+/* For what no bucket can decide: the effect of the key's policy, or a Deny if a child's policy does not allow the action. */
 static enum policy_effect effect_without_bucket(const struct s3_request *r, const char *action)
 {
     const struct s3_access access = {.action = action, .key = ""};
     struct action_list actions = actions_of(&access);
 
-    return r->signer != NULL && session_allows(r, &access, &actions) ? effect_of_key(r, &access, &actions) : POLICY_DENY;
+    return r->signer != NULL && child_allows(r, &access, &actions) ? effect_of_key(r, &access, &actions) : POLICY_DENY;
 }
 
 bool s3_sees_all_buckets(const struct s3_request *r)
@@ -201,7 +221,7 @@ bool s3_may_assume_roles(const struct s3_request *r)
 /* Otherwise a key could escape its policy, and a session its expiry, by creating another key. */
 bool s3_signer_is_operator(const struct s3_request *r)
 {
-    return r->signer != NULL && r->signer->admin && !has_key_policy(r) && r->session == NULL;
+    return r->signer != NULL && r->signer->admin && !has_key_policy(r) && r->session == NULL && r->account == NULL;
 }
 
 bool s3_signer_has_right(const struct s3_request *r, S3__Right right)
@@ -222,6 +242,18 @@ static bool require(struct s3_request *r, const struct s3_access *access)
     return (r->bucket != NULL && s3_allows(r, access)) || s3_fail(r, S3_ACCESS_DENIED);
 }
 
+/* For the creation of a bucket, and its settings.  In MinIO's dialect, the key's policy must allow each. */
+static bool forbids_creation(const struct s3_request *r, enum policy_effect effect)
+{
+    return effect == POLICY_DENY || (effect == POLICY_SILENT && !r->signer->admin && !r->signer->may_create && s3_follows_minio(r));
+}
+
+/* MinIO shows the buckets that a key can use even if it is denied the list of all. */
+static bool may_list_buckets(const struct s3_request *r)
+{
+    return effect_without_bucket(r, r->operation->action) != POLICY_DENY || (r->session == NULL && s3_follows_minio(r));
+}
+
 /* If the bucket exists, CreateBucket changes nothing, and only says whether the signer may write to it. */
 static bool authorize_creation(struct s3_request *r)
 {
@@ -229,7 +261,7 @@ static bool authorize_creation(struct s3_request *r)
     struct action_list actions = actions_of(&writing);
     enum policy_effect effect = effect_without_bucket(r, "s3:CreateBucket");
 
-    if (effect == POLICY_DENY)
+    if (forbids_creation(r, effect))
         return s3_fail(r, S3_ACCESS_DENIED);
     if (r->bucket != NULL)
         return parent_allows(r, &writing, &actions) || s3_fail(r, S3_BUCKET_ALREADY_EXISTS);
@@ -257,7 +289,7 @@ bool s3_preauthorize(struct s3_request *r)
     if ((op->flags & S3_FOR_ADMINS) != 0)
         return s3_signer_is_operator(r) || s3_fail(r, S3_ACCESS_DENIED);
     if (op->target == S3_ON_SERVICE)
-        return effect_without_bucket(r, op->action) != POLICY_DENY || s3_fail(r, S3_ACCESS_DENIED);
+        return may_list_buckets(r) || s3_fail(r, S3_ACCESS_DENIED);
     if (strcmp(op->action, "s3:CreateBucket") == 0)
         return authorize_creation(r);
     if (op->target == S3_ON_BUCKET && strcmp(op->action, "s3:DeleteObject") == 0)
@@ -307,22 +339,26 @@ bool s3_authorize_new_bucket(struct s3_request *r, const S3__Bucket *settings)
     };
 
     for (size_t i = 0; i < ARRAY_LEN(actions); i++)
-        if (actions[i] != NULL && effect_without_bucket(r, actions[i]) == POLICY_DENY)
+        if (actions[i] != NULL && forbids_creation(r, effect_without_bucket(r, actions[i])))
             return s3_failf(r, S3_ACCESS_DENIED, "The settings of the new bucket need the action %s.", actions[i]);
     return true;
 }
 
+static uint64_t keys_of(const struct policy *policy)
+{
+    return policy != NULL ? policy_keys(policy) : 0;
+}
+
 bool s3_needs_existing_tags(const struct s3_request *r)
 {
-    const struct policy *const policies[] = {
-        r->bucket->policy[0] != '\0' ? s3_auth_policy(r->gateway->auth, r->bucket) : NULL,
-        has_key_policy(r) ? s3_auth_key_policy(r->gateway->auth, r->signer) : NULL,
-        r->session != NULL ? r->session->policy : NULL,
-    };
     const struct action *action = action_named(r->operation->action);
-    uint64_t keys = 0;
+    uint64_t keys = r->session != NULL ? keys_of(r->session->policy) : 0;
 
-    for (size_t i = 0; i < ARRAY_LEN(policies); i++)
-        keys |= policies[i] != NULL ? policy_keys(policies[i]) : 0;
+    if (r->bucket->policy[0] != '\0')
+        keys |= keys_of(s3_auth_policy(r->gateway->auth, r->bucket));
+    if (has_key_policy(r))
+        keys |= keys_of(s3_auth_key_policy(r->gateway->auth, r->signer));
+    if (has_account_policy(r))
+        keys |= keys_of(s3_auth_key_policy(r->gateway->auth, r->account));
     return action != NULL && (keys & action->keys & KEY(EXISTING_TAG)) != 0;
 }

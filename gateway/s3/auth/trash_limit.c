@@ -16,7 +16,7 @@ struct past {
 
 static bool is_unlimited(const struct s3_request *r)
 {
-    return r->signer != NULL && r->signer->admin;
+    return r->signer != NULL && r->signer->admin && r->account == NULL;
 }
 
 void trash_limit_init(struct trash_limit *l, const struct s3_request *r)
@@ -80,6 +80,8 @@ static uint64_t last_date_ms(const struct trash_limit *l, const struct s3_reques
     recall(l, r, &past);
     if (past.key.policy[0] != '\0')
         last_ms = last_turn_of(s3_auth_key_policy(r->gateway->auth, &past.key), l->at_ms);
+    if (r->account != NULL && r->account->policy[0] != '\0')
+        last_ms = max_u64(last_ms, last_turn_of(s3_auth_key_policy(r->gateway->auth, r->account), l->at_ms));
     if (past.bucket.policy[0] != '\0')
         last_ms = max_u64(last_ms, last_turn_of(s3_auth_policy(r->gateway->auth, &past.bucket), l->at_ms));
     return last_ms;
@@ -126,11 +128,21 @@ bool trash_limit_step(struct trash_limit *l, struct s3_request *r, trash_limit_t
     return true;
 }
 
+/* The search does not undo the changes of a service account's own policy, so the last one is a limit. */
+static uint64_t account_stamp(const S3__AccessKey *account)
+{
+    size_t count = account->n_earlier_policies;
+
+    return max_u64(account->stamp, count != 0 ? account->earlier_policies[count - 1]->until_ms : 0);
+}
+
 bool trash_limit_admits(const struct trash_limit *l, const struct s3_request *r, const S3__TrashItem *item)
 {
     if (is_unlimited(r))
         return true;
     uint64_t stamp = max_u64(max_u64(l->right_stamp, key_policy_stamp(l, r)), r->signer != NULL ? r->signer->stamp : 0);
+    if (r->account != NULL)
+        stamp = max_u64(stamp, account_stamp(r->account));
     bool follows_stamp = item->rights_stamp != 0 ? item->rights_stamp >= stamp : item->time_ms > stamp;
 
     return follows_stamp && item->number > last_bucket_policy(l, r)->until_number && item->time_ms >= l->since_ms;

@@ -15,7 +15,8 @@
 #define S3_REVISION_COLLECTIONS 3u
 /* From this one on, it serves the files to which a bucket is bound. */
 #define S3_REVISION_FILES 4u
-/* From this one on, it shows a key only the trash of its own time, and enforces -trashRequests. */
+/* From this one on, it shows a key only the trash of its own time, and enforces -trashRequests.  It also knows disabled and
+ * expiring keys, service accounts, and MinIO's dialect of policies. */
 #define S3_REVISION_TRASH 5u
 /* The call check_gateways may fail for this long in a cluster that is upgraded: see partitions_all_have_revision(). */
 #define S3_UPGRADE_CHECKS        11u
@@ -23,6 +24,7 @@
 #define S3_NOT_UPGRADED          "A gateway of an earlier release would not enforce this setting. Upgrade all gateways."
 #define S3_IGNORES_COLLECTIONS   "an S3 gateway of an earlier release would ignore the collection: upgrade all gateways"
 #define S3_IGNORES_TRASH_SETTING "an S3 gateway of an earlier release would still serve the trash: upgrade all gateways"
+#define S3_REJECTS_IMPORTED_KEYS "an S3 gateway of an earlier release would reject such keys: upgrade all gateways"
 #define S3_TRASH_REQUESTS_DENIED "The requests for the trash are turned off in this bucket. An operator can run `dfs undo`."
 #define S3_FILES_EXCEED_QUOTA    "The quota of the file system or subvolume that this bucket serves would be exceeded."
 

@@ -416,7 +416,7 @@ void s3_catalog_refresh_limits(const struct s3_request *r)
     if (r->bucket != NULL)
         refresh(r->gateway->catalog, BUCKET, r->bucket_name);
     if (r->signer != NULL)
-        refresh(r->gateway->catalog, KEY, r->signer->id);
+        refresh(r->gateway->catalog, KEY, (r->account != NULL ? r->account : r->signer)->id);
 }
 
 /* ---- changes ---- */

@@ -24,18 +24,35 @@ void s3_credentials_generate(struct s3_credentials *out)
     fill(out->secret, S3_SECRET_CHARS, UPPER_AND_DIGITS LOWER);
 }
 
-struct bytes s3_key_secret(const S3__AccessKey *key)
+bool s3_key_has_terms(const S3__AccessKey *key)
 {
-    struct bytes secret = bytes_str(key->secret);
+    return key->is_disabled || key->expires_s != 0 || key->parent_name[0] != '\0' || key->user_name[0] != '\0';
+}
 
-    if (key->policy[0] != '\0' && secret.n > S3_GUARD_BYTES && secret.p[secret.n - S3_GUARD_BYTES] == '\n')
+static struct bytes without_guard(struct bytes secret, char first)
+{
+    if (secret.n > S3_GUARD_BYTES && secret.p[secret.n - S3_GUARD_BYTES] == first)
         secret.n -= S3_GUARD_BYTES;
     return secret;
 }
 
+struct bytes s3_key_secret(const S3__AccessKey *key)
+{
+    struct bytes secret = bytes_str(key->secret);
+
+    if (key->policy[0] != '\0')
+        secret = without_guard(secret, '\n');
+    return s3_key_has_terms(key) ? without_guard(secret, '\r') : secret;
+}
+
+bool s3_key_has_expired(const S3__AccessKey *key, uint64_t unix_s)
+{
+    return key->expires_s != 0 && unix_s >= key->expires_s;
+}
+
 bool s3_key_has_rights(const S3__AccessKey *key)
 {
-    return key->admin || key->n_permits != 0 || key->policy[0] != '\0';
+    return key->admin || key->n_permits != 0 || key->policy[0] != '\0' || key->parent != NULL;
 }
 
 const char *const s3_right_names[] = {"none", "read", "write", "own", NULL};
@@ -53,9 +70,14 @@ bool s3_is_same_key(const S3__AccessKey *a, const S3__AccessKey *b)
 
 bool s3_is_key_name(const char *name)
 {
-    size_t n = strspn(name, UPPER_AND_DIGITS LOWER "._-");
+    size_t n = strspn(name, UPPER_AND_DIGITS LOWER "._-@+");
 
-    return n > 0 && n <= KEY_NAME_MAX && name[n] == '\0' && strchr("._-", name[0]) == NULL;
+    return n <= KEY_NAME_MAX && name[n] == '\0' && ascii_is_alnum(name[0]);
+}
+
+bool s3_is_plain_name(const char *name)
+{
+    return s3_is_key_name(name) && strpbrk(name, "@+") == NULL;
 }
 
 /* Spaces and commas separate the fields of the Authorization header. */

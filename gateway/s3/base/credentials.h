@@ -10,9 +10,12 @@
 #define S3_SECRET_CHARS 40u
 
 #define S3_ADMIN_NAME "admin" /* of the key that a gateway stores at its start */
-#define S3_KEY_NAME_RULE "1 to 64 letters, digits, '.', '_' and '-', of which the first is a letter or digit"
+#define S3_KEY_NAME_RULE "1 to 64 letters, digits, '.', '_', '-', '@' and '+', of which the first is a letter or digit"
+/* For the names of roles, targets and rules. */
+#define S3_PLAIN_NAME_RULE "1 to 64 letters, digits, '.', '_' and '-', of which the first is a letter or digit"
 #define S3_KEY_ID_RULE "1 to 128 bytes of UTF-8, without spaces, commas or control characters"
 #define S3_SECRET_FILE_MAX 1024u
+#define S3_KEY_EXPIRY_MAX_S UINT64_C(253402300799) /* the end of the year 9999 */
 
 /* Only letters and digits, so that neither needs quoting in a shell or a URL. */
 struct s3_credentials {
@@ -25,9 +28,14 @@ void s3_credentials_generate(struct s3_credentials *out);
 /* Release 0.2.0 ignores the policy of a key.  The stored secret of a key with a policy therefore ends with a *guard*: a line break
  * and S3_SECRET_CHARS random characters.  That release takes them for a part of the secret, and so rejects every signature. */
 #define S3_GUARD_BYTES (1u + S3_SECRET_CHARS)
-/* The secret without its guard, as a view into the key. */
+/* Release 0.7.0 removes that guard, and ignores the *terms* of a key: that it is disabled, expires, has a parent or has a user
+ * name.  A key with terms therefore has another guard before that one, which begins with a carriage return. */
+bool s3_key_has_terms(const S3__AccessKey *key);
+/* The secret without its guards, as a view into the key. */
 struct bytes s3_key_secret(const S3__AccessKey *key);
-/* Whether the key is an admin's, or has a right or a policy. */
+/* Whether the key's expiry has passed at that Unix time. */
+bool s3_key_has_expired(const S3__AccessKey *key, uint64_t unix_s);
+/* Whether the key is an admin's, or has a right, a policy or a parent. */
 bool s3_key_has_rights(const S3__AccessKey *key);
 
 /* "none", "read", "write" and "own", in the order of S3__Right, and NULL. */
@@ -38,8 +46,9 @@ const char *s3_right_name(S3__Right right);
 /* Whether storing one key in place of the other would change nothing. */
 bool s3_is_same_key(const S3__AccessKey *a, const S3__AccessKey *b);
 
-/* Whether the two rules above hold. */
+/* Whether the three rules above hold. */
 bool s3_is_key_name(const char *name);
+bool s3_is_plain_name(const char *name);
 bool s3_is_key_id(const char *id);
 /* NULL if the secret is valid.  Otherwise static text that continues a sentence about the secret, such as "is empty". */
 const char *s3_secret_fault(struct bytes secret);

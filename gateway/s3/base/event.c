@@ -71,8 +71,8 @@ const char *s3_target_fault(const S3__Target *target)
 {
     const char *pattern = target->buckets;
 
-    if (!s3_is_key_name(target->name))
-        return "the name of a target has " S3_KEY_NAME_RULE;
+    if (!s3_is_plain_name(target->name))
+        return "the name of a target has " S3_PLAIN_NAME_RULE;
     if (foreign_url_error(target->url) != NULL)
         return "the URL is not valid";
     if (!is_printable(target->token, S3_TARGET_TOKEN_MAX))

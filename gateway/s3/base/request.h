@@ -86,7 +86,8 @@ struct s3_request {
     bool is_host_style;
     struct sender sender;
 
-    const S3__AccessKey *signer;      /* NULL: the request is anonymous.  Of a session, it is the parent */
+    const S3__AccessKey *signer;      /* NULL: the request is anonymous.  Of a session or a service account, it is the parent */
+    const S3__AccessKey *account;     /* the service account that has signed, or NULL */
     const struct s3_session *session; /* gateway/s3/auth/session.h; NULL unless the credentials are temporary */
     const S3__Bucket *bucket;    /* may be a second old; the holder judges versioning, locks and quotas itself */
     uint64_t policy_time_s;      /* the Unix time for the conditions of policies; 0: the present */

@@ -66,10 +66,9 @@ static int create_entry(struct s3_txn *t, const S3__AddEntry *add, const S3__Acc
     entry->partition = (uint32_t)(catalog->buckets_created++ % add->partitions);
     entry->owner = creator != NULL ? creator->name : (char *)"admin";
     entry->created_s = t->now_s;
-    if (creator != NULL) {
-        entry->creator = creator->number;
+    entry->creator = creator != NULL ? creator->number : 0;
+    if (creator != NULL && !add->gives_no_right)
         permit_set(t, creator->number, entry->id, S3__RIGHT__OWN, 0); /* it precedes all deletions in the bucket */
-    }
     rc = link_entry(t, catalog, entry);
     return rc == 0 ? respond(t, entry) : rc;
 }

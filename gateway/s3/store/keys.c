@@ -146,15 +146,34 @@ static int find_named(struct s3_txn *t, const char *name, S3__AccessKey **out)
     return *out != NULL && bytes_eq(bytes_str((*out)->id), id) && strcmp((*out)->name, name) == 0 ? 0 : DFS_ECORRUPT;
 }
 
+static int load_rights(struct s3_txn *t, S3__AccessKey *key)
+{
+    int rc = access_key_load_permits(t, key);
+
+    if (rc == 0)
+        rc = load_stamps(t, key);
+    return rc == 0 ? rights_stamp_last(t, &key->last_stamp) : rc;
+}
+
+static int load_parent(struct s3_txn *t, S3__AccessKey *account)
+{
+    S3__AccessKey *parent = NULL;
+    int rc = find_named(t, account->parent_name, &parent);
+
+    if (rc != 0 || parent->number != account->parent_number)
+        return rc < 0 ? rc : 0;
+    parent->secret = (char *)protobuf_c_empty_string;
+    account->parent = parent;
+    return load_rights(t, parent);
+}
+
 int s3_serve_get_key(struct s3_txn *t, const S3__Call *call)
 {
     int rc = access_key_find(t, call->get_key->id, &t->result.access_key);
 
     if (rc == 0)
-        rc = access_key_load_permits(t, t->result.access_key);
-    if (rc == 0)
-        rc = load_stamps(t, t->result.access_key);
-    return rc == 0 ? rights_stamp_last(t, &t->result.access_key->last_stamp) : rc;
+        rc = load_rights(t, t->result.access_key);
+    return rc == 0 && t->result.access_key->parent_name[0] != '\0' ? load_parent(t, t->result.access_key) : rc;
 }
 
 int s3_serve_has_key(struct s3_txn *t, const S3__Call *call)
@@ -170,18 +189,25 @@ int s3_serve_get_named_key(struct s3_txn *t, const S3__Call *call)
     return find_named(t, call->get_named_key->name, &t->result.access_key);
 }
 
-/* Writes the key's own row with this secret, which gets a guard if the key has a policy. */
-static int save_key(struct s3_txn *t, S3__AccessKey *key, struct bytes secret)
+/* `secret` may be NULL, and so may the result. */
+static char *add_guard(struct s3_txn *t, const char *secret, char first)
 {
     struct s3_credentials guard;
+
+    s3_credentials_generate(&guard);
+    return secret != NULL ? arena_printf(&t->arena, "%s%c%s", secret, first, guard.secret) : NULL;
+}
+
+/* Writes the key's own row with this secret, which gets the guards of base/credentials.h. */
+static int save_key(struct s3_txn *t, S3__AccessKey *key, struct bytes secret)
+{
     struct row_key k;
 
-    if (key->policy[0] != '\0') {
-        s3_credentials_generate(&guard);
-        key->secret = arena_printf(&t->arena, "%.*s\n%s", (int)secret.n, secret.p, guard.secret);
-    } else {
-        key->secret = arena_text(&t->arena, secret);
-    }
+    key->secret = arena_text(&t->arena, secret);
+    if (s3_key_has_terms(key))
+        key->secret = add_guard(t, key->secret, '\r');
+    if (key->policy[0] != '\0')
+        key->secret = add_guard(t, key->secret, '\n');
     return key->secret != NULL ? s3_txn_put(t, row_of_text(&k, ROW_ACCESS_KEY, bytes_str(key->id)), &key->base) : DFS_ENOMEM;
 }
 
@@ -203,7 +229,8 @@ static int count_new_key(struct s3_txn *t, S3__AccessKey **out)
 }
 
 /* A principal in a policy matches names and ids alike, so a new name must be no other key's id, and the reverse.  `stored` is the
- * key of that name, or NULL.  The admin key is exempt, because a gateway cannot start without it. */
+ * key of that name, or NULL.  The admin key is exempt, because a gateway cannot start without it, and so is the id of a key with a
+ * user name, which no principal matches. */
 static int check_ambiguity(struct s3_txn *t, const S3__AccessKey *wanted, const S3__AccessKey *stored)
 {
     S3__AccessKey *other = NULL;
@@ -213,7 +240,7 @@ static int check_ambiguity(struct s3_txn *t, const S3__AccessKey *wanted, const 
         return 0;
     if (stored == NULL && (rc = access_key_find(t, wanted->name, &other)) == 0)
         return s3_txn_reject(t, S3_INVALID_REQUEST, "This name is the id of another access key.");
-    bool is_new_id = stored == NULL || strcmp(stored->id, wanted->id) != 0;
+    bool is_new_id = (stored == NULL || strcmp(stored->id, wanted->id) != 0) && wanted->user_name[0] == '\0';
     if (rc > 0 && is_new_id && strcmp(wanted->id, wanted->name) != 0 && (rc = find_named(t, wanted->id, &other)) == 0)
         return s3_txn_reject(t, S3_INVALID_REQUEST, "This id is the name of another access key.");
     return rc < 0 ? rc : 0;
@@ -226,14 +253,54 @@ static int begin_history(struct s3_txn *t, S3__AccessKey *key)
     return rights_stamp_next(t, &key->stamp);
 }
 
-/* A key that is replaced keeps its rights, and its policy unless `wanted` has one.  A role is never replaced. */
-static int put_key(struct s3_txn *t, const S3__AccessKey *wanted, bool replaces)
+static bool can_sign(const struct s3_txn *t, const S3__AccessKey *key)
 {
+    return !key->is_disabled && !s3_key_has_expired(key, t->now_s);
+}
+
+/* A key that can sign again has had no right in the meantime, and so gets nothing from the trash of that time. */
+static int set_validity(struct s3_txn *t, S3__AccessKey *key, bool is_disabled, uint64_t expires_s)
+{
+    bool could_sign = can_sign(t, key);
+
+    if (expires_s > S3_KEY_EXPIRY_MAX_S)
+        return S3_INVALID_ARGUMENT;
+    if (key->trust != NULL || strcmp(key->name, S3_ADMIN_NAME) == 0)
+        return s3_txn_reject(t, S3_INVALID_REQUEST, "Neither a role nor the key 'admin' can be disabled or expire.");
+    key->is_disabled = is_disabled;
+    key->expires_s = expires_s;
+    return !could_sign && can_sign(t, key) ? begin_history(t, key) : 0;
+}
+
+static int set_terms(struct s3_txn *t, S3__AccessKey *key, const S3__AccessKey *wanted)
+{
+    S3__AccessKey *parent = NULL;
+    int rc = wanted->parent_name[0] != '\0' ? find_named(t, wanted->parent_name, &parent) : 0;
+
+    if (rc != 0)
+        return rc > 0 ? s3_txn_reject(t, S3_INVALID_REQUEST, "The parent of the service account does not exist.") : rc;
+    if (parent != NULL && (parent->trust != NULL || parent->parent_name[0] != '\0' || parent->number == key->number))
+        return s3_txn_reject(t, S3_INVALID_REQUEST, "The parent of a service account cannot be a role or a service account.");
+    if (strlen(wanted->user_name) > S3_CREDENTIAL_MAX)
+        return S3_INVALID_ARGUMENT;
+    uint64_t parent_number = parent != NULL ? parent->number : 0;
+    bool acts_as_other = parent_number != key->parent_number || strcmp(wanted->user_name, key->user_name) != 0;
+    key->parent_name = wanted->parent_name;
+    key->parent_number = parent_number;
+    key->user_name = wanted->user_name;
+    rc = acts_as_other ? begin_history(t, key) : 0;
+    return rc == 0 ? set_validity(t, key, wanted->is_disabled, wanted->expires_s) : rc;
+}
+
+/* A key that is replaced keeps its rights, and its policy unless `wanted` has one.  A role is never replaced. */
+static int put_key(struct s3_txn *t, const S3__PutKey *put)
+{
+    const S3__AccessKey *wanted = put->key;
     S3__AccessKey *key = NULL, *same_id = NULL;
     struct row_key k;
 
     if (!is_text(wanted->id, S3_CREDENTIAL_MAX) || !is_text(wanted->name, S3_KEY_NAME_MAX) ||
-        !is_text(wanted->secret, S3_CREDENTIAL_MAX) || wanted->n_permits != 0)
+        !is_text(wanted->secret, S3_CREDENTIAL_MAX) || wanted->n_permits != 0 || (s3_key_has_terms(wanted) && !put->sets_terms))
         return S3_INVALID_ARGUMENT;
     int rc = access_key_find(t, wanted->id, &same_id);
     if (rc >= 0)
@@ -242,7 +309,7 @@ static int put_key(struct s3_txn *t, const S3__AccessKey *wanted, bool replaces)
         return rc;
     if (key != NULL && key->trust != NULL)
         return s3_txn_reject(t, S3_ENTITY_ALREADY_EXISTS, "A role has this name.");
-    if (key != NULL && !replaces)
+    if (key != NULL && !put->replaces)
         return S3_ENTITY_ALREADY_EXISTS;
     if (same_id != NULL && strcmp(same_id->name, wanted->name) != 0)
         return s3_txn_reject(t, S3_ENTITY_ALREADY_EXISTS, "Another access key has this id.");
@@ -264,6 +331,8 @@ static int put_key(struct s3_txn *t, const S3__AccessKey *wanted, bool replaces)
     key->admin = wanted->admin;
     key->may_create = wanted->may_create;
     key->trust = wanted->trust;
+    if (put->sets_terms && (rc = set_terms(t, key, wanted)) != 0)
+        return rc;
     t->result.access_key = key;
     map_put(t->map, row_of_text(&k, ROW_KEY_NAME, bytes_str(key->name)), bytes_str(key->id));
     map_put(t->map, row_of_number(&k, ROW_KEY_NUMBER, key->number), bytes_str(key->id));
@@ -289,7 +358,7 @@ int s3_serve_put_key(struct s3_txn *t, const S3__Call *call)
     if (wanted == NULL || wanted->trust != NULL)
         return S3_INVALID_ARGUMENT;
     int rc = wanted->has_policy ? check_policy(t, call, wanted->policy) : 0;
-    return rc == 0 ? put_key(t, wanted, call->put_key->replaces) : rc;
+    return rc == 0 ? put_key(t, call->put_key) : rc;
 }
 
 static int resolve_trust(struct s3_txn *t, S3__Trust *trust)
@@ -325,7 +394,7 @@ int s3_serve_put_role(struct s3_txn *t, const S3__Call *call)
     if (rc != 0 || (rc = resolve_trust(t, wanted->trust)) != 0)
         return rc;
     if (!call->put_role->replaces)
-        return put_key(t, wanted, false);
+        return put_key(t, call->put_role);
     if ((rc = find_named(t, wanted->name, &role)) != 0)
         return rc;
     if (role->trust == NULL)
@@ -354,11 +423,44 @@ int s3_serve_set_key_policy(struct s3_txn *t, const S3__Call *call)
     return rc == 0 ? save_key(t, key, secret) : rc;
 }
 
+static int save_and_respond(struct s3_txn *t, S3__AccessKey *key, struct bytes secret)
+{
+    int rc = save_key(t, key, secret);
+
+    key->secret = (char *)protobuf_c_empty_string;
+    t->result.access_key = key;
+    return rc;
+}
+
+int s3_serve_set_key_validity(struct s3_txn *t, const S3__Call *call)
+{
+    const S3__SetKeyValidity *set = call->set_key_validity;
+    S3__AccessKey *key = NULL;
+    int rc = find_named(t, set->key_name, &key);
+
+    if (rc != 0)
+        return rc;
+    struct bytes secret = s3_key_secret(key);
+    rc = set_validity(t, key, set->sets_disabled ? set->is_disabled : key->is_disabled,
+                      set->sets_expiry ? set->expires_s : key->expires_s);
+    return rc == 0 ? save_and_respond(t, key, secret) : rc;
+}
+
+/* Finds a key that is to get a right or a limit.  Those of a service account would have no effect. */
+static int find_grantee(struct s3_txn *t, const char *name, S3__AccessKey **out)
+{
+    int rc = find_named(t, name, out);
+
+    if (rc == 0 && (*out)->parent_name[0] != '\0')
+        return s3_txn_reject(t, S3_INVALID_REQUEST, "A service account has the rights and the limit of its parent.");
+    return rc;
+}
+
 int s3_serve_set_key_limit(struct s3_txn *t, const S3__Call *call)
 {
     const S3__SetLimit *set = call->set_key_limit;
     S3__AccessKey *key = NULL;
-    int rc = find_named(t, set->key_name, &key);
+    int rc = find_grantee(t, set->key_name, &key);
 
     if (rc != 0)
         return rc;
@@ -366,10 +468,7 @@ int s3_serve_set_key_limit(struct s3_txn *t, const S3__Call *call)
         key->rate_bytes = set->rate_bytes;
     if (set->sets_iops)
         key->iops = set->iops;
-    rc = save_key(t, key, s3_key_secret(key));
-    key->secret = (char *)protobuf_c_empty_string;
-    t->result.access_key = key;
-    return rc;
+    return save_and_respond(t, key, s3_key_secret(key));
 }
 
 int s3_serve_remove_key(struct s3_txn *t, const S3__Call *call)
@@ -480,7 +579,7 @@ int s3_serve_set_permit(struct s3_txn *t, const S3__Call *call)
 
     if (permit == NULL)
         return S3_INVALID_ARGUMENT;
-    int rc = find_named(t, call->set_permit->key_name, &key);
+    int rc = (permit->right != S3__RIGHT__NO_RIGHT ? find_grantee : find_named)(t, call->set_permit->key_name, &key);
     if (rc == 0)
         rc = map_get(t->map, row_of_number(&k, ROW_ENTRY_ID, permit->bucket), &name);
     if (rc == 0 && permit->right != S3__RIGHT__NO_RIGHT)

@@ -33,6 +33,7 @@ int s3_serve_put_key(struct s3_txn *t, const S3__Call *call);
 int s3_serve_get_named_key(struct s3_txn *t, const S3__Call *call);
 int s3_serve_put_role(struct s3_txn *t, const S3__Call *call);
 int s3_serve_set_key_policy(struct s3_txn *t, const S3__Call *call);
+int s3_serve_set_key_validity(struct s3_txn *t, const S3__Call *call);
 int s3_serve_set_key_limit(struct s3_txn *t, const S3__Call *call);
 int s3_serve_remove_key(struct s3_txn *t, const S3__Call *call);
 int s3_serve_list_keys(struct s3_txn *t, const S3__Call *call);

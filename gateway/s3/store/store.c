@@ -52,6 +52,7 @@ static const struct call_type call_types[] = {
     [S3__CALL__OP_GET_NAMED_KEY] = {s3_serve_get_named_key, FIRST_PARTITION, false},
     [S3__CALL__OP_PUT_ROLE] = {s3_serve_put_role, FIRST_PARTITION, false},
     [S3__CALL__OP_SET_KEY_POLICY] = {s3_serve_set_key_policy, FIRST_PARTITION, false},
+    [S3__CALL__OP_SET_KEY_VALIDITY] = {s3_serve_set_key_validity, FIRST_PARTITION, false},
     [S3__CALL__OP_SET_KEY_LIMIT] = {s3_serve_set_key_limit, FIRST_PARTITION, false},
     [S3__CALL__OP_REMOVE_KEY] = {s3_serve_remove_key, FIRST_PARTITION, false},
     [S3__CALL__OP_LIST_KEYS] = {s3_serve_list_keys, FIRST_PARTITION, false},

@@ -31,9 +31,9 @@ function edit(selector, title, save)
 // An empty name, or one with other characters, could not be sent as a header.
 function checkKeyName(name)
 {
-    if (!/^[A-Za-z0-9][\w.-]{0,63}$/.test(name))
+    if (!/^[A-Za-z0-9][\w.@+-]{0,63}$/.test(name))
         throw new Error(
-            "A key's name has 1 to 64 letters, digits, dots, hyphens and underscores, and begins with a letter or digit.");
+            "A key's name has 1 to 64 letters, digits and characters of . _ - @ +, and begins with a letter or digit.");
 }
 
 function createKey(field)
@@ -80,7 +80,7 @@ function keyRow(node, buckets)
     const name = textOf(node, 'Name'), has = flag => textOf(node, flag) === 'true', line = (...x) => element('div', {}, ...x);
     const permits = Array.from(node.querySelectorAll('Permit'), x => [buckets.get(textOf(x, 'BucketId')), textOf(x, 'Right')]);
     const rights = new Map(permits.filter(([ bucket ]) => bucket));
-    const trust = textOf(node, 'Trust'), issuer = textOf(node, 'Issuer');
+    const trust = textOf(node, 'Trust'), issuer = textOf(node, 'Issuer'), parent = textOf(node, 'Parent');
     const identity = trust    ? [ 'Role for the key ', nameElement(trust) ]
                      : issuer ? [ 'Role for ', nameElement(textOf(node, 'Subject')), ' of ', nameElement(issuer) ]
                               : [ nameElement(textOf(node, 'Id')) ];
@@ -90,9 +90,15 @@ function keyRow(node, buckets)
     ];
     if (has('HasPolicy'))
         lines.push(line('has a policy'));
+    if (parent)
+        lines.push(line('service account of ', nameElement(parent)));
+    if (has('IsDisabled'))
+        lines.push(line('disabled'));
+    if (textOf(node, 'Expires'))
+        lines.push(line(`valid until ${new Date(textOf(node, 'Expires')).toLocaleString()}`));
     const actions = [
-        ...has('Admin') || buckets.size === 0 ? [] : [ button('Rights', `of ${name}`,
-                                                              () => editRights(name, rights, [...buckets.values() ])) ],
+        ...has('Admin') || parent || buckets.size === 0 ? [] : [ button('Rights', `of ${name}`,
+                                                                        () => editRights(name, rights, [...buckets.values() ])) ],
         ...name === signer ? [] : [ button('Remove', name, () => removeKey(name)) ],
     ];
     return [ [ nameElement(name) ], identity, lines.length > 0 ? lines : [ 'none' ], actions ];
