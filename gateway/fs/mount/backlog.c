@@ -306,8 +306,39 @@ static void log_conflict(const struct buffered_change *c, const Fs__Conflict *co
         log_error("%s conflicts with a change by another host, and is kept as '%.*s'", subject, length, name);
     else if (conflict->outcome == FS__CONFLICT__OUTCOME__TRASHED)
         log_error("%s conflicts with a change by another host, and is kept in the trash as '%.*s'", subject, length, name);
+    else if (conflict->inode != 0)
+        log_error("%s conflicts with a change by another host, so its mode or owner is not set as asked", subject);
     else
         log_error("%s conflicts with a change by another host, and is skipped", subject);
+}
+
+/* The file whose bytes the conflict has kept from where their writer expects them, or 0. */
+static uint64_t displaced_file(const struct buffered_change *c, const Fs__Conflict *conflict)
+{
+    struct arena arena = {0};
+    const Fs__Call *call = unpack(&arena, c);
+    bool is_in_place = conflict->outcome == FS__CONFLICT__OUTCOME__SKIPPED && conflict->inode != 0;
+    uint64_t id = 0;
+
+    if (call != NULL && call->op_case == FS__CALL__OP_CREATE)
+        id = call->create->id;
+    else if (call != NULL && call->op_case == FS__CALL__OP_COMMIT && call->commit->n_extents != 0 && !is_in_place)
+        id = call->commit->inode;
+    arena_release(&arena);
+    return id;
+}
+
+/* Most programs never call fsync(), so their further writes and their close() fail. */
+static void fail_writers(struct mount *m, uint64_t id)
+{
+    const struct vnode *v = vnode_find(m, id);
+    struct mount_handle *h;
+
+    if (v == NULL || v->file == NULL)
+        return;
+    LIST_FOREACH (h, &v->file->handles, link)
+        if (h->is_writable && h->error == 0)
+            h->error = EIO;
 }
 
 static void report_conflicts(struct mount *m, const Fs__Result *result)
@@ -320,6 +351,7 @@ static void report_conflicts(struct mount *m, const Fs__Result *result)
                 continue;
             log_conflict(c, result->conflicts[i]);
             report_to_inodes(m, c, EIO);
+            fail_writers(m, displaced_file(c, result->conflicts[i]));
         }
         c = STAILQ_NEXT(c, link);
     }

@@ -267,6 +267,8 @@ static bool may_open_under_lease(struct opening *o, const struct vnode *v)
         return false;
     if (writes(o->flags) && (!has_present_destination(m, v) || !prediction_covers_file(&o->op, v)))
         return false;
+    if (writes(o->flags) && m->period.reports_opens && v->version != 0)
+        return false;
     return !v->has_access_acl || vnode_acl(m, v).n != 0;
 }
 
@@ -346,15 +348,15 @@ static void open_taken_file(struct opening *o, struct vnode *v)
     int error = add_taken_handle(o, v);
     Fs__Attributes attributes = commits_encode_attributes(&(struct mount_attributes){.mask = FS_SET_MTIME, .mtime = o->op.time});
     Fs__Resize *truncation = FS_MESSAGE(Resize, resize, .inode = v->id, .attributes = &attributes);
-    Fs__GetInode *get = FS_MESSAGE(GetInode, get_inode, .inode = v->id);
+    Fs__Call *opening = FS_CALL(GET_INODE, get_inode, FS_MESSAGE(GetInode, get_inode, .inode = v->id));
 
     if (error != 0) {
         operation_end(&o->op, error);
         return;
     }
     v->name_hash = o->name_hash;
-    operation_prepare(&o->op, (o->flags & O_TRUNC) != 0 ? FS_CALL(RESIZE, resize, truncation) : FS_CALL(GET_INODE, get_inode, get),
-                      on_taken_file_ready);
+    opening->opens = needed_rights(o->flags);
+    operation_prepare(&o->op, (o->flags & O_TRUNC) != 0 ? FS_CALL(RESIZE, resize, truncation) : opening, on_taken_file_ready);
     commits_await(&o->op, send_for_taken_file);
 }
 

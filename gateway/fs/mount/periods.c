@@ -53,6 +53,7 @@ void period_advance(struct mount *m)
     p->number++;
     p->state = PERIOD_CLOSED;
     p->range_count = 0;
+    p->reports_opens = false;
 }
 
 /* ---- ids ---- */
@@ -146,6 +147,7 @@ static void take_buffering(const struct operation *op, const Fs__Result *result)
         return;
     p->max_changes = (uint32_t)min_u64(buffering->max_changes, FS_BACKLOG_CHANGES_MAX);
     p->max_bytes = (uint32_t)min_u64(buffering->max_bytes, FS_BACKLOG_BYTES_MAX);
+    p->reports_opens |= buffering->reports_opens;
     take_ids(p, buffering);
     take_directories(op, result);
 }

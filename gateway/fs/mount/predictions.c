@@ -155,6 +155,8 @@ static bool check_create(struct prediction *p, Fs__Create *create)
         return false;
     if (destination_of_subvolume(m, p->directory->subvolume) == NULL)
         return false;
+    if ((p->directory->mode & S_ISGID) != 0) /* the directory may lose that bit before a late call arrives */
+        create->gid = p->directory->gid;
     p->subject = vnode_find_or_add(m, create->id);
     return p->subject != NULL && p->subject->mode == 0;
 }
@@ -173,12 +175,11 @@ static void apply_create(const struct prediction *p, const Fs__Create *create)
 {
     struct mount *m = p->op->mount;
     struct vnode *v = p->subject;
-    bool inherits_group = (p->directory->mode & S_ISGID) != 0;
 
     m->period.last_id = v->id;
     v->mode = create->mode;
     v->uid = create->uid;
-    v->gid = inherits_group ? p->directory->gid : create->gid;
+    v->gid = create->gid;
     v->links = 1;
     v->size = create->target.len;
     v->atime = p->op->time;

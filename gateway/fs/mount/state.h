@@ -293,6 +293,7 @@ struct period {
     uint64_t client, cache_clears; /* of the mount and its directories, when it was opened */
     uint64_t used_ms;
     uint32_t max_changes, max_bytes; /* of the backlog */
+    bool reports_opens;              /* see Buffering in fs.proto */
     struct inode_range ranges[ID_RANGES_MAX];
     uint32_t range_count;
     uint64_t last_id; /* that the mount has used */

@@ -201,6 +201,7 @@ static int begin_response(struct fs_txn *t)
     if (b == NULL)
         return DFS_ENOMEM;
     b->period = t->call->period;
+    b->reports_opens = fs_foreign_are_watched(t, t->client_subvolume);
     b->max_changes = within_limit(FS_BACKLOG_CHANGES_MAX, fs_limit_of(t).iops);
     b->max_bytes = within_limit(FS_BACKLOG_BYTES_MAX, fs_limit_of(t).bytes_per_s);
     b->directories = arena_array(&t->arena, t->node_count, sizeof *b->directories);

@@ -2,6 +2,7 @@
 #include "gateway/fs/store/files.h"
 
 #include <stdlib.h>
+#include <unistd.h>
 
 #include "gateway/fs/store/acls.h"
 #include "gateway/fs/store/deferred.h"
@@ -168,6 +169,7 @@ static int set_attributes(struct fs_txn *t, struct fs_node *n, const Fs__Attribu
         ((mask & FS_SET_ATIME) != 0 && a->atime_ns >= NS_PER_S) || ((mask & FS_SET_MTIME) != 0 && a->mtime_ns >= NS_PER_S))
         return EINVAL;
     fs_node_change(t, n);
+    n->has_set_times |= (mask & (FS_SET_ATIME | FS_SET_MTIME)) != 0;
     if ((mask & FS_SET_MODE) != 0)
         inode->mode = (inode->mode & S_IFMT) | a->mode;
     if ((mask & FS_SET_UID) != 0)
@@ -213,6 +215,8 @@ int fs_serve_get_inode(struct fs_txn *t)
     if (rc != 0)
         return rc;
     rc = fs_node_respond(t, n);
+    if (rc == 0 && (t->call->opens & W_OK) != 0)
+        rc = fs_foreign_note_use(t, n);
     if (rc != 0)
         return rc;
     if (get->was_scanned && S_ISREG(n->inode->mode))

@@ -374,6 +374,8 @@ int fs_serve_set_lock(struct fs_txn *t)
     rc = apply(t, s.own, set->lock, &row);
     if (rc == 0)
         rc = describe_marker(t, &s, set->lock, &row);
+    if (rc == 0 && set->lock->type != FS__LOCK_TYPE__UNLOCKED)
+        rc = fs_foreign_note_use(t, s.node);
     if (rc != 0)
         return rc;
     size_t before = s.own != NULL ? s.own->n_locks : 0;

@@ -75,6 +75,8 @@ static int find_place(struct fs_txn *t, uint64_t directory, ProtobufCBinaryData 
 static void change_directory(struct fs_txn *t, struct fs_node *directory)
 {
     fs_node_change(t, directory);
+    directory->has_changed_data = true;
+    directory->has_set_times = true;
     directory->inode->mtime_s = t->call->time_s;
     directory->inode->mtime_ns = t->call->time_ns;
     directory->row->restored_ms = 0;
@@ -225,6 +227,8 @@ int fs_name_create_inode(struct fs_txn *t, const Fs__Create *create, const struc
     inode->device = S_ISCHR(create->mode) || S_ISBLK(create->mode) ? create->device : 0;
     inode->target = create->target;
     inode->size += create->target.len;
+    if (create->id != 0) /* the directory had no default ACL when the mount confirmed the call */
+        return 0;
     return fs_acl_inherit(t, directory, *out, create->masked_bits);
 }
 

@@ -153,7 +153,7 @@ static bool has_lease_on_home(const struct fs_txn *t, const struct fs_opener *c,
     return fs_directory_is_leased_to(&t->holder->directories, n->stored_directory, c->client);
 }
 
-bool fs_may_be_open(const struct fs_txn *t, const struct fs_node *n)
+static bool may_be_open(const struct fs_txn *t, const struct fs_node *n, uint64_t ignored_client)
 {
     const struct fs_open_files *o = &t->holder->open_files;
 
@@ -161,6 +161,8 @@ bool fs_may_be_open(const struct fs_txn *t, const struct fs_node *n)
     for (uint32_t i = 0; i < o->count; i++) {
         const struct filter *filters = o->clients[i].filters;
 
+        if (o->clients[i].client == ignored_client)
+            continue;
         if (o->clients[i].subvolume != 0 && o->clients[i].subvolume != n->inode->subvolume)
             continue;
         if (filter_has(&filters[CURRENT], n->id) || filter_has(&filters[PREVIOUS], n->id))
@@ -169,6 +171,16 @@ bool fs_may_be_open(const struct fs_txn *t, const struct fs_node *n)
             return true;
     }
     return false;
+}
+
+bool fs_may_be_open(const struct fs_txn *t, const struct fs_node *n)
+{
+    return may_be_open(t, n, 0);
+}
+
+bool fs_may_be_open_elsewhere(const struct fs_txn *t, const struct fs_node *n)
+{
+    return may_be_open(t, n, t->client);
 }
 
 /* ---- opens without a call ---- */

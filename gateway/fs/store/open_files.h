@@ -24,6 +24,8 @@ void fs_open_files_release(struct fs_open_files *o);
 int fs_open_files_scan(struct fs_txn *t);
 /* Only after this transaction has loaded the table. */
 bool fs_may_be_open(const struct fs_txn *t, const struct fs_node *n);
+/* The same for the clients other than that of the call. */
+bool fs_may_be_open_elsewhere(const struct fs_txn *t, const struct fs_node *n);
 /* Notes that the client may have this inode open. */
 void fs_open_files_note_inode(struct fs_open_files *o, uint64_t client, uint64_t inode);
 /* The same for every existing inode whose home is the directory, because the client's lease on that has ended. */

@@ -18,6 +18,8 @@
 
 void fs_periods_release(struct fs_periods *all)
 {
+    for (uint32_t i = 0; i < all->count; i++)
+        fs_foreign_changes_release(&all->v[i].foreign);
     free(all->v);
     *all = (struct fs_periods){0};
 }
@@ -50,6 +52,7 @@ static void drop(struct fs_periods *all, struct fs_period *p)
     all->ends++;
     all->whole.last_end = all->ends;
     all->scopes[scope_index(p->subvolume)].last_end = all->ends;
+    fs_foreign_changes_release(&p->foreign);
     ARRAY_REMOVE(all->v, all->count, (size_t)(p - all->v));
 }
 
@@ -105,6 +108,7 @@ static int follow_row(struct fs_periods *all, uint64_t client, const Fs__Client 
     if (rc != 0)
         return rc;
     fs_period_cover_subvolume(all, p);
+    p->foreign.is_incomplete = row->has_lapsed;
     if (row->has_lapsed)
         fs_period_lapse(p);
     return 0;

@@ -8,6 +8,7 @@
 #include <stdint.h>
 
 #include "gateway/fs/base/buffering.h"
+#include "gateway/fs/store/foreign_changes.h"
 
 #define FS_PERIOD_SCOPES  64u   /* subvolumes may share one, which only delays their periods or their pins */
 #define FS_BACKUP_WAIT_MS 1000u /* after which a pin that is no snapshot waits for no backlog */
@@ -29,6 +30,7 @@ struct fs_period {
     uint64_t subvolume;       /* in which the client stays, or 0; all its exclusive leases are there */
     uint64_t recalled_ms;     /* when it left FS_PERIOD_OPEN */
     uint64_t overdraft_bytes; /* that its batches have had since then */
+    struct fs_foreign_changes foreign;
 
     /* private */
     uint64_t heard_ms; /* by the holder's running time */

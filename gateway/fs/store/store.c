@@ -284,7 +284,7 @@ static int transact(struct fs_txn *t, const struct call_type *type)
         uint32_t limit = fs_batch_next_limit(t, rc);
 
         if (limit == 0)
-            return rc;
+            return rc == 0 ? fs_foreign_note_changes(t) : rc;
         fs_txn_restart(t);
         t->batch.limit = limit;
     }

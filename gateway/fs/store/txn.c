@@ -344,6 +344,8 @@ static int add_node(struct fs_txn *t, uint64_t id, Fs__InodeRow *row, struct fs_
     n->stored_directory = row->directory;
     n->stored_size = n->inode->size;
     n->stored_content = row->content;
+    n->stored_writer = row->writer;
+    n->stored_writer_since = row->writer_since;
     n->stored_data_version = row->data_version_as_of == n->inode->version ? row->data_version : n->inode->version;
     *bucket_of(t, id) = n;
     t->node_count++;

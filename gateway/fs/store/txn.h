@@ -88,18 +88,20 @@ struct fs_node {
     uint64_t id;
     Fs__InodeRow *row;
     Fs__Inode *inode; /* that of the row */
-    bool has_lost_name, has_changed_acl;
+    bool has_lost_name, has_changed_acl, has_set_times;
     bool is_closed;        /* as the `closed_inode` of a call in a Batch has said */
-    bool has_changed_data; /* within the same size and content number */
+    bool has_changed_data; /* within the same size and content number, or the entries of a directory */
     bool has_overwritten;  /* some of that was below the stored size */
 
-    /* Only for txn.c, and for the checks of leases and open files. */
+    /* Only for txn.c, and for the checks of leases, open files and late changes. */
     bool is_new, is_changed, is_removed;
     uint64_t stored_version, stored_live_bytes, stored_cost;
     uint32_t stored_links, stored_bytes;
     uint32_t stored_mode, stored_uid, stored_gid;
     uint64_t stored_directory;
     uint64_t stored_size, stored_content, stored_data_version;
+    uint64_t stored_writer, stored_writer_since;
+    struct fs_divergence *divergence; /* once a call of a Batch has asked for it */
     struct fs_node *next_in_bucket, *next_changed;
 };
 
@@ -115,6 +117,10 @@ struct fs_batch {
     Fs__Call **calls; /* once they are decoded */
     uint32_t limit;   /* of those to apply, or 0 */
     bool has_stopped; /* the error of the transaction is that of the call after those that the result counts */
+
+    /* Only for foreign_changes.c. */
+    struct fs_found_divergence *divergences;
+    bool has_exposure;
 };
 
 /* What a call costs its tenant; see limits.h. */
@@ -194,6 +200,12 @@ static inline bool fs_is_subvolume_root(const struct fs_node *n)
 static inline bool fs_node_is_in_trash(const struct fs_node *n)
 {
     return n->inode->links == 0 && !n->is_removed;
+}
+
+/* The bits of a mode that let a user read an inode of that type, or what is in it. */
+static inline uint32_t fs_reading_bits(uint32_t mode)
+{
+    return S_IRUSR | S_IRGRP | S_IROTH | (S_ISDIR(mode) ? S_IXUSR | S_IXGRP | S_IXOTH : 0);
 }
 
 /* Whether a counter has risen above its quota. */

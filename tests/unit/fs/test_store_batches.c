@@ -2,6 +2,7 @@
 #include "tests/unit/bench/unit.h"
 
 #include <inttypes.h>
+#include <unistd.h>
 
 #include "tests/support/fs_batch_rig.h"
 
@@ -164,7 +165,7 @@ static void a_new_inode_inherits_as_in_a_single_call(void **state)
     Fs__Attributes *shared = FS_MESSAGE(Attributes, attributes, .mask = FS_SET_MODE | FS_SET_GID, .mode = 02775, .gid = 50);
 
     (void)state;
-    assert_int_equal(RIG_CALL(COMMIT, Commit, commit, .inode = directory, .attributes = shared)->error, 0);
+    assert_int_equal(RIG_CALL_AS(&a, COMMIT, Commit, commit, .inode = directory, .attributes = shared)->error, 0);
     uint64_t made = rig_buffer_create(&a, directory, "sub", S_IFDIR)->inode;
 
     commit(0);
@@ -267,7 +268,11 @@ static void each_call_is_checked_against_the_key(void **state)
     rig_buffer_unlink(&a, directory, "f", file, false);
     rig_buffer_write(&a, file, 0, BYTES_LIT("foreign"));
     rig_buffer_create(&a, directory, "x", S_IFREG);
-    assert_int_equal(commit(3)->n_inodes, 0);
+    const Fs__Result *r = commit(2); /* to this key they look purged */
+
+    for (size_t i = 0; i < r->n_inodes; i++)
+        assert_true(r->inodes[i]->subvolume == subvolume && r->inodes[i]->links == 0);
+    assert_true(id_of(directory, "x") == 0 && rig_inode(id_of(directory, "f"))->version == file->version);
     Fs__Expectation *made = rig_buffer_create(&a, subvolume, "x", S_IFREG);
 
     commit(0);
@@ -396,7 +401,7 @@ static void nothing_of_another_client_is_removed_or_replaced(void **state)
 {
     Fs__Expectation *tree = rig_expect(directory, rig_inode(directory)->version);
     Fs__Expectation *made = rig_buffer_create(&a, directory, "new", S_IFREG);
-    Fs__Attributes *mode = FS_MESSAGE(Attributes, attributes, .mask = FS_SET_MODE, .mode = 0);
+    Fs__Attributes *owner = FS_MESSAGE(Attributes, attributes, .mask = FS_SET_UID, .uid = 7);
 
     (void)state;
     commit(0);
@@ -406,7 +411,7 @@ static void nothing_of_another_client_is_removed_or_replaced(void **state)
     rig_buffer_rename(&a, directory, "new", made, "f", file);
     rig_buffer_rename(&a, directory, "new", made, "f", NULL);
     rig_buffer_rename(&a, directory, "f", file, "g", NULL);
-    rig_buffer(&a, FS_CALL(COMMIT, commit, FS_MESSAGE(Commit, commit, .inode = file->inode, .attributes = mode)), file);
+    rig_buffer(&a, FS_CALL(COMMIT, commit, FS_MESSAGE(Commit, commit, .inode = file->inode, .attributes = owner)), file);
     rig_buffer_unlink(&a, FS_ROOT_ID, "x", made, false);
     rig_buffer_unlink(&a, directory, "f", file, false);
     rig_buffer_unlink(&a, FS_ROOT_ID, "d", tree, true);
@@ -414,6 +419,62 @@ static void nothing_of_another_client_is_removed_or_replaced(void **state)
 
     assert_int_equal(r->n_inodes, 0);
     assert_true(id_of(FS_ROOT_ID, "x") == theirs && rig_inode(id_of(directory, "f"))->version == version);
+}
+
+static void set_mode(uint64_t id, uint32_t mode)
+{
+    Fs__Attributes *attributes = FS_MESSAGE(Attributes, attributes, .mask = FS_SET_MODE, .mode = mode);
+
+    assert_int_equal(RIG_CALL(COMMIT, Commit, commit, .inode = id, .attributes = attributes)->error, 0);
+}
+
+static void a_new_holder_knows_from_the_row_that_the_content_is_the_same(void **state)
+{
+    (void)state;
+    set_mode(file->inode, 0664);
+    rig_take_over();
+    rig_buffer_write(&a, file, 5, BYTES_LIT(" one"));
+    commit(0);
+    rig_buffer_write(&a, file, 9, BYTES_LIT(" two"));
+    commit(0);
+    assert_int_equal(rig_send_batch(&a, true)->error, 0);
+    assert_string_equal(text_of(file->inode), "first one two");
+}
+
+static void a_late_write_never_enters_a_new_set_id_program(void **state)
+{
+    (void)state;
+    set_mode(file->inode, 04755);
+    rig_buffer_write(&a, file, 5, BYTES_LIT("late"));
+    assert_int_equal(rig_inode(commit(1)->conflicts[0]->inode)->mode, S_IFREG | 0600);
+    assert_string_equal(text_of(file->inode), "first");
+}
+
+static void the_later_times_of_another_client_stay(void **state)
+{
+    Fs__Attributes *late = FS_MESSAGE(Attributes, attributes, .mask = FS_SET_MTIME, .mtime_s = 1);
+    Fs__Attributes *theirs = FS_MESSAGE(Attributes, attributes, .mask = FS_SET_MTIME, .mtime_s = 2);
+
+    (void)state;
+    assert_int_equal(RIG_CALL(COMMIT, Commit, commit, .inode = file->inode, .attributes = theirs)->error, 0);
+    rig_buffer(&a, FS_CALL(COMMIT, commit, FS_MESSAGE(Commit, commit, .inode = file->inode, .attributes = late)), file);
+    commit(0);
+    assert_int_equal(rig_inode(file->inode)->mtime_s, 2);
+}
+
+static void an_open_counts_although_the_notes_are_full(void **state)
+{
+    struct rig_mount other;
+    Fs__Call *opening = FS_CALL(GET_INODE, get_inode, FS_MESSAGE(GetInode, get_inode, .inode = file->inode));
+
+    (void)state;
+    while (!fs_period_find(&rig.holder.periods, a.client)->foreign.is_incomplete)
+        set_mode(rig_make(FS_ROOT_ID, arena_printf(&rig.arena, "n%" PRIu64, memory_map.commits), S_IFREG), 0);
+    rig_mount(&other, 0, false);
+    opening->opens = W_OK;
+    assert_int_equal(rig_call_as(&other, opening)->error, 0);
+    rig_buffer_unlink(&a, directory, "f", file, false);
+    commit(1);
 }
 
 static void a_late_batch_waits_for_the_leases_of_others(void **state)
@@ -454,6 +515,10 @@ int main(void)
         TEST(the_writes_to_a_changed_file_go_to_one_copy),
         TEST(a_change_between_two_own_ones_is_a_conflict),
         TEST(nothing_of_another_client_is_removed_or_replaced),
+        TEST(a_new_holder_knows_from_the_row_that_the_content_is_the_same),
+        TEST(a_late_write_never_enters_a_new_set_id_program),
+        TEST(the_later_times_of_another_client_stay),
+        TEST(an_open_counts_although_the_notes_are_full),
         TEST(a_late_batch_waits_for_the_leases_of_others),
     };
 
