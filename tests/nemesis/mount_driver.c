@@ -62,7 +62,10 @@ enum call_kind {
     CALL_SET_ACL,
     CALL_READ_DIRECT,
     CALL_LIST,
-    CALL_LINK
+    CALL_LINK,
+    CALL_STAT,
+    CALL_CHMOD,
+    CALL_CHOWN
 };
 
 /* `bytes` of data follow.  In a response, `argument` is the errno. */
@@ -583,6 +586,23 @@ static int set_attributes(struct thread *t, uint32_t mode)
     return 0;
 }
 
+static int set_access(struct thread *t, const struct mount_attributes *attributes)
+{
+    return AWAIT(t, mount_set_attributes, t->inode->id, attributes);
+}
+
+static int get_status(struct thread *t, uint32_t *response_bytes)
+{
+    if (AWAIT(t, mount_get_attributes, t->inode->id) != 0)
+        return t->error;
+    const struct stat *st = &t->request.entry.attributes;
+    const uint32_t status[] = {st->st_mode, st->st_uid, st->st_gid};
+
+    memcpy(t->data, status, sizeof status);
+    *response_bytes = sizeof status;
+    return 0;
+}
+
 static const char *acl_name(uint32_t is_default)
 {
     return is_default != 0 ? FS_DEFAULT_ACL_XATTR : FS_ACCESS_ACL_XATTR;
@@ -719,6 +739,13 @@ static int run_call(struct thread *t, const struct message *call, uint32_t *resp
         return AWAIT(t, mount_sync, t->handle);
     case CALL_SET_ATTRIBUTES:
         return set_attributes(t, call->argument);
+    case CALL_STAT:
+        return get_status(t, response_bytes);
+    case CALL_CHMOD:
+        return set_access(t, &(struct mount_attributes){.mask = FS_SET_MODE, .mode = call->argument});
+    case CALL_CHOWN:
+        return set_access(
+            t, &(struct mount_attributes){.mask = FS_SET_UID | FS_SET_GID, .uid = call->argument, .gid = call->argument});
     case CALL_GET_ACL:
         return get_acl(t, acl_name(call->argument), response_bytes);
     case CALL_SET_ACL:

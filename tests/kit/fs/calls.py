@@ -11,9 +11,10 @@ import subprocess
 import sys
 
 (OPEN, READ, WRITE, LOCK, CLOSE, RENAME, TRUNCATE, LOCK_RANGE, UNLINK, MKDIR, RMDIR, FSYNC, SET_ATTRIBUTES, GET_ACL, SET_ACL,
- READ_DIRECT, LIST, LINK) = range(18)
+ READ_DIRECT, LIST, LINK, STAT, CHMOD, CHOWN) = range(21)
 ACL_NAMES = 'system.posix_acl_access', 'system.posix_acl_default'
 HEADER = struct.Struct('III')  # the call, its argument and the length of its data; in a response the argument is the errno
+STATUS = struct.Struct('III')  # the mode, the owner and the group
 FILE_BYTES_MAX = 512 << 10
 DIRECT_READ_BYTES = 128 << 10
 
@@ -102,6 +103,17 @@ class Calls:
         """As tar does: sets the times and the owner, both to 0, and then the mode."""
         self.call(SET_ATTRIBUTES, mode)
 
+    def stat(self):
+        """(mode, uid, gid)."""
+        return STATUS.unpack(self.call(STAT))
+
+    def chmod(self, mode):
+        self.call(CHMOD, mode)
+
+    def chown(self, number):
+        """Sets both the owner and the group to that number."""
+        self.call(CHOWN, number)
+
     def get_acl(self, is_default: bool = False) -> bytes:
         return self.call(GET_ACL, is_default)
 
@@ -178,6 +190,13 @@ def serve(mount_point):
                 os.utime(fd, (0, 0))
                 os.chown(fd, 0, 0)
                 os.chmod(fd, argument)
+            elif kind == STAT:
+                status = os.fstat(fd)
+                content = STATUS.pack(status.st_mode, status.st_uid, status.st_gid)
+            elif kind == CHMOD:
+                os.chmod(fd, argument)
+            elif kind == CHOWN:
+                os.chown(fd, argument, argument)
             elif kind == GET_ACL:
                 content = os.getxattr(fd, ACL_NAMES[argument])
             elif kind == SET_ACL:
