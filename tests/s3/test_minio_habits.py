@@ -41,6 +41,7 @@ def harmful_differences_are_warnings(c):
                        [allow('s3:*'), deny('s3:*', both)], [deny('s3:PutObject', 'payroll/*')], [deny('s3:GetObject*', 'payroll/*')],
                        [deny('s3:GetObject', 'payroll/*'), deny('s3:GetObjectVersion', 'payroll/*')]):
         c.equal(f'{statements} is harmless', warnings_of(policy(*statements)), [])
+    c.equal("so is MinIO's dialect", warnings_of(json.dumps({'Dialect': 'MinIO', 'Statement': [deny('s3:GetObject', 'payroll/*')]})), [])
 
 
 def policies_as_other_tools_print_them(c):
@@ -72,6 +73,7 @@ def a_key_sees_what_it_can_use(c):
             ([allow('s3:GetObject', ['${aws:username}/*', '${aws:username}-logs/*'])], ['carl', 'carl-logs']),
             ([allow('s3:GetObject', 'photos/a/*'), deny('s3:*', 'photos/a/*')], []), ([allow('s3:*', 'photos*', Condition=elsewhere)], []),
             ([allow('s3:ListBucket', 'home', Condition={'StringEquals': {'s3:prefix': 'p'}})], []),
+            ([allow('s3:ListBucket', 'home', Condition={'StringEquals': {'s3:prefix': '', 's3:delimiter': '/'}})], ['home']),
             ([allow('s3:Get*'), deny('s3:*', ['payroll', 'payroll/*', 'carl*', 'team*'])], ['home', 'photos']), ([deny('s3:PutObject')], [])):
         set_policy(server, 'carl', *statements)
         c.equal(f'{statements}', (names(carl), names(carl, prefix='p')), (seen, [x for x in seen if x[0] == 'p']))

@@ -165,7 +165,7 @@ void s3_list_buckets(struct s3_request *r)
     list.after = (char *)s3_param(r, "continuation-token");
     bool sees_all = s3_sees_all_buckets(r);
 
-    if (sees_all || r->signer->policy[0] == '\0') {
+    if (sees_all || (r->signer->policy[0] == '\0' && r->account == NULL)) {
         list.key_id = sees_all ? NULL : r->signer->id;
         list.limit = (uint32_t)limit;
         s3_call(r, NULL, S3_CALL(LIST_BUCKETS, list_buckets, &list), on_buckets);

@@ -31,6 +31,7 @@ struct s3_access {
     const S3__Object *object;  /* the version that is read or changed, for its ACL and tags; NULL if there is none */
     const S3__Object *written; /* the ACL, tags and locks that the request sets, or the upload that it continues; or NULL */
     const char *prefix;        /* s3:prefix in a policy; NULL: that of the query */
+    const char *delimiter;     /* the same for s3:delimiter */
     bool is_preliminary;       /* `object` and `written` are not known yet, so conditions on tags and locks favour the sender */
     bool ignores_public;       /* what an ACL, a policy or -public grants to everybody does not count */
     bool counts_as_list;       /* only inside rights.c: MinIO's dialect takes this list of versions for one of objects */

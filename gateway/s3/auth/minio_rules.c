@@ -78,7 +78,7 @@ struct action_list minio_translate_access(const struct s3_request *r, const stru
     q->extra_keys |= KEY(VERSION_ID) | KEY(SSE_CUSTOMER);
     if (a->prefix == NULL && s3_param(r, "prefix") == NULL)
         q->values[CONDITION_PREFIX] = BYTES_NONE;
-    if (s3_param(r, "delimiter") == NULL)
+    if (a->delimiter == NULL && s3_param(r, "delimiter") == NULL)
         q->values[CONDITION_DELIMITER] = BYTES_NONE;
     merge_tags(a, action, q);
     return actions_for(action, a->version != NULL);

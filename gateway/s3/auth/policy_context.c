@@ -106,7 +106,7 @@ static struct bytes value_of(struct policy_context *c, const struct s3_request *
     case CONDITION_PREFIX:
         return a->prefix != NULL ? bytes_str(a->prefix) : param_or(r, "prefix", "");
     case CONDITION_DELIMITER:
-        return param_or(r, "delimiter", "");
+        return a->delimiter != NULL ? bytes_str(a->delimiter) : param_or(r, "delimiter", "");
     case CONDITION_MAX_KEYS:
         return param_or(r, "max-keys", "1000");
     case CONDITION_VERSION_ID:

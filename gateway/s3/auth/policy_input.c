@@ -215,7 +215,7 @@ void policy_input_warn(const char *text, void (*warn)(void *arg, const char *sen
     struct review r = {.statements = json_object_get(root, "Statement"), .warn = warn, .arg = arg};
 
     /* A policy that names its dialect has MinIO's meaning. */
-    for (r.number = 1; json_object_get(root, "Dialect") == NULL && r.number <= element_count(r.statements); r.number++) {
+    for (r.number = 1; json_object_get(root, POLICY_DIALECT) == NULL && r.number <= element_count(r.statements); r.number++) {
         r.statement = element_at(r.statements, r.number - 1);
         review_resources(&r);
         if (bytes_eq(bytes_str(json_string_value(json_object_get(r.statement, "Effect"))), BYTES_LIT("Deny")))

@@ -210,7 +210,9 @@ static enum policy_effect effect_without_bucket(const struct s3_request *r, cons
 
 bool s3_sees_all_buckets(const struct s3_request *r)
 {
-    return r->signer->admin || effect_without_bucket(r, "s3:ListAllMyBuckets") == POLICY_ALLOW;
+    enum policy_effect effect = effect_without_bucket(r, "s3:ListAllMyBuckets");
+
+    return effect == POLICY_ALLOW || (effect == POLICY_SILENT && r->signer->admin);
 }
 
 bool s3_may_assume_roles(const struct s3_request *r)

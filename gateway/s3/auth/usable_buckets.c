@@ -7,16 +7,24 @@
 
 #define EXAMPLES_MAX 16u /* of one policy for one bucket; it limits the time for a policy whose examples are all denied */
 
-static bool allows(const struct s3_request *r, const S3__Bucket *bucket, const char *action, const char *key, const char *prefix)
+static bool allows(const struct s3_request *r, const S3__Bucket *bucket, const char *action, const char *key)
+{
+    return s3_allows(r,
+                     &(struct s3_access){.action = action, .right = S3__RIGHT__READ, .bucket = bucket, .key = key, .prefix = ""});
+}
+
+static bool allows_list(const struct s3_request *r, const S3__Bucket *bucket, const char *prefix)
 {
     return s3_allows(
-        r, &(struct s3_access){.action = action, .right = S3__RIGHT__READ, .bucket = bucket, .key = key, .prefix = prefix});
+        r,
+        &(struct s3_access){
+            .action = "s3:ListBucket", .right = S3__RIGHT__READ, .bucket = bucket, .key = "", .prefix = prefix, .delimiter = "/"});
 }
 
 static bool allows_object(const struct s3_request *r, const S3__Bucket *bucket, const char *key)
 {
-    return allows(r, bucket, "s3:GetObject", key, "") || allows(r, bucket, "s3:PutObject", key, "") ||
-           allows(r, bucket, "s3:DeleteObject", key, "") || allows(r, bucket, "s3:ListBucket", "", key);
+    return allows(r, bucket, "s3:GetObject", key) || allows(r, bucket, "s3:PutObject", key) ||
+           allows(r, bucket, "s3:DeleteObject", key) || allows_list(r, bucket, key);
 }
 
 /* The examples are copied first, because a decision may evict the policy from the cache. */
@@ -47,8 +55,8 @@ bool s3_can_use_bucket(const struct s3_request *r, S3__BucketEntry *entry)
 
     bucket.entry = entry;
     bucket.versioning = S3__VERSIONING__ENABLED; /* so that each action is judged alone */
-    return s3_has_permit(r->signer, entry->id) || allows(r, &bucket, "s3:ListBucket", "", "") ||
-           allows(r, &bucket, "s3:GetBucketLocation", "", "") || allows_object(r, &bucket, "x") ||
-           allows_example(r, &bucket, policy_of(r, r->signer)) ||
+    return (r->account == NULL && s3_has_permit(r->signer, entry->id)) || allows_list(r, &bucket, "") ||
+           allows(r, &bucket, "s3:GetBucketLocation", "") || allows_object(r, &bucket, "x") ||
+           allows_example(r, &bucket, policy_of(r, r->signer)) || allows_example(r, &bucket, policy_of(r, r->account)) ||
            (r->session != NULL && allows_example(r, &bucket, r->session->policy));
 }
