@@ -5,6 +5,7 @@
 #include "gateway/s3/api/tags.h"
 #include "gateway/s3/auth/policy.h"
 #include "gateway/s3/base/bucket_documents.h"
+#include "gateway/s3/base/lifecycle.h"
 #include "needle/check.h"
 
 struct source {
@@ -45,7 +46,8 @@ static int read_versioning(struct source *s)
 static int read_lock(struct source *s)
 {
     if (!s3_read_lock(&s->reading, s->root, &s->values))
-        return damaged(s, "is rejected. %s", s->reading.message);
+        return damaged(s, "is not an enabled lock whose retention, if any, has a Mode and 1 day to %u years",
+                       S3_RETENTION_YEARS_MAX);
     s->values.versioning = S3__VERSIONING__ENABLED;
     note(s, "locks",
          "Object lock is enabled, but a copy of an object may lose its retention and its legal hold, and then has at most the "
@@ -99,16 +101,18 @@ static int read_tags(struct source *s)
 static int read_quota(struct source *s)
 {
     json_int_t quota = -1, size = -1;
-    const char *type = "hard";
+    const char *type = "";
 
     if (json_unpack(s->json, "{s?I s?I s?s}", "quota", &quota, "size", &size, "quotatype", &type) != 0 || (quota < 0 && size < 0))
         return damaged(s, "has no quota that is a number of bytes");
     json_int_t bytes = size > 0 || quota < 0 ? size : quota;
 
-    if (strcmp(type, "hard") == 0)
+    if (strcmp(type, "fifo") != 0)
         s->values.quota_bytes = (uint64_t)bytes;
     else if (bytes != 0)
-        note(s, "quota", "The quota is left out, because it is not a hard one. `dfs s3 bucket NAME -quota SIZE` sets a hard one.");
+        note(s, "quota",
+             "The quota is left out, because dfs never deletes objects to keep it. `dfs s3 bucket NAME -quota SIZE` sets a hard "
+             "one.");
     return 0;
 }
 
