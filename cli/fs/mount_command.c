@@ -21,6 +21,7 @@
 #include "gateway/fs/fuse/callers.h"
 #include "gateway/fs/fuse/flags.h"
 #include "gateway/fs/fuse/fuse_server.h"
+#include "gateway/fs/fuse/kernel.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/address_forms.h"
@@ -394,6 +395,18 @@ static void warn_of_no_writeback(const struct mount_command *c)
                       c->source.name);
 }
 
+static void warn_of_request_timeout(void)
+{
+    const char *setting;
+    uint32_t timeout_s = kernel_request_timeout_s(&setting);
+
+    if (timeout_s != 0)
+        tool_complain(TOOL,
+                      "warning: the kernel will end this mount if an outage or a wait for a lock lasts %" PRIu32
+                      " seconds; set the sysctl %s to 0, and mount again",
+                      timeout_s, setting);
+}
+
 /* Another command may have mounted while this one has waited for the cluster. */
 static int mount_once(struct mount_command *c)
 {
@@ -403,6 +416,7 @@ static int mount_once(struct mount_command *c)
     if (rc == 0) {
         warn_of_hidden_data(c);
         warn_of_no_writeback(c);
+        warn_of_request_timeout();
         rc = fuse_server_mount(c->server, c->mount, c->starting.request.entry.id, c->source.fs.client.admin.error);
     }
     mount_point_unlock(lock);

@@ -22,6 +22,7 @@ checks = Checks()
 isolate(checks)
 RIVALS = {'flock': fcntl.flock, 'lockf': fcntl.lockf, 'ofd': fcntl.lockf}  # the call that conflicts with each kind of lock
 LMDB_LOCK_FILE = b'\xde\xc0\xef\xbe'.ljust(8192, b'\0')
+BACKGROUND_REQUESTS = 64  # that the kernel sends to a mount at a time
 OPEN = 'os.chdir(path); lock = os.open("lock", os.O_RDWR | os.O_CREAT)\n'
 WRITES = {
     'write': 'os.write(os.open("data", os.O_WRONLY), b"new")',
@@ -68,6 +69,27 @@ def a_request_waits_for_the_release_after_a_close(c, host, kind):
             c.ok('it neither fails nor passes the writes', cluster.holds(lambda: not attempt.done(), 1.5))
         c.equal('it gets the lock', attempt.result(), 0)
         c.equal('and sees the writes', (other / 'data').stat().st_size, 3 << 20)
+    user.kill()
+
+
+def a_request_waits_while_reads_hold_a_release_back(c, reads, ending):
+    """The reads are in the background, and wait for a volume server.  Those of another file take all the kernel's slots.  The request
+    is a test, because any other would wait for that server too."""
+    mount, is_last = hosts['plain'], ending == 'the last close'
+    (other / 'lock').write_bytes(bytes(2 << 20))
+    (other / 'ahead').write_bytes(bytes(2 << 20))
+    source, count = ('lock', 1) if reads == 'its own' else ('os.open("ahead", os.O_RDONLY)', BACKGROUND_REQUESTS)
+    user = job(mount, 'ofd', f"""source = {source}; duplicate = {is_last} or os.dup(lock); stop()
+for i in range({count}): os.posix_fadvise(source, i << 14, 4096, os.POSIX_FADV_WILLNEED)
+os.close(lock); stop()""")
+    with opened(other / 'lock') as fd, concurrent.futures.ThreadPoolExecutor(1) as pool:
+        with frozen(volume_server):
+            user.thaw().wait_stopped()
+            attempt = pool.submit(error_of, os.lockf, fd, os.F_TEST, 0)
+            c.ok('it does not fail', cluster.holds(lambda: not attempt.done(), 1.5))
+            if ending == 'the reads stall':
+                c.equal('until they have stalled', attempt.result(), errno.EACCES)
+        c.equal('its result', attempt.result(), 0 if is_last else errno.EACCES)
     user.kill()
 
 
@@ -219,6 +241,9 @@ with ReplicaCluster(o.dfs, servers=1).up(0) as cluster, FsGateway(o.dfs, cluster
         run_cases(checks, [*((case, host, kind) for case in of_jobs for host in hosts for kind in RIVALS),
                            *((a_request_waits_for_the_release_after_a_close, host, kind) for host in hosts for kind in ('flock', 'ofd')),
                            *((closing_duplicates_keeps_a_lock_and_no_request_waiting, kind) for kind in ('flock', 'ofd')),
+                           *((a_request_waits_while_reads_hold_a_release_back, *x) for x in (
+                               ('its own', 'the last close'), ('of another file', 'the last close'), ('its own', 'a duplicate'),
+                               ('its own', 'the reads stall'))),
                            each_host_has_its_own_table_of_lmdb_readers, a_table_of_readers_outlasts_many_writes_and_hides_none,
                            *((a_reader_of_lmdb_follows_a_writer_that_makes_no_claim, restarts) for restarts in (False, True)),
                            a_mapping_outlives_the_thread_that_closes_the_lock,

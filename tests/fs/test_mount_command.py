@@ -195,6 +195,20 @@ def an_ordinary_user_mounts(c):
             c.ok(f'{stop} unmounts', is_gone(path))
 
 
+def it_warns_of_the_kernels_timeout(c):
+    """Only this script sees the settings, so the kernel does not apply them."""
+    with covered('/proc/sys/fs', '-t', 'tmpfs', 'tmpfs') as settings:
+        (settings / 'fuse').mkdir()
+        for default, most, want in (None, None, []), (0, 0, []), (60, 0, [('60', 'default')]), (0, 90, [('90', 'max')]), \
+                                   (60, 90, [('60', 'default')]), (60, 1, [('15', 'max')]):
+            if default is not None:
+                (settings / 'fuse/default_request_timeout').write_text(f'{default}\n')
+                (settings / 'fuse/max_request_timeout').write_text(f'{most}\n')
+            status, output = dfs_mount('home', path := mount_point())
+            warnings = re.findall(r'warning: .* (\d+) seconds; .* fs\.fuse\.(\w+)_request_timeout', output)
+            c.equal(f'{default} and {most}', (status, warnings, run(['umount', path])[0]), (0, want, 0))
+
+
 def fstab_mounts(c):
     path, sbin = mount_point(), pathlib.Path(temp_dir())
     (sbin / 'mount.dfs').symlink_to(o.dfs)
@@ -302,5 +316,5 @@ with FsServer(o.dfs).up() as server:
         *((the_mount_goes_into_the_background, stop) for stop in ('umount', 'SIGTERM', 'SIGKILL')), a_lazy_unmount_spares_the_next_mount,
         options_reach_the_kernel, a_snapshot_stays_as_it_was, an_ordinary_user_mounts, fstab_mounts, only_a_mount_needs_libfuse,
         (a_remount_changes_the_flags, 'without a key'), (a_remount_changes_the_flags, 'with a key'), a_remount_gives_no_rights,
-        mounts_do_not_stack, harmless_options_of_nfs_are_accepted, a_wait_is_explained_on_a_terminal])
+        mounts_do_not_stack, harmless_options_of_nfs_are_accepted, a_wait_is_explained_on_a_terminal, it_warns_of_the_kernels_timeout])
 checks.done()

@@ -19,6 +19,7 @@
 
 #define CONNECTIONS    "/sys/fs/fuse/connections/"
 #define SHORT_PATH_MAX 64u
+#define TIMEOUT_MIN_S  15u /* the kernel looks at the requests only so often */
 
 uint32_t kernel_connection_at(const char *path)
 {
@@ -87,6 +88,32 @@ bool kernel_has_selinux(void)
         is_listed = strstr(line, "\tselinuxfs\n") != NULL;
     fclose(types);
     return is_listed;
+}
+
+/* 0 if the kernel lacks it, as it does before Linux 6.15. */
+static uint32_t read_setting(const char *path)
+{
+    FILE *f = fopen(path, "re");
+    char text[16] = "";
+
+    if (f == NULL)
+        return 0;
+    bool is_read = fgets(text, sizeof text, f) != NULL;
+
+    fclose(f);
+    return is_read ? (uint32_t)strtoul(text, NULL, 10) : 0;
+}
+
+/* This server asks for no timeout of its own, so the lower of the two applies, unless that is 0. */
+uint32_t kernel_request_timeout_s(const char **setting)
+{
+    uint32_t default_s = read_setting("/proc/sys/fs/fuse/default_request_timeout");
+    uint32_t max_s = read_setting("/proc/sys/fs/fuse/max_request_timeout");
+    bool is_default = max_s == 0 || (default_s != 0 && default_s <= max_s);
+    uint32_t timeout_s = is_default ? default_s : max_s;
+
+    *setting = is_default ? "fs.fuse.default_request_timeout" : "fs.fuse.max_request_timeout";
+    return timeout_s != 0 && timeout_s < TIMEOUT_MIN_S ? TIMEOUT_MIN_S : timeout_s;
 }
 
 void kernel_set_read_ahead(uint32_t connection, uint32_t bytes)

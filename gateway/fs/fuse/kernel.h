@@ -11,6 +11,9 @@ uint32_t kernel_connection_at(const char *path);
 uint32_t kernel_connection_on(const char *mount_point);
 /* Whether SELinux is enabled; true if that is unknown. */
 bool kernel_has_selinux(void);
+/* The seconds after which the kernel aborts a new connection if a request has no response; 0: never.  *setting names the sysctl
+ * that decides this. */
+uint32_t kernel_request_timeout_s(const char **setting);
 /* Lets the page cache read that far ahead; the protocol can only lower the default of 128 KiB.  Does nothing for an ordinary user.
  */
 void kernel_set_read_ahead(uint32_t connection, uint32_t bytes);

@@ -15,9 +15,6 @@
 #include "needle/check.h"
 #include "net/sys/log.h"
 
-/* Read-ahead, asynchronous direct I/O and releases.  Each may take 1 MiB beyond the write buffer. */
-#define BACKGROUND_REQUESTS_MAX 64u
-
 #define SAMPLE_MS     100u /* between two opens whose callers are examined */
 #define EXPORT_LOG_MS 3600000u
 
@@ -36,7 +33,7 @@ static void on_init(void *arg, struct fuse_conn_info *connection)
         connection->want &= ~(unsigned)FUSE_CAP_READDIRPLUS_AUTO; /* the server looks up every name that it lists */
     }
     connection->max_write = (unsigned)min_u64(connection->max_write, MOUNT_IO_BYTES_MAX);
-    connection->max_background = BACKGROUND_REQUESTS_MAX;
+    connection->max_background = MOUNT_BACKGROUND_REQUESTS_MAX;
 }
 
 static uint64_t id_of(const struct fuse_request *r, fuse_ino_t node)

@@ -82,10 +82,28 @@ void closes_announce(struct mount *m, struct mount_request *r, struct mount_hand
     a->error = error;
     loop_timer_init(&a->timer, m->loop, end_close, a);
     loop_timer_set(&a->timer, CLOSE_WAIT_MS);
-    send_closing(&a->op, h, false, on_close_announced);
+    bool is_held_back = h->read_ahead.running_reads > 0 || m->running_reads >= MOUNT_BACKGROUND_REQUESTS_MAX;
+
+    h->held_back_ms = is_held_back ? mount_now_ms(m) : 0;
+    if (is_held_back)
+        closes_announce_release(m, h);
+    send_closing(&a->op, h, is_held_back, on_close_announced);
 }
 
-/* ---- the last one ---- */
+/* ---- a release that is due ---- */
+
+/* Each read of the kernel's read-ahead keeps its file open, and a release queues behind the reads of all files if those are many.
+ * Nothing shows meanwhile whether the close was the last, except that a further read proves the opposite. */
+static bool may_be_held_back(const struct mount *m, const struct mount_handle *h)
+{
+    uint64_t advanced_ms = max_u64(h->held_back_ms, h->read_ahead.used_ms);
+    uint64_t waited_ms = mount_now_ms(m) - advanced_ms;
+    bool is_queued = m->running_reads >= MOUNT_BACKGROUND_REQUESTS_MAX && m->read_ended_ms <= advanced_ms;
+
+    if (h->held_back_ms == 0)
+        return false;
+    return waited_ms < (h->read_ahead.running_reads > 0 || is_queued ? MOUNT_OUTAGE_MS : RENEWAL_MS);
+}
 
 static void renew_release(struct operation *op);
 
@@ -97,13 +115,23 @@ static void on_release_announced(struct operation *op, const struct outcome *out
         operation_pause(op, RENEWAL_MS, renew_release);
 }
 
+/* It counts as a later close, so the requests that have waited for this one fail at once. */
+static void withdraw_release(struct operation *op)
+{
+    op->handle->release_announcement = NULL;
+    op->release = NULL;
+    send_closing(op, op->handle, false, operation_end_with_error);
+}
+
 /* Once the writes before the release have stalled, the lock counts as held, and others get a prompt failure again. */
 static void renew_release(struct operation *op)
 {
     if (!has_locks(op->handle) || mount_stalled_ms(op->mount) >= MOUNT_OUTAGE_MS)
         operation_free(op);
-    else
+    else if (op->handle->is_released || may_be_held_back(op->mount, op->handle))
         send_closing(op, op->handle, true, on_release_announced);
+    else
+        withdraw_release(op);
 }
 
 static void leave_handle(struct operation *op)

@@ -6,9 +6,10 @@
 
 #include "gateway/fs/mount/state.h"
 
-/* Ends a close() with that error, after announcing it if locks were taken through the handle and are still held. */
+/* Ends a close() with that error, after announcing it if locks were taken through the handle and are still held.  The announcement
+ * lasts while reads may hold the release back. */
 void closes_announce(struct mount *m, struct mount_request *r, struct mount_handle *h, int error);
-/* Keeps announcing that the locks of a released handle are ending, until they have or the mount has stalled. */
+/* Keeps announcing that the locks of a handle are ending, until they have or the mount has stalled. */
 void closes_announce_release(struct mount *m, struct mount_handle *h);
 /* Call it when an unlock through the handle has ended, so that the announcement does not keep the file open. */
 void closes_note_unlock(struct mount_handle *h);

@@ -17,6 +17,9 @@
 #define MOUNT_SIZE_UNKNOWN UINT64_MAX
 #define MOUNT_UID_UNKNOWN  UINT32_MAX /* of most requests if the mount allows id mappings */
 #define MOUNT_GROUPS_MAX   64u
+/* Of the caller's read-ahead, asynchronous direct I/O and releases; further ones wait in the kernel.  Each may take 1 MiB beyond
+ * the write buffer. */
+#define MOUNT_BACKGROUND_REQUESTS_MAX 64u
 
 struct mount;
 struct mount_handle; /* an open file or directory */

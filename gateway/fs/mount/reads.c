@@ -57,6 +57,8 @@ static void release_read(struct operation *op)
         return;
     op->handle->read_ahead.running_reads--;
     op->handle->read_ahead.used_ms = mount_now_ms(op->mount);
+    op->mount->running_reads--;
+    op->mount->read_ended_ms = mount_now_ms(op->mount);
     if (r->running.end > op->vnode->size && !r->is_refused)
         f->has_shrunk = false;
     op->mount->have_pages_expired = false;
@@ -335,6 +337,8 @@ void mount_read(struct mount *m, struct mount_request *request, struct mount_han
         return;
     h->vnode->has_known_pages |= !h->appends;
     h->read_ahead.running_reads++;
+    h->held_back_ms = 0;
+    m->running_reads++;
     r->op.release = release_read;
     r->assembly = (struct assembly){.offset = offset, .done = on_assembled};
     r->length = (uint32_t)min_u64(length, FS_FILE_BYTES_MAX - offset);

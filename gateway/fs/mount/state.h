@@ -228,6 +228,7 @@ struct mount_handle {
     uint32_t closing_session; /* that process's, at the close */
     bool was_closed;          /* one of its descriptors; a mapping may be all that is left */
     struct operation *release_announcement; /* see closes.h */
+    uint64_t held_back_ms;                  /* of a close() whose release the reads may hold back; 0 after any further read */
     struct read_ahead read_ahead;
     struct scanned_part scanned[2]; /* of neighbouring parts, because reads may overtake one another */
     struct directory_cursor *cursor;
@@ -418,6 +419,8 @@ struct mount {
     /* Reading. */
     struct read_queue read_queues[READ_QUEUES]; /* by the volume's id, so that one that is unavailable does not stall all reads */
     uint32_t streams;                           /* handles that have read ahead */
+    uint32_t running_reads;
+    uint64_t read_ended_ms; /* when the last one has */
     uint64_t read_ahead_bytes;
     struct read_account read_account;
 };
