@@ -174,6 +174,28 @@ def lmdb_has_many_readers_or_one_writer(c, options):
         c.equal('until the other host has left', [first(opening(a)), first('commit(b"d")'), local('keys()')], ['True', 'True', "b'abcd'"])
 
 
+def an_lmdb_commit_beside_another_host_fails_and_changes_nothing(c, options):
+    """With a writable mapping it is the open that fails.  A reader may have the same options."""
+    name = zlib.crc32(options.encode())
+
+    def opening(mount, more=''):
+        return f'bool(env := lmdb.open("{mount.path}/{name}", {options}, {more}))'
+    with session(LMDB) as writer, session(LMDB) as reader, session(LMDB) as local:
+        c.equal('alone', [writer(x) for x in (opening(a), 'commit(b"a")', 'env.close()')], ['True', 'True', 'None'])
+        before = (b / f'{name}/data.mdb').read_bytes()
+        c.equal('readers on two hosts', [reader(opening(b, 'readonly=True')), local(opening(a, 'readonly=True'))], ['True'] * 2)
+        result = writer(opening(a))
+        if 'writemap' not in options:
+            c.equal('the open', result, 'True')
+            result = writer('commit(b"x")')
+            c.equal("the writer's view", [writer('keys()'), writer('env.close()')], ["b'a'", 'None'])
+        c.ok('it fails', 'Device or resource busy' in result, result)
+        c.equal("the readers' views", [x(y) for x in (reader, local) for y in ('keys()', 'env.close()')], ["b'a'", 'None'] * 2)
+        c.ok('the file', all((x / f'{name}/data.mdb').read_bytes() == before for x in (a, b)))
+        c.equal('once they have left', [writer(x) for x in (opening(a), 'commit(b"b")', 'env.close()')], ['True', 'True', 'None'])
+        c.equal('the other host sees the commit', [reader(opening(b, 'readonly=True')), reader('keys()')], ['True', "b'ab'"])
+
+
 def mpich_writes_one_file_with_the_setting_of_the_manual(c):
     name, value = re.search(r'`(ROMIO_\w+)=(\S+)`', pathlib.Path(ROOT, 'docs/file-system.md').read_text()).groups()
     library, headers = (next(MPICH.rglob(x)) for x in ('libmpich.so.12', 'mpi.h'))
@@ -203,5 +225,7 @@ def the_common_runtime_downloads_objects(c):
 with FsServer(o.dfs).up() as server, mounted(server, server.create('home'), 2) as (a, b):
     run_cases(checks, [duckdb_reads_one_column, safetensors_reads_an_eighth_of_each_tensor, h5py_opens_what_another_host_has_closed,
                        *((lmdb_has_many_readers_or_one_writer, x) for x in ('subdir=True', 'subdir=False', 'writemap=True')),
+                       *((an_lmdb_commit_beside_another_host_fails_and_changes_nothing, x) for x in (
+                           'sync=True', 'sync=False', 'writemap=True', 'writemap=True, sync=False', 'writemap=True, map_async=True')),
                        mpich_writes_one_file_with_the_setting_of_the_manual, the_common_runtime_downloads_objects])
 checks.done()
