@@ -384,6 +384,7 @@ format: ## run clang-format 14 on the C files that CI checks
 # What is installed.
 PROGRAM := dfs
 MAN := $(wildcard docs/man/*.[1578])
+HELPERS := mount.dfs mount.fuse.dfs umount.fuse.dfs
 UNITS := $(wildcard conf/package/*.service)
 EXAMPLES := conf/dfs.ini $(wildcard conf/package/*.yml conf/package/*.json)
 # The documents keep their paths, so that their links work.  Lint checks that this list has all that they link to.
@@ -416,17 +417,17 @@ install-docs:
 install: $(PROGRAM) install-docs ## install dfs, its manual, completion, dfs.ini and systemd units under $(DESTDIR)$(prefix)
 	install -D -m 0755 $(PROGRAM) $(DESTDIR)$(prefix)/bin/dfs
 	mkdir -p $(DESTDIR)$(helperdir) && ln -sf $(prefix)/bin/dfs $(DESTDIR)$(helperdir)/mount.dfs && \
-		ln -sf mount.dfs $(DESTDIR)$(helperdir)/mount.fuse.dfs || \
-		echo "mount.dfs is not installed; only mount(8) and fstab need it" >&2
+		ln -sf mount.dfs $(DESTDIR)$(helperdir)/mount.fuse.dfs && ln -sf mount.dfs $(DESTDIR)$(helperdir)/umount.fuse.dfs || \
+		echo "mount.dfs is not installed; only mount(8), umount(8) and fstab need it" >&2
 	for m in $(MAN); do install -D -m 0644 -t $(mandir)/man$${m##*.} $$m || exit 1; done
-	for t in dfs fuse.dfs; do echo '.so man8/dfs-mount.8' | install -m 0644 /dev/stdin $(mandir)/man8/mount.$$t.8 || exit 1; done
+	for h in $(HELPERS); do echo '.so man8/dfs-mount.8' | install -m 0644 /dev/stdin $(mandir)/man8/$$h.8 || exit 1; done
 	install -D -m 0644 conf/package/completion.bash $(for_bash)
 	install -D -m 0644 conf/package/completion.zsh $(for_zsh)
 	for u in $(UNITS); do sed 's#/usr/local/bin/dfs#$(prefix)/bin/dfs#' $$u >$(docdir)/$${u##*/} || exit 1; done
 
 uninstall: ## remove what `make install` installed
-	rm -f $(DESTDIR)$(prefix)/bin/dfs $(DESTDIR)$(helperdir)/mount.dfs $(DESTDIR)$(helperdir)/mount.fuse.dfs
-	rm -f $(for_bash) $(for_zsh) $(addprefix $(mandir)/man?/,$(notdir $(MAN)) mount.dfs.8 mount.fuse.dfs.8)
+	rm -f $(DESTDIR)$(prefix)/bin/dfs $(addprefix $(DESTDIR)$(helperdir)/,$(HELPERS))
+	rm -f $(for_bash) $(for_zsh) $(addprefix $(mandir)/man?/,$(notdir $(MAN)) $(HELPERS:=.8))
 	rm -rf $(docdir)
 
 clean: ## remove everything that was built

@@ -12,6 +12,7 @@
 #include "cli/fs/fs_ls.h"
 #include "cli/fs/fs_undo.h"
 #include "cli/fs/mount_command.h"
+#include "cli/fs/umount_command.h"
 #include "cli/journal/journal_tool.h"
 #include "cli/nbd/disk_commands.h"
 #include "cli/nbd/disk_undo.h"
@@ -151,6 +152,8 @@ int command_run(struct config *c, enum command_id cmd, int argc, char **argv)
         return tool_fs_clone(&c->tool, argc, argv);
     case CMD_MOUNT:
         return mount_command_run(c, argc, argv);
+    case CMD_UMOUNT:
+        return umount_command_run(&c->tool, argc, argv);
     case CMD_CSI_CONTROLLER:
         return csi_controller_run(c, argc, argv);
     case CMD_CSI_NODE:

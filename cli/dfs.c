@@ -12,6 +12,7 @@
 #include "cli/commands.h"
 #include "cli/config_check.h"
 #include "cli/fs/mount_helper.h"
+#include "cli/fs/umount_command.h"
 #include "cli/help.h"
 #include "cli/restore/restore_command.h"
 #include "cli/version.h"
@@ -237,5 +238,7 @@ int main(int argc, char **argv)
     reserve_standard_files();
     setlinebuf(stderr); /* a message that is built in pieces still goes out in one write */
     signal(SIGCHLD, SIG_DFL); /* if it is inherited as ignored, waitpid() loses the exit status of children */
+    if (argc > 0 && umount_helper_is_named(argv[0]))
+        return umount_helper_run(argc, argv);
     return after_output(argc > 0 && mount_helper_is_named(argv[0]) ? mount_helper_run(argc, argv, run) : run(argc, argv));
 }

@@ -93,6 +93,7 @@ enum command_id {
     CMD_FS_CLONE,
     CMD_FS_CHECK,
     CMD_MOUNT,
+    CMD_UMOUNT,
     CMD_CSI_CONTROLLER,
     CMD_CSI_NODE,
     CMD_STATUS,
@@ -171,7 +172,7 @@ typedef __uint128_t option_scope;
 #define IN_S3_TOOLS IN_RANGE(S3_KEY, S3_CHECK)
 #define IN_LIMITS (IN(S3_BUCKET) | IN(S3_KEY) | IN(NBD_CREATE) | IN(NBD_SET) | IN(FS_CREATE) | IN(FS_SET))
 #define IN_FS_REPORTS (IN(FS_CREATE) | IN(FS_LS) | IN(FS_INFO) | IN(FS_SET) | IN(FS_CLIENTS) | IN(FS_KEY) | IN(FS_CHECK))
-#define IN_FS_TOOLS IN_RANGE(FS_CREATE, CSI_CONTROLLER)
+#define IN_FS_TOOLS (IN_RANGE(FS_CREATE, MOUNT) | IN(CSI_CONTROLLER))
 #define IN_JOURNALS                                                                                                                \
     (IN_DISKS | IN_S3_TOOLS | IN_FS_TOOLS | IN(JOURNAL_CHECK) | IN(JOURNAL_REBUILD) | IN(JOURNAL_ACCEPT) | IN(JOURNAL_UNPIN) |     \
      IN(SECRET) | IN(RESTORE))

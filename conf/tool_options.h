@@ -58,6 +58,7 @@ struct tool_options {
     int squash;                /* fs key new: an Fs__Squash */
     const char *mount_options; /* mount: the list of -o, or "" */
     bool is_foreground;
+    bool prepares_shutdown;
     bool verifies_ids; /* s3 check, fs check */
     const char *key_file; /* mount, fs key new; "" if it is not given */
     bool is_read_only;    /* fs key new */

@@ -87,6 +87,7 @@ SLOW_CASES = {'nemesis/test_fs': 'with_keys_and_tls', 'nemesis/test_disks': 'nem
               'masters/test_wrong_clocks': 'a_majority_boots_wrong', 's3/test_backup': 'the_list_of_buckets',
               'mirror/test_offline_tenant': 'ten_minutes', 'storage/test_full_in_outage': 'when_it_stays_away',
               'masters/test_faulty_leader': 'also_', 'fs/test_late_changes': 'all_pairs',
+              'fs/test_umount': 'leave_their_files 50',
               'monitoring/test_faulty_node': 'a_node_'}
 TIDY_PARTS = 8
 FEWER_CRASHES = {'DFS_CRASH_RUNS': '30'}  # under a sanitizer it is the program that is watched, not the crash points

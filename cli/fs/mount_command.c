@@ -13,6 +13,7 @@
 #include "cli/fs/export_guard.h"
 #include "cli/fs/fs_address.h"
 #include "cli/fs/fs_key_file.h"
+#include "cli/fs/mount_control.h"
 #include "cli/fs/mount_point.h"
 #include "cli/fs/mount_process.h"
 #include "cli/fs/mount_source.h"
@@ -51,6 +52,7 @@ struct mount_command {
     struct mount_process process;
     struct mount_source source;
     struct export_guard guard;
+    struct mount_control control;
     struct fuse_server *server;
     struct mount *mount;
     struct http_workers *workers; /* or NULL */
@@ -423,6 +425,14 @@ static int mount_once(struct mount_command *c)
     return rc;
 }
 
+static void start_control(struct mount_command *c, struct loop *loop)
+{
+    int error = mount_control_start(&c->control, loop, c->mount, c->server);
+
+    if (error != 0)
+        log_warning("cannot open a socket, so `dfs umount` will not wait for the end of this process: %s", strerror(error));
+}
+
 /* Returns 0, or a code with one line in the admin's `error`. */
 static int start(struct mount_command *c)
 {
@@ -451,13 +461,16 @@ static int start(struct mount_command *c)
     c->process.arg = c;
     if ((rc = mount_process_take_signals(&c->process, options.loop)) != 0)
         return journal_admin_fail(a, rc, "cannot handle signals: %s", dfs_err_text(rc));
-    return mount_once(c);
+    rc = mount_once(c);
+    if (rc == 0)
+        start_control(c, options.loop);
+    return rc;
 }
 
 /* ---- stopping ---- */
 
 /* Writes are never given up without a second signal.  The holder forgets a mount by itself, so that alone is not waited for.
- * Returns the exit status. */
+ * Returns the `error` of mount_socket.h. */
 static int stop_core(struct mount_command *c)
 {
     const struct sync_wait *outcome = &c->stopping.outcome;
@@ -477,23 +490,23 @@ static int stop_core(struct mount_command *c)
     }
     if (mount_dirty_bytes(c->mount) != 0) {
         log_error("giving up: %" PRIu64 " bytes were written, but may not be committed", mount_dirty_bytes(c->mount));
-        return 1;
+        return ECANCELED;
     }
     bool has_stopped = outcome->is_done && !c->gives_up;
     int error = has_stopped ? outcome->rc : mount_stop_error(c->mount);
 
     if (!has_stopped)
         log_warning("cannot unregister: other mounts may have to wait a minute for the locks of this one");
-    if (error == 0)
-        return 0;
-    log_error("writes were lost or have conflicted, as the earlier messages say: %s", strerror(error));
-    return 1;
+    if (error != 0)
+        log_error("writes were lost or have conflicted, as the earlier messages say: %s", strerror(error));
+    return error;
 }
 
 static int run(struct mount_command *c)
 {
     struct journal_admin *a = &c->source.fs.client.admin;
     int status = start(c) != 0 ? tool_complain(TOOL, "%s", a->error) : 0;
+    int error = 0;
 
     if (status == 0) {
         log_info("mounted '%s' on '%s'", c->text, c->mount_point);
@@ -502,16 +515,17 @@ static int run(struct mount_command *c)
         notify("STOPPING=1");
     }
     if (c->is_started) {
-        status |= stop_core(c);
+        error = stop_core(c);
         export_guard_release(&c->guard, mount_dirty_bytes(c->mount) != 0 || mount_has_lost_writes(c->mount));
     }
     if (c->server != NULL)
         fuse_server_unmount(c->server);
     mount_source_close(&c->source, c->mount);
+    mount_control_end(&c->control, error);
     http_workers_free(c->workers);
     fuse_server_free(c->server);
     mount_process_release(&c->process);
-    return status;
+    return error != 0 ? 1 : status;
 }
 
 int mount_command_run(struct config *config, int argc, char **argv)

@@ -4,6 +4,7 @@
 #include <fcntl.h>
 #include <mntent.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
 #include <sys/mount.h>
@@ -38,6 +39,13 @@ static unsigned flags_of(char *options)
     return flags;
 }
 
+static uid_t owner_of(const struct mntent *entry)
+{
+    const char *word = hasmntopt(entry, "user_id");
+
+    return word != NULL ? (uid_t)strtoul(word + strlen("user_id="), NULL, 10) : 0;
+}
+
 bool mount_point_find(const char *path, struct existing_mount *out)
 {
     FILE *table = setmntent(MOUNTS_CURRENT, "re");
@@ -50,8 +58,9 @@ bool mount_point_find(const char *path, struct existing_mount *out)
     while (getmntent_r(table, &entry, line, sizeof line) != NULL) {
         if (strcmp(entry.mnt_dir, path) != 0)
             continue;
-        is_dfs = strcmp(entry.mnt_type, "fuse.dfs") == 0;
+        is_dfs = strcmp(entry.mnt_type, MOUNT_TYPE) == 0;
         snprintf(out->source, sizeof out->source, "%s", entry.mnt_fsname);
+        out->owner = owner_of(&entry);
         out->flags = flags_of(entry.mnt_opts);
     }
     endmntent(table);

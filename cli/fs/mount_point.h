@@ -5,10 +5,14 @@
 
 #include <limits.h>
 #include <stdbool.h>
+#include <sys/types.h>
+
+#define MOUNT_TYPE "fuse.dfs" /* in the table of mounts */
 
 struct existing_mount {
     char source[PATH_MAX];
     unsigned flags; /* enum mount_flag, as far as the kernel knows them */
+    uid_t owner;    /* who has mounted it */
 };
 
 /* Returns whether the uppermost mount on the directory is one of dfs. */

@@ -1,5 +1,5 @@
 #!/bin/sh
-# A first installation starts nothing, because an unconfigured node would bootstrap a cluster of its own.
+# A first installation starts no daemon, because an unconfigured node would bootstrap a cluster of its own.
 set -eu
 [ "$1" = configure ] || exit 0
 
@@ -15,6 +15,8 @@ fi
 
 [ -d /run/systemd/system ] || exit 0
 systemctl daemon-reload
+# It is never restarted, because its stop ends the buffering of all mounts.  It may have to wait for a server that is starting.
+systemctl --no-block start dfs-shutdown.service || true
 cd /
 for daemon in master volume server s3 fs; do
     unit=dfs-$daemon.service

@@ -17,6 +17,7 @@ sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases
 from kit.fs.csi import FILE_SYSTEM, MANY_READERS, MB, WRITABLE, Controller, NodeDriver, SecureServer, capability, target
 from kit.fs.mounts import NOBODY, as_user, error_of, isolate, mount_point, opened, processes_of, table_entry
+from kit.fs.users import User, frozen
 from kit.grpc_client import fields_of, message
 from kit.grpcio import Code
 from kit.meters import seconds_of
@@ -329,6 +330,21 @@ def a_large_log_is_emptied(c):
         c.ok('the mount continues at its start', 0 < log.stat().st_size < 4096, log.stat())
 
 
+def unpublishing_waits_for_the_writes(c):
+    """Their writer is killed during an outage."""
+    volume, path = controller.new_volume('unwritten'), target()
+    with NodeDriver(o.dfs, key, '-timeout=200ms') as worker:
+        wait_for('the mount', lambda: worker.publish(volume, path, use=capability(options=['writeback'])).code() == Code.OK)
+        user = User(path / 'f', 'fd = os.open(path, os.O_WRONLY | os.O_CREAT); os.fsync(fd); stop(); os.write(fd, b"late"); stop()')
+        with frozen(server):
+            user.thaw().wait_stopped()
+            user.kill()
+            c.equal('during the outage', [worker.unpublish(volume, path).code() for _ in range(2)], [Code.ABORTED] * 2)
+        c.ok('afterwards', eventually(lambda: worker.unpublish(volume, path).code() == Code.OK))
+    with node.published(volume) as path:
+        c.equal('the file', (path / 'f').read_bytes(), b'late')
+
+
 def calls_are_repeated_after_an_outage(c):
     volume, path = controller.new_volume('outage'), target()
     with Controller(server, '-timeout=1s') as hasty, NodeDriver(o.dfs, key, '-timeout=200ms') as worker:
@@ -438,5 +454,5 @@ with SecureServer(o.dfs).up() as server:
                            the_fs_group_gets_access, a_full_state_directory_is_reported, calls_are_repeated_after_an_outage,
                            a_running_mount_gets_a_renewed_key, an_ended_mount_does_not_expose_the_node, a_large_log_is_emptied,
                            mounts_propagate_from_the_container_of_the_driver, a_class_limits_its_volumes, a_class_may_write_back,
-                           a_gateway_without_limits_still_provisions])
+                           a_gateway_without_limits_still_provisions, unpublishing_waits_for_the_writes])
 checks.done()

@@ -27,7 +27,7 @@ def follow(script):
 def the_readme_mounts_a_file_system(c):
     lines = commands('README.md', 'Mount a shared file system')
     c.equal('it takes five lines', lines.count('\n'), 5)
-    text = follow(lines + 'fusermount3 -u mnt; test ! -e mnt/h.txt; ./dfs mount home mnt; cat mnt/h.txt; umount mnt')
+    text = follow(lines + './dfs umount mnt; test ! -e mnt/h.txt; ./dfs mount home mnt; cat mnt/h.txt; umount mnt')
     c.ok('the file is in the file system', '\nhello\n' in text and 'the script has ended' in text, text)
 
 

@@ -10,15 +10,13 @@ import random
 import re
 import shutil
 import signal
-import socket
-import stat
 import subprocess
 import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases
 from kit.fs import trees
-from kit.fs.mounts import NOBODY, Mount, error_of, force_unmount, isolate, mount_point, processes_of, table_entry
+from kit.fs.mounts import AS_USER, NOBODY, Mount, covered, error_of, force_unmount, isolate, mount_point, own_devices, processes_of, table_entry
 from kit.fs.servers import FsGateway, FsServer
 from kit.keys import Keys
 from kit.node import Server
@@ -29,30 +27,6 @@ from kit.wait import PATIENCE_S, eventually
 o = arguments(__doc__)
 checks = Checks()
 isolate(checks)
-AS_USER = ['setpriv', f'--reuid={NOBODY}', f'--regid={NOBODY}', '--clear-groups']
-
-
-@contextlib.contextmanager
-def covered(path, *source):
-    """Mounts something over a path, which only this script sees."""
-    subprocess.run(['mount', *source, path], check=True)
-    try:
-        yield pathlib.Path(path)
-    finally:
-        subprocess.run(['umount', '--lazy', path], check=True)
-
-
-@contextlib.contextmanager
-def own_devices():
-    """A /dev as udev makes it, with a system log.  Yields the socket of that."""
-    devices = {name: os.stat('/dev/' + name).st_rdev for name in ('null', 'urandom', 'fuse')}
-    with covered('/dev', '-t', 'tmpfs', 'tmpfs') as dev, socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as log:
-        for name, number in devices.items():
-            os.mknod(dev / name, stat.S_IFCHR, number)
-            (dev / name).chmod(0o666)
-        log.bind('/dev/log')
-        log.settimeout(PATIENCE_S)
-        yield log
 
 
 def dfs_mount(*words, wrap=(), dfs=o.dfs):

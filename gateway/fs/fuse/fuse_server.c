@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <event2/event.h>
 #include <limits.h>
+#include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -269,7 +270,22 @@ int fuse_server_mount(struct fuse_server *s, struct mount *m, uint64_t root, cha
     return rc;
 }
 
+uint32_t fuse_server_connection(const struct fuse_server *s)
+{
+    return s->channel.connection;
+}
+
 /* ---- unmounting ---- */
+
+/* The kernel ends the connection before umount(2) returns, and the loop may not have noticed yet. */
+bool fuse_server_has_ended(const struct fuse_server *s)
+{
+    if (s->channel.is_stopping)
+        return true;
+    struct pollfd device = {.fd = libfuse.session_fd(s->channel.session)};
+
+    return poll(&device, 1, 0) == 1 && (device.revents & POLLERR) != 0;
+}
 
 void fuse_server_unmount(struct fuse_server *s)
 {

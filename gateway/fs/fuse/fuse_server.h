@@ -37,6 +37,10 @@ void fuse_server_reject_changes(struct fuse_server *s);
 void fuse_server_add_flags(struct fuse_server *s, unsigned flags);
 /* Mounts the directory with the id `root`.  Blocks while fusermount3 runs.  Returns 0, or a code with one line in `error`. */
 int fuse_server_mount(struct fuse_server *s, struct mount *m, uint64_t root, char error[FUSE_SERVER_ERROR_MAX]);
+/* These two are for a server that has mounted.  The first is kernel_connection_on() of its mount point.  The second says whether it
+ * has stopped, or is about to because its last mount is gone. */
+uint32_t fuse_server_connection(const struct fuse_server *s);
+bool fuse_server_has_ended(const struct fuse_server *s);
 /* The callbacks of mount_options, with the server as their argument. */
 void fuse_server_invalidate(void *server, uint64_t id);
 void fuse_server_drop_attributes(void *server, uint64_t id);

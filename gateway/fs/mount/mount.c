@@ -283,6 +283,49 @@ int mount_stop_error(const struct mount *m)
     return m->last_commit_error != 0 ? m->last_commit_error : m->backlog.last_error;
 }
 
+static void end_commit(struct operation *op)
+{
+    const struct mount *m = op->mount;
+    int error = mount_stop_error(m);
+
+    if (error == 0 && !TAILQ_EMPTY(&m->held_files))
+        error = TAILQ_FIRST(&m->held_files)->hold.error;
+    operation_end(op, error == 0 && mount_has_lost_writes(m) ? EIO : error);
+}
+
+static void commit_backlog(struct operation *op)
+{
+    backlog_await(op, end_commit);
+}
+
+static void commit_batches(struct operation *op)
+{
+    commits_await_all(op, commit_backlog);
+}
+
+static bool needs_every_file(const struct operation *op, const struct open_file *f)
+{
+    (void)op;
+    (void)f;
+    return true;
+}
+
+void mount_commit(struct mount *m, struct mount_request *r)
+{
+    struct operation *op = operation_new(m, r, sizeof *op);
+
+    if (op == NULL)
+        return;
+    m->last_commit_error = 0;
+    op->needs = needs_every_file;
+    operation_await_abandoned(op, commit_batches);
+}
+
+void mount_stop_buffering(struct mount *m)
+{
+    m->has_stopped_buffering = true;
+}
+
 static void on_unregistered(struct operation *op, const struct outcome *outcome)
 {
     (void)outcome;
@@ -345,6 +388,7 @@ void mount_stop(struct mount *m, struct mount_request *r)
     if (op == NULL)
         return;
     m->is_stopping = true;
+    mount_stop_buffering(m);
     m->last_commit_error = 0;
     refresh_await_mapped_writes(op, commit_all_files);
 }

@@ -17,6 +17,7 @@
 #define MOUNT_SIZE_UNKNOWN UINT64_MAX
 #define MOUNT_UID_UNKNOWN  UINT32_MAX /* of most requests if the mount allows id mappings */
 #define MOUNT_GROUPS_MAX   64u
+
 /* Of the caller's read-ahead, asynchronous direct I/O and releases; further ones wait in the kernel.  Each may take 1 MiB beyond
  * the write buffer. */
 #define MOUNT_BACKGROUND_REQUESTS_MAX 64u
@@ -183,7 +184,13 @@ int mount_export(struct mount *m, uint64_t root);
 /* Invalidates the files that may be mapped, so that the caller writes their dirty pages; it starts no other operation.  Then
  * commits all writes, returns the grants and unregisters.  The error is mount_stop_error(). */
 void mount_stop(struct mount *m, struct mount_request *r);
-/* The errno of a commit that has failed since mount_stop() began, or of a buffered change that has failed at any time; or 0. */
+/* Ends when the writes and changes that the mount has accepted so far are committed or have failed.  The error is
+ * mount_stop_error(), or that of writes which an export holds or has lost.  Not after mount_stop(). */
+void mount_commit(struct mount *m, struct mount_request *r);
+/* From now on, the option `writes_back` has no effect on new changes. */
+void mount_stop_buffering(struct mount *m);
+/* The errno of a commit that has failed since mount_stop() or mount_commit() last began, or of a buffered change that has failed at
+ * any time; or 0. */
 int mount_stop_error(const struct mount *m);
 /* Ends what is left as in a crash, and frees the handles; requests get no done().  Call it before the partitions are freed, and
  * after the map of a snapshot is.  Also allowed after the loop has ended.  NULL is allowed. */

@@ -12,7 +12,7 @@
 
 uint64_t period_wanted(const struct mount *m)
 {
-    if (!m->period.is_possible || m->is_stopping || m->period.state == PERIOD_ENDING)
+    if (!m->period.is_possible || m->has_stopped_buffering || m->period.state == PERIOD_ENDING)
         return 0;
     return m->period.number;
 }

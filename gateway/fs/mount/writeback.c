@@ -88,7 +88,7 @@ static bool try_to_buffer(struct operation *op)
 {
     struct arena arena = {0};
 
-    if (op->backlog_rule != MAY_JOIN_BACKLOG || op->mount->period.state != PERIOD_OPEN || op->mount->is_stopping)
+    if (op->backlog_rule != MAY_JOIN_BACKLOG || op->mount->period.state != PERIOD_OPEN || op->mount->has_stopped_buffering)
         return false;
     Fs__Call *call = arena_unpack(&arena, &fs__call__descriptor, operation_packed_call(op));
     bool is_taken = call != NULL && take_change(op, call);

@@ -20,6 +20,7 @@ import pathlib
 import re
 import signal
 import socket
+import stat
 import struct
 import subprocess
 
@@ -30,6 +31,7 @@ from kit.wait import PATIENCE_S
 CLONE_NEWNS, MNT_FORCE, MNT_DETACH = 0x20000, 1, 2
 CLONE_NEWUTS = 0x4000000
 NOBODY = 65534
+AS_USER = ['setpriv', f'--reuid={NOBODY}', f'--regid={NOBODY}', '--clear-groups']
 MODES = {'default': [], 'writeback': ['-o', 'writeback']}  # the options of each
 libc = ctypes.CDLL(None, use_errno=True)
 _numbers = itertools.count(1)
@@ -40,6 +42,29 @@ def isolate(checks):
     if not os.access('/dev/fuse', os.R_OK | os.W_OK) or libc.unshare(CLONE_NEWNS) != 0:
         checks.skip_all('mounts need root and /dev/fuse')
     subprocess.run(['mount', '--make-rprivate', '/'], check=True)
+
+
+@contextlib.contextmanager
+def covered(path, *source):
+    """Mounts something over a path, which only this script sees."""
+    subprocess.run(['mount', *source, path], check=True)
+    try:
+        yield pathlib.Path(path)
+    finally:
+        subprocess.run(['umount', '--lazy', path], check=True)
+
+
+@contextlib.contextmanager
+def own_devices():
+    """A /dev as udev makes it, with a system log.  Yields the socket of that."""
+    devices = {name: os.stat('/dev/' + name).st_rdev for name in ('null', 'urandom', 'fuse')}
+    with covered('/dev', '-t', 'tmpfs', 'tmpfs') as dev, socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as log:
+        for name, number in devices.items():
+            os.mknod(dev / name, stat.S_IFCHR, number)
+            (dev / name).chmod(0o666)
+        log.bind('/dev/log')
+        log.settimeout(PATIENCE_S)
+        yield log
 
 
 def use_host_name(name):

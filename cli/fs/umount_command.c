@@ -1,0 +1,241 @@
+/* A mount commits before it is unmounted, so that it is still there for another attempt after an outage.  It is asked again
+ * afterwards, for the changes that were made in between, and so that its process has left the holder when a container ends. */
+#include "cli/fs/umount_command.h"
+
+#include <errno.h>
+#include <mntent.h>
+#include <spawn.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/mount.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "cli/admin/tool_run.h"
+#include "cli/fs/mount_point.h"
+#include "cli/fs/mount_wait.h"
+#include "gateway/fs/fuse/kernel.h"
+#include "needle/err.h"
+#include "net/sys/clock.h"
+#include "net/sys/eintr.h"
+#include "net/sys/mounts.h"
+
+#define TOOL "umount"
+
+/* A mount that has nothing left to commit waits 5 s for a holder that is silent, which must not look like a failure. */
+#define EXIT_WAIT_MS       15000u
+#define HELPER_WAIT_MS     5000u /* ample for a backlog, and no hang in an outage */
+#define HELPER_WORDS_MAX   16
+#define EXIT_UMOUNT_FAILED 32
+
+/* Opens the wait for the mount on that directory, or returns false.  It asks the mount nothing, unless a symbolic link names it. */
+static bool open_mount(const char *given, char path[PATH_MAX], struct mount_wait *w, uid_t *owner)
+{
+    struct existing_mount existing;
+    char absolute[PATH_MAX];
+
+    path_make_absolute(given, absolute);
+    bool is_found = path_resolve_parent(absolute, path) && mount_point_find(path, &existing);
+
+    if (given[0] == '\0' || (!is_found && !(path_resolve(absolute, path) && mount_point_find(path, &existing))))
+        return false;
+    *owner = existing.owner;
+    mount_wait_open(w, path, existing.owner);
+    return true;
+}
+
+static bool may_unmount(uid_t owner)
+{
+    return geteuid() == 0 || geteuid() == owner;
+}
+
+static enum mount_wait_result commit(struct mount_wait *w, uint64_t end_ms)
+{
+    mount_wait_ask(w, MOUNT_COMMIT);
+    return mount_wait_finish(w, end_ms);
+}
+
+/* ---- one mount ---- */
+
+/* The program explains a failure itself.  Returns the exit status. */
+static int run_fusermount(char *path)
+{
+    char *words[] = {(char[]){"fusermount3"}, (char[]){"-u"}, path, NULL};
+    pid_t child;
+    int status;
+    int error = posix_spawnp(&child, words[0], NULL, NULL, words, environ);
+
+    if (error != 0)
+        return tool_complain(TOOL, "cannot run fusermount3: %s", strerror(error));
+    return RETRY_EINTR(waitpid(child, &status, 0)) == -1 || status != 0;
+}
+
+/* A process that has got a signal unmounts by itself.  Returns the exit status. */
+static int detach(char *path)
+{
+    struct existing_mount existing;
+
+    if (!mount_point_find(path, &existing) || umount2(path, UMOUNT_NOFOLLOW) == 0)
+        return 0;
+    if (errno == EPERM)
+        return run_fusermount(path);
+    return tool_complain(TOOL, "cannot unmount '%.200s': %s", path,
+                         errno == EBUSY ? "it is busy, because a process uses it or something is mounted below it"
+                                        : strerror(errno));
+}
+
+static int unmount(struct mount_wait *w, char *path, uint64_t end_ms)
+{
+    struct existing_mount existing;
+    bool had_socket = w->fd != -1;
+    enum mount_wait_result result = commit(w, end_ms);
+
+    /* The process that has ended may have been that of an earlier mount with the same connection. */
+    if (had_socket && w->fd == -1 && result == MOUNT_IS_DURABLE && mount_point_find(path, &existing))
+        result = commit(w, end_ms);
+    if (result == MOUNT_IS_PENDING)
+        return tool_complain(TOOL, "'%.200s' stays mounted: %s", path, w->why);
+    if (detach(path) != 0)
+        return result == MOUNT_HAS_LOST ? tool_complain(TOOL, "'%.200s' stays mounted: %s", path, w->why) : 1;
+    if (w->fd != -1 && commit(w, max_u64(end_ms, clock_mono_ms() + EXIT_WAIT_MS)) != MOUNT_IS_DURABLE)
+        result = MOUNT_HAS_LOST;
+    return result == MOUNT_IS_DURABLE ? 0 : tool_complain(TOOL, "'%.200s' is unmounted, but %s", path, w->why);
+}
+
+static int unmount_directory(const char *given, uint64_t end_ms)
+{
+    char path[PATH_MAX];
+    struct mount_wait w;
+    uid_t owner;
+    int status;
+
+    if (!open_mount(given, path, &w, &owner))
+        return tool_complain(TOOL, "cannot unmount '%.200s': no dfs file system is mounted there", given);
+    if (may_unmount(owner))
+        status = unmount(&w, path, end_ms);
+    else
+        status = tool_complain(TOOL, "cannot unmount '%.200s': another user has mounted it", path);
+    mount_wait_close(&w);
+    return status;
+}
+
+/* ---- a host's shutdown ---- */
+
+static bool has_socket(const char *path, const struct mount_socket_name *names, size_t count)
+{
+    uint32_t connection = kernel_connection_on(path);
+
+    for (size_t i = 0; i < count; i++)
+        if (names[i].connection == connection)
+            return true;
+    return false;
+}
+
+/* Returns the exit status. */
+static int sync_mounts_without_socket(const struct mount_socket_name *names, size_t count, uint64_t end_ms)
+{
+    FILE *table = setmntent(MOUNTS_CURRENT, "re");
+    int status = 0;
+
+    if (table == NULL)
+        return tool_complain(TOOL, "cannot read " MOUNTS_CURRENT ": %s", strerror(errno));
+    for (const struct mntent *e = getmntent(table); e != NULL; e = getmntent(table)) {
+        struct mount_wait w = {.fd = -1, .path = e->mnt_dir};
+
+        if (strcmp(e->mnt_type, MOUNT_TYPE) != 0 || has_socket(w.path, names, count))
+            continue;
+        if (mount_wait_finish(&w, end_ms) != MOUNT_IS_DURABLE)
+            status = tool_complain(TOOL, "the mount on '%.200s' has a problem: %s", w.path, w.why);
+    }
+    endmntent(table);
+    return status;
+}
+
+/* The sockets also lead to the mounts of other mount namespaces, and to those that are unmounted and still commit.  All are asked
+ * before the first wait, so that none takes the time of the others. */
+static int prepare_shutdown(uint64_t end_ms)
+{
+    if (geteuid() != 0)
+        return tool_complain(TOOL, "only root can use -shutdown");
+    struct mount_socket_name *names;
+    size_t count = mount_socket_list(&names);
+    struct mount_wait *waits = calloc(count + 1, sizeof *waits);
+
+    if (waits == NULL) {
+        free(names);
+        return tool_complain(TOOL, "%s", dfs_err_text(DFS_ENOMEM));
+    }
+    for (size_t i = 0; i < count; i++) {
+        waits[i].fd = mount_socket_connect(names[i]);
+        mount_wait_ask(&waits[i], MOUNT_STOP_BUFFERING);
+    }
+    int status = sync_mounts_without_socket(names, count, end_ms);
+
+    for (size_t i = 0; i < count; i++) {
+        if (waits[i].fd != -1 && mount_wait_finish(&waits[i], end_ms) != MOUNT_IS_DURABLE)
+            status = tool_complain(TOOL, "the mount with the device 0:%u has a problem: %s", names[i].connection, waits[i].why);
+        mount_wait_close(&waits[i]);
+    }
+    free(waits);
+    free(names);
+    return status;
+}
+
+int umount_command_run(const struct tool_options *o, int argc, char **argv)
+{
+    uint64_t end_ms = clock_mono_ms() + o->timeout_ms;
+
+    if (o->prepares_shutdown)
+        return argc == 0 ? prepare_shutdown(end_ms) : tool_usage(TOOL, "-shutdown applies to all mounts, so name no directory");
+    if (argc != 1)
+        return tool_usage(TOOL, "name one directory, as in `dfs umount /mnt/home`");
+    return unmount_directory(argv[0], end_ms);
+}
+
+/* ---- the helper of umount(8) ---- */
+
+bool umount_helper_is_named(const char *program)
+{
+    return strcmp(basename(program), "umount." MOUNT_TYPE) == 0;
+}
+
+/* A lazy or forced unmount is the way out of a mount that hangs, and the paths of another namespace mean nothing here. */
+static bool may_wait(int argc, char **argv)
+{
+    for (int i = 2; i < argc; i++)
+        if (argv[i][0] == '-' && strpbrk(argv[i], "lfN") != NULL)
+            return false;
+    return true;
+}
+
+static void wait_briefly(const char *given)
+{
+    char path[PATH_MAX];
+    struct mount_wait w;
+    uid_t owner;
+
+    if (!open_mount(given, path, &w, &owner))
+        return;
+    if (may_unmount(owner) && commit(&w, clock_mono_ms() + HELPER_WAIT_MS) != MOUNT_IS_DURABLE)
+        tool_complain(TOOL, "warning: the mount on '%.200s' has a problem: %s", path, w.why);
+    mount_wait_close(&w);
+}
+
+int umount_helper_run(int argc, char **argv)
+{
+    /* Without -c, umount(8) calls statfs(), which hangs in an outage.  Only root may give that option. */
+    char internal[] = "-i", internal_and_literal[] = "-ic";
+    char *words[HELPER_WORDS_MAX + 2] = {(char[]){"/bin/umount"}, getuid() == 0 ? internal_and_literal : internal};
+
+    if (argc < 2 || argc > HELPER_WORDS_MAX) {
+        fputs("usage: umount." MOUNT_TYPE " MOUNTPOINT [-nlfvr] [-t TYPE] [-N NAMESPACE]\n", stderr);
+        return 1;
+    }
+    if (may_wait(argc, argv))
+        wait_briefly(argv[1]);
+    memcpy(words + 2, argv + 1, (size_t)(argc - 1) * sizeof *words);
+    execv(words[0], words);
+    tool_complain(TOOL, "cannot run %s: %s", words[0], strerror(errno));
+    return EXIT_UMOUNT_FAILED;
+}
