@@ -16,7 +16,7 @@ from kit.cluster import ReplicaCluster
 from kit.health import with_tls
 from kit.process import Process
 from kit.s3.servers import S3Server
-from kit.system import PROMETHEUS, ROOT, free_port, run
+from kit.system import PROMETHEUS, ROOT, free_port, run, temp_dir
 
 o = arguments(__doc__)
 CONF = pathlib.Path(ROOT, 'conf', 'package')
@@ -68,6 +68,31 @@ def prometheus_responds(c):
         c.ok(f'{len(queries)} queries have results, and the alerts have their texts', 'error' not in str(api('alerts')), api('alerts'))
 
 
+def alerts_name_their_store(c):
+    """On series as the chart's ServiceMonitor labels them, with a sample each minute."""
+    def store(name, up='1x40', has_leader='1x40'):
+        labels = f'{{job="dfs",namespace="shop",service="{name}",instance="{name}-0"}}'
+        return [{'series': 'up' + labels, 'values': up}, {'series': 'dfs_master_has_leader' + labels, 'values': has_leader}]
+
+    def alert(name, service=None):
+        where = f',namespace="shop",service="{service}"' if service else ''
+        return {'labels': f'ALERTS{{alertname="{name}",alertstate="firing",job="dfs",severity="critical"{where}}}', 'value': 1}
+
+    gone = store('logs', '1x10 stale', '1x10 stale')
+    for what, series, alerts in (('two healthy stores', store('logs') + store('web'), []),
+                                 ('one has no leader', store('logs', has_leader='0x40') + store('web'), [alert('DfsNoLeader', 'logs')]),
+                                 ('one has no pod', gone + store('web'), [alert('DfsNoTargets', 'logs')]),
+                                 ('the only one has no pod', gone, [alert('DfsNoTargets', 'logs')]),
+                                 ('a pod is being replaced', store('logs', '1x37 stale', '1x37 stale'), []),
+                                 ('none has ever started', [], [alert('DfsNoTargets')])):
+        path = pathlib.Path(temp_dir(), 'test.yml')
+        path.write_text(json.dumps({'rule_files': [str(CONF / 'dfs-alerts.yml')], 'tests': [{
+            'interval': '1m', 'input_series': series,
+            'promql_expr_test': [{'expr': 'ALERTS{alertstate="firing"}', 'eval_time': '40m', 'exp_samples': alerts}]}]}))
+        status, text = run([pathlib.Path(PROMETHEUS).resolve().with_name('promtool'), 'test', 'rules', path])
+        c.ok(what, status == 0, text)
+
+
 checks = Checks()
-run_cases(checks, [prometheus_responds])
+run_cases(checks, [prometheus_responds, alerts_name_their_store])
 checks.done()
