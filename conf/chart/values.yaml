@@ -6,13 +6,16 @@ replicas: 1
 raiseReplication: true
 # Further pods that only store data.
 volumeServers: 0
+# With several pods, admission policies keep an upgrade from stopping one while another is not ready.  Kubernetes has them
+# from 1.30 on.  They belong to no namespace, so set this to false if you may not create them.
+updateGuard: true
 
 image:
   repository: dfs # the name under which you have pushed the image
   tag: "" # the chart's appVersion
   pullPolicy: IfNotPresent
 imagePullSecrets: []
-fullnameOverride: ""
+fullnameOverride: "" # the stores of one release need different names
 # The DNS domain of Kubernetes, which is part of the pods' addresses.  "" works with any, but each start then waits for the name server.
 clusterDomain: cluster.local
 # The names, selectors and ports of conf/container/kubernetes.yaml, with all keys in cluster.existingSecret.  It cannot change later.
@@ -35,7 +38,7 @@ cluster:
 # Each start creates these, and removes none.  `man dfs-s3` and `man dfs-fs` explain the settings.  One that is omitted stays as it
 # is; an empty `policy`, `lifecycle` or `cors` removes it.
 buckets: []
-#  - {name: photos, quota: 100g, versioning: true, public: false}
+#  - {name: photos, quota: 100Gi, versioning: true, public: false}
 #  - {name: shared, fs: home, implicitDirs: true} # serves the files of that file system
 #  - name: audit
 #    objectLock: true
@@ -87,7 +90,8 @@ watch:
 serviceMonitor:
   enabled: false # it needs watch.secretKeyRef
   labels: {}
-# Admits only the pods of this release to the ports between the servers.
+  alertIfAbsent: false # adds a PrometheusRule, with the same labels, that fires while this store has no pod
+# Admits only the pods of this store to the ports between the servers.
 networkPolicy:
   enabled: false
 

@@ -6,6 +6,7 @@ metadata:
   name: dfs-volume
   labels:
     app.kubernetes.io/name: dfs
+    dfs/update-guard: "dfs"
 spec:
   serviceName: dfs
   replicas: 1

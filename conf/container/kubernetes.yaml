@@ -1,5 +1,122 @@
 # Three nodes with three replicas, and S3 at the service dfs-s3.  docs/containers.md creates the secret.
 # Replace the image with the name under which you have pushed it.  "make manifests" renders this file from conf/chart.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: dfs-updates.pods
+  labels:
+    app.kubernetes.io/name: dfs
+  annotations: {argocd.argoproj.io/sync-wave: "-1"}
+spec:
+  paramKind: {apiVersion: v1, kind: Pod}
+  matchConstraints:
+    resourceRules:
+      - {apiGroups: [""], apiVersions: [v1], operations: [DELETE], resources: [pods]}
+    objectSelector:
+      matchLabels:
+        app.kubernetes.io/name: dfs
+      matchExpressions:
+        - {key: app.kubernetes.io/instance, operator: DoesNotExist}
+  matchConditions:
+    - name: is-of-this-store
+      expression: oldObject.metadata.name.matches('^dfs(-volume)?-[0-9]+$')
+    # The controller's user depends on the distribution.  But kubectl, the garbage collector and the deletion of a namespace
+    # give a propagation policy, and the loss of a node and a preemption first mark the pod.
+    - name: is-an-update
+      expression: >-
+        !has(request.options.propagationPolicy) &&
+        !oldObject.status.?conditions.orValue([]).exists(c, c.type == 'DisruptionTarget' && c.status == 'True')
+    - name: stops-a-process
+      expression: >-
+        !has(oldObject.metadata.deletionTimestamp) && oldObject.status.phase == 'Running' &&
+        !oldObject.status.?containerStatuses.orValue([]).exists(c, c.name == 'dfs' && !has(c.state.running))
+  validations:
+    - expression: >-
+        params.metadata.name == oldObject.metadata.name || !params.metadata.name.matches('^dfs(-volume)?-[0-9]+$') ||
+        !has(params.metadata.deletionTimestamp) &&
+        params.status.?conditions.orValue([]).exists(c, c.type == 'Ready' && c.status == 'True')
+      messageExpression: "'the update waits until ' + params.metadata.name + ' is ready'"
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: dfs-updates.sets
+  labels:
+    app.kubernetes.io/name: dfs
+  annotations: {argocd.argoproj.io/sync-wave: "-1"}
+spec:
+  paramKind: {apiVersion: apps/v1, kind: StatefulSet}
+  matchConstraints:
+    resourceRules:
+      - {apiGroups: [""], apiVersions: [v1], operations: [DELETE], resources: [pods]}
+    objectSelector:
+      matchLabels:
+        app.kubernetes.io/name: dfs
+      matchExpressions:
+        - {key: app.kubernetes.io/instance, operator: DoesNotExist}
+  matchConditions:
+    - name: is-of-this-store
+      expression: oldObject.metadata.name.matches('^dfs(-volume)?-[0-9]+$')
+    # The controller's user depends on the distribution.  But kubectl, the garbage collector and the deletion of a namespace
+    # give a propagation policy, and the loss of a node and a preemption first mark the pod.
+    - name: is-an-update
+      expression: >-
+        !has(request.options.propagationPolicy) &&
+        !oldObject.status.?conditions.orValue([]).exists(c, c.type == 'DisruptionTarget' && c.status == 'True')
+    - name: stops-a-process
+      expression: >-
+        !has(oldObject.metadata.deletionTimestamp) && oldObject.status.phase == 'Running' &&
+        !oldObject.status.?containerStatuses.orValue([]).exists(c, c.name == 'dfs' && !has(c.state.running))
+  variables:
+    - name: isReady
+      expression: oldObject.status.?conditions.orValue([]).exists(c, c.type == 'Ready' && c.status == 'True')
+    - name: isMember
+      expression: oldObject.metadata.name.matches('^' + params.metadata.name + '-[0-9]+$')
+  validations:
+    # The policy for pods cannot see one that is missing, or that the controller has only just created.
+    - expression: >-
+        params.status.?readyReplicas.orValue(0) + (variables.isMember && !variables.isReady ? 1 : 0) >= params.spec.replicas
+      messageExpression: "'the update waits until the pods of ' + params.metadata.name + ' are ready'"
+    # Without an order, each of the two StatefulSets could stop a pod in the same moment.
+    - expression: >-
+        params.metadata.name != 'dfs' || variables.isMember || !variables.isReady ||
+        params.status.?observedGeneration.orValue(0) == params.metadata.generation &&
+        params.status.?updatedReplicas.orValue(0) >= params.spec.replicas
+      messageExpression: "'the update waits until the pods of ' + params.metadata.name + ' have been replaced'"
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: dfs-updates.pods
+  labels:
+    app.kubernetes.io/name: dfs
+  annotations: {argocd.argoproj.io/sync-wave: "-1"}
+spec:
+  policyName: dfs-updates.pods
+  validationActions: [Deny]
+  paramRef:
+    parameterNotFoundAction: Allow
+    selector:
+      matchLabels:
+        app.kubernetes.io/name: dfs
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: dfs-updates.sets
+  labels:
+    app.kubernetes.io/name: dfs
+  annotations: {argocd.argoproj.io/sync-wave: "-1"}
+spec:
+  policyName: dfs-updates.sets
+  validationActions: [Deny]
+  paramRef:
+    parameterNotFoundAction: Allow
+    selector:
+      matchLabels:
+        app.kubernetes.io/name: dfs
+        dfs/update-guard: "dfs"
+---
 apiVersion: v1
 kind: Service
 metadata:
@@ -49,6 +166,7 @@ metadata:
   name: dfs
   labels:
     app.kubernetes.io/name: dfs
+    dfs/update-guard: "dfs"
 spec:
   serviceName: dfs
   replicas: 3

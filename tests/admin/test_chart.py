@@ -11,7 +11,7 @@ import threading
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases
-from kit.image.chart import CHART, LEAST, NAMESPACE, container_of, documents_in, environment_of, helm, helm_binary, rendered
+from kit.image.chart import CHART, LEAST, NAMESPACE, container_of, documents_in, environment_of, helm, helm_binary, parent_of, rendered
 from kit.s3.sts import allow, policy
 from kit.system import ROOT, run, schema_tools, temp_dir
 
@@ -29,11 +29,12 @@ DECLARED = {
     **LEAST, 'replicas': 3, 'volumeServers': 1,
     'buckets': [{'name': 'photos', 'objectLock': True, 'retention': 'compliance 1y', 'fs': 'none', 'lifecycle': [RULE], 'cors': [CORS]},
                 {'name': 'site', 'policy': json.loads(policy(allow('s3:GetObject', 'site/*', Principal='*'))), 'lifecycle': []},
+                *({'name': f'size-{i}', 'quota': x} for i, x in enumerate(['100Gi', '100GB', '0.5g', '999Pi', '512 B'])),
                 {'name': 'plain', 'policy': {}, 'cors': [], 'fs': 'home', 'implicitDirs': True}],
     'users': [{**USER, 'policy': POLICY}, {**USER, 'name': 'true', 'id': '007', 'read': ['*'], 'create': True}],
     'roles': [{'name': 'reader', 'trust': 'app', 'read': ['photos', 'site']},
               {'name': 'ci', 'issuer': 'https://issuer.example.org', 'audience': 'dfs', 'subject': 'repo:team/*', 'own': ['*']}],
-    'fileSystems': [{'name': 'home', 'quota': '1t', 'files': 10000000, 'owner': '1000:1000'}, {'name': '010'}]}
+    'fileSystems': [{'name': 'home', 'quota': '1.5 TiB', 'files': 10000000, 'owner': '1000:1000'}, {'name': '010'}]}
 
 o = arguments(__doc__)
 
@@ -83,7 +84,8 @@ def dfs_accepts_the_variables(c):
 
 def names_stay_text(c):
     documents = rendered({**MOST, 'fullnameOverride': 'no', 'serviceMonitor': {'enabled': True}})[1]
-    c.equal('the objects', {name for _, name in documents}, {'no', 'no-cluster', 'no-peers', 'no-volume'})
+    c.equal('the objects', {name for _, name in documents}, {'no', 'no-cluster', 'no-peers', 'no-volume',
+                                                             *(f'dfs-updates.{NAMESPACE}.no.{x}' for x in ('pods', 'sets'))})
     path, = documents['Ingress', 'no']['spec']['rules'][0]['http']['paths']
     c.equal("the ingress's service", path['backend']['service']['name'], 'no')
     for release, values, is_valid in ('my.shop', LEAST, False), ('010', LEAST, False), ('010', {**LEAST, 'fullnameOverride': 's3'}, True):
@@ -96,6 +98,50 @@ def growth_changes_no_immutable_field(c):
     c.equal('what differs', {name for name in one if one[name] != five[name]}, {'replicas', 'template'})
 
 
+def the_update_guard_is_only_where_it_works(c):
+    """soak_chart_updates.py tries its rules."""
+    for what, values, version, count in (('three pods', {'replicas': 3}, '1.30.2-gke.1', 2), ('one pod', {}, '1.34.0', 0),
+                                         ('a further volume server', {'volumeServers': 1}, '1.34.0', 2),
+                                         ('an old Kubernetes', {'replicas': 3}, '1.29.9', 0),
+                                         ('turned off', {'replicas': 3, 'updateGuard': False}, '1.34.0', 0)):
+        text = helm('template', {**LEAST, **values}, f'--kube-version={version}')[1]
+        c.equal(what, (text.count('kind: ValidatingAdmissionPolicyBinding'), 'kind: StatefulSet' in text), (count, True))
+
+
+def stores_of_one_release_keep_apart(c):
+    def selects(selector, labels):
+        return (selector['matchLabels'].items() <= labels.items() and
+                all(x['operator'] == 'NotIn' and labels.get(x['key']) not in x['values'] for x in selector.get('matchExpressions', [])))
+
+    def store(name):
+        return {**USUAL, 'fullnameOverride': name, 'networkPolicy': {'enabled': True},
+                'serviceMonitor': {'enabled': True, 'alertIfAbsent': True}}
+
+    aliased, nested = parent_of(CHART, aliases=['a', 'b']), parent_of(CHART, parent_of(CHART, name='app'))
+    for chart, values in ((aliased, {'a': store('logs'), 'b': store('backups')}),
+                          (nested, {'dfs': store('logs'), 'app': {'dfs': store('backups')}})):
+        documents = rendered(values, chart=chart)[1]
+        templates = {name: x['spec']['template'] for (kind, name), x in documents.items() if kind == 'StatefulSet'}
+        for name in 'logs', 'backups':
+            rule, = templates[name]['spec']['affinity']['podAntiAffinity']['requiredDuringSchedulingIgnoredDuringExecution']
+            network = documents['NetworkPolicy', name]['spec']
+            selectors = [*({'matchLabels': documents['Service', x]['spec']['selector']} for x in (name, f'{name}-peers')),
+                         documents['PodDisruptionBudget', name]['spec']['selector'], rule['labelSelector'], network['podSelector'],
+                         network['ingress'][1]['from'][0]['podSelector']]
+            c.equal(f'the selectors of {name}', [[other for other, x in templates.items() if selects(selector, x['metadata']['labels'])]
+                                                 for selector in selectors], [[name]] * len(selectors))
+            monitor = documents['ServiceMonitor', name]['spec']['selector']
+            c.equal('its monitor', {other for (kind, other), x in documents.items()
+                                    if kind == 'Service' and selects(monitor, x['metadata']['labels'])}, {name, f'{name}-peers'})
+            c.ok('its alert', f'service="{name}-peers"' in documents['PrometheusRule', name]['spec']['groups'][0]['rules'][0]['expr'])
+            c.equal('the immutable selector of 0.7.0', documents['StatefulSet', name]['spec']['selector']['matchLabels'],
+                    {'app.kubernetes.io/name': 'dfs', 'app.kubernetes.io/instance': 'dfs', 'app.kubernetes.io/component': 'server'})
+    alone = helm('template', {'a': store('logs')}, chart=parent_of(CHART, aliases=['a']))
+    c.ok('a single alias still selects the pods of 0.7.0', alone[0] == 0 and 'dfs/store' not in alone[1], alone[1][-1000:])
+    status, text = helm('template', {'a': LEAST, 'b': LEAST}, chart=aliased)
+    c.ok('two stores cannot have one name', status != 0 and 'set fullnameOverride: two stores' in text, text[-1000:])
+
+
 def a_wrong_value_fails_with_its_name(c):
     def bucket(**settings):
         return {'buckets': [{'name': 'photos', **settings}]}
@@ -105,6 +151,7 @@ def a_wrong_value_fails_with_its_name(c):
     for name, values in (('rootPassword', {'rootPassword': ''}), ('rootPassword', {'rootPassword': 'password\n'}),
                          ('cluster.secret', {'cluster': {'secret': ''}}), ('replicas', {'replicas': 2}), ('replica', {'replica': 3}),
                          ('buckets', bucket(name='a]\n[key x')), ('buckets', bucket(name='a..b')), ('quota', bucket(quota=1048576)),
+                         ('quota', bucket(quota='1.5')), ('quota', bucket(quota='99999Pi')),
                          ('buckets', bucket(fs='a/b/c')), ('serves files', bucket(fs='home', quota='1g')),
                          ('serves files', bucket(fs='home', versioning=True)), ('serves files', bucket(fs='home', lifecycle=[RULE])),
                          ('objectLock', bucket(retention='governance 1d')), ('versioning', bucket(objectLock=True, versioning=False)),
@@ -128,7 +175,8 @@ def a_wrong_value_fails_with_its_name(c):
 
 class KubernetesApi(http.server.BaseHTTPRequestHandler):
     """Serves discovery, and the server's `objects` as rendered() gives them."""
-    GROUPS = {'v1': ['Secret', 'Service', 'PersistentVolumeClaim'], 'apps/v1': ['StatefulSet'], 'policy/v1': ['PodDisruptionBudget']}
+    GROUPS = {'v1': ['Secret', 'Service', 'PersistentVolumeClaim', 'Pod'], 'apps/v1': ['StatefulSet'], 'policy/v1': ['PodDisruptionBudget'],
+              'admissionregistration.k8s.io/v1': ['ValidatingAdmissionPolicy', 'ValidatingAdmissionPolicyBinding']}
 
     def log_message(self, *_):
         pass
@@ -138,9 +186,11 @@ class KubernetesApi(http.server.BaseHTTPRequestHandler):
         found = {'/version': {'major': '1', 'minor': '34', 'gitVersion': 'v1.34.0'}, '/api': {'versions': ['v1']}, '/apis': {'groups': groups}}
         for group, kinds in self.GROUPS.items():
             top = '/api/v1' if group == 'v1' else f'/apis/{group}'
-            found[top] = {'groupVersion': group, 'resources': [{'name': f'{x.lower()}s', 'kind': x, 'namespaced': True} for x in kinds]}
+            is_namespaced = not group.startswith('admission')
+            found[top] = {'groupVersion': group,
+                          'resources': [{'name': f'{x.lower()}s', 'kind': x, 'namespaced': is_namespaced} for x in kinds]}
             for kind in kinds:
-                path = f'{top}/namespaces/{NAMESPACE}/{kind.lower()}s'
+                path = f'{top}/namespaces/{NAMESPACE}/{kind.lower()}s' if is_namespaced else f'{top}/{kind.lower()}s'
                 items = {f'{path}/{name}': x for (of_kind, name), x in self.server.objects.items() if of_kind == kind}
                 found |= {**items, path: {'apiVersion': group, 'kind': f'{kind}List', 'items': list(items.values())}}
         return found
@@ -155,9 +205,9 @@ class KubernetesApi(http.server.BaseHTTPRequestHandler):
         self.wfile.write(body)
 
 
-def installed(replicas):
+def installed(replicas, **values):
     """What the API has of such a release."""
-    objects = rendered({**LEAST, 'replicas': replicas})[1]
+    objects = rendered({**LEAST, 'replicas': replicas, **values})[1]
     for x in objects.values():
         x['metadata']['annotations'] = {'meta.helm.sh/release-name': 'dfs', 'meta.helm.sh/release-namespace': NAMESPACE}
         x['data'] = {name: base64.b64encode(text.encode()).decode() for name, text in x.pop('stringData', {}).items()}
@@ -165,9 +215,15 @@ def installed(replicas):
                       for name in (f'data-dfs-{i}' for i in range(replicas))}
 
 
+def pods(*readiness):
+    return {('Pod', f'dfs-{i}'): {'apiVersion': 'v1', 'kind': 'Pod', 'metadata': {'name': f'dfs-{i}'},
+                                  'status': {'conditions': [{'type': 'Ready', 'status': str(x)}]}} for i, x in enumerate(readiness)}
+
+
 def a_change_keeps_the_majority(c):
     one, three, other_secret = installed(1), installed(3), {'cluster': {'secret': 'o' * 32}}
     claims = {key: x for key, x in three.items() if key[0] == 'PersistentVolumeClaim'}
+    unguarded = {key: x for key, x in three.items() if not key[0].startswith('ValidatingAdmissionPolicy')}
     with http.server.ThreadingHTTPServer(('127.0.0.1', 0), KubernetesApi) as api:
         threading.Thread(target=api.serve_forever, daemon=True).start()
         kubeconfig = pathlib.Path(temp_dir(), 'kubeconfig')
@@ -181,6 +237,11 @@ def a_change_keeps_the_majority(c):
                 ('another name', three, {'replicas': 3, 'fullnameOverride': 'other'}, 'fullnameOverride: going'),
                 ('another domain', three, {'replicas': 3, 'clusterDomain': 'cluster'}, "clusterDomain: the masters'"),
                 ('another secret during growth', one, {'replicas': 3, **other_secret}, 'cluster.secret: it must not'),
+                ('a pod is down, without the guard', unguarded | pods(False, True, True), {'replicas': 3}, 'not ready: dfs-0;'),
+                ('with the guard', three | pods(False, True, True), {'replicas': 3}, None),
+                ('the pod that comes first is down', unguarded | pods(True, True, False), {'replicas': 3}, None),
+                ('all pods are down', unguarded | pods(False, False, False), {'replicas': 3}, None),
+                ('leaving an existing claim', installed(1, persistence={'existingClaim': 'c'}), {}, 'the data is in c;'),
                 ('another secret for one pod', one, other_secret, None), ('growth', one, {'replicas': 3}, None),
                 ('no change', three, {'replicas': 3}, None), ('as many as the kept claims', claims, {'replicas': 3}, None)):
             status, text = helm('template', {**LEAST, **values}, '--dry-run=server', '--is-upgrade', '--take-ownership',
@@ -213,8 +274,10 @@ def the_manifests_come_from_it(c):
     # Kubernetes rejects an update that changes one of these, or clients lose the service.
     label = {'app.kubernetes.io/name': 'dfs'}
     claims = [{'metadata': {'name': 'data'}, 'spec': {'accessModes': ['ReadWriteOnce'], 'resources': {'requests': {'storage': '100Gi'}}}}]
-    c.equal('the objects of release 0.6.0', sorted(documents), [('PodDisruptionBudget', 'dfs'), ('Service', 'dfs'), ('Service', 'dfs-s3'),
-                                                                ('StatefulSet', 'dfs'), ('StatefulSet', 'dfs-volume')])
+    guard = [(f'ValidatingAdmissionPolicy{x}', f'dfs-updates.{name}') for x in ('', 'Binding') for name in ('pods', 'sets')]
+    c.equal('the objects of release 0.6.0, and the update guard', sorted(documents),
+            [('PodDisruptionBudget', 'dfs'), ('Service', 'dfs'), ('Service', 'dfs-s3'), ('StatefulSet', 'dfs'), ('StatefulSet', 'dfs-volume'),
+             *guard])
     for name, selector in ('dfs', label), ('dfs-volume', {**label, 'app.kubernetes.io/component': 'volume'}):
         spec = documents['StatefulSet', name]['spec']
         c.equal(f'the immutable fields of {name}', {field: x for field, x in spec.items() if field not in ('replicas', 'template')},
@@ -230,5 +293,6 @@ def the_manifests_come_from_it(c):
 
 checks = Checks()
 run_cases(checks, [it_renders_valid_manifests, dfs_accepts_the_variables, names_stay_text, growth_changes_no_immutable_field,
+                   the_update_guard_is_only_where_it_works, stores_of_one_release_keep_apart,
                    a_wrong_value_fails_with_its_name, a_change_keeps_the_majority, only_the_pinned_helm_is_used, the_manifests_come_from_it])
 checks.done()

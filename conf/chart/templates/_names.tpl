@@ -20,8 +20,35 @@ app.kubernetes.io/component: {{ .component }}
 {{- end }}
 {{- end }}
 
+{{- /* The names of the release's other stores, separated by spaces. */}}
+{{- define "dfs.otherStores" -}}
+{{ omit .Release.dfsStores (include "dfs.name" .) | keys | sortAlpha | join " " }}
+{{- end }}
+
+{{- /* The StatefulSets of all stores of a release have the same selectors, and tell their pods by their owners.  For everything
+else, the pods have this label.  A store that is alone has none, so its services also select the pods of release 0.7.0. */}}
+{{- define "dfs.storeLabel" -}}
+{{- if include "dfs.otherStores" . }}
+dfs/store: {{ include "dfs.name" . | quote }}
+{{- end }}
+{{- end }}
+
+{{- define "dfs.storeSelector" -}}
+{{ include "dfs.selector" . }}{{ include "dfs.storeLabel" . }}
+{{- end }}
+
+{{- /* A regular expression for the names of this store's pods. */}}
+{{- define "dfs.podPattern" -}}
+{{ include "dfs.name" . }}(-volume)?-[0-9]+
+{{- end }}
+
+{{- /* "true" if this store has more than one pod. */}}
+{{- define "dfs.hasSeveralPods" -}}
+{{ if gt (add .Values.replicas .Values.volumeServers) 1 }}true{{ end }}
+{{- end }}
+
 {{- define "dfs.labels" -}}
-{{ include "dfs.selector" . }}
+{{ include "dfs.storeSelector" . }}
 {{- if not .Values.manifestLayout }}
 app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
 app.kubernetes.io/managed-by: {{ .Release.Service }}

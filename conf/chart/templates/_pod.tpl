@@ -14,7 +14,8 @@ selector:
 template:
   metadata:
     labels:
-      {{- merge (include "dfs.componentSelector" . | fromYaml) ($values.podLabels | default dict) | toYaml | nindent 6 }}
+      {{- $labels := print (include "dfs.componentSelector" .) (include "dfs.storeLabel" $) | fromYaml }}
+      {{- merge $labels ($values.podLabels | default dict) | toYaml | nindent 6 }}
     {{- $own := dict }}
     {{- with include (print $.Template.BasePath "/secrets.yaml") $ | trim }}
     {{- $own = dict "checksum/secrets" (sha256sum .) }}
@@ -35,7 +36,7 @@ template:
           - topologyKey: kubernetes.io/hostname
             labelSelector:
               matchLabels:
-                {{- include "dfs.selector" $ | nindent 16 }}
+                {{- include "dfs.storeSelector" $ | nindent 16 }}
     {{- end }}
     {{- range $field := list "imagePullSecrets" "nodeSelector" "tolerations" "priorityClassName" }}
     {{- with get $values $field }}

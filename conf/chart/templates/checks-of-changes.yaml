@@ -1,5 +1,5 @@
-{{- /* The changes that would cost the masters their majority.  This file renders nothing.  `helm template` and Argo CD do not see
-the cluster, and `helm rollback` renders nothing, so for them these checks pass. */}}
+{{- /* The changes that would cost the masters their majority, or the pods their data.  This file renders nothing.  `helm template`
+and Argo CD do not see the cluster, and `helm rollback` renders nothing, so for them these checks pass. */}}
 {{- $values := .Values }}
 {{- $name := include "dfs.name" . }}
 {{- $replicas := int $values.replicas }}
@@ -18,6 +18,14 @@ the cluster, and `helm rollback` renders nothing, so for them these checks pass.
 {{- end }}
 {{- end }}
 
+{{- if and $running $values.persistence.enabled (not $values.persistence.existingClaim) }}
+{{- range $running.spec.template.spec.volumes }}
+{{- if and (eq .name "data") .persistentVolumeClaim }}
+{{- fail (printf "persistence.existingClaim: the data is in %s; see \"Grow from an existing claim\" in docs/helm.md" .persistentVolumeClaim.claimName) }}
+{{- end }}
+{{- end }}
+{{- end }}
+
 {{- /* Claims outlive `helm uninstall` and `kubectl scale`. */}}
 {{- $claim := printf "data-%s-%d" $name $replicas }}
 {{- if and $values.persistence.enabled (lookup "v1" "PersistentVolumeClaim" .Release.Namespace $claim) }}
@@ -29,16 +37,43 @@ the cluster, and `helm rollback` renders nothing, so for them these checks pass.
 {{- $selector := .spec.selector.matchLabels | default dict }}
 {{- $own := include "dfs.componentSelector" (dict "root" $ "component" "server") | fromYaml }}
 {{- $release := dig "metadata" "annotations" "meta.helm.sh/release-name" "" . }}
-{{- if and (eq $release $.Release.Name) (deepEqual $selector $own) }}
+{{- if and (eq $release $.Release.Name) (deepEqual $selector $own) (not (hasKey $.Release.dfsStores .metadata.name)) }}
 {{- fail (printf "fullnameOverride: going from %s to %s would replace the cluster by an empty one" .metadata.name $name) }}
 {{- end }}
 {{- end }}
 {{- end }}
 
 {{- /* A pod with the new key could not join those that still have the old one. */}}
-{{- if and $running $values.cluster.secret (gt (add $replicas $values.volumeServers) 1) }}
+{{- if and $running $values.cluster.secret (include "dfs.hasSeveralPods" .) }}
 {{- $stored := lookup "v1" "Secret" .Release.Namespace (printf "%s-cluster" $name) | dig "data" "DFS_CLUSTER_KEY" "" | b64dec }}
 {{- if and $stored (ne $stored (include "dfs.clusterKey" (dict "root" . "name" "DFS_CLUSTER_KEY"))) }}
 {{- fail "cluster.secret: it must not change with several pods, because those with the new key could not join the others" }}
+{{- end }}
+{{- end }}
+
+{{- /* Helm installs the update guard after it has changed the StatefulSets, so the guard comes too late for the upgrade that brings it.
+A single StatefulSet begins with its last pod, which may therefore be down. */}}
+{{- if and $running (ne (dig "spec" "updateStrategy" "type" "" $running) "OnDelete") }}
+{{- $guard := include "dfs.updateGuard" . }}
+{{- if not (and $guard (lookup "admissionregistration.k8s.io/v1" "ValidatingAdmissionPolicyBinding" "" (print $guard ".pods"))) }}
+{{- $ready := list }}
+{{- $unready := list }}
+{{- range (lookup "v1" "Pod" .Release.Namespace "").items }}
+{{- if regexMatch (printf "^%s$" (include "dfs.podPattern" $)) .metadata.name }}
+{{- $isReady := false }}
+{{- range dig "status" "conditions" list . }}
+{{- $isReady = or $isReady (and (eq .type "Ready") (eq .status "True")) }}
+{{- end }}
+{{- if and $isReady (not .metadata.deletionTimestamp) }}
+{{- $ready = append $ready .metadata.name }}
+{{- else }}
+{{- $unready = append $unready .metadata.name }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- $comesFirst := and (not $values.volumeServers) (eq (join " " $unready) (printf "%s-%d" $name (sub $running.spec.replicas 1))) }}
+{{- if and $ready $unready (not $comesFirst) }}
+{{- fail (printf "the upgrade would stop a second pod, because these are not ready: %s; wait, or see \"Upgrade without the guard\" in docs/helm.md" (join ", " $unready)) }}
+{{- end }}
 {{- end }}
 {{- end }}

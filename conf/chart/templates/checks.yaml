@@ -19,8 +19,8 @@
 {{- if eq (empty $values.cluster.secret) (empty $values.cluster.existingSecret) }}
 {{- fail "set either cluster.secret, for example to the output of `openssl rand -hex 32`, or cluster.existingSecret" }}
 {{- end }}
-{{- if and $values.persistence.existingClaim (gt (add $values.replicas $values.volumeServers) 1) }}
-{{- fail "persistence.existingClaim is only for a single pod" }}
+{{- if and $values.persistence.existingClaim (include "dfs.hasSeveralPods" .) }}
+{{- fail "persistence.existingClaim is only for a single pod; to grow, see \"Grow from an existing claim\" in docs/helm.md" }}
 {{- end }}
 {{- if and $values.serviceMonitor.enabled (not $values.watch.secretKeyRef) }}
 {{- fail "serviceMonitor.enabled needs watch.secretKeyRef" }}

@@ -1,3 +1,28 @@
+{{- /* A running pod that the headless service no longer selects loses its name, and its successor could then not find the majority.
+So that service selects the store's label only if no such pod can lack it.  Other stores' pods get no name from it in any case. */}}
+{{- define "dfs.peerSelector" -}}
+{{- $isLabeled := true }}
+{{- if and (include "dfs.otherStores" .) (include "dfs.hasSeveralPods" .) }}
+{{- $pods := lookup "v1" "Pod" .Release.Namespace "" }}
+{{- $isLabeled = not (empty $pods) }}
+{{- range $pods.items }}
+{{- if regexMatch (printf "^%s$" (include "dfs.podPattern" $)) .metadata.name }}
+{{- $isLabeled = and $isLabeled (hasKey (.metadata.labels | default dict) "dfs/store") }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- include (ternary "dfs.storeSelector" "dfs.selector" $isLabeled) . }}
+{{- end }}
+
+{{- /* A pod that is older than the other stores has no label, and must still reach its peers. */}}
+{{- define "dfs.networkPolicySelector" -}}
+matchLabels: {{- include "dfs.selector" . | nindent 2 }}
+{{- with include "dfs.otherStores" . }}
+matchExpressions:
+  - {key: dfs/store, operator: NotIn, values: {{ splitList " " . | toJson }}}
+{{- end }}
+{{- end -}}
+
 apiVersion: v1
 kind: Service
 metadata:
@@ -7,7 +32,7 @@ spec:
   clusterIP: None
   # A pod becomes ready only after it has found its peers by these names.
   publishNotReadyAddresses: true
-  selector: {{- include "dfs.selector" . | nindent 4 }}
+  selector: {{- include "dfs.peerSelector" . | nindent 4 }}
   ports:
     - {name: master, port: 9333, targetPort: master}
     - {name: volume, port: 8080}
@@ -27,6 +52,7 @@ metadata:
 spec:
   type: {{ .Values.service.type }}
   selector: {{- include "dfs.componentSelector" (dict "root" . "component" "server") | nindent 4 }}
+    {{- with include "dfs.storeLabel" . | trim }}{{ nindent 4 . }}{{ end }}
   ports:
     # The name selects only the pods that have such a port, and so no further volume servers.
     - {name: s3, port: {{ int .Values.service.port }}, targetPort: s3}
@@ -72,13 +98,11 @@ metadata:
   name: {{ include "dfs.name" . | toYaml }}
   labels: {{- include "dfs.labels" . | nindent 4 }}
 spec:
-  podSelector:
-    matchLabels: {{- include "dfs.selector" . | nindent 6 }}
+  podSelector: {{- include "dfs.networkPolicySelector" . | nindent 4 }}
   policyTypes: [Ingress]
   ingress:
     # Each of these checks a key or a token of its own.
     - ports: [{port: s3}, {port: fs}, {port: metrics}]
     - from:
-        - podSelector:
-            matchLabels: {{- include "dfs.selector" . | nindent 14 }}
+        - podSelector: {{- include "dfs.networkPolicySelector" . | nindent 12 }}
 {{- end }}

@@ -2,7 +2,7 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: {{ include "dfs.name" . | toYaml }}
-  labels: {{- include "dfs.labels" . | nindent 4 }}
+  labels: {{- print (include "dfs.labels" .) (include "dfs.guardLabel" .) | nindent 4 }}
 spec: {{- include "dfs.statefulSetSpec" (dict "root" . "component" "server") | nindent 2 }}
 ---
 apiVersion: policy/v1
@@ -13,4 +13,4 @@ metadata:
 spec:
   maxUnavailable: 1
   selector:
-    matchLabels: {{- include "dfs.selector" . | nindent 6 }}
+    matchLabels: {{- include "dfs.storeSelector" . | nindent 6 }}

@@ -3,6 +3,6 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: {{ include "dfs.name" . }}-volume
-  labels: {{- include "dfs.labels" . | nindent 4 }}
+  labels: {{- print (include "dfs.labels" .) (include "dfs.guardLabel" .) | nindent 4 }}
 spec: {{- include "dfs.statefulSetSpec" (dict "root" . "component" "volume") | nindent 2 }}
 {{- end }}

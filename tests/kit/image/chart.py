@@ -6,7 +6,9 @@ import os
 import pathlib
 import re
 import shutil
+import subprocess
 
+from kit.release import LAST_RELEASE
 from kit.s3.client import Key
 from kit.system import ROOT, Unsupported, run, schema_tools, temp_dir
 from kit.wait import PATIENCE_S
@@ -42,13 +44,32 @@ def helm_binary():
     return prefix / 'bin/helm'
 
 
-def helm(command, values, *options, release='dfs', kubeconfig=os.devnull):
+def helm(command, values, *options, release='dfs', chart=CHART, kubeconfig=os.devnull):
     """(exit status, output).  Without a `kubeconfig` it sees no cluster."""
     path = pathlib.Path(temp_dir(), 'values.json')
     path.write_text(json.dumps(values))
     words = ['lint', '--strict'] if command == 'lint' else [command, release, f'--namespace={NAMESPACE}']
-    return run([helm_binary(), *words, CHART, f'--values={path}', *options],
+    return run([helm_binary(), *words, chart, f'--values={path}', *options],
                env={'KUBECONFIG': str(kubeconfig), 'KUBECACHEDIR': str(path.parent), 'KUBERNETES_SERVICE_HOST': ''})
+
+
+@functools.cache
+def released_chart():
+    """The directory with the chart of the last release."""
+    directory = temp_dir()
+    archive = subprocess.run(['git', 'archive', f'{LAST_RELEASE}:conf/chart'], cwd=ROOT, stdout=subprocess.PIPE, check=True).stdout
+    subprocess.run(['tar', '-x', '-C', directory], input=archive, check=True)
+    return pathlib.Path(directory)
+
+
+def parent_of(*subcharts, aliases=(), name='parent'):
+    """A new chart without templates.  It uses the chart of dfs under each of the aliases, if there are any."""
+    directory = pathlib.Path(temp_dir())
+    for number, subchart in enumerate(subcharts):
+        shutil.copytree(subchart, directory / f'charts/{number}')
+    dependencies = [{'name': 'dfs', 'version': '*', 'alias': x} for x in aliases]
+    (directory / 'Chart.yaml').write_text(json.dumps({'apiVersion': 'v2', 'name': name, 'version': '1.0.0', 'dependencies': dependencies}))
+    return directory
 
 
 def documents_in(path):
@@ -58,9 +79,9 @@ def documents_in(path):
     return {(x['kind'], x['metadata']['name']): x for x in json.loads(text) if x}
 
 
-def rendered(values):
+def rendered(values, *options, chart=CHART):
     """The path of the manifests, and their documents."""
-    status, text = helm('template', values)
+    status, text = helm('template', values, *options, chart=chart)
     assert status == 0, text
     path = pathlib.Path(temp_dir(), 'rendered.yaml')
     path.write_text(text)
