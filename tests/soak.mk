@@ -27,6 +27,7 @@ deps-container: deps
 
 soak-container: dfs build/prometheus/usr/bin/prometheus
 	@DFS_TEST_WHOLE=1 python3 tests/admin/soak_containers.py
+	@python3 tests/admin/soak_chart_updates.py
 	@python3 tests/admin/soak_chart.py
 
 soak-csi: dfs

@@ -2,9 +2,11 @@
 """Takes the Helm chart through the life of a release on a real Kubernetes, in namespaces (kit/image/isolation.py).
 
 It is the subchart of fixtures/parent_chart, whose application cannot start without its bucket.  A client uploads all the time, and a
-real Prometheus scrapes the pods.  Each stage builds on the one before.  The image is assembled from --dfs."""
+real Prometheus scrapes the pods.  Each stage builds on the one before.  The image is assembled from --dfs.  Further cases upgrade the
+chart and the program of the last release, and grow from an existing claim."""
 import base64
 import collections
+import contextlib
 import itertools
 import json
 import os
@@ -21,11 +23,13 @@ import urllib.parse
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases
 from kit.client import NoResponse, ask, json_of
-from kit.image.chart import CHART, helm_binary
+from kit.image.chart import CHART, helm_binary, released_chart
 from kit.image.isolation import HOST_NAME, LONG_S, isolate, must, write
 from kit.image.kubernetes import Kubernetes
 from kit.image.podman import IMAGE, image_from_program, podman
+from kit.manual import commands
 from kit.process import Process
+from kit.release import LAST_RELEASE, released_program
 from kit.s3.client import Client, Key
 from kit.system import FIXTURES, PROMETHEUS, free_port, run, temp_dir
 
@@ -45,7 +49,7 @@ SERVICE_MONITORS = {
 
 o = arguments(__doc__)
 checks = Checks()
-isolate(checks, helm_binary)
+isolate(checks, lambda: (helm_binary(), released_program(LAST_RELEASE)))
 
 
 def content_of(name):
@@ -56,17 +60,21 @@ def content_of(name):
 class Release:
     """The parent chart with its values.  The attributes take effect with the next helm()."""
 
-    def __init__(self):
+    def __init__(self, subchart):
         self.chart = pathlib.Path(temp_dir(), 'shop')
         shutil.copytree(pathlib.Path(FIXTURES, 'parent_chart'), self.chart)
-        shutil.copytree(CHART, self.chart / 'charts/dfs')
-        self.replicas, self.buckets = 1, [BUCKET]
+        self.set_subchart(subchart)
+        self.replicas, self.buckets, self.further_values = 1, [BUCKET], {}
         self.address = None  # of the service; a new installation has another
         self.choose_secrets()
 
     def choose_secrets(self):
         self.app, self.admin = Key('app', secrets.token_hex(20)), Key('admin', secrets.token_hex(20))
         self.watch_token, self.cluster_secret = secrets.token_hex(32), secrets.token_hex(32)
+
+    def set_subchart(self, subchart):
+        shutil.rmtree(self.chart / 'charts', ignore_errors=True)
+        shutil.copytree(subchart, self.chart / 'charts/dfs')
 
     def set_version(self, version):
         path = self.chart / 'charts/dfs/Chart.yaml'
@@ -77,7 +85,7 @@ class Release:
         links = [f'http://{host}' + Client(host, self.app).link('GET', bucket, expires_s=86400) for bucket in self.buckets]
         return {'image': IMAGE, 'links': links, 'secret': self.app.secret, 'watchToken': self.watch_token, 'dfs': {
             'replicas': self.replicas, 'rootPassword': self.admin.secret, 'cluster': {'secret': self.cluster_secret},
-            'buckets': [{'name': x} for x in self.buckets],
+            'buckets': [{'name': x} for x in self.buckets], **self.further_values,
             'users': [{'name': 'app', 'secretKeyRef': {'name': RELEASE, 'key': 'secret'}, 'write': self.buckets}]}}
 
     def try_helm(self, command, *options):
@@ -172,6 +180,12 @@ def dfs(name, *words):
     return run(['kubectl', f'--namespace={NAMESPACE}', 'exec', name, '--', 'dfs', *words])
 
 
+def pod_ids():
+    """Those of dfs that are not terminating, by name."""
+    return {x['metadata']['name']: x['metadata']['uid'] for x in k.get(f'{CORE}/pods?labelSelector=app.kubernetes.io/name=dfs')['items']
+            if 'deletionTimestamp' not in x['metadata']}
+
+
 def listed_collections():
     return json.loads(dfs(PODS[0], 'collection', 'ls', '-json')[1])['Collections']
 
@@ -209,7 +223,7 @@ def check_scraping(c):
 
 def installation(c):
     global prometheus
-    release.helm('install', '--create-namespace')
+    release.helm('install')
     check_pods(c)
     c.equal('the application runs', k.get(f'/apis/apps/v1/namespaces/{NAMESPACE}/deployments/{RELEASE}')['status'].get('readyReplicas'), 1)
     uploader.start()
@@ -338,16 +352,118 @@ def reinstallation(c):
     wait_until_healthy()
 
 
+# ---- the cases ----
+
+@contextlib.contextmanager
+def new_release(subchart=CHART):
+    """Removes the release and its claims at the end."""
+    global release, uploader
+    release, uploader = Release(subchart), Uploader()
+    try:
+        yield
+    finally:
+        uploader.stopped.set()
+        if uploader.is_alive():
+            uploader.join()
+        k.kubectl('uncordon', HOST_NAME)
+        release.try_helm('uninstall')
+        k.kubectl('delete', 'pvc', '--all')
+
+
 def the_life_of_a_release(c):
-    for stage in installation, upgrade, new_secrets, growth, a_rolling_update, the_credentials_of_prometheus, the_loss_of_a_pod, reinstallation:
-        stage(c.named(stage.__name__))
+    with new_release():
+        for stage in (installation, upgrade, new_secrets, growth, a_rolling_update, the_credentials_of_prometheus, the_loss_of_a_pod,
+                      reinstallation):
+            stage(c.named(stage.__name__))
+
+
+def check_upgrade_while_a_pod_is_down(c):
+    """The first pod finds no node.  The upgrade goes on by itself when it does."""
+    def has_waited():
+        return any(f'waits until {PODS[0]} is ready' in x['message'] or f'the pods of {NAME} are ready' in x['message']
+                   for x in k.get(f'{CORE}/events?fieldSelector=reason=FailedDelete')['items'])
+
+    def are_replaced():
+        now = pod_ids()
+        down.append(sum(not k.is_ready(f'{CORE}/pods/{x}') for x in before) if now == pod_ids() else 0)
+        return now.keys() == before.keys() and not set(now.values()) & set(before.values()) and down[-1] == 0
+
+    k.kubectl('cordon', HOST_NAME)
+    k.kubectl('delete', 'pod', PODS[0])
+    k.wait('its successor', lambda: PODS[0] in pod_ids())
+    k.kubectl('delete', 'events', '--all')
+    before, down = pod_ids(), []
+    release.admin = Key('admin', secrets.token_hex(20))
+    release.helm('upgrade', '--wait=hookOnly')
+    k.wait('the rejected deletion', has_waited)
+    check_objects(c)
+    c.equal('while a pod is down, an upgrade stops no other', pod_ids(), before)
+    k.kubectl('uncordon', HOST_NAME)
+    k.wait('the new pods', are_replaced)
+    k.wait_for_pods(*before, namespace=NAMESPACE)
+    c.equal('then it replaces the pods of both StatefulSets, one at a time', max(down), 1)
+
+
+def an_upgrade_from_the_last_release(c):
+    repository = IMAGE.rpartition(':')[0]
+    image_from_program(released_program(LAST_RELEASE), f'{repository}:released')
+    k.load_image(f'{repository}:released')
+    with new_release(released_chart()):
+        release.replicas, release.further_values = 3, {'image': {'tag': 'released'}}
+        release.helm('install')
+        uploader.start()
+        check_objects(c)
+        wait_until_healthy()
+        before = pod_ids()
+        release.set_subchart(CHART)
+        release.further_values = {}
+        release.helm('upgrade')
+        check_pods(c)
+        c.equal('all pods have been replaced', [x for x in PODS if pod_ids()[x] == before[x]], [])
+        c.equal('they run this program', {dfs(x, 'version') for x in PODS}, {run([o.dfs, 'version'])})
+        c.equal('no upload has failed', uploader.failures, [])
+        check_objects(c)
+        wait_until_healthy()
+
+        release.further_values = {'volumeServers': 1}
+        release.helm('upgrade')
+        check_upgrade_while_a_pod_is_down(c)
+        check_objects(c)
+
+        k.kubectl('delete', 'pods', '--selector=app.kubernetes.io/name=dfs')
+        k.wait_for_pods(*PODS, f'{NAME}-volume-0', namespace=NAMESPACE)
+        wait_until_healthy()
+        check_objects(c.named('after all pods were down'))
+
+
+def growth_from_an_existing_claim(c):
+    with new_release():
+        k.apply({'apiVersion': 'v1', 'kind': 'PersistentVolumeClaim', 'metadata': {'name': 'my-claim'},
+                 'spec': {'accessModes': ['ReadWriteOnce'], 'resources': {'requests': {'storage': '10Gi'}}}})
+        release.further_values = {'persistence': {'existingClaim': 'my-claim'}}
+        release.helm('install')
+        uploader.start()
+        check_objects(c)
+        release.further_values = {}
+        status, text = release.try_helm('upgrade', '--set=dfs.replicas=3')
+        c.ok('an upgrade alone is rejected, and names the recipe', status != 0 and 'Grow from an existing claim' in text, text)
+        must('sh', '-c', commands('docs/helm.md', 'Grow from an existing claim').replace('store=dfs', f'store={NAME}'))
+        release.helm('upgrade')
+        check_objects(c)
+        release.replicas = 3
+        release.helm('upgrade')
+        check_pods(c)
+        wait_until_healthy()
+        c.equal('all data has three replicas', {x for e in listed_collections() for x in e['Replications']}, {'002'})
+        check_objects(c)
 
 
 image_from_program(o.dfs)
 k = Kubernetes()
 k.apply(SERVICE_MONITORS)
 k.kubectl('wait', '--for=condition=Established', f'--timeout={LONG_S}s', 'crd', SERVICE_MONITORS['metadata']['name'])
-release, uploader, prometheus = Release(), Uploader(), None
-run_cases(checks, [the_life_of_a_release])
-uploader.stopped.set()
+k.kubectl('create', 'namespace', NAMESPACE)
+k.kubectl('config', 'set-context', '--current', f'--namespace={NAMESPACE}')
+release = uploader = prometheus = None
+run_cases(checks, [an_upgrade_from_the_last_release, growth_from_an_existing_claim, the_life_of_a_release])
 checks.done()

@@ -92,7 +92,8 @@ def require_tools():
 def run_script_inside():
     """Returns the exit status.  Variables that name a proxy, an engine or a cluster of the user are not passed on."""
     mounts = cgroup_mounts()
-    environment = {name: value for name, value in os.environ.items() if name.startswith(('DFS_TEST_', 'ONLY', 'KEEP', 'PATIENCE', 'PYTHON'))}
+    prefixes = 'DFS_TEST_', 'DFS_RELEASE', 'ONLY', 'KEEP', 'PATIENCE', 'PYTHON'
+    environment = {name: value for name, value in os.environ.items() if name.startswith(prefixes)}
     environment |= {HIERARCHIES_VARIABLE: '\n'.join(mounts), 'TMPDIR': temp_dir(), 'HOME': '/run/home', 'PATH': f'{TOOLS}:{os.environ["PATH"]}'}
     with contextlib.ExitStack() as stack:
         groups = [stack.enter_context(new_cgroup(own_cgroup(mount))) for mount in mounts]

@@ -92,11 +92,11 @@ def image_from_source(*options):
           *options)
 
 
-def image_from_program(program):
-    """Builds IMAGE in seconds, from a dfs of this machine and the Dockerfile's last stage."""
+def image_from_program(program, name=IMAGE):
+    """Builds an image in seconds, from a dfs of this machine and the Dockerfile's last stage."""
     first, last = stages(FILES / 'Dockerfile')
     dockerfile = '\n'.join(' '.join(instruction) for instruction in last)
-    build(IMAGE, re.sub(r'--from=\w+ ', '', dockerfile), build_from_program(first, program))
+    build(name, re.sub(r'--from=\w+ ', '', dockerfile), build_from_program(first, program))
 
 
 def archive_of(name):
