@@ -476,10 +476,12 @@ bool fs_directory_grant(struct fs_txn *t, uint64_t directory, uint64_t subvolume
     expire(t->holder, lessee, now_ms);
     if (fs_directory_is_leased_to(l, directory, t->client))
         return fs_directory_is_held(t, directory);
-    const struct lease *other = first_lease(l, directory);
+    struct lease *other = first_lease(l, directory);
 
     if (other != NULL && is_exclusive(t->holder, other))
         return false;
+    if (other != NULL) /* a period that a discarded transaction had opened may return with the same number */
+        other->period = 0;
     if (!fs_directory_is_quiet(t, directory) || (lessee->epoch == 0 && !may_begin_epoch(lessee, now_ms)))
         return false;
     if (!has_room(l, lessee))
@@ -541,16 +543,22 @@ static bool is_unshared(const struct fs_txn *t, uint64_t directory)
     return !is_read_by_others(t, directory, request.now_ms) && !fs_leases_are_within(inodes, &request);
 }
 
-bool fs_directory_may_be_exclusive(const struct fs_txn *t, uint64_t directory)
+static bool has_one_lease(const struct fs_directory_leases *l, uint64_t directory)
 {
-    struct lease *lease = first_lease(&t->holder->directories, directory);
+    struct lease *lease = first_lease(l, directory);
 
-    return lease != NULL && hash_table_find_next(&lease->directory_link) == NULL && is_unshared(t, directory);
+    return lease != NULL && hash_table_find_next(&lease->directory_link) == NULL;
 }
 
+bool fs_directory_may_be_exclusive(const struct fs_txn *t, uint64_t directory)
+{
+    return has_one_lease(&t->holder->directories, directory) && is_unshared(t, directory);
+}
+
+/* Even a new directory may have a further lease, if a discarded transaction has given the same id to another client. */
 bool fs_directory_make_exclusive(struct fs_txn *t, uint64_t directory, uint64_t period)
 {
-    if (!fs_directory_is_held(t, directory))
+    if (!fs_directory_is_held(t, directory) || !has_one_lease(&t->holder->directories, directory))
         return false;
     find_lease(&t->holder->directories, directory, t->client)->period = period;
     return true;
@@ -588,7 +596,9 @@ static struct fs_directory_history *note_change(const struct fs_txn *t, uint64_t
 /* The caller adds the entry to the feed. */
 static void mark_recalled(const struct fs_holder *h, struct lease *lease)
 {
-    set_state(lease, is_exclusive(h, lease) ? LEASE_DRAINING : LEASE_RECALLED);
+    if (!is_exclusive(h, lease))
+        lease->period = 0;
+    set_state(lease, lease->period != 0 ? LEASE_DRAINING : LEASE_RECALLED);
     lease->until_ms = end_of_term_ms(lease->lessee);
 }
 

@@ -44,7 +44,7 @@ void fs_directory_leases_renew(struct fs_txn *t, Fs__Feed *feed);
 /* Whether the call's client has the only lease on the directory, and nobody else caches or has lately used what is in it. */
 bool fs_directory_may_be_exclusive(const struct fs_txn *t, uint64_t directory);
 /* For such a directory, or a new one: makes the lease exclusive for as long as that period of the client is in force.  Returns
- * false if the client has none. */
+ * false if the client has none, or not the only one. */
 bool fs_directory_make_exclusive(struct fs_txn *t, uint64_t directory, uint64_t period);
 /* Recalls the leases of other clients if only those keep the caller's from being exclusive.  Returns as the next function does. */
 uint32_t fs_directory_clear(struct fs_txn *t, uint64_t directory, uint64_t subvolume);
