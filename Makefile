@@ -173,6 +173,7 @@ $(INJECTED_OBJ): $(B)/injected/%.o: %.c | $(PBC) raft-check
 	$(Q)mkdir -p $(@D)
 	$(Q)$(CC) $(CFLAGS_ALL) -Og -DDFS_INJECTED_BUGS -c -o $@ $<
 $(B)/tests/fault/test_crash: $(B)/injected/volume/engine/append/append_queue.o
+$(B)/tests/unit/fs/test_lease_invariants: $(filter $(B)/injected/gateway/fs/store/%,$(INJECTED_OBJ))
 $(MISTAKEN): $(MISTAKEN).o $(B)/cli/dfs.o $(INJECTED_OBJ) $(LIBDFS)
 $(MOUNT_DRIVER): $(MOUNT_DRIVER).o $(MISTAKEN).o $(INJECTED_OBJ) $(LIBDFS)
 $(MISTAKEN) $(MOUNT_DRIVER):

@@ -82,6 +82,27 @@ static void write_relay_metrics(const struct fs_server *s, struct text_buffer *o
                        as_holder->fallbacks + as_relay.fallbacks);
 }
 
+static void write_lease_metrics(const struct fs_lease_counts *c, struct text_buffer *out)
+{
+    struct metric_family recalls =
+        metric_family(out, METRIC_COUNTER, "dfs_fs_lease_recalls_total", "Leases and periods of buffering that were recalled.");
+
+    metric_put(recalls, LABELS("kind", "inode"), c->inode_recalls);
+    metric_put(recalls, LABELS("kind", "shared"), c->shared_recalls);
+    metric_put(recalls, LABELS("kind", "exclusive"), c->exclusive_recalls);
+    metric_put(recalls, LABELS("kind", "period"), c->period_recalls);
+    struct metric_family timeouts = metric_family(out, METRIC_COUNTER, "dfs_fs_lease_timeouts_total",
+                                                  "Recalled leases that ended by time, because their mount did not return them.");
+
+    metric_put(timeouts, LABELS("kind", "inode"), c->inode_timeouts);
+    metric_put(timeouts, LABELS("kind", "directory"), c->directory_timeouts);
+    struct metric_family lapses = metric_family(out, METRIC_COUNTER, "dfs_fs_lapsed_periods_total",
+                                                "Times that other hosts stopped waiting for the buffered changes of a mount.");
+
+    metric_put(lapses, LABELS("reason", "silent"), c->silent_lapses);
+    metric_put(lapses, LABELS("reason", "overdue"), c->overdue_lapses);
+}
+
 void fs_server_metrics(struct fs_server *s, struct text_buffer *out)
 {
     struct metric_family calls = metric_family(out, METRIC_COUNTER, "dfs_fs_calls_total", "Calls of mounts and commands, by kind.");
@@ -95,6 +116,7 @@ void fs_server_metrics(struct fs_server *s, struct text_buffer *out)
     metric_put_counter(out, "dfs_fs_deferred_commits_total", "Commits with deferred writes.", s->store.deferred_commits);
     metric_put_gauge(out, "dfs_fs_deferred_bytes", "Bytes of deferred writes that are not in needles yet.",
                      s->store.deferred_bytes);
+    write_lease_metrics(&s->store.leases, out);
     fs_drainer_metrics(s->drainer, out);
     write_relay_metrics(s, out);
     metric_put_gauge(out, "dfs_fs_gateways", "Running file system gateways of the cluster.", s->gateways);

@@ -37,7 +37,7 @@ def no_rule_is_broken(c, source):
 
 def catches(c, mistake):
     rule, steps = MISTAKES[mistake]
-    os.environ['MISTAKE'] = mistake
+    os.environ.update(MISTAKE=mistake, DFS_TEST_VERIFY='0')  # the holder's own checks would stop it first
     with MixRig(test_program(o.dfs, 'mistaken'), 'team') as rig, contextlib.closing(Mix(rig, seed)) as mix:
         try:
             mix.run(MISTAKEN_ROUNDS, steps)

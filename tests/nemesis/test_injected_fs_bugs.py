@@ -20,6 +20,7 @@ BACKLOG_ROUNDS = 8  # a batch may happen to be committed in time; the first viol
 
 def broken_rules(mistake, fault=FsNemesis.overwrite_during_drains, buffering=()):
     os.environ['MISTAKE'] = mistake
+    os.environ['DFS_TEST_VERIFY'] = '1' if mistake == 'none' else '0'  # the holder's own checks would stop it first
     with make_network() as network, FsRig(test_program(o.dfs, 'mistaken'), network, '002', buffering) as rig:
         nemesis = BufferingNemesis(add_ssds(rig), seed_of('nemesis'))
         nemesis.run_rounds([fault], BACKLOG_ROUNDS if buffering else ROUNDS)

@@ -16,6 +16,13 @@ enum fs_bug_kind {
     FS_BUG_FSYNC_SKIPS_BACKLOG,  /* fsync() and an unlock do not wait for the buffered changes */
     FS_BUG_READS_DO_NOT_RECALL,  /* another client reads under an exclusive lease */
     FS_BUG_READS_PASS_TAKEOVER,  /* a new holder does not wait for the backlogs of the mounts */
+    FS_BUG_EXCLUSIVE_NOT_ALONE,  /* a lease becomes exclusive although another client has one */
+    FS_BUG_NO_INODE_RECALL,      /* a change does not recall the leases on its inode */
+    FS_BUG_RENEWS_WITH_NOTICE,   /* a client that has not answered a notice gets renewals */
+    FS_BUG_PERIOD_NOT_STORED,    /* a period opens only in the holder's memory */
+    FS_BUG_MISCOUNTS_NOTICES,    /* the notice of a lease that is freed still counts */
+    FS_BUG_RETURN_SKIPS_BACKLOG, /* a mount returns a lease before its buffered changes are committed */
+    FS_BUG_UNBOUNDED_BACKLOG,    /* a mount buffers beyond the limits of its period */
     FS_BUG_KEEPS_DATA_VERSION,   /* an overwrite counts as a change of attributes, so other mounts keep their pages */
     FS_BUG_KEEPS_STAMP,          /* a mount's change of the content leaves the ETag and the headers of an upload */
     FS_BUG_KEEPS_EMPTY_PARENTS,  /* a DELETE leaves the implicit directories that it has emptied */

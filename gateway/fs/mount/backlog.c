@@ -171,6 +171,7 @@ int backlog_add(struct mount *m, const Fs__Call *call, struct needle_write **nee
         c->needle->inode = call->commit->inode;
         *needle = &c->needle->write;
     }
+    CHECK(m->period.state == PERIOD_OPEN && backlog_has_room(m, c->cost)); /* invariant 10 of ../LEASES.md */
     STAILQ_INSERT_TAIL(&b->changes, c, link);
     b->bytes += c->cost;
     b->last++;

@@ -56,7 +56,10 @@ void backlog_rules_classify(struct operation *op, const Fs__Call *call)
         classify(op, FOLLOWS_SUBJECT, call->test_lock->inode, 0);
         break;
     case FS__CALL__OP_RETURN_LEASE:
-        classify(op, call->return_lease->directory != 0 ? FOLLOWS_BACKLOG : PASSES_BACKLOG, 0, 0);
+        if (call->return_lease->directory != 0 && !INJECTED(FS_BUG_RETURN_SKIPS_BACKLOG))
+            classify(op, FOLLOWS_BACKLOG, 0, 0);
+        else
+            classify(op, PASSES_BACKLOG, 0, 0);
         break;
     case FS__CALL__OP_POLL: /* a request asks for the usage */
         classify(op, op->request != NULL ? FOLLOWS_BACKLOG : PASSES_BACKLOG, 0, 0);

@@ -21,6 +21,7 @@ struct mount_recall {
     uint64_t serial;                     /* of the last name that was expired */
     uint64_t *next_inodes;               /* of a directory */
     uint32_t next_count;
+    uint64_t last_change; /* that was buffered before the notice of a directory */
 };
 
 /* ---- one recall ---- */
@@ -35,10 +36,14 @@ static void give_up(struct mount_recall *r)
 
 static void on_returned(struct operation *op, const struct outcome *outcome)
 {
-    if (outcome->error != 0)
-        give_up(CONTAINER_OF(op, struct mount_recall, op));
-    else
-        operation_free(op);
+    struct mount_recall *r = CONTAINER_OF(op, struct mount_recall, op);
+
+    if (outcome->error != 0) {
+        give_up(r);
+        return;
+    }
+    CHECK(op->seen_change >= r->last_change); /* invariant 9 of ../LEASES.md */
+    operation_free(op);
 }
 
 static void return_lease(struct mount_recall *r)
@@ -128,6 +133,7 @@ static void start_directory_recall(struct mount_recall *r, bool needs_names)
 {
     struct mount *m = r->op.mount;
 
+    r->last_change = m->backlog.last;
     vnodes_give_up_directory(m, r->directory);
     m->options.drop_attributes(m->options.arg, r->directory);
     if (!needs_names) {

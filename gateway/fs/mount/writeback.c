@@ -1,6 +1,7 @@
 /* A change whose result is certain joins the backlog.  Any other keeps its place in the order, and no read misses one. */
 #include "gateway/fs/mount/writeback.h"
 
+#include "gateway/fs/base/injected_bugs.h"
 #include "gateway/fs/mount/backlog.h"
 #include "gateway/fs/mount/directories.h"
 #include "gateway/fs/mount/periods.h"
@@ -73,7 +74,7 @@ static bool take_change(struct operation *op, Fs__Call *call)
 
     if (cost == UINT64_MAX)
         return false;
-    if (!backlog_has_room(m, cost)) {
+    if (!backlog_has_room(m, cost) && !INJECTED(FS_BUG_UNBOUNDED_BACKLOG)) {
         backlog_await_room(op, operation_send);
         return true;
     }

@@ -2,6 +2,7 @@
  * and the leases follow only when nothing can reject the change any longer. */
 #include "gateway/fs/store/buffering.h"
 
+#include "gateway/fs/base/injected_bugs.h"
 #include "gateway/fs/store/backlog_room.h"
 #include "gateway/fs/store/clients.h"
 #include "gateway/fs/store/lease_checks.h"
@@ -182,7 +183,7 @@ int fs_buffering_update_row(struct fs_txn *t)
         rc = try_to_open(t);
     if (rc == 0 && is_in_own_period(t))
         rc = top_up_ids(t);
-    if (rc != 0 || !t->has_changed_client)
+    if (rc != 0 || !t->has_changed_client || INJECTED(FS_BUG_PERIOD_NOT_STORED))
         return rc;
     return fs_client_save(t, t->client, t->client_row);
 }
@@ -283,7 +284,7 @@ static int review(struct fs_txn *t, struct fs_period *p)
     if (p->state == FS_PERIOD_OPEN && (t->call->op_case == FS__CALL__OP_POLL || fs_call_changes(t->call)))
         rc = may_buffer(t, &may_go_on);
     if (rc == 0 && !may_go_on)
-        fs_period_recall(p);
+        fs_period_recall(&t->holder->periods, p);
     return rc;
 }
 

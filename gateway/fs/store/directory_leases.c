@@ -7,9 +7,11 @@
 
 #include <stdlib.h>
 
+#include "gateway/fs/base/injected_bugs.h"
 #include "gateway/fs/store/txn.h"
 #include "gateway/map/events.h"
 #include "needle/array.h"
+#include "needle/check.h"
 #include "net/sys/clock.h"
 
 #define TERM_MS           (FS_LEASE_MS + FS_LEASE_MARGIN_MS)
@@ -178,6 +180,7 @@ static void set_state(struct lease *lease, enum lease_state state)
 {
     struct lease_list *from = list_of(lease);
 
+    CHECK(state >= lease->state);
     lease->state = state;
     struct lease_list *to = list_of(lease);
 
@@ -193,7 +196,8 @@ static void free_lease(struct fs_holder *h, struct lease *lease)
     struct lease_list *list = list_of(lease);
 
     fs_open_files_note_directory(&h->open_files, lessee->client, lease->directory);
-    clear_notice(lease);
+    if (!INJECTED(FS_BUG_MISCOUNTS_NOTICES))
+        clear_notice(lease);
     TAILQ_REMOVE(list, lease, link);
     hash_table_remove(&h->directories.by_directory, &lease->directory_link);
     hash_table_remove(&h->directories.by_pair, &lease->pair_link);
@@ -276,6 +280,7 @@ static bool is_exclusive(const struct fs_holder *h, const struct lease *lease)
 /* From now on it ends like a shared one, and may be freed at once. */
 static void end_draining(struct fs_holder *h, struct lease *lease, enum lease_state state, uint64_t now_ms)
 {
+    CHECK(lease->state == LEASE_DRAINING);
     set_state(lease, state);
     lease->period = 0;
     if (lease->until_ms <= now_ms)
@@ -294,6 +299,7 @@ static void expire(struct fs_holder *h, struct lessee *lessee, uint64_t now_ms)
     }
     for (struct lease *lease = TAILQ_FIRST(&lessee->recalled), *next; lease != NULL && lease->until_ms <= now_ms; lease = next) {
         next = TAILQ_NEXT(lease, link);
+        h->store->leases.directory_timeouts += lease->notice != 0;
         has_ignored_notice |= lease->notice != 0 && lease->has_ample_notice;
         free_lease(h, lease);
     }
@@ -306,7 +312,7 @@ static void expire(struct fs_holder *h, struct lessee *lessee, uint64_t now_ms)
     struct fs_period *p = period_of(h, lessee);
 
     if (p != NULL) /* the exclusive ones must stay until the backlog is committed */
-        fs_period_recall(p);
+        fs_period_recall(&h->periods, p);
     else if (end_of_term_ms(lessee) <= now_ms)
         free_list(h, &lessee->standing);
 }
@@ -393,6 +399,19 @@ bool fs_directory_is_held(const struct fs_txn *t, uint64_t directory)
 bool fs_directory_is_leased_to(const struct fs_directory_leases *l, uint64_t directory, uint64_t client)
 {
     return find_lease(l, directory, client) != NULL;
+}
+
+bool fs_directory_is_used_by_other(const struct fs_txn *t, uint64_t directory, bool only_exclusive)
+{
+    const struct lease *lease;
+
+    HASH_FOREACH_MATCH (lease, &t->holder->directories.by_directory, directory_hash(directory), directory_link) {
+        bool is_cached = lease->state == LEASE_STANDING || (lease->state != LEASE_RETURNED && clock_mono_ms() < lease->until_ms);
+
+        if (lease->lessee->client != t->client && (is_exclusive(t->holder, lease) || (is_cached && !only_exclusive)))
+            return true;
+    }
+    return false;
 }
 
 static struct fs_directory_history *history_of(const struct fs_directory_leases *l, uint64_t directory)
@@ -511,7 +530,7 @@ void fs_directory_leases_renew(struct fs_txn *t, Fs__Feed *feed)
     if (lessee->epoch == 0)
         return;
     feed->lease_epoch = lessee->epoch;
-    if (fs_call_changes(t->call) || lessee->notices != 0)
+    if (fs_call_changes(t->call) || (lessee->notices != 0 && !INJECTED(FS_BUG_RENEWS_WITH_NOTICE)))
         return;
     if (t->call->op_case == FS__CALL__OP_POLL && t->call->poll->lets_leases_lapse)
         return;
@@ -547,7 +566,7 @@ static bool has_one_lease(const struct fs_directory_leases *l, uint64_t director
 {
     struct lease *lease = first_lease(l, directory);
 
-    return lease != NULL && hash_table_find_next(&lease->directory_link) == NULL;
+    return lease != NULL && (hash_table_find_next(&lease->directory_link) == NULL || INJECTED(FS_BUG_EXCLUSIVE_NOT_ALONE));
 }
 
 bool fs_directory_may_be_exclusive(const struct fs_txn *t, uint64_t directory)
@@ -596,10 +615,20 @@ static struct fs_directory_history *note_change(const struct fs_txn *t, uint64_t
 /* The caller adds the entry to the feed. */
 static void mark_recalled(const struct fs_holder *h, struct lease *lease)
 {
+    CHECK(lease->state == LEASE_STANDING);
     if (!is_exclusive(h, lease))
         lease->period = 0;
     set_state(lease, lease->period != 0 ? LEASE_DRAINING : LEASE_RECALLED);
     lease->until_ms = end_of_term_ms(lease->lessee);
+}
+
+static void recall_for_other(const struct fs_holder *h, struct lease *lease)
+{
+    mark_recalled(h, lease);
+    if (lease->state == LEASE_DRAINING)
+        h->store->leases.exclusive_recalls++;
+    else
+        h->store->leases.shared_recalls++;
 }
 
 /* Without room for a notice, the lease ends by time. */
@@ -626,7 +655,7 @@ static uint32_t await_backlog(struct fs_txn *t, struct lease *lease, bool needs_
     if (lease->awaited_ms == 0)
         lease->awaited_ms = now_ms;
     if (now_ms - lease->awaited_ms >= FS_BUFFERING_RECALL_MS) {
-        fs_period_lapse(period_of(t->holder, lease->lessee));
+        fs_period_lapse(&t->holder->periods, period_of(t->holder, lease->lessee));
         return 0;
     }
     notify(t, lease, needs_names, now_ms);
@@ -643,7 +672,7 @@ uint32_t fs_directory_recall_exclusive(struct fs_txn *t, uint64_t directory, uin
     uint64_t now_ms = clock_mono_ms();
 
     if (lease->state == LEASE_STANDING) {
-        mark_recalled(h, lease);
+        recall_for_other(h, lease);
         fs_feed_add_recall(&h->feed, directory, subvolume, t->client);
         raise_pause(&claim_history(t, directory)->reads, now_ms);
     }
@@ -666,7 +695,7 @@ uint32_t fs_directory_recall(struct fs_txn *t, uint64_t directory, uint64_t subv
         if (lease->lessee->client == t->client)
             continue;
         if (lease->state == LEASE_STANDING) {
-            mark_recalled(h, lease);
+            recall_for_other(h, lease);
             has_recalled = true;
         }
         uint32_t backlog_ms = await_backlog(t, lease, needs_names, now_ms);
@@ -763,4 +792,62 @@ void fs_directory_return(struct fs_txn *t, uint64_t directory, uint64_t number)
     for (size_t i = 0; i < ARRAY_LEN(history->changes); i++)
         if (history->changes[i].client != 0 && clock_mono_ms() - history->changes[i].time_ms < TERM_MS)
             fs_leases_wake(&h->leases, history->changes[i].client, clock_mono_ms());
+}
+
+/* ---- the invariants of ../LEASES.md, by their numbers ---- */
+
+/* 1 */
+static void verify_exclusive_is_alone(const struct fs_directory_leases *l, const struct lease *lease)
+{
+    const struct lease *other;
+
+    if (lease->period == 0)
+        return;
+    CHECK(lease->state == LEASE_STANDING || lease->state == LEASE_DRAINING);
+    HASH_FOREACH_MATCH (other, &l->by_directory, directory_hash(lease->directory), directory_link)
+        CHECK(other == lease);
+}
+
+/* 6 */
+static void verify_notice_stops_renewal(const struct fs_txn *t, const struct lease *lease)
+{
+    bool is_renewed = lease->lessee->client == t->client && t->result.feed != NULL && t->result.feed->renews_leases;
+
+    CHECK(lease->notice == 0 || (lease->state != LEASE_STANDING && !is_renewed));
+}
+
+/* 8 */
+static void verify_counts(const struct fs_directory_leases *l, const struct lessee *lessee)
+{
+    const struct lease_list *lists[] = {&lessee->standing, &lessee->draining, &lessee->recalled};
+    const struct lease *lease;
+    uint32_t count = 0, notices = 0;
+
+    for (size_t i = 0; i < ARRAY_LEN(lists); i++) {
+        TAILQ_FOREACH (lease, lists[i], link) {
+            CHECK(list_of(lease) == lists[i] && find_lease(l, lease->directory, lessee->client) == lease);
+            count++;
+            notices += lease->notice != 0;
+        }
+    }
+    CHECK(count == lessee->count && count <= lessee->share->leases);
+    CHECK(notices == lessee->notices && notices <= FS_CLIENT_RECALLS_MAX);
+}
+
+void fs_directory_leases_verify(const struct fs_txn *t)
+{
+    const struct fs_directory_leases *l = &t->holder->directories;
+    const struct lessee *lessee;
+    const struct lease *lease;
+    size_t count = 0;
+
+    HASH_FOREACH (lease, &l->by_directory, directory_link) {
+        verify_exclusive_is_alone(l, lease);
+        verify_notice_stops_renewal(t, lease);
+    }
+    HASH_FOREACH (lessee, &l->lessees, link) {
+        verify_counts(l, lessee);
+        count += lessee->count;
+    }
+    CHECK(count == l->by_directory.count && count == l->by_pair.count);
 }

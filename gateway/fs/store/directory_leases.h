@@ -34,6 +34,8 @@ bool fs_directory_leases_apply(const struct fs_txn *t);
 bool fs_directory_is_held(const struct fs_txn *t, uint64_t directory);
 /* Whether that client may have used a lease on the directory that the holder has not freed yet. */
 bool fs_directory_is_leased_to(const struct fs_directory_leases *l, uint64_t directory, uint64_t client);
+/* Whether another client may still buffer changes in the directory, or unless `only_exclusive` serve it from its cache. */
+bool fs_directory_is_used_by_other(const struct fs_txn *t, uint64_t directory, bool only_exclusive);
 /* False if the call would get no lease because of recent changes.  It reads no row. */
 bool fs_directory_is_quiet(const struct fs_txn *t, uint64_t directory);
 /* Grants the call's client a lease on a directory of that subvolume, and returns whether it has one now. */
@@ -67,5 +69,8 @@ void fs_directory_leases_revoke_client(struct fs_txn *t, uint64_t client);
 void fs_directory_leases_revoke_subvolume(struct fs_txn *t, uint64_t subvolume);
 /* Frees the leases of the call's client, which has stopped. */
 void fs_directory_leases_forget(struct fs_txn *t);
+
+/* For a call whose result is complete: aborts if the table breaks an invariant of ../LEASES.md. */
+void fs_directory_leases_verify(const struct fs_txn *t);
 
 #endif

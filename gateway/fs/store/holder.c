@@ -18,7 +18,7 @@ int fs_holder_init(struct fs_holder *h, struct fs_store *store, uint32_t index)
     fs_hearing_init(&h->hearing);
     if (index == 0)
         return 0;
-    int rc = fs_leases_init(&h->leases);
+    int rc = fs_leases_init(&h->leases, &store->leases);
     if (rc == 0)
         rc = fs_directory_leases_init(&h->directories);
     if (rc != 0)

@@ -118,8 +118,7 @@ static bool has_changed_home(const struct fs_node *n)
     return n->row->directory != n->stored_directory;
 }
 
-/* Whether the change outdates what a kernel may have cached with a name. */
-static bool breaks_name(const struct fs_node *n)
+bool fs_change_breaks_name(const struct fs_node *n)
 {
     const Fs__Inode *inode = n->inode;
 
@@ -132,7 +131,7 @@ static bool breaks_name(const struct fs_node *n)
 static uint32_t recall_directories(struct fs_txn *t, const struct fs_node *n)
 {
     bool is_directory = S_ISDIR(n->inode->mode);
-    bool needs_names = breaks_name(n) || has_changed_home(n);
+    bool needs_names = fs_change_breaks_name(n) || has_changed_home(n);
     uint32_t wait_ms = 0;
 
     if (INJECTED(FS_BUG_NO_DIRECTORY_RECALL))
@@ -150,7 +149,7 @@ static uint32_t recall_directories(struct fs_txn *t, const struct fs_node *n)
 /* Any change may break a lease on a directory that an earlier holder has granted, unless its own client is the only one. */
 static bool may_break_inherited_lease(const struct fs_txn *t, const struct fs_node *n)
 {
-    if (breaks_name(n))
+    if (fs_change_breaks_name(n))
         return true;
     if (t->client != 0 && t->stored_counters.clients == 1)
         return false;
@@ -163,7 +162,7 @@ static uint64_t recall(struct fs_txn *t, const struct fs_node *n)
     const struct fs_lease_request request = request_for(t, n, n->stored_directory);
     uint64_t wait_ms = recall_directories(t, n);
 
-    if (breaks_name(n))
+    if (fs_change_breaks_name(n) && !INJECTED(FS_BUG_NO_INODE_RECALL))
         wait_ms = max_u64(wait_ms, fs_leases_recall(leases, &request));
     if (request.now_ms < leases->inherited_until_ms && may_break_inherited_lease(t, n))
         wait_ms = max_u64(wait_ms, leases->inherited_until_ms - request.now_ms);

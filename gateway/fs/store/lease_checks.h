@@ -13,6 +13,8 @@ int fs_leases_wait(struct fs_txn *t, uint32_t wait_ms);
 int fs_leases_admit_directory(struct fs_txn *t, uint64_t directory, uint64_t subvolume);
 /* The same for the lease under which another client may have changed this inode. */
 int fs_leases_admit_inode(struct fs_txn *t, const struct fs_node *n);
+/* Whether the change of the inode outdates what a kernel may have cached with a name. */
+bool fs_change_breaks_name(const struct fs_node *n);
 /* For a change that has written all its rows: recalls the leases that are in its way. */
 int fs_leases_admit_change(struct fs_txn *t);
 

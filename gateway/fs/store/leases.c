@@ -6,6 +6,7 @@
 #include "gateway/fs/base/format.h"
 #include "needle/array.h"
 #include "needle/bytes.h"
+#include "needle/check.h"
 #include "needle/err.h"
 
 #define SLOTS                   32768u
@@ -17,6 +18,7 @@
 /* It stays for RECENT_USE_MS after its end.  One of length 0 only records a use. */
 struct fs_lease {
     uint64_t inode, client, subvolume, until_ms;
+    bool is_awaited; /* by a change, and neither returned nor counted as timed out */
     struct hash_link inode_link;
     TAILQ_ENTRY(fs_lease) age_link;
 };
@@ -31,9 +33,9 @@ struct fs_lease_slot {
     uint64_t lessee, lessee_until_ms, others_until_ms;
 };
 
-int fs_leases_init(struct fs_leases *l)
+int fs_leases_init(struct fs_leases *l, struct fs_lease_counts *counts)
 {
-    *l = (struct fs_leases){.slots = calloc(SLOTS, sizeof *l->slots)};
+    *l = (struct fs_leases){.counts = counts, .slots = calloc(SLOTS, sizeof *l->slots)};
     TAILQ_INIT(&l->by_age);
     return l->slots != NULL ? 0 : DFS_ENOMEM;
 }
@@ -60,6 +62,7 @@ void fs_leases_trim(struct fs_leases *l, uint64_t now_ms)
         if (now_ms < lease->until_ms + (l->by_inode.count < FS_LEASES_MAX ? RECENT_USE_MS : 0))
             return;
         next = TAILQ_NEXT(lease, age_link);
+        l->counts->inode_timeouts += lease->is_awaited;
         TAILQ_REMOVE(&l->by_age, lease, age_link);
         hash_table_remove(&l->by_inode, &lease->inode_link);
         slot_of(l, lease->subvolume)->subvolume_leases -= lease->subvolume != 0;
@@ -256,6 +259,7 @@ void fs_leases_return(struct fs_leases *l, uint64_t client, uint64_t number, uin
     if (lease == NULL)
         return;
     lease->until_ms = now_ms;
+    lease->is_awaited = false;
     for (uint32_t i = 0; i < l->notice_count; i++) {
         const struct fs_lease_notice recall = l->notices[i];
 
@@ -290,15 +294,41 @@ static void note_contention(struct fs_leases *l, const struct fs_lease_request *
     directory->contended_until_ms = r->now_ms + DIRECTORY_CONTENTION_MS;
 }
 
-uint32_t fs_leases_recall(struct fs_leases *l, const struct fs_lease_request *r)
+uint64_t fs_leases_end_of_others_ms(const struct fs_leases *l, const struct fs_lease_request *r)
 {
-    struct fs_lease_slot *slot = slot_of(l, r->inode);
     const struct fs_lease *lease;
-    uint64_t until_ms = r->now_ms < slot->forced_until_ms ? slot->forced_until_ms : 0;
+    uint64_t until_ms = 0;
 
     HASH_FOREACH_MATCH (lease, &l->by_inode, fs_inode_number(r->inode), inode_link)
         if (lease->inode == r->inode && lease->client != r->client)
             until_ms = max_u64(until_ms, lease->until_ms);
+    return until_ms;
+}
+
+/* A change is repeated while it waits, but each lease counts once. */
+static void count_waits(struct fs_leases *l, const struct fs_lease_request *r)
+{
+    struct fs_lease *lease;
+
+    HASH_FOREACH_MATCH (lease, &l->by_inode, fs_inode_number(r->inode), inode_link) {
+        bool lasts = r->now_ms < lease->until_ms;
+
+        if (lease->inode != r->inode || lease->client == r->client || lease->is_awaited == lasts)
+            continue;
+        lease->is_awaited = lasts;
+        if (lasts)
+            l->counts->inode_recalls++;
+        else
+            l->counts->inode_timeouts++;
+    }
+}
+
+uint32_t fs_leases_recall(struct fs_leases *l, const struct fs_lease_request *r)
+{
+    struct fs_lease_slot *slot = slot_of(l, r->inode);
+    uint64_t until_ms = max_u64(fs_leases_end_of_others_ms(l, r), r->now_ms < slot->forced_until_ms ? slot->forced_until_ms : 0);
+
+    count_waits(l, r);
     if (until_ms != 0 && r->now_ms < until_ms + RECENT_USE_MS)
         note_contention(l, r);
     if (until_ms <= r->now_ms)
@@ -308,4 +338,21 @@ uint32_t fs_leases_recall(struct fs_leases *l, const struct fs_lease_request *r)
     slot->recalled_until_ms = max_u64(slot->recalled_until_ms, until_ms + RECALL_MS);
     announce_recall(l, r);
     return (uint32_t)(until_ms - r->now_ms);
+}
+
+/* ---- invariant 8 of ../LEASES.md ---- */
+
+void fs_leases_verify(const struct fs_leases *l)
+{
+    const struct fs_lease *lease;
+    size_t count = 0;
+
+    TAILQ_FOREACH (lease, &l->by_age, age_link) {
+        CHECK(find_lease(l, lease->inode, lease->client) == lease);
+        CHECK(lease->subvolume == 0 || slot_of(l, lease->subvolume)->subvolume_leases != 0);
+        count++;
+    }
+    CHECK(count == l->by_inode.count && l->notice_count <= FS_LEASE_NOTICES_MAX);
+    for (uint32_t i = 0; i < l->notice_count; i++)
+        CHECK(l->notices[i].number <= l->last_notice && (i == 0 || l->notices[i - 1].number < l->notices[i].number));
 }

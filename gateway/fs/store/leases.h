@@ -9,6 +9,7 @@
 #include <sys/queue.h>
 
 #include "gateway/fs/base/lease_limits.h"
+#include "gateway/fs/store/lease_counts.h"
 #include "needle/hash_table.h"
 
 /* See LeaseNotice in fs.proto. */
@@ -20,6 +21,7 @@ struct fs_lease_notice {
 };
 
 struct fs_leases {
+    struct fs_lease_counts *counts;
     struct fs_lease_slot *slots;   /* inodes may share one, which only shortens their leases */
     TAILQ_HEAD(, fs_lease) by_age; /* in the order of their last grants */
     struct hash_table by_inode;
@@ -41,14 +43,16 @@ struct fs_lease_request {
     bool is_new; /* the client is creating it */
 };
 
-/* DFS_ENOMEM. */
-int fs_leases_init(struct fs_leases *l);
+/* The counts are borrowed until the release.  DFS_ENOMEM. */
+int fs_leases_init(struct fs_leases *l, struct fs_lease_counts *counts);
 /* Also allowed for zeroed memory. */
 void fs_leases_release(struct fs_leases *l);
 /* Grants a lease, and returns its length in milliseconds, which may be 0.  In a contended directory it is `contended_ms`. */
 uint32_t fs_leases_grant(struct fs_leases *l, const struct fs_lease_request *r, uint32_t contended_ms);
 /* Grants a whole lease in any case, because the client's kernel has a name of the inode already. */
 void fs_leases_force(struct fs_leases *l, const struct fs_lease_request *r);
+/* When the last lease ends that another client than that of the request has on its inode, or 0.  It may have ended. */
+uint64_t fs_leases_end_of_others_ms(const struct fs_leases *l, const struct fs_lease_request *r);
 /* Returns for how many milliseconds a change must wait for the leases that this holder has granted to other clients, or 0.  While
  * it waits, the inode gets no further lease.  Adds a notice for each of those clients. */
 uint32_t fs_leases_recall(struct fs_leases *l, const struct fs_lease_request *r);
@@ -63,5 +67,7 @@ uint64_t fs_leases_next_notice(struct fs_leases *l);
 void fs_leases_wake(struct fs_leases *l, uint64_t client, uint64_t now_ms);
 /* Frees the leases that have no effect any longer. */
 void fs_leases_trim(struct fs_leases *l, uint64_t now_ms);
+/* Aborts unless the table agrees with its counts. */
+void fs_leases_verify(const struct fs_leases *l);
 
 #endif

@@ -47,6 +47,19 @@ static uint64_t running_ms(const struct fs_periods *all)
     return all->running_ms + min_u64(clock_mono_ms() - all->awake_ms, STALL_MS);
 }
 
+/* Returns false, and does nothing, if the period is in that state or a later one. */
+static bool advance(const struct fs_periods *all, struct fs_period *p, enum fs_period_state state)
+{
+    if (p->state >= state)
+        return false;
+    if (p->state == FS_PERIOD_OPEN) {
+        p->recalled_ms = clock_mono_ms();
+        all->counts->period_recalls += state != FS_PERIOD_LAPSED;
+    }
+    p->state = state;
+    return true;
+}
+
 static void drop(struct fs_periods *all, struct fs_period *p)
 {
     all->ends++;
@@ -107,10 +120,11 @@ static int follow_row(struct fs_periods *all, uint64_t client, const Fs__Client 
 
     if (rc != 0)
         return rc;
-    fs_period_cover_subvolume(all, p);
     p->foreign.is_incomplete = row->has_lapsed;
     if (row->has_lapsed)
-        fs_period_lapse(p);
+        advance(all, p, FS_PERIOD_LAPSED);
+    else
+        fs_period_cover_subvolume(all, p);
     return 0;
 }
 
@@ -175,6 +189,7 @@ int fs_periods_load(struct fs_txn *t)
     fs_periods_release(all);
     all->awake_ms = clock_mono_ms();
     all->system = system;
+    all->counts = &t->holder->store->leases;
     int rc = system != 0 ? scan_rows(t) : 0;
 
     all->is_loaded = rc == 0;
@@ -210,29 +225,21 @@ void fs_periods_note_commit(struct fs_periods *all)
 
 /* ---- waiting for a period ---- */
 
-/* Does nothing if the period is in that state or a later one. */
-static void advance(struct fs_period *p, enum fs_period_state state)
+void fs_period_recall(const struct fs_periods *all, struct fs_period *p)
 {
-    if (p->state == FS_PERIOD_OPEN)
-        p->recalled_ms = clock_mono_ms();
-    if (p->state < state)
-        p->state = state;
-}
-
-void fs_period_recall(struct fs_period *p)
-{
-    advance(p, FS_PERIOD_RECALLED);
+    advance(all, p, FS_PERIOD_RECALLED);
 }
 
 void fs_period_cover_subvolume(struct fs_periods *all, struct fs_period *p)
 {
-    advance(p, FS_PERIOD_COVERING);
+    advance(all, p, FS_PERIOD_COVERING);
     all->has_covered_subvolumes = true;
 }
 
-void fs_period_lapse(struct fs_period *p)
+void fs_period_lapse(const struct fs_periods *all, struct fs_period *p)
 {
-    advance(p, FS_PERIOD_LAPSED);
+    if (advance(all, p, FS_PERIOD_LAPSED))
+        all->counts->overdue_lapses++;
 }
 
 bool fs_period_is_in_force(const struct fs_periods *all, struct fs_period *p)
@@ -240,8 +247,10 @@ bool fs_period_is_in_force(const struct fs_periods *all, struct fs_period *p)
     bool is_silent = running_ms(all) - p->heard_ms >= FS_BUFFERING_SILENCE_MS;
     bool is_overdue = p->state != FS_PERIOD_OPEN && clock_mono_ms() >= p->recalled_ms + FS_BUFFERING_RECALL_MS;
 
-    if (is_silent || is_overdue)
-        fs_period_lapse(p);
+    if (is_silent && advance(all, p, FS_PERIOD_LAPSED))
+        all->counts->silent_lapses++;
+    if (is_overdue)
+        fs_period_lapse(all, p);
     return p->state != FS_PERIOD_LAPSED;
 }
 
@@ -291,7 +300,7 @@ uint32_t fs_periods_recall_scope(struct fs_periods *all, uint64_t scope)
 
         if ((scope != 0 && fs_scope_of(p->subvolume) != scope) || !fs_period_is_in_force(all, p))
             continue;
-        fs_period_recall(p);
+        fs_period_recall(all, p);
         wait_ms = (uint32_t)max_u64(wait_ms, fs_period_retry_ms(p->recalled_ms));
     }
     state_of(all, scope)->paused_until_ms = wait_ms != 0 ? clock_mono_ms() + PAUSE_MS : 0;

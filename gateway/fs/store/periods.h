@@ -9,6 +9,7 @@
 
 #include "gateway/fs/base/buffering.h"
 #include "gateway/fs/store/foreign_changes.h"
+#include "gateway/fs/store/lease_counts.h"
 
 #define FS_PERIOD_SCOPES  64u   /* subvolumes may share one, which only delays their periods or their pins */
 #define FS_BACKUP_WAIT_MS 1000u /* after which a pin that is no snapshot waits for no backlog */
@@ -43,10 +44,11 @@ struct fs_period_scope {
     uint64_t last_end;        /* `ends` after the last period has ended there */
 };
 
-/* Zero it.  All but `count` is private. */
+/* Zero it.  All but `v` and `count` is private. */
 struct fs_periods {
     struct fs_period *v; /* in the order of their clients */
     uint32_t count, cap;
+    struct fs_lease_counts *counts;
     bool is_loaded;
     uint64_t system; /* the id of the file system whose rows it follows, or 0 */
     bool has_unsure_ends, has_covered_subvolumes;
@@ -78,11 +80,11 @@ void fs_period_note_end(struct fs_periods *all, uint64_t client);
 /* Whether other clients still wait for its backlog. */
 bool fs_period_is_in_force(const struct fs_periods *all, struct fs_period *p);
 /* Has the results of its client ask for its end. */
-void fs_period_recall(struct fs_period *p);
+void fs_period_recall(const struct fs_periods *all, struct fs_period *p);
 /* The same, and other clients wait for it in all of its subvolume. */
 void fs_period_cover_subvolume(struct fs_periods *all, struct fs_period *p);
-/* The same, and other clients wait for it no longer. */
-void fs_period_lapse(struct fs_period *p);
+/* Lets it lapse, because its client has not obeyed a recall in time. */
+void fs_period_lapse(const struct fs_periods *all, struct fs_period *p);
 /* The pause before the next attempt of a call that has been waiting for a backlog since then. */
 uint32_t fs_period_retry_ms(uint64_t since_ms);
 /* Returns such a pause if the period of another client covers that subvolume, and otherwise 0. */

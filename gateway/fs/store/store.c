@@ -12,6 +12,7 @@
 #include "gateway/fs/store/files.h"
 #include "gateway/fs/store/holder.h"
 #include "gateway/fs/store/keys.h"
+#include "gateway/fs/store/lease_invariants.h"
 #include "gateway/fs/store/lease_notices.h"
 #include "gateway/fs/store/limits.h"
 #include "gateway/fs/store/listing.h"
@@ -29,6 +30,7 @@
 #include "gateway/service/grants.h"
 #include "gateway/service/outcome.h"
 #include "needle/check.h"
+#include "needle/verify.h"
 #include "net/health/request_results.h"
 #include "net/sys/clock.h"
 
@@ -340,7 +342,9 @@ static int run_call(struct fs_txn *t)
     fs_lease_notices_signal(t, last_notice);
     if (outcome_is_failure(rc))
         return rc;
-    if (outcome_is_rejection(rc))
+    bool is_rejected = outcome_is_rejection(rc);
+
+    if (is_rejected)
         reject(t, rc);
     rc = fs_acl_respond(t); /* a change that has succeeded lists its inodes only later, and gets none */
     if (rc != 0)
@@ -355,6 +359,8 @@ static int run_call(struct fs_txn *t)
     rc = fs_limit_settle(t);
     if (rc != 0)
         return rc;
+    if (verify_enabled)
+        fs_leases_verify_call(t, is_rejected);
     fs_open_files_note_call(t);
     if (t->result.error == 0)
         note_success(t);

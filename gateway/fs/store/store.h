@@ -3,6 +3,7 @@
 #ifndef DFS_GATEWAY_FS_STORE_STORE_H
 #define DFS_GATEWAY_FS_STORE_STORE_H
 
+#include "gateway/fs/store/lease_counts.h"
 #include "gateway/map/partitions/partitions.h"
 #include "gateway/service/arena.h"
 #include "net/pb/fs.pb-c.h"
@@ -27,6 +28,7 @@ struct fs_store {
     _Atomic uint64_t deferred_bytes;     /* of all partitions, as of their last fs_space_sweep() */
     _Atomic uint64_t buffered_changes;   /* that batches have applied; any thread may read these two */
     _Atomic uint64_t conflicts;          /* among them */
+    struct fs_lease_counts leases;       /* of all partitions */
     const struct partitions *partitions; /* which it serves */
     struct request_results *results;     /* gets the bytes that the mounts report; may be NULL */
     struct client_load *load;            /* gateway/client_load.h; may be NULL */

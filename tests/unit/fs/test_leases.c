@@ -13,6 +13,8 @@ enum { SCANNER = 1, REMOVER = 2, READER = 3 };
 #define FIRST_REMOVED 1000000u
 #define SCANNED_FILES 70000u /* more than the table has slots */
 
+static struct fs_lease_counts counts;
+
 static void scan(struct fs_leases *l, uint64_t now_ms)
 {
     struct fs_lease_request r = {.directory = SCANNED_DIRECTORY, .client = SCANNER, .now_ms = now_ms};
@@ -30,7 +32,7 @@ static void test_a_scan_of_other_files_delays_few_changes(void **state)
     uint32_t waits = 0;
 
     (void)state;
-    assert_int_equal(fs_leases_init(&l), 0);
+    assert_int_equal(fs_leases_init(&l, &counts), 0);
     for (uint64_t number = FIRST_REMOVED; number < FIRST_REMOVED + 100; number++) {
         r.inode = number << FS_TAG_BITS;
         scan(&l, r.now_ms);
@@ -59,7 +61,7 @@ static uint32_t lease_after_conflict(bool was_created)
                                               .is_new = true};
     struct fs_leases l;
 
-    assert_int_equal(fs_leases_init(&l), 0);
+    assert_int_equal(fs_leases_init(&l, &counts), 0);
     assert_int_equal(fs_leases_grant(&l, &r, 0), FS_LEASE_MS);
     r.client = REMOVER;
     assert_int_not_equal(fs_leases_recall(&l, &r), 0);
@@ -99,7 +101,7 @@ static void test_a_change_waits_for_the_last_return(void **state)
     struct fs_leases l;
 
     (void)state;
-    assert_int_equal(fs_leases_init(&l), 0);
+    assert_int_equal(fs_leases_init(&l, &counts), 0);
     for (uint64_t client = SCANNER; client <= READER; client++)
         assert_int_equal(fs_leases_grant(&l, request_of(client, 1), 0), FS_LEASE_MS);
     assert_int_equal(fs_leases_recall(&l, request_of(REMOVER, 1)), FS_LEASE_MS + FS_LEASE_MARGIN_MS);
@@ -119,7 +121,7 @@ static void test_a_late_return_ends_no_later_lease(void **state)
     struct fs_leases l;
 
     (void)state;
-    assert_int_equal(fs_leases_init(&l), 0);
+    assert_int_equal(fs_leases_init(&l, &counts), 0);
     assert_int_equal(fs_leases_grant(&l, request_of(READER, 1), 0), FS_LEASE_MS);
     assert_int_not_equal(fs_leases_recall(&l, request_of(REMOVER, 1)), 0);
     uint64_t number = notice_of(&l, READER);
@@ -136,7 +138,7 @@ static void test_a_full_table_grants_nothing_until_a_lease_ends(void **state)
     struct fs_leases l;
 
     (void)state;
-    assert_int_equal(fs_leases_init(&l), 0);
+    assert_int_equal(fs_leases_init(&l, &counts), 0);
     for (uint64_t number = 0; number <= FS_LEASES_MAX; number++) {
         r.inode = number << FS_TAG_BITS;
         assert_int_equal(fs_leases_grant(&l, &r, 0), number < FS_LEASES_MAX ? FS_LEASE_MS : 0);

@@ -65,7 +65,7 @@ static int set_up(void **state)
     file = rig_expect(id, rig_inode(id)->version);
     rig_mount(&a, 0, true);
     assert_non_null(rig_send_batch(&a, false)->buffering);
-    fs_period_lapse(fs_period_find(&rig.holder.periods, a.client)); /* so that other clients do not wait */
+    fs_period_lapse(&rig.holder.periods, fs_period_find(&rig.holder.periods, a.client)); /* so that other clients do not wait */
     return 0;
 }
 
