@@ -18,6 +18,7 @@
 struct map_txn {
     struct map *map;
     struct map_call *call;
+    uint64_t started_ms;  /* by loop_now_ms() */
     uint64_t new_session; /* the id that every attempt to open a session uses */
     TAILQ_ENTRY(map_txn) link;
     struct fair_ticket turn; /* while it is runnable */

@@ -48,6 +48,7 @@ int map_start(struct map *m, struct map_call *call)
         return DFS_ENOMEM;
     t->map = m;
     t->call = call;
+    t->started_ms = loop_now_ms(m->loop);
     call->txn = t;
     t->turn.tenant = call->tenant;
     if (m->state <= MAP_OPEN)
@@ -278,6 +279,19 @@ static bool is_stalled(const struct map *m)
     const struct lsm_record *oldest = TAILQ_FIRST(&m->log.pending);
 
     return oldest != NULL && loop_now_ms(m->loop) >= oldest->created_ms + STALL_MS;
+}
+
+bool map_delays_changes(const struct map_txn *t)
+{
+    const struct map *m = t->map;
+    const struct lsm_txn_list *lists[] = {&m->txns.ended, &m->txns.throttled, &m->txns.oversized, &m->txns.fetching};
+    const struct map_txn *other;
+
+    for (size_t i = 0; i < ARRAY_LEN(lists); i++)
+        TAILQ_FOREACH (other, lists[i], link)
+            if (other->call->ticket.session != 0 && loop_now_ms(m->loop) >= other->started_ms + STALL_MS)
+                return true;
+    return is_stalled(m);
 }
 
 /* Nobody has learned of the pending changes, so a read may take effect before them. */

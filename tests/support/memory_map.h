@@ -49,7 +49,7 @@ static struct memory_map {
     struct memory_retired *retired;
     size_t retired_count;
     uint64_t unique, commits;
-    bool is_full, expects_servers, rejects_growth;
+    bool is_full, expects_servers, rejects_growth, delays_changes;
     uint32_t miss_at; /* the read of the next run, counted from 1, that returns DFS_EAGAIN */
 
     /* Of the last run. */
@@ -358,6 +358,12 @@ void map_await(struct map_txn *t, uint64_t event, uint32_t timeout_ms)
 void map_signal(struct map_txn *t, uint64_t event)
 {
     (void)t, (void)event;
+}
+
+bool map_delays_changes(const struct map_txn *t)
+{
+    (void)t;
+    return memory_map.delays_changes;
 }
 
 bool partitions_cluster_is_new(const struct partitions *p)

@@ -12,7 +12,8 @@
 /* A mount ends a period in which it has buffered nothing for so long, so that nobody waits for it if it then dies. */
 #define FS_PERIOD_IDLE_MS 2000u
 
-/* Other clients wait for an exclusive lease until its mount has been silent for the first time, and at most for the second. */
+/* Other clients wait for an exclusive lease until its mount has been silent for the first time, and at most for the second, which
+ * counts only while the holder can commit. */
 #define FS_BUFFERING_SILENCE_MS 10000u
 #define FS_BUFFERING_RECALL_MS  30000u
 

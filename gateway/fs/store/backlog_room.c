@@ -64,7 +64,7 @@ int fs_account_spare_backlogs(struct fs_txn *t, const struct fs_account *a, stru
         if (!counts_toward(p, a) || !fs_period_is_in_force(all, p))
             continue;
         fs_period_recall(all, p);
-        wait_ms = (uint32_t)max_u64(wait_ms, fs_period_retry_ms(p->recalled_ms));
+        wait_ms = (uint32_t)max_u64(wait_ms, fs_period_retry_ms(all, p->recalled_ms));
     }
     return wait_ms != 0 ? fs_leases_wait(t, wait_ms) : EDQUOT;
 }

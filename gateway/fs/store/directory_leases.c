@@ -73,10 +73,11 @@ struct lease {
     struct lessee *lessee;
     enum lease_state state;
     bool needs_names, has_ample_notice;
+    bool is_awaited;     /* another client has waited for its backlog */
     uint64_t notice;     /* the number of the one that waits for a return, or 0 */
     uint64_t until_ms;   /* once it is recalled */
     uint64_t period;     /* of its client in which it is exclusive, or 0 */
-    uint64_t awaited_ms; /* when another client first waited for its backlog, or 0 */
+    uint64_t awaited_ms; /* since when, by fs_periods_commit_time_ms() */
     struct hash_link directory_link, pair_link;
     TAILQ_ENTRY(lease) link;
 };
@@ -650,16 +651,22 @@ static void notify(struct fs_txn *t, struct lease *lease, bool needs_names, uint
  * outlasts the limit, because the whole period lapses then. */
 static uint32_t await_backlog(struct fs_txn *t, struct lease *lease, bool needs_names, uint64_t now_ms)
 {
+    const struct fs_periods *all = &t->holder->periods;
+
     if (!is_exclusive(t->holder, lease))
         return 0;
-    if (lease->awaited_ms == 0)
-        lease->awaited_ms = now_ms;
-    if (now_ms - lease->awaited_ms >= FS_BUFFERING_RECALL_MS) {
-        fs_period_lapse(&t->holder->periods, period_of(t->holder, lease->lessee));
+    struct fs_period *p = fs_period_find(all, lease->lessee->client);
+
+    if (!lease->is_awaited) {
+        lease->is_awaited = true;
+        lease->awaited_ms = fs_periods_commit_time_ms(all);
+    }
+    if (fs_periods_commit_time_ms(all) >= lease->awaited_ms + FS_BUFFERING_RECALL_MS) {
+        fs_period_lapse(all, p);
         return 0;
     }
     notify(t, lease, needs_names, now_ms);
-    return fs_period_retry_ms(lease->awaited_ms);
+    return fs_period_retry_ms(all, lease->awaited_ms);
 }
 
 uint32_t fs_directory_recall_exclusive(struct fs_txn *t, uint64_t directory, uint64_t subvolume)

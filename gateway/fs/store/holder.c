@@ -82,6 +82,8 @@ int fs_holder_step(void *holder, uint32_t job, struct map_txn *map, struct sweep
     fs_txn_init(&t, holder, map);
     int rc = run_job(&t, job, step);
     rc = fs_txn_finish(&t, rc);
+    if (job == FS_JOB_SPACE && rc != 0 && rc != DFS_EAGAIN)
+        fs_periods_note_failure(&t.holder->periods);
     arena_release(&t.arena);
     return outcome_is_rejection(rc) ? DFS_ECORRUPT : rc;
 }

@@ -5,6 +5,7 @@
 
 #include "gateway/fs/store/txn.h"
 #include "gateway/journal/pin_scope.h"
+#include "gateway/map/events.h"
 #include "needle/array.h"
 #include "needle/order.h"
 #include "net/sys/clock.h"
@@ -47,13 +48,18 @@ static uint64_t running_ms(const struct fs_periods *all)
     return all->running_ms + min_u64(clock_mono_ms() - all->awake_ms, STALL_MS);
 }
 
+uint64_t fs_periods_commit_time_ms(const struct fs_periods *all)
+{
+    return all->commit_time_ms + (all->delays_changes ? 0 : running_ms(all) - all->running_ms);
+}
+
 /* Returns false, and does nothing, if the period is in that state or a later one. */
 static bool advance(const struct fs_periods *all, struct fs_period *p, enum fs_period_state state)
 {
     if (p->state >= state)
         return false;
     if (p->state == FS_PERIOD_OPEN) {
-        p->recalled_ms = clock_mono_ms();
+        p->recalled_ms = fs_periods_commit_time_ms(all);
         all->counts->period_recalls += state != FS_PERIOD_LAPSED;
     }
     p->state = state;
@@ -212,6 +218,8 @@ int fs_periods_wake(struct fs_txn *t)
     struct fs_periods *all = &t->holder->periods;
     int rc = fs_periods_load(t);
 
+    all->commit_time_ms = fs_periods_commit_time_ms(all);
+    all->delays_changes = map_delays_changes(t->rows.map);
     all->running_ms = running_ms(all);
     all->awake_ms = clock_mono_ms();
     all->read_ends = all->ends;
@@ -221,6 +229,11 @@ int fs_periods_wake(struct fs_txn *t)
 void fs_periods_note_commit(struct fs_periods *all)
 {
     all->durable_ends = all->read_ends;
+}
+
+void fs_periods_note_failure(struct fs_periods *all)
+{
+    all->is_unreadable = true;
 }
 
 /* ---- waiting for a period ---- */
@@ -245,7 +258,7 @@ void fs_period_lapse(const struct fs_periods *all, struct fs_period *p)
 bool fs_period_is_in_force(const struct fs_periods *all, struct fs_period *p)
 {
     bool is_silent = running_ms(all) - p->heard_ms >= FS_BUFFERING_SILENCE_MS;
-    bool is_overdue = p->state != FS_PERIOD_OPEN && clock_mono_ms() >= p->recalled_ms + FS_BUFFERING_RECALL_MS;
+    bool is_overdue = p->state != FS_PERIOD_OPEN && fs_periods_commit_time_ms(all) >= p->recalled_ms + FS_BUFFERING_RECALL_MS;
 
     if (is_silent && advance(all, p, FS_PERIOD_LAPSED))
         all->counts->silent_lapses++;
@@ -254,10 +267,13 @@ bool fs_period_is_in_force(const struct fs_periods *all, struct fs_period *p)
     return p->state != FS_PERIOD_LAPSED;
 }
 
-uint32_t fs_period_retry_ms(uint64_t since_ms)
+uint32_t fs_period_retry_ms(const struct fs_periods *all, uint64_t since_ms)
 {
-    uint64_t waited_ms = clock_mono_ms() - min_u64(since_ms, clock_mono_ms());
+    uint64_t now_ms = fs_periods_commit_time_ms(all);
+    uint64_t waited_ms = now_ms - min_u64(since_ms, now_ms);
 
+    if (all->delays_changes || clock_mono_ms() - all->awake_ms >= STALL_MS) /* that clock stands still */
+        return RETRY_MAX_MS;
     return (uint32_t)min_u64(max_u64(waited_ms / 2, RETRY_MIN_MS), RETRY_MAX_MS);
 }
 
@@ -277,7 +293,7 @@ uint32_t fs_periods_await_subvolume(struct fs_txn *t, uint64_t subvolume)
         if (p->state != FS_PERIOD_COVERING || !fs_period_is_in_force(all, p))
             continue;
         if (p != own && p->subvolume == subvolume)
-            return fs_period_retry_ms(p->recalled_ms);
+            return fs_period_retry_ms(all, p->recalled_ms);
         has_any = true;
     }
     all->has_covered_subvolumes = has_any;
@@ -301,7 +317,7 @@ uint32_t fs_periods_recall_scope(struct fs_periods *all, uint64_t scope)
         if ((scope != 0 && fs_scope_of(p->subvolume) != scope) || !fs_period_is_in_force(all, p))
             continue;
         fs_period_recall(all, p);
-        wait_ms = (uint32_t)max_u64(wait_ms, fs_period_retry_ms(p->recalled_ms));
+        wait_ms = (uint32_t)max_u64(wait_ms, fs_period_retry_ms(all, p->recalled_ms));
     }
     state_of(all, scope)->paused_until_ms = wait_ms != 0 ? clock_mono_ms() + PAUSE_MS : 0;
     return wait_ms;
@@ -333,7 +349,7 @@ bool fs_periods_admit_pin(struct fs_holder *h, const char *name)
     struct fs_period_scope *scope = state_of(all, subvolume);
 
     if (!all->is_loaded) /* the holder has just begun, or cannot read the row of its file system */
-        return clock_mono_ms() >= h->leases.inherited_until_ms + (is_snapshot ? FS_BUFFERING_SILENCE_MS : 0);
+        return is_snapshot ? all->is_unreadable : clock_mono_ms() >= h->leases.inherited_until_ms;
     bool is_complete = fs_periods_recall_scope(all, subvolume) == 0 && scope->last_end <= all->durable_ends;
 
     if (!is_complete && (is_snapshot || !has_backup_waited(all))) {

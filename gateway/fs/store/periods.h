@@ -29,7 +29,7 @@ struct fs_period {
     uint64_t client, number;
     enum fs_period_state state;
     uint64_t subvolume;       /* in which the client stays, or 0; all its exclusive leases are there */
-    uint64_t recalled_ms;     /* when it left FS_PERIOD_OPEN */
+    uint64_t recalled_ms;     /* when it left FS_PERIOD_OPEN, by fs_periods_commit_time_ms() */
     uint64_t overdraft_bytes; /* that its batches have had since then */
     struct fs_foreign_changes foreign;
 
@@ -50,9 +50,12 @@ struct fs_periods {
     uint32_t count, cap;
     struct fs_lease_counts *counts;
     bool is_loaded;
+    bool is_unreadable; /* the job has failed, and not only had to wait */
     uint64_t system; /* the id of the file system whose rows it follows, or 0 */
     bool has_unsure_ends, has_covered_subvolumes;
     uint64_t awake_ms, running_ms;          /* when the holder's job ran last; its running time then */
+    uint64_t commit_time_ms;                /* the part of that in which it could commit */
+    bool delays_changes;                    /* it could not at that run */
     uint64_t ends, read_ends, durable_ends; /* the periods that have ended; as of that run; as of its last commit */
     uint64_t backup_since_ms;               /* when the pin of a backup began to wait, or 0 */
     struct fs_period_scope whole, scopes[FS_PERIOD_SCOPES];
@@ -68,6 +71,8 @@ int fs_period_enter(struct fs_txn *t);
  * which it runs counts as their silence.  The second function is called when its step has committed. */
 int fs_periods_wake(struct fs_txn *t);
 void fs_periods_note_commit(struct fs_periods *all);
+/* Notes that a step of that job has failed, so that no snapshot waits for a table that cannot be loaded. */
+void fs_periods_note_failure(struct fs_periods *all);
 
 /* NULL: the client has none.  It is valid until a period is added or the table is brought up to date. */
 struct fs_period *fs_period_find(const struct fs_periods *all, uint64_t client);
@@ -85,8 +90,10 @@ void fs_period_recall(const struct fs_periods *all, struct fs_period *p);
 void fs_period_cover_subvolume(struct fs_periods *all, struct fs_period *p);
 /* Lets it lapse, because its client has not obeyed a recall in time. */
 void fs_period_lapse(const struct fs_periods *all, struct fs_period *p);
-/* The pause before the next attempt of a call that has been waiting for a backlog since then. */
-uint32_t fs_period_retry_ms(uint64_t since_ms);
+/* A clock that runs only while the holder can commit, and so measures the time that a mount has had for its backlog. */
+uint64_t fs_periods_commit_time_ms(const struct fs_periods *all);
+/* The pause before the next attempt of a call that has been waiting for a backlog since then, by that clock. */
+uint32_t fs_period_retry_ms(const struct fs_periods *all, uint64_t since_ms);
 /* Returns such a pause if the period of another client covers that subvolume, and otherwise 0. */
 uint32_t fs_periods_await_subvolume(struct fs_txn *t, uint64_t subvolume);
 
