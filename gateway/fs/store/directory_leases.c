@@ -23,6 +23,9 @@
 #define REPEAT_MS         200u     /* for a change that no notice wakes */
 #define IDLE_MS           3600000u /* after which the leases of a mount that has renewed none are freed */
 #define EVICTION_PAUSE_MS 10u      /* between two searches through all lessees */
+/* A walk through a new tree would pay a round trip for each directory.  So when others have waited for this many leases of a period,
+ * the period itself is recalled, and takes all with it.  Its mount pays about two flushes, which a single path should not cost. */
+#define SINGLE_RECALLS_MAX 4u
 
 /* A time without leases, which doubles whenever leases have been in the way. */
 struct pause {
@@ -660,6 +663,9 @@ static uint32_t await_backlog(struct fs_txn *t, struct lease *lease, bool needs_
     if (!lease->is_awaited) {
         lease->is_awaited = true;
         lease->awaited_ms = fs_periods_commit_time_ms(all);
+        p->awaited_leases++;
+        if (p->awaited_leases == SINGLE_RECALLS_MAX)
+            fs_period_recall(all, p);
     }
     if (fs_periods_commit_time_ms(all) >= lease->awaited_ms + FS_BUFFERING_RECALL_MS) {
         fs_period_lapse(all, p);

@@ -30,6 +30,7 @@ struct fs_period {
     enum fs_period_state state;
     uint64_t subvolume;       /* in which the client stays, or 0; all its exclusive leases are there */
     uint64_t recalled_ms;     /* when it left FS_PERIOD_OPEN, by fs_periods_commit_time_ms() */
+    uint32_t awaited_leases;  /* the exclusive ones for which other clients have waited */
     uint64_t overdraft_bytes; /* that its batches have had since then */
     struct fs_foreign_changes foreign;
 
