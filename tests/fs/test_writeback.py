@@ -349,19 +349,19 @@ def each_waiting_fsync_learns_of_a_drop(c):
             own = stack.enter_context(contextlib.closing(a.mount.connect()))
             stack.enter_context(own.opened(unrelated, os.O_RDONLY))
             threads.append(threading.Thread(target=run, args=[own]))
-        top = new_directory(a)
+        client, top = client_of(a, 'waiting')['Id'], new_directory(a)
         a.write_file(f'{top}/f', bytes(8000))
         with frozen(a.mount):
-            server.must('set', 'waiting', '-quota=4k')
+            server.must('evict', 'waiting', client)
             for thread in threads:
                 thread.start()
             time.sleep(0.1)
         for thread in threads:
             thread.join()
-        c.equal('the errors', errors, [errno.EDQUOT] * len(threads))
+        c.equal('the errors', errors, [errno.EIO] * len(threads))
 
 
-def a_quota_fails_late_only_if_it_is_lowered(c):
+def a_quota_never_fails_late(c):
     server.create('tight', '-quota=100k')
     with buffering('tight') as a:
         top = new_directory(a)
@@ -376,8 +376,8 @@ def a_quota_fails_late_only_if_it_is_lowered(c):
         a.rename(f'{top}/new', f'{top}/f')
         with frozen(a.mount):
             server.must('set', 'lowered', '-quota=4k')
-        c.equal('the next fsync reports it', sync(a, top), errno.EDQUOT)
-        c.equal('the rename that followed is dropped too', b.read_file(f'{top}/f'), b'old')
+        c.equal('a lowered one admits the backlog', (sync(a, top), b.read_file(f'{top}/f')), (0, bytes(8000)))
+        c.equal('and fails the next write', error_of(a.write_file, f'{top}/more', b'x'), errno.EDQUOT)
         time.sleep(1.1)
         c.equal('the mount sees the same', contents(a, top), contents(b, top))
 
@@ -485,7 +485,7 @@ with FsServer(o.dfs, ['-fs.metricsPort=' + metrics_address.split(':')[1]]).up() 
     run_cases(checks, [changes_share_their_calls, another_host_sees_each_change, a_kill_leaves_a_prefix, an_idle_mount_delays_nobody,
                        the_backlog_is_bounded, buffering_stops_without_contact, a_limit_bounds_the_backlog,
                        a_default_acl_is_left_to_the_holder, a_late_conflict_destroys_nothing, an_eviction_drops_the_backlog,
-                       a_quota_fails_late_only_if_it_is_lowered, a_removed_key_drops_the_backlog, a_new_holder_gets_the_backlog,
+                       a_quota_never_fails_late, a_removed_key_drops_the_backlog, a_new_holder_gets_the_backlog,
                        a_needle_is_stored_again_if_its_grant_closes, a_snapshot_has_the_backlog, a_late_directory_has_no_lease,
                        an_older_format_buffers_nothing, an_older_gateway_buffers_nothing, a_steady_stream_fills_its_batches,
                        another_fsync_hides_no_late_failure, each_waiting_fsync_learns_of_a_drop])

@@ -13,6 +13,8 @@
 #include "needle/check.h"
 #include "needle/err.h"
 
+#define MEMORY_FULL_ROOM_BYTES (64u << 10) /* of a transaction in a full store */
+
 struct memory_row {
     struct bytes key, value;
     char data[];
@@ -242,6 +244,8 @@ void map_discard(struct map_txn *t)
 
 uint32_t map_room(const struct map_txn *t)
 {
+    if (memory_map.is_full && t->bytes >= MEMORY_FULL_ROOM_BYTES)
+        return 0;
     return (uint32_t)(MAP_BATCH_MAX - min_u64(t->bytes, MAP_BATCH_MAX));
 }
 

@@ -21,6 +21,7 @@ enum fs_bug_kind {
     FS_BUG_RENEWS_WITH_NOTICE,   /* a client that has not answered a notice gets renewals */
     FS_BUG_PERIOD_NOT_STORED,    /* a period opens only in the holder's memory */
     FS_BUG_MISCOUNTS_NOTICES,    /* the notice of a lease that is freed still counts */
+    FS_BUG_QUOTA_DROPS_BACKLOG,  /* a quota that was lowered rejects buffered changes */
     FS_BUG_RETURN_SKIPS_BACKLOG, /* a mount returns a lease before its buffered changes are committed */
     FS_BUG_UNBOUNDED_BACKLOG,    /* a mount buffers beyond the limits of its period */
     FS_BUG_KEEPS_DATA_VERSION,   /* an overwrite counts as a change of attributes, so other mounts keep their pages */

@@ -25,6 +25,8 @@ struct kept_needle {
     struct needle_write write;
     struct mount *mount;
     uint64_t inode;
+    bool lacks_room;          /* so the bytes of the commit are sent as deferred writes, one piece in each Batch */
+    uint64_t committed_bytes; /* by the earlier pieces */
 };
 
 struct buffered_change {
@@ -171,7 +173,7 @@ int backlog_add(struct mount *m, const Fs__Call *call, struct needle_write **nee
         c->needle->inode = call->commit->inode;
         *needle = &c->needle->write;
     }
-    CHECK(m->period.state == PERIOD_OPEN && backlog_has_room(m, c->cost)); /* invariant 10 of ../LEASES.md */
+    CHECK(m->period.state == PERIOD_OPEN && backlog_has_room(m, c->cost)); /* invariant 11 of ../LEASES.md */
     STAILQ_INSERT_TAIL(&b->changes, c, link);
     b->bytes += c->cost;
     b->last++;
@@ -409,12 +411,17 @@ static int name_new_needle(struct buffered_change *c)
 
 static void on_stored_again(struct needle_write *w, int error)
 {
-    struct mount *m = CONTAINER_OF(w, struct kept_needle, write)->mount;
+    struct kept_needle *needle = CONTAINER_OF(w, struct kept_needle, write);
+    struct mount *m = needle->mount;
 
     m->backlog.is_storing = false;
     if (error == 0 && name_new_needle(STAILQ_FIRST(&m->backlog.changes)) != 0)
         error = ENOMEM;
-    if (error != 0)
+    needle->lacks_room = error == ENOSPC;
+    if (needle->lacks_room)
+        log_info("sending buffered data of the inode %" PRIu64 " as deferred writes, because there is no room for its needle",
+                 fs_inode_number(needle->inode));
+    else if (error != 0)
         drop_all(m, error, strerror(error));
     resume_waiters(m);
 }
@@ -426,8 +433,66 @@ static void store_again(struct mount *m, struct kept_needle *needle)
     needle_write_note_closed(&needle->write);
     needle_write_reset(&needle->write);
     needle->write.done = on_stored_again;
+    needle->write.is_optional = true;
     m->backlog.is_storing = true;
     needle_write_begin(m, vnode_find(m, needle->inode), &needle->write);
+}
+
+/* Adds up to FS_INLINE_BYTES of the extent, from `skipped` on.  Returns how many, or 0 without memory. */
+static uint32_t add_to_piece(struct extent_list *list, const struct kept_needle *needle, const Fs__Extent *from, uint32_t skipped)
+{
+    uint32_t length = (uint32_t)min_u64(from->length - skipped, FS_INLINE_BYTES);
+    Fs__Extent *e = arena_message(&list->arena, &fs__extent__descriptor);
+    char *data = arena_alloc(&list->arena, length);
+
+    if (e == NULL || data == NULL)
+        return 0;
+    if (from->needle != 0)
+        fs_blocks_read(needle->write.data.stored, from->needle_offset + skipped, data, length);
+    else
+        memcpy(data, from->data.data + skipped, length);
+    e->offset = from->offset + skipped;
+    e->length = length;
+    e->appends = from->appends;
+    e->data = binary_of(bytes_of(data, length));
+    list->extents[list->extent_count++] = e;
+    list->data_bytes += length;
+    return length;
+}
+
+/* Returns the packed call for the next piece of the commit, in the arena of the empty list, or nothing without memory.  The last
+ * piece has the attributes. */
+static struct bytes pack_piece(const struct buffered_change *c, struct extent_list *list, bool *is_last)
+{
+    Fs__Attributes *no_attributes = FS_MESSAGE(Attributes, attributes);
+    Fs__Call *call = unpack(&list->arena, c);
+    uint64_t skipped = c->needle->committed_bytes;
+    size_t next = 0;
+
+    if (call == NULL)
+        return BYTES_NONE;
+    Fs__Commit *commit = call->commit;
+
+    while (next < commit->n_extents) {
+        if (skipped >= commit->extents[next]->length) {
+            skipped -= commit->extents[next]->length;
+            next++;
+        } else if (list->data_bytes + FS_INLINE_BYTES > FS_DEFERRABLE_BYTES || list->extent_count == FS_COMMIT_EXTENTS_MAX) {
+            break;
+        } else {
+            skipped += add_to_piece(list, c->needle, commit->extents[next], (uint32_t)skipped);
+        }
+        if (list->arena.failed)
+            return BYTES_NONE;
+    }
+    *is_last = next == commit->n_extents;
+    commit->n_needles = 0;
+    commit->extents = list->extents;
+    commit->n_extents = list->extent_count;
+    commit->defers = true;
+    if (!*is_last)
+        commit->attributes = no_attributes;
+    return arena_pack(&list->arena, &call->base);
 }
 
 /* ---- batches ---- */
@@ -435,6 +500,7 @@ static void store_again(struct mount *m, struct kept_needle *needle)
 struct batch_call {
     struct operation op;
     uint32_t count;
+    size_t piece_bytes; /* if its only call is a piece of a change, and not the last */
     bool ends_period;
 };
 
@@ -452,7 +518,10 @@ static void take_success(const struct batch_call *batch, const Fs__Result *resul
 
     if (result->n_conflicts != 0)
         report_conflicts(m, result);
-    remove_first(&m->backlog, result->applied);
+    if (batch->piece_bytes != 0)
+        STAILQ_FIRST(&m->backlog.changes)->needle->committed_bytes += batch->piece_bytes;
+    else
+        remove_first(&m->backlog, result->applied);
     for (size_t i = 0; i < result->n_inodes; i++)
         vnode_confirm(m, result->inodes[i], result->feed, batch->op.sent_ms);
     if (result->buffering == NULL)
@@ -513,11 +582,42 @@ static uint32_t choose_calls(const struct backlog *b, ProtobufCBinaryData out[FS
     return count;
 }
 
+static void start_batch(struct batch_call *batch, ProtobufCBinaryData *calls)
+{
+    struct mount *m = batch->op.mount;
+    struct backlog *b = &m->backlog;
+
+    b->batch = &batch->op;
+    batch->ends_period = m->period.state == PERIOD_ENDING && batch->count == b->last - b->done && batch->piece_bytes == 0;
+    Fs__Batch *message = FS_MESSAGE(Batch, batch, .calls = calls, .n_calls = batch->count, .ends_period = batch->ends_period);
+    Fs__Call *call = FS_CALL(BATCH, batch, message);
+
+    call->period = m->period.number;
+    operation_call(&batch->op, call, on_batch);
+}
+
+static void start_piece(struct batch_call *batch, const struct buffered_change *c)
+{
+    struct extent_list list = {0};
+    bool is_last = false;
+    ProtobufCBinaryData packed = binary_of(pack_piece(c, &list, &is_last));
+
+    batch->count = 1;
+    batch->piece_bytes = is_last ? 0 : list.data_bytes;
+    if (packed.data != NULL) {
+        start_batch(batch, &packed);
+    } else {
+        loop_timer_set(&batch->op.mount->backlog.timer, RETRY_MS);
+        operation_free(&batch->op);
+    }
+    arena_release(&list.arena);
+}
+
 static void send_batch(void *arg)
 {
     struct mount *m = arg;
     struct backlog *b = &m->backlog;
-    bool is_ending = m->period.state == PERIOD_ENDING;
+    const struct buffered_change *first = STAILQ_FIRST(&b->changes);
     ProtobufCBinaryData calls[FS_BATCH_CALLS_MAX];
 
     if (!may_send(m) || delay_ms(m) != 0) {
@@ -530,12 +630,10 @@ static void send_batch(void *arg)
         loop_timer_set(&b->timer, RETRY_MS);
         return;
     }
-    b->batch = &batch->op;
+    if (first != NULL && first->needle != NULL && first->needle->lacks_room) {
+        start_piece(batch, first);
+        return;
+    }
     batch->count = choose_calls(b, calls);
-    batch->ends_period = is_ending && batch->count == b->last - b->done;
-    Fs__Batch *message = FS_MESSAGE(Batch, batch, .calls = calls, .n_calls = batch->count, .ends_period = batch->ends_period);
-    Fs__Call *call = FS_CALL(BATCH, batch, message);
-
-    call->period = m->period.number;
-    operation_call(&batch->op, call, on_batch);
+    start_batch(batch, calls);
 }

@@ -148,7 +148,7 @@ static void on_put(struct chunk_put *put, int rc, struct granted_id id)
 {
     struct needle_write *w = CONTAINER_OF(put, struct needle_write, put);
 
-    if (rc == DFS_ENOSPC && await_room(w))
+    if (rc == DFS_ENOSPC && !w->is_optional && await_room(w))
         return;
     if (rc == 0)
         w->destination->no_room_since_ms = 0;

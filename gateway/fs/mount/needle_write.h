@@ -12,6 +12,7 @@
 struct needle_write {
     struct dirty data;    /* packed before the start */
     struct granted_id id; /* once it is stored */
+    bool is_optional;     /* it fails with ENOSPC even if room is expected */
     /* Once, never inside the start, with an errno.  An outage is waited out. */
     void (*done)(struct needle_write *w, int error);
 

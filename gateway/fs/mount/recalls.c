@@ -42,7 +42,7 @@ static void on_returned(struct operation *op, const struct outcome *outcome)
         give_up(r);
         return;
     }
-    CHECK(op->seen_change >= r->last_change); /* invariant 9 of ../LEASES.md */
+    CHECK(op->seen_change >= r->last_change); /* invariant 10 of ../LEASES.md */
     operation_free(op);
 }
 

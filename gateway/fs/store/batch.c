@@ -10,6 +10,7 @@
 
 #define FULL_STORE_CALLS_MAX 32u /* there, a record has little room for their inodes and their response */
 /* After its recall, a period may still store this much where others get no room.  A repeated transaction may count twice. */
+#define OVERDRAFT_CALLS_MAX  (2 * FS_BACKLOG_CHANGES_MAX)
 #define OVERDRAFT_BYTES_MAX  (UINT64_C(2) * FS_BACKLOG_BYTES_MAX)
 
 /* ---- validation ---- */
@@ -70,12 +71,29 @@ static int decode(struct fs_txn *t, const Fs__Batch *batch)
 
 /* ---- running ---- */
 
+/* Of the first calls, packed, and of their needles. */
+static uint64_t bytes_of_calls(const struct fs_txn *t, size_t count)
+{
+    uint64_t bytes = 0;
+
+    for (size_t i = 0; i < count; i++) {
+        const Fs__Call *call = t->batch.calls[i];
+
+        bytes += t->call->batch->calls[i].len;
+        for (size_t j = 0; call->op_case == FS__CALL__OP_COMMIT && j < call->commit->n_needles; j++)
+            bytes += call->commit->needles[j]->size;
+    }
+    return bytes;
+}
+
 /* Whether the holder has promised to accept the calls. */
 static bool is_backlog(const struct fs_txn *t)
 {
     const struct fs_period *p = fs_period_find(&t->holder->periods, t->client);
 
-    return p != NULL && p->number == t->call->period && p->overdraft_bytes < OVERDRAFT_BYTES_MAX;
+    if (p == NULL || p->number != t->call->period || p->overdraft_calls >= OVERDRAFT_CALLS_MAX)
+        return false;
+    return p->overdraft_bytes + bytes_of_calls(t, t->call->batch->n_calls) <= OVERDRAFT_BYTES_MAX;
 }
 
 /* t->call is one of the batch. */
@@ -174,6 +192,6 @@ void fs_batch_note_success(const struct fs_txn *t)
     t->holder->store->conflicts += t->result.n_conflicts;
     if (p == NULL || p->state == FS_PERIOD_OPEN)
         return;
-    for (uint32_t i = 0; i < t->result.applied; i++)
-        p->overdraft_bytes += t->call->batch->calls[i].len;
+    p->overdraft_calls += t->result.applied;
+    p->overdraft_bytes += bytes_of_calls(t, t->result.applied);
 }

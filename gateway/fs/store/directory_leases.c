@@ -23,8 +23,9 @@
 #define REPEAT_MS         200u     /* for a change that no notice wakes */
 #define IDLE_MS           3600000u /* after which the leases of a mount that has renewed none are freed */
 #define EVICTION_PAUSE_MS 10u      /* between two searches through all lessees */
-/* A walk through a new tree would pay a round trip for each directory.  So when others have waited for this many leases of a period,
- * the period itself is recalled, and takes all with it.  Its mount pays about two flushes, which a single path should not cost. */
+
+/* A walk through a new tree would pay a round trip for each directory.  So when others have waited for this many leases of a
+ * period, the period itself is recalled.  That costs its mount about two flushes, which the lookup of a short path should not. */
 #define SINGLE_RECALLS_MAX 4u
 
 /* A time without leases, which doubles whenever leases have been in the way. */

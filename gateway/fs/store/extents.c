@@ -194,11 +194,17 @@ static int clear(struct fs_content *c, uint64_t start, uint64_t end, bool checks
     return rc == DFS_ENOTFOUND ? 0 : rc;
 }
 
+/* A full store has smaller transactions.  A mount halves an ordinary commit then, but it cannot halve one that it has buffered. */
+static bool must_fit(const struct fs_txn *t)
+{
+    return t->is_backlog && t->result.applied == 0 && map_is_full(t->rows.map);
+}
+
 int fs_content_write(struct fs_content *c, uint64_t offset, const Fs__Extent *extent, const Fs__Needle *needle)
 {
     uint64_t end = offset + extent->length;
 
-    if (!fs_txn_has_room(c->txn))
+    if (!fs_txn_has_room(c->txn) && !must_fit(c->txn))
         return E2BIG;
     int rc = clear(c, offset, end, true);
     if (rc != 0)

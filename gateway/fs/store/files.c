@@ -235,7 +235,7 @@ static int check_quota_in_trash(struct fs_txn *t, const Fs__Inode *inode, uint64
 {
     struct fs_subvolume *s;
 
-    if (inode->links != 0 || inode->live_bytes <= earlier_bytes)
+    if (inode->links != 0 || inode->live_bytes <= earlier_bytes || t->is_backlog)
         return 0;
     if (fs_exceeds(t->system->quota_bytes, 0, t->counters->bytes + inode->live_bytes))
         return EDQUOT;

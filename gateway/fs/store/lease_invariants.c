@@ -73,6 +73,12 @@ static void verify_period_is_in_row(struct fs_txn *t)
         CHECK(row->is_in_period && row->period == t->result.buffering->period);
 }
 
+/* 9 */
+static void verify_backlog_has_room(const struct fs_txn *t)
+{
+    CHECK(!t->is_backlog || (t->result.error != EDQUOT && t->result.error != ENOSPC));
+}
+
 void fs_leases_verify_call(struct fs_txn *t, bool is_rejected)
 {
     const struct fs_holder *h = t->holder;
@@ -84,6 +90,7 @@ void fs_leases_verify_call(struct fs_txn *t, bool is_rejected)
     else if (!is_rejected)
         verify_read(t);
     verify_period_is_in_row(t);
+    verify_backlog_has_room(t);
     if (h->directories.by_pair.count <= VERIFIED_LEASES_MAX)
         fs_directory_leases_verify(t);
     if (h->leases.by_inode.count <= VERIFIED_LEASES_MAX)

@@ -31,7 +31,8 @@ struct fs_period {
     uint64_t subvolume;       /* in which the client stays, or 0; all its exclusive leases are there */
     uint64_t recalled_ms;     /* when it left FS_PERIOD_OPEN, by fs_periods_commit_time_ms() */
     uint32_t awaited_leases;  /* the exclusive ones for which other clients have waited */
-    uint64_t overdraft_bytes; /* that its batches have had since then */
+    uint32_t overdraft_calls; /* what its batches have applied since the recall */
+    uint64_t overdraft_bytes; /* counted as for FS_BACKLOG_BYTES_MAX */
     struct fs_foreign_changes foreign;
 
     /* private */
@@ -52,7 +53,7 @@ struct fs_periods {
     struct fs_lease_counts *counts;
     bool is_loaded;
     bool is_unreadable; /* the job has failed, and not only had to wait */
-    uint64_t system; /* the id of the file system whose rows it follows, or 0 */
+    uint64_t system;    /* the id of the file system whose rows it follows, or 0 */
     bool has_unsure_ends, has_covered_subvolumes;
     uint64_t awake_ms, running_ms;          /* when the holder's job ran last; its running time then */
     uint64_t commit_time_ms;                /* the part of that in which it could commit */

@@ -2,6 +2,7 @@
  * the count. */
 #include "gateway/fs/store/quotas.h"
 
+#include "gateway/fs/base/injected_bugs.h"
 #include "gateway/fs/base/metadata_limit.h"
 #include "gateway/fs/store/backlog_room.h"
 #include "gateway/fs/store/placement.h"
@@ -115,8 +116,11 @@ bool fs_account_has_changed(const struct fs_account *a)
            now->trash_metadata_bytes != before->trash_metadata_bytes;
 }
 
+/* A backlog had its room when it was buffered.  It keeps that even if a quota is lowered, or a restore passes it. */
 static bool ignores_quotas(const struct fs_txn *t)
 {
+    if (t->is_backlog)
+        return !INJECTED(FS_BUG_QUOTA_DROPS_BACKLOG);
     return t->call != NULL && t->call->ignores_quotas && t->client == 0 && t->key == NULL && !fs_txn_is_for_bucket(t);
 }
 
@@ -182,7 +186,7 @@ int fs_account_check(struct fs_txn *t, const struct fs_account *a)
         return EDQUOT;
     if (is_metadata_limited(t) && fs_exceeds(limit, not_negative(before->metadata_bytes), not_negative(now->metadata_bytes)))
         return EDQUOT;
-    if (t->holder->periods.count == 0 || t->call == NULL || t->is_backlog)
+    if (t->holder->periods.count == 0 || t->call == NULL)
         return 0;
     struct fs_unnamed_usage unnamed = fs_txn_count_unnamed(t, a->subvolume);
 

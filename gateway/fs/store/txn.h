@@ -145,7 +145,7 @@ struct fs_txn {
     uint64_t client_subvolume; /* in which that client stays, or 0 */
     Fs__Client *client_row;    /* of that client, or NULL */
     bool has_changed_client;   /* fs_buffering_update_row() must write that row */
-    bool is_backlog;           /* its mount has confirmed the changes, so neither a lack of space nor a limit rejects them */
+    bool is_backlog;           /* its mount has confirmed the changes, so no quota, limit or lack of space rejects them */
     bool only_removes;         /* a bucket's call deletes or aborts, which no limit on metadata prevents */
     struct fs_batch batch;
     uint64_t subvolume;     /* that a mount's call is about, or 0 */

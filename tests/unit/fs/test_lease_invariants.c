@@ -89,6 +89,14 @@ static void remove_a_leased_name(void)
     RIG_CALL_AS(&a, UNLINK, Unlink, unlink, .directory = directory, .name = rig_text("f"));
 }
 
+static void lower_the_quota_under_a_backlog(void)
+{
+    take_exclusive_lease();
+    rig_buffer_create(&a, directory, "buffered", S_IFREG);
+    RIG_CALL(SET_QUOTA, SetQuota, set_quota, .sets_files = true, .files = 1);
+    rig_send_batch(&a, false);
+}
+
 /* ---- running them ---- */
 
 static const struct {
@@ -103,6 +111,7 @@ static const struct {
     {"FS_BUG_RENEWS_WITH_NOTICE", "verify_notice_stops_renewal", leave_a_notice_unanswered},
     {"FS_BUG_PERIOD_NOT_STORED", "verify_period_is_in_row", take_exclusive_lease},
     {"FS_BUG_MISCOUNTS_NOTICES", "verify_counts", leave_a_notice_unanswered},
+    {"FS_BUG_QUOTA_DROPS_BACKLOG", "verify_backlog_has_room", lower_the_quota_under_a_backlog},
 };
 
 static void run(void (*scenario)(void), const char *bug)

@@ -193,9 +193,10 @@ static void an_error_ends_the_batch_before_its_call(void **state)
     assert_true(id_of(directory, "before") != 0 && id_of(directory, "after") == 0 && rig.holder.periods.count == 1);
 }
 
-static void a_lowered_quota_admits_exactly_the_calls_that_fit(void **state)
+static void outside_a_period_a_quota_admits_exactly_the_calls_that_fit(void **state)
 {
     (void)state;
+    assert_int_equal(rig_send_batch(&a, true)->error, 0); /* the next period cannot open so close to the quota */
     for (uint32_t i = 0; i < 100; i++)
         rig_buffer_create(&a, directory, arena_printf(&rig.arena, "n%u", i), S_IFREG);
     RIG_CALL(SET_QUOTA, SetQuota, set_quota, .sets_files = true, .files = 2 + 37);
@@ -505,7 +506,7 @@ int main(void)
         TEST(a_mount_always_has_ids_and_shares_none),
         TEST(a_new_inode_inherits_as_in_a_single_call),
         TEST(an_error_ends_the_batch_before_its_call),
-        TEST(a_lowered_quota_admits_exactly_the_calls_that_fit),
+        TEST(outside_a_period_a_quota_admits_exactly_the_calls_that_fit),
         TEST(bad_input_writes_nothing),
         TEST(each_call_is_checked_against_the_key),
         TEST(a_create_whose_name_is_taken_gets_another),

@@ -359,6 +359,73 @@ static void a_stall_of_the_holder_is_no_silence(void **state)
     assert_int_equal(lookup_as(&b, directory, "f"), 0);
 }
 
+/* Either the holder's job stalls too, or it runs and finds changes that are stuck. */
+static void hear_during_outages(uint64_t ms)
+{
+    for (uint64_t end_ms = rig.now_ms + ms; rig.now_ms < end_ms; rig.now_ms += STEP_MS)
+        poll_as(&a);
+    memory_map.delays_changes = true;
+    pass(ms, &a);
+    memory_map.delays_changes = false;
+}
+
+static void a_recall_counts_only_while_the_holder_can_commit(void **state)
+{
+    (void)state;
+    for (int is_new_holder = 0; is_new_holder <= 1; is_new_holder++) {
+        const uint64_t id = is_new_holder ? other_directory : directory;
+
+        assert_true(take(&a, id));
+        if (is_new_holder)
+            rig_take_over();
+        assert_int_equal(lookup_as(&b, id, "none"), FS_LEASED);
+        hear_during_outages(2 * FS_BUFFERING_RECALL_MS);
+        const Fs__Result *waiting = ask(&b, id, false);
+
+        assert_true(waiting->error == FS_LEASED && waiting->wait_ms >= 100);
+        pass(FS_BUFFERING_RECALL_MS - 3000, &a);
+        assert_int_equal(lookup_as(&b, id, "none"), FS_LEASED);
+        pass(3000, &a);
+        assert_int_equal(lookup_as(&b, id, "none"), ENOENT);
+        assert_int_equal(rig.store.leases.overdue_lapses, 1 + is_new_holder);
+        end_period(&a);
+        pass(QUIET_MS, &a);
+    }
+}
+
+static void a_dead_mount_lapses_although_a_change_is_stuck(void **state)
+{
+    (void)state;
+    assert_true(take(&a, directory));
+    memory_map.delays_changes = true;
+    pass(FS_BUFFERING_SILENCE_MS, NULL);
+    assert_int_equal(lookup_as(&b, directory, "f"), 0);
+}
+
+static void a_walk_recalls_the_period_but_a_path_does_not(void **state)
+{
+    uint64_t made[20];
+
+    (void)state;
+    assert_true(take(&a, directory));
+    for (size_t i = 0; i < ARRAY_LEN(made); i++)
+        made[i] = rig_buffer_create(&a, directory, arena_printf(&rig.arena, "%zu", i), S_IFDIR)->inode;
+    assert_int_equal(rig_send_batch(&a, false)->error, 0);
+    for (size_t i = 0; i < 4; i++) {
+        assert_false(is_recalled(&a));
+        assert_int_equal(lookup_as(&b, made[i], "none"), FS_LEASED);
+        assert_int_equal(lookup_as(&b, made[i], "none"), FS_LEASED);
+        give_back(&a, made[i]);
+    }
+    assert_true(is_recalled(&a));
+    assert_int_equal(lookup_as(&b, made[4], "none"), FS_LEASED);
+    end_period(&a);
+    for (size_t i = 0; i < ARRAY_LEN(made); i++)
+        assert_int_equal(lookup_as(&b, made[i], "none"), ENOENT);
+    assert_true(take(&a, directory));
+    assert_int_equal(lookup_as(&b, made[5], "none"), ENOENT);
+}
+
 static void eviction_and_the_removal_of_a_key_end_the_wait_and_the_backlog(void **state)
 {
     struct rig_mount tenant;
@@ -508,6 +575,89 @@ static void the_quota_of_a_subvolume_concerns_only_its_mounts(void **state)
     assert_false(take(&a, FS_ROOT_ID));
 }
 
+static void no_lowered_quota_rejects_a_backlog(void **state)
+{
+    static const struct {
+        bool is_of_subvolume, is_late;
+        uint64_t bytes, files;
+    } cases[] = {{false, false, 1, 0}, {false, true, 0, 1}, {true, true, 1, 0}, {true, false, 0, 1}};
+
+    (void)state;
+    for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
+        struct rig_mount tenant;
+        uint64_t subvolume = add_tenant(&tenant, arena_printf(&rig.arena, "t%zu", i));
+        uint64_t account = cases[i].is_of_subvolume ? subvolume : 0;
+
+        rig_buffer_write(&tenant, rig_buffer_create(&tenant, subvolume, "new", S_IFREG), 0, BYTES_LIT("data"));
+        set_quota(account, cases[i].bytes, cases[i].files);
+        pass(cases[i].is_late ? FS_BUFFERING_SILENCE_MS : 0, NULL);
+        end_period(&tenant);
+        pass(TERM_MS, NULL);
+        const Fs__Inode *made = rig_lookup(subvolume, "new")->inodes[0];
+
+        assert_int_equal(made->size, 4);
+        if (cases[i].bytes != 0)
+            assert_int_equal(rig_write(made->id, MIB, 1, 1, 0)->error, EDQUOT);
+        else
+            assert_int_equal(create_as(&tenant, subvolume, "further", S_IFREG)->error, EDQUOT);
+        set_quota(account, 0, 0);
+    }
+}
+
+static void a_client_that_ignores_the_recall_cannot_pass_a_quota_by_much(void **state)
+{
+    Fs__Expectation *expected = rig_expect(file, rig_inode(file)->version);
+    uint32_t needles = 0, files = 0;
+
+    (void)state;
+    assert_true(take(&a, directory));
+    set_quota(0, 1, 0);
+    for (; needles < 100; needles++) {
+        Fs__Needle *needle = rig_needle(MIB);
+        Fs__Extent *extent = FS_MESSAGE(Extent, extent, .length = MIB, .needle = 1, .appends = true);
+        Fs__Commit *commit =
+            FS_MESSAGE(Commit, commit, .inode = file, .needles = &needle, .n_needles = 1, .extents = &extent, .n_extents = 1);
+
+        rig_buffer(&a, FS_CALL(COMMIT, commit, commit), expected);
+        if (rig_send_batch(&a, false)->error == EDQUOT)
+            break;
+    }
+    assert_in_range(needles * MIB, FS_BACKLOG_BYTES_MAX, 2 * FS_BACKLOG_BYTES_MAX);
+    a.count = 0;
+    end_period(&a);
+    set_quota(0, 0, 0);
+    assert_true(take(&a, directory));
+    set_quota(0, 0, 1);
+    for (uint32_t error = 0; error == 0 && files < 4 * FS_BACKLOG_CHANGES_MAX; files -= (uint32_t)a.count * (error != 0)) {
+        for (; a.count < FS_BATCH_CALLS_MAX; files++)
+            rig_buffer_create(&a, directory, arena_printf(&rig.arena, "f%u", files), S_IFREG);
+        error = rig_send_batch(&a, false)->error;
+    }
+    assert_in_range(files, FS_BACKLOG_CHANGES_MAX, 2 * FS_BACKLOG_CHANGES_MAX + FS_BATCH_CALLS_MAX);
+}
+
+static void a_full_store_takes_the_largest_buffered_commit(void **state)
+{
+    static const char block[FS_COMMIT_DATA_MAX / FS_COMMIT_EXTENTS_MAX];
+    Fs__Extent *extent = FS_MESSAGE(Extent, extent, .length = sizeof block, .appends = true);
+    Fs__Extent *extents[FS_COMMIT_EXTENTS_MAX];
+
+    (void)state;
+    assert_true(take(&a, directory));
+    Fs__Expectation *made = rig_buffer_create(&a, directory, "new", S_IFREG);
+    Fs__Commit *commit =
+        FS_MESSAGE(Commit, commit, .inode = made->inode, .extents = extents, .n_extents = ARRAY_LEN(extents), .defers = true);
+
+    extent->data = fs_binary(bytes_of(block, sizeof block));
+    for (size_t i = 0; i < ARRAY_LEN(extents); i++)
+        extents[i] = extent;
+    rig_buffer(&a, FS_CALL(COMMIT, commit, commit), made);
+    memory_map.is_full = true;
+    assert_int_equal(rig_send_batch(&a, false)->applied, 1);
+    end_period(&a);
+    assert_int_equal(rig_inode(made->inode)->size, FS_COMMIT_DATA_MAX);
+}
+
 static void a_backlog_may_use_the_reserve_but_not_for_ever(void **state)
 {
     static const char block[FS_INLINE_BYTES];
@@ -612,6 +762,20 @@ static void a_snapshot_waits_for_the_periods_of_its_own_scope(void **state)
     assert_true(admits_pin("all"));
 }
 
+static void a_snapshot_waits_until_a_new_holder_knows_the_periods(void **state)
+{
+    (void)state;
+    assert_true(take(&a, directory));
+    rig_take_over();
+    rig.now_ms += 2 * FS_BUFFERING_RECALL_MS;
+    assert_true(!admits_pin("all") && admits_pin("backup:1"));
+    run_job();
+    assert_false(admits_pin("all"));
+    end_period(&a);
+    run_job();
+    assert_true(admits_pin("all"));
+}
+
 static void a_backup_waits_for_a_second(void **state)
 {
     (void)state;
@@ -687,6 +851,9 @@ int main(void)
         TEST(a_dead_mount_delays_others_once_and_only_where_it_was_changing),
         TEST(a_mount_that_is_heard_keeps_a_recalled_lease_for_a_limited_time),
         TEST(a_stall_of_the_holder_is_no_silence),
+        TEST(a_recall_counts_only_while_the_holder_can_commit),
+        TEST(a_dead_mount_lapses_although_a_change_is_stuck),
+        TEST(a_walk_recalls_the_period_but_a_path_does_not),
         TEST(eviction_and_the_removal_of_a_key_end_the_wait_and_the_backlog),
         TEST(a_new_holder_waits_for_the_backlogs_of_a_subvolume),
         TEST(it_waits_for_a_limited_time),
@@ -695,10 +862,14 @@ int main(void)
         TEST(the_backlog_of_a_silent_mount_keeps_its_room),
         TEST(an_open_file_without_a_name_does_not_take_that_room),
         TEST(the_quota_of_a_subvolume_concerns_only_its_mounts),
+        TEST(no_lowered_quota_rejects_a_backlog),
+        TEST(a_client_that_ignores_the_recall_cannot_pass_a_quota_by_much),
+        TEST(a_full_store_takes_the_largest_buffered_commit),
         TEST(a_backlog_may_use_the_reserve_but_not_for_ever),
         TEST(a_limited_mount_buffers_two_seconds_and_stops_at_its_limit),
         TEST(a_backlog_may_exceed_the_limit_but_not_for_ever),
         TEST(a_snapshot_waits_for_the_periods_of_its_own_scope),
+        TEST(a_snapshot_waits_until_a_new_holder_knows_the_periods),
         TEST(a_backup_waits_for_a_second),
         TEST(an_undo_waits_for_the_periods_of_its_own_scope),
         TEST(a_mount_with_too_many_leases_is_recalled_and_stays_protected),
