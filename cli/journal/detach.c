@@ -17,6 +17,9 @@ static int refuse(struct journal_admin *a, const struct register_call *now)
 {
     const struct attachment *attachment = &now->reg.attachment;
 
+    if (attachment_has_client(attachment))
+        return journal_admin_fail(a, DFS_EBUSY, "it is attached to the host %s; detach it there, or use -force",
+                                  attachment->gateway.text);
     if (now->report.clients != 0 && now->lease_left_ms + DETACH_MS > now->reg.lease_ms) /* the report is recent */
         return journal_admin_fail(a, DFS_EBUSY, "it is in use: the gateway %s has %u %s to it", now->reg.address,
                                   now->report.clients, now->report.clients == 1 ? "connection" : "connections");

@@ -51,6 +51,7 @@ static void announce(void *arg)
 
     a->call = (struct register_call){
         .op = REGISTER_ANNOUNCE, .gateway = a->client->gateway, .force = !a->has_announced, .arg = a, .done = on_response};
+    a->call.report.knows_clients = true;
     /* The gateway opens its client only when the masters' names resolve. */
     int rc = objects->masters != NULL ? register_call_start(objects, &a->call) : DFS_EUNAVAILABLE;
     if (rc != 0)

@@ -31,6 +31,9 @@
 #define STALLED_CLIENT_MS 1000u
 #define BACKLOG_MAX           (2 * NBD_PAYLOAD_MAX) /* more than a socket's receive buffer can hold */
 #define LINGER_MS 1000u /* how long the last replies may take to reach the client */
+/* After so long without an acknowledgement, the host of a named client counts as dead.  The masters then keep its disk for another
+ * minute.  Other clients get more time, because they may be unable to reconnect. */
+#define NAMED_CLIENT_SILENCE_S 18u
 
 _Static_assert(NBD_PAYLOAD_MAX <= VDISK_PAYLOAD_MAX, "a disk must accept every valid request");
 
@@ -792,7 +795,7 @@ int connection_start(struct connections *set, struct sock *sock, const char *cli
     c->memory.member = &set->member;
     c->session = *session;
     c->step.run = run_step;
-    c->export.lost = on_export_lost;
+    c->export.lost = c->export.superseded = on_export_lost;
     c->export.outgrown = on_outgrown;
     snprintf(c->client, sizeof c->client, "%s", client);
     const char *port = strrchr(client, ':');
@@ -805,6 +808,10 @@ int connection_start(struct connections *set, struct sock *sock, const char *cli
     if (session->bitmap)
         export_share(&c->base, base);
     sock_move(&c->sock, sock, on_recv, on_send, c);
+    if (name_is_client(&export->client)) {
+        sock_keep_alive(c->sock.fd, NAMED_CLIENT_SILENCE_S);
+        sock_set_ack_timeout(&c->sock, 1000 * NAMED_CLIENT_SILENCE_S);
+    }
     LIST_INSERT_HEAD(&set->all, c, entry);
     c->has_predecessor = true;
     if (awaits_predecessor(c)) {

@@ -26,7 +26,12 @@ static uint64_t now_ms(const struct export *e)
 
 static const struct gateway_name *own_name(const struct export *e)
 {
-    return &e->exports->client->gateway;
+    return &e->client.gateway;
+}
+
+static bool has_named_client(const struct export *e)
+{
+    return name_is_client(own_name(e));
 }
 
 static enum attachment_role recorded_role(const struct export *e)
@@ -54,8 +59,27 @@ static void users_changed(struct export *e)
     export_wake(e);
 }
 
+static void supersede_users(struct export *e, bool keeps_attempts)
+{
+    for (struct export_user *u = LIST_FIRST(&e->users), *next; u != NULL; u = next) {
+        next = LIST_NEXT(u, entry);
+        if (u->attempt == NULL || !keeps_attempts)
+            u->superseded(u);
+    }
+}
+
+bool export_is_for(const struct export *e, const struct export_user *u)
+{
+    return has_named_client(e) ? u->client.id == own_name(e)->id : !name_is_client(&u->client);
+}
+
 void export_join(struct export *e, struct export_user *u)
 {
+    if (name_is_client(&u->client)) {
+        e->client.gateway = u->client;
+        supersede_users(e, false);
+    }
+    e->expects_client |= u->is_connection && has_named_client(e);
     u->export = e;
     LIST_INSERT_HEAD(&e->users, u, entry);
     e->user_count++;
@@ -73,7 +97,9 @@ void export_leave(struct export_user *u)
 {
     struct export *e = u->export;
 
-    if (u->is_connection && !was_probe(u)) {
+    if (u->is_connection && has_named_client(e)) {
+        e->expects_client &= !u->has_sent_disconnect;
+    } else if (u->is_connection && !was_probe(u)) {
         e->expects_client = !u->has_disconnected;
         e->takeover_serial = 0;
     }
@@ -121,11 +147,20 @@ bool export_is_joinable(const struct export *e)
     return e->state <= EXPORT_SUSPENDED;
 }
 
+bool export_has_lease(const struct export *e)
+{
+    const struct journal *journal = e->disk != NULL ? vdisk_journal(e->disk) : NULL;
+
+    return journal != NULL && journal_has_lease(journal);
+}
+
 /* The lease alone protects a client while the masters are unavailable, so it does not wait long for them. */
 bool export_is_ready(const struct export *e, uint64_t attempt_ms)
 {
     bool is_recorded = e->attachment.serial == 0 || (recorded_role(e) != ROLE_NONE && !e->is_calling);
 
+    if (has_named_client(e))
+        return e->state == EXPORT_OPEN && recorded_role(e) == ROLE_ATTACHED && export_has_lease(e);
     return e->state == EXPORT_OPEN && (is_recorded || now_ms(e) >= attempt_ms + CLAIM_WAIT_MS);
 }
 
@@ -344,7 +379,7 @@ static bool must_return(const struct export *e)
 
 static void close_disk(struct export *e)
 {
-    e->state = e->user_count != 0 ? EXPORT_SUSPENDING : EXPORT_CLOSING;
+    e->state = e->user_count != 0 && !has_named_client(e) ? EXPORT_SUSPENDING : EXPORT_CLOSING;
     vdisk_close(e->disk);
 }
 
@@ -419,10 +454,12 @@ static void on_closed(void *arg, int rc, const char *error)
     struct export *e = arg;
     struct export_user *u;
     bool is_taken = rc == DFS_ESTALE || rc == DFS_EBUSY;
-    /* The register tells whether the users may stay. */
-    bool suspends = e->has_served && e->state < EXPORT_CLOSING && !is_snapshot(e) &&
+    /* The register tells whether the users may stay.  A named client reconnects instead. */
+    bool suspends = e->has_served && e->state < EXPORT_CLOSING && !is_snapshot(e) && !has_named_client(e) &&
                     (rc == 0 || is_taken || rc == DFS_EDENIED || rc == DFS_ENOTFOUND || rc == DFS_ELOADING);
 
+    if (rc == DFS_EINVAL && has_named_client(e)) /* they do not know the event */
+        error = "the masters run a version without `dfs nbd attach`: upgrade all masters first";
     if (rc == 0 && !suspends)
         log_info("released '%s'", e->name.text);
     else if (rc != DFS_ECANCELLED && !suspends)
@@ -448,7 +485,7 @@ static int open_disk(struct export *e, uint64_t epoch, bool has_cleaner)
 {
     const char *large_map_bytes = INJECTED_SETTING("DFS_TEST_LARGE_MAP_BYTES");
     struct vdisk_options options = {
-        .client = e->exports->client,
+        .client = &e->client,
         .cache = e->exports->cache,
         .journal = {.name = e->name.parts.disk, .id = e->id, .force = has_cleaner, .next_epoch = has_cleaner ? epoch + 1 : 0},
         .snapshot = is_snapshot(e) ? e->name.parts.snapshot : NULL,
@@ -462,7 +499,9 @@ static int open_disk(struct export *e, uint64_t epoch, bool has_cleaner)
     };
 
     bool ignores_attachment = e->has_served ? INJECTED(JOURNAL_BUG_RESUMES_BLINDLY) : INJECTED(JOURNAL_BUG_IGNORES_FENCE);
-    if (!ignores_attachment)
+    if (has_named_client(e))
+        options.journal.attachment = e->is_reconnect && !ignores_attachment ? ATTACHMENT_RECONNECT : ATTACHMENT_CONNECT;
+    else if (!ignores_attachment)
         options.journal.attachment = e->has_served ? ATTACHMENT_RESUME : ATTACHMENT_OPEN;
     int rc = vdisk_open(&options, &e->disk);
     if (rc == 0) {
@@ -479,13 +518,30 @@ static bool is_idle(const struct export *e)
     return e->user_count == 0 && (e->exports->stopping || now_ms(e) >= e->unused_ms + EXPORT_IDLE_MS);
 }
 
-/* An opening without users must not go on to take the disk from another gateway. */
+/* An opening without users must not go on to take the disk from another gateway, to which a named client may have turned. */
 static void step_opening(struct export *e)
 {
     bool takes_over = attachment_is_active(&e->attachment) && recorded_role(e) != ROLE_ATTACHED;
 
-    if (is_idle(e) || (e->user_count == 0 && takes_over))
+    if (is_idle(e) || (e->user_count == 0 && (takes_over || has_named_client(e))))
         close_disk(e);
+}
+
+/* The disk stays open while the lease is missing, so that an outage of the masters costs no loading of the block map. */
+static void step_named_client(struct export *e, bool is_release_wanted, bool is_yield_wanted)
+{
+    bool is_unused = e->user_count == 0 && (is_idle(e) || is_release_wanted || !e->expects_client);
+
+    if (is_unused || is_yield_wanted || recorded_role(e) != ROLE_ATTACHED) {
+        supersede_users(e, false);
+        close_disk(e);
+    } else if (!export_has_lease(e)) {
+        supersede_users(e, true);
+    } else if (e->attachment.gateway.connection < own_name(e)->connection) {
+        call_masters(e, ATTACHMENT_CLAIM);
+    } else {
+        on_reconnect_requested(e); /* it learns of a new size in no other way */
+    }
 }
 
 static void step_open(struct export *e)
@@ -501,6 +557,10 @@ static void step_open(struct export *e)
     LIST_FOREACH (u, &e->users, entry)
         if (u->attempt != NULL)
             export_attempt_continue(u);
+    if (has_named_client(e)) {
+        step_named_client(e, is_release_wanted, is_yield_wanted);
+        return;
+    }
 
     bool has_other = attachment_is_active(a) && recorded_role(e) == ROLE_NONE;
     bool is_claiming = e->role == ROLE_TARGET && !TAILQ_EMPTY(&e->waiting);
@@ -595,19 +655,24 @@ static void step(void *arg)
         free_export(e);
 }
 
-int export_open(struct exports *x, const struct export_name *name, const struct catalog_entry *found, struct export **out)
+int export_open(const struct export_user *u, const struct export_name *name, const struct catalog_entry *found, struct export **out)
 {
+    struct exports *x = u->exports;
     struct export *e = malloc(sizeof *e);
 
     if (e == NULL)
         return DFS_ENOMEM;
-    *e = (struct export){.exports = x, .name = *name, .id = found->id, .checkpoint = found->checkpoint};
+    *e = (struct export){.exports = x, .client = *x->client, .name = *name, .id = found->id, .checkpoint = found->checkpoint};
+    if (name_is_client(&u->client))
+        e->client.gateway = u->client;
     tenant_name(TENANT_DISK, bytes_str(name->parts.disk), e->tenant);
     TAILQ_INIT(&e->waiting);
     if (found->attachment != NULL)
         e->attachment = *found->attachment;
     e->expects_client = recorded_role(e) != ROLE_NONE || has_own_fence_to_lift(e);
-    if (attachment_is_active(&e->attachment) && e->attachment.gateway.id == own_name(e)->id) {
+    if (has_named_client(e)) {
+        e->is_reconnect = u->is_reconnect;
+    } else if (attachment_is_active(&e->attachment) && e->attachment.gateway.id == own_name(e)->id) {
         e->expects_client = true; /* also if the gateway had another address */
     } else if (attachment_is_active(&e->attachment) && !e->attachment.has_arrived) {
         e->previous_gateway_id = e->attachment.gateway.id;

@@ -21,6 +21,8 @@ enum export_state {
 struct export
 {
     struct exports *exports;
+    struct journal_client client; /* the loop's, but with the newest name of the named client if the export has one */
+    bool is_reconnect;            /* that client had the disk before this export */
     LIST_ENTRY(export) entry;
     struct export_name name;
     char tenant[TENANT_NAME_MAX];
@@ -49,13 +51,18 @@ struct export
     uint64_t next_call_ms; /* the earliest time for the next call or opening */
 };
 
-/* Starts to open the export, and lists it.  DFS_ENOMEM, DFS_EINVAL. */
-int export_open(struct exports *x, const struct export_name *name, const struct catalog_entry *found, struct export **out);
+/* Starts to open the export for the user, and lists it.  DFS_ENOMEM, DFS_EINVAL. */
+int export_open(const struct export_user *u, const struct export_name *name, const struct catalog_entry *found,
+                struct export **out);
 /* Takes note of the attachment in a register that was just read.  That may end the export's service. */
 void export_learn(struct export *e, const struct attachment *attachment);
 /* Whether the export takes new users, and whether they may be served now.  attempt_ms: when the user began to attach. */
 bool export_is_joinable(const struct export *e);
 bool export_is_ready(const struct export *e, uint64_t attempt_ms);
+bool export_has_lease(const struct export *e);
+/* Whether the user may share the export: both have the same named client, or none. */
+bool export_is_for(const struct export *e, const struct export_user *u);
+/* A named client's user supersedes the earlier ones. */
 void export_join(struct export *e, struct export_user *u);
 void export_leave(struct export_user *u);
 /* Ends the export as a crash would. */

@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "gateway/journal/injected_bugs.h"
 #include "gateway/nbd/export.h"
 #include "needle/check.h"
 #include "needle/err.h"
@@ -13,6 +14,9 @@
 #define RETRY_MS 100u
 /* A tool holds an idle disk for a moment, as for a snapshot or a backup.  A client waits so long for it. */
 #define TOOL_WAIT_MS 15000u
+/* A client that reconnects is sent on after so long without the lease.  Its last gateway may be back, which needs no wait, or
+ * this one may be cut off from the masters. */
+#define RECONNECT_WAIT_MS 3000u
 #define ERROR_MAX    (JOURNAL_ERROR_MAX + 2 * EXPORT_NAME_MAX)
 
 /* A user on its way to an export. */
@@ -22,7 +26,8 @@ struct export_attempt {
     uint64_t began_ms;
     uint64_t busy_since_ms; /* when the disk was first found to have another holder; 0: it was not */
     struct catalog_query *query;
-    struct loop_timer start;
+    struct loop_timer start, give_up;
+    bool has_looked_up;
 };
 
 static bool is_snapshot(const struct export_name *name)
@@ -36,6 +41,7 @@ static void free_attempt(struct export_user *u)
 {
     catalog_query_free(u->attempt->query);
     loop_timer_release(&u->attempt->start);
+    loop_timer_release(&u->attempt->give_up);
     free(u->attempt);
     u->attempt = NULL;
 }
@@ -61,6 +67,22 @@ static void fail_to_open(struct export_user *u, int rc, const char *why)
     end_attempt(u, rc, error);
 }
 
+/* With the lease, the export only has to load its block map, which no other gateway would do sooner. */
+static void on_give_up(void *arg)
+{
+    struct export_user *u = arg;
+
+    if (u->export != NULL && export_has_lease(u->export)) {
+        loop_timer_set(&u->attempt->give_up, RECONNECT_WAIT_MS);
+        return;
+    }
+    if (u->export != NULL)
+        export_leave(u);
+    fail_to_open(u, DFS_EUNAVAILABLE,
+                 u->attempt->has_looked_up ? "the gateway waits for the lease of the disk's last holder"
+                                           : "the gateway cannot reach the masters");
+}
+
 void export_attempt_continue(struct export_user *u)
 {
     if (export_is_ready(u->export, u->attempt->began_ms))
@@ -75,21 +97,21 @@ void export_attempt_fail(struct export_user *u, int rc, const char *error)
         loop_timer_set(&u->attempt->start, RETRY_MS);
     } else if (rc == DFS_ETIMEOUT || rc == DFS_EUNAVAILABLE) { /* the opening of a snapshot does not wait out an outage itself */
         loop_timer_set(&u->attempt->start, RETRY_MS);
-    } else {
-        fail_to_open(u, rc, error);
+    } else { /* only the register shows that a client has lost its disk */
+        fail_to_open(u, u->is_reconnect && rc == DFS_ENOTFOUND ? DFS_EIO : rc, error);
     }
 }
 
 /* ---- finding an export ---- */
 
 /* A disk keeps its name while this gateway holds it, so its clients can reconnect while the masters are unavailable. */
-static struct export *find_held(const struct exports *x, const struct export_name *name)
+static struct export *find_held(const struct export_user *u, const struct export_name *name)
 {
     struct export *e;
 
-    LIST_FOREACH(e, &x->open, entry)
+    LIST_FOREACH (e, &u->exports->open, entry)
         if (e->state == EXPORT_OPEN && !is_snapshot(name) && strcmp(e->name.text, name->text) == 0)
-            return e;
+            return export_is_for(e, u) || u->attempt->info_only ? e : NULL;
     return NULL;
 }
 
@@ -107,7 +129,7 @@ static bool stays_busy(const struct export_user *u, const struct catalog_entry *
 
     if (since_ms == 0 || found->holder == 0 || found->holder == u->exports->client->holder)
         return false;
-    const struct gateway_name *own = &u->exports->client->gateway;
+    const struct gateway_name *own = name_is_client(&u->client) ? &u->client : &u->exports->client->gateway;
     if (attachment_role(found->attachment, own) != ROLE_NONE || attachment_admits(found->attachment, own))
         return false; /* the masters ask the holder to release it */
     bool is_tool = strncmp(found->holder_address, TOOL_ADDRESS_PREFIX, strlen(TOOL_ADDRESS_PREFIX)) == 0;
@@ -117,6 +139,10 @@ static bool stays_busy(const struct export_user *u, const struct catalog_entry *
 /* Ends the attempt once its export is ready. */
 static void join(struct export *e, struct export_user *u)
 {
+    if (u->export == NULL && u->client.connection < e->client.gateway.connection) {
+        fail_to_open(u, DFS_ESTALE, "the client has a later connection");
+        return;
+    }
     if (u->export == NULL)
         export_join(e, u);
     if (export_is_ready(e, u->attempt->began_ms))
@@ -151,6 +177,27 @@ static bool is_deposed(struct exports *x, const struct export_name *name, const 
     return false;
 }
 
+/* The export is another client's.  If that has the disk, the user is rejected.  Otherwise the export makes way, or its opening
+ * fails. */
+static void await_other_export(struct export *e, struct export_user *u)
+{
+    const struct gateway_name *other = &e->client.gateway;
+    char why[2 * GATEWAY_NAME_MAX];
+    bool is_unused = e->user_count == 0 && (!e->expects_client || !attachment_is_active(&e->attachment));
+
+    if (is_unused || !e->has_served || !export_is_joinable(e)) {
+        e->is_release_wanted |= is_unused;
+        export_wake(e);
+        loop_timer_set(&u->attempt->start, RETRY_MS);
+        return;
+    }
+    if (name_is_client(other))
+        snprintf(why, sizeof why, "it is attached to the host %s; detach it there first", other->text);
+    else
+        snprintf(why, sizeof why, "a guest has it at the gateway %s; stop that guest first", other->text);
+    fail_to_open(u, DFS_EBUSY, why);
+}
+
 static void use_entry(struct export_user *u, const struct catalog_entry *found)
 {
     struct export_attempt *a = u->attempt;
@@ -160,7 +207,11 @@ static void use_entry(struct export_user *u, const struct catalog_entry *found)
 
     if (e != NULL && found->attachment != NULL)
         export_learn(e, found->attachment);
-    if (is_deposed(u->exports, &a->name, found)) {
+    if (u->is_reconnect && attachment_role(found->attachment, &u->client) == ROLE_NONE && !INJECTED(JOURNAL_BUG_IGNORES_FENCE)) {
+        fail_to_open(u, DFS_ENOTFOUND, "another client or a command has taken the disk from this host");
+    } else if (e != NULL && !export_is_for(e, u)) {
+        await_other_export(e, u);
+    } else if (!name_is_client(&u->client) && is_deposed(u->exports, &a->name, found)) {
         snprintf(why, sizeof why,
                  "another holder has taken the disk from this gateway; stop its old guest here, and run "
                  "`dfs nbd migrate %s -to '%s'`",
@@ -169,7 +220,7 @@ static void use_entry(struct export_user *u, const struct catalog_entry *found)
     } else if (stays_busy(u, found)) {
         snprintf(why, sizeof why, "the disk is held by %s", found->holder_address);
         fail_to_open(u, DFS_EBUSY, why);
-    } else if (e == NULL && (rc = export_open(u->exports, &a->name, found, &e)) != 0) {
+    } else if (e == NULL && (rc = export_open(u, &a->name, found, &e)) != 0) {
         fail_to_open(u, rc, dfs_err_text(rc));
     } else if (export_is_joinable(e)) {
         join(e, u);
@@ -182,6 +233,7 @@ static void on_looked_up(void *arg, int rc, const struct catalog_entry *found, c
 {
     struct export_user *u = arg;
 
+    u->attempt->has_looked_up = true;
     if (rc != 0) {
         fail_to_open(u, rc, error);
     } else if (u->attempt->info_only) {
@@ -197,7 +249,7 @@ static void on_start(void *arg)
 {
     struct export_user *u = arg;
     struct export_attempt *a = u->attempt;
-    struct export *held = find_held(u->exports, &a->name);
+    struct export *held = find_held(u, &a->name);
 
     if (u->export != NULL) {
         join(u->export, u);
@@ -225,6 +277,9 @@ int export_attach(struct exports *x, struct export_user *u, const struct export_
     u->read_only = is_snapshot(name);
     loop_timer_init(&u->attempt->start, x->loop, on_start, u);
     loop_timer_set(&u->attempt->start, 0);
+    loop_timer_init(&u->attempt->give_up, x->loop, on_give_up, u);
+    if (u->is_reconnect)
+        loop_timer_set(&u->attempt->give_up, RECONNECT_WAIT_MS);
     return 0;
 }
 

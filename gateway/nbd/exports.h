@@ -4,6 +4,8 @@
  * needs no lease.  A disk that was taken from the gateway is rejected until an operator admits it again, because a client that
  * reconnects would apply its outdated caches to what others have written.
  *
+ * A client that names itself has an export of its own, which the masters know by that client's name instead of the gateway's.
+ *
  * That loop only.  No callback runs inside a call of the user. */
 #ifndef DFS_GATEWAY_NBD_EXPORTS_H
 #define DFS_GATEWAY_NBD_EXPORTS_H
@@ -41,6 +43,14 @@ struct export_user {
     void (*lost)(struct export_user *u);
     /* The disk is larger than size_bytes, and a tool wants the client to reconnect.  It must not detach.  May be NULL. */
     void (*outgrown)(struct export_user *u);
+    /* The named client has a later connection, or should look for another gateway.  The user must end its requests and detach,
+     * which it may do at once.  The call may be repeated until then. */
+    void (*superseded)(struct export_user *u);
+
+    /* Set before export_attach(), and only for a disk.  A reconnect fails with DFS_ENOTFOUND if the disk is no longer attached to
+     * the client, and with DFS_EUNAVAILABLE if this gateway does not get the lease soon. */
+    struct gateway_name client; /* zeroed if it has not named itself */
+    bool is_reconnect;
 
     /* Valid after attached() has reported success. */
     uint64_t size_bytes;

@@ -175,6 +175,15 @@ static void accept_export(struct handshake *h)
         h->state = HANDSHAKE_TRANSMIT;
 }
 
+static uint32_t reply_code(const struct handshake *h, int rc)
+{
+    if (name_is_client(&h->export.client) && h->export.is_reconnect && rc == DFS_ENOTFOUND)
+        return NBD_REP_ERR_DFS_DETACHED;
+    if (name_is_client(&h->export.client) && rc == DFS_EUNAVAILABLE)
+        return NBD_REP_ERR_SHUTDOWN;
+    return rc == DFS_ENOTFOUND ? NBD_REP_ERR_UNKNOWN : NBD_REP_ERR_POLICY;
+}
+
 static void end_attaching(struct handshake *h, int rc, const char *error)
 {
     end_wait(h, HANDSHAKE_READ_HEADER);
@@ -183,7 +192,7 @@ static void end_attaching(struct handshake *h, int rc, const char *error)
     if (rc == 0)
         accept_export(h);
     else
-        reject(h, rc == DFS_ENOTFOUND ? NBD_REP_ERR_UNKNOWN : NBD_REP_ERR_POLICY, error);
+        reject(h, reply_code(h, rc), error);
     disk_loops_unclaim(h->set->exports->loops, &h->claim);
     if (h->state == HANDSHAKE_READ_HEADER)
         h->loop = 0;
@@ -219,6 +228,10 @@ static void choose_export(struct handshake *h)
 {
     if (!export_name_parse(h->option.name, &h->name)) {
         reject(h, NBD_REP_ERR_UNKNOWN, "the export name must be DISK or DISK@SNAPSHOT; `dfs nbd ls` lists the disks");
+        return;
+    }
+    if (name_is_client(&h->export.client) && h->name.parts.snapshot[0] != '\0') {
+        reject(h, NBD_REP_ERR_INVALID, "a snapshot cannot be attached; `dfs nbd clone` makes a disk of it");
         return;
     }
     h->session.allocation = strcmp(h->allocation_of.text, h->name.text) == 0;
@@ -342,6 +355,16 @@ static void reply_meta_context(struct handshake *h)
     nbd_put_ack(&h->output, o->type);
 }
 
+static void name_client(struct handshake *h)
+{
+    const struct nbd_client *c = &h->option.client;
+
+    h->export.client = (struct gateway_name){.id = c->id, .connection = c->connection, .can_move = c->can_move};
+    snprintf(h->export.client.text, sizeof h->export.client.text, "%s", c->host);
+    h->export.is_reconnect = c->is_reconnect;
+    nbd_put_ack(&h->output, h->option.type);
+}
+
 static void handle_option(struct handshake *h)
 {
     uint32_t type = h->option.type, error = nbd_option_data_parse(&h->option, h->input);
@@ -376,6 +399,9 @@ static void handle_option(struct handshake *h)
     case NBD_OPT_LIST_META_CONTEXT:
     case NBD_OPT_SET_META_CONTEXT:
         reply_meta_context(h);
+        break;
+    case NBD_OPT_DFS_CLIENT:
+        name_client(h);
         break;
     case NBD_OPT_ABORT:
         nbd_put_ack(&h->output, type);
@@ -518,7 +544,7 @@ void handshake_start(struct handshakes *set, int fd, const char *client, bool ne
     h->set = set;
     h->needs_tls = needs_tls;
     h->export.attached = on_attached;
-    h->export.lost = on_export_lost;
+    h->export.lost = h->export.superseded = on_export_lost;
     h->base.attached = on_base_attached;
     h->base.lost = on_base_lost;
     h->deadline_ms = now_ms(h) + HANDSHAKE_TIMEOUT_MS;

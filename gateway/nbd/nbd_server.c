@@ -23,7 +23,6 @@
 
 #define CONNECTIONS_PER_SERVER 256u
 #define KEEP_ALIVE_S 60u /* a client whose host has died must not keep its disk held */
-#define LOCAL_SEND_BUFFER_BYTES (1 << 20) /* the default takes a read of 1 MiB in five sends */
 #define STOP_POLL_MS 10u
 
 /* What each loop has.  The first also accepts connections, and does all work that belongs to no disk. */
@@ -90,7 +89,7 @@ static void on_local_client(void *arg, struct loop *loop, int fd, const struct s
 {
     (void)loop;
     (void)peer;
-    sock_set_send_buffer(fd, LOCAL_SEND_BUFFER_BYTES);
+    sock_set_send_buffer(fd, NBD_LOCAL_SEND_BUFFER_BYTES);
     admit(arg, fd, "a client of the Unix socket", false);
 }
 

@@ -13,7 +13,6 @@
 #define BITMAP_PREFIX             "qemu:dirty-bitmap:"
 #define BITMAP_CONTEXT_ID         2u
 #define EXPORT_NAME_PADDING_BYTES 124u
-#define SIMPLE_REPLY_BYTES 16u
 #define CHUNK_HEADER_BYTES 20u
 
 enum { NBD_FLAG_FIXED_NEWSTYLE = 1, NBD_FLAG_NO_ZEROES = 2 };
@@ -28,7 +27,7 @@ enum {
     NBD_FLAG_CAN_MULTI_CONN = 1 << 8,
     NBD_FLAG_SEND_FAST_ZERO = 1 << 11,
 };
-enum { NBD_REP_ACK = 1, NBD_REP_SERVER = 2, NBD_REP_INFO = 3, NBD_REP_META_CONTEXT = 4 };
+enum { CLIENT_RECONNECTS = 1, CLIENT_CAN_MOVE = 2 };
 enum { NBD_INFO_EXPORT = 0, NBD_INFO_BLOCK_SIZE = 3 };
 enum { NBD_REPLY_FLAG_DONE = 1 };
 enum { NBD_REPLY_TYPE_OFFSET_DATA = 1, NBD_REPLY_TYPE_BLOCK_STATUS = 5, NBD_REPLY_TYPE_ERROR = 0x8001 };
@@ -93,6 +92,30 @@ static bool parse_meta_context(struct nbd_option *o, struct bytes rest)
     return rest.n == 0;
 }
 
+bool nbd_client_host_allows(char c)
+{
+    return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') || c == '.' || c == '_' || c == '-';
+}
+
+static bool parse_client(struct nbd_client *out, struct bytes rest)
+{
+    struct bytes head, host;
+
+    if (!take(&rest, 8 + 8 + 4, &head) || !take_string(&rest, &host) || rest.n != 0 || host.n == 0 || host.n > NBD_CLIENT_HOST_MAX)
+        return false;
+    uint32_t flags = be32_get(head.p + 16);
+
+    *out = (struct nbd_client){.id = be64_get(head.p),
+                               .connection = be64_get(head.p + 8),
+                               .is_reconnect = (flags & CLIENT_RECONNECTS) != 0,
+                               .can_move = (flags & CLIENT_CAN_MOVE) != 0};
+    for (size_t i = 0; i < host.n; i++)
+        if (!nbd_client_host_allows(out->host[i] = host.p[i]))
+            return false;
+    return out->id != 0 && out->id <= NBD_CLIENT_NUMBER_MAX && out->connection != 0 && out->connection <= NBD_CLIENT_NUMBER_MAX &&
+           flags <= (CLIENT_RECONNECTS | CLIENT_CAN_MOVE);
+}
+
 uint32_t nbd_option_data_parse(struct nbd_option *o, const char *data)
 {
     struct bytes all = bytes_of(data, o->length);
@@ -119,6 +142,10 @@ uint32_t nbd_option_data_parse(struct nbd_option *o, const char *data)
         if (o->length > NBD_OPTION_DATA_MAX)
             return NBD_REP_ERR_TOO_BIG;
         return parse_meta_context(o, all) ? 0 : NBD_REP_ERR_INVALID;
+    case NBD_OPT_DFS_CLIENT:
+        if (o->length > NBD_OPTION_DATA_MAX)
+            return NBD_REP_ERR_TOO_BIG;
+        return parse_client(&o->client, all) ? 0 : NBD_REP_ERR_INVALID;
     default:
         return NBD_REP_ERR_UNSUP;
     }
@@ -185,7 +212,7 @@ void nbd_put_bitmap_context(struct text_buffer *out, uint32_t option, struct byt
 /* Every write is durable and visible to all connections when it is acknowledged, so FLUSH, FUA and MULTI_CONN cost nothing. */
 static void put_size_and_flags(struct text_buffer *out, const struct nbd_session *s)
 {
-    unsigned flags = NBD_FLAG_HAS_FLAGS | NBD_FLAG_SEND_FLUSH | NBD_FLAG_SEND_FUA | NBD_FLAG_CAN_MULTI_CONN;
+    unsigned flags = NBD_FLAG_HAS_FLAGS | NBD_FLAG_SEND_FLUSH | NBD_FLAG_SEND_FUA | (s->is_relayed ? 0 : NBD_FLAG_CAN_MULTI_CONN);
 
     flags |= s->read_only ? NBD_FLAG_READ_ONLY : NBD_FLAG_SEND_TRIM | NBD_FLAG_SEND_WRITE_ZEROES | NBD_FLAG_SEND_FAST_ZERO;
     flags |= s->structured ? NBD_FLAG_SEND_DF : 0;
@@ -203,7 +230,7 @@ void nbd_put_info(struct text_buffer *out, uint32_t option, const struct nbd_ses
     put_number(out, NBD_INFO_BLOCK_SIZE, 2);
     put_number(out, 1, 4);
     put_number(out, NBD_PREFERRED_BLOCK_BYTES, 4);
-    put_number(out, NBD_PAYLOAD_MAX, 4);
+    put_number(out, s->is_relayed ? NBD_RELAY_PAYLOAD_MAX : NBD_PAYLOAD_MAX, 4);
 }
 
 void nbd_put_export_name_reply(struct text_buffer *out, const struct nbd_session *s, bool no_zeroes)
@@ -295,7 +322,7 @@ size_t nbd_reply_header(char out[NBD_REPLY_HEADER_MAX], const struct nbd_request
         be32_put(out, NBD_SIMPLE_REPLY_MAGIC);
         be32_put(out + 4, error);
         be64_put(out + 8, r->cookie);
-        return SIMPLE_REPLY_BYTES;
+        return NBD_SIMPLE_REPLY_BYTES;
     }
     if (error != NBD_OK) {
         be32_put(prefix, error);
@@ -326,4 +353,75 @@ void nbd_extent_put(char out[NBD_EXTENT_BYTES], uint32_t length, bool is_bitmap,
         be32_put(out + 4, is_set ? NBD_STATE_DIRTY : 0);
     else
         be32_put(out + 4, is_set ? 0 : NBD_STATE_HOLE | NBD_STATE_ZERO);
+}
+
+/* ---- the client's side ---- */
+
+void nbd_put_client_flags(struct text_buffer *out)
+{
+    put_number(out, NBD_FLAG_FIXED_NEWSTYLE, 4);
+}
+
+static void put_option_header(struct text_buffer *out, uint32_t option, size_t length)
+{
+    put_number(out, NBD_OPTION_MAGIC, 8);
+    put_number(out, option, 4);
+    put_number(out, length, 4);
+}
+
+void nbd_put_start_tls(struct text_buffer *out)
+{
+    put_option_header(out, NBD_OPT_STARTTLS, 0);
+}
+
+void nbd_put_client(struct text_buffer *out, const struct nbd_client *client)
+{
+    put_option_header(out, NBD_OPT_DFS_CLIENT, 8 + 8 + 4 + 4 + strlen(client->host));
+    put_number(out, client->id, 8);
+    put_number(out, client->connection, 8);
+    put_number(out, (client->is_reconnect ? CLIENT_RECONNECTS : 0) | (client->can_move ? CLIENT_CAN_MOVE : 0), 4);
+    put_number(out, strlen(client->host), 4);
+    text_append(out, bytes_str(client->host));
+}
+
+void nbd_put_go(struct text_buffer *out, const char *name)
+{
+    put_option_header(out, NBD_OPT_GO, 4 + strlen(name) + 2);
+    put_number(out, strlen(name), 4);
+    text_append(out, bytes_str(name));
+    put_number(out, 0, 2);
+}
+
+void nbd_request_put(char out[NBD_REQUEST_BYTES], const struct nbd_request *r)
+{
+    be32_put(out, NBD_REQUEST_MAGIC);
+    be16_put(out + 4, r->flags);
+    be16_put(out + 6, r->command);
+    be64_put(out + 8, r->cookie);
+    be64_put(out + 16, r->offset);
+    be32_put(out + 24, r->length);
+}
+
+bool nbd_greeting_parse(const char in[NBD_GREETING_BYTES])
+{
+    return be64_get(in) == NBD_MAGIC && be64_get(in + 8) == NBD_OPTION_MAGIC && (be16_get(in + 16) & NBD_FLAG_FIXED_NEWSTYLE) != 0;
+}
+
+bool nbd_option_reply_parse(const char in[NBD_OPTION_REPLY_BYTES], struct nbd_option_reply *out)
+{
+    *out = (struct nbd_option_reply){.option = be32_get(in + 8), .type = be32_get(in + 12), .length = be32_get(in + 16)};
+    return be64_get(in) == NBD_OPTION_REPLY_MAGIC && out->length <= NBD_STRING_MAX;
+}
+
+bool nbd_simple_reply_parse(const char in[NBD_SIMPLE_REPLY_BYTES], uint64_t *cookie, uint32_t *error)
+{
+    *error = be32_get(in + 4);
+    *cookie = be64_get(in + 8);
+    return be32_get(in) == NBD_SIMPLE_REPLY_MAGIC;
+}
+
+void nbd_info_parse(struct bytes data, uint64_t *size_bytes)
+{
+    if (data.n == 2 + 8 + 2 && be16_get(data.p) == NBD_INFO_EXPORT)
+        *size_bytes = be64_get(data.p + 2);
 }

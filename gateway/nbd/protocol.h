@@ -13,6 +13,8 @@
 #define NBD_PAYLOAD_MAX (32u << 20)
 #define NBD_PREFERRED_BLOCK_BYTES 4096u
 #define NBD_STRING_MAX 4096u
+#define NBD_RELAY_PAYLOAD_MAX     (2u << 20) /* that a relay asks its client to keep to */
+#define NBD_LOCAL_SEND_BUFFER_BYTES (1 << 20) /* of a Unix socket; the default takes 1 MiB in five sends */
 
 /* What the handshake has agreed on. */
 struct nbd_session {
@@ -21,6 +23,7 @@ struct nbd_session {
     bool structured; /* structured replies */
     bool allocation; /* the metadata context base:allocation */
     bool bitmap;     /* a dirty bitmap */
+    bool is_relayed; /* the server is a relay, which serves one connection */
 };
 
 /* ---- the handshake ---- */
@@ -39,6 +42,7 @@ enum nbd_option_type {
     NBD_OPT_STRUCTURED_REPLY = 8,
     NBD_OPT_LIST_META_CONTEXT = 9,
     NBD_OPT_SET_META_CONTEXT = 10,
+    NBD_OPT_DFS_CLIENT = 0x64667301, /* private: struct nbd_client */
 };
 
 #define NBD_REP_ERR_UNSUP 0x80000001u
@@ -46,7 +50,29 @@ enum nbd_option_type {
 #define NBD_REP_ERR_INVALID 0x80000003u
 #define NBD_REP_ERR_TLS_REQD 0x80000005u
 #define NBD_REP_ERR_UNKNOWN 0x80000006u
+#define NBD_REP_ERR_SHUTDOWN     0x80000007u /* only for a named client, which should try another gateway */
 #define NBD_REP_ERR_TOO_BIG 0x80000009u
+#define NBD_REP_ERR_DFS_DETACHED 0xe4667301u /* private: the disk is no longer attached to the client that reconnects */
+
+#define NBD_CLIENT_HOST_MAX   64u
+#define NBD_CLIENT_NUMBER_MAX ((UINT64_C(1) << 62) - 1) /* of an id or a connection */
+
+/* What a client says of itself before it chooses a disk.
+ *
+ *   OFFSET  SIZE  MEANING
+ *        0     8  its id: random, and not 0.  Each attempt at a first connection has a new one.
+ *        8     8  the number of this connection: not 0, and higher than that of any earlier one
+ *       16     4  flags: 1 for a reconnect, 2 if it knows other gateways.  Others are rejected.
+ *       20     4  the length of its host's name
+ *       24        that name: letters, digits, '.', '_' and '-' */
+struct nbd_client {
+    uint64_t id, connection;
+    bool is_reconnect, can_move;
+    char host[NBD_CLIENT_HOST_MAX + 1];
+};
+
+/* Whether the name of a client's host may have this character. */
+bool nbd_client_host_allows(char c);
 
 struct nbd_option {
     uint32_t type;
@@ -55,6 +81,7 @@ struct nbd_option {
     bool asks_allocation; /* the queries of a metadata option match base:allocation */
     bool lists_all, lists_bitmaps; /* a listing has no query; or one that matches all dirty bitmaps */
     struct bytes bitmap;           /* the name of the first dirty bitmap that a query names, within the data; or empty */
+    struct nbd_client client;
 };
 
 /* False if the client has set an unknown flag; the connection must then be closed. */
@@ -124,5 +151,31 @@ size_t nbd_reply_header(char out[NBD_REPLY_HEADER_MAX], const struct nbd_request
 void nbd_bitmap_header(char out[NBD_STATUS_HEADER_BYTES], const struct nbd_request *r, uint32_t data_bytes);
 /* Writes one extent of a block status reply.  is_set: it is dirty, or for the allocation it is mapped. */
 void nbd_extent_put(char out[NBD_EXTENT_BYTES], uint32_t length, bool is_bitmap, bool is_set);
+
+/* ---- the client's side, for a relay ---- */
+
+#define NBD_GREETING_BYTES     18u
+#define NBD_OPTION_REPLY_BYTES 20u
+#define NBD_SIMPLE_REPLY_BYTES 16u
+
+enum { NBD_REP_ACK = 1, NBD_REP_SERVER = 2, NBD_REP_INFO = 3, NBD_REP_META_CONTEXT = 4 };
+
+struct nbd_option_reply {
+    uint32_t option, type, length;
+};
+
+/* Each appends one step of the handshake. */
+void nbd_put_client_flags(struct text_buffer *out);
+void nbd_put_start_tls(struct text_buffer *out);
+void nbd_put_client(struct text_buffer *out, const struct nbd_client *client);
+void nbd_put_go(struct text_buffer *out, const char *name);
+void nbd_request_put(char out[NBD_REQUEST_BYTES], const struct nbd_request *r);
+
+/* Each returns false if the connection must be closed.  The data of an option's reply has at most NBD_STRING_MAX bytes. */
+bool nbd_greeting_parse(const char in[NBD_GREETING_BYTES]);
+bool nbd_option_reply_parse(const char in[NBD_OPTION_REPLY_BYTES], struct nbd_option_reply *out);
+bool nbd_simple_reply_parse(const char in[NBD_SIMPLE_REPLY_BYTES], uint64_t *cookie, uint32_t *error);
+/* Sets the size if this data of an NBD_REP_INFO has it. */
+void nbd_info_parse(struct bytes data, uint64_t *size_bytes);
 
 #endif

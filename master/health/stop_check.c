@@ -19,6 +19,7 @@
 #include "needle/err.h"
 #include "net/cluster/attachment.h"
 #include "net/health/advice.h"
+#include "net/sys/clock.h"
 
 /* The heartbeats have reported the files of a layout that has been idle for so long. */
 #define IDLE_S           60u
@@ -478,22 +479,41 @@ static int check_service(const struct check *c, enum journal_kind kind, enum own
     return rc;
 }
 
-static bool stops_disk_gateway(const struct stop_targets *t, const struct journal_register *reg)
+static bool stops_gateway(const struct stop_targets *t, const struct gateway_name *g)
 {
     for (uint32_t i = 0; i < t->hosts.count; i++)
-        if (gateway_name_matches(&reg->attachment.gateway, t->hosts.all[i]))
+        if (gateway_name_matches(g, t->hosts.all[i]))
             return true;
     for (uint32_t i = 0; i < t->addresses.count; i++)
-        if (gateway_name_matches(&reg->attachment.gateway, t->addresses.all[i]))
+        if (gateway_name_matches(g, t->addresses.all[i]))
             return true;
-    return stop_targets_have_address(t, reg->address);
+    return false;
 }
 
-/* No other gateway takes over a disk that has a guest. */
+static bool stops_disk_gateway(const struct stop_targets *t, const struct journal_register *reg)
+{
+    const struct gateway_name g = attachment_gateway_of(reg);
+
+    return stops_gateway(t, &g) || stop_targets_have_address(t, reg->address);
+}
+
+static bool leaves_gateway_for_clients(const struct check *c)
+{
+    const struct gateway_list *l = &c->master->journals.gateways;
+
+    for (const struct listed_gateway *g = l->v; g < l->v + l->count; g++)
+        if (g->knows_clients && listed_gateway_is_running(g, clock_mono_ms()) && !stops_gateway(&c->absent, &g->name) &&
+            !stop_targets_have_address(&c->absent, g->name.text))
+            return true;
+    return false;
+}
+
+/* No other gateway takes over a disk that has a guest.  Only a client that names itself can move. */
 static void check_disks(const struct check *c)
 {
     const struct fsm_journals *journals = registers_of(c->master);
     const struct journal_register *example = NULL;
+    bool clients_can_move = leaves_gateway_for_clients(c);
     uint32_t count = 0;
 
     for (uint32_t i = 0; i < journals->count; i++) {
@@ -501,6 +521,8 @@ static void check_disks(const struct check *c)
         struct journal_view view;
 
         if (reg->kind != JOURNAL_KIND_DISK || reg->holder == 0 || !stops_disk_gateway(c->targets, reg))
+            continue;
+        if (clients_can_move && attachment_has_client(&reg->attachment) && reg->attachment.gateway.can_move)
             continue;
         registry_view(c->master, reg, &view);
         if (view.lease_left_ms == 0 || (!attachment_is_active(&reg->attachment) && view.report.clients == 0))

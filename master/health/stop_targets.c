@@ -108,8 +108,9 @@ static bool is_in_log(const struct master_server *m, const char *name)
             return true;
     for (uint32_t i = 0; i < journals->count; i++) {
         const struct journal_register *reg = &journals->all[i].reg;
+        const struct gateway_name g = attachment_gateway_of(reg);
 
-        if (is_named(reg->address, name) || gateway_name_matches(&reg->attachment.gateway, name))
+        if (is_named(reg->address, name) || gateway_name_matches(&g, name))
             return true;
     }
     return false;

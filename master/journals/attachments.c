@@ -1,6 +1,7 @@
 /* Applies the events of calls to attachments, and keeps the reservations. */
 #include "master/journals/attachments.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 
 #include "master/master.h"
@@ -12,6 +13,7 @@
 #define RESTART_MS   10000u /* for a gateway that has stopped to start again */
 #define RECONNECT_MS 20000u /* for the guests of a gateway that has started; QEMU pauses for up to 16 s between attempts */
 #define SOURCE_MS    1000u  /* for which a call of a migration's source shows its guest; the command repeats a CANCEL */
+#define RETURN_MS    5000u  /* for a client to find a gateway that has returned; less than the time that makes one count as gone */
 
 static bool is_gateway(const char *holder_address)
 {
@@ -30,12 +32,16 @@ static struct gateway_name name_of_address(const char *address)
 bool attachments_request_is_valid(const struct journal_message *request)
 {
     uint32_t event = request->attachment;
+    bool needs_client = event == ATTACHMENT_CONNECT || event == ATTACHMENT_RECONNECT;
     bool needs_id = event == ATTACHMENT_OPEN || event == ATTACHMENT_RESUME || event == ATTACHMENT_CLAIM ||
-                    event == ATTACHMENT_DETACH || event == ATTACHMENT_RETURN;
+                    event == ATTACHMENT_DETACH || event == ATTACHMENT_RETURN || needs_client;
 
     if ((needs_id && request->gateway.id == 0) || ((needs_id || event == ATTACHMENT_ADMIT) && request->gateway.text[0] == '\0'))
         return false;
-    return request->op == REGISTER_TAKE ? event < ATTACHMENT_CLAIM : event >= ATTACHMENT_CLAIM && event <= ATTACHMENT_RETURN;
+    if (name_is_client(&request->gateway) != needs_client && event != ATTACHMENT_CLAIM && event != ATTACHMENT_DETACH)
+        return false;
+    return request->op == REGISTER_TAKE ? event < ATTACHMENT_CLAIM || needs_client
+                                        : event >= ATTACHMENT_CLAIM && event <= ATTACHMENT_RETURN;
 }
 
 /* ---- rejections ---- */
@@ -63,6 +69,11 @@ static int explain(struct journal_call *call, const struct journal_register *reg
         snprintf(error, REGISTER_ERROR_MAX,
                  "it is being migrated from %s to %s; if the guest still runs on the former, use `dfs nbd migrate %.100s -cancel`",
                  a->gateway.text, a->target.text, reg->name);
+    else if (rc != 0 && attachment_has_client(a))
+        snprintf(error, REGISTER_ERROR_MAX, "it is attached to the host %s; detach it there first", a->gateway.text);
+    else if (rc != 0 && name_is_client(g) && attachment_is_active(a))
+        snprintf(error, REGISTER_ERROR_MAX, "a guest has it at the gateway %s; if that has ended, run `dfs nbd release %.100s`",
+                 a->gateway.text, reg->name);
     else if (rc != 0 && a->gateway.text[0] != '\0')
         snprintf(error, REGISTER_ERROR_MAX, "it is attached to the gateway %s", a->gateway.text);
     else if (rc != 0)
@@ -103,6 +114,34 @@ static int check_reservation(struct journal_call *call, const struct journal_reg
     return now_ms < lease->expected_until_ms ? DFS_EDENIED : DFS_EBUSY;
 }
 
+/* The time of a silent client is not waited out here, because the opening would keep that client from the same gateway. */
+static int check_silence(struct journal_call *call, const struct journal_register *reg, const struct lease *lease)
+{
+    uint64_t now_ms = clock_mono_ms();
+
+    if (now_ms >= lease->client_until_ms)
+        return 0;
+    snprintf(call->response.error, sizeof call->response.error,
+             "it is attached to the host %s; detach it there, or if that host is down, try again in %" PRIu64 " s",
+             reg->attachment.gateway.text, (lease->client_until_ms - now_ms + 999) / 1000);
+    return DFS_EDENIED;
+}
+
+/* A client whose lease was not renewed comes back to the same holder, whose TAKE does not wait.  That must not defeat -force. */
+static int check_client_take(struct journal_call *call, const struct journal_register *reg, struct lease *lease)
+{
+    uint64_t now_ms = clock_mono_ms();
+
+    if (attachment_role(&reg->attachment, &call->request.gateway) == ROLE_ATTACHED)
+        lease->client_until_ms = now_ms + LEASE_CLIENT_SILENCE_MS;
+    if (reg->holder != 0 && !attachment_is_active(&reg->attachment))
+        lease_add_request(lease, &(struct journal_request){.kind = JOURNAL_REQUEST_RELEASE}, now_ms);
+    if (call->request.force || now_ms >= lease->forced_until_ms)
+        return 0;
+    snprintf(call->response.error, sizeof call->response.error, "another process is taking the disk over");
+    return DFS_EBUSY;
+}
+
 int attachments_check_take(struct journal_call *call, const struct journal_register *reg, struct lease *lease,
                            struct attachment *next)
 {
@@ -125,7 +164,11 @@ int attachments_check_take(struct journal_call *call, const struct journal_regis
         return reject_fenced(call, reg, &g);
     if ((rc = attachment_apply(&a, event, &g, reg->name)) != 0)
         return explain(call, reg, &g, rc);
-    if (event == ATTACHMENT_OPEN && (rc = check_reservation(call, reg, lease, &g)) != 0)
+    if (attachment_has_client(&reg->attachment) && (event == ATTACHMENT_OPEN || event == ATTACHMENT_CONNECT))
+        rc = attachment_role(&reg->attachment, &g) == ROLE_NONE ? check_silence(call, reg, lease) : 0;
+    else if (event == ATTACHMENT_OPEN)
+        rc = check_reservation(call, reg, lease, &g);
+    if (rc != 0 || (name_is_client(&g) && (rc = check_client_take(call, reg, lease)) != 0))
         return rc;
     if (reg->holder != 0 && (attachment_role(&reg->attachment, &g) != ROLE_NONE || attachment_admits(&reg->attachment, &g)))
         lease_add_request(lease, &(struct journal_request){.kind = JOURNAL_REQUEST_RELEASE, .value = 1}, clock_mono_ms());
@@ -152,6 +195,13 @@ void attachments_note_source(struct journal_call *call, const struct journal_reg
     struct lease *lease = has_guest ? registry_lease(call->master, reg) : NULL;
     if (lease != NULL)
         lease->source_until_ms = clock_mono_ms() + SOURCE_MS;
+}
+
+void attachments_note_renewal(struct journal_call *call, const struct journal_register *reg, struct lease *lease)
+{
+    attachments_note_source(call, reg);
+    if (attachment_has_client(&reg->attachment) && call->request.report.clients != 0)
+        lease->client_until_ms = clock_mono_ms() + LEASE_CLIENT_SILENCE_MS;
 }
 
 /* A source that has crashed cannot report the end of its guest, so the target's guest may be the only one. */
@@ -212,19 +262,30 @@ bool attachments_show_effect(const struct journal_call *call, const struct journ
 
 /* ---- reservations ---- */
 
+/* A client may have been silent only because it had no gateway. */
+static void await_client(struct journal_call *call, const struct journal_register *reg, uint64_t now_ms)
+{
+    struct lease *lease = registry_lease(call->master, reg);
+
+    if (lease != NULL)
+        lease->client_until_ms = max_u64(lease->client_until_ms, now_ms + RETURN_MS);
+}
+
 void attachments_announce(struct journal_call *call)
 {
     const struct fsm_journals *j = registers_of(call->master);
     const struct gateway_name *g = &call->request.gateway;
     uint64_t now_ms = clock_mono_ms();
+    bool has_returned = gateway_list_add(&call->master->journals.gateways, g, call->request.report.knows_clients, now_ms);
 
-    gateway_list_add(&call->master->journals.gateways, g, now_ms);
     for (const struct fsm_journal *disk = j->all; disk < j->all + j->count; disk++) {
         const struct attachment *a = &disk->reg.attachment;
         bool is_migrating = a->has_arrived && attachment_role(a, g) == ROLE_ATTACHED; /* it may be without the lease for long */
         bool has_started = call->request.force && a->gateway.id == g->id;
         struct lease *lease = has_started || is_migrating ? registry_lease(call->master, &disk->reg) : NULL;
 
+        if (has_returned && attachment_has_client(a))
+            await_client(call, &disk->reg, now_ms);
         if (lease == NULL)
             continue;
         lease->reserved_until_ms = now_ms + RECONNECT_MS;

@@ -170,6 +170,7 @@ static void on_poll(void *arg)
         raft_cluster_want_journals(m->raft, false);
         raft_cluster_want_file_systems(m->raft, false);
         raft_cluster_want_disk_limits(m->raft, false);
+        raft_cluster_want_disk_clients(m->raft, false);
     }
 }
 
@@ -258,6 +259,8 @@ static const char *feature_text(const struct journal_call *call, enum feature_ve
         return "the renaming of disks";
     if (feature == FEATURE_DISK_LIMITS)
         return "limits of disks";
+    if (feature == FEATURE_DISK_CLIENTS)
+        return "`dfs nbd attach`";
     return feature == FEATURE_FILE_SYSTEMS ? "file systems" : "virtual disks and S3";
 }
 
@@ -504,7 +507,7 @@ static int run_renew(struct journal_call *call)
     rc = grant_lease(call, reg, lease);
     if (rc != 0)
         return rc;
-    attachments_note_source(call, reg);
+    attachments_note_renewal(call, reg, lease);
     verdict_list_excluded_servers(call->master, call->response.excluded_servers);
     lease->report = call->request.report;
     lease->report_ms = clock_mono_ms();
@@ -534,6 +537,25 @@ static int await_attachments(struct journal_call *call)
     return rc;
 }
 
+/* Returns 0 once the log can store a client.  Its gateway would repeat the call for as long as a master is down. */
+static int await_disk_clients(struct journal_call *call)
+{
+    const struct raft_view *view = raft_view(call->master->raft);
+
+    if (raft_cluster_fsm(call->master->raft)->feature_version >= FEATURE_DISK_CLIENTS)
+        return 0;
+    for (const struct raft_member *m = view->members; m < view->members + view->member_count; m++)
+        if (!m->up)
+            return fail(call, DFS_EUNSUPPORTED, "the first `dfs nbd attach` of a cluster needs all masters: start %s",
+                        master_name(m->address).text);
+    int rc = reject_old_master(call, FEATURE_DISK_CLIENTS);
+
+    if (rc == 0)
+        rc = await_poll(call, "the feature version could not be raised in time");
+    raft_cluster_want_disk_clients(call->master->raft, rc == WAITING);
+    return rc;
+}
+
 static int run_take(struct journal_call *call)
 {
     struct journal_change change = change_of(call, JOURNAL_TAKE);
@@ -555,7 +577,11 @@ static int run_take(struct journal_call *call)
     attachments_note_source(call, reg);
     if (call->request.attachment == ATTACHMENT_OPEN && (rc = await_attachments(call)) != 0)
         return rc;
-    if (records_attachments(call) && (rc = attachments_check_take(call, reg, lease, &change.reg.attachment)) != 0)
+    bool is_client = name_is_client(&call->request.gateway);
+
+    if ((records_attachments(call) || is_client) && (rc = attachments_check_take(call, reg, lease, &change.reg.attachment)) != 0)
+        return rc;
+    if (is_client && (rc = await_disk_clients(call)) != 0) /* only now, so that a rejected client leaves the version as it is */
         return rc;
     if (lease_begin_take(lease, reg, change.reg.holder, call->request.force, clock_mono_ms()) != 0)
         return fail(call, DFS_EBUSY, "the journal is held by %s", reg->address);

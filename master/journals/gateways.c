@@ -11,18 +11,26 @@
 #define SILENT_MS    (3 * GATEWAY_ANNOUNCE_MS)
 #define NAMES_SHOWN  3u
 
-static bool is_running(const struct listed_gateway *g, uint64_t now_ms)
+bool listed_gateway_is_running(const struct listed_gateway *g, uint64_t now_ms)
 {
     return now_ms < g->seen_ms + SILENT_MS;
 }
 
-void gateway_list_add(struct gateway_list *l, const struct gateway_name *gateway, uint64_t now_ms)
+bool gateway_list_add(struct gateway_list *l, const struct gateway_name *gateway, bool knows_clients, uint64_t now_ms)
 {
-    for (uint32_t i = l->count; i-- > 0;)
-        if (!is_running(&l->v[i], now_ms) || (l->v[i].name.id == gateway->id && strcmp(l->v[i].name.text, gateway->text) == 0))
+    bool is_new = true;
+
+    for (uint32_t i = l->count; i-- > 0;) {
+        bool is_running = listed_gateway_is_running(&l->v[i], now_ms);
+        bool is_same = l->v[i].name.id == gateway->id && strcmp(l->v[i].name.text, gateway->text) == 0;
+
+        is_new &= !is_running || !is_same;
+        if (!is_running || is_same)
             l->v[i] = l->v[--l->count];
+    }
     if (l->count < GATEWAYS_MAX && ARRAY_RESERVE(l->v, l->cap, l->count + 1))
-        l->v[l->count++] = (struct listed_gateway){*gateway, now_ms};
+        l->v[l->count++] = (struct listed_gateway){*gateway, now_ms, knows_clients};
+    return is_new;
 }
 
 /* Appends the first few names that match the text, or the first few of all if it is NULL. */
@@ -33,7 +41,7 @@ static void append_names(const struct gateway_list *l, const char *text, uint64_
     for (const struct listed_gateway *g = l->v; g < l->v + l->count && shown < NAMES_SHOWN; g++) {
         size_t n = strlen(error);
 
-        if (is_running(g, now_ms) && (text == NULL || gateway_name_matches(&g->name, text)))
+        if (listed_gateway_is_running(g, now_ms) && (text == NULL || gateway_name_matches(&g->name, text)))
             snprintf(error + n, REGISTER_ERROR_MAX - n, "%s'%s'", shown++ == 0 ? "; the names include " : ", ", g->name.text);
     }
 }
@@ -47,7 +55,7 @@ int gateway_list_find(const struct gateway_list *l, const char *text, const stru
     for (uint32_t i = 0; i < l->count; i++) {
         const struct gateway_name *g = &l->v[i].name;
 
-        if (!is_running(&l->v[i], now_ms) || !gateway_name_matches(g, text))
+        if (!listed_gateway_is_running(&l->v[i], now_ms) || !gateway_name_matches(g, text))
             continue;
         if (attachment_role(attachment, g) == ROLE_ATTACHED) {
             attached = g;
@@ -71,7 +79,7 @@ const struct gateway_name *gateway_list_all_fenced(const struct gateway_list *l,
     const struct gateway_name *fenced = NULL;
 
     for (uint32_t i = 0; i < l->count; i++) {
-        if (!is_running(&l->v[i], now_ms))
+        if (!listed_gateway_is_running(&l->v[i], now_ms))
             continue;
         if (attachment_find_fence(attachment, &l->v[i].name) == NULL)
             return NULL;

@@ -10,12 +10,14 @@ struct gateway_list {
     struct listed_gateway {
         struct gateway_name name;
         uint64_t seen_ms;
+        bool knows_clients;
     } * v;
     uint32_t count, cap;
 };
 
-/* Records the gateway, unless the list is full or memory is short. */
-void gateway_list_add(struct gateway_list *l, const struct gateway_name *gateway, uint64_t now_ms);
+/* Records the gateway, unless the list is full or memory is short.  Returns whether it has not counted as running before. */
+bool gateway_list_add(struct gateway_list *l, const struct gateway_name *gateway, bool knows_clients, uint64_t now_ms);
+bool listed_gateway_is_running(const struct listed_gateway *g, uint64_t now_ms);
 /* Finds the gateway that the text means.  If several match, the one that is attached does not count.  DFS_EINVAL, with a line in
  * `error`: there is none, or more than one. */
 int gateway_list_find(const struct gateway_list *l, const char *text, const struct attachment *attachment, uint64_t now_ms,

@@ -14,6 +14,7 @@ void lease_reset(struct lease *l, const struct journal_register *reg, uint64_t i
         .until_ms = inherited_ms + reg->lease_ms,
         .reserved_until_ms = max_u64(l->reserved_until_ms, inherited_ms + reg->lease_ms),
         .expected_until_ms = l->expected_until_ms,
+        .client_until_ms = max_u64(l->client_until_ms, inherited_ms + LEASE_CLIENT_SILENCE_MS),
         .failure = l->failure,
         .takes_proposed = l->takes_proposed,
         .takes_settled = l->takes_proposed, /* they named an earlier epoch */

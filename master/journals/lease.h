@@ -16,6 +16,9 @@
 /* A tool's request is dropped after this time, because the tool may have given up. */
 #define LEASE_REQUEST_MS 5000u
 
+/* A client that names itself keeps its disk from others for so long after it was last connected, or has asked to reconnect. */
+#define LEASE_CLIENT_SILENCE_MS 60000u
+
 /* The last report that the journal cannot be opened (open_failures.h). */
 struct open_failure {
     enum open_failure_cause cause;
@@ -35,6 +38,7 @@ struct lease {
     /* These two outlast the epoch.  No gateway takes the disk from the attached one before the first.  Until the second, one that
      * tries is rejected instead of being told to wait. */
     uint64_t reserved_until_ms, expected_until_ms;
+    uint64_t client_until_ms; /* outlasts the epoch too: nobody takes the disk from an attached client before then */
     /* The TAKEs that this leader has proposed, and how many of them can no longer take effect.  Neither count ever falls. */
     uint64_t takes_proposed, takes_settled;
 

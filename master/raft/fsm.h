@@ -39,7 +39,8 @@ enum feature_version {
     FEATURE_FILE_SYSTEMS, /* the collection of file systems */
     FEATURE_DISK_LIMITS,  /* -rate and -iops of virtual disks */
     FEATURE_PLACEMENT,    /* derived collections, and cold disk types in policies */
-    FEATURE_LATEST = FEATURE_PLACEMENT,
+    FEATURE_DISK_CLIENTS, /* clients in the attachments of disks */
+    FEATURE_LATEST = FEATURE_DISK_CLIENTS,
 };
 
 #define ENTRY_HEAD_BYTES 8u

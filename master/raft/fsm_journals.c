@@ -42,13 +42,32 @@ static void code_limit(struct codec *c, struct rate_limit *limit)
     codec_u64(c, &limit->iops);
 }
 
+/* The byte of the flags was once only `is_released`, so an attachment without a client keeps its earlier form. */
+static void code_attached(struct codec *c, struct attachment *a)
+{
+    enum { IS_RELEASED = 1, IS_CLIENT = 2, CAN_MOVE = 4 };
+    struct gateway_name *g = &a->gateway;
+    uint8_t flags = a->is_released ? IS_RELEASED : 0;
+
+    if (name_is_client(g))
+        flags |= IS_CLIENT | (g->can_move ? CAN_MOVE : 0);
+    code_gateway(c, g);
+    codec_u8(c, &flags);
+    if ((flags & IS_CLIENT) != 0)
+        codec_u64(c, &g->connection);
+    codec_require(c, flags <= IS_RELEASED || (flags < 2 * CAN_MOVE && (flags & IS_CLIENT) != 0 && name_is_client(g)));
+    if (c->reads) {
+        a->is_released = (flags & IS_RELEASED) != 0;
+        g->can_move = (flags & CAN_MOVE) != 0;
+    }
+}
+
 static void code_attachment_fields(struct codec *c, struct attachment *a)
 {
     uint32_t count = 0;
 
     codec_u64(c, &a->serial);
-    code_gateway(c, &a->gateway);
-    codec_bool(c, &a->is_released);
+    code_attached(c, a);
     code_gateway(c, &a->target);
     codec_bool(c, &a->is_admitted);
     codec_bool(c, &a->has_arrived);

@@ -53,7 +53,7 @@ struct node {
     bool leaving;
     bool handing_over;
     bool wants_sets, wants_min_replicas, wants_journals, wants_policies, wants_shards, wants_file_systems;
-    bool wants_disk_limits, wants_placement;
+    bool wants_disk_limits, wants_placement, wants_disk_clients;
     uint64_t feature_index; /* of the last ENTRY_FEATURE that it has proposed */
     uint64_t volumes;
     uint64_t rejoin_id; /* a removed master that is told to rejoin with an empty log */

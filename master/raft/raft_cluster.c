@@ -65,7 +65,7 @@ struct raft_cluster {
 
     /* Set by either, read by the Raft thread at each step. */
     atomic_bool leaving, out_of_memory, wants_sets, wants_min_replicas, wants_journals, wants_policies, wants_shards,
-        wants_file_systems, wants_disk_limits, wants_placement;
+        wants_file_systems, wants_disk_limits, wants_placement, wants_disk_clients;
     _Atomic uint64_t volumes, check_wanted_ms;
     _Atomic uint8_t min_replicas_option, leader_preference;
     _Atomic uint64_t abandoned_epoch; /* the last leader epoch that the master's loop has ended by itself */
@@ -320,6 +320,7 @@ static void act(struct raft_cluster *g)
     n->wants_file_systems = g->wants_file_systems;
     n->wants_disk_limits = g->wants_disk_limits;
     n->wants_placement = g->wants_placement;
+    n->wants_disk_clients = g->wants_disk_clients;
     n->options.min_replicas = g->min_replicas_option;
     n->options.leader_preference = g->leader_preference;
     n->volumes = g->volumes;
@@ -508,6 +509,12 @@ void raft_cluster_want_disk_limits(struct raft_cluster *g, bool wanted)
 void raft_cluster_want_placement(struct raft_cluster *g, bool wanted)
 {
     if (atomic_exchange(&g->wants_placement, wanted) != wanted)
+        nudge(g);
+}
+
+void raft_cluster_want_disk_clients(struct raft_cluster *g, bool wanted)
+{
+    if (atomic_exchange(&g->wants_disk_clients, wanted) != wanted)
         nudge(g);
 }
 

@@ -191,6 +191,8 @@ void raft_cluster_want_file_systems(struct raft_cluster *g, bool wanted);
 void raft_cluster_want_disk_limits(struct raft_cluster *g, bool wanted);
 /* The same for FEATURE_PLACEMENT. */
 void raft_cluster_want_placement(struct raft_cluster *g, bool wanted);
+/* The same for FEATURE_DISK_CLIENTS. */
+void raft_cluster_want_disk_clients(struct raft_cluster *g, bool wanted);
 /* Replaces raft_options.min_replicas. */
 void raft_cluster_set_min_replicas_option(struct raft_cluster *g, uint8_t option);
 /* Replaces raft_options.leader_preference. */

@@ -187,7 +187,8 @@ void reconfig_step(struct node *n)
         (n->wants_shards && raise_feature_version(n, FEATURE_SHARDS, "erasure coding")) ||
         (n->wants_file_systems && raise_feature_version(n, FEATURE_FILE_SYSTEMS, "file systems")) ||
         (n->wants_disk_limits && raise_feature_version(n, FEATURE_DISK_LIMITS, "limits of disks")) ||
-        (n->wants_placement && raise_feature_version(n, FEATURE_PLACEMENT, "derived collections and cold disks")))
+        (n->wants_placement && raise_feature_version(n, FEATURE_PLACEMENT, "derived collections and cold disks")) ||
+        (n->wants_disk_clients && raise_feature_version(n, FEATURE_DISK_CLIENTS, "attached disks")))
         return;
     MEMBERS_EACH (m, &n->consensus.member_list)
         if (bring_up_to_date(n, m) || drop_former_self(n, m))

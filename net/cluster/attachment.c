@@ -17,12 +17,16 @@ static bool is_set(const struct gateway_name *g)
 
 static bool is_same(const struct gateway_name *a, const struct gateway_name *b)
 {
+    if (name_is_client(a) || name_is_client(b))
+        return name_is_client(a) && name_is_client(b) && a->id == b->id;
     return is_set(a) && a->id == b->id && strcmp(a->text, b->text) == 0;
 }
 
 /* A gateway that was restarted with another address, or in another version, is still the same. */
 static bool is_successor(const struct gateway_name *earlier, const struct gateway_name *g)
 {
+    if (name_is_client(g))
+        return false;
     return earlier->id != 0 && g->id != 0 ? earlier->id == g->id : strcmp(earlier->text, g->text) == 0;
 }
 
@@ -34,6 +38,11 @@ static uint32_t name_crc(const char *disk_name)
 bool attachment_is_active(const struct attachment *a)
 {
     return is_set(&a->gateway) && !a->is_released;
+}
+
+bool attachment_has_client(const struct attachment *a)
+{
+    return attachment_is_active(a) && name_is_client(&a->gateway);
 }
 
 bool attachment_is_shared(const struct attachment *a)
@@ -58,6 +67,8 @@ enum attachment_role attachment_role(const struct attachment *a, const struct ga
 /* A guest reconnects to an address, so the fence also holds for a gateway that has lost its directory. */
 const struct attachment_fence *attachment_find_fence(const struct attachment *a, const struct gateway_name *g)
 {
+    if (name_is_client(g))
+        return NULL;
     for (const struct attachment_fence *f = a->fences; f < a->fences + ATTACHMENT_FENCES_MAX && is_set(&f->gateway); f++)
         if ((g->id != 0 && f->gateway.id == g->id) || (!f->is_only_for_id && strcmp(f->gateway.text, g->text) == 0))
             return f;
@@ -86,7 +97,7 @@ static void add_fence(struct attachment *a, struct attachment_fence fence, const
 {
     size_t at = ATTACHMENT_FENCES_MAX - 1;
 
-    if (!is_set(&fence.gateway))
+    if (!is_set(&fence.gateway) || name_is_client(&fence.gateway))
         return;
     for (size_t i = 0; i < ATTACHMENT_FENCES_MAX && is_set(&a->fences[ATTACHMENT_FENCES_MAX - 1].gateway); i++)
         at = a->fences[i].is_only_for_id ? i : at;
@@ -134,10 +145,32 @@ static int open_disk(struct attachment *a, const struct gateway_name *g, const c
     return 0;
 }
 
+/* A connection that the client has given up must not displace a later one. */
+static int reconnect_client(struct attachment *a, const struct gateway_name *client)
+{
+    if (attachment_role(a, client) != ROLE_ATTACHED || client->connection < a->gateway.connection)
+        return DFS_EDENIED;
+    set_gateway(a, *client);
+    return 0;
+}
+
+/* The guest of a gateway may be idle for any time, so nothing shows that it has ended.  The leader protects another client. */
+static int connect_client(struct attachment *a, const struct gateway_name *client, const char *disk_name)
+{
+    if (attachment_role(a, client) == ROLE_ATTACHED)
+        return reconnect_client(a, client);
+    if (attachment_is_active(a) && !attachment_has_client(a))
+        return DFS_EDENIED;
+    take_over(a, client, disk_name);
+    return 0;
+}
+
 static int claim(struct attachment *a, const struct gateway_name *g, const char *disk_name)
 {
     enum attachment_role role = attachment_role(a, g);
 
+    if (name_is_client(g))
+        return reconnect_client(a, g);
     if (role == ROLE_NONE && (attachment_find_fence(a, g) != NULL || (is_set(&a->gateway) && !is_same(&a->gateway, g))))
         return DFS_EDENIED;
     if (role == ROLE_TARGET)
@@ -179,6 +212,8 @@ static int undo_takeover(struct attachment *a, const struct gateway_name *g)
 
 static int admit(struct attachment *a, const struct gateway_name *g)
 {
+    if (attachment_has_client(a))
+        return DFS_EDENIED;
     if (attachment_role(a, g) == ROLE_ATTACHED || (a->has_arrived && !attachment_admits(a, g)))
         return DFS_EBUSY;
     attachment_lift_fence(a, g);
@@ -235,6 +270,10 @@ static int apply_event(struct attachment *a, enum attachment_event event, const 
         return release(a);
     case ATTACHMENT_RETURN:
         return undo_takeover(a, g);
+    case ATTACHMENT_CONNECT:
+        return connect_client(a, g, disk_name);
+    case ATTACHMENT_RECONNECT:
+        return reconnect_client(a, g);
     }
     return DFS_EDENIED;
 }
@@ -248,6 +287,16 @@ int attachment_apply(struct attachment *a, enum attachment_event event, const st
 }
 
 /* ---- names ---- */
+
+struct gateway_name attachment_gateway_of(const struct journal_register *reg)
+{
+    struct gateway_name holder = {0};
+
+    if (!name_is_client(&reg->attachment.gateway))
+        return reg->attachment.gateway;
+    snprintf(holder.text, sizeof holder.text, "%.*s", (int)sizeof holder.text - 1, reg->address);
+    return holder;
+}
 
 /* A name is "HOST:PORT", or "ADDRESS on HOST" if the address alone does not tell the host. */
 bool gateway_name_matches(const struct gateway_name *g, const char *text)

@@ -48,6 +48,8 @@ static const struct field attachment_fields[] = {
     FIELD(attachment, serial, "serial", U64),
     FIELD(attachment, gateway.id, "gatewayId", ID),
     FIELD(attachment, gateway.text, "gateway", TEXT),
+    FIELD(attachment, gateway.connection, "connection", U64),
+    FIELD(attachment, gateway.can_move, "canMove", FLAG),
     FIELD(attachment, is_released, "released", FLAG),
     FIELD(attachment, target.id, "targetId", ID),
     FIELD(attachment, target.text, "target", TEXT),
@@ -78,6 +80,7 @@ static const struct field report_fields[] = {
     FIELD(journal_report, knows_limits, "knowsLimits", FLAG),
     FIELD(journal_report, awaited_volume, "awaitedVolume", U32),
     FIELD(journal_report, knows_collections, "knowsCollections", FLAG),
+    FIELD(journal_report, knows_clients, "knowsClients", FLAG),
     FIELD(journal_report, s3.endpoint, "endpoint", TEXT),
     FIELD(journal_report, common.overdue_ms, "overdueMs", U64),
     FIELD(journal_report, common.unreadable_tables, "unreadableTables", U32),
@@ -192,6 +195,8 @@ static const struct field request_fields[] = {
     FIELD(journal_message, reg.attachment.serial, "serial", U64),
     FIELD(journal_message, gateway.id, "gatewayId", ID),
     FIELD(journal_message, gateway.text, "gateway", TEXT),
+    FIELD(journal_message, gateway.connection, "connection", U64),
+    FIELD(journal_message, gateway.can_move, "canMove", FLAG),
     {0},
 };
 

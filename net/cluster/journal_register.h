@@ -45,11 +45,19 @@ struct journal_usage {
 #define GATEWAY_ANNOUNCE_MS   3000u
 #define ATTACHMENT_FENCES_MAX 6u
 
-/* An NBD gateway, across its restarts.  The text is "" if there is none. */
+/* An NBD gateway, across its restarts.  The text is "" if there is none.  A client that names itself takes the place of its
+ * gateway in an attachment, with an id of its own, and its host as the text. */
 struct gateway_name {
     uint64_t id; /* random, and kept in its directory; 0 for a gateway that is too old to have one */
     char text[GATEWAY_NAME_MAX];
+    uint64_t connection; /* of a client, which numbers them in rising order; 0 for a gateway */
+    bool can_move;       /* the client knows several gateways */
 };
+
+static inline bool name_is_client(const struct gateway_name *g)
+{
+    return g->connection != 0;
+}
 
 /* A gateway from which a disk was taken.  Its guest may still run, and has outdated caches. */
 struct attachment_fence {
@@ -84,6 +92,9 @@ enum attachment_event {
     ATTACHMENT_CANCEL,  /* an operator withdraws that */
     ATTACHMENT_RELEASE, /* an operator declares that the guest has ended */
     ATTACHMENT_RETURN,  /* the gateway undoes its takeover, which was the last event, because it has had only probes */
+    /* For a client that names itself, these two are part of a TAKE.  Masters that do not know such clients reject them. */
+    ATTACHMENT_CONNECT,   /* its first connection; no guest of a gateway may have the disk */
+    ATTACHMENT_RECONNECT, /* a later one; the disk must still be attached to it */
 };
 
 struct journal_register {
@@ -278,6 +289,7 @@ struct journal_report {
     bool has_left_ssd;                   /* they should, but that has failed or the cluster is nearly full */
     uint32_t awaited_volume;             /* from which its takeover waits for a record, or 0 */
     bool knows_collections;              /* release 0.5.0 ignores JOURNAL_REQUEST_COLLECTION */
+    bool knows_clients;                  /* only in an ANNOUNCE; release 0.7.0 serves no client that names itself */
     struct s3_report s3;
     struct fs_report fs;
     struct fullest_subvolumes subvolumes;

@@ -3,12 +3,18 @@
  *
  * Claims: a guest is never served after another one, or a command, has changed the disk behind its back.  No read returns an
  * outdated block.  A command without -force never destroys the data of a guest that the operator has not declared ended.  A guest
- * loses its disk only to another guest or to the operator, and gets it back from a probe: a client that ends without a write. */
+ * loses its disk only to another guest or to the operator, and gets it back from a probe: a client that ends without a write.
+ *
+ * From WITH_CLIENTS on, two clients that name themselves use the first two gateways, and only the third has a guest.  Further
+ * claims: such a client is never served after the disk was changed behind its back.  It loses the disk only to the operator, or
+ * after it has been silent, and never takes it from a guest.  A connection that it has given up has no effect once a later one is
+ * served.  It does not wait for good at a gateway without the lease. */
 #include <stdint.h>
 
 #include "tests/model/explore.h"
 
-enum { GATEWAYS = 3, NOBODY = 0 }; /* in the register, gateway g is g + 1 */
+enum { GATEWAYS = 3, NOBODY = 0 };                                               /* in the register, gateway g is g + 1 */
+enum { CLIENTS = 2, FIRST_CLIENT = GATEWAYS + 1, GUEST_GATEWAY = GATEWAYS - 1 }; /* and client c is FIRST_CLIENT + c */
 
 enum mistake {
     NONE,
@@ -27,6 +33,15 @@ enum mistake {
     PROBE_KEEPS_DISK,
     RETURNS_AFTER_WRITE,
     RETURNS_AFTER_BREAK,
+    WITH_CLIENTS,
+    RECONNECT_TAKES,
+    ATTEMPTS_SHARE_ID,
+    LOWER_NUMBER_PASSES,
+    EARLIER_CONNECTION_STAYS,
+    IGNORES_ATTACHED_CLIENT,
+    CLIENT_TAKES_FROM_GUEST,
+    BREAK_DETACHES,
+    KEEPS_CLIENT_WITHOUT_LEASE,
 };
 static const struct trial trials[] = {
     [NONE] = {.name = "the rules", .holds = true},
@@ -45,15 +60,39 @@ static const struct trial trials[] = {
     [PROBE_KEEPS_DISK] = {.name = "probe_keeps_disk"},               /* the fence of its takeover stays */
     [RETURNS_AFTER_WRITE] = {.name = "returns_after_write"},
     [RETURNS_AFTER_BREAK] = {.name = "returns_after_break"}, /* although the new guest may reconnect */
+    [WITH_CLIENTS] = {.name = "the rules with clients", .holds = true},
+    [RECONNECT_TAKES] = {.name = "reconnect_takes"},                       /* rule 1 */
+    [ATTEMPTS_SHARE_ID] = {.name = "attempts_share_id"},                   /* rule 1: a delayed first attempt restores the id */
+    [LOWER_NUMBER_PASSES] = {.name = "lower_number_passes"},               /* rule 2 */
+    [EARLIER_CONNECTION_STAYS] = {.name = "earlier_connection_stays"},     /* rule 2 */
+    [IGNORES_ATTACHED_CLIENT] = {.name = "ignores_attached_client"},       /* rule 3 */
+    [CLIENT_TAKES_FROM_GUEST] = {.name = "client_takes_from_guest"},       /* rule 3 */
+    [BREAK_DETACHES] = {.name = "break_detaches"},                         /* rule 4 */
+    [KEEPS_CLIENT_WITHOUT_LEASE] = {.name = "keeps_client_without_lease"}, /* rule 5 */
     {0},
 };
 static enum mistake mistake;
+static uint8_t numbers_max[CLIENTS];
 
 enum fence { UNFENCED, FENCED, FENCED_WHILE_CONNECTED };
 enum guest { NO_GUEST, CURRENT, OUTDATED }; /* a guest exists from its first connection on */
 enum detach { NO_DETACH, DUE, DELAYED };    /* a delayed one names the present serial */
 
+struct attempt {
+    uint8_t number, id, is_reconnect; /* zeroed if there is none */
+};
+
+struct client {
+    uint8_t phase, id, number, served_number; /* the phase is an enum guest */
+    uint8_t gateway;                          /* to which its newest connection goes, plus one; NOBODY if that has ended */
+    uint8_t is_silent, has_ended;
+    struct attempt attempts[GUEST_GATEWAY];
+    uint8_t connections[GUEST_GATEWAY]; /* at each gateway, a bit for the number of each open one */
+};
+
 struct state {
+    struct client clients[CLIENTS];
+    uint8_t client_id, client_number; /* in the register */
     uint8_t holder, attached, is_released, target, is_admitted, has_arrived, fence[GATEWAYS];
     uint8_t guest[GATEWAYS], is_connected[GATEWAYS], is_target[GATEWAYS], has_old_map[GATEWAYS], detach[GATEWAYS];
     uint8_t is_displaced[GATEWAYS]; /* by another guest or by the operator */
@@ -73,6 +112,18 @@ static bool has_arrived(const struct state *z, int g)
 {
     return is_active(z) && z->has_arrived && z->target == g + 1;
 }
+static bool has_client(const struct state *z)
+{
+    return is_active(z) && z->attached >= FIRST_CLIENT;
+}
+static bool protects_client(const struct state *z)
+{
+    return has_client(z) && !z->clients[z->attached - FIRST_CLIENT].is_silent && mistake != IGNORES_ATTACHED_CLIENT;
+}
+static bool has_guests(int g)
+{
+    return mistake < WITH_CLIENTS || g == GUEST_GATEWAY;
+}
 static void end_migration(struct state *z)
 {
     z->target = z->is_admitted = z->has_arrived = 0;
@@ -89,7 +140,7 @@ static bool increment_serial(struct state *z)
 
 static void fence(struct state *z, int who, enum fence how)
 {
-    if (who == NOBODY)
+    if (who == NOBODY || who >= FIRST_CLIENT)
         return;
     z->fence[who - 1] = (uint8_t)how;
     z->is_displaced[who - 1] = true;
@@ -105,7 +156,15 @@ static void take_over(struct state *z, int taker)
         fence(z, z->target, how);
     end_migration(z);
     z->attached = (uint8_t)taker;
-    z->is_released = false;
+    z->is_released = z->client_id = z->client_number = 0;
+}
+
+/* The attachment passes on without the operator. */
+static void check_client_is_gone(struct state *z)
+{
+    const struct client *c = has_client(z) ? &z->clients[z->attached - FIRST_CLIENT] : NULL;
+
+    z->is_broken |= c != NULL && c->phase != NO_GUEST && c->id == z->client_id && !c->is_silent;
 }
 
 static void load(struct state *z, int g)
@@ -117,9 +176,13 @@ static void load(struct state *z, int g)
 /* The guest of a target will get the memory of the source's guest, so the source's writes do not outdate it. */
 static void change_data(struct state *z, int writer)
 {
+    for (int c = 0; c < CLIENTS; c++)
+        if (z->clients[c].phase != NO_GUEST && writer != GATEWAYS + c)
+            z->clients[c].phase = OUTDATED;
     for (int g = 0; g < GATEWAYS; g++) {
         z->has_old_map[g] |= g != writer && z->is_connected[g];
-        if (g != writer && z->guest[g] != NO_GUEST && !(writer >= 0 && is_attached(z, writer) && has_arrived(z, g)))
+        if (g != writer && z->guest[g] != NO_GUEST &&
+            !(writer >= 0 && writer < GATEWAYS && is_attached(z, writer) && has_arrived(z, g)))
             z->guest[g] = OUTDATED;
     }
 }
@@ -132,8 +195,10 @@ static bool connect_guest(void *state, int g, int way)
     uint8_t loser = is_active(z) && !z->has_arrived && z->attached != g + 1 && z->target != g + 1 ? z->attached : NOBODY;
 
     (void)way;
-    if (z->is_connected[g] || z->fence[g] != UNFENCED)
+    if (z->is_connected[g] || z->fence[g] != UNFENCED || !has_guests(g) || protects_client(z))
         return false;
+    check_client_is_gone(z);
+    loser = has_client(z) ? NOBODY : loser;
     if (is_active(z) && z->target == g + 1) {
         z->is_admitted = false;
         z->has_arrived = true;
@@ -278,6 +343,180 @@ static bool detach(void *state, int g, int way)
     return increment_serial(z);
 }
 
+/* ---- clients that name themselves ---- */
+
+static uint8_t bit(uint8_t number)
+{
+    return (uint8_t)(1u << number);
+}
+
+static void close_connections(struct client *c, int g)
+{
+    if (c->gateway == g + 1 && (c->connections[g] & bit(c->number)) != 0)
+        c->gateway = NOBODY;
+    c->connections[g] = 0;
+}
+
+static bool is_served(const struct state *z, const struct client *c)
+{
+    return c->gateway != NOBODY && z->holder == c->gateway && (c->connections[c->gateway - 1] & bit(c->number)) != 0;
+}
+
+/* The client may give up a connection or an attempt at any time, and the gateway need not notice that. */
+static bool dial(void *state, int g, int way)
+{
+    struct client *c = &((struct state *)state)->clients[way];
+
+    if (has_guests(g) || c->has_ended || c->number == numbers_max[way])
+        return false;
+    c->number++;
+    if (c->phase == NO_GUEST && (c->id == 0 || mistake != ATTEMPTS_SHARE_ID))
+        c->id = c->number;
+    c->attempts[g] = (struct attempt){c->number, c->id, c->phase != NO_GUEST};
+    c->gateway = (uint8_t)(g + 1);
+    c->is_silent = false;
+    return true;
+}
+
+static bool redial(void *state, int g, int way)
+{
+    const struct client *c = &((struct state *)state)->clients[way];
+
+    return c->phase != NO_GUEST && c->gateway == NOBODY && dial(state, g, way);
+}
+
+static bool admits_client(const struct state *z, int who, struct attempt t)
+{
+    if (has_client(z) && z->attached == who && z->client_id == t.id)
+        return t.number >= z->client_number || mistake == LOWER_NUMBER_PASSES;
+    if (t.is_reconnect && mistake != RECONNECT_TAKES)
+        return false;
+    return has_client(z) ? !protects_client(z) : !is_active(z) || mistake == CLIENT_TAKES_FROM_GUEST;
+}
+
+static bool take_for_client(void *state, int g, int way)
+{
+    struct state *z = state;
+    struct client *c = &z->clients[way];
+
+    if (has_guests(g) || c->attempts[g].number == 0)
+        return false;
+    struct attempt t = c->attempts[g];
+    bool is_awaited = c->gateway == g + 1 && t.number == c->number;
+
+    c->attempts[g] = (struct attempt){0};
+    if (!admits_client(z, FIRST_CLIENT + way, t)) {
+        c->gateway = is_awaited ? NOBODY : c->gateway;
+        return true;
+    }
+    if (z->attached != FIRST_CLIENT + way || z->client_id != t.id)
+        check_client_is_gone(z);
+    z->is_broken |= is_active(z) && !has_client(z) && z->guest[z->attached - 1] != NO_GUEST;
+    z->is_broken |= t.id == c->id && t.number < c->served_number && t.is_reconnect;
+    for (int other = 0; other < CLIENTS; other++)
+        if (other != way || mistake != EARLIER_CONNECTION_STAYS)
+            close_connections(&z->clients[other], g);
+    take_over(z, FIRST_CLIENT + way);
+    z->client_id = t.id;
+    z->client_number = t.number;
+    z->holder = (uint8_t)(g + 1);
+    if (is_awaited) {
+        c->connections[g] |= bit(t.number);
+        c->served_number = t.number;
+        c->phase = c->phase == NO_GUEST ? CURRENT : c->phase;
+    }
+    return increment_serial(z);
+}
+
+static bool write_for_client(void *state, int g, int way)
+{
+    struct state *z = state;
+    const struct client *c = &z->clients[way];
+
+    if (has_guests(g) || z->holder != g + 1 || c->connections[g] == 0)
+        return false;
+    z->is_broken = c->phase == OUTDATED || c->connections[g] != bit(c->served_number);
+    change_data(z, GATEWAYS + way);
+    return true;
+}
+
+static bool miss_lease(void *state, int g, int way)
+{
+    struct state *z = state;
+
+    if (has_guests(g) || z->holder == g + 1 || z->clients[way].connections[g] == 0 || mistake == KEEPS_CLIENT_WITHOUT_LEASE)
+        return false;
+    close_connections(&z->clients[way], g);
+    return true;
+}
+
+static bool break_connection(void *state, int g, int way)
+{
+    struct state *z = state;
+
+    if (has_guests(g) || z->clients[way].connections[g] == 0)
+        return false;
+    if (mistake == BREAK_DETACHES && z->holder == g + 1) {
+        check_client_is_gone(z);
+        take_over(z, NOBODY);
+    }
+    close_connections(&z->clients[way], g);
+    return true;
+}
+
+static bool disconnect_client(void *state, int g, int way)
+{
+    struct state *z = state;
+    struct client *c = &z->clients[way];
+
+    if (c->gateway != g + 1 || !is_served(z, c))
+        return false;
+    close_connections(c, g);
+    c->phase = NO_GUEST;
+    c->has_ended = true;
+    take_over(z, NOBODY);
+    return increment_serial(z);
+}
+
+/* For a minute, no holder has had its connection, and no gateway has asked for it.  Its host may still run. */
+static bool fall_silent(void *state, int node, int way)
+{
+    struct state *z = state;
+    struct client *c = &z->clients[way];
+    bool is_connected = z->holder != NOBODY && !has_guests(z->holder - 1) && c->connections[z->holder - 1] != 0;
+
+    if (node != 0 || z->attached != FIRST_CLIENT + way || is_connected)
+        return false;
+    c->is_silent = true;
+    return true;
+}
+
+static bool release_client(void *state, int node, int way)
+{
+    struct state *z = state;
+
+    (void)way;
+    if (node != 0 || !has_client(z))
+        return false;
+    z->holder = NOBODY;
+    z->is_released = true;
+    return increment_serial(z);
+}
+
+/* A client that has used up its numbers cannot go on in the model, unless it still has a connection. */
+static bool is_settled(const void *state)
+{
+    const struct state *z = state;
+
+    for (int i = 0; i < CLIENTS; i++) {
+        const struct client *c = &z->clients[i];
+
+        if (c->phase != NO_GUEST && !is_served(z, c) && (c->gateway != NOBODY || c->number < numbers_max[i]))
+            return false;
+    }
+    return true;
+}
+
 /* ---- the operator and tools ---- */
 
 /* The operator lifts a fence only after the old guest has been stopped. */
@@ -286,6 +525,8 @@ static bool admit(void *state, int g, int way)
     struct state *z = state;
 
     (void)way;
+    if (has_client(z) || !has_guests(g))
+        return false;
     if (is_attached(z, g) || (z->has_arrived && z->target != g + 1) || (z->guest[g] != NO_GUEST && !has_arrived(z, g)))
         return false;
     z->fence[g] = UNFENCED;
@@ -352,13 +593,27 @@ static bool broken(const void *state)
 
 static void begin(void *state, int chosen, bool wide)
 {
-    (void)state, (void)wide;
+    (void)state;
     mistake = chosen;
+    numbers_max[0] = wide ? 4 : 3;
+    numbers_max[1] = wide ? 2 : 1;
 }
 
 int main(int argc, char **argv)
 {
+    static const struct move own_moves[] = {
+        {"takes the disk for the attempt of client", CLIENTS, take_for_client},
+        {"misses its lease, and closes the connections of client", CLIENTS, miss_lease},
+        {"is asked again by client", CLIENTS, redial},
+        {0},
+    };
     static const struct move moves[] = {
+        {"is asked by client", CLIENTS, dial},
+        {"serves a write of client", CLIENTS, write_for_client},
+        {"loses the connections of client", CLIENTS, break_connection},
+        {"gets NBD_CMD_DISC from client", CLIENTS, disconnect_client},
+        {"sees a minute of silence from client", CLIENTS, fall_silent},
+        {"sees the operator release a client", 1, release_client},
         {"takes the disk for a guest that connects", 1, connect_guest},
         {"takes the disk again for its connection", 1, resume},
         {"serves a read", 1, read_block},
@@ -376,5 +631,6 @@ int main(int argc, char **argv)
         {0},
     };
 
-    return explore_main(&(struct model){sizeof(struct state), GATEWAYS, moves, trials, begin, broken, NULL, NULL}, argc, argv);
+    return explore_main_with_progress(&(struct model){sizeof(struct state), GATEWAYS, own_moves, trials, begin, broken, NULL, NULL},
+                                      &(struct progress){moves, is_settled}, argc, argv);
 }

@@ -39,6 +39,12 @@ static bool ends_handshake(struct nbd_option *o, const char *data, struct nbd_se
     s->allocation |= is_valid && o->type == NBD_OPT_SET_META_CONTEXT && s->structured && o->asks_allocation;
     CHECK(o->bitmap.n == 0 || (o->bitmap.p >= copy && o->bitmap.p + o->bitmap.n <= copy + kept));
     s->bitmap |= is_valid && o->type == NBD_OPT_SET_META_CONTEXT && s->structured && o->bitmap.n != 0;
+    if (is_valid && o->type == NBD_OPT_DFS_CLIENT) {
+        const struct nbd_client *c = &o->client;
+
+        CHECK(c->id != 0 && c->connection != 0 && (c->id | c->connection) >> 62 == 0 && c->host[0] != '\0');
+        CHECK(strlen(c->host) == o->length - 24 && strpbrk(c->host, " \"'`<&$\\\n") == NULL);
+    }
     free(copy);
     return has_name && (o->type == NBD_OPT_GO || o->type == NBD_OPT_EXPORT_NAME);
 }
@@ -57,6 +63,23 @@ static void check_request(const struct nbd_request *r, const struct nbd_session 
     CHECK(!changes || !s->read_only);
 }
 
+/* The same bytes as a relay would get them from a gateway. */
+static void parse_as_relay(struct bytes in)
+{
+    const char *p = take(&in, NBD_GREETING_BYTES);
+    struct nbd_option_reply reply;
+    uint64_t size_bytes;
+
+    if (p == NULL || !nbd_greeting_parse(p))
+        return;
+    while ((p = take(&in, NBD_OPTION_REPLY_BYTES)) != NULL && nbd_option_reply_parse(p, &reply)) {
+        CHECK(reply.length <= NBD_STRING_MAX);
+        if ((p = take(&in, reply.length)) == NULL)
+            return;
+        nbd_info_parse(bytes_of(p, reply.length), &size_bytes);
+    }
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct nbd_session session = {.size_bytes = UINT64_C(10) << 30};
@@ -66,6 +89,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct nbd_option option;
     bool no_zeroes;
 
+    parse_as_relay(bytes_of(data, size));
     if (p == NULL || !nbd_client_flags_parse(p, &no_zeroes))
         return 0;
     do {

@@ -334,7 +334,11 @@ static void an_attachment_follows_its_serial(void **state)
                                  "\0\0\0\1\0\0\0\0\0\0\0\4\0\1c\0\0\0\11\0\1";
     struct journal_register reg = {.id = 7, .holder = 1, .lease_ms = 2000};
     const struct attachment first = {
-        1, {5, "a"}, .target = {6, "b"}, .has_arrived = true, .fences = {{{4, "c"}, 9, .ends_with_clients = true}}};
+        .serial = 1,
+        .gateway = {.id = 5, .text = "a"},
+        .target = {.id = 6, .text = "b"},
+        .has_arrived = true,
+        .fences = {{.gateway = {.id = 4, .text = "c"}, .disk_name_crc = 9, .ends_with_clients = true}}};
 
     (void)state;
     reg.attachment = first;
@@ -367,6 +371,20 @@ static void an_attachment_follows_its_serial(void **state)
 #define TEST(f) cmocka_unit_test_teardown(f, teardown)
 #define TEST_ENABLED(f) cmocka_unit_test_setup_teardown(f, enable, teardown)
 
+static void a_client_is_stored_with_its_connection(void **state)
+{
+    struct fsm_journal stored = {.reg = {.id = 1, .attachment = {3, {5, "a", 9, true}, .is_released = true}}}, read = {0};
+    const struct attachment *got = &read.reg.attachment;
+    struct codec out = {0};
+
+    (void)state;
+    fsm_journal_code(&out, &stored);
+    struct codec in = codec_reader(codec_written(&out));
+    fsm_journal_code(&in, &read);
+    assert_true(in.rc == 0 && got->gateway.id == 5 && got->gateway.connection == 9 && got->gateway.can_move && got->is_released);
+    codec_release(&out);
+}
+
 static void a_limit_is_stored_with_or_without_an_attachment(void **state)
 {
     (void)state;
@@ -396,6 +414,7 @@ int main(void)
         TEST(the_content_collections_end_an_entry),
         TEST(a_register_keeps_the_collection_of_its_disk),
         TEST_ENABLED(an_attachment_follows_its_serial),
+        TEST_ENABLED(a_client_is_stored_with_its_connection),
         TEST_ENABLED(a_limit_is_stored_with_or_without_an_attachment),
         TEST_ENABLED(a_removed_journal_stays_removed),
         TEST_ENABLED(their_number_is_limited),
