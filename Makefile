@@ -387,7 +387,7 @@ PROGRAM := dfs
 MAN := $(wildcard docs/man/*.[1578])
 HELPERS := mount.dfs mount.fuse.dfs umount.fuse.dfs
 UNITS := $(wildcard conf/package/*.service)
-EXAMPLES := conf/dfs.ini $(wildcard conf/package/*.yml conf/package/*.json)
+EXAMPLES := conf/dfs.ini $(wildcard conf/package/*.yml conf/package/*.json conf/package/*.rules)
 # The documents keep their paths, so that their links work.  Lint checks that this list has all that they link to.
 DOCS := README.md LICENSE $(wildcard docs/*.md docs/*.png $(MODULES:%=%/*.md) $(MODULES:%=%/*/*.md) $(MODULES:%=%/*/*/*.md) \
 	tests/README.md tests/sim/DESIGN.md bench/*.svg conf/package/*.yml conf/package/*.json conf/container/*.yaml)

@@ -14,6 +14,8 @@
 #include "cli/fs/mount_command.h"
 #include "cli/fs/umount_command.h"
 #include "cli/journal/journal_tool.h"
+#include "cli/nbd/attach/attach_command.h"
+#include "cli/nbd/attach/detach_command.h"
 #include "cli/nbd/disk_commands.h"
 #include "cli/nbd/disk_undo.h"
 #include "cli/probe.h"
@@ -150,6 +152,10 @@ int command_run(struct config *c, enum command_id cmd, int argc, char **argv)
         return plot_main(&c->plot, argc, argv);
     case CMD_FS_CLONE:
         return tool_fs_clone(&c->tool, argc, argv);
+    case CMD_NBD_ATTACH:
+        return attach_command_run(&c->tool, argc, argv);
+    case CMD_NBD_DETACH:
+        return detach_command_run(&c->tool, argc, argv);
     case CMD_MOUNT:
         return mount_command_run(c, argc, argv);
     case CMD_UMOUNT:

@@ -70,7 +70,7 @@ static int command_main(enum command_id cmd, int argc, char **argv)
         rc = 0;
     } else if (rc < 0) {
         rc = EXIT_USAGE;
-    } else if (cmd != CMD_MOUNT && tls_renewal_start() != 0) { /* a mount forks first */
+    } else if (cmd != CMD_MOUNT && cmd != CMD_NBD_ATTACH && tls_renewal_start() != 0) { /* those fork first */
         fprintf(stderr, "dfs: cannot start the thread that reloads certificates\n");
         rc = 1;
     } else {

@@ -73,6 +73,8 @@ enum command_id {
     CMD_NBD_IMPORT,
     CMD_NBD_EXPORT,
     CMD_NBD_RESTORE,
+    CMD_NBD_ATTACH,
+    CMD_NBD_DETACH,
     CMD_S3_KEY,
     CMD_S3_ALLOW,
     CMD_S3_POLICY,

@@ -28,6 +28,8 @@ struct tool_options {
     int load_view;           /* top: enum load_view */
     const char *since;       /* undo, ls; -at of nbd restore */
     const char *gateway;     /* nbd migrate: -to, or "" */
+    const char *gateways, *socket_path, *tls_dir; /* nbd attach; the first is a comma list, and the others may be "" */
+    uint32_t attach_wait_ms;
     uint64_t size_bytes;     /* nbd create; 0: not given */
     bool force;              /* nbd release */
     bool with_snapshots, is_damaged; /* nbd rm */

@@ -539,6 +539,7 @@ int mount_command_run(struct config *config, int argc, char **argv)
         return status;
     if ((c.flags & MOUNT_REMOUNT) != 0)
         return remount(&c);
+    c.process.log_name = "dfs-mount";
     int rc = mount_process_start(&c.process, !o->is_foreground);
     if (rc == 0)
         rc = mount_source_follow(&c.source, o->server);

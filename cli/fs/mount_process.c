@@ -50,14 +50,14 @@ static int detach(struct mount_process *p)
 int mount_process_start(struct mount_process *p, bool detaches)
 {
     struct rlimit files;
-    int rc = detaches ? detach(p) : 0;
+    int rc = detaches && !p->is_in_background ? detach(p) : 0;
 
     if (getrlimit(RLIMIT_NOFILE, &files) == 0) {
         files.rlim_cur = files.rlim_max;
         (void)setrlimit(RLIMIT_NOFILE, &files);
     }
     if (rc == 0)
-        rc = detaches ? system_log_start_thread("dfs-mount") : log_start_thread();
+        rc = detaches ? system_log_start_thread(p->log_name) : log_start_thread();
     return rc != 0 ? rc : tls_renewal_start();
 }
 
@@ -114,7 +114,7 @@ void mount_process_ready(struct mount_process *p)
     if (null != -1)
         close(null);
     if (write(p->parent_fd, "", 1) == -1)
-        log_warning("the command has ended before the file system was mounted");
+        log_warning("the command has ended before its process was ready");
     close(p->parent_fd);
 }
 

@@ -1,4 +1,4 @@
-/* The process of a mount: its way into the background, its log and its signals.  Main thread. */
+/* The process of a mount, or of the relay of a disk: its way into the background, its log and its signals.  Main thread. */
 #ifndef DFS_CLI_FS_MOUNT_PROCESS_H
 #define DFS_CLI_FS_MOUNT_PROCESS_H
 
@@ -13,6 +13,9 @@ struct mount_process {
     /* The caller sets these before mount_process_take_signals(). */
     void (*signalled)(void *arg, int number); /* SIGTERM, SIGINT or SIGHUP */
     void *arg;
+    /* And these before mount_process_start(). */
+    const char *log_name;  /* in syslog */
+    bool is_in_background; /* already, because it has executed itself again */
 
     /* private */
     bool is_detached;

@@ -34,6 +34,8 @@ done
 if systemctl --quiet is-active dfs-mirror.service; then
     deb-systemd-invoke restart dfs-mirror.service
 fi
+# A relay executes the new program, and its device only pauses.
+systemctl reload 'dfs-attach@*.service' || true
 # Clients that do not reconnect would get I/O errors from a restart, so the operator chooses its time.
 if systemctl --quiet is-active dfs-nbd.service; then
     echo "dfs: dfs-nbd.service is still running the old version: restart it when its clients can reconnect; see dfs-nbd(8)" >&2

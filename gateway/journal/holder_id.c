@@ -21,8 +21,7 @@ static int read_boot_id(char out[BOOT_ID_BYTES])
     return rc;
 }
 
-/* Identifies the open file and the running kernel.  0 if that fails. */
-static uint64_t fingerprint_of(int fd)
+uint64_t holder_id_fingerprint(int fd)
 {
     char boot_id[BOOT_ID_BYTES];
     struct stat file;
@@ -44,7 +43,7 @@ int holder_id_lock(const char *path, int *fd, uint64_t *id)
 
     if (rc != 0)
         return rc;
-    uint64_t fingerprint = fingerprint_of(*fd);
+    uint64_t fingerprint = holder_id_fingerprint(*fd);
     if (fingerprint == 0 || disk_read(*fd, stored, sizeof stored, 0, NULL) != 0 || stored[0] != fingerprint || stored[1] == 0) {
         stored[0] = fingerprint;
         stored[1] = holder_id_random();

@@ -9,6 +9,8 @@
  * gets the same id, and the lock proves that this one has ended.  The caller keeps *fd open while it holds any journal, and then
  * passes it to disk_close().  Blocks.  DFS_EBUSY: another process has the lock; the errors of disk_lock(). */
 int holder_id_lock(const char *path, int *fd, uint64_t *id);
+/* Identifies the open file and the running kernel.  0 if that fails.  Blocks. */
+uint64_t holder_id_fingerprint(int fd);
 /* An id for a process that has no lock file.  Its successor must wait for the lease. */
 uint64_t holder_id_random(void);
 

@@ -19,14 +19,14 @@ def follow(script):
     return shell(f'set -e\n{script}\necho "the script has ended"', directory)
 
 
-def the_readme_mounts_a_file_system(c):
+def the_manual_mounts_a_file_system_without_the_driver(c):
     if not (os.path.exists('/dev/fuse') and os.path.exists('/dev/loop-control')):
-        c.skip('the example of the README', 'this machine lacks FUSE or loop devices')
+        c.skip('the example with a socket', 'this machine lacks FUSE or loop devices')
         return
-    lines = commands('README.md', 'Mount a virtual disk')
-    c.equal('it takes five lines', lines.count('\n'), 5)
-    text = follow(lines + '''echo "hello from ext4" > mnt/h.txt
+    start = ''.join(commands('README.md', 'Mount a virtual disk').splitlines(keepends=True)[:2])
+    text = follow(start + commands('docs/disks.md', 'On a socket') + '''echo "hello from ext4" > mnt/h.txt
 umount mnt; umount -l disk; wait $!
+dfs nbd detach vm1 -socket vm1.sock
 nbdfuse disk/vm1 nbd://127.0.0.1/vm1 &
 until [ -e disk/vm1 ]; do sleep 0.1; done
 e2fsck -fn disk/vm1; debugfs -R 'cat h.txt' disk/vm1; umount disk''')
@@ -55,5 +55,6 @@ def the_manual_copies_boots_and_clones_an_image(c):
 
 
 checks = Checks()
-run_cases(checks, [the_readme_mounts_a_file_system, a_new_user_writes_to_a_disk, the_manual_copies_boots_and_clones_an_image])
+run_cases(checks, [the_manual_mounts_a_file_system_without_the_driver, a_new_user_writes_to_a_disk,
+                   the_manual_copies_boots_and_clones_an_image])
 checks.done()

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The manual's advice on LUKS and on nbd-client, in a guest whose kernel has those drivers.  dfs runs in that guest too.
+"""`dfs nbd attach`, and the manual's advice on LUKS and on nbd-client, in a guest whose kernel has those drivers.  dfs runs there too.
 tier: full"""
 import mmap
 import os
@@ -9,16 +9,24 @@ sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases
 from kit.guest_host import GuestHost, guest_network
 from kit.manual import commands
+from kit.system import ROOT
 
 SECRET = 'these words must not reach the device'
 STALL_S = 35  # the kernel's default timeout is 30 s
 FORMAT = 'echo passphrase | cryptsetup luksFormat -q --pbkdf pbkdf2 --pbkdf-force-iterations 1000 /dev/vda'
 UNLOCK = 'modprobe -a dm-crypt xts; mkdir -p /data; echo passphrase | DM_DISABLE_UDEV=1 cryptsetup open /dev/vda data'
-ATTACH_AND_FORMAT = commands('docs/disks.md', 'A file system on a host')
+ATTACH_AND_FORMAT = commands('docs/disks.md', 'Without a relay')
 ATTACH = ''.join(x for x in ATTACH_AND_FORMAT.splitlines(keepends=True) if not x.startswith('mkfs'))
 DETACH = 'umount /mnt; nbd-client -d /dev/nbd0'
 DIRECT_READ = 'dd if=/dev/nbd0 of=/dev/null bs=4k count=1 iflag=direct'
 HAS_UNREAD_REQUEST = "netstat -tn | awk '$2 > 0 && $4 ~ /:10809$/' | grep ."
+START_UDEV = ('mkdir -p /etc/udev/rules.d; cp /package/*.rules /etc/udev/rules.d; ln -s udevadm /sbin/systemd-udevd; '
+              'systemd-udevd --daemon >/tmp/udev.log 2>&1')
+BY_ID = '/dev/disk/by-id/dfs-db'
+# Each commit is a flushed file, and is counted outside the disk.
+COMMIT = """i=0; until [ -e /tmp/stop ]; do i=$((i + 1)); yes $i | head -c 50000 | dd of=/db/$i bs=64k conv=fsync 2>/dev/null || exit 1
+echo $i >/tmp/count; mv /tmp/count /tmp/commits; sleep 0.5; done"""
+CHECK_COMMITS = 'for i in $(seq $(cat /tmp/commits)); do yes $i | head -c 50000 | cmp - /db/$i; done'
 
 o = arguments(__doc__)
 checks = Checks()
@@ -104,6 +112,86 @@ def the_gateway_dies_during_a_request(c):
     recover(c, 'killed')
 
 
+def start_relay():
+    host.start_daemon('relay', 'dfs nbd attach db -foreground -gateway 127.0.0.1,127.0.0.1:10810')
+    if host.wait_daemon('relay', 'grep ^/dev/nbd /tmp/relay.log') is not None:
+        raise RuntimeError(host.must('cat /tmp/relay.log'))
+
+
+def check_commits_go_on(c, what):
+    before = int(host.must('cat /tmp/commits'))
+    c.equal(what, host.wait_daemon('load', f'[ $(cat /tmp/commits) -gt {before + 1} ]'), None)
+
+
+def the_examples_attach_a_disk(c):
+    readme = commands('README.md', 'Mount a virtual disk')
+    c.equal('the README takes five lines', readme.count('\n'), 5)
+    attach = readme.split('\n', 2)[2].replace('vm1', 'first')
+    host.must(f'dfs nbd create first -size 16m; cd /tmp; ln -s /sbin/dfs .; {attach}\necho hello >mnt/h')
+    status, text = host.run('dfs nbd detach first')
+    c.ok('a mounted disk is not detached', status == 1 and 'unmount it first' in text, text)
+    c.equal('an unmounted one is', host.run('umount /tmp/mnt; dfs nbd detach first'), (0, "detached 'first'"))
+    guide = commands('docs/disks.md', 'A file system on a host').replace('vm1', 'first').replace('/mnt', '/tmp/mnt')
+    again = ''.join(x for x in guide.splitlines(keepends=True) if not x.startswith('mkfs'))
+    c.equal('it can be attached again at once', host.run(f'{again}\ncat /tmp/mnt/h; umount /tmp/mnt'), (0, 'hello'))
+    host.must('dfs nbd detach first')
+
+
+def an_attached_disk_only_pauses(c):
+    host.must(f'{START_UDEV}; dfs nbd create db -size 64m; mkdir -p /db; echo 0 >/tmp/commits')
+    host.start_daemon('second', 'dfs nbd -dir /data/second -listen 127.0.0.1:10810 -stopTimeout 600')
+    start_relay()
+    c.equal('udev names the device', host.wait_daemon('relay', f'test -b {BY_ID}'), None)
+    host.must(f'mkfs.ext4 -q -b 4096 -J size=4 {BY_ID}; mount -t ext4 {BY_ID} /db; dmesg -c >/dev/null')
+    host.start_daemon('load', f'({COMMIT})')
+    check_commits_go_on(c, 'it is written')
+
+    host.must('kill -STOP $(cat /tmp/nbd.pid)')
+    host.wait_daemon('load', HAS_UNREAD_REQUEST)
+    host.stop_daemon('nbd', 'KILL')
+    start_gateway()
+    check_commits_go_on(c, 'the gateway is killed during a request, and restarted')
+    host.stop_daemon('nbd')
+    check_commits_go_on(c, 'it stops, and the other one takes over')
+    host.must('kill -HUP $(cat /tmp/relay.pid)')
+    c.equal('the relay is reloaded', host.wait_daemon('relay', 'grep reloaded /tmp/relay.log'), None)
+    check_commits_go_on(c, 'and goes on')
+
+    host.must('dfs nbd resize db 160m')
+    c.equal('the device grows', host.wait_daemon('load', f'[ $(blockdev --getsize64 {BY_ID}) = {160 << 20} ]'), None)
+    host.must(f'resize2fs {BY_ID}')
+    check_commits_go_on(c, 'and so does the file system')
+
+    host.must('kill -STOP $(cat /tmp/relay.pid)')
+    host.wait_daemon('load', f'grep -v "^ *0 *0$" /sys/block/$(basename $(readlink {BY_ID}))/inflight')
+    host.stop_daemon('relay', 'KILL')
+    start_relay()
+    check_commits_go_on(c, 'the relay is killed during a request, and restarted')
+    c.equal('the size stays', host.must(f'blockdev --getsize64 {BY_ID}'), str(160 << 20))
+    peak_kb = int(host.must("awk '/VmHWM/ {print $2}' /proc/$(cat /tmp/relay.pid)/status"))
+    c.ok('it takes less than 32 MiB', peak_kb < 32 << 10, peak_kb)
+
+    host.must('touch /tmp/stop')
+    c.equal('no commit has failed', host.wait_daemon('load'), 0)
+    c.equal('the kernel saw no I/O error', host.run('dmesg | grep -E "I/O error|EXT4-fs error"'), (1, ''))
+    status, text = host.run(f'umount /db; e2fsck -fn {BY_ID}; mount -t ext4 {BY_ID} /db; {CHECK_COMMITS}')
+    c.ok('fsck is clean, and all commits are there', status == 0, text)
+
+
+def a_fenced_device_fails_and_can_be_detached(c):
+    host.must('dfs nbd release db -force -timeout 5m')
+    c.ok('a write fails', host.run('dd if=/dev/zero of=/db/late bs=4k count=1 conv=fsync')[0] != 0)
+    c.equal('it is detached', host.run('umount /db; dfs nbd detach db'), (0, "detached 'db'"))
+    c.equal('its name is gone', host.run(f'while [ -e {BY_ID} ]; do sleep 0.5; done')[0], 0)
+    start_relay()
+    status, text = host.run(f'until [ -b {BY_ID} ]; do sleep 0.5; done; mount -t ext4 {BY_ID} /db; {CHECK_COMMITS}; test ! -e /db/late')
+    c.ok('a new attachment has all commits, and nothing more', status == 0, text)
+    host.must('umount /db')
+    host.stop_daemon('relay', 'KILL')
+    status, text = host.run(f'dfs nbd detach db; while [ -e {BY_ID} ]; do sleep 0.5; done')
+    c.ok('the device of a killed relay is removed too', status == 0 and 'no gateway has confirmed' in text, text)
+
+
 def luks_keeps_flushed_writes_and_hides_them(c):
     host.must(write('last'))
     host.kill().up().must(UNLOCK)
@@ -117,11 +205,12 @@ def luks_keeps_flushed_writes_and_hides_them(c):
         c.equal('the device does not', (device[:4], device.find(SECRET.encode())), (b'LUKS', -1))
 
 
-with guest_network(checks) as network, GuestHost(o.dfs, network, 'node') as host:
+with guest_network(checks) as network, GuestHost(o.dfs, network, 'node', {'package': ROOT + '/conf/package'}) as host:
     host.must(f'{FORMAT}; {UNLOCK}; mkfs.ext4 -q -b 4096 -N 1000 -J size=4 /dev/mapper/data')
     start_node()
     host.must(f'dfs nbd create -size 32m vm1; {ATTACH_AND_FORMAT}')
     run_cases(checks, [a_stall_is_no_error, the_gateway_restarts_while_the_disk_is_detached, an_unmount_is_not_enough,
                        the_gateway_restarts_under_the_file_system, the_gateway_dies_during_a_request,
-                       luks_keeps_flushed_writes_and_hides_them])
+                       luks_keeps_flushed_writes_and_hides_them, the_examples_attach_a_disk, an_attached_disk_only_pauses,
+                       a_fenced_device_fails_and_can_be_detached])
 checks.done()

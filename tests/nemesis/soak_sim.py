@@ -27,6 +27,7 @@ from kit.replica_faults import LAYOUTS, run_replica_nemesis
 from kit.s3.faults import SHORT_INTERVALS, run_s3_nemesis
 from kit.system import ROOT, run
 from kit.vdisk.faults import run_disk_nemesis
+from kit.vdisk.relay_faults import run_relay_nemesis
 
 FAULTS_S, GATEWAY_ROUNDS = 600, 25  # of one seed; each fault is injected even if that takes longer
 # A thread stalls at one in so many of its waits.  Frequent stalls excuse the rules about availability, and rare ones excuse nothing.
@@ -62,6 +63,10 @@ def disks(c, network, seed, rng):
     run_disk_nemesis(c, o.dfs, network, seed, GATEWAY_ROUNDS, rng.choice(['001', '002']))
 
 
+def attached(c, network, seed, rng):
+    run_relay_nemesis(c, o.dfs, network, seed, GATEWAY_ROUNDS, rng.choice(['001', '002']))
+
+
 def s3(c, network, seed, rng):
     intervals = {**SHORT_INTERVALS, 'DFS_TEST_TIMER_FACTOR': rng.choice(['1', '10', '10', '30'])}
     run_s3_nemesis(c, o.dfs, network, seed, GATEWAY_ROUNDS, rng.choice(['001', '002']), intervals=intervals)
@@ -77,7 +82,7 @@ def hosts(c, network, seed, rng):
 
 
 NEMESES = {'masters': masters, 'replicas': replicas, 'operator': operator, 'erasure': coded, 'disks': disks, 's3': s3, 'fs': fs,
-           'hosts': hosts}
+           'hosts': hosts, 'attached': attached}
 # The nemesis that meets each injected bug.  The search leaves the other bugs to the tests that name them.
 MISTAKES = {mistake: name for name, mistakes in {
     'replicas': 'no_generation_check no_spool returned_replica_serves vacuum_drops_tombstones rollbacks_forgotten digest_blind '

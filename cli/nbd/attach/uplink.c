@@ -1,0 +1,244 @@
+/* Chooses the gateway, dials it, and watches the connection. */
+#include "cli/nbd/attach/uplink.h"
+
+#include <limits.h>
+#include <stdio.h>
+#include <unistd.h>
+
+#include "needle/check.h"
+#include "net/sys/clock.h"
+#include "net/sys/rand.h"
+
+#define REDIAL_MS   10u
+#define ROUND_MS    500u /* the pause after all gateways have failed */
+#define WATCH_MS    1000u
+#define SILENT_MS   5000u /* after which a gateway that is awaited gets a probe */
+/* The same for an idle relay.  It must leave a frozen gateway well before the masters count the client as silent. */
+#define IDLE_MS     15000u
+/* A gateway that greets may still have lost the connection in a proxy, or the volume servers.  After so long without progress, the
+ * relay connects again.  The time doubles, because loading a large block map may take longer. */
+#define PATIENCE_MS 45000u
+#define REFRESH_MS  5000u /* between two readings of the certificates and names, while no gateway can be used */
+#define LOG_MS      30000u
+
+static uint64_t now_ms(const struct uplink *u)
+{
+    return loop_now_ms(u->loop);
+}
+
+/* ---- the plan ---- */
+
+static void run_refresh(struct work *w)
+{
+    struct uplink *u = CONTAINER_OF(w, struct uplink, refresh);
+    char error[DIAL_ERROR_MAX];
+
+    if (dial_plan_new(&u->settings, &u->next_plan, error) != 0)
+        log_debug("keeping the certificates and addresses: %s", error);
+}
+
+static void on_refreshed(struct work *w)
+{
+    CONTAINER_OF(w, struct uplink, refresh)->is_refreshing = false;
+}
+
+/* Between two rounds, when nothing uses an index into the plan.  A name server that fails leaves the addresses as they are. */
+static void refresh_plan(struct uplink *u)
+{
+    if (u->is_refreshing)
+        return;
+    if (u->next_plan != NULL) {
+        struct dial_plan *unused = u->next_plan->count != 0 ? u->plan : u->next_plan;
+
+        u->plan = unused == u->plan ? u->next_plan : u->plan;
+        u->next_plan = NULL;
+        dial_plan_free(unused);
+    }
+    if (now_ms(u) < u->refreshed_ms + REFRESH_MS)
+        return;
+    u->refreshed_ms = now_ms(u);
+    u->is_refreshing = true;
+    u->refresh = (struct work){.loop = u->loop, .run = run_refresh, .done = on_refreshed};
+    work_submit(u->pool, &u->refresh);
+}
+
+/* ---- dialling ---- */
+
+static void name_host(char out[NBD_CLIENT_HOST_MAX + 1])
+{
+    char name[HOST_NAME_MAX + 1] = "";
+
+    gethostname(name, sizeof name - 1);
+    snprintf(out, NBD_CLIENT_HOST_MAX + 1, "%s", name[0] != '\0' ? name : "localhost");
+    for (char *p = out; *p != '\0'; p++)
+        if (!nbd_client_host_allows(*p))
+            *p = '_';
+}
+
+static void note_failure(struct uplink *u, enum dial_result result, const char *error)
+{
+    uint64_t suppressed;
+
+    dial_cancel(&u->probe);
+    if (u->failures++ == 0 || result > u->best_result) {
+        u->best_result = result;
+        snprintf(u->best_error, sizeof u->best_error, "%s", error);
+    }
+    u->target++;
+    loop_timer_set(&u->next, u->failures < u->plan->count ? 0 : ROUND_MS);
+    if (u->failures < u->plan->count)
+        return;
+    u->failures = 0;
+    refresh_plan(u);
+    if (u->id != 0 && !u->is_ending && log_every(&u->gate, LOG_MS, &suppressed))
+        log_warning("disk '%s' waits for a gateway: %s", u->disk, u->best_error);
+    u->failed(u, u->best_error, u->best_result == DIAL_NO_DISK);
+}
+
+/* The time since the boot also rises across a restart of the relay, and no id outlives the boot.  If attempts at a first connection
+ * shared an id, a delayed one could attach the disk to that id again after the client has lost it. */
+static void dial_next(void *arg)
+{
+    struct uplink *u = arg;
+    struct nbd_client client = {.id = u->id != 0 ? u->id : rand_u64() % NBD_CLIENT_NUMBER_MAX + 1,
+                                .connection = max_u64(clock_mono_ns() / 1000, u->last_connection + 1),
+                                .is_reconnect = u->id != 0,
+                                .can_move = u->plan->has_several};
+
+    if (u->plan->count == 0) {
+        note_failure(u, DIAL_UNREACHABLE, "no name in -gateway can be resolved");
+        return;
+    }
+    name_host(client.host);
+    u->last_connection = client.connection;
+    u->target %= u->plan->count;
+    u->dialled_ms = now_ms(u);
+    dial_start(&u->dial, u->plan, u->target, u->disk, &client);
+}
+
+/* The same gateway comes first, because it needs no lease from another. */
+static void on_lost(void *arg, const char *why)
+{
+    struct uplink *u = arg;
+
+    if (!u->is_ending)
+        log_info("disk '%s' has left the gateway %s: %s", u->disk, u->plan->targets[u->target].text, why);
+    u->is_connected = false;
+    dial_cancel(&u->probe);
+    loop_timer_set(&u->next, REDIAL_MS);
+}
+
+static void on_dialled(struct dial *d, enum dial_result result)
+{
+    struct uplink *u = CONTAINER_OF(d, struct uplink, dial);
+
+    if (result == DIAL_DETACHED) {
+        uplink_stop(u);
+        u->detached(u, d->error);
+        return;
+    }
+    if (result != DIAL_DONE) {
+        note_failure(u, result, d->error);
+        return;
+    }
+    dial_cancel(&u->probe);
+    u->id = d->client.id;
+    u->is_connected = true;
+    u->failures = 0;
+    u->gate = (struct log_gate){0};
+    disk_relay_take_gateway(u->relay, &d->sock, on_lost, u);
+    if (u->is_ending) {
+        disk_relay_send_disconnect(u->relay);
+        return;
+    }
+    log_info("disk '%s' uses the gateway %s", u->disk, d->target.text);
+    u->connected(u, d->size_bytes);
+}
+
+/* ---- watching ---- */
+
+static void give_up_gateway(struct uplink *u, const char *why, bool tries_it_again)
+{
+    char error[DIAL_ERROR_MAX];
+
+    if (u->is_connected) {
+        disk_relay_drop_gateway(u->relay);
+        on_lost(u, why);
+        u->target += !tries_it_again;
+        return;
+    }
+    dial_cancel(&u->dial);
+    snprintf(error, sizeof error, "%s: %s", u->dial.target.text, why);
+    note_failure(u, DIAL_UNREACHABLE, error);
+}
+
+static void on_probed(struct dial *d, enum dial_result result)
+{
+    struct uplink *u = CONTAINER_OF(d, struct uplink, probe);
+    bool was_heard = u->is_connected && disk_relay_progress_ms(u->relay) > u->probed_ms;
+
+    if (result != DIAL_DONE && !was_heard)
+        give_up_gateway(u, "it does not respond", false);
+}
+
+static void watch(void *arg)
+{
+    struct uplink *u = arg;
+    bool is_awaited = !u->is_connected || u->is_ending || disk_relay_awaits_gateway(u->relay);
+    uint64_t since_ms = u->is_connected ? disk_relay_progress_ms(u->relay) : u->dialled_ms;
+
+    loop_timer_set(&u->watch, WATCH_MS);
+    if (!u->is_connected && !(dial_is_running(&u->dial) && u->dial.has_greeting))
+        return;
+    if (u->is_connected && !is_awaited)
+        u->patience_ms = PATIENCE_MS;
+    if (is_awaited && now_ms(u) >= since_ms + u->patience_ms) {
+        u->patience_ms *= 2;
+        give_up_gateway(u, "it runs, but makes no progress; `dfs status` may say why", true);
+    } else if (!dial_is_running(&u->probe) && now_ms(u) >= max_u64(since_ms, u->probed_ms) + (is_awaited ? SILENT_MS : IDLE_MS)) {
+        u->probed_ms = now_ms(u);
+        dial_start(&u->probe, u->plan, u->target, NULL, NULL);
+    }
+}
+
+/* ---- the owner's calls ---- */
+
+void uplink_start(struct uplink *u)
+{
+    u->patience_ms = PATIENCE_MS;
+    u->refreshed_ms = now_ms(u);
+    dial_init(&u->dial, u->loop, on_dialled);
+    dial_init(&u->probe, u->loop, on_probed);
+    loop_timer_init(&u->next, u->loop, dial_next, u);
+    loop_timer_init(&u->watch, u->loop, watch, u);
+    loop_timer_set(&u->next, 0);
+    loop_timer_set(&u->watch, WATCH_MS);
+}
+
+/* NBD_CMD_DISC has no reply, and may be lost.  So the relay reconnects, and repeats it until that is rejected. */
+void uplink_end(struct uplink *u)
+{
+    u->is_ending = true;
+    if (u->is_connected)
+        disk_relay_send_disconnect(u->relay);
+}
+
+void uplink_stop(struct uplink *u)
+{
+    disk_relay_drop_gateway(u->relay);
+    u->is_connected = false;
+    dial_cancel(&u->dial);
+    dial_cancel(&u->probe);
+    loop_timer_cancel(&u->next);
+    loop_timer_cancel(&u->watch);
+}
+
+void uplink_release(struct uplink *u)
+{
+    loop_timer_release(&u->dial.timer);
+    loop_timer_release(&u->probe.timer);
+    loop_timer_release(&u->next);
+    loop_timer_release(&u->watch);
+    dial_plan_free(u->plan);
+    dial_plan_free(u->next_plan);
+}
