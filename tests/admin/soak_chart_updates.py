@@ -124,7 +124,7 @@ def an_update_waits_for_every_pod(c, has_gate):
         must_helm('install', FIVE)
         start(*SERVERS, *VOLUME_SERVERS)
         fail('dfs-0')
-        must_helm('upgrade', {**FIVE, **CHANGE})
+        k.wait('Helm to rely on the new guard', lambda: try_helm('upgrade', {**FIVE, **CHANGE})[0] == 0)
         c.equal('it stops no pod while the first is down', [x for x in stopping() if x != 'dfs-0'], [])
         fail('dfs-volume-0')
         k.kubectl('delete', 'pod', 'dfs-0', '--wait=false')

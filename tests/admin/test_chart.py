@@ -205,10 +205,11 @@ class KubernetesApi(http.server.BaseHTTPRequestHandler):
         self.wfile.write(body)
 
 
-def installed(replicas, **values):
+def installed(replicas, created='2020-01-01T00:00:00Z', **values):
     """What the API has of such a release."""
     objects = rendered({**LEAST, 'replicas': replicas, **values})[1]
     for x in objects.values():
+        x['metadata']['creationTimestamp'] = created
         x['metadata']['annotations'] = {'meta.helm.sh/release-name': 'dfs', 'meta.helm.sh/release-namespace': NAMESPACE}
         x['data'] = {name: base64.b64encode(text.encode()).decode() for name, text in x.pop('stringData', {}).items()}
     return objects | {('PersistentVolumeClaim', name): {'apiVersion': 'v1', 'kind': 'PersistentVolumeClaim', 'metadata': {'name': name}}
@@ -239,6 +240,7 @@ def a_change_keeps_the_majority(c):
                 ('another secret during growth', one, {'replicas': 3, **other_secret}, 'cluster.secret: it must not'),
                 ('a pod is down, without the guard', unguarded | pods(False, True, True), {'replicas': 3}, 'not ready: dfs-0;'),
                 ('with the guard', three | pods(False, True, True), {'replicas': 3}, None),
+                ('with one that is too new', installed(3, '2999-01-01T00:00:00Z') | pods(False, True, True), {'replicas': 3}, 'not ready'),
                 ('the pod that comes first is down', unguarded | pods(True, True, False), {'replicas': 3}, None),
                 ('all pods are down', unguarded | pods(False, False, False), {'replicas': 3}, None),
                 ('leaving an existing claim', installed(1, persistence={'existingClaim': 'c'}), {}, 'the data is in c;'),

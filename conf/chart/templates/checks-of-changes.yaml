@@ -52,10 +52,14 @@ and Argo CD do not see the cluster, and `helm rollback` renders nothing, so for 
 {{- end }}
 
 {{- /* Helm installs the update guard after it has changed the StatefulSets, so the guard comes too late for the upgrade that brings it.
-A single StatefulSet begins with its last pod, which may therefore be down. */}}
+The API server then takes up to a second to load it.  A single StatefulSet begins with its last pod, which may therefore be down. */}}
 {{- if and $running (ne (dig "spec" "updateStrategy" "type" "" $running) "OnDelete") }}
 {{- $guard := include "dfs.updateGuard" . }}
-{{- if not (and $guard (lookup "admissionregistration.k8s.io/v1" "ValidatingAdmissionPolicyBinding" "" (print $guard ".pods"))) }}
+{{- $isGuarded := false }}
+{{- with and $guard (lookup "admissionregistration.k8s.io/v1" "ValidatingAdmissionPolicyBinding" "" (print $guard ".pods")) }}
+{{- $isGuarded = gt (sub now.Unix (toDate "2006-01-02T15:04:05Z07:00" .metadata.creationTimestamp).Unix) 1 }}
+{{- end }}
+{{- if not $isGuarded }}
 {{- $ready := list }}
 {{- $unready := list }}
 {{- range (lookup "v1" "Pod" .Release.Namespace "").items }}
