@@ -916,6 +916,8 @@ const struct option option_table[] = {
      "With new, replace the settings of a target, which keeps its events. With remove, drop the events that are queued.", NULL},
     {"overwrite", NULL, IN(S3_IMPORT), OPTION_BOOL, TOOL(overwrite), 0, 0, 0, NULL, "false", NULL,
      "Also change the keys and buckets that exist, so that they match the exports.", NULL},
+    {"rootUser", NULL, IN(S3_IMPORT), OPTION_TEXT, TOOL(root_user), 0, 0, 0, NULL, "", "name",
+     "MinIO's root user, whose service accounts are otherwise imported only if an admin key has that id.", NULL},
     {"expireExisting", NULL, IN(S3_IMPORT), OPTION_BOOL, TOOL(expires_existing), 0, 0, 0, NULL, "false", NULL,
      "With -overwrite, accept that a new or shorter lifecycle rule deletes objects that its bucket already has.", NULL},
     {"quota", NULL, IN(FS_CREATE) | IN(FS_SET) | IN(FS_CLONE), OPTION_BYTES, TOOL(quota_bytes), 0, 0, 0, NULL, "0", "size",

@@ -1,7 +1,9 @@
 #include "cli/s3/import/bucket_settings.h"
 
 #include <jansson.h>
+#include <stdlib.h>
 
+#include "cli/s3/import/policies.h"
 #include "gateway/s3/api/tags.h"
 #include "gateway/s3/auth/policy.h"
 #include "gateway/s3/base/bucket_documents.h"
@@ -212,12 +214,44 @@ static int read_lifecycle(struct source *s)
 
 /* ---- the policy ---- */
 
+static void note_policy(struct source *s, struct translation *t, json_t *statements)
+{
+    json_t *tested = json_object();
+
+    find_tested_buckets(t, statements, tested);
+    if (json_object_size(tested) != 0)
+        note(s, "policy_tests_objects",
+             "The bucket's policy depends on the tags or locks of its objects, and copies may lose both. Copy each object together "
+             "with them, or it may become public.");
+    json_decref(tested);
+    if (t->loss[0] != '\0')
+        note(s, "policy_narrowed",
+             "dfs cannot express %s in the bucket's policy. So an Allow is left out or a Deny covers more, and anonymous requests "
+             "may be denied that MinIO allowed. Review the policy.",
+             t->loss);
+    if (t->names_users)
+        note(s, "policy_principals",
+             "The statements of the bucket's policy that name users are left out. They have no effect in MinIO.");
+    if (t->allows_uploads)
+        note(s, "policy_anonymous_uploads",
+             "Unlike in MinIO, an anonymous upload or copy with tags also needs the actions for tags, and one with a public ACL or "
+             "a "
+             "retention is denied. Extend the bucket's policy if clients send those.");
+}
+
 static int read_policy(struct source *s)
 {
-    if (json_object_get(s->json, "Statement") == NULL)
-        return damaged(s, "is not a policy");
-    note(s, "policy_left_out", "The bucket's policy is left out, so anonymous requests are denied. Set it with `mc anonymous`.");
-    return 0;
+    struct translation t = {.bucket = s->bucket};
+    json_t *statements = translate_statements(&t, s->json);
+    char *text = compose_policy(&t, statements);
+
+    note_policy(s, &t, statements);
+    s->values.policy = arena_text(s->reading.arena, bytes_str(text != NULL ? text : ""));
+    free(text);
+    json_decref(statements);
+    if (t.failed || s->values.policy == NULL)
+        return import_out_of_memory(s->im);
+    return t.is_malformed ? damaged(s, "is not a policy") : 0;
 }
 
 /* ---- what the export cannot carry over ---- */

@@ -4,6 +4,7 @@
 #include <stdio.h>
 
 #include "cli/admin/tool_run.h"
+#include "cli/s3/import/accounts.h"
 #include "cli/s3/import/bucket_settings.h"
 #include "cli/s3/import/buckets.h"
 #include "conf/option.h"
@@ -15,6 +16,7 @@ static const char tool[] = "s3 import";
 struct parts {
     struct import im;
     struct imported_buckets buckets;
+    struct imported_accounts accounts;
 };
 
 int import_damaged(struct import *im, const struct minio_export *e, const char *dir, const char *name, const char *fmt, ...)
@@ -84,7 +86,7 @@ static int read_all(struct parts *p, int count, char **paths)
         rc = read_export(&p->im, paths[i]);
     if (rc == 0)
         rc = buckets_read(&p->im, &p->buckets);
-    return rc;
+    return rc == 0 ? accounts_read(&p->im, &p->accounts) : rc;
 }
 
 /* ---- with the cluster ---- */
@@ -93,6 +95,8 @@ static int plan_all(struct parts *p)
 {
     int rc = buckets_plan(&p->im, &p->buckets);
 
+    if (rc == 0)
+        rc = accounts_plan(&p->im, &p->accounts);
     return rc == 0 && p->im.report.failed ? import_out_of_memory(&p->im) : rc;
 }
 
@@ -101,7 +105,7 @@ static int apply_all(struct parts *p)
 {
     int rc = buckets_apply(&p->im, &p->buckets);
 
-    return rc;
+    return rc == 0 ? accounts_apply(&p->im, &p->accounts) : rc;
 }
 
 static int run_import(struct command_run *run)
@@ -135,6 +139,7 @@ int tool_s3_import(const struct tool_options *o, int argc, char **argv)
     int status = read_all(&p, argc, argv) == 0 ? command_run_step(tool, &p.im.run, run_import)
                                                : tool_complain(tool, "%s; nothing was changed", p.im.run.client.admin.error);
 
+    accounts_release(&p.accounts);
     buckets_release(&p.buckets);
     report_release(&p.im.report);
     export_release(&p.im.iam);

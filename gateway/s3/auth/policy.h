@@ -12,6 +12,7 @@
 #define POLICY_ASSUME_ROLE "sts:AssumeRole"
 #define POLICY_DIALECT     "Dialect" /* an element that only the policy of a key or a session may have */
 #define POLICY_MINIO       "MinIO"   /* its only value: see minio_rules.h */
+#define POLICY_BYTEWISE_ID "dfs-compares-bytes"
 #define ANONYMOUS_ID "anonymous" /* aws:userid of a request without a signature */
 
 struct policy;
@@ -35,6 +36,8 @@ const char *policy_warning(const struct policy *p);
 bool policy_is_public(const struct policy *p);
 /* Whether it is in MinIO's dialect. */
 bool policy_is_minio(const struct policy *p);
+/* Whether it is in that dialect or has the Id POLICY_BYTEWISE_ID, which release 0.7.0 accepts in the policy of a bucket. */
+bool policy_compares_bytes(const struct policy *p);
 /* Whether some statement is a Deny. */
 bool policy_has_deny(const struct policy *p);
 /* The latest second, up to `unix_s`, at whose start a condition on the time may have changed its result; 0 if there is none. */
@@ -66,6 +69,7 @@ struct policy_request {
     uint64_t unknown_keys; /* whose values are not known yet */
     bool must_be_named;    /* an Allow for "*" does not apply */
     bool is_minio;         /* it is described for a policy in MinIO's dialect */
+    bool compares_bytes;   /* '?' is one byte, and the names of tags are case-sensitive */
 };
 
 #define POLICY_EXAMPLE_BYTES 1025u /* the longest key of an object, and a NUL */

@@ -243,7 +243,7 @@ static bool passes(const struct condition *c, struct bytes value, const struct p
     return c->op->is_negated;
 }
 
-/* The name of a condition key ignores case, and that includes the name of its tag, except for MinIO. */
+/* The name of a condition key ignores case, and that includes the name of its tag, unless the policy compares bytes. */
 static struct bytes value_of_tag(const struct policy_tags *tags, const char *name, bool ignores_case, size_t index)
 {
     for (size_t i = 0; i < tags->count; i++)
@@ -258,7 +258,7 @@ static struct bytes value_at(const struct condition *c, const struct policy_requ
     if (c->key == CONDITION_REQUEST_TAG_KEYS)
         return i < q->request_tags.count ? bytes_str(q->request_tags.v[i]->name) : BYTES_NONE;
     if (c->tag != NULL)
-        return value_of_tag(c->key == CONDITION_EXISTING_TAG ? &q->existing_tags : &q->request_tags, c->tag, !q->is_minio, i);
+        return value_of_tag(c->key == CONDITION_EXISTING_TAG ? &q->existing_tags : &q->request_tags, c->tag, !q->compares_bytes, i);
     if (i > 0)
         return BYTES_NONE;
     if (c->key == CONDITION_SOURCE_IP)

@@ -151,7 +151,6 @@ bool pattern_ends_with_star(const char *pattern)
 
 /* ---- matching ---- */
 
-/* For MinIO, each byte is a character. */
 static bool is_continuation(char c, bool by_bytes)
 {
     return !by_bytes && (c & 0xc0) == 0x80;
@@ -279,7 +278,7 @@ bool pattern_matches(const char *pattern, struct bytes text, bool ignores_case, 
             return false;
         pattern = expanded;
     }
-    return matches(pattern, text.p, text.p + text.n, ignores_case, q != NULL && q->is_minio);
+    return matches(pattern, text.p, text.p + text.n, ignores_case, q != NULL && q->compares_bytes);
 }
 
 bool pattern_excludes(const char *pattern, struct bytes text, bool ignores_case, const struct policy_request *q)

@@ -115,6 +115,7 @@ static enum policy_effect effect_of(const struct policy *policy, bool must_be_na
         return POLICY_DENY;
     policy_context_init(&context, r, a, policy_keys(policy));
     context.request.must_be_named = must_be_named;
+    context.request.compares_bytes = policy_compares_bytes(policy);
     if (policy_is_minio(policy)) {
         translated = minio_translate_access(r, a, &context.request);
         actions = &translated;
