@@ -315,28 +315,31 @@ static void log_conflict(const struct buffered_change *c, const Fs__Conflict *co
         log_error("%s conflicts with a change by another host, and is skipped", subject);
 }
 
-/* The file whose bytes the conflict has kept from where their writer expects them, or 0. */
-static uint64_t displaced_file(const struct buffered_change *c, const Fs__Conflict *conflict)
+/* The file that the conflict has left with other bytes, another owner or another directory than its writers believe, or 0. */
+static uint64_t misjudged_file(const Fs__Call *call, const Fs__Conflict *conflict)
 {
-    struct arena arena = {0};
-    const Fs__Call *call = unpack(&arena, c);
-    bool is_in_place = conflict->outcome == FS__CONFLICT__OUTCOME__SKIPPED && conflict->inode != 0;
-    uint64_t id = 0;
+    bool has_extents_in_place = conflict->outcome == FS__CONFLICT__OUTCOME__SKIPPED && conflict->inode != 0;
 
-    if (call != NULL && call->op_case == FS__CALL__OP_CREATE)
-        id = call->create->id;
-    else if (call != NULL && call->op_case == FS__CALL__OP_COMMIT && call->commit->n_extents != 0 && !is_in_place)
-        id = call->commit->inode;
-    arena_release(&arena);
-    return id;
+    if (call->op_case == FS__CALL__OP_CREATE)
+        return call->create->id;
+    if (call->op_case == FS__CALL__OP_RENAME)
+        return call->rename->directory != call->rename->new_directory ? call->expected->inode : 0;
+    if (call->op_case != FS__CALL__OP_COMMIT)
+        return 0;
+    bool sets_owner = (call->commit->attributes->mask & (FS_SET_UID | FS_SET_GID)) != 0;
+
+    return sets_owner || (call->commit->n_extents != 0 && !has_extents_in_place) ? call->commit->inode : 0;
 }
 
 /* Most programs never call fsync(), so their further writes and their close() fail. */
-static void fail_writers(struct mount *m, uint64_t id)
+static void fail_writers(struct mount *m, const struct buffered_change *c, const Fs__Conflict *conflict)
 {
-    const struct vnode *v = vnode_find(m, id);
+    struct arena arena = {0};
+    const Fs__Call *call = unpack(&arena, c);
+    const struct vnode *v = call != NULL ? vnode_find(m, misjudged_file(call, conflict)) : NULL;
     struct mount_handle *h;
 
+    arena_release(&arena);
     if (v == NULL || v->file == NULL)
         return;
     LIST_FOREACH (h, &v->file->handles, link)
@@ -354,7 +357,7 @@ static void report_conflicts(struct mount *m, const Fs__Result *result)
                 continue;
             log_conflict(c, result->conflicts[i]);
             report_to_inodes(m, c, EIO);
-            fail_writers(m, displaced_file(c, result->conflicts[i]));
+            fail_writers(m, c, result->conflicts[i]);
         }
         c = STAILQ_NEXT(c, link);
     }
