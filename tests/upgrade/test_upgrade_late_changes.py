@@ -9,7 +9,7 @@ import sys
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit import simulation
 from kit.checks import Checks, arguments, run_cases, seed_of
-from kit.fs.late_pairs import COMMUTES, IN_ORDER, KEPT, RULES, SECRET, TOLD, UNTAKEN
+from kit.fs.late_pairs import ADMITTED, COMMUTES, IN_ORDER, KEPT, PATIENT, RULES, SECRET, TOLD, UNTAKEN, WITHDRAWAL
 from kit.fs.late_rounds import ROUND_PAIRS, LateRig, Round, all_pairs
 from kit.release import released_program_with_mount
 
@@ -25,22 +25,26 @@ BROKEN = {KEPT: ('creates a file', 'purges the tree'), TOLD: ('extends a file', 
 
 
 def drawn_pairs(rig, rounds=1):
-    return all_pairs(rig.rng, with_chown=rig.late is None)[:rounds * ROUND_PAIRS]
+    """The driver of the release has no chown()."""
+    pairs = [pair for pair in all_pairs(rig.rng) if rig.late is None or not (pair.late.paths('chown') or pair.late is WITHDRAWAL)]
+    return pairs[:rounds * ROUND_PAIRS]
 
 
 def the_release_breaks_each_rule(c):
     release = released_program_with_mount(COMMIT)
     with LateRig(o.dfs, seed, holder=release, late=release) as rig:
         rig.run_pairs([pair for pair in all_pairs(rig.rng) if (pair.late.name, pair.other.name) in BROKEN.values()], [None])
-        for rule in RULES:
+        rig.lower_quota_under_writer()
+        Round(rig, [pair for pair in all_pairs(rig.rng) if (pair.late.name, pair.other.name) == BROKEN[UNTAKEN]]).run_with_stall()
+        for rule in *RULES, ADMITTED, PATIENT:
             c.ok(f'it breaks "{rule}"', rig.violations[rule])
 
 
 def an_older_mount_is_late(c):
     """Only a new mount fails its writers."""
     with LateRig(o.dfs, seed, late=released_program_with_mount(COMMIT)) as rig:
-        rig.run_pairs(drawn_pairs(rig, 3), [None, LateRig.stall_server])
-        rig.report(c, [KEPT, COMMUTES, UNTAKEN, SECRET])
+        rig.run_pairs(drawn_pairs(rig, 3), [None, LateRig.stall_server, LateRig.lower_quota])
+        rig.report(c, [KEPT, COMMUTES, UNTAKEN, SECRET, ADMITTED])
         rig.check_rows(c)
 
 

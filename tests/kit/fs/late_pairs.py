@@ -16,6 +16,8 @@ COMMUTES = 'changes that commute do not conflict'
 UNTAKEN = 'a file that another host has used stays'
 SECRET = 'nobody reads what neither host has meant'
 IN_ORDER = 'a change that is not late comes first'
+PATIENT = 'a stall of the servers makes no change late'
+ADMITTED = 'no quota drops a change'
 RULES = KEPT, TOLD, COMMUTES, UNTAKEN, SECRET
 
 LATE, PROMPT, AFTERWARDS = b'<late>', b'<prmt>', b'<aftr>'
@@ -87,8 +89,7 @@ class Model:
         return {path: self.inodes[number] for path, number in self.names.items()}
 
     def use(self, path):
-        if path not in self.names:
-            raise OSError(errno.ENOENT, path)
+        self.read(path)
         self.used.add(self.names[path])
         return self.inodes[self.names[path]]
 
@@ -142,7 +143,10 @@ class Model:
         self.default_acls.add(self.names[path])
 
     def read(self, path):
-        pass
+        if path not in self.names:
+            raise OSError(errno.ENOENT, path)
+
+    keep_writer = read
 
     def lock(self, path):
         self.use(path)
@@ -212,7 +216,10 @@ class MountedHost:
         flags |= os.O_WRONLY | (os.O_APPEND if offset is None else 0)
         self.on(path, self.calls.write, self.late_bytes if data == LATE else data, offset or 0, flags=flags)
         if self.keeps_writers:
-            self.keep_open(path, os.O_WRONLY, self.writers)
+            self.keep_writer(path)
+
+    def keep_writer(self, path):
+        self.keep_open(path, os.O_WRONLY, self.writers)
 
     def create(self, path, data):
         with contextlib.suppress(FileNotFoundError):  # the driver does not know O_EXCL
@@ -304,6 +311,7 @@ class Change:
 
 
 EXTEND, CREATE = ('write', 'd/f', LATE, END), ('create', 'd/new', LATE)
+WITHDRAWAL = Change('withdraws an open file', [('keep_writer', 'd/f'), ('rename', 'd/f', 'private/f')])
 LATE_CHANGES = [
     Change('creates a file', [CREATE]),
     Change('creates a tree', [('mkdir', 'd/new'), ('create', 'd/new/x', LATE)]),
@@ -326,6 +334,7 @@ LATE_CHANGES = [
     Change('publishes a file', [('rename', 'd/f', 'public/f')], {'d': 0o700, 'd/f': 0o644}),
     Change('withdraws a file and extends it', [('rename', 'd/f', 'private/f'), ('write', 'private/f', LATE, END)],
            {'d': 0o755, 'd/f': 0o644}),
+    WITHDRAWAL,
     Change('withdraws a file and opens its directory', [('rename', 'd/f', 'private/f'), ('chmod', 'd', 0o755)],
            {'d': 0o700, 'd/f': 0o644}, 'd'),
 ]
@@ -449,11 +458,15 @@ class Pair:
             if number in self.of_other.used and content is not None:
                 if path not in state or not set(pieces(content)) <= set(pieces(state[path].content)):
                     yield UNTAKEN, f'{path} had {content}'
+        if self.late is WITHDRAWAL and 'private/f' not in holders(state, FILES['d/f'][-len(LATE):]) and not outcome.write_errors:
+            yield SECRET, 'the writer may go on in a file that is not withdrawn'
         found = {data for inode in state.values() for data in pieces(inode.content) if any(data)}
         for where, data in (outcome.restored, LATE), *((state, data) for data in sorted(found)):
             if strangers := readers(where, data) - self.meant_readers(data):
                 yield SECRET, f'{strangers} can read {data} in {holders(where, data)}'
 
-    def judge_in_order(self, outcome):
+    def judge_in_order(self, outcome, other_error, rule):
+        if bool(other_error) != self.in_order.has_failed:
+            yield rule, f'the other host gets the errno {other_error}'
         if outcome.is_reported or outcome.write_errors or outcome.state != self.in_order.state:
-            yield IN_ORDER, f'reported: {outcome.is_reported}; expected {self.in_order.state}'
+            yield rule, f'reported: {outcome.is_reported}; expected {self.in_order.state}'

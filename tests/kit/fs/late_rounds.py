@@ -13,7 +13,8 @@ import time
 from kit.cluster import ReplicaCluster
 from kit.fs.builders import SILENCE_S, TERM_S
 from kit.fs.faults import DrivenMount, test_program
-from kit.fs.late_pairs import IN_ORDER, LATE, LATE_CHANGES, OTHER_CHANGES, PURGE, RULES, MountedHost, Outcome, Pair, holders, prepare
+from kit.fs.late_pairs import (ADMITTED, IN_ORDER, LATE, LATE_CHANGES, OTHER_CHANGES, PATIENT, PURGE, RULES, MountedHost, Outcome, Pair,
+                               holders, prepare)
 from kit.fs.mounts import error_of
 from kit.fs.servers import FsGateway
 from kit.fs.users import frozen
@@ -22,6 +23,9 @@ from kit.security.deployment import secured
 from kit.system import run, temp_dir
 
 ROUND_PAIRS = 35  # whose changes a mount buffers well within its term
+RECALL_S = 30  # after which the period of a mount that is heard lapses
+LOW_QUOTAS = '-quota=4k', '-files=3'
+FILES_MAX = 5000  # of a writer that a quota should stop
 SHOWN = 3  # violations of each rule
 
 
@@ -32,9 +36,9 @@ class OlderHost(MountedHost):
         self.on(path, self.calls.set_attributes, mode)
 
 
-def all_pairs(rng, with_chown=True):
+def all_pairs(rng):
     """In a drawn order."""
-    pairs = [Pair(late, other, rng) for late in LATE_CHANGES for other in OTHER_CHANGES if with_chown or not late.paths('chown')]
+    pairs = [Pair(late, other, rng) for late in LATE_CHANGES for other in OTHER_CHANGES]
     rng.shuffle(pairs)
     return pairs
 
@@ -46,6 +50,7 @@ class LateRig(contextlib.ExitStack):
     def __init__(self, dfs, seed, holder=None, late=None):
         super().__init__()
         self.dfs, self.late, self.rng, self.numbers = dfs, late, random.Random(seed), itertools.count()
+        self.limited = None
         self.violations, self.judged = collections.defaultdict(list), collections.Counter()
         with contextlib.ExitStack() as on_error:
             on_error.push(self)
@@ -107,6 +112,18 @@ class LateRig(contextlib.ExitStack):
         with frozen(self.server):
             time.sleep(self.rng.uniform(1, 15))
 
+    def lower_quota(self, source):
+        """That of the subvolume or of its file system, until lift_quota()."""
+        self.limited, began = self.rng.choice([source, source.split('/')[0]]), time.monotonic()
+        self.gateway.must('set', self.limited, self.rng.choice(LOW_QUOTAS))
+        if (waited := time.monotonic() - began) > SILENCE_S + 2 * TERM_S:
+            self.violate(ADMITTED, f'the command has waited for {waited:.1f} s')
+
+    def lift_quota(self):
+        if self.limited:
+            self.gateway.must('set', self.limited, '-quota=0', '-files=0')
+        self.limited = None
+
     def replace_holder(self, _source):
         self.gateway.kill().up()
 
@@ -121,6 +138,26 @@ class LateRig(contextlib.ExitStack):
         """Each round has the next of these events, which may be None."""
         for first, event in zip(range(0, len(pairs), ROUND_PAIRS), itertools.cycle(events)):
             Round(self, pairs[first:first + ROUND_PAIRS]).run_late(event)
+
+    def lower_quota_under_writer(self):
+        """The mount stays connected."""
+        def write():
+            while len(closed) < FILES_MAX and not error_of(a.write_file, f'unrelated/{len(closed)}', content):
+                closed.append(str(len(closed)))
+
+        source, closed, content = self.new_source(), [], self.rng.randbytes(self.rng.randint(1000, 4000))
+        with self.mounted(source, True, True) as a, self.mounted(source, False, False) as b:
+            begin_buffering(a)
+            writer = threading.Thread(target=write)
+            writer.start()
+            time.sleep(self.rng.uniform(0.01, 0.05))
+            self.lower_quota(source)
+            writer.join()
+            assert 0 < len(closed) < FILES_MAX, 'the quota has not met the writer'
+            names = set(b.list('unrelated'))
+            if lost := [name for name in closed if name not in names or b.read_file(f'unrelated/{name}') != content]:
+                self.violate(ADMITTED, f'{len(lost)} of {len(closed)} closed files are lost')
+        self.lift_quota()
 
     def check_rows(self, c):
         status, output = self.gateway.fs('check')
@@ -155,26 +192,32 @@ class Round:
         self.tops = [f'{"purged" if pair.other is PURGE else "kept"}/{i}' for i, pair in enumerate(pairs)]
 
     @contextlib.contextmanager
-    def with_backlog(self):
-        """The late mount is cut off inside."""
+    def with_backlog(self, interrupt=None):
+        """Inside, the mount is cut off, unless `interrupt` keeps it from committing in another way."""
         rig = self.rig
         with rig.mounted(self.source, True, True) as self.a, rig.mounted(self.source, False, self.rng.random() < 0.5) as self.b:
             kind = MountedHost if self.a.mount.can_stat else OlderHost
             self.late_hosts = [kind(self.a, top, i) for i, top in enumerate(self.tops)]
             self.other_hosts = [MountedHost(self.b, top, i) for i, top in enumerate(self.tops)]
             begin_buffering(self.a)
-            for path in 'purged', 'kept', *self.tops:
+            for path in 'unrelated/aside', 'purged', 'kept', *self.tops:
                 self.a.mkdir(path)
             for pair, host in zip(self.pairs, self.late_hosts):
                 prepare(host, pair.modes)
-                host.keeps_writers = not pair.late.paths('rename') or self.rng.random() < 0.5
+                host.keeps_writers = True
             assert sync(self.a, 'unrelated') == 0
-            rig.cut_off(self.a.mount)
+            if interrupt:
+                interrupt()
+            else:
+                rig.cut_off(self.a.mount)
             buffer_changes(lambda: [pair.late(host) for pair, host in zip(self.pairs, self.late_hosts)])
             yield
 
     def outcomes(self):
         sync(self.a, 'unrelated')  # it takes the error that any fsync() would get
+        self.rig.lift_quota()
+        if 'dropping' in self.a.mount.log_text():
+            self.rig.violate(ADMITTED, 'the late mount has dropped its backlog')
         write_errors = [host.finish() if host.writers else None for host in self.late_hosts]
         errors = [error for host in self.other_hosts for error in host.finish()] + [sync(self.b, 'unrelated')]
         assert not any(errors), f'the other host gets {errors}'
@@ -222,32 +265,47 @@ class Round:
             self.restore_missing(outcomes)
         self.judge((pair, outcome, pair.judge(outcome, may_doubt)) for pair, outcome in zip(self.pairs, outcomes))
 
+    def finish_in_order(self, rule, seconds, resume):
+        """The other host begins at once, and the backlog can be committed after so many seconds."""
+        for host in self.late_hosts:
+            host.finish()
+            host.writers.clear()
+        timer = threading.Timer(seconds, resume)
+        timer.start()
+        errors = [error_of(pair.other, host) for pair, host in zip(self.pairs, self.other_hosts)]
+        timer.join()
+        results = zip(self.pairs, self.outcomes(), errors)
+        self.judge((pair, outcome, pair.judge_in_order(outcome, error, rule)) for pair, outcome, error in results)
+
     def run_in_order(self, event=None):
         """The mount is back before its period lapses."""
         with self.with_backlog():
-            for host in self.late_hosts:
-                host.finish()
-                host.writers.clear()
             if event:
                 event(self.rig, self.source)
-            healing = threading.Timer(self.rng.uniform(0, SILENCE_S / 3), self.rig.network.heal)
-            healing.start()
-            for pair, host in zip(self.pairs, self.other_hosts):
-                error_of(pair.other, host)
-            healing.join()
-            outcomes = self.outcomes()
-        self.judge((pair, outcome, pair.judge_in_order(outcome)) for pair, outcome in zip(self.pairs, outcomes))
+            self.finish_in_order(IN_ORDER, self.rng.uniform(0, SILENCE_S / 3), self.rig.network.heal)
+
+    def run_with_stall(self):
+        """The mount stays connected, but the holder cannot commit."""
+        def stall():
+            self.rig.server.freeze()
+            self.a.mkdir('unrelated/aside/first')  # no call of the other host reads a row that this changes
+            time.sleep(0.05)  # its batch is under way, so the holder does not get the next one
+
+        with self.with_backlog(stall):
+            self.finish_in_order(PATIENT, RECALL_S + self.rng.uniform(5, 20), self.rig.server.thaw)
 
 
 def check_pairs(c, dfs, seed, count=None):
     """So many drawn pairs, or all."""
     with LateRig(dfs, seed) as rig:
         pairs = all_pairs(rig.rng)
-        events = [None, LateRig.stall_server]
+        events = [None, LateRig.stall_server, LateRig.lower_quota]
         rig.rng.shuffle(events)
         rig.run_pairs(pairs[:count], events)
         rig.run_pairs(rig.rng.sample(pairs, ROUND_PAIRS * (1 if count else 3)), [LateRig.replace_holder])
         Round(rig, rig.rng.sample(pairs, ROUND_PAIRS)).run_in_order()
+        Round(rig, rig.rng.sample(pairs, ROUND_PAIRS)).run_with_stall()
+        rig.lower_quota_under_writer()
         print(f'# judged: {dict(rig.judged)}', flush=True)
-        rig.report(c, [*RULES, IN_ORDER])
+        rig.report(c, [*RULES, ADMITTED, PATIENT, IN_ORDER])
         rig.check_rows(c)
