@@ -162,6 +162,20 @@ def it_reports_a_rejected_change(c):
     c.ok('it unmounts, and fails', eventually(has_dropped_changes))
 
 
+def a_failure_between_two_attempts_is_reported(c):
+    key_file = os.path.join(temp_dir(), 'key')
+    key = json.loads(server.must('key', 'new', 'home', '-json', '-keyFile=' + key_file))['Id']
+    with Mount(server, 'home', ['-keyFile=' + key_file]) as a:
+        with outage_with_writes(a, 'between'):
+            a.wait('a first attempt', lambda: 'bytes are not committed' in dfs_umount('-timeout=1s', a.path)[1])
+            a.freeze()
+        server.must('key', 'rm', 'home', key)
+        a.thaw()
+        a.wait('the rejection', lambda: error_of(os.mkdir, a / 'rejected') == errno.EACCES)
+        fails(c, 'by the second', dfs_umount(a.path), 1, 'is unmounted, but changes were lost')
+        exit_status(a)
+
+
 def a_bind_mount_keeps_the_process(c):
     with Mount(server, 'home', WRITEBACK) as a, covered(mount_point(), '--bind', a.path) as bound:
         fill(a / 'bound')
@@ -253,8 +267,8 @@ def the_helper_waits_but_does_not_hang(c):
 with FsServer(o.dfs).up() as server, Mount(server, server.create('home')) as other:
     run_cases(checks, [(containers_leave_their_files, 3), (containers_leave_their_files, 50), bad_requests_change_nothing,
                        a_link_or_a_slash_names_the_mount, it_fails_in_an_outage_and_can_be_repeated, an_outage_without_changes_is_no_error,
-                       it_reports_lost_changes, it_reports_a_rejected_change, a_bind_mount_keeps_the_process,
-                       only_root_and_the_owner_unmount, the_socket_rejects_bad_messages,
+                       it_reports_lost_changes, it_reports_a_rejected_change, a_failure_between_two_attempts_is_reported,
+                       a_bind_mount_keeps_the_process, only_root_and_the_owner_unmount, the_socket_rejects_bad_messages,
                        *((a_mount_without_a_socket_is_synced, why) for why in ('another network namespace', 'an earlier release')),
                        a_shutdown_commits_and_ends_the_buffering, the_helper_waits_but_does_not_hang])
 checks.done()
