@@ -207,6 +207,9 @@ def buckets_that_exist(c):
     c.equal('a longer one does not', with_rule(logs(Days=10), '-overwrite'), done)
     c.equal('the rule', s3.get('used', lifecycle='').texts('Rule/Expiration/Days'), ['10'])
 
+    s3.create_bucket('open', {'x-amz-acl': 'public-read'})
+    c.equal('one that is public gets a note', reasons(imported(zipped(bucket('open'))), 'open'), ['public'])
+
     imported(zipped(bucket('strict', {'object-lock.xml': lock('COMPLIANCE', 9)})))
     for what, weaker in ('no lock', None), ('governance', lock('GOVERNANCE', 9)), ('a day', lock('COMPLIANCE', 1)):
         report = imported('-overwrite', zipped(bucket('strict', weaker and {'object-lock.xml': weaker})))

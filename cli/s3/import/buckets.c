@@ -3,6 +3,7 @@
 #include "cli/s3/import/bucket_settings.h"
 #include "gateway/s3/base/bucket_name.h"
 #include "gateway/s3/base/gateway.h"
+#include "gateway/s3/base/public_access.h"
 #include "gateway/s3/provision/guards.h"
 #include "needle/array.h"
 #include "net/text/text_buffer.h"
@@ -163,6 +164,10 @@ static int plan_existing(struct import *im, struct imported_bucket *item, const 
             note(im, item->name, "protected", "The bucket exists, and keeps its %s even with -overwrite: %s%s", settings[i].name,
                  objection, objection[strlen(objection) - 1] == '.' ? "" : ".");
     }
+    if (s3_serves_everybody(stored->bucket) || s3_effective_acl(stored->bucket, stored->bucket->acl) != S3__ACL__PRIVATE)
+        note(im, item->name, "public",
+             "The bucket exists, and stays public by its ACL or by -public, whatever MinIO allowed. Look at it with `dfs s3 bucket "
+             "NAME` before you copy objects into it.");
     if (o->overwrite && !o->expires_existing && (item->changes & BIT(S3__SETTING__LIFECYCLE)) != 0)
         rc = guard_objects(im, item, stored);
     if (item->changes != 0)
