@@ -251,7 +251,7 @@ build/moosefs/usr/sbin/mfsmaster:
 
 # Debian has neither MinIO nor Garage.  Those on the PATH are used if there is no micromamba.
 build/s3-servers/bin/minio:
-	@micromamba create -y -q -p $(CURDIR)/build/s3-servers -c conda-forge minio-server minio-client garage
+	@micromamba create -y -q -p $(CURDIR)/build/s3-servers -c conda-forge minio-server garage
 
 # Without one of them the run continues, and the results say what is missing.
 deps-reference: deps-bench ## also install Ceph, MooseFS, iozone, MinIO and Garage, for the comparisons with them

@@ -154,6 +154,7 @@ def one_node_is_pid_1(c):
         c.equal('it has time zones', x.execute('env', 'TZ=Europe/Berlin', 'date', '-d', '@0', '+%H:%M')[1], '01:00\n')
         c.equal('it has CA certificates', x.execute('grep', '-q', 'BEGIN CERTIFICATE', '/usr/lib/ssl/cert.pem')[0], 0)
         c.ok('it has libfuse', list(pathlib.Path(image.root).rglob('libfuse3.so.*')))
+        c.ok('and libzip', list(pathlib.Path(image.root).rglob('libzip.so.*')))
         c.equal('it serves file systems', x.execute('dfs', 'fs', 'create', 'team')[0], 0)
         keys = variables(x.execute('sh', '-c', commands('docs/containers.md', 'One node with S3', 1).split(' exec dfs ')[1])[1])
         with s3_at(x, keys) as s3:

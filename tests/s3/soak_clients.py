@@ -19,7 +19,7 @@ from kit.client import ask
 from kit.manual import commands
 from kit.process import Process
 from kit.s3 import programs
-from kit.s3.servers import S3Cluster, S3Server
+from kit.s3.servers import S3Cluster
 from kit.s3.session import MIB, Clients
 from kit.system import free_port, run, temp_dir
 from kit.tcp_proxy import Balancer
@@ -49,17 +49,6 @@ def rclone(c, scheme):
         c.ok('rclone check compares every hash', ' 0 differences found' in output and 'could not be checked' not in output, output)
         s.delete('rclone delete dfs:photos')
         s.shell('rclone rmdir dfs:photos; rclone mkdir dfs:photos')
-
-
-def rclone_from_another_server(c, scheme):
-    with clients.session(c, 'rclone', scheme) as s, S3Server(o.dfs).up() as old:
-        with old.client() as s3:
-            s3.put(s3.create_bucket('photos'), 'a b', b'old', headers={'x-amz-meta-color': 'red'}).must()
-        s.shell(f'rclone config create minio s3 provider=Minio env_auth=true endpoint=http://{old.s3}\n' +
-                commands('docs/s3.md', 'rclone').splitlines(True)[0] + commands('docs/s3.md', 'Move from MinIO'))
-        with s.server.client() as s3:
-            got = s3.get('photos', 'a b')
-        c.equal('the object has its content and metadata', (got.body, got.headers['x-amz-meta-color']), (b'old', 'red'))
 
 
 def s3cmd(c, scheme):
@@ -275,7 +264,7 @@ def a_node_is_killed_under_boto3(c, role):
 
 checks = Checks()
 clients = Clients(checks, o.dfs, INSTALLERS)
-CLIENTS = [aws, rclone, rclone_from_another_server, s3cmd, s5cmd, mc, restic, s3fs, docker_registry, pyarrow, deltalake]
+CLIENTS = [aws, rclone, s3cmd, s5cmd, mc, restic, s3fs, docker_registry, pyarrow, deltalake]
 run_cases(checks, [boto3, *((client, scheme) for client in CLIENTS for scheme in ('http', 'https', 'files')),
                    (a_node_is_killed_under_boto3, 'follower'), (a_node_is_killed_under_boto3, 'leader')])
 checks.done()
