@@ -25,7 +25,7 @@ struct found_buckets {
 
 static bool serves(const S3__BoundBucket *bucket, struct served_files files)
 {
-    const S3__Binding *b = bucket->binding;
+    const S3__Binding *b = bucket->is_suspended ? NULL : bucket->binding;
 
     return b != NULL && b->file_system == files.entry->id && (files.subvolume == 0 || b->subvolume == files.subvolume);
 }

@@ -559,6 +559,8 @@ static void put_bucket(struct jsonw *w, const S3__Bucket *b, const S3__Usage *u,
     limit_put(w, (struct rate_limit){b->rate_bytes, b->iops});
     s3_collections_put(w, b);
     jsonw_put_str(w, "FileSystem", b->binding != NULL ? b->binding->name : "");
+    if (b->suspended_binding != NULL)
+        jsonw_put_str(w, "SuspendedFileSystem", b->suspended_binding->name);
     jsonw_put_bool(w, "ImplicitDirs", b->has_implicit_dirs);
     if (unknown != NULL)
         jsonw_put_str(w, "FileSystemError", unknown);
@@ -586,6 +588,9 @@ static void print_bucket(const S3__Bucket *b, const S3__Usage *u, const char *un
     printf("  %-13s %s\n", "public", publicity_of(b).text);
     if (b->denies_trash_requests)
         printf("  %-13s %s\n", "trash by S3", "off: only `dfs undo` restores objects");
+    if (b->suspended_binding != NULL)
+        printf("  %-13s nothing, because a restore has suspended its binding. Review its settings and files, and run: %s\n",
+               "serves", advice_command("dfs s3 bucket %s -fs %s", b->entry->name, b->suspended_binding->name).text);
     if (b->binding != NULL) {
         printf("  %-13s %s\n", "limit", limit_describe((struct rate_limit){b->rate_bytes, b->iops}).text);
         printf("  %-13s fs://%s\n", "serves", b->binding->name);
@@ -822,6 +827,8 @@ static int list_bucket(struct command_run *run, const S3__BucketEntry *entry, in
             s3_collections_print_brief(b);
             if (b->binding != NULL)
                 printf("  (serves fs://%s%s%s)", b->binding->name, unknown != NULL ? ", but " : "", unknown != NULL ? unknown : "");
+            if (b->suspended_binding != NULL)
+                printf("  (its binding to fs://%s is suspended)", b->suspended_binding->name);
             if (older != OLDER_ACLS_NONE)
                 printf("  (%s older ACLs)", older == OLDER_ACLS_SOME ? "has" : "may have");
             putchar('\n');

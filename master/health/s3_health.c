@@ -190,6 +190,10 @@ static void explain_binding(const struct cluster_check *e, const struct s3_broke
                     b->files);
         finding_say(f->advice, "If the bucket's users may read and change those files, bind it to them: %s", bind.text);
         break;
+    case S3_BINDING_SUSPENDED:
+        finding_say(f->what, "A restore has suspended its binding to '%s', because its settings are of another time.", b->files);
+        finding_say(f->advice, "If those settings may apply to the files, bind it again: %s", bind.text);
+        break;
     case S3_BINDING_NO_GATEWAY:
         finding_say(f->what, "It is bound to '%s', but the cluster has no file systems.", b->files);
         finding_say(f->advice, "Start a gateway with `dfs fs` or `dfs server -fs`, or end the binding: %s",

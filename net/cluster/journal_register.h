@@ -191,6 +191,7 @@ enum s3_binding_fault {
     S3_BINDING_REPLACED, /* the files are removed, and others have their name */
     S3_BINDING_DELETED,
     S3_BINDING_NO_GATEWAY, /* the cluster has never had one for file systems */
+    S3_BINDING_SUSPENDED,  /* by a restore */
 };
 
 /* The buckets of a partition that have such a fault.  All members but the first describe one of them. */

@@ -118,8 +118,12 @@ static void visit_next(struct binding_watch *w)
             continue;
         w->visited++;
         binding_diagnosis_begin(&w->diagnosis, binding);
-        if (call_files(w))
+        if (w->page->bound_buckets[w->position]->is_suspended) {
+            w->diagnosis.fault = S3_BINDING_SUSPENDED;
+            note_fault(w);
+        } else if (call_files(w)) {
             return;
+        }
     }
     if (w->page->is_truncated)
         read_page(w, w->page->id);

@@ -1,6 +1,6 @@
-/* Tells the status which of a partition's buckets serve nothing, because their files are removed or their binding is incomplete.  A
- * file system does not know its buckets, and an idle bucket gets no request that would fail, so the holder of the buckets asks
- * every few seconds.  A partition without a binding has no timer, and calls nobody.  The gateway's loop. */
+/* Tells the status which of a partition's buckets serve nothing, because their files are removed, or their binding is incomplete or
+ * suspended.  A file system does not know its buckets, and an idle bucket gets no request that would fail, so the holder of the
+ * buckets asks every few seconds.  A partition without a binding has no timer, and calls nobody.  The gateway's loop. */
 #ifndef DFS_GATEWAY_S3_STORE_BINDING_WATCH_H
 #define DFS_GATEWAY_S3_STORE_BINDING_WATCH_H
 

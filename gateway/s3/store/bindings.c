@@ -35,7 +35,10 @@ void binding_complete(const struct s3_txn *t, S3__Binding *wanted)
 {
     const S3__Binding *present = t->bucket->binding != NULL ? t->bucket->binding : t->bucket->suspended_binding;
 
+    wanted->access_changed_ms = 0;
     if (has_same_files(wanted, present)) {
+        wanted->access_changed_ms = present->access_changed_ms;
+        wanted->access_crc = present->access_crc;
         wanted->bound_ms = present->bound_ms;
         wanted->has_tied_acls |= present->has_tied_acls;
     } else if (wanted->bound_ms == 0) {
@@ -63,6 +66,8 @@ int binding_check_call(struct s3_txn *t, const S3__Call *call)
 {
     const S3__Binding *binding = t->bucket->binding;
 
+    if (t->bucket->suspended_binding != NULL && s3_call_follows_binding(call))
+        return s3_txn_reject(t, S3_INVALID_BUCKET_STATE, "A restore has suspended the bucket, until an operator binds it again.");
     if (binding == NULL || call->op_case == S3__CALL__OP_LOCATE)
         return 0;
     if (s3_call_follows_binding(call))
@@ -75,21 +80,26 @@ int binding_check_call(struct s3_txn *t, const S3__Call *call)
     return message != NULL ? s3_txn_reject(t, S3_INVALID_BUCKET_STATE, message) : DFS_ENOMEM;
 }
 
-/* One damaged bucket must not hide the others. */
-static int add_if_bound(struct s3_txn *t, struct bytes value)
+/* One damaged bucket must not hide the others.  The holder's watch makes this call, so settings that release 0.7.0 has stored get
+ * their date soon after an upgrade. */
+static int add_if_bound(struct s3_txn *t, uint64_t id, struct bytes value)
 {
     S3__Bucket *bucket;
+    struct row_key k;
     int rc = s3_txn_decode(t, value, &s3__bucket__descriptor, &bucket);
 
-    if (rc != 0 || bucket->binding == NULL || bucket->entry == NULL)
+    if (rc != 0 || (bucket->binding == NULL && bucket->suspended_binding == NULL) || bucket->entry == NULL)
         return rc == DFS_ECORRUPT ? 0 : rc;
     S3__BoundBucket *bound = arena_message(&t->arena, &s3__bound_bucket__descriptor);
 
     if (bound == NULL)
         return DFS_ENOMEM;
     bound->name = bucket->entry->name;
-    bound->binding = bucket->binding;
-    return s3_txn_append(t, &t->result.bound_buckets, &t->result.n_bound_buckets, bound);
+    bound->is_suspended = bucket->binding == NULL;
+    bound->binding = bound->is_suspended ? bucket->suspended_binding : bucket->binding;
+    if (!bound->is_suspended && !map_is_full(t->map) && s3_access_date(bucket, t->rows.date_ms))
+        rc = s3_txn_put(t, row_of_number(&k, ROW_BUCKET, id), &bucket->base);
+    return rc != 0 ? rc : s3_txn_append(t, &t->result.bound_buckets, &t->result.n_bound_buckets, bound);
 }
 
 int s3_serve_list_bindings(struct s3_txn *t, const S3__Call *call)
@@ -110,7 +120,7 @@ int s3_serve_list_bindings(struct s3_txn *t, const S3__Call *call)
             return DFS_ECORRUPT;
         t->result.id = be64_get(row.p + 1);
         read_bytes += value.n;
-        rc = add_if_bound(t, value);
+        rc = add_if_bound(t, t->result.id, value);
     }
     t->result.is_truncated = rc == 0;
     return rc == DFS_ENOTFOUND ? 0 : rc;

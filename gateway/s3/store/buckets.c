@@ -1,5 +1,6 @@
 #include "gateway/s3/store/buckets.h"
 
+#include "gateway/s3/base/binding_rules.h"
 #include "gateway/s3/base/call.h"
 #include "gateway/s3/base/gateway.h"
 #include "gateway/s3/base/lifecycle.h"
@@ -38,6 +39,8 @@ static int write_bucket(struct s3_txn *t, S3__Bucket *bucket)
 
     if (rc == 0)
         rc = check_settings(t, bucket);
+    if (bucket->binding != NULL)
+        (void)s3_access_date(bucket, t->rows.date_ms);
     t->bucket = t->result.bucket = bucket;
     return rc == 0 ? s3_txn_put(t, row_of_number(&k, ROW_BUCKET, t->bucket_id), &bucket->base) : rc;
 }

@@ -64,7 +64,7 @@ static int add_bucket(struct s3_txn *t, struct bytes row, struct bytes value, st
 
     rc = s3_txn_get(t, row_of_number(&k, ROW_USAGE, be64_get(row.p + 1)), &s3__usage__descriptor, &usage);
     totals->buckets++;
-    sums->has_bindings |= bucket->binding != NULL;
+    sums->has_bindings |= bucket->binding != NULL || bucket->suspended_binding != NULL;
     if (rc == 0 && bucket->entry != NULL && bucket->binding == NULL) { /* a file system reports the size of its files */
         list_if_large(&sums->largest, bucket, usage);
         note_size(t->holder, bucket, usage);
