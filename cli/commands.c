@@ -108,11 +108,12 @@ static int purge_volumes(const struct tool_options *o, int argc, char **argv)
 
 static int restore_cluster(const struct config *c, int argc, char **argv)
 {
-    struct earlier_files files = {0};
-    const struct saved_hooks hooks = {saved_check, offline_tenants_roll_back, offline_tenants_unbind, offline_tenants_name, &files};
+    struct earlier_tenants earlier = {0};
+    const struct saved_hooks hooks = {saved_check, offline_tenants_roll_back, offline_tenants_limit_access, offline_tenants_name,
+                                      &earlier};
     int status = tool_restore(&c->files, &hooks, argc, argv);
 
-    free(files.v);
+    free(earlier.v);
     return status;
 }
 

@@ -21,6 +21,27 @@ bool backup_pin_belongs_to(const struct journal_pin *pin, const char *id)
     return backup_pin_owner(pin) != NULL && strncmp(backup_pin_owner(pin), id, BACKUP_ID_CHARS) == 0;
 }
 
+struct journal_pin *backup_pin_of_state(const struct journal_root *root)
+{
+    for (uint32_t i = root->pins.count; i-- > 0;)
+        if (backup_pin_owner(&root->pins.v[i]) != NULL)
+            return &root->pins.v[i];
+    return NULL;
+}
+
+void backup_pins_mark_earlier(struct saved_journals *s)
+{
+    struct journal_pin *pin;
+    uint64_t newest_s = 0;
+
+    for (uint32_t i = 0; i < s->count; i++)
+        if ((pin = backup_pin_of_state(&s->roots[i])) != NULL)
+            newest_s = max_u64(newest_s, max_u64(pin->created_s, pin->tag));
+    for (uint32_t i = 0; i < s->count; i++)
+        if ((pin = backup_pin_of_state(&s->roots[i])) != NULL && pin->tag == 0)
+            pin->tag = newest_s;
+}
+
 /* The holder may replace the dead lists meanwhile.  A list that is missing from an unchanged root
  * is lost, which only leaves garbage behind. */
 int backup_pin_read_root(struct journal_admin *a, uint64_t id, struct root_read *read)

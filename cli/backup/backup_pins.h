@@ -11,6 +11,12 @@
 const char *backup_pin_owner(const struct journal_pin *pin);
 /* Whether that is this id. */
 bool backup_pin_belongs_to(const struct journal_pin *pin, const char *id);
+/* The pin of the run that has saved this root, or NULL. */
+struct journal_pin *backup_pin_of_state(const struct journal_root *root);
+/* Marks the states of a set as earlier ones, before a later run or a restore takes some of them over.  The tag of such a pin, which
+ * is 0 in the cluster, becomes the Unix time at which its state was last the newest.  That is the time of the set's newest pin, so
+ * it is by the cluster's clock, and is the same for the states of one run although an idle journal keeps its pin. */
+void backup_pins_mark_earlier(struct saved_journals *s);
 /* Reads a root together with its dead lists.  Blocks.  The caller releases the read after any outcome. */
 int backup_pin_read_root(struct journal_admin *a, uint64_t id, struct root_read *read);
 /* Rolls such a root back to the named pin, and drops all other backups' pins from it.  *partition_runs counts the dead runs that a

@@ -8,7 +8,10 @@
 #include "cli/backup/backup_pins.h"
 #include "cli/journal/needles.h"
 #include "cli/journal/pinned_map.h"
+#include "gateway/fs/store/rows.h"
+#include "gateway/s3/store/rows.h"
 #include "needle/array.h"
+#include "needle/crc.h"
 #include "needle/err.h"
 #include "needle/label.h"
 #include "net/text/reporter.h"
@@ -146,12 +149,43 @@ static int find_whole_states(struct search *s)
     return rc;
 }
 
+static int add_to_crc(void *sum, struct bytes key, struct bytes value)
+{
+    uint32_t *crc = sum;
+
+    *crc = crc32c(crc32c(*crc, key.p, key.n), value.p, value.n);
+    return 0;
+}
+
+static int sum_keys(const struct state_choice *c, const char *pin, uint32_t *crc)
+{
+    static const char of_fs[] = {FS_ROW_KEY, '\0'}, of_s3[] = {ROW_ACCESS_KEY, ROW_PERMIT, '\0'};
+    struct pinned_map map = {.admin = c->admin, .journal_id = c->next->id};
+    int rc = 0;
+
+    snprintf(map.pin, sizeof map.pin, "%s", pin);
+    for (const char *type = c->next->kind == JOURNAL_KIND_FS ? of_fs : of_s3; *type != '\0' && rc == 0; type++)
+        rc = pinned_map_scan_type(&map, *type, add_to_crc, crc);
+    return rc;
+}
+
+/* A removed key must stay removed, even if no tenant gains anything from the next state. */
+static bool keys_have_changed(const struct state_choice *c)
+{
+    const struct journal_pin *previous = backup_pin_of_state(c->previous);
+    uint32_t before = 0, now = 0;
+
+    return previous != NULL && sum_keys(c, previous->name, &before) == 0 && sum_keys(c, c->pin, &now) == 0 && before != now;
+}
+
 bool earlier_states_advance(const struct state_choice *c)
 {
     struct search s = {.choice = c};
     int rc = survey_pin(c, c->pin, &s.lacking);
-    bool has_whole_tenant = tenants_count_damaged(&s.lacking) < s.lacking.count;
+    bool has_whole_tenant = false;
 
+    for (size_t i = 0; i < s.lacking.count; i++)
+        has_whole_tenant |= s.lacking.v[i].damage == 0 && !s.lacking.v[i].is_removed;
     if (rc == 0)
         rc = find_whole_states(&s);
     for (const struct tenant *t = s.lacking.v; rc == 0 && t < s.lacking.v + s.lacking.count; t++)
@@ -162,6 +196,8 @@ bool earlier_states_advance(const struct state_choice *c)
                       phrase_count(s.named - TENANTS_SHOWN_MAX, "more tenant is", "more tenants are").text);
     if (rc != 0)
         console_error(c->console, "%s is not up to date: %s", journal_label(c->next->name, c->next->id).text, c->admin->error);
+    bool lacks_whole_state = c->needs_whole_states && tenants_count_damaged(&s.lacking) > 0;
+
     free(s.lacking.v);
-    return rc == 0 && (has_whole_tenant || c->must_advance || c->previous == NULL);
+    return rc == 0 && !lacks_whole_state && (has_whole_tenant || c->must_advance || c->previous == NULL || keys_have_changed(c));
 }

@@ -1,5 +1,5 @@
-/* Lets a partition advance in a backup without recovery points although some of its tenants are damaged.  Their last whole states
- * stay in the saved root as earlier pins of this backup, which the cluster keeps too.  Blocks; main thread. */
+/* Lets a partition advance in a single run although some of its tenants are damaged.  Their last whole states stay in the saved
+ * root as earlier pins of this backup, which the cluster keeps too.  Blocks; main thread. */
 #ifndef DFS_CLI_BACKUP_EARLIER_STATES_H
 #define DFS_CLI_BACKUP_EARLIER_STATES_H
 
@@ -16,7 +16,8 @@ struct state_choice {
     const struct journal_root *previous; /* or NULL */
     struct journal_root *next;           /* its checkpoint is that of `pin` */
     const char *pin;
-    bool must_advance; /* others depend on it, even if all its own tenants are damaged */
+    bool must_advance;       /* others depend on it, even if all its own tenants are damaged */
+    bool needs_whole_states; /* it does not advance unless each damaged tenant has one */
 };
 
 /* Whether the saved root has such pins. */

@@ -161,7 +161,7 @@ static void prepare_job(struct pin_set *s, uint32_t index, const struct journal_
 /* The first partition of a service lists its buckets or file systems.  Pinned last, it knows all those of the others. */
 static bool is_pinned_last(const struct journal_register *reg)
 {
-    return strcmp(reg->name, "s3/0") == 0 || strcmp(reg->name, "fs/0") == 0;
+    return strcmp(reg->name, S3_FIRST_PARTITION) == 0 || strcmp(reg->name, "fs/0") == 0;
 }
 
 static void pin_wave(struct pin_set *s, bool is_last)
@@ -221,6 +221,7 @@ int pin_set_begin(struct pin_set *s, struct saved_journals *previous, bool maste
     CHECK(!s->is_open && s->count == 0);
     s->previous = *previous;
     *previous = (struct saved_journals){0};
+    backup_pins_mark_earlier(&s->previous);
     s->collections = (struct journal_collections){0};
     s->counts = (struct journal_counts){0};
     if (s->previous.count == 0 && !masters_have_journals)
@@ -344,7 +345,7 @@ static bool lists_other_partitions(const struct pin_set *s, const struct journal
     return false;
 }
 
-/* A backup without points has no later run to wait for, so a partition advances for the sake of its other tenants. */
+/* A partition advances for the sake of its other tenants. */
 static bool advances_with_earlier_states(struct pin_set *s, uint32_t index, const struct pin_terms *terms)
 {
     const struct pin_job *j = &s->jobs[index];
@@ -356,14 +357,30 @@ static bool advances_with_earlier_states(struct pin_set *s, uint32_t index, cons
                                                          .previous = saved_journals_find(&s->previous, j->reg.id),
                                                          .next = &s->journals[index].root,
                                                          .pin = j->wanted,
-                                                         .must_advance = lists_other_partitions(s, &j->reg)});
+                                                         .must_advance = lists_other_partitions(s, &j->reg),
+                                                         .needs_whole_states = has_points(s) && terms->awaits_volumes});
+}
+
+static bool has_damage(const struct pin_set *s)
+{
+    for (const struct pinned_journal *p = s->journals; p < s->journals + s->count; p++)
+        if (journal_holds_lost(&p->holds) != 0)
+            return true;
+    return false;
+}
+
+/* Only a mirror has a later run to wait for.  After a loss, the restore of a point needs consent, with which it would give no
+ * tenant an earlier state. */
+static bool waits_for_next_run(const struct pin_set *s)
+{
+    return has_points(s) && (strcmp(s->suffix, PIN_SUFFIX_MIRROR) == 0 || has_damage(s));
 }
 
 /* The needles that it lacks are probably in a volume that is only offline, so they do not count as lost. */
 static void await_volumes(struct pin_set *s, uint32_t index, const struct pin_terms *terms, uint32_t lost)
 {
     struct pinned_journal *p = &s->journals[index];
-    bool may_advance = !has_points(s) && journal_kind_is_map(p->root.kind) && lost != LOST_STATE;
+    bool may_advance = !waits_for_next_run(s) && journal_kind_is_map(p->root.kind) && lost != LOST_STATE;
 
     p->keeps_previous = true;
     if (may_advance)
@@ -372,7 +389,7 @@ static void await_volumes(struct pin_set *s, uint32_t index, const struct pin_te
         complain(s, &s->jobs[index], s->admin.error);
 }
 
-/* Earlier states stay for as long as their tenants are damaged, also after the volume has been written off. */
+/* Without points, earlier states stay for as long as their tenants are damaged, also after the volume has been written off. */
 static void note_loss(struct pin_set *s, uint32_t index, const struct pin_terms *terms, struct damaged_contents *damaged)
 {
     struct pinned_journal *p = &s->journals[index];
@@ -381,7 +398,7 @@ static void note_loss(struct pin_set *s, uint32_t index, const struct pin_terms 
     report_loss(s, index, s->admin.error);
     if (journal_holds_lost(&p->holds) == LOST_STATE)
         return;
-    if (previous != NULL && earlier_states_exist(previous))
+    if (!has_points(s) && previous != NULL && earlier_states_exist(previous))
         p->keeps_previous = !advances_with_earlier_states(s, index, terms);
     else
         p->keeps_previous = would_lose_files(s, index, terms, damaged);
@@ -438,14 +455,6 @@ static bool has_trouble(const struct pin_set *s)
 {
     for (const struct pinned_journal *p = s->journals; p < s->journals + s->count; p++)
         if (!p->is_gone && (!p->is_pinned || p->keeps_previous || journal_holds_lost(&p->holds) != 0))
-            return true;
-    return false;
-}
-
-static bool has_damage(const struct pin_set *s)
-{
-    for (const struct pinned_journal *p = s->journals; p < s->journals + s->count; p++)
-        if (journal_holds_lost(&p->holds) != 0)
             return true;
     return false;
 }

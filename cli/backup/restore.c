@@ -86,41 +86,56 @@ static bool is_obsolete(struct bytes start)
            (journal_header_peek(start, &header) == 0 && header.kind != JOURNAL_BLOB && header.kind != JOURNAL_MANIFEST);
 }
 
-/* The pin of the run that has saved this state, or NULL. */
-static const struct journal_pin *pin_of_state(const struct journal_root *root)
+static uint64_t end_of_run(const struct saved_journals *s, const char *pin_name)
 {
-    for (uint32_t i = root->pins.count; i-- > 0;)
-        if (backup_pin_owner(&root->pins.v[i]) != NULL)
-            return &root->pins.v[i];
-    return NULL;
+    const struct journal_pin *pin;
+    uint64_t end_s = 0;
+
+    for (uint32_t i = 0; i < s->count; i++)
+        if ((pin = journal_pins_find(&s->roots[i].pins, pin_name)) != NULL)
+            end_s = max_u64(end_s, pin->created_s);
+    return end_s;
 }
 
-/* A run without recovery points pins all journals under one new name, so one with an older name was left as it was. */
+/* Release 0.7.0 has not marked the earlier states.  But a run without recovery points pins all journals under one new name. */
+static void mark_by_names(const struct saved_journals *s)
+{
+    const struct journal_pin *newest = NULL;
+    struct journal_pin *pin;
+
+    for (uint32_t i = 0; i < s->count; i++)
+        if ((pin = backup_pin_of_state(&s->roots[i])) != NULL && (newest == NULL || pin->created_s > newest->created_s))
+            newest = pin;
+    for (const struct journal_root *root = s->roots; root < s->roots + s->count && newest != NULL; root++)
+        for (pin = root->pins.v; pin < root->pins.v + root->pins.count; pin++)
+            if (backup_pin_owner(pin) != NULL && pin->tag == 0 && pin->created_s < newest->created_s &&
+                strcmp(pin->name, newest->name) != 0)
+                pin->tag = end_of_run(s, pin->name);
+}
+
 static int name_outdated_tenants(const struct journal_restore *r)
 {
-    const struct journal_root *end = r->saved.roots + r->saved.count;
-    const struct journal_pin *newest = NULL, *pin;
     int rc = 0;
 
-    for (const struct journal_root *root = r->saved.roots; root < end; root++)
-        if ((pin = pin_of_state(root)) != NULL && (newest == NULL || pin->created_s > newest->created_s))
-            newest = pin;
-    for (const struct journal_root *root = r->saved.roots; root < end && newest != NULL && rc == 0; root++) {
-        pin = pin_of_state(root);
-        if (pin == NULL || pin->created_s == newest->created_s || strcmp(pin->name, newest->name) == 0)
+    if (r->source->may_lack_needles && !backup_has_points(r->source->dir))
+        mark_by_names(&r->saved);
+    for (const struct journal_root *root = r->saved.roots; root < r->saved.roots + r->saved.count && rc == 0; root++) {
+        const struct journal_pin *pin = backup_pin_of_state(root);
+
+        if (pin == NULL || pin->tag == 0 || root->is_removed)
             continue;
         if (journal_kind_is_map(root->kind))
-            rc = r->hooks->name_tenants(r->hooks->files, r->source, root, pin);
+            rc = r->hooks->name_tenants(r->hooks->earlier, r->source, root, pin);
         else
             tool_complain(TOOL, "warning: the last backup could not save nbd://%s, so it is restored as it was at %s", root->name,
-                          phrase_time(pin->created_s).text);
+                          phrase_time(pin->tag).text);
     }
     return rc;
 }
 
-static int unbind_buckets(struct journal_restore *r, struct journal_root *root, const struct needle_access *access)
+static int limit_access(struct journal_restore *r, struct journal_root *root, const struct needle_access *access)
 {
-    int rc = root->kind == JOURNAL_KIND_MAP ? r->hooks->unbind_buckets(r->hooks->files, r->source, root, access) : 0;
+    int rc = root->kind == JOURNAL_KIND_MAP ? r->hooks->limit_access(r->hooks->earlier, r->source, root, access) : 0;
 
     if (rc != 0)
         tool_complain(TOOL, "warning: %s is damaged, so its file buckets stay bound, and may publish files of another time",
@@ -128,55 +143,66 @@ static int unbind_buckets(struct journal_restore *r, struct journal_root *root, 
     return rc;
 }
 
+/* In the first minutes of an outage, only a single run lets a partition advance although it lacks needles (pin_set.c). */
+static bool may_have_advanced_early(const struct journal_restore *r, const struct journal_root *root)
+{
+    const struct journal_pin *pin = backup_pin_of_state(root);
+
+    return restore_source_awaits_volumes(r->source) && journal_kind_is_map(root->kind) && pin != NULL &&
+           journal_pin_has_suffix(pin, PIN_SUFFIX_POINTS);
+}
+
 /* What the cluster had lost may still be in the backup, so only the backup can tell whether the journal is whole.  An operator who
- * accepts the loss gets the newest state. */
+ * accepts the loss gets the newest state.  That does not apply to a point from the first minutes of an outage, which has lost
+ * nothing, and whose promotion needs that consent for another reason. */
 static void settle_damage(struct journal_restore *r, struct journal_root *root, const struct needle_access *access)
 {
     struct journal_label label = journal_label(root->name, root->id);
+    const char *loss = restore_accepts_loss(r->source, LOSS_INCOMPLETE) ? LOSS_INCOMPLETE : root->name;
+    bool is_early = may_have_advanced_early(r, root);
+    bool is_checked = is_early || (r->source->may_lack_needles && loss == root->name);
 
     if (restore_source_find(r->source, &root->manifest.fid) != 0) {
         restore_note_loss(r->source, root->name, "%s cannot be opened, because the backup lacks its checkpoint in volume %u",
                           label.text, root->manifest.fid.volume_id);
         return;
     }
-    if (!r->source->may_lack_needles)
-        return;
-    if (restore_accepts_loss(r->source, LOSS_INCOMPLETE)) {
-        (void)unbind_buckets(r, root, access);
-        return;
-    }
-    int rc = r->hooks->check(r->source, root);
-    if (rc == DFS_ENOTFOUND && journal_kind_is_map(root->kind) && !backup_has_points(r->source->dir) &&
-        !restore_accepts_loss(r->source, root->name)) {
-        rc = r->hooks->roll_back_tenants(r->hooks->files, r->source, root, access);
-    } else {
-        int unbound = unbind_buckets(r, root, access);
+    int rc = is_checked ? r->hooks->check(r->source, root) : 0;
+    bool is_rolled_back = false;
 
-        rc = rc != 0 ? rc : unbound;
+    if (rc == DFS_ENOTFOUND && journal_kind_is_map(root->kind) && (is_early || !restore_accepts_loss(r->source, loss))) {
+        rc = r->hooks->roll_back_tenants(r->hooks->earlier, r->source, root, access);
+        is_rolled_back = rc == 0;
     }
+    int limited = is_rolled_back ? 0 : limit_access(r, root, access);
+
+    if (rc == 0 && loss == root->name)
+        rc = limited;
     if (rc == DFS_ENOTFOUND && earlier_states_exist(root))
-        restore_note_loss(r->source, root->name,
+        restore_note_loss(r->source, loss,
                           "%s is damaged, because the backup lacks the newest data of some tenants. Once the new cluster runs, "
                           "`dfs restore BACKUP ADDRESS -overwrite` restores each of them as it was when it was last whole",
                           label.text);
     else if (rc == DFS_ENOTFOUND)
-        restore_note_loss(r->source, root->name, "%s is damaged, because the backup lacks some of its data", label.text);
+        restore_note_loss(r->source, loss, "%s is damaged, because the backup lacks some of its data", label.text);
     else if (rc != 0)
-        restore_note_loss(r->source, root->name, "%s cannot be read from the backup: %s", label.text, dfs_err_text(rc));
+        restore_note_loss(r->source, loss, "%s cannot be read from the backup: %s", label.text, dfs_err_text(rc));
 }
 
-/* What becomes of a file system decides about the buckets that serve it. */
+/* What becomes of a file system decides about the buckets that serve it, and what becomes of those about the rights of keys. */
+static unsigned turn_of(const struct journal_root *root)
+{
+    return root->kind == JOURNAL_KIND_FS ? 0 : strcmp(root->name, S3_FIRST_PARTITION) != 0 ? 1 : 2;
+}
+
 static void settle_all(struct journal_restore *r)
 {
     const struct needle_access access = {r, probe_backup, add_needle};
-    const struct journal_root *end = r->saved.roots + r->saved.count;
 
-    for (struct journal_root *root = r->saved.roots; root < end; root++)
-        if (!root->is_removed && root->kind == JOURNAL_KIND_FS)
-            settle_damage(r, root, &access);
-    for (struct journal_root *root = r->saved.roots; root < end; root++)
-        if (!root->is_removed && root->kind != JOURNAL_KIND_FS)
-            settle_damage(r, root, &access);
+    for (unsigned turn = 0; turn <= 2; turn++)
+        for (struct journal_root *root = r->saved.roots; root < r->saved.roots + r->saved.count; root++)
+            if (!root->is_removed && turn_of(root) == turn)
+                settle_damage(r, root, &access);
 }
 
 static int register_root(struct journal_restore *r, struct journal_root *root)
@@ -206,18 +232,18 @@ static int register_all(struct journal_restore *r)
     memcpy(registers->log_collection, r->saved.collection, sizeof registers->log_collection);
     snprintf(registers->data_collection, sizeof registers->data_collection, "dfs-data%.100s",
              r->saved.collection + strlen(LOG_NAME));
-    if (rc == 0)
-        rc = saved_journals_list_garbage(&r->saved, false, &r->garbage);
     for (const struct journal_root *root = r->saved.roots; root < r->saved.roots + r->saved.count; root++)
         if (!root->is_removed && saved_journals_lack_parent(&r->saved, root))
             restore_note_loss(r->source, root->name, "%s and its clones are not restored, because the backup lacks its parent",
                               journal_label(root->name, root->id).text);
     new_roots_drop_orphans(&r->saved, true);
     new_roots_make_names_unique(&r->saved);
-    if (rc == 0 && r->source->may_lack_needles && !backup_has_points(r->source->dir))
+    if (rc == 0)
         rc = name_outdated_tenants(r);
     if (rc == 0)
         settle_all(r);
+    if (rc == 0) /* only now, because the state of an earlier point revives needles that no pin keeps */
+        rc = saved_journals_list_garbage(&r->saved, false, &r->garbage);
     for (uint32_t i = 0; i < r->saved.count && rc == 0; i++)
         rc = register_root(r, &r->saved.roots[i]);
     return rc;

@@ -21,6 +21,7 @@
 
 #define SAVED_JOURNALS_NAME      "dfs.journals"
 #define SAVED_JOURNALS_BYTES_MAX (480u << 20)
+#define S3_FIRST_PARTITION       "s3/0" /* has the keys, their rights, and the list of buckets */
 
 /* Zeroed, it is empty.  Each root has all its dead runs in `dead`, and no ranges and no dead lists. */
 struct saved_journals {

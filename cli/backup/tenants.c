@@ -107,10 +107,12 @@ static int take_subvolume(void *survey, struct bytes key, struct bytes value)
     Fs__Subvolume *subvolume;
     int rc = fs_subvolume_decode(&arena, key, value, &subvolume);
 
-    if (rc == 0 && subvolume->state == FS__STATE__ACTIVE && s->tenants->count > 0) {
+    if (rc == 0 && subvolume->state != FS__STATE__SWEEPING && s->tenants->count > 0) {
         const struct tenant system = s->tenants->v[0];
 
         rc = add_tenant(s->tenants, subvolume->id, subvolume->created_ms / 1000, system.address, subvolume->name);
+        if (rc == 0)
+            s->tenants->v[s->tenants->count - 1].is_removed = subvolume->state == FS__STATE__REMOVED;
     }
     arena_release(&arena);
     return rc == DFS_ENOMEM ? rc : 0;
@@ -163,16 +165,20 @@ static int take_inode(void *survey, struct bytes key, struct bytes value)
 
 /* Each list ends with an empty pass. */
 struct pass {
-    char type;
     row_taker *take;
+    char type;
+    bool finds_damage;
 };
 
-static const struct pass s3_passes[] = {
-    {ROW_BUCKET, take_bucket}, {ROW_OBJECT, take_s3_content}, {ROW_VERSION, take_s3_content}, {ROW_CHUNKS, take_s3_content}, {0}};
-static const struct pass fs_passes[] = {{FS_ROW_SYSTEM, take_file_system},
-                                        {FS_ROW_SUBVOLUME, take_subvolume},
-                                        {FS_ROW_NEEDLE, take_needle},
-                                        {FS_ROW_INODE, take_inode},
+static const struct pass s3_passes[] = {{take_bucket, ROW_BUCKET, false},
+                                        {take_s3_content, ROW_OBJECT, true},
+                                        {take_s3_content, ROW_VERSION, true},
+                                        {take_s3_content, ROW_CHUNKS, true},
+                                        {0}};
+static const struct pass fs_passes[] = {{take_file_system, FS_ROW_SYSTEM, false},
+                                        {take_subvolume, FS_ROW_SUBVOLUME, false},
+                                        {take_needle, FS_ROW_NEEDLE, true},
+                                        {take_inode, FS_ROW_INODE, true},
                                         {0}};
 
 int tenants_survey(const struct tenant_source *source, struct tenants *out)
@@ -182,7 +188,8 @@ int tenants_survey(const struct tenant_source *source, struct tenants *out)
 
     CHECK(journal_kind_is_map(source->kind) && out->count == 0);
     for (const struct pass *p = source->kind == JOURNAL_KIND_FS ? fs_passes : s3_passes; p->take != NULL && rc == 0; p++)
-        rc = source->scan(source->rows, p->type, p->take, &s);
+        if (!p->finds_damage || source->find.visit != NULL)
+            rc = source->scan(source->rows, p->type, p->take, &s);
     free(s.contents);
     return rc;
 }

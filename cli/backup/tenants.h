@@ -13,6 +13,7 @@ struct tenant {
     char address[TENANT_ADDRESS_MAX]; /* as `dfs restore` takes it */
     uint64_t created_s;               /* Unix time */
     uint64_t damage;                  /* of how many of its objects, parts or files the backup lacks content */
+    bool is_removed;                  /* a subvolume that an undo can restore; another tenant may have its address */
 };
 
 /* In the order of the ids.  Zeroed, it is empty.  The owner frees `v`. */
@@ -29,7 +30,7 @@ struct tenant_source {
     void *rows;
     /* Passes each row of one type to take(), in the order of the keys, and stops with its first error. */
     int (*scan)(void *rows, char type, row_taker *take, void *arg);
-    /* Returns 0 if the backup has the needle, and DFS_ENOTFOUND if it lacks it. */
+    /* Returns 0 if the backup has the needle, and DFS_ENOTFOUND if it lacks it.  Without a function, no damage is looked for. */
     struct needle_visitor find;
 };
 

@@ -19,7 +19,7 @@ int tool_journal_accept(const struct tool_options *o, int argc, char **argv);
 /* argv: the id of a backup directory; without one, the command lists them. */
 int tool_journal_unpin(const struct tool_options *o, int argc, char **argv);
 
-struct earlier_files;
+struct earlier_tenants;
 struct journal_pin;
 struct journal_root;
 struct needle_access;
@@ -29,13 +29,13 @@ struct saved_hooks {
     /* Returns 0 if the backup has all that the root's checkpoint names, or else DFS_ENOTFOUND or the error of a read. */
     int (*check)(struct restore_source *source, const struct journal_root *root);
     /* The rest is for partitions; see cli/restore/offline/offline_tenants.h. */
-    int (*roll_back_tenants)(struct earlier_files *files, struct restore_source *source, struct journal_root *root,
+    int (*roll_back_tenants)(struct earlier_tenants *earlier, struct restore_source *source, struct journal_root *root,
                              const struct needle_access *access);
-    int (*unbind_buckets)(const struct earlier_files *files, struct restore_source *source, struct journal_root *root,
-                          const struct needle_access *access);
-    int (*name_tenants)(struct earlier_files *files, struct restore_source *source, const struct journal_root *root,
+    int (*limit_access)(struct earlier_tenants *earlier, struct restore_source *source, struct journal_root *root,
+                        const struct needle_access *access);
+    int (*name_tenants)(struct earlier_tenants *earlier, struct restore_source *source, const struct journal_root *root,
                         const struct journal_pin *pin);
-    struct earlier_files *files;
+    struct earlier_tenants *earlier;
 };
 
 /* restore_main() with the hooks that register the volumes, journals and policies of the backup with the new master. */

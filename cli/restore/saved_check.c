@@ -38,7 +38,7 @@ static int check_partition(struct restore_source *source, struct backup_reader *
 {
     struct needle_visitor visitor = {.visit = find_needle, .arg = source};
     struct saved_map *map = NULL;
-    int rc = saved_map_open_root(reader, root, &map);
+    int rc = saved_map_open_at(reader, &root->manifest, &map);
 
     if (rc == 0)
         rc = saved_map_visit_content(map, root->kind, &visitor);

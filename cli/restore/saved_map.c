@@ -58,15 +58,15 @@ int saved_map_open(struct backup_reader *reader, const struct saved_journals *jo
 
     if (root == NULL)
         return DFS_ENOTFOUND;
-    return saved_map_open_root(reader, root, out);
+    return saved_map_open_at(reader, &root->manifest, out);
 }
 
-int saved_map_open_root(struct backup_reader *reader, const struct journal_root *root, struct saved_map **out)
+int saved_map_open_at(struct backup_reader *reader, const struct journal_needle *manifest, struct saved_map **out)
 {
     struct backup_record record;
     struct journal_header header;
     struct bytes payload;
-    int rc = backup_reader_read(reader, &root->manifest.fid, BACKUP_WRITTEN_ONCE, &record);
+    int rc = backup_reader_read(reader, &manifest->fid, BACKUP_WRITTEN_ONCE, &record);
 
     if (rc != 0)
         return absence_as_corruption(rc);

@@ -15,8 +15,8 @@ struct saved_map;
 /* The reader is borrowed.  DFS_ENOTFOUND: the backup has no such partition.  DFS_EVERSION. */
 int saved_map_open(struct backup_reader *reader, const struct saved_journals *journals, const char *service, uint32_t partition,
                    struct saved_map **out);
-/* The same for the checkpoint of a saved root. */
-int saved_map_open_root(struct backup_reader *reader, const struct journal_root *root, struct saved_map **out);
+/* The same for the checkpoint of a saved root, or of one of its pins. */
+int saved_map_open_at(struct backup_reader *reader, const struct journal_needle *manifest, struct saved_map **out);
 /* The same for the manifest of a pin in a running cluster.  The client is borrowed, and nothing else may use it during a call of
  * the map, which may also fail as cluster_range_read() does. */
 int saved_map_open_pinned(struct journal_admin *cluster, struct bytes manifest, struct saved_map **out);

@@ -34,19 +34,25 @@ static int find_in_backup(void *reader, const struct fid *fid)
     return rc == DFS_ENOVOLUME ? DFS_ENOTFOUND : rc;
 }
 
-int whole_state_survey(struct backup_reader *reader, const struct journal_root *root, const struct journal_needle *manifest,
-                       struct tenants *out)
+int whole_state_survey(struct backup_reader *tables, enum journal_kind kind, const struct journal_needle *manifest,
+                       struct backup_reader *content, struct tenants *out)
 {
-    struct journal_root state = *root;
+    const struct needle_visitor find = {content != NULL ? find_in_backup : NULL, content};
     struct saved_map *map = NULL;
-
-    state.manifest = *manifest;
-    int rc = saved_map_open_root(reader, &state, &map);
+    int rc = saved_map_open_at(tables, manifest, &map);
 
     if (rc == 0)
-        rc = tenants_survey(&(struct tenant_source){root->kind, map, scan_saved, {find_in_backup, reader}}, out);
+        rc = tenants_survey(&(struct tenant_source){kind, map, scan_saved, find}, out);
     saved_map_close(map);
     return rc;
+}
+
+static bool has_subvolumes(const struct tenants *list)
+{
+    for (size_t i = 0; i < list->count; i++)
+        if (list->v[i].id != 0 && !list->v[i].is_removed)
+            return true;
+    return false;
 }
 
 /* The root of a file system with subvolumes belongs to no single tenant. */
@@ -58,14 +64,14 @@ static bool has_address(const struct tenants *list, const struct tenant *t, cons
         return false;
     bool is_top = address[n + strspn(address + n, "/")] == '\0';
 
-    return t->id != 0 || !is_top || list->count == 1;
+    return t->id != 0 || !is_top || !has_subvolumes(list);
 }
 
 /* Subvolumes come after the rest of their file system, so the last match is the closest. */
 static const struct tenant *tenant_of(const struct tenants *list, const char *address)
 {
     for (size_t i = list->count; i-- > 0;)
-        if (has_address(list, &list->v[i], address))
+        if (!list->v[i].is_removed && has_address(list, &list->v[i], address))
             return &list->v[i];
     return NULL;
 }
@@ -82,7 +88,8 @@ static const struct journal_pin *find_best_pin(struct backup_reader *reader, con
 
         if (backup_pin_owner(pin) == NULL || pin->checkpoint == root->checkpoint)
             continue;
-        if (whole_state_survey(reader, root, &pin->manifest, &earlier) == 0 && tenants_damage_of(&earlier, t->id) < least_damage) {
+        if (whole_state_survey(reader, root->kind, &pin->manifest, reader, &earlier) == 0 &&
+            tenants_damage_of(&earlier, t->id) < least_damage) {
             least_damage = tenants_damage_of(&earlier, t->id);
             best = pin;
         }
@@ -98,7 +105,7 @@ static const struct journal_pin *find_in_partition(struct backup_reader *reader,
     const struct tenant *t = NULL;
     struct tenants newest = {0};
 
-    if (whole_state_survey(reader, root, &root->manifest, &newest) == 0)
+    if (whole_state_survey(reader, root->kind, &root->manifest, reader, &newest) == 0)
         t = tenant_of(&newest, address);
     if (t != NULL)
         pin = find_best_pin(reader, root, t);

@@ -207,7 +207,7 @@ DIRECTORY_MAY_INCLUDE = {
     'cli/restore': {'cli/admin', 'cli/fs', 'cli/journal', 'cli/backup/pin_check.h', 'cli/backup/saved.h', 'cli/nbd', 'cli/s3',
                     'cli/backup/backup_pins.h', 'cli/backup/earlier_states.h', 'cli/backup/tenants.h', 'cli/undo/since.h'},
     'cli/restore/offline': {'cli/admin', 'cli/backup/backup_pins.h', 'cli/backup/pin_check.h', 'cli/journal', 'cli/restore',
-                            'cli/s3/audit.h'},
+                            'cli/backup/earlier_states.h', 'cli/backup/point_holds.h', 'cli/backup/tenants.h', 'cli/s3/audit.h'},
     'cli/s3': {'cli/admin', 'cli/files/stream.h', 'cli/journal', 'cli/undo', 'cli/fs/fs_address.h', 'cli/fs/fs_admin.h',
                'cli/fs/unfinished_clone.h'},
     'cli/s3/import': {'cli/admin', 'cli/files/stream.h', 'cli/journal', 'cli/s3'},

@@ -5,23 +5,26 @@ sim: yes"""
 import contextlib
 import os
 import random
+import re
 import sys
 import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit import dat
-from kit.backup.mirror import Mirror, RestoreFailed
+from kit.backup.mirror import Mirror, RestoreFailed, status_of, time_text
 from kit.checks import Checks, arguments, run_cases, seed_of
 from kit.fs.faults import DrivenMount
 from kit.fs.placement import TwoTypes
 from kit.fs.servers import FsGateway
 from kit.release import released_program
 from kit.s3.servers import S3Gateway
+from kit.system import run
 
 o = arguments(__doc__)
 SEED = seed_of('offline restore')
 BYTES = 100 << 10  # too many for a deferred write
 NAMES = 'abcde'
+KEEP = '-keep=7d'
 MANIFEST = 3  # the kind of a journal's needle, in its sixth byte
 
 
@@ -108,10 +111,15 @@ class Site(TwoTypes):
             if name in contents:
                 contents[name] = part
 
-    def back_up_during_outage(self):
+    def add_key(self, name, bucket):
+        key = self.s3_gateway.new_key(name, **{bucket: 'write'})
+        time.sleep(2)
+        return key
+
+    def back_up_during_outage(self, *options):
         self.scratch.kill()
         self.wait('the outage', lambda: self.replica_status()['Unavailable'] > 0)
-        status, text = self.backup.command()
+        status, text = self.backup.command(*options)
         assert status == 1, text
 
 
@@ -155,6 +163,8 @@ def check_refusal(c, s, reason, partitions=('s3/0', 'fs/1')):
             c.ok('the restore fails', False, r.said)
     except RestoreFailed as error:
         c.ok('the restore names the partitions', all(f"'{x}' {reason}" in str(error) for x in partitions), error)
+        return str(error)
+    return ''
 
 
 def offline_tenants_get_their_last_whole_state(c):
@@ -316,11 +326,15 @@ def a_bucket_does_not_publish_earlier_files(c):
                 time.sleep(30)
                 c.ok('provisioning names the command', r.s3_gateway.says('dfs s3 bucket site -fs team/web'), r.s3_gateway.log_text())
                 c.equal('the deleted file is back', r.calls.list('web'), ['secret'])
-                c.equal('and is not served', r.s3.with_key(None).get('site', 'secret').status, 403)
+                c.equal('and is not served', r.s3.with_key(None).get('site', 'secret').status, 409)
                 c.ok('the warning has the command', 'dfs s3 bucket site -fs team/web' in r.said, r.said)
+                c.equal('the bucket rejects writes', r.s3.put('site', 'new', b'x').status, 409)
+                c.ok('`dfs s3 bucket` has the command', 'dfs s3 bucket site -fs team/web' in r.s3_gateway.must('s3', 'bucket', 'site'))
+                r.wait('the status', lambda r=r: '-fs team/web site' in status_of(r))
                 if not is_alone:
                     c.equal('another bucket keeps its files', r.s3.keys('other'), sorted(s.files['good']))
                 r.s3_gateway.must('s3', 'bucket', 'site', '-fs=team/web')
+                r.wait('the end of the finding', lambda r=r: 'suspended' not in status_of(r))
                 r.wait('the binding', lambda r=r: r.s3.with_key(None).get('site', 'secret').status == 200)
                 c.equal('the check', r.s3_gateway.command('s3', 'check')[0], 0)
 
@@ -343,7 +357,7 @@ def an_accepted_loss_does_not_publish_earlier_files(c):
         for option in '-acceptLoss=incomplete', '-accept':
             with restored(s, option) as r:
                 c.equal('the deleted file is back', r.calls.read_file('secret'), bytes(BYTES))
-                c.equal('and is not served', r.s3.with_key(None).get('site', 'secret').status, 403)
+                c.equal('and is not served', r.s3.with_key(None).get('site', 'secret').status, 409)
                 c.ok('the warnings', warnings_about(r.said, 'fs://team') and 'dfs s3 bucket site -fs team' in r.said, r.said)
 
 
@@ -366,7 +380,7 @@ def earlier_settings_do_not_publish_newer_files(c):
             s.back_up_during_outage()
             with restored(s) as r:
                 c.equal('the new file is there', r.calls.list('web'), ['secret'])
-                c.equal('and is not served', r.s3.with_key(None).get('site', 'secret').status, 403)
+                c.equal('and is not served', r.s3.with_key(None).get('site', 'secret').status, 409)
                 c.ok('the warning has the command', 'dfs s3 bucket site -fs team/web' in r.said, r.said)
                 if not is_alone:
                     c.equal('another bucket keeps its files', r.s3.keys('other'), sorted(s.files['good']))
@@ -405,10 +419,139 @@ def acls_of_release_0_7_0_outlast_the_suspension(c):
             c.ok('a restore of its links warns of the private ones', 'of the links of' in text, text)
 
 
+def an_unchanged_bucket_stays_bound(c):
+    for options in (), (KEEP,):
+        with Site() as s:
+            s.begin().must('fs', 'create', 'team/web', '-collection=fs@scratch')
+            s.must('s3', 'bucket', 'site', '-fs=team/web', '-public')
+            s.s3.put('site', 'page', b'M' * BYTES).must()
+            time.sleep(5)
+            s.backup.must(*options)
+            time.sleep(5)
+            s.must('s3', 'bucket', 'site', '-iops=1000')  # is no setting of access
+            late = s.add_key('late', 'site')
+            s.s3.put('site', 'page', b'T' * BYTES).must()
+            s.back_up_during_outage(*options)
+            with restored(s) as r:
+                c.ok('it serves the earlier files', r.s3.with_key(None).get('site', 'page').body == b'M' * BYTES, r.said)
+                c.equal('a later right is withheld', r.s3.with_key(late).put('site', 'new', b'x').status, 403)
+
+
+def a_point_joins_no_files_with_later_settings(c):
+    for is_mirror in False, True:  # a mirror holds the whole partition back
+        with Site() as s:
+            s.begin().add_tenant('offline', True)
+            s.must('fs', 'create', 'team/web')
+            for name in 'site', 'same':
+                s.must('s3', 'bucket', name, '-fs=team/web')
+            s.s3.put('site', 'secret', bytes(BYTES)).must()
+            s.change('offline')
+            s.backup.must(KEEP)
+            whole = s.state_of('offline')
+            s.change_files('offline')
+            time.sleep(5)
+            s.s3.delete('site', 'secret').must()
+            s.s3.put('site', 'page', bytes(BYTES)).must()
+            s.must('s3', 'bucket', 'site', '-public')
+            if is_mirror:
+                s.scratch.kill()
+                s.wait('the outage', lambda s=s: s.replica_status()['Unavailable'] > 0)
+                time.sleep(2)
+                s.backup.start(KEEP, '-every=1h').wait('a point', lambda s=s: len(s.backup.points()) == 2)
+                s.backup.abort()
+            else:
+                s.back_up_during_outage(KEEP)
+            s.expect('offline', whole)
+            for option in '-at=' + time_text(s.backup.points()[-1]), '-accept':
+                with restored(s, option) as r:
+                    c.equal('the named subvolumes', [x for x in ('offline', 'web') if warnings_about(r.said, f'fs://team/{x}')],
+                            ['offline', 'web'] if is_mirror else ['offline'])
+                    c.equal('the unchanged bucket', r.s3.keys('same'), ['secret'] if is_mirror else ['page'])
+                    c.ok('the deleted file is not public', r.s3.with_key(None).get('site', 'secret').status != 200)
+                    check_contents(c, s, r)
+            status, text = run([o.dfs, 'restore', '-inPlace', '-accept', str(s.backup.path)])
+            c.ok('a promotion does the same', status == 0 and warnings_about(text, 'fs://team/offline') and
+                 ('dfs s3 bucket site -fs team/web' in text) == is_mirror, text)
+
+
+def a_long_outage_takes_its_states_from_an_earlier_point(c):
+    with Site() as s:
+        s.begin().add_tenant('good', False)
+        s.add_tenant('offline', True)
+        s.change('good', 'offline')
+        first, whole = s.backup.add_point('7d'), s.state_of('offline')
+        s.change('good', 'offline')
+        s.back_up_during_outage(KEEP)
+        s.expect('offline', whole)
+        for _ in range(2):  # the second of these runs finds the first point's tables deleted
+            time.sleep(700)
+            s.change('good')
+            c.equal('the next run fails too', s.backup.command(KEEP)[0], 1)
+        with restored(s) as r:
+            check_contents(c, s, r)
+            c.ok('the warnings', warnings_about(r.said, 's3://offline') and warnings_about(r.said, 'fs://team/offline'), r.said)
+        for number in s.scratch.dats():
+            s.wait('the write-off', lambda number=number: s.s3_gateway.command('volume', 'accept', str(number), 'none')[0] == 0)
+        s.wait('the status', lambda: s.replica_status()['Unavailable'] == 0)
+        s.backup.command(KEEP)
+        said = check_refusal(c, s, 'is damaged')
+        c.ok('a loss names the tenant and the point', f"s3://offline; an earlier one is restored with -at '{time_text(first)}'" in said, said)
+
+
+def keys_are_the_newest_and_get_only_what_they_could_read(c):
+    for is_purged in False, True:  # whether the objects were gone before the second key got its right
+        with Site() as s:
+            s.begin('-collection=fs@scratch').add_bucket('desk', True)
+            first = s.add_key('first', 'desk')
+            s.must('fs', 'key', 'new', 'team', f'-keyFile={s.backup.directory}/former.key')
+            former, = re.findall(r'\b[0-9a-f]{8,}\b', s.must('fs', 'key', 'ls', 'team'))
+            s.s3.put('desk', 'letter', b'M' * BYTES).must()
+            s.calls.write_file('file', bytes(BYTES))
+            time.sleep(5)
+            s.backup.must()
+            time.sleep(5)
+            s.must('s3', 'key', 'remove', 'first')
+            s.must('fs', 'key', 'rm', 'team', former)
+            if is_purged:
+                s.s3.delete('desk', 'letter').must()
+                s.must('purge', 's3://desk')
+            second = s.add_key('second', 'desk')
+            s.s3.put('desk', 'letter', b'T' * BYTES).must()
+            s.calls.write_file('later', bytes(BYTES))
+            s.back_up_during_outage()
+            with restored(s) as r:
+                c.equal('the removed key', r.s3.with_key(first).get('desk', 'letter').status, 403)
+                c.ok('that of the file system', former not in r.gateway.must('key', 'ls', 'team'))
+                c.equal('the new key', r.s3.with_key(second).get('desk', 'letter').status, 403 if is_purged else 200)
+                c.equal('the warning has the command', 'dfs s3 allow second desk write' in r.said, is_purged)
+                c.equal('the check', r.s3_gateway.command('s3', 'check')[0], 0)
+                r.s3_gateway.must('s3', 'allow', 'second', 'desk', 'write')
+                r.wait('the right', lambda r=r, second=second: r.s3.with_key(second).get('desk', 'letter').body == b'M' * BYTES)
+
+
+def a_removed_subvolume_keeps_its_last_whole_state(c):
+    with Site() as s:
+        s.begin().add_tenant('removed', True)
+        s.change('removed')
+        s.backup.must()
+        whole = s.state_of('removed')
+        s.change_files('removed')
+        s.must('fs', 'rm', 'team/removed')
+        s.back_up_during_outage()
+        s.expect('removed', whole)
+        with restored(s) as r:
+            c.ok('it is named, and stays removed', warnings_about(r.said, 'fs://team/removed') and not exists(r.calls, 'removed'), r.said)
+            r.s3_gateway.must('undo', 'fs://team/removed')
+            check_contents(c, s, r)
+
+
 checks = Checks()
 run_cases(checks, [offline_tenants_get_their_last_whole_state, the_rest_of_a_file_system_is_a_tenant_too,
                    a_tenant_with_a_partition_of_its_own_is_named, a_volume_that_is_written_off_needs_consent,
                    a_damaged_earlier_state_needs_consent, an_old_state_needs_consent_without_a_record_of_the_outage,
                    a_bucket_does_not_publish_earlier_files, an_accepted_loss_does_not_publish_earlier_files,
-                   earlier_settings_do_not_publish_newer_files, acls_of_release_0_7_0_outlast_the_suspension])
+                   earlier_settings_do_not_publish_newer_files, acls_of_release_0_7_0_outlast_the_suspension,
+                   an_unchanged_bucket_stays_bound, a_point_joins_no_files_with_later_settings,
+                   a_long_outage_takes_its_states_from_an_earlier_point, keys_are_the_newest_and_get_only_what_they_could_read,
+                   a_removed_subvolume_keeps_its_last_whole_state])
 checks.done()

@@ -439,6 +439,26 @@ int backup_dir_select(struct backup_dir *s, uint64_t at_s, struct console *c)
     return 0;
 }
 
+int backup_dir_open_earlier(const struct backup_dir *s, uint64_t number, struct backup_dir *out, struct console *c)
+{
+    struct point_list list;
+    size_t at = 0;
+    int rc = point_list_read(s->dir, &list);
+
+    *out = (struct backup_dir){.dir = s->dir, .info = s->info, .lock_fd = -1, .volumes = calloc(s->count + 1, sizeof *s->volumes)};
+    while (rc == 0 && at < list.count && list.v[at].number != number)
+        at++;
+    if (rc == 0)
+        rc = at < list.count ? point_read(s->dir, &list.v[at], &out->point, c) : DFS_ENOTFOUND;
+    free(list.v);
+    if (rc != 0 || out->volumes == NULL)
+        return rc != 0 ? rc : DFS_ENOMEM;
+    for (; out->count < s->count; out->count++)
+        out->volumes[out->count] = s->volumes[out->count];
+    apply_point(out);
+    return 0;
+}
+
 /* The point is read first, so that the metadata of the volumes is at least as new. */
 int backup_dir_open_at(struct backup_dir *s, const char *dir, uint64_t at_s, struct console *c)
 {

@@ -47,8 +47,8 @@ struct backup_info {
     uint64_t refused_s; /* when the journals first prevented a point, since the last complete one; 0: they have not */
     /* Set when a run without -every ends incomplete: one more than the number of the newest point then, or 1 without points. */
     uint64_t failed_run;
-    /* Without points, after such a run: the volumes that it could not bring up to date, as volume_choice_format() lists them.
-     * Earlier releases drop it, which leaves "". */
+    /* The volumes that such a run, or with points that of last_point, could not bring up to date, as volume_choice_format() lists
+     * them.  Earlier releases drop it, which leaves "". */
     char outdated_volumes[OUTDATED_VOLUMES_BYTES];
     /* The number and the time of the last point that was added.  They are stored after it, and earlier releases drop them. */
     uint64_t last_point, last_point_s;
@@ -120,6 +120,9 @@ int backup_dir_open_beside(struct backup_dir *s, const char *dir, struct console
 int backup_dir_open_to_promote(struct backup_dir *s, const char *dir, struct console *c);
 /* Makes an open directory appear as it was at a point, which it chooses as above. Returns 1 after printing an error. */
 int backup_dir_select(struct backup_dir *s, uint64_t at_s, struct console *c);
+/* Makes *out appear as `s` was at a point before the one that it has selected.  It relies on the locks of `s`; close it in any
+ * case.  The errors are those of point_read(), and are not printed unless the point is damaged. */
+int backup_dir_open_earlier(const struct backup_dir *s, uint64_t number, struct backup_dir *out, struct console *c);
 /* Whether the last point that was added is missing, with no later one in its place.  It prints that, and leaves the exit status as
  * it is.  `info` must have been read before this call, because a mirror may be running. */
 bool backup_dir_report_missing_point(const char *dir, const struct backup_info *info, struct console *c);

@@ -80,6 +80,31 @@ int backup_reader_of_source(struct restore_source *source, struct backup_reader 
     return rc;
 }
 
+int backup_reader_of_hold(const struct restore_source *source, uint64_t journal_id, uint32_t index, struct backup_reader **out)
+{
+    const struct point *p = &source->backup_dir->point;
+    uint64_t number = 0;
+
+    for (size_t i = p->holds.count; i-- > 0 && number == 0;)
+        if (p->holds.v[i].journal_id == journal_id && p->holds.v[i].point < p->number && index-- == 0)
+            number = p->holds.v[i].point;
+    if (number == 0)
+        return DFS_ENOTFOUND;
+    struct backup_reader *r = calloc(1, sizeof *r);
+
+    if (r == NULL)
+        return DFS_ENOMEM;
+    pthread_mutex_init(&r->lock, NULL);
+    int rc = backup_dir_open_earlier(source->backup_dir, number, &r->dir, &(struct console){.tool = "restore"});
+    if (rc == 0)
+        rc = create_indexes(r);
+    if (rc == 0)
+        *out = r;
+    else
+        backup_reader_close(r);
+    return rc == 0 || rc == DFS_ENOMEM ? rc : DFS_ECORRUPT;
+}
+
 void backup_reader_close(struct backup_reader *r)
 {
     if (r == NULL)

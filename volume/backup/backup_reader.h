@@ -14,6 +14,9 @@ struct restore_source;
 int backup_reader_open(const char *tool, const char *dir, uint64_t at_s, struct backup_reader **out);
 /* Reads the backup that a restore has open, which is borrowed.  Like the restore, it finds no deleted needle.  DFS_ENOMEM. */
 int backup_reader_of_source(struct restore_source *source, struct backup_reader **out);
+/* Reads one of the earlier points that the restore's point holds for a journal (cli/backup/point_holds.h); 0 is the newest.
+ * DFS_ENOTFOUND: it holds no more.  DFS_ECORRUPT: that point cannot be read.  DFS_ENOMEM. */
+int backup_reader_of_hold(const struct restore_source *source, uint64_t journal_id, uint32_t index, struct backup_reader **out);
 /* NULL is allowed. */
 void backup_reader_close(struct backup_reader *r);
 

@@ -342,17 +342,18 @@ static int prepare_point(struct point_dir *d, struct point *p)
 }
 
 /* A conversion stores dfs.backup itself.  After a failure the point is valid all the same, and save_claim() tries again. */
-static void record_last_point(struct point_dir *d, const struct point *p)
+static void record_last_point(struct point_dir *d, const struct point *p, const char *outdated_volumes)
 {
     struct backup_dir *s = &d->backup_dir;
 
     s->info.last_point = p->number;
     s->info.last_point_s = p->time_s;
+    snprintf(s->info.outdated_volumes, sizeof s->info.outdated_volumes, "%s", outdated_volumes);
     if (s->info.has_points != 0)
         d->is_info_unsaved = backup_dir_write_info(s) != 0;
 }
 
-int point_dir_add(struct point_dir *d, struct point *p, bool is_complete)
+int point_dir_add(struct point_dir *d, struct point *p, bool is_complete, const char *outdated_volumes)
 {
     struct point_list *list = &d->points;
     int rc = prepare_point(d, p);
@@ -369,7 +370,7 @@ int point_dir_add(struct point_dir *d, struct point *p, bool is_complete)
         point_release(p);
         return cannot_write(d, rc);
     }
-    record_last_point(d, p);
+    record_last_point(d, p, outdated_volumes);
     note_listed(d, p);
     point_release(&d->newest);
     d->newest = *p;
@@ -394,7 +395,7 @@ static int add_first_point(struct point_dir *d)
             return console_error(d->console, "cannot read '%s/%s': %s", s->dir, backup_saved_names[part], dfs_err_text(rc));
         }
     }
-    return point_dir_add(d, &p, true);
+    return point_dir_add(d, &p, true, "");
 }
 
 /* What the backup has becomes its first point.  Nothing counts until dfs.backup says so, so the points of an interrupted conversion

@@ -39,8 +39,8 @@ uint64_t point_dir_next_number(const struct point_dir *d);
 /* Prints the points that are kept because the later ones lack data.  Returns the time of the oldest, or 0. */
 uint64_t point_dir_say_held(const struct point_dir *d);
 /* Stores a point with the volumes that are not gone, and takes *p.  The caller has set its time, outage, key ceiling, saved
- * parts and holds. */
-int point_dir_add(struct point_dir *d, struct point *p, bool is_complete);
+ * parts and holds.  `outdated_volumes` is as in struct backup_info. */
+int point_dir_add(struct point_dir *d, struct point *p, bool is_complete, const char *outdated_volumes);
 /* Removes the expired points, and calls point_space_reclaim().  source_s is the time at the source, or 0.
  * It does nothing while a restore reads the directory. */
 void point_dir_tidy(struct point_dir *d, uint64_t source_s, uint64_t until_ms);

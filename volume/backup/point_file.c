@@ -136,6 +136,16 @@ void point_release(struct point *p)
     }
 }
 
+bool point_is_overdue(const struct point *p, uint64_t since_s)
+{
+    return since_s != 0 && p->time_s >= since_s + POINT_OUTAGE_S;
+}
+
+bool point_ends_wait(const struct point *p, uint64_t refused_s)
+{
+    return p->complete_s != p->time_s && (point_is_overdue(p, p->outage_s) || point_is_overdue(p, refused_s));
+}
+
 bool point_has_loss(const struct point *p)
 {
     for (size_t i = 0; i < p->holds.count; i++)

@@ -65,6 +65,10 @@ int point_decode(struct bytes in, struct point *out);
 void point_release(struct point *p);
 /* Whether a disk or a partition is known to have lost data by this point.  Pure. */
 bool point_has_loss(const struct point *p);
+/* Whether the point is POINT_OUTAGE_S or more later than a time that is not 0.  Pure. */
+bool point_is_overdue(const struct point *p, uint64_t since_s);
+/* Whether it is incomplete, and the journals have stopped waiting for a volume, or since refused_s for a pin.  Pure. */
+bool point_ends_wait(const struct point *p, uint64_t refused_s);
 
 /* The path of a file in dfs.points, or of that directory if the name is "".  Both return out. */
 const char *points_path(const char *dir, const char *name, char out[PATH_MAX]);

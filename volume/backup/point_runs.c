@@ -5,6 +5,7 @@
 #include <unistd.h>
 
 #include "needle/err.h"
+#include "needle/order.h"
 #include "net/clock/cluster_clock.h"
 #include "net/sys/clock.h"
 #include "net/text/reporter.h"
@@ -14,6 +15,7 @@
 #include "volume/backup/point_copy.h"
 #include "volume/backup/point_space.h"
 #include "volume/backup/point_verify.h"
+#include "volume/tools/choice.h"
 #include "volume/tools/tools.h"
 
 #define RETRY_MS            3600000u /* for files without an intact replica */
@@ -202,23 +204,46 @@ static int save_journals(struct point_runs *m, struct point *p, enum journal_nee
     return status;
 }
 
+/* By this list a restore tells the data that was only offline from what the cluster had lost.  Without memory, it is "". */
+static void list_outdated(const struct point_runs *m, const struct run *r, char out[OUTDATED_VOLUMES_BYTES])
+{
+    const struct backup_dir *s = &m->dir.backup_dir;
+    uint32_t *ids = calloc(s->count + r->catalog.unlisted_count + 1, sizeof *ids);
+    size_t count = 0;
+
+    out[0] = '\0';
+    if (ids == NULL)
+        return;
+    for (const struct backup_volume *n = s->volumes; n < s->volumes + s->count; n++)
+        if (n->state == VOLUME_OUTDATED)
+            ids[count++] = n->id;
+    for (size_t i = 0; i < r->catalog.unlisted_count; i++)
+        ids[count++] = r->catalog.unlisted[i];
+    qsort(ids, count, sizeof *ids, order_by_u32);
+    volume_choice_format(ids, count, out, OUTDATED_VOLUMES_BYTES);
+    free(ids);
+}
+
 static int add_point(struct point_runs *m, struct run *r)
 {
     const struct point *newest = &m->dir.newest;
     struct point *p = &r->point;
+    char outdated[OUTDATED_VOLUMES_BYTES] = "";
 
     correct_time(m, r);
     uint64_t refused_s = refused_since(m, p->time_s);
     enum journal_need lacking = find_lacking(m, r);
-    if (lacking != NEED_NOTHING)
+    if (lacking != NEED_NOTHING) {
         p->outage_s = newest->outage_s != 0 ? min_u64(newest->outage_s, p->time_s) : p->time_s;
+        list_outdated(m, r, outdated); /* before the volumes that are gone count as outdated too */
+    }
     if (save_journals(m, p, lacking, refused_s) != 0) {
         set_refused(m, refused_s);
         return 1;
     }
     bool is_complete = m->console.status == 0;
     p->key_ceiling = max_u64(max_u64(r->catalog.ids.key_ceiling, newest->key_ceiling), m->dir.backup_dir.info.key_ceiling);
-    if (point_dir_add(&m->dir, p, is_complete) != 0)
+    if (point_dir_add(&m->dir, p, is_complete, outdated) != 0)
         return 1;
     m->figures.has_point = true;
     m->figures.point_ms = (int64_t)r->began_ms;

@@ -174,7 +174,7 @@ static bool may_lose_better_point(const struct backup_dir *s)
     if (point_has_loss(p))
         return true;
     /* There may be no complete point, or its clock may have been ahead. */
-    return point_is_overdue(p, p->complete_s) || point_is_overdue(p, p->outage_s) || point_is_overdue(p, s->info.refused_s);
+    return point_is_overdue(p, p->complete_s) || point_ends_wait(p, s->info.refused_s);
 }
 
 /* Returns 1 after printing why an earlier point may be the one that is wanted. */

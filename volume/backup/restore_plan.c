@@ -145,11 +145,6 @@ static int find_missing(struct restore_plan *p)
 
 /* ---- the run that has made this state ---- */
 
-bool point_is_overdue(const struct point *p, uint64_t since_s)
-{
-    return since_s != 0 && p->time_s >= since_s + POINT_OUTAGE_S;
-}
-
 static bool is_at_newest_point(const struct backup_dir *s)
 {
     struct point_list list;
@@ -161,8 +156,9 @@ static bool is_at_newest_point(const struct backup_dir *s)
 }
 
 /* Why the state may lack something that its operator expects, or NULL.  An incomplete point has all that the last complete one had,
- * until the journals stop waiting for a volume.  A mirror usually ends with such a point when its source fails.  But a single run
- * that is promoted is the last step of a planned move, which must lose nothing. */
+ * until the journals stop waiting for a volume.  After that, the check of each journal decides, unless a promotion would remove the
+ * earlier points.  A mirror usually ends with an incomplete point when its source fails.  But a single run that is promoted is the
+ * last step of a planned move, which must lose nothing. */
 static const char *find_doubt(const struct restore_plan *p)
 {
     const struct backup_dir *s = p->backup;
@@ -175,9 +171,7 @@ static const char *find_doubt(const struct restore_plan *p)
         return "the newest recovery point cannot be read: the promotion of an earlier one removes all newer data";
     if (p->options->in_place && s->info.failed_run == point->number + 1)
         return "the last run of this backup was incomplete: files, disks, buckets or file systems may be missing or outdated";
-    if (point->number == 0 || complete_s == point->time_s)
-        return NULL;
-    if (point_is_overdue(point, point->outage_s) || point_is_overdue(point, s->info.refused_s))
+    if (point_ends_wait(point, s->info.refused_s) && (p->options->in_place || point->outage_s == 0))
         return "the recovery point is incomplete, and may have damaged disks, buckets or file systems";
     return NULL;
 }
@@ -187,7 +181,7 @@ static bool may_have_found_damage(const struct backup_dir *s)
 {
     if (s->point.number == 0)
         return s->info.failed_run != 0;
-    return point_has_loss(&s->point);
+    return point_has_loss(&s->point) || point_ends_wait(&s->point, s->info.refused_s);
 }
 
 /* ---- the plan ---- */

@@ -31,7 +31,5 @@ bool restore_plan_accepts(const struct restore_plan *p, const char *name);
 bool restore_plan_lose_volume(struct restore_plan *p, uint32_t id, const char *what);
 /* Returns 1 after printing how to go on if a loss has not been accepted, and otherwise 0. */
 int restore_plan_reject_losses(const struct restore_plan *p);
-/* Whether the point is POINT_OUTAGE_S or more later than a time that is not 0. */
-bool point_is_overdue(const struct point *p, uint64_t since_s);
 
 #endif

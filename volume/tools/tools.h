@@ -177,9 +177,12 @@ struct restore_source {
 /* Returns 0 if the backup has a live needle with that volume and key, or else DFS_ENOTFOUND or the error of reading the index. */
 int restore_source_find(struct restore_source *s, const struct fid *fid);
 
-/* Whether the last run of a backup without points has recorded the volumes that it left outdated.  Release 0.7.0 has not. */
+/* Whether it is a recovery point without a loss, from the first ten minutes of an outage. */
+bool restore_source_awaits_volumes(const struct restore_source *s);
+/* Whether the backup tells the volumes that the run left outdated from those that were lost.  Release 0.7.0 has not recorded them,
+ * and the record is only that of the last run. */
 bool restore_source_records_outages(const struct restore_source *s);
-/* Whether the volume is one of those.  Without that record, any may be. */
+/* Whether the volume is an outdated one.  Without that record, any may be, unless it is a point without an outage. */
 bool restore_source_may_be_outdated(const struct restore_source *s, uint32_t volume_id);
 
 /* Reads the saved journals or policies, from their file or from the recovery point.  The caller frees out->p.  DFS_ENOTFOUND if the

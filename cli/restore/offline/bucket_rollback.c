@@ -1,5 +1,5 @@
 /* The rows of a bucket have its id in their keys, except for its entries in the garbage queue.  The rights of keys are in the list
- * of buckets, and so stay the newest. */
+ * of buckets, and are left to access_limits.h. */
 #include "cli/restore/offline/rollback.h"
 #include "cli/restore/saved_check.h"
 #include "cli/s3/audit.h"
@@ -62,6 +62,69 @@ static int roll_back(struct map_edit *e, struct saved_map *source, const struct 
     if (rc != 0)
         return rc;
     return map_edit_replace(e, source, &(struct row_choice){.arg = &choice, .has = is_of_bucket});
+}
+
+/* ---- the objects that come back ---- */
+
+struct removal_scan {
+    struct saved_map *newest;
+    uint64_t version;    /* of the object that is looked for */
+    uint64_t removed_ms; /* of that object; 0 if it is unknown */
+    uint64_t first_ms;
+};
+
+static int note_removal(void *scan, struct arena *a, struct saved_row row)
+{
+    struct removal_scan *s = scan;
+    const S3__Object *object = audit_decode_object(a, row.key, row.value);
+    struct row_fields fields;
+
+    if (object != NULL && object->version == s->version && row_parse(row.key, &fields) == 0)
+        s->removed_ms = fields.stamp.time_ms;
+    return 0;
+}
+
+/* Returns 1 if the row has the version that is looked for, 0 if it has not, or an error. */
+static int has_version(const struct removal_scan *s, struct arena *a, struct bytes key)
+{
+    const S3__Object *object;
+    int rc = saved_map_get_message(s->newest, key, a, &s3__object__descriptor, &object);
+
+    return rc == 0 ? object->version == s->version : rc == DFS_ENOTFOUND ? 0 : rc;
+}
+
+static int find_removal(void *scan, struct arena *a, struct saved_row row)
+{
+    struct removal_scan *s = scan;
+    const S3__Object *object = audit_decode_object(a, row.key, row.value);
+    struct row_fields fields;
+    struct row_key k;
+
+    if (object == NULL || object->is_marker || s->first_ms == 0 || row_parse(row.key, &fields) != 0)
+        return 0;
+    s->version = object->version;
+    s->removed_ms = 0;
+    int rc = has_version(s, a, row_of_key(&k, ROW_OBJECT, fields.bucket, fields.key));
+
+    if (rc == 0)
+        rc = has_version(s, a, row_of_version(&k, fields.bucket, fields.key, s->version));
+    if (rc != 0)
+        return rc == 1 ? 0 : rc;
+    rc = saved_map_each(s->newest, row_of_key_prefix(&k, ROW_TRASH, fields.bucket, fields.key), note_removal, s);
+    s->first_ms = min_u64(s->first_ms, s->removed_ms);
+    return rc;
+}
+
+int bucket_first_removal(struct saved_map *earlier, struct saved_map *newest, uint64_t bucket, uint64_t *out_ms)
+{
+    struct removal_scan scan = {.newest = newest, .first_ms = *out_ms};
+    struct row_key k;
+    int rc = saved_map_each(earlier, row_of_number(&k, ROW_OBJECT, bucket), find_removal, &scan);
+
+    if (rc == 0)
+        rc = saved_map_each(earlier, row_of_number(&k, ROW_VERSION, bucket), find_removal, &scan);
+    *out_ms = scan.first_ms;
+    return rc;
 }
 
 /* ---- the trash ---- */

@@ -279,12 +279,12 @@ static int list_dead_runs(struct map_edit *e, struct dead_runs *out)
     struct content_scan scan = {.edit = e};
 
     fid_list_sort(&e->touched);
-    int rc = saved_map_visit_content(e->map, root->kind, &(struct needle_visitor){note_named, &scan});
+    int rc = e->find.visit != NULL ? saved_map_visit_content(e->map, root->kind, &(struct needle_visitor){note_named, &scan}) : 0;
 
     fid_list_sort(&scan.named);
     for (uint32_t i = 0; i < root->dead.count && rc == 0; i++)
         rc = add_untouched_ids(out, &root->dead.v[i], &e->touched);
-    if (rc == 0)
+    if (rc == 0 && e->find.visit != NULL)
         rc = retire_unnamed(e, &scan.named, out);
     free(scan.named.v);
     if (rc != 0)

@@ -14,7 +14,9 @@ struct map_edit {
     struct journal_root *root;
     struct saved_map *map; /* of the root's checkpoint; it shows the changes that are flushed */
     const struct needle_access *access;
-    struct needle_visitor find; /* returns 0 if the backup has the needle, and DFS_ENOTFOUND if it lacks it */
+    /* Returns 0 if the backup has the needle, and DFS_ENOTFOUND if it lacks it.  Without a function, no changed row may name
+     * content, and the commit reads no other rows. */
+    struct needle_visitor find;
 
     /* private */
     struct row_change *changes;

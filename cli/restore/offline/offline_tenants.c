@@ -3,10 +3,13 @@
 
 #include "cli/admin/tool_run.h"
 #include "cli/backup/backup_pins.h"
+#include "cli/backup/earlier_states.h"
+#include "cli/backup/point_holds.h"
 #include "cli/restore/offline/rollback.h"
 #include "cli/restore/saved_check.h"
 #include "cli/restore/whole_state.h"
 #include "gateway/journal/pin_scope.h"
+#include "needle/array.h"
 #include "needle/label.h"
 #include "net/text/reporter.h"
 
@@ -16,14 +19,23 @@
  * its last complete run stands still in both cases.  An outage may last a weekend, and a longer step back needs consent. */
 #define UNRECORDED_OUTAGE_MAX_S (UINT64_C(3) * 24 * 3600)
 
+/* An earlier state of the partition. */
+struct state {
+    struct journal_pin pin;       /* its tag is the time of the state (backup_pins.h) */
+    struct backup_reader *tables; /* the restored point no longer has those of an earlier one */
+};
+
 struct plan {
     struct restore_source *source;
     struct journal_root *root;
-    struct backup_reader *reader;
+    struct backup_reader *reader, *held[JOURNAL_HOLDS_MAX];
+    uint32_t held_count;
+    struct state *candidates; /* the newest first */
+    size_t count, cap;
     struct tenants damaged;
-    const struct journal_pin **states; /* for each of those; NULL: it becomes empty */
-    struct earlier_files *files;
-    struct unbound_buckets unbound;
+    const struct state **states; /* for each of those; NULL: it becomes empty */
+    struct earlier_tenants *earlier;
+    struct access_limits limits;
 };
 
 struct address {
@@ -40,8 +52,60 @@ static struct address address_of(const struct tenant *t)
 
 static void name_tenant(const struct tenant *t, uint64_t saved_s)
 {
-    tool_complain(TOOL, "warning: the last backup could not save %s, so it is restored as it was at %s", address_of(t).text,
-                  phrase_time(saved_s).text);
+    tool_complain(TOOL, "warning: the last backup could not save %s%s, so it is restored as it was at %s",
+                  t->is_removed ? "the removed " : "", address_of(t).text, phrase_time(saved_s).text);
+}
+
+/* ---- the earlier states ---- */
+
+static int add_candidates(struct plan *p, const struct journal_root *root, struct backup_reader *tables)
+{
+    for (uint32_t i = root->pins.count; i-- > 0;) {
+        struct state state = {root->pins.v[i], tables};
+        size_t at = 0;
+
+        if (backup_pin_owner(&state.pin) == NULL || state.pin.checkpoint >= p->root->checkpoint)
+            continue;
+        while (at < p->count && p->candidates[at].pin.checkpoint >= state.pin.checkpoint)
+            at++;
+        if (at > 0 && p->candidates[at - 1].pin.checkpoint == state.pin.checkpoint)
+            continue;
+        if (!ARRAY_RESERVE(p->candidates, p->cap, p->count + 1))
+            return DFS_ENOMEM;
+        state.pin.tag = max_u64(state.pin.tag, state.pin.created_s);
+        ARRAY_INSERT(p->candidates, p->count, at, state);
+    }
+    return 0;
+}
+
+static int add_held_point(struct plan *p, struct backup_reader *point)
+{
+    struct saved_journals saved = {0};
+    int rc = saved_journals_of_reader(point, &saved);
+    const struct journal_root *root = saved_journals_find(&saved, p->root->id);
+
+    p->held[p->held_count++] = point;
+    backup_pins_mark_earlier(&saved);
+    if (rc == 0 && root != NULL)
+        rc = add_candidates(p, root, point);
+    saved_journals_release(&saved);
+    return rc;
+}
+
+/* The cluster drops the pin of a point after a day, so a longer outage needs the points that are held.  One that cannot be read
+ * only leaves fewer states. */
+static int list_candidates(struct plan *p)
+{
+    int rc = add_candidates(p, p->root, p->reader);
+
+    for (uint32_t i = 0; i < JOURNAL_HOLDS_MAX && rc != DFS_ENOMEM && rc != DFS_ENOTFOUND; i++) {
+        struct backup_reader *point;
+
+        rc = backup_reader_of_hold(p->source, p->root->id, i, &point);
+        if (rc == 0)
+            rc = add_held_point(p, point);
+    }
+    return rc == DFS_ENOMEM ? rc : 0;
 }
 
 /* ---- the choice ---- */
@@ -62,75 +126,91 @@ static int list_damaged(struct plan *p)
 {
     struct tenants *list = &p->damaged;
     size_t kept = 0;
-    int rc = whole_state_survey(p->reader, p->root, &p->root->manifest, list);
+    int rc = whole_state_survey(p->reader, p->root->kind, &p->root->manifest, p->reader, list);
 
     for (size_t i = 0; i < list->count; i++)
         if (list->v[i].damage != 0)
             list->v[kept++] = list->v[i];
     list->count = kept;
-    p->states = calloc(kept + 1, sizeof(const struct journal_pin *));
+    p->states = calloc(kept + 1, sizeof(const struct state *));
     return p->states == NULL ? DFS_ENOMEM : rc;
 }
 
 /* Adds the number of tenants that get this state to *found. */
-static int try_state(struct plan *p, const struct journal_pin *pin, size_t *found)
+static int try_state(struct plan *p, const struct state *state, size_t *found)
 {
     struct tenants earlier = {0};
-    int rc = whole_state_survey(p->reader, p->root, &pin->manifest, &earlier);
+    int rc = whole_state_survey(state->tables, p->root->kind, &state->pin.manifest, p->reader, &earlier);
 
     for (size_t i = 0; i < p->damaged.count && rc == 0; i++) {
         if (p->states[i] != NULL || tenants_damage_of(&earlier, p->damaged.v[i].id) != 0)
             continue;
-        p->states[i] = pin;
+        p->states[i] = state;
         (*found)++;
     }
     free(earlier.v);
     return rc;
 }
 
-/* A tenant that is newer than the last complete run was last known to be whole when it was empty.  If the backup does not record
- * its outdated volumes, only a recent earlier state shows that there was an outage at all. */
+/* A tenant that is newer than the last complete run was last known to be whole when it was empty, and a removed one is only trash.
+ * If the backup does not record its outdated volumes, only a recent earlier state shows that there was an outage at all. */
 static int choose_states(struct plan *p)
 {
-    uint64_t complete_s = backup_reader_times(p->reader).complete_s, newest_s = 0;
+    const struct journal_pin *newest = backup_pin_of_state(p->root);
+    uint64_t complete_s = backup_reader_times(p->reader).complete_s, newest_s = newest != NULL ? newest->created_s : 0;
     bool has_record = restore_source_records_outages(p->source);
     size_t found = 0;
+    int rc = 0;
 
-    for (uint32_t i = p->root->pins.count; i-- > 0 && found < p->damaged.count;) {
-        const struct journal_pin *pin = &p->root->pins.v[i];
+    for (size_t i = 0; i < p->count && found < p->damaged.count && rc == 0; i++)
+        if (has_record || p->candidates[i].pin.tag + UNRECORDED_OUTAGE_MAX_S >= newest_s)
+            rc = try_state(p, &p->candidates[i], &found);
+    if (rc != 0)
+        return rc;
+    for (size_t i = 0; i < p->damaged.count; i++) {
+        const struct tenant *t = &p->damaged.v[i];
 
-        if (backup_pin_owner(pin) == NULL)
-            continue;
-        newest_s = max_u64(newest_s, pin->created_s);
-        if (pin->checkpoint == p->root->checkpoint || (!has_record && newest_s - pin->created_s > UNRECORDED_OUTAGE_MAX_S))
-            continue;
-        int rc = try_state(p, pin, &found);
-
-        if (rc != 0)
-            return rc;
-    }
-    for (size_t i = 0; i < p->damaged.count; i++)
-        if (p->states[i] == NULL && (!has_record || complete_s == 0 || p->damaged.v[i].created_s < complete_s))
+        if (p->states[i] == NULL && !t->is_removed && (!has_record || complete_s == 0 || t->created_s < complete_s))
             return DFS_ENOTFOUND;
+    }
     return has_record || found > 0 ? 0 : DFS_ENOTFOUND;
+}
+
+/* The oldest of the held points is the last in which the partition was found whole. */
+static void advise_earlier_point(const struct plan *p)
+{
+    for (size_t i = 0; i < p->damaged.count && p->held_count > 0; i++)
+        if (!p->damaged.v[i].is_removed)
+            tool_complain(TOOL, "this point lacks data of %s; an earlier one is restored with -at '%s'",
+                          address_of(&p->damaged.v[i]).text,
+                          phrase_time(backup_reader_times(p->held[p->held_count - 1]).point_s).text);
 }
 
 /* ---- the change ---- */
 
-/* For the tenants that get the state of this pin, or for NULL none. */
-static int roll_back_to(const struct plan *p, const struct rollback *kind, struct map_edit *e, const struct journal_pin *pin)
+static int note_earlier_tenant(const struct plan *p, const struct map_edit *e, struct saved_map *source, size_t index)
 {
-    struct journal_root state = *p->root;
+    uint64_t id = p->damaged.v[index].id, removed_ms = UINT64_MAX;
+    int rc = p->root->kind == JOURNAL_KIND_MAP ? bucket_first_removal(source, e->map, id, &removed_ms) : 0;
+
+    return rc != 0 ? rc : earlier_tenants_add(p->earlier, p->root, id, p->states[index]->pin.tag, removed_ms);
+}
+
+/* For the tenants that get this state, or for NULL none.  Those become empty, and so have nothing to give away. */
+static int roll_back_to(const struct plan *p, const struct rollback *kind, struct map_edit *e, const struct state *state)
+{
     struct saved_map *source = NULL;
     struct id_set ids = {0};
     int rc = 0;
 
-    for (size_t i = 0; i < p->damaged.count && rc == 0; i++)
-        if (p->states[i] == pin)
-            rc = id_set_add(&ids, p->damaged.v[i].id);
-    if (rc == 0 && ids.count > 0 && pin != NULL) {
-        state.manifest = pin->manifest;
-        rc = saved_map_open_root(p->reader, &state, &source);
+    for (size_t i = 0; i < p->damaged.count && rc == 0; i++) {
+        if (p->states[i] != state)
+            continue;
+        rc = id_set_add(&ids, p->damaged.v[i].id);
+        if (rc == 0 && state != NULL && source == NULL)
+            rc = saved_map_open_at(state->tables, &state->pin.manifest, &source);
+        if (rc == 0 && state != NULL)
+            rc = note_earlier_tenant(p, e, source, i);
     }
     if (rc == 0 && ids.count > 0)
         rc = kind->roll_back(e, source, &ids);
@@ -139,30 +219,17 @@ static int roll_back_to(const struct plan *p, const struct rollback *kind, struc
     return rc;
 }
 
-/* A subvolume that becomes empty has nothing to publish. */
-static int note_earlier_files(const struct plan *p)
-{
-    int rc = 0;
-
-    for (size_t i = 0; i < p->damaged.count && rc == 0; i++)
-        if (p->states[i] != NULL)
-            rc = earlier_files_add(p->files, p->root, p->damaged.v[i].id, p->states[i]);
-    return rc;
-}
-
 static int edit_partition(struct plan *p, struct map_edit *e, bool *has_dropped_trash)
 {
     const struct rollback *kind = p->root->kind == JOURNAL_KIND_FS ? &subvolume_rollback : &bucket_rollback;
     int rc = roll_back_to(p, kind, e, NULL);
 
-    for (uint32_t i = 0; i < p->root->pins.count && rc == 0; i++)
-        rc = roll_back_to(p, kind, e, &p->root->pins.v[i]);
+    for (size_t i = p->count; i-- > 0 && rc == 0;)
+        rc = roll_back_to(p, kind, e, &p->candidates[i]);
     if (rc == 0)
         rc = kind->drop_lacking_trash(e, has_dropped_trash);
-    if (rc == 0 && p->root->kind == JOURNAL_KIND_FS)
-        rc = note_earlier_files(p);
-    else if (rc == 0)
-        rc = earlier_files_unbind(p->files, p->reader, e, &p->unbound);
+    if (rc == 0 && p->root->kind == JOURNAL_KIND_MAP)
+        rc = access_limits_apply(p->earlier, e, &p->limits);
     return rc != 0 ? rc : map_edit_commit(e);
 }
 
@@ -172,7 +239,10 @@ static void name_damaged(const struct plan *p)
         const struct tenant *t = &p->damaged.v[i];
 
         if (p->states[i] != NULL)
-            name_tenant(t, p->states[i]->created_s);
+            name_tenant(t, p->states[i]->pin.tag);
+        else if (t->is_removed)
+            tool_complain(TOOL, "warning: no backup could save the removed %s, so an undo restores it without its files",
+                          address_of(t).text);
         else
             tool_complain(TOOL, "warning: no backup could save %s, so it is restored empty, as it was created at %s",
                           address_of(t).text, phrase_time(t->created_s).text);
@@ -192,10 +262,10 @@ static const struct tenant *find_damage(const struct plan *p, const struct journ
     for (size_t i = 0; i < p->damaged.count && found == NULL && rc == 0; i++) {
         const struct tenant *t = &p->damaged.v[i];
 
-        if ((scope != 0 && scope != t->id) || (p->states[i] != NULL && snapshot->checkpoint <= p->states[i]->checkpoint))
+        if ((scope != 0 && scope != t->id) || (p->states[i] != NULL && snapshot->checkpoint <= p->states[i]->pin.checkpoint))
             continue;
         if (list.count == 0)
-            rc = whole_state_survey(p->reader, p->root, &snapshot->manifest, &list);
+            rc = whole_state_survey(p->reader, p->root->kind, &snapshot->manifest, p->reader, &list);
         if (tenants_damage_of(&list, t->id) != 0 && tenants_damage_of(&list, t->id) != UINT64_MAX)
             found = t;
     }
@@ -224,91 +294,98 @@ static void drop_damaged_snapshots(const struct plan *p)
     free(dropped.v);
 }
 
-int offline_tenants_roll_back(struct earlier_files *files, struct restore_source *source, struct journal_root *root,
+/* ---- a partition ---- */
+
+static void release_plan(struct plan *p)
+{
+    while (p->held_count > 0)
+        backup_reader_close(p->held[--p->held_count]);
+    backup_reader_close(p->reader);
+    free(p->candidates);
+    free(p->damaged.v);
+    free(p->limits.v);
+    free((void *)p->states);
+}
+
+int offline_tenants_roll_back(struct earlier_tenants *earlier, struct restore_source *source, struct journal_root *root,
                               const struct needle_access *access)
 {
-    struct plan p = {.source = source, .root = root, .files = files};
+    struct plan p = {.source = source, .root = root, .earlier = earlier};
     struct map_edit edit = {.root = root, .access = access, .find = {find_needle, source}};
+    size_t earlier_count = earlier->count;
     bool has_dropped_trash = false;
     int rc = backup_reader_of_source(source, &p.reader);
 
     if (rc == 0)
-        rc = saved_map_open_root(p.reader, root, &edit.map);
-    if (rc == 0)
-        rc = saved_map_visit_content(edit.map, root->kind, &(struct needle_visitor){find_unless_outdated, source});
+        rc = saved_map_open_at(p.reader, &root->manifest, &edit.map);
     if (rc == 0)
         rc = list_damaged(&p);
+    if (rc == 0)
+        rc = list_candidates(&p);
+    if (rc == 0)
+        rc = saved_map_visit_content(edit.map, root->kind, &(struct needle_visitor){find_unless_outdated, source});
     if (rc == 0)
         rc = choose_states(&p);
     if (rc == 0)
         rc = edit_partition(&p, &edit, &has_dropped_trash);
     if (rc == 0) {
         name_damaged(&p);
-        unbound_buckets_warn(&p.unbound, true);
+        access_limits_warn(&p.limits, true);
         drop_damaged_snapshots(&p);
+    } else {
+        earlier->count = earlier_count;
+        advise_earlier_point(&p);
     }
     if (rc == 0 && has_dropped_trash)
         tool_complain(TOOL, "warning: the last backup could not save a part of the trash or of the open uploads of %s",
                       journal_label(root->name, root->id).text);
     map_edit_release(&edit);
     saved_map_close(edit.map);
-    backup_reader_close(p.reader);
-    free(p.damaged.v);
-    free(p.unbound.v);
-    free((void *)p.states);
+    release_plan(&p);
     return rc == DFS_EEXIST ? DFS_ENOTFOUND : rc;
 }
 
-static int ignore_needle(void *arg, const struct fid *fid)
+int offline_tenants_limit_access(struct earlier_tenants *earlier, struct restore_source *source, struct journal_root *root,
+                                 const struct needle_access *access)
 {
-    (void)arg;
-    (void)fid;
-    return 0;
-}
-
-/* The rows of buckets name no content, so content that is missing must not leave a bucket bound. */
-int offline_tenants_unbind(const struct earlier_files *files, struct restore_source *source, struct journal_root *root,
-                           const struct needle_access *access)
-{
-    struct map_edit edit = {.root = root, .access = access, .find = {ignore_needle, NULL}};
-    struct unbound_buckets unbound = {0};
+    struct map_edit edit = {.root = root, .access = access};
+    struct access_limits limits = {0};
     struct backup_reader *reader = NULL;
 
-    if (files->count == 0)
+    if (earlier->count == 0)
         return 0;
     int rc = backup_reader_of_source(source, &reader);
 
     if (rc == 0)
-        rc = saved_map_open_root(reader, root, &edit.map);
+        rc = saved_map_open_at(reader, &root->manifest, &edit.map);
     if (rc == 0)
-        rc = earlier_files_unbind(files, reader, &edit, &unbound);
-    if (rc == 0 && unbound.count > 0)
+        rc = access_limits_apply(earlier, &edit, &limits);
+    if (rc == 0 && limits.count > 0)
         rc = map_edit_commit(&edit);
-    unbound_buckets_warn(&unbound, rc == 0);
-    free(unbound.v);
+    access_limits_warn(&limits, rc == 0);
+    free(limits.v);
     map_edit_release(&edit);
     saved_map_close(edit.map);
     backup_reader_close(reader);
     return rc;
 }
 
-int offline_tenants_name(struct earlier_files *files, struct restore_source *source, const struct journal_root *root,
+/* A tenant that is damaged in this state too is named with the one that it gets.  Only that case costs a scan. */
+int offline_tenants_name(struct earlier_tenants *earlier, struct restore_source *source, const struct journal_root *root,
                          const struct journal_pin *pin)
 {
     struct backup_reader *reader = NULL;
     struct tenants list = {0};
+    bool may_be_damaged = source->may_lack_needles || earlier_states_exist(root);
     int rc = backup_reader_of_source(source, &reader);
 
     if (rc == 0)
-        rc = whole_state_survey(reader, root, &root->manifest, &list);
+        rc = whole_state_survey(reader, root->kind, &root->manifest, may_be_damaged ? reader : NULL, &list);
     if (rc != DFS_ENOMEM) /* the check of the partition reports its damage */
-        rc = root->kind == JOURNAL_KIND_MAP ? earlier_files_add(files, root, 0, pin) : 0;
-    for (size_t i = 0; i < list.count && rc == 0; i++) {
-        if (list.v[i].damage == 0)
-            name_tenant(&list.v[i], pin->created_s);
-        if (root->kind == JOURNAL_KIND_FS)
-            rc = earlier_files_add(files, root, list.v[i].id, pin);
-    }
+        rc = earlier_tenants_add(earlier, root, ALL_TENANTS, pin->tag, 0);
+    for (size_t i = 0; i < list.count && rc == 0; i++)
+        if (list.v[i].damage == 0 && !list.v[i].is_removed)
+            name_tenant(&list.v[i], pin->tag);
     free(list.v);
     backup_reader_close(reader);
     return rc;

@@ -16,4 +16,8 @@ struct rollback {
 
 extern const struct rollback bucket_rollback, subvolume_rollback;
 
+/* Lowers *out_ms to the Unix time at which a bucket lost the first object that it has in `earlier` and lacks in `newest`, or to 0
+ * if the trash no longer tells. */
+int bucket_first_removal(struct saved_map *earlier, struct saved_map *newest, uint64_t bucket, uint64_t *out_ms);
+
 #endif

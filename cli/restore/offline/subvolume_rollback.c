@@ -9,6 +9,7 @@
 struct selection {
     struct map_edit *edit;
     struct id_set subvolumes; /* all of whose rows are chosen */
+    struct id_set settings;   /* those of them whose own row is chosen too */
     struct id_set inodes, contents;
     bool keeps_roots; /* the subvolumes become empty */
     struct subvolume_counts counts;
@@ -29,6 +30,11 @@ static int add_ids(struct selection *s, uint64_t inode, uint64_t content)
     int rc = inode != 0 ? id_set_add(&s->inodes, inode) : 0;
 
     return rc == 0 && content != 0 ? id_set_add(&s->contents, content) : rc;
+}
+
+static int add_ids_of_garbage(struct selection *s, const Fs__Garbage *g)
+{
+    return add_ids(s, g->kind == FS__GARBAGE__KIND__REMAINS ? g->inode : 0, content_of(g));
 }
 
 /* ---- which rows are chosen ---- */
@@ -93,7 +99,7 @@ static int has_row(void *selection, struct arena *a, struct saved_row row)
     case FS_ROW_GARBAGE:
         return has_garbage(s, a, row);
     case FS_ROW_SUBVOLUME:
-        return !s->keeps_roots && id_set_has(&s->subvolumes, first_number(row));
+        return id_set_has(&s->settings, first_number(row));
     default:
         return 0;
     }
@@ -184,6 +190,7 @@ static int exchange_rows(struct selection *s, struct saved_map *source)
 
 static void release_selection(struct selection *s)
 {
+    free(s->settings.v);
     free(s->inodes.v);
     free(s->contents.v);
     free(s->counts.v);
@@ -210,7 +217,7 @@ static int select_garbage(void *selection, struct arena *a, struct saved_row row
 
     if (rc != 0 || !is_garbage_of_subvolumes(s, g.row))
         return rc;
-    return add_ids(s, g.row->kind == FS__GARBAGE__KIND__REMAINS ? g.row->inode : 0, content_of(g.row));
+    return add_ids_of_garbage(s, g.row);
 }
 
 static int select_upload(void *selection, struct arena *a, struct saved_row row)
@@ -237,6 +244,30 @@ static int select_ids(struct selection *s, struct saved_map *map)
     return rc;
 }
 
+/* Returns 1 if the subvolume has a name in that state, 0 if it is removed, or an error. */
+static int is_active(struct saved_map *map, uint64_t id)
+{
+    struct arena arena = {0};
+    struct row_key k;
+    const Fs__Subvolume *row;
+    int rc = saved_map_get_message(map, row_of_number(&k, FS_ROW_SUBVOLUME, id), &arena, &fs__subvolume__descriptor, &row);
+
+    if (rc == 0)
+        rc = row->state == FS__STATE__ACTIVE;
+    arena_release(&arena);
+    return rc;
+}
+
+/* The row of a subvolume also says whether it is removed, which must agree with the names. */
+static int select_settings(struct selection *s, struct saved_map *source, uint64_t id)
+{
+    int rc = id != 0 ? is_active(s->edit->map, id) : 0;
+
+    if (rc == 1)
+        rc = is_active(source, id);
+    return rc == 1 ? id_set_add(&s->settings, id) : rc;
+}
+
 static int roll_back(struct map_edit *e, struct saved_map *source, const struct id_set *subvolumes)
 {
     struct selection s = {.edit = e, .subvolumes = *subvolumes, .keeps_roots = source == NULL};
@@ -244,6 +275,8 @@ static int roll_back(struct map_edit *e, struct saved_map *source, const struct 
 
     if (rc == 0 && source != NULL)
         rc = select_ids(&s, source);
+    for (size_t i = 0; source != NULL && i < subvolumes->count && rc == 0; i++)
+        rc = select_settings(&s, source, subvolumes->v[i]);
     if (rc == 0)
         rc = exchange_rows(&s, source);
     release_selection(&s);
@@ -291,7 +324,7 @@ static int note_lacking_garbage(void *scan, struct arena *a, struct saved_row ro
 
     if (rc != 0 || !id_set_has(&s->lacking, content_of(g.row)))
         return rc;
-    return add_ids(&s->dropped, g.row->kind == FS__GARBAGE__KIND__REMAINS ? g.row->inode : 0, content_of(g.row));
+    return add_ids_of_garbage(&s->dropped, g.row);
 }
 
 static int note_lacking_upload(void *scan, struct arena *a, struct saved_row row)
