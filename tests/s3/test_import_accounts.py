@@ -105,6 +105,16 @@ def an_account_follows_its_parent(c):
     c.equal("a later key with the parent's name", reads(), [REJECTED] * 2)
 
 
+def an_account_has_its_parents_limit(c):
+    b = s3.create_bucket('limited')
+    imported(export({'slow': [allow('s3:*', 'limited/*')]}, {'of-slow': service('slow')}))
+    server.must('s3', 'key', 'set', 'slow', '-iops=2')
+    account, start = client('of-slow'), time.monotonic()
+    for _ in range(20):
+        account.put(b, 'k').must()
+    c.ok('also if the parent sends nothing', time.monotonic() - start >= 5, time.monotonic() - start)
+
+
 def states_are_kept(c):
     b = s3.create_bucket('states')
     end = int(time.time()) + 60
@@ -249,7 +259,7 @@ def going_back(c):
 
 checks = Checks()
 with S3Server(o.dfs).up() as server, server.client() as s3:
-    run_cases(checks, [an_account_follows_its_parent, states_are_kept, names_and_strangers, keys_that_exist, large_policies,
-                       what_the_recorded_release_cannot_export, bad_exports_change_nothing])
+    run_cases(checks, [an_account_follows_its_parent, an_account_has_its_parents_limit, states_are_kept, names_and_strangers,
+                       keys_that_exist, large_policies, what_the_recorded_release_cannot_export, bad_exports_change_nothing])
 run_cases(checks, [a_restore, going_back, *((recorded_decisions, x) for x in sorted(pathlib.Path(FIXTURES, 'minio').glob('rights-*.zip')))])
 checks.done()

@@ -54,7 +54,7 @@ static struct action_list actions_for(const char *action, bool names_version)
 }
 
 /* MinIO knows one set of tags for a request: those that it writes, or else those of the object. */
-static void merge_tags(const struct s3_access *a, const char *action, struct policy_request *q)
+static void merge_tags(const char *action, struct policy_request *q)
 {
     static const struct policy_tags none;
 
@@ -64,7 +64,7 @@ static void merge_tags(const struct s3_access *a, const char *action, struct pol
         q->request_tags = q->existing_tags;
     else
         q->existing_tags = q->request_tags = none;
-    if ((action_named(action) != NULL && (action_named(action)->keys & TAG_KEYS) != 0) || !a->is_preliminary)
+    if (action_named(action) != NULL && (action_named(action)->keys & TAG_KEYS) != 0)
         q->extra_keys |= TAG_KEYS;
 }
 
@@ -80,6 +80,6 @@ struct action_list minio_translate_access(const struct s3_request *r, const stru
         q->values[CONDITION_PREFIX] = BYTES_NONE;
     if (a->delimiter == NULL && s3_param(r, "delimiter") == NULL)
         q->values[CONDITION_DELIMITER] = BYTES_NONE;
-    merge_tags(a, action, q);
+    merge_tags(action, q);
     return actions_for(action, a->version != NULL);
 }

@@ -299,8 +299,10 @@ static void apply_limit(const struct entry *e, const S3__Result *result)
     struct rate_limit limit;
 
     if (e->kind == KEY) {
-        tenant_name(TENANT_KEY, bytes_str(result->access_key->name), name);
-        limit = (struct rate_limit){result->access_key->rate_bytes, result->access_key->iops};
+        const S3__AccessKey *signer = result->access_key->parent != NULL ? result->access_key->parent : result->access_key;
+
+        tenant_name(TENANT_KEY, bytes_str(signer->name), name);
+        limit = (struct rate_limit){signer->rate_bytes, signer->iops};
     } else {
         tenant_name(TENANT_BUCKET, bytes_str(e->name), name);
         limit = (struct rate_limit){result->bucket->rate_bytes, result->bucket->iops};
