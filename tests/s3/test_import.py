@@ -3,6 +3,7 @@
 fixtures/minio/bucket-metadata.zip is from MinIO RELEASE.2025-01-20.
 
 sim: yes"""
+import functools
 import io
 import json
 import os
@@ -14,8 +15,9 @@ import zipfile
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 from kit.checks import Checks, arguments, run_cases, seed_of
-from kit.s3.client import document
+from kit.s3.client import Key, document
 from kit.s3.servers import S3Server
+from kit.s3.sts import allow, policy
 from kit.system import FIXTURES, kill_at_exit, temp_dir
 from kit.wait import wait_for
 
@@ -220,16 +222,32 @@ def buckets_that_exist(c):
 
 def a_killed_run_is_repeated(c):
     names = [f'many-{i:03}' for i in range(120)]
-    export = zipped({x: y for name in names for x, y in bucket(name, {'object-lock.xml': lock('GOVERNANCE', 1)}).items()})
-    for name in sorted(random.Random(SEED).sample(names[:90], 3)):
-        run = subprocess.Popen([o.dfs, 's3', 'import', '-master=' + server.masters, export], stdout=subprocess.DEVNULL)
-        kill_at_exit(run)
-        wait_for(name, lambda name=name: name in buckets())
-        run.kill()
-        run.wait()
-        print(f'# killed with {len(set(names) & set(buckets()))} of {len(names)} buckets')
-    c.ok('the last run completes it', set(counts(imported(export))) <= {'Created', 'Unchanged'})
-    c.equal('every bucket has its lock', counts(imported(export)), {'Unchanged': len(names)})
+    reads = json.loads(policy(allow('s3:ListBucket', '${aws:username}')))
+    accounts = {'users': {x: {'secretKey': SECRET, 'status': 'enabled'} for x in names}, 'policies': {'own': reads},
+                'user_mappings': {x: {'policy': 'own'} for x in names}, 'groups': {}, 'group_mappings': {}, 'svcaccts': {}}
+    exports = [zipped({x: y for name in names for x, y in bucket(name, {'object-lock.xml': lock('GOVERNANCE', 1)}).items()}),
+               zipped({f'iam-assets/{name}.json': json.dumps(content) for name, content in accounts.items()})]
+
+    def has_key(name):
+        return f'{name} ' in server.must('s3', 'key', 'list')
+
+    rng = random.Random(SEED)
+    for is_reached in (lambda name: name in buckets()), has_key:
+        for name in sorted(rng.sample(names[:90], 2)):
+            run = subprocess.Popen([o.dfs, 's3', 'import', '-master=' + server.masters, *exports], stdout=subprocess.DEVNULL)
+            kill_at_exit(run)
+            wait_for(name, functools.partial(is_reached, name))
+            run.kill()
+            run.wait()
+            left = imported('-dryRun', *exports)
+            print(f'# killed with {left["Buckets"]["Created"]} buckets and {left["Users"]["Created"]} users to go')
+            c.equal('nothing is half made', [left[x]['Kept'] for x in ('Buckets', 'Users')], [0, 0])
+    imported(*exports)
+    report = imported(*exports)
+    c.equal('the last run has completed it', [report['Buckets'], report['Users']], [{**NOTHING, 'Unchanged': len(names)}] * 2)
+    with server.client(Key(names[-1], SECRET)) as last:
+        c.equal('a user has its rights', [last.get(x).status for x in names[-2:]], [403, 200])
+    c.ok('the log has no secret', SECRET not in server.log_text())
 
 
 def the_limit_of_buckets(c):
