@@ -55,11 +55,11 @@ def wait_until_quiet():
 class Device:
     """A subclass sets `engine` to fio's options for it, and `directory` to where its bytes are.  `processes` has, by name, the
     servers.Running whose CPU time is reported."""
-    engine, environment, directory, processes = (), None, None, {}
+    engine, wrap, environment, directory, processes = (), (), None, None, {}
 
     def fio(self, *options):
         """Returns fio's report of one job, with the seconds of CPU time by process added as `cpu_s`."""
-        argv = ['fio', '--name=job', '--output-format=json', '--group_reporting', '--randrepeat=0', *self.engine, *options]
+        argv = [*self.wrap, 'fio', '--name=job', '--output-format=json', '--group_reporting', '--randrepeat=0', *self.engine, *options]
         commands.note(argv, self.directory)
         before = {name: x.cpu_s() for name, x in self.processes.items()}
         text = subprocess.run(argv, capture_output=True, text=True, timeout=600, check=True, env=self.environment).stdout
@@ -143,11 +143,11 @@ class RbdImage(Device):
 class Gateway(servers.Running):
     """`dfs nbd` on a Unix socket and on `port`, for the store of `setup`.  It is a context manager."""
 
-    def __init__(self, setup, name='gateway', cache_bytes=0):
+    def __init__(self, setup, name='gateway', cache_bytes=0, options=()):
         self.setup, self.socket_path = setup, os.path.join(setup.data, name + '.sock')
         self.port, self.metrics_port = free_port(), free_port()
         argv = [setup.dfs, 'nbd', '-master', setup.master, '-unix', self.socket_path, '-dir', os.path.join(setup.data, name),
-                '-listen', f'{servers.IP}:{self.port}', '-cacheMB', str(cache_bytes // MIB), '-metricsPort', str(self.metrics_port)]
+                '-listen', f'{servers.IP}:{self.port}', '-cacheMB', str(cache_bytes // MIB), '-metricsPort', str(self.metrics_port), *options]
         commands.note(argv, setup.data)
         super().__init__('dfs', Process(None, setup.data, name), '')
         self.argv = argv

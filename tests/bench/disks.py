@@ -1,15 +1,17 @@
 #!/usr/bin/env python3
-"""Measures the restart, the memory and the write amplification of a virtual disk.  It needs 30 GB of disk.  results.py runs its comparison
-with nbdkit and Ceph RBD.
+"""Measures the restart, the memory, the write amplification and the relay of a virtual disk.  It needs 30 GB of disk.  results.py runs its
+comparison with nbdkit and Ceph RBD.
 
 The exit status says only whether everything could be measured."""
 import argparse
 import concurrent.futures
 import contextlib
+import itertools
 import os
 import pathlib
 import shutil
 import statistics
+import subprocess
 import time
 
 import block_devices
@@ -22,6 +24,7 @@ from block_devices import GIB, MIB, Gateway
 from kit.nbd import Client
 from kit.process import Process
 from kit.system import free_port, temp_dir
+from kit.vdisk.relay import Relay
 from report import Row, cell, quotient
 from slowdisk import Unavailable, sh
 
@@ -291,6 +294,43 @@ def amplification(setup, sizes, _rounds):
         yield {'test': 'amplification', 'kind': 'The write amplification', 'skipped': str(e)}
 
 
+RELAY_LOADS = {
+    'write 1 MiB': sequential_write,
+    'read 1 MiB': lambda device, sizes: figures(device.fio('--rw=read', '--bs=1m', '--iodepth=8', f'--size={sizes.disk}')),
+    'random read 4 KiB, depth 16': lambda device, sizes: random_io(device, sizes, 'randread', 16),
+    'random write 4 KiB, depth 16': lambda device, sizes: random_io(device, sizes, 'randwrite', 16),
+}
+
+
+def relay(setup, sizes, rounds):
+    """Two disks at one gateway with TLS: fio connects to one itself, and to the other through `dfs nbd attach -socket`."""
+    directory = pathlib.Path(temp_dir('dfs-bench-'))
+    subprocess.run([setup.dfs, 'cert', servers.IP], cwd=directory, capture_output=True, check=True)
+    tls, links = directory / 'tls', directory / '.pki' / 'libnbd'
+    links.mkdir(parents=True)
+    for name, target in {'ca-cert.pem': 'ca.crt', 'client-cert.pem': 'node.crt', 'client-key.pem': 'node.key'}.items():
+        (links / name).symlink_to(tls / target)
+    with block_devices.store(setup), Gateway(setup, options=['-tls', str(tls)]) as gateway, \
+            Relay(setup.dfs, 'relayed', [f'{servers.IP}:{gateway.port}'], [f'-tls={tls}']) as process:
+        devices = {name: gateway.create(name, sizes.disk) for name in ('direct', 'relayed')}
+        devices['direct'].engine = ['--ioengine=nbd', f'--uri=nbds://{servers.IP}:{gateway.port}/direct']
+        # fio takes no certificates in a URI, and libnbd looks in the home directory only if it does not run as root.
+        devices['direct'].environment = {**os.environ, 'HOME': str(directory)}
+        devices['direct'].wrap = ['unshare', '--map-user=65534'] * (os.geteuid() == 0)
+        devices['relayed'].engine = ['--ioengine=nbd', f'--uri={process.start().uri}']
+        devices['relayed'].processes['relay'] = servers.Running('relay', process, '')
+        for number, (test, load) in itertools.product(range(rounds), RELAY_LOADS.items()):
+            for kind in list(devices)[::-1 if number % 2 else 1]:
+                yield record(test, kind, number, load, devices[kind], sizes)
+        yield report.record('memory', 'relayed', 0, {'mib': process.rss_mb()})
+
+
+def relay_row(r, test):
+    ratio = r.ratio(*((test, x, 'figures', 'iops') for x in ('relayed', 'direct')))
+    return Row(f'{test}, through a relay : directly, both with TLS', 0.8, ratio, False,
+               detail=f"the relay takes {cell(r.figure(test, 'relayed', 'relay_us'))} us of CPU time for a request")
+
+
 def tenfold_row(r, what, field, unit):
     large, small = (r.figure('open', kind, field) for kind in ('large', 'small'))
     return Row(f'{what} a disk of 10 GiB : one of 1 GiB', 10, quotient(large, small), digits=1,
@@ -313,10 +353,12 @@ def other_rows(r):
                    f"{cell(amplification('iops'), 0)} requests per second; ext4 on a loop device, whose own writes count"),
         Row('the most space that the store takes meanwhile, per live byte', 2, amplification('space_max'),
             detail=f"mean {cell(amplification('space_mean'))}"),
+        *(relay_row(r, test) for test in RELAY_LOADS),
+        Row("the relay's memory at its peak", 32, r.figure('memory', 'relayed', 'mib'), unit=' MiB'),
     ]
 
 
-PARTS = footprint, amplification
+PARTS = footprint, amplification, relay
 
 
 def main():
