@@ -850,7 +850,9 @@ const struct option option_table[] = {
     {"force", NULL, IN(NBD_MIGRATE), OPTION_BOOL, TOOL(force), 0, 0, 0, NULL, "false", NULL,
      "With -cancel, fence the target even if no guest is connected to the source, as after a crash of that gateway.", NULL},
     {"to", NULL, IN(NBD_MIGRATE), OPTION_TEXT, TOOL(gateway), 0, 0, 0, NULL, "", "gateway",
-     "The gateway that may take the disk over: its host name, its address or its socket.", NULL},
+     "The gateway that may take the disk over: its host name, its address or its socket. For a disk with a relay, the name of the "
+     "host that may attach it too.",
+     NULL},
     {"cancel", NULL, IN(NBD_MIGRATE), OPTION_BOOL, TOOL(cancel), 0, 0, 0, NULL, "false", NULL,
      "Withdraw the admission of a gateway that has not written yet.", NULL},
     {"gateway", NULL, IN(NBD_ATTACH), OPTION_TEXT, TOOL(gateways), 0, 0, 0, NULL, "127.0.0.1:10809", "host[:port][,host]",

@@ -81,7 +81,8 @@ static bool accepts(const struct journal *j, const struct journal_request *reque
 static void give_up_if_stalled_target(struct journal *j)
 {
     const struct attachment *a = &j->reg.attachment;
-    bool is_for_guest = j->takeover.attachment == ATTACHMENT_OPEN || j->takeover.attachment == ATTACHMENT_RESUME;
+    bool is_for_guest = j->takeover.attachment == ATTACHMENT_OPEN || j->takeover.attachment == ATTACHMENT_RESUME ||
+                        name_is_client(&j->client->gateway);
     struct journal_report report;
 
     if (!is_for_guest || !attachment_is_active(a) || attachment_role(a, &j->client->gateway) == ROLE_ATTACHED)
@@ -140,6 +141,8 @@ void lease_step(struct journal *j)
     if (j->phase == PHASE_TAKING || j->phase > PHASE_SERVING || l->is_renewing || !journal_time_has_come(j, l->next_ms))
         return;
     l->call = (struct register_call){.op = REGISTER_RENEW, .reg = j->reg, .arg = j, .done = on_response};
+    if (name_is_client(&j->client->gateway))
+        l->call.gateway = j->client->gateway;
     report_fill(j, &l->call.report);
     l->call.report.knows_limits = true;
     l->call.report.knows_collections = true;

@@ -34,6 +34,13 @@ static bool has_named_client(const struct export *e)
     return name_is_client(own_name(e));
 }
 
+/* A named client that has lost its connection takes the disk back at once, which would leave the other side of a migration no
+ * turn.  At other times it is better off with a new connection. */
+static bool may_suspend(const struct export *e)
+{
+    return !has_named_client(e) || e->attachment.target.text[0] != '\0';
+}
+
 static enum attachment_role recorded_role(const struct export *e)
 {
     return attachment_role(&e->attachment, own_name(e));
@@ -160,7 +167,7 @@ bool export_is_ready(const struct export *e, uint64_t attempt_ms)
     bool is_recorded = e->attachment.serial == 0 || (recorded_role(e) != ROLE_NONE && !e->is_calling);
 
     if (has_named_client(e))
-        return e->state == EXPORT_OPEN && recorded_role(e) == ROLE_ATTACHED && export_has_lease(e);
+        return e->state == EXPORT_OPEN && recorded_role(e) != ROLE_NONE && export_has_lease(e);
     return e->state == EXPORT_OPEN && (is_recorded || now_ms(e) >= attempt_ms + CLAIM_WAIT_MS);
 }
 
@@ -279,6 +286,10 @@ static bool has_own_fence_to_lift(const struct export *e)
 /* After a migration the connections stay open, because only their end shows that the old guest has ended. */
 static void lose_role(struct export *e)
 {
+    if (has_named_client(e)) {
+        end_service(e, DFS_ESTALE, "");
+        return;
+    }
     if (has_own_fence_to_lift(e) || attachment_admits(&e->attachment, own_name(e))) {
         log_info("disk '%s' is left to %s", e->name.text,
                  attachment_is_active(&e->attachment) ? e->attachment.gateway.text : "others");
@@ -298,6 +309,8 @@ static void lose_role(struct export *e)
 /* A target's role may change to the other one, but no connection ever becomes a target's. */
 static bool keeps_role(const struct export *e)
 {
+    if (has_named_client(e))
+        return attachment_is_current(&e->attachment, own_name(e));
     return recorded_role(e) == ROLE_ATTACHED || recorded_role(e) == e->role || INJECTED(JOURNAL_BUG_RESUMES_BLINDLY);
 }
 
@@ -328,6 +341,8 @@ static void on_response(struct register_call *call, int rc)
         e->attachment = is_answered ? call->reg.attachment : (struct attachment){0};
     if (is_answered || rc == DFS_ENOTFOUND)
         export_learn(e, is_answered ? &call->reg.attachment : &e->attachment);
+    if (e->state == EXPORT_SUSPENDED && !is_answered && has_named_client(e))
+        supersede_users(e, true);
     if (e->state == EXPORT_DETACHING && !is_answered && (e->exports->stopping || !repeated_call_is_unanswered(rc)))
         e->state = EXPORT_ENDED;
     export_wake(e);
@@ -379,7 +394,7 @@ static bool must_return(const struct export *e)
 
 static void close_disk(struct export *e)
 {
-    e->state = e->user_count != 0 && !has_named_client(e) ? EXPORT_SUSPENDING : EXPORT_CLOSING;
+    e->state = e->user_count != 0 && may_suspend(e) ? EXPORT_SUSPENDING : EXPORT_CLOSING;
     vdisk_close(e->disk);
 }
 
@@ -454,8 +469,8 @@ static void on_closed(void *arg, int rc, const char *error)
     struct export *e = arg;
     struct export_user *u;
     bool is_taken = rc == DFS_ESTALE || rc == DFS_EBUSY;
-    /* The register tells whether the users may stay.  A named client reconnects instead. */
-    bool suspends = e->has_served && e->state < EXPORT_CLOSING && !is_snapshot(e) && !has_named_client(e) &&
+    /* The register tells whether the users may stay. */
+    bool suspends = e->has_served && e->state < EXPORT_CLOSING && !is_snapshot(e) && may_suspend(e) &&
                     (rc == 0 || is_taken || rc == DFS_EDENIED || rc == DFS_ENOTFOUND || rc == DFS_ELOADING);
 
     if (rc == DFS_EINVAL && has_named_client(e)) /* they do not know the event */
@@ -498,9 +513,10 @@ static int open_disk(struct export *e, uint64_t epoch, bool has_cleaner)
         .closed = on_closed,
     };
 
+    bool is_reconnect = e->is_reconnect || e->has_served;
     bool ignores_attachment = e->has_served ? INJECTED(JOURNAL_BUG_RESUMES_BLINDLY) : INJECTED(JOURNAL_BUG_IGNORES_FENCE);
     if (has_named_client(e))
-        options.journal.attachment = e->is_reconnect && !ignores_attachment ? ATTACHMENT_RECONNECT : ATTACHMENT_CONNECT;
+        options.journal.attachment = is_reconnect && !ignores_attachment ? ATTACHMENT_RECONNECT : ATTACHMENT_CONNECT;
     else if (!ignores_attachment)
         options.journal.attachment = e->has_served ? ATTACHMENT_RESUME : ATTACHMENT_OPEN;
     int rc = vdisk_open(&options, &e->disk);
@@ -530,16 +546,24 @@ static void step_opening(struct export *e)
 /* The disk stays open while the lease is missing, so that an outage of the masters costs no loading of the block map. */
 static void step_named_client(struct export *e, bool is_release_wanted, bool is_yield_wanted)
 {
+    bool is_target = e->role == ROLE_TARGET;
     bool is_unused = e->user_count == 0 && (is_idle(e) || is_release_wanted || !e->expects_client);
+    bool is_unrecorded = !is_target && e->attachment.gateway.connection < own_name(e)->connection;
+    bool yields = is_yield_wanted || (is_target && now_ms(e) >= e->active_ms + TARGET_IDLE_MS);
 
-    if (is_unused || is_yield_wanted || recorded_role(e) != ROLE_ATTACHED) {
+    if (is_unused || !keeps_role(e) || (yields && !may_suspend(e))) {
         supersede_users(e, false);
-        close_disk(e);
+        e->state = EXPORT_CLOSING;
+        vdisk_close(e->disk);
     } else if (!export_has_lease(e)) {
         supersede_users(e, true);
-    } else if (e->attachment.gateway.connection < own_name(e)->connection) {
+    } else if (is_target && !TAILQ_EMPTY(&e->waiting)) {
         call_masters(e, ATTACHMENT_CLAIM);
+    } else if (yields && !has_attempts(e)) {
+        close_disk(e);
     } else {
+        if (is_unrecorded)
+            call_masters(e, ATTACHMENT_CLAIM);
         on_reconnect_requested(e); /* it learns of a new size in no other way */
     }
 }

@@ -179,7 +179,7 @@ static bool is_deposed(struct exports *x, const struct export_name *name, const 
 
 /* The export is another client's.  If that has the disk, the user is rejected.  Otherwise the export makes way, or its opening
  * fails. */
-static void await_other_export(struct export *e, struct export_user *u)
+static void await_other_export(struct export *e, struct export_user *u, const struct catalog_entry *found)
 {
     const struct gateway_name *other = &e->client.gateway;
     char why[2 * GATEWAY_NAME_MAX];
@@ -191,7 +191,9 @@ static void await_other_export(struct export *e, struct export_user *u)
         loop_timer_set(&u->attempt->start, RETRY_MS);
         return;
     }
-    if (name_is_client(other))
+    if (name_is_client(other) && (attachment_admits(found->attachment, &u->client) || u->is_reconnect))
+        snprintf(why, sizeof why, "the other side of its migration uses this gateway; add another one to -gateway");
+    else if (name_is_client(other))
         snprintf(why, sizeof why, "it is attached to the host %s; detach it there first", other->text);
     else
         snprintf(why, sizeof why, "a guest has it at the gateway %s; stop that guest first", other->text);
@@ -210,7 +212,7 @@ static void use_entry(struct export_user *u, const struct catalog_entry *found)
     if (u->is_reconnect && attachment_role(found->attachment, &u->client) == ROLE_NONE && !INJECTED(JOURNAL_BUG_IGNORES_FENCE)) {
         fail_to_open(u, DFS_ENOTFOUND, "another client or a command has taken the disk from this host");
     } else if (e != NULL && !export_is_for(e, u)) {
-        await_other_export(e, u);
+        await_other_export(e, u, found);
     } else if (!name_is_client(&u->client) && is_deposed(u->exports, &a->name, found)) {
         snprintf(why, sizeof why,
                  "another holder has taken the disk from this gateway; stop its old guest here, and run "

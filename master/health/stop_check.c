@@ -522,7 +522,8 @@ static void check_disks(const struct check *c)
 
         if (reg->kind != JOURNAL_KIND_DISK || reg->holder == 0 || !stops_disk_gateway(c->targets, reg))
             continue;
-        if (clients_can_move && attachment_has_client(&reg->attachment) && reg->attachment.gateway.can_move)
+        if (clients_can_move && attachment_has_client(&reg->attachment) && reg->attachment.gateway.can_move &&
+            !attachment_is_shared(&reg->attachment)) /* the other gateway may have the other side of the migration */
             continue;
         registry_view(c->master, reg, &view);
         if (view.lease_left_ms == 0 || (!attachment_is_active(&reg->attachment) && view.report.clients == 0))

@@ -132,8 +132,6 @@ static int check_client_take(struct journal_call *call, const struct journal_reg
 {
     uint64_t now_ms = clock_mono_ms();
 
-    if (attachment_role(&reg->attachment, &call->request.gateway) == ROLE_ATTACHED)
-        lease->client_until_ms = now_ms + LEASE_CLIENT_SILENCE_MS;
     if (reg->holder != 0 && !attachment_is_active(&reg->attachment))
         lease_add_request(lease, &(struct journal_request){.kind = JOURNAL_REQUEST_RELEASE}, now_ms);
     if (call->request.force || now_ms >= lease->forced_until_ms)
@@ -165,7 +163,7 @@ int attachments_check_take(struct journal_call *call, const struct journal_regis
     if ((rc = attachment_apply(&a, event, &g, reg->name)) != 0)
         return explain(call, reg, &g, rc);
     if (attachment_has_client(&reg->attachment) && (event == ATTACHMENT_OPEN || event == ATTACHMENT_CONNECT))
-        rc = attachment_role(&reg->attachment, &g) == ROLE_NONE ? check_silence(call, reg, lease) : 0;
+        rc = attachment_role(&a, &reg->attachment.gateway) == ROLE_NONE ? check_silence(call, reg, lease) : 0;
     else if (event == ATTACHMENT_OPEN)
         rc = check_reservation(call, reg, lease, &g);
     if (rc != 0 || (name_is_client(&g) && (rc = check_client_take(call, reg, lease)) != 0))
@@ -182,26 +180,37 @@ int attachments_check_take(struct journal_call *call, const struct journal_regis
 
 /* ---- the other events ---- */
 
-/* A gateway reads the register or takes the disk only for its clients. */
-void attachments_note_source(struct journal_call *call, const struct journal_register *reg)
+/* A gateway reads the register or takes the disk only for its clients.  A renewal has a name only if that is a client's. */
+void attachments_note_clients(struct journal_call *call, const struct journal_register *reg)
 {
     const struct journal_message *request = &call->request;
+    const struct attachment *a = &reg->attachment;
+    enum attachment_role role = attachment_role(a, &request->gateway);
 
-    if (!attachment_is_shared(&reg->attachment))
+    if (request->op == REGISTER_RENEW && request->report.clients == 0)
         return;
-    bool has_guest = request->op == REGISTER_RENEW ? request->report.clients != 0 && strcmp(name_of_address(reg->address).text,
-                                                                                            reg->attachment.gateway.text) == 0
-                                                   : attachment_role(&reg->attachment, &request->gateway) == ROLE_ATTACHED;
-    struct lease *lease = has_guest ? registry_lease(call->master, reg) : NULL;
-    if (lease != NULL)
+    if (request->op == REGISTER_RENEW && attachment_is_shared(a) &&
+        strcmp(name_of_address(reg->address).text, a->gateway.text) == 0)
+        role = ROLE_ATTACHED;
+    bool is_source = attachment_is_shared(a) && role == ROLE_ATTACHED, is_client = attachment_has_client(a) && role != ROLE_NONE;
+    struct lease *lease = is_source || is_client ? registry_lease(call->master, reg) : NULL;
+
+    if (lease != NULL && is_source)
         lease->source_until_ms = clock_mono_ms() + SOURCE_MS;
+    if (lease != NULL && is_client)
+        lease->client_until_ms = clock_mono_ms() + LEASE_CLIENT_SILENCE_MS;
 }
 
-void attachments_note_renewal(struct journal_call *call, const struct journal_register *reg, struct lease *lease)
+/* The target of a client's migration is another client, which is named by its host and need not run yet. */
+static int name_target_host(struct journal_call *call, const struct journal_register *reg, struct gateway_name *g)
 {
-    attachments_note_source(call, reg);
-    if (attachment_has_client(&reg->attachment) && call->request.report.clients != 0)
-        lease->client_until_ms = clock_mono_ms() + LEASE_CLIENT_SILENCE_MS;
+    *g = (struct gateway_name){.connection = 1};
+    memcpy(g->text, call->request.gateway.text, sizeof g->text);
+    if (strpbrk(g->text, ":/ ") == NULL)
+        return 0;
+    snprintf(call->response.error, sizeof call->response.error,
+             "it is attached to the host %s, so -to needs what `hostname` prints on the target", reg->attachment.gateway.text);
+    return DFS_EDENIED;
 }
 
 /* A source that has crashed cannot report the end of its guest, so the target's guest may be the only one. */
@@ -230,7 +239,9 @@ int attachments_next_change(struct journal_call *call, const struct journal_regi
         snprintf(call->response.error, sizeof call->response.error, "only the holder can claim a disk");
         return DFS_ESTALE;
     }
-    if (request->attachment == ATTACHMENT_ADMIT)
+    if (request->attachment == ATTACHMENT_ADMIT && attachment_has_client(&a))
+        rc = name_target_host(call, reg, &g);
+    else if (request->attachment == ATTACHMENT_ADMIT)
         rc = gateway_list_find(&call->master->journals.gateways, request->gateway.text, &a, clock_mono_ms(), &g,
                                call->response.error);
     else if (request->attachment == ATTACHMENT_CANCEL)

@@ -13,10 +13,9 @@ bool attachments_request_is_valid(const struct journal_message *request);
 /* Sets *next to the attachment that the call's TAKE stores, if it changes any.  DFS_EDENIED.  DFS_EBUSY: the disk is reserved. */
 int attachments_check_take(struct journal_call *call, const struct journal_register *reg, struct lease *lease,
                            struct attachment *next);
-/* The holder has renewed the lease, and may have reported connections. */
-void attachments_note_renewal(struct journal_call *call, const struct journal_register *reg, struct lease *lease);
-/* Remembers if a REGISTER_GET or REGISTER_TAKE shows that the source of a migration has clients. */
-void attachments_note_source(struct journal_call *call, const struct journal_register *reg);
+/* Remembers if a REGISTER_GET, REGISTER_TAKE or REGISTER_RENEW shows that a named client is alive, or that the source of a
+ * migration has clients. */
+void attachments_note_clients(struct journal_call *call, const struct journal_register *reg);
 /* Sets *change to the register of the next entry that a REGISTER_ATTACH needs.  An admission first lifts the fences that other
  * disks have for the same name, one in each call.  DFS_EDENIED, DFS_EBUSY, DFS_ESTALE, DFS_EINVAL. */
 int attachments_next_change(struct journal_call *call, const struct journal_register *reg, struct journal_register *change);

@@ -507,7 +507,7 @@ static int run_renew(struct journal_call *call)
     rc = grant_lease(call, reg, lease);
     if (rc != 0)
         return rc;
-    attachments_note_renewal(call, reg, lease);
+    attachments_note_clients(call, reg);
     verdict_list_excluded_servers(call->master, call->response.excluded_servers);
     lease->report = call->request.report;
     lease->report_ms = clock_mono_ms();
@@ -574,7 +574,7 @@ static int run_take(struct journal_call *call)
         return out_of_memory(call);
     if (rc == 0)
         return grant_lease(call, reg, lease);
-    attachments_note_source(call, reg);
+    attachments_note_clients(call, reg);
     if (call->request.attachment == ATTACHMENT_OPEN && (rc = await_attachments(call)) != 0)
         return rc;
     bool is_client = name_is_client(&call->request.gateway);
@@ -668,7 +668,7 @@ static int run_get(struct journal_call *call)
         return DFS_EUNSUPPORTED;
     if (register_of(call) == NULL) /* a rebuild may yet find it */
         return reject(call, registers_of(call->master)->rebuilding ? DFS_ELOADING : DFS_ENOTFOUND);
-    attachments_note_source(call, register_of(call));
+    attachments_note_clients(call, register_of(call));
     return is_current(call) ? 0 : await_barrier(call);
 }
 

@@ -42,12 +42,11 @@ static void code_limit(struct codec *c, struct rate_limit *limit)
     codec_u64(c, &limit->iops);
 }
 
-/* The byte of the flags was once only `is_released`, so an attachment without a client keeps its earlier form. */
-static void code_attached(struct codec *c, struct attachment *a)
+/* A name and the boolean that follows it.  A client sets further bits of that byte, so a gateway keeps its earlier form. */
+static void code_party(struct codec *c, struct gateway_name *g, bool *is_set)
 {
-    enum { IS_RELEASED = 1, IS_CLIENT = 2, CAN_MOVE = 4 };
-    struct gateway_name *g = &a->gateway;
-    uint8_t flags = a->is_released ? IS_RELEASED : 0;
+    enum { IS_SET = 1, IS_CLIENT = 2, CAN_MOVE = 4 };
+    uint8_t flags = *is_set ? IS_SET : 0;
 
     if (name_is_client(g))
         flags |= IS_CLIENT | (g->can_move ? CAN_MOVE : 0);
@@ -55,9 +54,9 @@ static void code_attached(struct codec *c, struct attachment *a)
     codec_u8(c, &flags);
     if ((flags & IS_CLIENT) != 0)
         codec_u64(c, &g->connection);
-    codec_require(c, flags <= IS_RELEASED || (flags < 2 * CAN_MOVE && (flags & IS_CLIENT) != 0 && name_is_client(g)));
+    codec_require(c, flags <= IS_SET || (flags < 2 * CAN_MOVE && (flags & IS_CLIENT) != 0 && name_is_client(g)));
     if (c->reads) {
-        a->is_released = (flags & IS_RELEASED) != 0;
+        *is_set = (flags & IS_SET) != 0;
         g->can_move = (flags & CAN_MOVE) != 0;
     }
 }
@@ -67,9 +66,8 @@ static void code_attachment_fields(struct codec *c, struct attachment *a)
     uint32_t count = 0;
 
     codec_u64(c, &a->serial);
-    code_attached(c, a);
-    code_gateway(c, &a->target);
-    codec_bool(c, &a->is_admitted);
+    code_party(c, &a->gateway, &a->is_released);
+    code_party(c, &a->target, &a->is_admitted);
     codec_bool(c, &a->has_arrived);
     while (!c->reads && count < ATTACHMENT_FENCES_MAX && a->fences[count].gateway.text[0] != '\0')
         count++;

@@ -52,6 +52,8 @@ bool attachment_is_shared(const struct attachment *a)
 
 bool attachment_admits(const struct attachment *a, const struct gateway_name *g)
 {
+    if (name_is_client(&a->target) && a->target.id == 0)
+        return name_is_client(g) && strcmp(a->target.text, g->text) == 0;
     return is_same(&a->target, g);
 }
 
@@ -60,6 +62,13 @@ enum attachment_role attachment_role(const struct attachment *a, const struct ga
     if (attachment_is_active(a) && is_same(&a->gateway, g))
         return ROLE_ATTACHED;
     return attachment_is_shared(a) && attachment_admits(a, g) ? ROLE_TARGET : ROLE_NONE;
+}
+
+bool attachment_is_current(const struct attachment *a, const struct gateway_name *client)
+{
+    enum attachment_role role = attachment_role(a, client);
+
+    return role != ROLE_NONE && client->connection >= (role == ROLE_ATTACHED ? a->gateway.connection : a->target.connection);
 }
 
 /* ---- fences ---- */
@@ -145,23 +154,28 @@ static int open_disk(struct attachment *a, const struct gateway_name *g, const c
     return 0;
 }
 
-/* A connection that the client has given up must not displace a later one. */
 static int reconnect_client(struct attachment *a, const struct gateway_name *client)
 {
-    if (attachment_role(a, client) != ROLE_ATTACHED || client->connection < a->gateway.connection)
+    if (!attachment_is_current(a, client))
         return DFS_EDENIED;
-    set_gateway(a, *client);
+    *(attachment_role(a, client) == ROLE_ATTACHED ? &a->gateway : &a->target) = *client;
     return 0;
 }
 
 /* The guest of a gateway may be idle for any time, so nothing shows that it has ended.  The leader protects another client. */
 static int connect_client(struct attachment *a, const struct gateway_name *client, const char *disk_name)
 {
-    if (attachment_role(a, client) == ROLE_ATTACHED)
+    if (attachment_role(a, client) != ROLE_NONE)
         return reconnect_client(a, client);
     if (attachment_is_active(a) && !attachment_has_client(a))
         return DFS_EDENIED;
-    take_over(a, client, disk_name);
+    if (attachment_is_active(a) && attachment_admits(a, client)) {
+        a->target = *client;
+        a->is_admitted = false;
+        a->has_arrived = true;
+    } else {
+        take_over(a, client, disk_name);
+    }
     return 0;
 }
 
@@ -169,7 +183,7 @@ static int claim(struct attachment *a, const struct gateway_name *g, const char 
 {
     enum attachment_role role = attachment_role(a, g);
 
-    if (name_is_client(g))
+    if (name_is_client(g) && role != ROLE_TARGET)
         return reconnect_client(a, g);
     if (role == ROLE_NONE && (attachment_find_fence(a, g) != NULL || (is_set(&a->gateway) && !is_same(&a->gateway, g))))
         return DFS_EDENIED;
@@ -212,8 +226,6 @@ static int undo_takeover(struct attachment *a, const struct gateway_name *g)
 
 static int admit(struct attachment *a, const struct gateway_name *g)
 {
-    if (attachment_has_client(a))
-        return DFS_EDENIED;
     if (attachment_role(a, g) == ROLE_ATTACHED || (a->has_arrived && !attachment_admits(a, g)))
         return DFS_EBUSY;
     attachment_lift_fence(a, g);

@@ -14,13 +14,16 @@ enum attachment_role {
 
 /* A gateway has a role only under the id and the text with which it got it.  A client needs only its id. */
 enum attachment_role attachment_role(const struct attachment *a, const struct gateway_name *gateway);
+/* Whether the client has a role, and no later connection than this one is recorded. */
+bool attachment_is_current(const struct attachment *a, const struct gateway_name *client);
 /* Whether a guest has the disk. */
 bool attachment_is_active(const struct attachment *a);
 /* Whether a client that has named itself has the disk. */
 bool attachment_has_client(const struct attachment *a);
 /* Whether two gateways have clients of the disk, and pass its lease between them. */
 bool attachment_is_shared(const struct attachment *a);
-/* Whether the gateway is the target of a migration, whether its guest has connected or not. */
+/* Whether the gateway is the target of a migration, whether its guest has connected or not.  A client is admitted by its
+ * host. */
 bool attachment_admits(const struct attachment *a, const struct gateway_name *gateway);
 /* The gateway's fence, or NULL.  A client needs none, because its reconnect never takes a disk. */
 const struct attachment_fence *attachment_find_fence(const struct attachment *a, const struct gateway_name *gateway);

@@ -53,6 +53,8 @@ static const struct field attachment_fields[] = {
     FIELD(attachment, is_released, "released", FLAG),
     FIELD(attachment, target.id, "targetId", ID),
     FIELD(attachment, target.text, "target", TEXT),
+    FIELD(attachment, target.connection, "targetConnection", U64),
+    FIELD(attachment, target.can_move, "targetCanMove", FLAG),
     FIELD(attachment, is_admitted, "admitted", FLAG),
     FIELD(attachment, has_arrived, "arrived", FLAG),
     {0},

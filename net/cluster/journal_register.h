@@ -72,7 +72,7 @@ struct attachment {
     uint64_t serial; /* the number of changes; 0: no attachment was ever recorded */
     struct gateway_name gateway;
     bool is_released;                                      /* an operator has declared that its guest has ended */
-    struct gateway_name target;                            /* of a migration */
+    struct gateway_name target;                            /* of a migration; a client has no id until it arrives */
     bool is_admitted, has_arrived;                         /* a guest of the target is expected; one has connected */
     struct attachment_fence fences[ATTACHMENT_FENCES_MAX]; /* the newest first */
 };

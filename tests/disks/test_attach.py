@@ -4,6 +4,7 @@ sim: yes"""
 import contextlib
 import os
 import random
+import socket
 import struct
 import sys
 import time
@@ -179,6 +180,57 @@ def a_failed_start_says_why(c):
             c.ok(f'{words} is invalid', status == 2 and text.count('\n') == 1, text)
 
 
+def begin_migration(s):
+    """The target's relay and its client.  It tries the source's gateway first."""
+    s.disks.must('migrate', 'vm', f'-to={socket.gethostname()}')
+    relay = s.new_relay().start()
+    return relay, s.enter_context(relay.connect(timeout=300))
+
+
+def a_disk_migrates_between_relays(c):
+    with Attached() as s:
+        relay, target = begin_migration(s)
+        seen = []
+        for n in range(4):
+            s.client.write(0, b'%03d' % n)
+            seen.append(target.read(0, 3))
+            if n in (1, 2):
+                [s.a, s.b][n - 1].restart()
+        c.equal('the target reads every write of the source, also across restarts', seen, [b'%03d' % n for n in range(4)])
+        time.sleep(100)
+        c.ok('a third is rejected, however long both are idle', s.new_relay().rejection() and s.b.rejection('vm'))
+        target.write(0, b'new')
+        c.equal("the target's first write fences the source", (s.client.request(nbd.WRITE, 0, data=b'old').error, target.read(0, 3)),
+                (nbd.EIO, b'new'))
+        c.equal('which can be detached', s.relay.detach('-force'), (0, "detached 'vm'\n"))
+        back = begin_migration(s)[1]
+        c.equal('a source may also end first', relay.detach('-force'), (0, "detached 'vm'\n"))
+        back.write(1, b'o')
+        c.equal('which ends the migration', (back.read(0, 3), s.disks.attachment('vm')[1:]), (b'now', ('', [])))
+
+
+def a_failed_migration_leaves_the_source_running(c):
+    with Attached() as s:
+        relay, target = begin_migration(s)
+        target.read(0, 3)
+        relay.detach('-force')
+        s.client.write(0, b'two')
+        c.ok('the end of the target uses up the admission', 'attached to the host' in s.new_relay().rejection())
+        relay, target = begin_migration(s)
+        s.client.write(0, b'333')
+        s.disks.must('migrate', 'vm', '-cancel')
+        c.equal('a cancel fences the target', (target.request(nbd.WRITE, 0, data=b'bad').error, s.client.read(0, 3)), (nbd.EIO, b'333'))
+        relay.detach('-force')
+        relay, target = begin_migration(s)
+        target.read(0, 3)
+        relay.kill()
+        s.client.write(0, b'444')
+        c.equal('a killed target only makes it pause', s.client.read(0, 3), b'444')
+        s.disks.must('migrate', 'vm', '-cancel')
+        s.disks.must('migrate', 'vm', '-to=another-host')
+        c.ok('an admission is for one host', 'attached to the host' in s.new_relay().rejection())
+
+
 def a_dead_host_loses_the_disk(c):
     """It dies in the middle of large reads, so its gateway has bytes to send and sends no keepalives."""
     with make_network() as network, contextlib.ExitStack() as stack:
@@ -208,5 +260,6 @@ def a_dead_host_loses_the_disk(c):
 o = arguments(__doc__)
 checks = Checks()
 run_cases(checks, [requests_pass_through, the_socket_serves_one_client, restarts_are_pauses, a_killed_relay_continues, a_fence_is_an_error,
-                   a_disk_grows, a_detach_frees_the_disk, a_stop_ends_without_gateways, a_failed_start_says_why, a_dead_host_loses_the_disk])
+                   a_disk_grows, a_detach_frees_the_disk, a_stop_ends_without_gateways, a_failed_start_says_why,
+                   a_disk_migrates_between_relays, a_failed_migration_leaves_the_source_running, a_dead_host_loses_the_disk])
 checks.done()

@@ -8,7 +8,8 @@
  * From WITH_CLIENTS on, two clients that name themselves use the first two gateways, and only the third has a guest.  Further
  * claims: such a client is never served after the disk was changed behind its back.  It loses the disk only to the operator, or
  * after it has been silent, and never takes it from a guest.  A connection that it has given up has no effect once a later one is
- * served.  It does not wait for good at a gateway without the lease. */
+ * served.  It does not wait for good at a gateway without the lease.  From WITH_MIGRATION on there is no guest, and
+ * the operator may migrate the disk from the first client to the second. */
 #include <stdint.h>
 
 #include "tests/model/explore.h"
@@ -42,6 +43,9 @@ enum mistake {
     CLIENT_TAKES_FROM_GUEST,
     BREAK_DETACHES,
     KEEPS_CLIENT_WITHOUT_LEASE,
+    WITH_MIGRATION,
+    CLIENT_WRITES_UNCLAIMED,
+    RESUMES_EARLIER_CONNECTION,
 };
 static const struct trial trials[] = {
     [NONE] = {.name = "the rules", .holds = true},
@@ -69,6 +73,9 @@ static const struct trial trials[] = {
     [CLIENT_TAKES_FROM_GUEST] = {.name = "client_takes_from_guest"},       /* rule 3 */
     [BREAK_DETACHES] = {.name = "break_detaches"},                         /* rule 4 */
     [KEEPS_CLIENT_WITHOUT_LEASE] = {.name = "keeps_client_without_lease"}, /* rule 5 */
+    [WITH_MIGRATION] = {.name = "the rules with a migration between clients", .holds = true},
+    [CLIENT_WRITES_UNCLAIMED] = {.name = "client_writes_unclaimed"},
+    [RESUMES_EARLIER_CONNECTION] = {.name = "resumes_earlier_connection"},
     {0},
 };
 static enum mistake mistake;
@@ -92,7 +99,7 @@ struct client {
 
 struct state {
     struct client clients[CLIENTS];
-    uint8_t client_id, client_number; /* in the register */
+    uint8_t client_id, client_number, target_id, target_number; /* in the register */
     uint8_t holder, attached, is_released, target, is_admitted, has_arrived, fence[GATEWAYS];
     uint8_t guest[GATEWAYS], is_connected[GATEWAYS], is_target[GATEWAYS], has_old_map[GATEWAYS], detach[GATEWAYS];
     uint8_t is_displaced[GATEWAYS]; /* by another guest or by the operator */
@@ -126,7 +133,7 @@ static bool has_guests(int g)
 }
 static void end_migration(struct state *z)
 {
-    z->target = z->is_admitted = z->has_arrived = 0;
+    z->target = z->is_admitted = z->has_arrived = z->target_id = z->target_number = 0;
 }
 
 static bool increment_serial(struct state *z)
@@ -177,7 +184,7 @@ static void load(struct state *z, int g)
 static void change_data(struct state *z, int writer)
 {
     for (int c = 0; c < CLIENTS; c++)
-        if (z->clients[c].phase != NO_GUEST && writer != GATEWAYS + c)
+        if (z->clients[c].phase != NO_GUEST && writer != GATEWAYS + c && !(writer >= 0 && has_arrived(z, GATEWAYS + c)))
             z->clients[c].phase = OUTDATED;
     for (int g = 0; g < GATEWAYS; g++) {
         z->has_old_map[g] |= g != writer && z->is_connected[g];
@@ -195,7 +202,7 @@ static bool connect_guest(void *state, int g, int way)
     uint8_t loser = is_active(z) && !z->has_arrived && z->attached != g + 1 && z->target != g + 1 ? z->attached : NOBODY;
 
     (void)way;
-    if (z->is_connected[g] || z->fence[g] != UNFENCED || !has_guests(g) || protects_client(z))
+    if (z->is_connected[g] || z->fence[g] != UNFENCED || !has_guests(g) || protects_client(z) || mistake >= WITH_MIGRATION)
         return false;
     check_client_is_gone(z);
     loser = has_client(z) ? NOBODY : loser;
@@ -385,13 +392,64 @@ static bool redial(void *state, int g, int way)
     return c->phase != NO_GUEST && c->gateway == NOBODY && dial(state, g, way);
 }
 
+static bool is_target_client(const struct state *z, int who, uint8_t id)
+{
+    return has_client(z) && z->target == who && (z->is_admitted || z->target_id == id);
+}
+
 static bool admits_client(const struct state *z, int who, struct attempt t)
 {
+    if (is_target_client(z, who, t.id))
+        return z->is_admitted ? !t.is_reconnect : t.number >= z->target_number;
     if (has_client(z) && z->attached == who && z->client_id == t.id)
         return t.number >= z->client_number || mistake == LOWER_NUMBER_PASSES;
     if (t.is_reconnect && mistake != RECONNECT_TAKES)
         return false;
     return has_client(z) ? !protects_client(z) : !is_active(z) || mistake == CLIENT_TAKES_FROM_GUEST;
+}
+
+static void record_client(struct state *z, int who, struct attempt t)
+{
+    if (is_target_client(z, who, t.id)) {
+        z->is_admitted = false;
+        z->has_arrived = true;
+        z->target_id = t.id;
+        z->target_number = t.number;
+        return;
+    }
+    if (z->attached != who || z->client_id != t.id) {
+        check_client_is_gone(z);
+        take_over(z, who);
+    }
+    z->client_id = t.id;
+    z->client_number = t.number;
+}
+
+static void pass_to_target(struct state *z)
+{
+    const struct state before = *z;
+
+    take_over(z, before.has_arrived ? before.target : NOBODY);
+    z->client_id = before.target_id;
+    z->client_number = before.target_number;
+}
+
+/* During a migration a gateway keeps the connection without the lease, and takes the disk again for it. */
+static bool resume_client(void *state, int g, int way)
+{
+    struct state *z = state;
+    const struct client *c = &z->clients[way];
+
+    if (mistake < WITH_MIGRATION || has_guests(g) || z->holder == g + 1 || c->connections[g] == 0)
+        return false;
+    struct attempt t = {(uint8_t)__builtin_ctz(c->connections[g]), c->id, true};
+
+    if (mistake == RESUMES_EARLIER_CONNECTION)
+        t.number = c->served_number;
+    if (!admits_client(z, FIRST_CLIENT + way, t))
+        return false;
+    z->holder = (uint8_t)(g + 1);
+    return true;
 }
 
 static bool take_for_client(void *state, int g, int way)
@@ -409,16 +467,12 @@ static bool take_for_client(void *state, int g, int way)
         c->gateway = is_awaited ? NOBODY : c->gateway;
         return true;
     }
-    if (z->attached != FIRST_CLIENT + way || z->client_id != t.id)
-        check_client_is_gone(z);
     z->is_broken |= is_active(z) && !has_client(z) && z->guest[z->attached - 1] != NO_GUEST;
     z->is_broken |= t.id == c->id && t.number < c->served_number && t.is_reconnect;
     for (int other = 0; other < CLIENTS; other++)
         if (other != way || mistake != EARLIER_CONNECTION_STAYS)
             close_connections(&z->clients[other], g);
-    take_over(z, FIRST_CLIENT + way);
-    z->client_id = t.id;
-    z->client_number = t.number;
+    record_client(z, FIRST_CLIENT + way, t);
     z->holder = (uint8_t)(g + 1);
     if (is_awaited) {
         c->connections[g] |= bit(t.number);
@@ -435,6 +489,11 @@ static bool write_for_client(void *state, int g, int way)
 
     if (has_guests(g) || z->holder != g + 1 || c->connections[g] == 0)
         return false;
+    if (z->attached != FIRST_CLIENT + way && mistake != CLIENT_WRITES_UNCLAIMED) { /* the claim */
+        if (!has_arrived(z, GATEWAYS + way))
+            return false;
+        pass_to_target(z);
+    }
     z->is_broken = c->phase == OUTDATED || c->connections[g] != bit(c->served_number);
     change_data(z, GATEWAYS + way);
     return true;
@@ -474,7 +533,10 @@ static bool disconnect_client(void *state, int g, int way)
     close_connections(c, g);
     c->phase = NO_GUEST;
     c->has_ended = true;
-    take_over(z, NOBODY);
+    if (z->attached == FIRST_CLIENT + way)
+        pass_to_target(z);
+    else if (has_arrived(z, GATEWAYS + way))
+        end_migration(z);
     return increment_serial(z);
 }
 
@@ -496,10 +558,22 @@ static bool release_client(void *state, int node, int way)
     struct state *z = state;
 
     (void)way;
-    if (node != 0 || !has_client(z))
+    if (node != 0 || !has_client(z) || z->has_arrived)
         return false;
     z->holder = NOBODY;
     z->is_released = true;
+    return increment_serial(z);
+}
+
+static bool migrate_client(void *state, int node, int cancels)
+{
+    struct state *z = state;
+
+    if (node != 0 || mistake < WITH_MIGRATION || !is_attached(z, GATEWAYS) || (z->target != NOBODY) != cancels)
+        return false;
+    end_migration(z);
+    z->target = cancels ? NOBODY : FIRST_CLIENT + 1;
+    z->is_admitted = !cancels;
     return increment_serial(z);
 }
 
@@ -614,6 +688,8 @@ int main(int argc, char **argv)
         {"gets NBD_CMD_DISC from client", CLIENTS, disconnect_client},
         {"sees a minute of silence from client", CLIENTS, fall_silent},
         {"sees the operator release a client", 1, release_client},
+        {"sees the operator admit the second client; 1 to cancel that:", 2, migrate_client},
+        {"takes the disk again for the connection of client", CLIENTS, resume_client},
         {"takes the disk for a guest that connects", 1, connect_guest},
         {"takes the disk again for its connection", 1, resume},
         {"serves a read", 1, read_block},

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Searches for bugs in the simulation.  It runs the eight nemeses in turn, each time with the next seed and in a process of its own, and
+"""Searches for bugs in the simulation.  It runs the nemeses in turn, each time with the next seed and in a process of its own, and
 prints the command that repeats each failure.  Some seeds stall threads."""
 import argparse
 import collections

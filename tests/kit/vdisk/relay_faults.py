@@ -1,5 +1,5 @@
 """The faults for a disk that a host has attached with a relay.  Its writer keeps one connection through all faults of the cluster, of the
-two gateways and of the links, and must see no error.  Only the loss of the relay or of its host starts a new writer."""
+two gateways and of the links, and must see no error.  Only a migration, or the loss of the relay or its host, starts a new writer."""
 import contextlib
 import socket
 import time
@@ -9,7 +9,7 @@ from kit.nbd import Disks, Gateway
 from kit.nemesis import fault, say
 from kit.pace import RUSH_S
 from kit.pauses import disk_client
-from kit.vdisk.checker import OLD_GUEST, DiskChecker
+from kit.vdisk.checker import OLD_GUEST, SECTOR, DiskChecker
 from kit.vdisk.faults import DISK, DISK_BYTES
 from kit.vdisk.relay import Relay
 from kit.vdisk.writer import Load, OldGuest, write_as_old_guest
@@ -41,7 +41,7 @@ class RelayNemesis(GatewayNemesis):
     def __init__(self, rig, seed):
         super().__init__(rig, seed)
         self.relay, self.other = rig.relays
-        self.afterwards, self.intruder = [], None
+        self.afterwards, self.when_healthy, self.intruder, self.target = [], [], None, None
         self.load = Load(self.relay.start(), DISK, rig.checker, seed)
 
     def wait(self, what, test, seconds=PATIENCE_S):
@@ -129,6 +129,23 @@ class RelayNemesis(GatewayNemesis):
             assert old.detach()[0] == 0
         self.afterwards.append(remove_old_relay)
 
+    def prepare(self, faults):
+        if RelayNemesis.migrate in faults:
+            self.wait('the admission', lambda: self.rig.disks.run('migrate', DISK, f'-to={socket.gethostname()}')[0] == 0)
+            self.target = self.other.start().connect()
+            self.target.read(0, SECTOR)
+
+    @fault('host')
+    def migrate(self):
+        source, self.relay, self.other = self.load, self.other, self.relay
+        self.load = Load(self.relay, DISK, self.checker, self.seed, self.target, source)
+
+        def end_source():
+            with source.writer.client as client:
+                write_as_old_guest(client, self.checker, 'the source of a migration')
+            assert self.other.detach()[0] == 0
+        self.when_healthy.append(end_source)
+
     def recover(self):
         before = self.load.acknowledged
         self.wait('a write', lambda: self.load.acknowledged > before or not self.load.is_alive())
@@ -144,6 +161,8 @@ class RelayNemesis(GatewayNemesis):
         self.s.settled()
         self.load.wanted_scans += 1
         self.recover()
+        while self.when_healthy:
+            self.when_healthy.pop()()
 
     def inject(self, f, lasting):
         taken = len(self.struck)

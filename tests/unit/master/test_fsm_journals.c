@@ -378,9 +378,11 @@ static void a_client_is_stored_with_its_connection(void **state)
     struct codec out = {0};
 
     (void)state;
+    stored.reg.attachment.target = (struct gateway_name){.id = 6, .text = "b", .connection = 8};
     fsm_journal_code(&out, &stored);
     struct codec in = codec_reader(codec_written(&out));
     fsm_journal_code(&in, &read);
+    assert_true(got->target.connection == 8 && !got->target.can_move && !got->is_admitted);
     assert_true(in.rc == 0 && got->gateway.id == 5 && got->gateway.connection == 9 && got->gateway.can_move && got->is_released);
     codec_release(&out);
 }
