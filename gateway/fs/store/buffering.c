@@ -185,6 +185,7 @@ int fs_buffering_update_row(struct fs_txn *t)
         rc = top_up_ids(t);
     if (rc != 0 || !t->has_changed_client || INJECTED(FS_BUG_PERIOD_NOT_STORED))
         return rc;
+    t->has_changed_client = false;
     return fs_client_save(t, t->client, t->client_row);
 }
 

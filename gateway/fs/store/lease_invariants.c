@@ -1,7 +1,6 @@
 /* Compares the result of a call with the tables of leases and periods.  The comments have the numbers of the invariants. */
 #include "gateway/fs/store/lease_invariants.h"
 
-#include "gateway/fs/store/clients.h"
 #include "gateway/fs/store/lease_checks.h"
 #include "needle/check.h"
 #include "net/sys/clock.h"
@@ -64,13 +63,12 @@ static void verify_change(const struct fs_txn *t)
     }
 }
 
-/* 7.  It reads the row again, because the transaction's copy may have changes that were never written. */
-static void verify_period_is_in_row(struct fs_txn *t)
+/* 7 */
+static void verify_period_is_in_row(const struct fs_txn *t)
 {
-    Fs__Client *row;
+    const Fs__Buffering *granted = t->result.buffering;
 
-    if (t->result.buffering != NULL && fs_client_load(t, &row) == 0)
-        CHECK(row->is_in_period && row->period == t->result.buffering->period);
+    CHECK(granted == NULL || (t->client_row->is_in_period && t->client_row->period == granted->period && !t->has_changed_client));
 }
 
 /* 9 */

@@ -4,7 +4,7 @@
 
 #include "gateway/fs/store/txn.h"
 
-/* For a call whose result is complete, if verify_enabled is set.  Aborts if an invariant is broken. */
+/* For a call whose result is complete, if verify_enabled is set.  It reads no row, and aborts if an invariant is broken. */
 void fs_leases_verify_call(struct fs_txn *t, bool is_rejected);
 
 #endif
