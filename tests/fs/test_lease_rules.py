@@ -189,12 +189,14 @@ def an_outage_lets_no_period_lapse(c, change, release=None):
         a.write_file(f'{top}/0', b'')
         sync(a, top)
         time.sleep(1.5)  # the jobs that those changes have woken are over
-        thaw = threading.Timer(RECALL_S + rng.uniform(5, 20), cluster.volume_nodes[0].freeze().thaw)
+        stalled = [x.freeze() for x in cluster.volume_nodes]
+        thaw = threading.Timer(RECALL_S + rng.uniform(5, 20), lambda: [x.thaw() for x in stalled])
         thaw.start()
         fill()
         c.ok('the changes were buffered', thaw.is_alive())
         with rising(c, 'lapsed_periods', 0, reason='overdue'):
             c.equal('the lock has one owner', (error_of(b.mkdir, f'{top}/lock'), sync(a, top)), (errno.EEXIST, 0))
+            c.ok('its rival has waited for the end of the outage', not thaw.is_alive())
         thaw.join()
 
 
@@ -261,7 +263,7 @@ def backlogs_survive_an_upgrade_and_its_reversal(c):
 
 
 def with_an_ssd():
-    """A cluster whose first volume server has all collections but those that ask for the SSD of the second."""
+    """A cluster whose second volume server has one."""
     s = ReplicaCluster(o.dfs, 1, 2, ['-defaultReplication=000'])
     s.volume_nodes[1].use_disks({s.volume_nodes[1].data: 'ssd'})
     return s
