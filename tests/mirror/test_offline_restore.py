@@ -531,12 +531,14 @@ def keys_are_the_newest_and_get_only_what_they_could_read(c):
 
 def a_removed_subvolume_keeps_its_last_whole_state(c):
     with Site() as s:
-        s.begin().add_tenant('removed', True)
+        s.begin('-collection=fs@scratch').add_tenant('removed', True)
+        s.add_tenant('good', False)
         s.change('removed')
         s.backup.must()
         whole = s.state_of('removed')
         s.change_files('removed')
         s.must('fs', 'rm', 'team/removed')
+        s.calls.write_file('later', bytes(BYTES))  # so that the directory which had its name gets that state too
         s.back_up_during_outage()
         s.expect('removed', whole)
         with restored(s) as r:

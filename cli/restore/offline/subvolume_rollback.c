@@ -67,7 +67,7 @@ static int has_name(const struct selection *s, struct saved_row row)
 
     if (rc != 0)
         return rc;
-    return id_set_has(&s->inodes, name.directory) && id_set_has(&s->inodes, name.id);
+    return id_set_has(&s->inodes, name.directory) && id_set_has(&s->inodes, name.id) && !id_set_has(&s->subvolumes, name.id);
 }
 
 static bool has_inode(const struct selection *s, uint64_t id)
