@@ -27,6 +27,8 @@ BY_ID = '/dev/disk/by-id/dfs-db'
 COMMIT = """i=0; until [ -e /tmp/stop ]; do i=$((i + 1)); yes $i | head -c 50000 | dd of=/db/$i bs=64k conv=fsync 2>/dev/null || exit 1
 echo $i >/tmp/count; mv /tmp/count /tmp/commits; sleep 0.5; done"""
 CHECK_COMMITS = 'for i in $(seq $(cat /tmp/commits)); do yes $i | head -c 50000 | cmp - /db/$i; done'
+IN_SMALL_CGROUP = ('mkdir -p /cg; mount -t cgroup2 none /cg; echo +memory >/cg/cgroup.subtree_control; mkdir /cg/small; '
+                   'echo 12M >/cg/small/memory.max; echo 0 >/cg/small/cgroup.procs')
 
 o = arguments(__doc__)
 checks = Checks()
@@ -161,6 +163,9 @@ def an_attached_disk_only_pauses(c):
     c.equal('the device grows', host.wait_daemon('load', f'[ $(blockdev --getsize64 {BY_ID}) = {160 << 20} ]'), None)
     host.must(f'resize2fs {BY_ID}')
     check_commits_go_on(c, 'and so does the file system')
+
+    status, text = host.run(f'{IN_SMALL_CGROUP}; yes | head -c {36 << 20} >/db/large; sync /db/large; rm /db/large')
+    c.ok('a file is written that is three times the memory of its cgroup', status == 0, text)
 
     host.must('kill -STOP $(cat /tmp/relay.pid)')
     host.wait_daemon('load', f'grep -v "^ *0 *0$" /sys/block/$(basename $(readlink {BY_ID}))/inflight')
