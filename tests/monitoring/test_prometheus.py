@@ -57,6 +57,7 @@ def prometheus_responds(c):
         queries += [r['query'] for r in s.wait('the rules', lambda: api('rules').get('groups'))[0]['rules']]
         for query in queries:  # with `bool` a comparison has a result while all is well, unless a name or a label is wrong
             asked = re.sub(' ([<>]) ', r' \1 bool ', query).replace('$job', 'dfs').replace('$__rate_interval', '1m')
+            asked = re.sub(r'\$(namespace|service)', '.*', asked)
             s.wait(asked, lambda asked=asked: api('query?query=' + urllib.parse.quote(asked)).get('result'))
         baseline = {'DfsCertificateExpires', 'DfsAtRisk'}
         s.wait('no other alert', lambda: alerts() - {'DfsSpaceRunsOut'} == baseline)
