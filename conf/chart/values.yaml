@@ -7,15 +7,18 @@ raiseReplication: true
 # Further pods that only store data.
 volumeServers: 0
 # With several pods, admission policies keep an upgrade from stopping one while another is not ready.  Kubernetes has them
-# from 1.30 on.  They belong to no namespace, so set this to false if you may not create them.
-updateGuard: true
+# from 1.30 on.  They belong to no namespace, so set this to false if you may not create them.  With auto, a new
+# installation and `helm template` have them, and `helm upgrade` keeps them but does not add them.
+updateGuard: auto
 
 image:
   repository: dfs # the name under which you have pushed the image
   tag: "" # the chart's appVersion
   pullPolicy: IfNotPresent
 imagePullSecrets: []
-fullnameOverride: "" # the stores of one release need different names
+fullnameOverride: ""
+# For several stores in one release under `helm template`: true says that no running pod of this store lacks the label dfs/store.
+podsHaveStoreLabel: false
 # The DNS domain of Kubernetes, which is part of the pods' addresses.  "" works with any, but each start then waits for the name server.
 clusterDomain: cluster.local
 # The names, selectors and ports of conf/container/kubernetes.yaml, with all keys in cluster.existingSecret.  It cannot change later.

@@ -32,6 +32,7 @@ spec:
         !oldObject.status.?containerStatuses.orValue([]).exists(c, c.name == 'dfs' && !has(c.state.running))
   validations:
     - expression: >-
+        !oldObject.status.?conditions.orValue([]).exists(c, c.type == 'Ready' && c.status == 'True') ||
         params.metadata.name == oldObject.metadata.name || !params.metadata.name.matches('^dfs(-volume)?-[0-9]+$') ||
         !has(params.metadata.deletionTimestamp) &&
         params.status.?conditions.orValue([]).exists(c, c.type == 'Ready' && c.status == 'True')
@@ -72,14 +73,18 @@ spec:
       expression: oldObject.status.?conditions.orValue([]).exists(c, c.type == 'Ready' && c.status == 'True')
     - name: isMember
       expression: oldObject.metadata.name.matches('^' + params.metadata.name + '-[0-9]+$')
+    # Only a pod's own StatefulSet shows that it is being scaled away, so the other one holds back only ready pods.
+    - name: isExempt
+      expression: >-
+        variables.isMember ? int(oldObject.metadata.name.substring(size(params.metadata.name) + 1)) >= params.spec.replicas : !variables.isReady
   validations:
     # The policy for pods cannot see one that is missing, or that the controller has only just created.
     - expression: >-
-        params.status.?readyReplicas.orValue(0) + (variables.isMember && !variables.isReady ? 1 : 0) >= params.spec.replicas
+        variables.isExempt || params.status.?readyReplicas.orValue(0) + (variables.isReady ? 0 : 1) >= params.spec.replicas
       messageExpression: "'the update waits until the pods of ' + params.metadata.name + ' are ready'"
     # Without an order, each of the two StatefulSets could stop a pod in the same moment.
     - expression: >-
-        params.metadata.name != 'dfs' || variables.isMember || !variables.isReady ||
+        params.metadata.name != 'dfs' || variables.isMember || variables.isExempt ||
         params.status.?observedGeneration.orValue(0) == params.metadata.generation &&
         params.status.?updatedReplicas.orValue(0) >= params.spec.replicas
       messageExpression: "'the update waits until the pods of ' + params.metadata.name + ' have been replaced'"

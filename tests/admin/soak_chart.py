@@ -425,7 +425,7 @@ def an_upgrade_from_the_last_release(c):
         check_objects(c)
         wait_until_healthy()
 
-        release.further_values = {'volumeServers': 1}
+        release.further_values = {'volumeServers': 1, 'updateGuard': True}
         release.helm('upgrade')
         check_upgrade_while_a_pod_is_down(c)
         check_objects(c)

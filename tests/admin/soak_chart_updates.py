@@ -17,7 +17,7 @@ from kit.image.podman import FILES
 from kit.manual import commands
 
 PODS, SETS = f'/api/v1/namespaces/{NAMESPACE}/pods', f'/apis/apps/v1/namespaces/{NAMESPACE}/statefulsets'
-CONTROLLERS = '--controllers=statefulset,disruption,serviceaccount,garbagecollector'
+CONTROLLERS = '--controllers=statefulset,disruption,serviceaccount,garbagecollector,namespace'
 THREE = {**LEAST, 'replicas': 3}
 FIVE = {**THREE, 'volumeServers': 2}
 CHANGE = {'podAnnotations': {'changed': 'yes'}}
@@ -185,6 +185,26 @@ def other_deletions_pass(c):
         c.equal('with its guard', k.kubectl('get', 'validatingadmissionpolicies', '-o', 'name'), '')
 
 
+def a_store_can_be_shut_down(c):
+    with cluster():
+        must_helm('install', FIVE)
+        k.kubectl('create', 'namespace', 'other')
+        must_helm('install', FIVE, '--namespace=other')
+        start(*SERVERS, *VOLUME_SERVERS)
+        c.ok('its namesake in another namespace does not hold it up', k.wait('the guard', lambda: not is_protected('dfs-1')))
+        fail('dfs-0')
+        for name in 'dfs-1', 'dfs-2', *VOLUME_SERVERS:
+            report(name, False)
+        await_ready_count(0)
+        k.wait('the guard of a pod that runs but is not ready', lambda: is_protected('dfs-1'))
+        k.kubectl('scale', 'statefulset', 'dfs', '--replicas=0')
+        c.ok('pods that are not ready are scaled away', k.wait('their stop', lambda: stopping() == sorted(SERVERS)))
+        report('dfs-volume-1')
+        k.wait('the guard', lambda: is_protected('dfs-volume-1'))
+        k.kubectl('delete', 'namespace', NAMESPACE, '--wait=false')
+        c.ok('the namespace is deleted', k.wait('the stop of all pods', lambda: all('deletionTimestamp' in x for x in pods().values())))
+
+
 def an_upgrade_from_the_last_release(c, option):
     with cluster():
         must_helm('install', THREE, option, chart=released_chart())
@@ -193,7 +213,7 @@ def an_upgrade_from_the_last_release(c, option):
         status, text = try_helm('upgrade', {**THREE, **CHANGE})
         c.ok('it is rejected while a pod is down', status != 0 and 'not ready: dfs-0;' in text, text)
         must('sh', '-c', commands('docs/helm.md', 'Upgrade without the guard', 0))
-        must_helm('upgrade', CHANGE, '--reuse-values')
+        must_helm('upgrade', {**CHANGE, 'updateGuard': True}, '--reuse-values')
         c.equal("with the manual's command it stops no pod", stopping(), [])
         report('dfs-0')
         must('sh', '-c', commands('docs/helm.md', 'Upgrade without the guard', 1))
@@ -204,21 +224,20 @@ def an_upgrade_from_the_last_release(c, option):
         must_helm('upgrade', {**THREE, **CHANGE}, chart=released_chart())
         k.wait('the end of the guard', lambda: not is_protected('dfs-1'))
         start(*SERVERS)
-        must_helm('upgrade', THREE)
+        must_helm('upgrade', {**THREE, 'updateGuard': True})
         check_update(c.named('after going back'), SERVERS)
 
 
 def the_guard_comes_before_the_new_image(c):
-    """With the rights of a namespace, it cannot come at all."""
+    """The tenant has only the rights that the last release needed."""
     values, tenant = {**FIVE, 'image': {'tag': '0.7.0'}}, '--kube-as-user=tenant'
     with cluster():
-        k.kubectl('create', 'role', 'all', '--verb=*', '--resource=secrets,services,pods,pvc,statefulsets,pdb')
+        k.kubectl('create', 'role', 'all', '--verb=*', '--resource=secrets,services,pvc,statefulsets,pdb')
         k.kubectl('create', 'rolebinding', 'all', '--role=all', '--user=tenant')
-        must_helm('install', values, chart=released_chart())
+        must_helm('install', values, tenant, chart=released_chart())
         start(*SERVERS, *VOLUME_SERVERS)
-        status, text = try_helm('upgrade', {**values, **CHANGE}, tenant)
-        c.ok('it is forbidden to a tenant', status != 0 and 'forbidden' in text, text)
-        must_helm('upgrade', {**values, 'updateGuard': False}, tenant)
+        for which in 'first', 'second':
+            c.ok(f"a tenant's {which} upgrade passes, with a warning", 'no update guard' in must_helm('upgrade', values, tenant))
         k.apply(must_helm('template', values))
         c.equal('the new chart alone stops no pod', stopping(), [])
         fail('dfs-0')
@@ -237,7 +256,7 @@ def two_stores_keep_apart(c):
         must_helm('install', {'first': values['first']}, chart=parent_of(released_chart(), aliases=['first']))
         start(*SERVERS)
         both = parent_of(CHART, aliases=values)
-        must_helm('upgrade', values, chart=both)
+        must_helm('upgrade', values | {'first': {**values['first'], 'updateGuard': True}}, chart=both)
         report('logs-0')
         c.ok('the old pods keep their names', set(SERVERS) <= set(selected('dfs-peers')))
         check_update(c, SERVERS)
@@ -253,6 +272,6 @@ def two_stores_keep_apart(c):
 k = None
 run_cases(checks, [(an_update_waits_for_every_pod, False), (an_update_waits_for_every_pod, True), (a_pod_fails_during_an_update, 'template'),
                    (a_pod_fails_during_an_update, 'manifests'), two_stores_keep_apart, other_deletions_pass,
-                   the_guard_comes_before_the_new_image,
+                   the_guard_comes_before_the_new_image, a_store_can_be_shut_down,
                    (an_upgrade_from_the_last_release, '--server-side=true'), (an_upgrade_from_the_last_release, '--server-side=false')])
 checks.done()

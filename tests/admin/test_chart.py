@@ -138,7 +138,20 @@ def stores_of_one_release_keep_apart(c):
                     {'app.kubernetes.io/name': 'dfs', 'app.kubernetes.io/instance': 'dfs', 'app.kubernetes.io/component': 'server'})
     alone = helm('template', {'a': store('logs')}, chart=parent_of(CHART, aliases=['a']))
     c.ok('a single alias still selects the pods of 0.7.0', alone[0] == 0 and 'dfs/store' not in alone[1], alone[1][-1000:])
-    status, text = helm('template', {'a': LEAST, 'b': LEAST}, chart=aliased)
+    three = {**LEAST, 'replicas': 3}
+    labeled = {**three, 'fullnameOverride': 'dfs', 'podsHaveStoreLabel': True}
+    for chart, values, names in ((aliased, {'a': three, 'b': three}, {'dfs-a', 'dfs-b'}),
+                                 (aliased, {'a': labeled, 'b': three}, {'dfs', 'dfs-b'}),
+                                 (nested, {'dfs': LEAST, 'app': {'dfs': three}}, {'dfs', 'dfs-app-dfs'})):
+        c.equal('the default names, and the headless services',
+                {name: x['spec']['selector'].get('dfs/store') for (_, name), x in rendered(values, chart=chart)[1].items()
+                 if name.endswith('-peers')}, {f'{name}-peers': name for name in names})
+    deep, values = parent_of(parent_of(CHART, name='c'), name='b'), {'c': {'dfs': LEAST}}
+    documents = rendered({'dfs': LEAST, 'b': values}, chart=parent_of(CHART, deep))[1]
+    c.equal('a store two levels deeper', documents['Service', 'dfs-b-c-dfs']['spec']['selector'].get('dfs/store'), 'dfs-b-c-dfs')
+    status, text = helm('template', {'dfs': LEAST, 'a': {'b': values}}, chart=parent_of(CHART, parent_of(deep, name='a')))
+    c.ok('one that is deeper still is rejected', status != 0 and 'use separate releases' in text, text[-1000:])
+    status, text = helm('template', {'a': store('logs'), 'b': store('logs')}, chart=aliased)
     c.ok('two stores cannot have one name', status != 0 and 'set fullnameOverride: two stores' in text, text[-1000:])
 
 
@@ -232,6 +245,11 @@ def a_change_keeps_the_majority(c):
             'current-context': 'mock', 'contexts': [{'name': 'mock', 'context': {'cluster': 'mock'}}],
             'clusters': [{'name': 'mock', 'cluster': {'server': f'http://127.0.0.1:{api.server_port}'}}]}))
         kubeconfig.chmod(0o600)
+
+        def upgrade(values):
+            return helm('template', {**LEAST, **values}, '--dry-run=server', '--is-upgrade', '--take-ownership',
+                        '--disable-openapi-validation', kubeconfig=kubeconfig)
+
         for what, api.objects, values, error in (
                 ('fewer replicas', three, {'replicas': 1}, 'replicas: going from 3 to 1'),
                 ('fewer than the kept claims', claims, {'replicas': 1}, 'the claim data-dfs-1'),
@@ -246,9 +264,13 @@ def a_change_keeps_the_majority(c):
                 ('leaving an existing claim', installed(1, persistence={'existingClaim': 'c'}), {}, 'the data is in c;'),
                 ('another secret for one pod', one, other_secret, None), ('growth', one, {'replicas': 3}, None),
                 ('no change', three, {'replicas': 3}, None), ('as many as the kept claims', claims, {'replicas': 3}, None)):
-            status, text = helm('template', {**LEAST, **values}, '--dry-run=server', '--is-upgrade', '--take-ownership',
-                                '--disable-openapi-validation', kubeconfig=kubeconfig)
+            status, text = upgrade(values)
             c.ok(f'{what}: {"rejected" if error else "accepted"}', status != 0 and error in text if error else status == 0, text[-1000:])
+        for what, api.objects, values, has_guard in (('a plain upgrade adds no guard', installed(3, updateGuard=False), {}, False),
+                                                     ('it does on request', installed(3, updateGuard=False), {'updateGuard': True}, True),
+                                                     ('a plain one keeps it', three, {}, True)):
+            status, text = upgrade({'replicas': 3, **values})
+            c.equal(what, (status, 'kind: ValidatingAdmissionPolicy' in text), (0, has_guard))
         api.shutdown()
     status, notes = helm('install', {**LEAST, 'replicas': 3}, '--dry-run=client')
     c.ok('the notes warn of a rollback', status == 0 and 'helm rollback' in notes.partition('NOTES:')[2], notes[-1000:])

@@ -1,7 +1,31 @@
-{{- /* A pod's name with its suffixes must fit a label of 63 characters.  A name may be `no` or `null`, so it needs toYaml. */}}
-{{- define "dfs.name" -}}
+{{- /* A pod's name with its suffixes must fit a label of 63 characters. */}}
+{{- define "dfs.preferredName" -}}
 {{- $name := ternary .Release.Name (printf "%s-dfs" .Release.Name) (contains "dfs" .Release.Name) -}}
 {{- .Values.fullnameOverride | default $name | trunc 40 | trimSuffix "-" -}}
+{{- end }}
+
+{{- /* The name of any store of the release.  It takes a dict with `root`, and `path`, which is a key of .Release.dfsStores.  Stores that
+would share a default name are named after their aliases, and after the subcharts that they belong to. */}}
+{{- define "dfs.nameOfStore" -}}
+{{- $stores := .root.Release.dfsStores }}
+{{- $store := get $stores .path }}
+{{- $alias := regexReplaceAll "^[^/]*/charts/|/templates$" .path "" | replace "/charts/" "-" | replace "_" "-" | lower }}
+{{- $name := $store.name }}
+{{- range values (omit $stores .path) }}
+{{- if and (eq .name $store.name) (not $store.isChosen) (ne $alias "dfs") }}
+{{- $name = printf "%s-%s" $.root.Release.Name $alias | trunc 40 | trimSuffix "-" }}
+{{- end }}
+{{- end }}
+{{- $name }}
+{{- end }}
+
+{{- /* A name may be `no` or `null`, so it needs toYaml. */}}
+{{- define "dfs.name" -}}
+{{- if gt (len (.Release.dfsStores | default dict)) 1 }}
+{{- include "dfs.nameOfStore" (dict "root" . "path" .Template.BasePath) }}
+{{- else }}
+{{- include "dfs.preferredName" . }}
+{{- end }}
 {{- end }}
 
 {{- /* Selectors cannot change, so they have no version. */}}
@@ -22,7 +46,11 @@ app.kubernetes.io/component: {{ .component }}
 
 {{- /* The names of the release's other stores, separated by spaces. */}}
 {{- define "dfs.otherStores" -}}
-{{ omit .Release.dfsStores (include "dfs.name" .) | keys | sortAlpha | join " " }}
+{{- $names := list }}
+{{- range $path, $_ := omit .Release.dfsStores .Template.BasePath }}
+{{- $names = append $names (include "dfs.nameOfStore" (dict "root" $ "path" $path)) }}
+{{- end }}
+{{- sortAlpha $names | join " " }}
 {{- end }}
 
 {{- /* The StatefulSets of all stores of a release have the same selectors, and tell their pods by their owners.  For everything

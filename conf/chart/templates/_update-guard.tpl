@@ -7,9 +7,16 @@ reject its deletions, which it repeats until they succeed.
 An installed release could not change to the alternatives.  `podManagementPolicy` is immutable, and a server-side apply cannot set
 `OnDelete`, because it leaves the default `rollingUpdate` in place. */}}
 
-{{- /* What the names of the policies begin with, or nothing if the store has none.  With --reuse-values, updateGuard may be missing. */}}
+{{- /* What the names of the policies begin with, or nothing if the store has none.
+
+A template cannot learn whether its user may create them, because a forbidden lookup ends the rendering.  So unless updateGuard is true
+or false, a running store stays as it is, and its upgrade needs no new right.  With --reuse-values, that value may be missing. */}}
 {{- define "dfs.updateGuard" -}}
-{{- $isWanted := ne (toString .Values.updateGuard) "false" }}
+{{- $isWanted := .Values.updateGuard }}
+{{- if not (kindIs "bool" $isWanted) }}
+{{- $running := lookup "apps/v1" "StatefulSet" .Release.Namespace (include "dfs.name" .) }}
+{{- $isWanted = or (not $running) (dig "metadata" "labels" "dfs/update-guard" "" $running) }}
+{{- end }}
 {{- if and $isWanted (include "dfs.hasSeveralPods" .) (semverCompare ">=1.30.0-0" .Capabilities.KubeVersion.Version) -}}
 dfs-updates{{ if not .Values.manifestLayout }}.{{ .Release.Namespace }}.{{ include "dfs.name" . }}{{ end }}
 {{- end }}
@@ -79,9 +86,11 @@ spec:
       matchLabels: {{- .paramLabels | nindent 8 }}
 {{- end }}
 
+{{- /* Pods that are not ready are left to the other policy.  Here they would wait for one another forever when they are scaled away. */}}
 {{- define "dfs.rulesForPods" -}}
 validations:
   - expression: >-
+      !oldObject.status.?conditions.orValue([]).exists(c, c.type == 'Ready' && c.status == 'True') ||
       params.metadata.name == oldObject.metadata.name || !params.metadata.name.matches('^{{ include "dfs.podPattern" . }}$') ||
       !has(params.metadata.deletionTimestamp) &&
       params.status.?conditions.orValue([]).exists(c, c.type == 'Ready' && c.status == 'True')
@@ -94,14 +103,18 @@ variables:
     expression: oldObject.status.?conditions.orValue([]).exists(c, c.type == 'Ready' && c.status == 'True')
   - name: isMember
     expression: oldObject.metadata.name.matches('^' + params.metadata.name + '-[0-9]+$')
+  # Only a pod's own StatefulSet shows that it is being scaled away, so the other one holds back only ready pods.
+  - name: isExempt
+    expression: >-
+      variables.isMember ? int(oldObject.metadata.name.substring(size(params.metadata.name) + 1)) >= params.spec.replicas : !variables.isReady
 validations:
   # The policy for pods cannot see one that is missing, or that the controller has only just created.
   - expression: >-
-      params.status.?readyReplicas.orValue(0) + (variables.isMember && !variables.isReady ? 1 : 0) >= params.spec.replicas
+      variables.isExempt || params.status.?readyReplicas.orValue(0) + (variables.isReady ? 0 : 1) >= params.spec.replicas
     messageExpression: "'the update waits until the pods of ' + params.metadata.name + ' are ready'"
   # Without an order, each of the two StatefulSets could stop a pod in the same moment.
   - expression: >-
-      params.metadata.name != '{{ include "dfs.name" . }}' || variables.isMember || !variables.isReady ||
+      params.metadata.name != '{{ include "dfs.name" . }}' || variables.isMember || variables.isExempt ||
       params.status.?observedGeneration.orValue(0) == params.metadata.generation &&
       params.status.?updatedReplicas.orValue(0) >= params.spec.replicas
     messageExpression: "'the update waits until the pods of ' + params.metadata.name + ' have been replaced'"

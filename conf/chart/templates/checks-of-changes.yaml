@@ -37,7 +37,7 @@ and Argo CD do not see the cluster, and `helm rollback` renders nothing, so for 
 {{- $selector := .spec.selector.matchLabels | default dict }}
 {{- $own := include "dfs.componentSelector" (dict "root" $ "component" "server") | fromYaml }}
 {{- $release := dig "metadata" "annotations" "meta.helm.sh/release-name" "" . }}
-{{- if and (eq $release $.Release.Name) (deepEqual $selector $own) (not (hasKey $.Release.dfsStores .metadata.name)) }}
+{{- if and (eq $release $.Release.Name) (deepEqual $selector $own) (not (has .metadata.name (include "dfs.otherStores" $ | splitList " "))) }}
 {{- fail (printf "fullnameOverride: going from %s to %s would replace the cluster by an empty one" .metadata.name $name) }}
 {{- end }}
 {{- end }}
@@ -52,8 +52,17 @@ and Argo CD do not see the cluster, and `helm rollback` renders nothing, so for 
 {{- end }}
 
 {{- /* Helm installs the update guard after it has changed the StatefulSets, so the guard comes too late for the upgrade that brings it.
-The API server then takes up to a second to load it.  A single StatefulSet begins with its last pod, which may therefore be down. */}}
-{{- if and $running (ne (dig "spec" "updateStrategy" "type" "" $running) "OnDelete") }}
+The API server then takes up to a second to load it.  A single StatefulSet begins with its last pod, which may therefore be down.
+The upgrade of a store whose pods are all ready needs no right to list them. */}}
+{{- $isRolling := false }}
+{{- $lacksPods := false }}
+{{- if and $running (include "dfs.hasSeveralPods" .) }}
+{{- range compact (list $running (lookup "apps/v1" "StatefulSet" .Release.Namespace (print $name "-volume"))) }}
+{{- $isRolling = or $isRolling (ne (dig "spec" "updateStrategy" "type" "" .) "OnDelete") }}
+{{- $lacksPods = or $lacksPods (lt (int (dig "status" "readyReplicas" 0 .)) (int .spec.replicas)) }}
+{{- end }}
+{{- end }}
+{{- if and $isRolling $lacksPods }}
 {{- $guard := include "dfs.updateGuard" . }}
 {{- $isGuarded := false }}
 {{- with and $guard (lookup "admissionregistration.k8s.io/v1" "ValidatingAdmissionPolicyBinding" "" (print $guard ".pods")) }}

@@ -3,6 +3,10 @@
 {{- if not (regexMatch "^[a-z]([a-z0-9-]*[a-z0-9])?$" (include "dfs.name" .)) }}
 {{- fail (printf "set fullnameOverride: %s cannot name a service, which begins with a letter and has no dot" (include "dfs.name" .)) }}
 {{- end }}
+{{- $_ := set .Release "dfsStoresWereRead" true }}
+{{- if has (include "dfs.name" .) (include "dfs.otherStores" . | splitList " ") }}
+{{- fail (printf "set fullnameOverride: two stores of this release are named %s; one that is installed must keep its name" (include "dfs.name" .)) }}
+{{- end }}
 {{- if $values.manifestLayout }}
 {{- if or $values.rootPassword $values.existingSecret (not $values.cluster.existingSecret) $values.serviceMonitor.enabled }}
 {{- fail "manifestLayout takes all keys from cluster.existingSecret, and has no port for a serviceMonitor" }}

@@ -1,8 +1,10 @@
 {{- /* A running pod that the headless service no longer selects loses its name, and its successor could then not find the majority.
-So that service selects the store's label only if no such pod can lack it.  Other stores' pods get no name from it in any case. */}}
+So that service selects the store's label only if no such pod can lack it, as in a store that is named after its alias.
+Other stores' pods get no name from it in any case. */}}
 {{- define "dfs.peerSelector" -}}
 {{- $isLabeled := true }}
-{{- if and (include "dfs.otherStores" .) (include "dfs.hasSeveralPods" .) }}
+{{- $mayHaveBeenAlone := eq (include "dfs.name" .) (include "dfs.preferredName" .) }}
+{{- if and (include "dfs.otherStores" .) (include "dfs.hasSeveralPods" .) $mayHaveBeenAlone (not .Values.podsHaveStoreLabel) }}
 {{- $pods := lookup "v1" "Pod" .Release.Namespace "" }}
 {{- $isLabeled = not (empty $pods) }}
 {{- range $pods.items }}
