@@ -93,6 +93,17 @@ os.close(lock); stop()""")
     user.kill()
 
 
+def closing_duplicates_during_reads_keeps_no_request_waiting(c):
+    (other / 'lock').write_bytes(bytes(2 << 20))
+    user = job(hosts['plain'], 'ofd', """stop(); os.posix_fadvise(lock, 0, 4096, os.POSIX_FADV_WILLNEED); os.close(os.dup(lock)); stop()
+while True: os.close(os.dup(lock))""")
+    with opened(other / 'lock') as fd, frozen(volume_server):
+        user.thaw().wait_stopped()
+        user.thaw()
+        c.equal('the test for the lock', error_of(os.lockf, fd, os.F_TEST, 0), errno.EACCES)
+    user.kill()
+
+
 def closing_duplicates_keeps_a_lock_and_no_request_waiting(c, kind):
     user = job(hosts['plain'], kind, 'os.close(os.dup(lock)); stop()\nwhile True: os.close(os.dup(lock))')
     with opened(other / 'lock') as fd:
@@ -244,6 +255,7 @@ with ReplicaCluster(o.dfs, servers=1).up(0) as cluster, FsGateway(o.dfs, cluster
                            *((a_request_waits_while_reads_hold_a_release_back, *x) for x in (
                                ('its own', 'the last close'), ('of another file', 'the last close'), ('its own', 'a duplicate'),
                                ('its own', 'the reads stall'))),
+                           closing_duplicates_during_reads_keeps_no_request_waiting,
                            each_host_has_its_own_table_of_lmdb_readers, a_table_of_readers_outlasts_many_writes_and_hides_none,
                            *((a_reader_of_lmdb_follows_a_writer_that_makes_no_claim, restarts) for restarts in (False, True)),
                            a_mapping_outlives_the_thread_that_closes_the_lock,

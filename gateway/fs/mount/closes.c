@@ -64,6 +64,15 @@ static void on_close_announced(struct operation *op, const struct outcome *outco
     end_close(CONTAINER_OF(op, struct announcement, op));
 }
 
+/* This close proves that the earlier one was not the last, so it has first ended the wait of the requests for that one. */
+static void announce_as_release(struct operation *op, const struct outcome *outcome)
+{
+    if (outcome->error == 0 && op->handle->release_announcement != NULL)
+        send_closing(op, op->handle, true, on_close_announced);
+    else
+        on_close_announced(op, outcome);
+}
+
 static void release_announcement(struct operation *op)
 {
     loop_timer_release(&CONTAINER_OF(op, struct announcement, op)->timer);
@@ -85,6 +94,10 @@ void closes_announce(struct mount *m, struct mount_request *r, struct mount_hand
     bool is_held_back = h->read_ahead.running_reads > 0 || m->running_reads >= MOUNT_BACKGROUND_REQUESTS_MAX;
 
     h->held_back_ms = is_held_back ? mount_now_ms(m) : 0;
+    if (is_held_back && h->release_announcement != NULL) {
+        send_closing(&a->op, h, false, announce_as_release);
+        return;
+    }
     if (is_held_back)
         closes_announce_release(m, h);
     send_closing(&a->op, h, is_held_back, on_close_announced);
