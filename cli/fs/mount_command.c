@@ -506,7 +506,7 @@ static int run(struct mount_command *c)
 {
     struct journal_admin *a = &c->source.fs.client.admin;
     int status = start(c) != 0 ? tool_complain(TOOL, "%s", a->error) : 0;
-    int error = 0;
+    int error = 0, loss_error = 0;
 
     if (status == 0) {
         log_info("mounted '%s' on '%s'", c->text, c->mount_point);
@@ -516,12 +516,13 @@ static int run(struct mount_command *c)
     }
     if (c->is_started) {
         error = stop_core(c);
+        loss_error = mount_loss_error(c->mount);
         export_guard_release(&c->guard, mount_dirty_bytes(c->mount) != 0 || mount_has_lost_writes(c->mount));
     }
     if (c->server != NULL)
         fuse_server_unmount(c->server);
     mount_source_close(&c->source, c->mount);
-    mount_control_end(&c->control, error);
+    mount_control_end(&c->control, error != 0 ? error : loss_error);
     http_workers_free(c->workers);
     fuse_server_free(c->server);
     mount_process_release(&c->process);

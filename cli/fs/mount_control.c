@@ -65,11 +65,7 @@ static void report_progress(const struct control_client *client)
 static void on_committed(struct mount_request *r, int error)
 {
     struct control_client *client = CONTAINER_OF(r, struct control_client, request);
-    struct mount_control *c = client->control;
 
-    if (error == 0)
-        error = c->unreported_error;
-    c->unreported_error = client->readable == NULL ? error : 0;
     client->is_committing = false;
     client->is_waiting = false;
     tell(client, (struct mount_message){.kind = MOUNT_COMMITTED, .error = error});

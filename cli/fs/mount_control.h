@@ -15,7 +15,6 @@ struct mount_control {
     struct loop_timer tick;
     LIST_HEAD(, control_client) clients;
     uint32_t client_count;
-    int unreported_error; /* of a commit whose command had left; the next one gets it */
 };
 
 /* Call it when the server has mounted.  The arguments are borrowed.  Returns 0 or an errno. */

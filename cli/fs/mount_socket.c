@@ -3,6 +3,7 @@
 
 #include <errno.h>
 #include <inttypes.h>
+#include <poll.h>
 #include <stdio.h>
 #include <sys/socket.h>
 #include <sys/un.h>
@@ -21,7 +22,7 @@ static int open_socket(struct mount_socket_name name, bool listens)
     struct sockaddr_un address = {.sun_family = AF_UNIX};
     const struct sockaddr *generic = (const struct sockaddr *)&address;
     int length = snprintf(address.sun_path + 1, sizeof address.sun_path - 1, NAME_PREFIX "%" PRIu32 "/%" PRIu64, name.connection,
-                          name.time_ms);
+                          name.time_ns);
     socklen_t size = (socklen_t)(offsetof(struct sockaddr_un, sun_path) + 1 + (size_t)length);
     int fd = socket(AF_UNIX, SOCK_SEQPACKET | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
 
@@ -38,7 +39,7 @@ static int open_socket(struct mount_socket_name name, bool listens)
 
 int mount_socket_listen(uint32_t connection)
 {
-    return open_socket((struct mount_socket_name){.connection = connection, .time_ms = clock_mono_ms()}, true);
+    return open_socket((struct mount_socket_name){.connection = connection, .time_ns = clock_mono_ns()}, true);
 }
 
 int mount_socket_connect(struct mount_socket_name name)
@@ -54,14 +55,14 @@ static bool parse_line(const char *line, struct mount_socket_name *out)
     if (sscanf(line, "%*s %*s %*s 00010000 %*s %*s %*s @" NAME_PREFIX "%9[0-9]/%20[0-9]", connection, time) != 2)
         return false;
     out->connection = (uint32_t)strtoul(connection, NULL, 10);
-    return bytes_u64(bytes_str(time), &out->time_ms);
+    return bytes_u64(bytes_str(time), &out->time_ns);
 }
 
 static int compare_ages(const void *a, const void *b)
 {
     const struct mount_socket_name *first = a, *second = b;
 
-    return (first->time_ms < second->time_ms) - (first->time_ms > second->time_ms);
+    return (first->time_ns < second->time_ns) - (first->time_ns > second->time_ns);
 }
 
 size_t mount_socket_list(struct mount_socket_name **out)
@@ -94,7 +95,10 @@ bool mount_socket_is_trusted(int fd, uid_t user)
 
 void mount_socket_send(int fd, struct mount_message message)
 {
-    (void)send(fd, &message, sizeof message, MSG_NOSIGNAL);
+    struct pollfd room = {.fd = fd, .events = POLLOUT}; /* while at most a quarter of the buffer is in use */
+
+    if (message.kind != MOUNT_WAITING || poll(&room, 1, 0) == 1)
+        (void)send(fd, &message, sizeof message, MSG_NOSIGNAL);
 }
 
 int mount_socket_receive(int fd, struct mount_message *out)

@@ -30,7 +30,9 @@ struct mount_message {
 
 struct mount_socket_name {
     uint32_t connection; /* see kernel_connection_at() */
-    uint64_t time_ms;    /* of the mount, because a process that is still stopping may have had the same connection */
+    /* Of the mount, because a process that is still stopping may have had the same connection.  It is too precise for another user
+     * to take the name first. */
+    uint64_t time_ns;
 };
 
 /* These two return a descriptor that does not block, or -1 with errno. */
@@ -41,7 +43,7 @@ size_t mount_socket_list(struct mount_socket_name **out);
 /* Whether the other side is root or that user. */
 bool mount_socket_is_trusted(int fd, uid_t user);
 
-/* A message that finds no room or no receiver is dropped. */
+/* A message that finds no room or no receiver is dropped.  MOUNT_WAITING leaves room for the result. */
 void mount_socket_send(int fd, struct mount_message message);
 /* Returns 0, EAGAIN, or EPIPE if the other side has gone or has sent no such message. */
 int mount_socket_receive(int fd, struct mount_message *out);

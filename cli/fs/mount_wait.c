@@ -18,7 +18,8 @@
 #include "net/sys/clock.h"
 #include "net/sys/eintr.h"
 
-#define STALL_SHOWN_MS 1000u
+#define STALL_SHOWN_MS    1000u
+#define LATE_MESSAGES_MAX 1000u /* more than a mount queues */
 
 void mount_wait_open(struct mount_wait *w, const char *path, uid_t owner)
 {
@@ -33,14 +34,10 @@ void mount_wait_open(struct mount_wait *w, const char *path, uid_t owner)
         w->fd = mount_socket_connect(names[i]);
         if (w->fd != -1 && !mount_socket_is_trusted(w->fd, owner))
             mount_wait_close(w);
+        if (w->fd != -1)
+            w->name = names[i];
     }
     free(names);
-}
-
-void mount_wait_ask(const struct mount_wait *w, enum mount_message_kind kind)
-{
-    if (w->fd != -1)
-        mount_socket_send(w->fd, (struct mount_message){.kind = kind});
 }
 
 void mount_wait_close(struct mount_wait *w)
@@ -95,11 +92,12 @@ static bool await_readable(int fd, uint64_t end_ms)
     return RETRY_EINTR(poll(&p, 1, (int)min_u64(end_ms - min_u64(end_ms, clock_mono_ms()), INT32_MAX))) == 1;
 }
 
+/* A result that has arrived in time counts even if it is read late, but a process that keeps sending cannot prolong the wait. */
 static enum mount_wait_result await_process(struct mount_wait *w, uint64_t end_ms)
 {
     struct mount_message message = {0};
 
-    while (await_readable(w->fd, end_ms)) {
+    for (uint32_t late = 0; late < LATE_MESSAGES_MAX && await_readable(w->fd, end_ms); late += clock_mono_ms() >= end_ms) {
         int error = mount_socket_receive(w->fd, &message);
 
         if (error == EPIPE || message.kind == MOUNT_STOPPED)
@@ -123,7 +121,7 @@ static _Noreturn void sync_root(const char *path, int report_fd)
 
     dup2(report_fd, 0);
     closefrom(1);
-    int fd = open(path, O_RDONLY | O_DIRECTORY);
+    int fd = open(path, O_RDONLY | O_NONBLOCK | O_NOCTTY); /* a bind mount may be of a file */
 
     if (fd == -1)
         outcome.open_error = errno;
@@ -133,34 +131,44 @@ static _Noreturn void sync_root(const char *path, int report_fd)
     _exit(write(0, &outcome, sizeof outcome) == -1);
 }
 
-/* Only a signal that kills ends a call on a mount, so a child makes it.  Returns 0, ETIMEDOUT or another errno. */
-static int run_sync(const char *path, uint64_t end_ms, struct sync_outcome *out)
+/* Only a signal that kills ends a call on a mount, so a child makes it.  Returns 0 or an errno. */
+static int start_sync(struct mount_wait *w)
 {
     int ends[2];
 
     if (pipe2(ends, O_CLOEXEC) == -1)
         return errno;
-    pid_t child = fork();
-    int error = child == -1 ? errno : 0;
+    w->sync.child = fork();
+    int error = w->sync.child == -1 ? errno : 0;
 
-    if (child == 0)
-        sync_root(path, ends[1]);
+    if (w->sync.child == 0)
+        sync_root(w->path, ends[1]);
     close(ends[1]);
-    if (error == 0 && !await_readable(ends[0], end_ms)) {
-        kill(child, SIGKILL);
-        error = ETIMEDOUT;
-    } else if (error == 0) {
-        error = read(ends[0], out, sizeof *out) == (ssize_t)sizeof *out ? 0 : EINTR;
-        (void)RETRY_EINTR(waitpid(child, NULL, 0));
+    if (error != 0)
+        close(ends[0]);
+    w->sync.fd = ends[0];
+    return error;
+}
+
+/* Returns 0, ETIMEDOUT or another errno. */
+static int end_sync(const struct mount_wait *w, uint64_t end_ms, struct sync_outcome *out)
+{
+    int error = ETIMEDOUT;
+
+    if (await_readable(w->sync.fd, end_ms)) {
+        error = read(w->sync.fd, out, sizeof *out) == (ssize_t)sizeof *out ? 0 : EINTR;
+        (void)RETRY_EINTR(waitpid(w->sync.child, NULL, 0));
+    } else {
+        kill(w->sync.child, SIGKILL);
     }
-    close(ends[0]);
+    close(w->sync.fd);
     return error;
 }
 
 static enum mount_wait_result await_sync(struct mount_wait *w, uint64_t end_ms)
 {
     struct sync_outcome outcome = {0};
-    int error = run_sync(w->path, end_ms, &outcome);
+    int error = w->sync.error != 0 ? w->sync.error : end_sync(w, end_ms, &outcome);
 
     if (error == ETIMEDOUT)
         return explain(w, MOUNT_IS_PENDING, "its changes may not be committed, because it does not respond; see `dfs status`");
@@ -171,6 +179,14 @@ static enum mount_wait_result await_sync(struct mount_wait *w, uint64_t end_ms)
     if (error != 0)
         return explain(w, MOUNT_IS_PENDING, "it cannot be asked to commit its changes: %s", strerror(error));
     return take_error(w, outcome.sync_error);
+}
+
+void mount_wait_ask(struct mount_wait *w, enum mount_message_kind kind)
+{
+    if (w->fd != -1)
+        mount_socket_send(w->fd, (struct mount_message){.kind = kind});
+    else
+        w->sync.error = start_sync(w);
 }
 
 enum mount_wait_result mount_wait_finish(struct mount_wait *w, uint64_t end_ms)

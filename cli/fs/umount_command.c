@@ -15,7 +15,7 @@
 #include "cli/admin/tool_run.h"
 #include "cli/fs/mount_point.h"
 #include "cli/fs/mount_wait.h"
-#include "gateway/fs/fuse/kernel.h"
+#include "needle/array.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"
 #include "net/sys/eintr.h"
@@ -122,64 +122,110 @@ static int unmount_directory(const char *given, uint64_t end_ms)
 
 /* ---- a host's shutdown ---- */
 
-static bool has_socket(const char *path, const struct mount_socket_name *names, size_t count)
-{
-    uint32_t connection = kernel_connection_on(path);
+struct asked_mount {
+    struct mount_wait wait;
+    char *path; /* NULL if only its socket is known */
+};
 
-    for (size_t i = 0; i < count; i++)
-        if (names[i].connection == connection)
+struct shutdown {
+    struct asked_mount *mounts;
+    size_t count, cap;
+    int status;
+};
+
+/* Takes the wait over. */
+static void ask_to_stop_buffering(struct shutdown *s, struct mount_wait *w, const char *path)
+{
+    char *copy = path != NULL ? strdup(path) : NULL;
+
+    if ((path != NULL && copy == NULL) || !ARRAY_RESERVE(s->mounts, s->cap, s->count + 1)) {
+        s->status = tool_complain(TOOL, "%s", dfs_err_text(DFS_ENOMEM));
+        mount_wait_close(w);
+        free(copy);
+        return;
+    }
+    w->path = copy;
+    mount_wait_ask(w, MOUNT_STOP_BUFFERING);
+    s->mounts[s->count++] = (struct asked_mount){.wait = *w, .path = copy};
+}
+
+static bool is_asked(const struct shutdown *s, struct mount_socket_name name)
+{
+    for (size_t i = 0; i < s->count; i++) {
+        const struct mount_wait *w = &s->mounts[i].wait;
+
+        if (w->fd != -1 && w->name.connection == name.connection && w->name.time_ns == name.time_ns)
             return true;
+    }
     return false;
 }
 
-/* Returns the exit status. */
-static int sync_mounts_without_socket(const struct mount_socket_name *names, size_t count, uint64_t end_ms)
+/* Only a socket of root or of its owner speaks for such a mount. */
+static void ask_listed_mounts(struct shutdown *s)
 {
     FILE *table = setmntent(MOUNTS_CURRENT, "re");
-    int status = 0;
 
-    if (table == NULL)
-        return tool_complain(TOOL, "cannot read " MOUNTS_CURRENT ": %s", strerror(errno));
+    if (table == NULL) {
+        s->status = tool_complain(TOOL, "cannot read " MOUNTS_CURRENT ": %s", strerror(errno));
+        return;
+    }
     for (const struct mntent *e = getmntent(table); e != NULL; e = getmntent(table)) {
-        struct mount_wait w = {.fd = -1, .path = e->mnt_dir};
+        struct existing_mount existing;
+        struct mount_wait w;
 
-        if (strcmp(e->mnt_type, MOUNT_TYPE) != 0 || has_socket(w.path, names, count))
+        if (strcmp(e->mnt_type, MOUNT_TYPE) != 0 || !mount_point_find(e->mnt_dir, &existing))
             continue;
-        if (mount_wait_finish(&w, end_ms) != MOUNT_IS_DURABLE)
-            status = tool_complain(TOOL, "the mount on '%.200s' has a problem: %s", w.path, w.why);
+        mount_wait_open(&w, e->mnt_dir, existing.owner);
+        if (w.fd != -1 && is_asked(s, w.name))
+            mount_wait_close(&w);
+        else
+            ask_to_stop_buffering(s, &w, e->mnt_dir);
     }
     endmntent(table);
-    return status;
 }
 
-/* The sockets also lead to the mounts of other mount namespaces, and to those that are unmounted and still commit.  All are asked
- * before the first wait, so that none takes the time of the others. */
-static int prepare_shutdown(uint64_t end_ms)
+/* These lead to mounts that are hidden, are in other mount namespaces, or are unmounted and still commit. */
+static void ask_other_sockets(struct shutdown *s)
 {
-    if (geteuid() != 0)
-        return tool_complain(TOOL, "only root can use -shutdown");
     struct mount_socket_name *names;
     size_t count = mount_socket_list(&names);
-    struct mount_wait *waits = calloc(count + 1, sizeof *waits);
-
-    if (waits == NULL) {
-        free(names);
-        return tool_complain(TOOL, "%s", dfs_err_text(DFS_ENOMEM));
-    }
-    for (size_t i = 0; i < count; i++) {
-        waits[i].fd = mount_socket_connect(names[i]);
-        mount_wait_ask(&waits[i], MOUNT_STOP_BUFFERING);
-    }
-    int status = sync_mounts_without_socket(names, count, end_ms);
 
     for (size_t i = 0; i < count; i++) {
-        if (waits[i].fd != -1 && mount_wait_finish(&waits[i], end_ms) != MOUNT_IS_DURABLE)
-            status = tool_complain(TOOL, "the mount with the device 0:%u has a problem: %s", names[i].connection, waits[i].why);
-        mount_wait_close(&waits[i]);
+        if (is_asked(s, names[i]))
+            continue;
+        struct mount_wait w = {.fd = mount_socket_connect(names[i]), .name = names[i]};
+
+        if (w.fd != -1)
+            ask_to_stop_buffering(s, &w, NULL);
+        else if (errno != ECONNREFUSED) /* which means that it has just ended */
+            s->status = tool_complain(TOOL, "cannot reach the mount with the device 0:%u: %s", w.name.connection, strerror(errno));
     }
-    free(waits);
     free(names);
-    return status;
+}
+
+/* All mounts are asked before the first wait, so that none takes the time of the others.  The listed ones come first, because any
+ * user can create enough sockets to use up the descriptors. */
+static int prepare_shutdown(uint64_t end_ms)
+{
+    struct shutdown s = {0};
+
+    if (geteuid() != 0)
+        return tool_complain(TOOL, "only root can use -shutdown");
+    ask_listed_mounts(&s);
+    ask_other_sockets(&s);
+    for (size_t i = 0; i < s.count; i++) {
+        struct mount_wait *w = &s.mounts[i].wait;
+        bool is_durable = mount_wait_finish(w, end_ms) == MOUNT_IS_DURABLE;
+
+        if (!is_durable && w->path != NULL)
+            s.status = tool_complain(TOOL, "the mount on '%.200s' has a problem: %s", w->path, w->why);
+        else if (!is_durable)
+            s.status = tool_complain(TOOL, "the mount with the device 0:%u has a problem: %s", w->name.connection, w->why);
+        mount_wait_close(w);
+        free(s.mounts[i].path);
+    }
+    free(s.mounts);
+    return s.status;
 }
 
 int umount_command_run(const struct tool_options *o, int argc, char **argv)

@@ -162,17 +162,22 @@ def it_reports_a_rejected_change(c):
     c.ok('it unmounts, and fails', eventually(has_dropped_changes))
 
 
-def a_failure_between_two_attempts_is_reported(c):
+def an_earlier_failure_is_reported(c, when):
+    """Nobody has got the error.  A command that finds the mount busy does not use it up."""
     key_file = os.path.join(temp_dir(), 'key')
     key = json.loads(server.must('key', 'new', 'home', '-json', '-keyFile=' + key_file))['Id']
     with Mount(server, 'home', ['-keyFile=' + key_file]) as a:
-        with outage_with_writes(a, 'between'):
-            a.wait('a first attempt', lambda: 'bytes are not committed' in dfs_umount('-timeout=1s', a.path)[1])
-            a.freeze()
-        server.must('key', 'rm', 'home', key)
-        a.thaw()
-        a.wait('the rejection', lambda: error_of(os.mkdir, a / 'rejected') == errno.EACCES)
-        fails(c, 'by the second', dfs_umount(a.path), 1, 'is unmounted, but changes were lost')
+        with opened(a.path, os.O_PATH):
+            with outage_with_writes(a, when):
+                if when == 'between two attempts':
+                    a.wait('a first attempt', lambda: 'bytes are not committed' in dfs_umount('-timeout=1s', a.path)[1])
+                a.freeze()
+            server.must('key', 'rm', 'home', key)
+            a.thaw()
+            a.wait('the rejection', lambda: error_of(os.mkdir, a / 'rejected') == errno.EACCES)
+            for attempt in 'one attempt', 'another':
+                fails(c, attempt, dfs_umount(a.path), 1, 'stays mounted: changes were lost')
+        fails(c, 'the last', dfs_umount(a.path), 1, 'is unmounted, but changes were lost')
         exit_status(a)
 
 
@@ -230,6 +235,28 @@ def a_mount_without_a_socket_is_synced(c, why):
         c.ok('its files outlive a kill', is_filled(f'{why} {words}'))
 
 
+def a_users_socket_does_not_speak_for_a_mount(c):
+    """The socket has the name of root's mount, whose own is in another network namespace.  It reports progress without end."""
+    code = f"""import os, socket, struct, sys
+os.setuid({NOBODY}); s = socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET); s.bind('\\0dfs-mount/' + sys.argv[1] + '/1'); s.listen()
+print(flush=True); command = s.accept()[0]
+while True: command.send(struct.pack('IiQQ', 3, 0, 1, 0))"""
+    with Mount(server, 'home', WRITEBACK) as a:
+        words = ['unshare', '--net', sys.executable, '-c', code, table_entry(a.path)['device'].split(':')[1]]
+        with subprocess.Popen(words, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL) as user, frozen(a):
+            user.stdout.readline()
+            result = dfs_umount('-timeout=200ms', '-shutdown', wrap=['nsenter', f'--net=/proc/{user.pid}/ns/net'])
+            user.kill()
+        fails(c, 'the mount itself is asked', result, 1, f"the mount on '{a.path}' has a problem")
+
+
+def a_bound_file_is_synced(c):
+    (other / 'bound file').touch()
+    (path := pathlib.Path(temp_dir(), 'file')).touch()
+    subprocess.run(['mount', '--bind', other / 'bound file', path], check=True)
+    c.equal('without a socket', (dfs_umount(path, wrap=['unshare', '--net']), table_entry(path)), ((0, ''), None))
+
+
 def a_shutdown_commits_and_ends_the_buffering(c):
     with Mount(server, 'home', WRITEBACK) as a, Mount(server, 'home', WRITEBACK) as b:
         fill(a / 'before')
@@ -267,8 +294,10 @@ def the_helper_waits_but_does_not_hang(c):
 with FsServer(o.dfs).up() as server, Mount(server, server.create('home')) as other:
     run_cases(checks, [(containers_leave_their_files, 3), (containers_leave_their_files, 50), bad_requests_change_nothing,
                        a_link_or_a_slash_names_the_mount, it_fails_in_an_outage_and_can_be_repeated, an_outage_without_changes_is_no_error,
-                       it_reports_lost_changes, it_reports_a_rejected_change, a_failure_between_two_attempts_is_reported,
+                       it_reports_lost_changes, it_reports_a_rejected_change,
+                       *((an_earlier_failure_is_reported, when) for when in ('before any attempt', 'between two attempts')),
                        a_bind_mount_keeps_the_process, only_root_and_the_owner_unmount, the_socket_rejects_bad_messages,
                        *((a_mount_without_a_socket_is_synced, why) for why in ('another network namespace', 'an earlier release')),
+                       a_users_socket_does_not_speak_for_a_mount, a_bound_file_is_synced,
                        a_shutdown_commits_and_ends_the_buffering, the_helper_waits_but_does_not_hang])
 checks.done()

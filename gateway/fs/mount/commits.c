@@ -589,6 +589,7 @@ void commits_fail(struct mount *m, struct vnode *v, int error)
     batches_note_failure(v, error, "");
     report_loss(m, v, error);
     m->last_commit_error = error;
+    m->stop_commit_error = error;
     if (v->file->commit != NULL)
         v->file->commit->batch_count = 0;
     vnode_outdate(m, v);

@@ -280,17 +280,21 @@ bool mount_buffers_changes(const struct mount *m)
 
 int mount_stop_error(const struct mount *m)
 {
-    return m->last_commit_error != 0 ? m->last_commit_error : m->backlog.last_error;
+    return m->stop_commit_error != 0 ? m->stop_commit_error : m->backlog.last_error;
+}
+
+int mount_loss_error(const struct mount *m)
+{
+    int error = m->last_commit_error != 0 ? m->last_commit_error : m->backlog.last_error;
+
+    if (error == 0 && !TAILQ_EMPTY(&m->held_files))
+        error = TAILQ_FIRST(&m->held_files)->hold.error;
+    return error == 0 && mount_has_lost_writes(m) ? EIO : error;
 }
 
 static void end_commit(struct operation *op)
 {
-    const struct mount *m = op->mount;
-    int error = mount_stop_error(m);
-
-    if (error == 0 && !TAILQ_EMPTY(&m->held_files))
-        error = TAILQ_FIRST(&m->held_files)->hold.error;
-    operation_end(op, error == 0 && mount_has_lost_writes(m) ? EIO : error);
+    operation_end(op, mount_loss_error(op->mount));
 }
 
 static void commit_backlog(struct operation *op)
@@ -316,7 +320,6 @@ void mount_commit(struct mount *m, struct mount_request *r)
 
     if (op == NULL)
         return;
-    m->last_commit_error = 0;
     op->needs = needs_every_file;
     operation_await_abandoned(op, commit_batches);
 }
@@ -389,7 +392,7 @@ void mount_stop(struct mount *m, struct mount_request *r)
         return;
     m->is_stopping = true;
     mount_stop_buffering(m);
-    m->last_commit_error = 0;
+    m->stop_commit_error = 0;
     refresh_await_mapped_writes(op, commit_all_files);
 }
 

@@ -185,13 +185,15 @@ int mount_export(struct mount *m, uint64_t root);
  * commits all writes, returns the grants and unregisters.  The error is mount_stop_error(). */
 void mount_stop(struct mount *m, struct mount_request *r);
 /* Ends when the writes and changes that the mount has accepted so far are committed or have failed.  The error is
- * mount_stop_error(), or that of writes which an export holds or has lost.  Not after mount_stop(). */
+ * mount_loss_error().  Not after mount_stop(). */
 void mount_commit(struct mount *m, struct mount_request *r);
 /* From now on, the option `writes_back` has no effect on new changes. */
 void mount_stop_buffering(struct mount *m);
-/* The errno of a commit that has failed since mount_stop() or mount_commit() last began, or of a buffered change that has failed at
- * any time; or 0. */
+/* The errno of a commit that has failed since mount_stop() began, or of a buffered change that has failed at any time; or 0. */
 int mount_stop_error(const struct mount *m);
+/* The errno of any write or change that the mount has ever accepted and failed to commit, even if a program has got that error, or
+ * of writes that an export holds; or 0. */
+int mount_loss_error(const struct mount *m);
 /* Ends what is left as in a crash, and frees the handles; requests get no done().  Call it before the partitions are freed, and
  * after the map of a snapshot is.  Also allowed after the loop has ended.  NULL is allowed. */
 void mount_free(struct mount *m);

@@ -406,7 +406,8 @@ struct mount {
     uint32_t running_writes;
     uint64_t running_write_bytes;
     int last_commit_error;
-    bool refuses_writes; /* it is stopping, and has the last pages of mappings */
+    int stop_commit_error; /* the same, but only since mount_stop() began */
+    bool refuses_writes;   /* it is stopping, and has the last pages of mappings */
     uint32_t cleaning_passes;
 
     /* The failed commits of an exported mount. */
