@@ -9,13 +9,16 @@ const ERROR_TEXTS = {
   SignatureDoesNotMatch: 'The secret is wrong, or a proxy has changed the host or path of the request.',
   BucketNotEmpty: 'It still has objects or old versions.',
 };
+// These messages of the gateway say more than the texts above.
+const NAMES_A_CAUSE = /^The (requests for the trash|access key is disabled|access key has expired|parent of)/;
 
 // The status is 0 if there was no response.  The code is undefined if the response has no error document, as after HEAD.
 class S3Error extends Error {
   constructor(status, xml) {
-    const code = xml && textOf(xml, 'Code');
+    const code = xml && textOf(xml, 'Code'), message = xml && textOf(xml, 'Message');
     const plain = {0: 'The gateway does not respond.', 403: ERROR_TEXTS.AccessDenied, 404: 'It does not exist.'};
-    super(ERROR_TEXTS[code] ?? (xml && textOf(xml, 'Message')) ?? plain[status] ?? `The response has the HTTP status ${status}.`);
+    const better = NAMES_A_CAUSE.test(message) ? undefined : ERROR_TEXTS[code];
+    super(better ?? message ?? plain[status] ?? `The response has the HTTP status ${status}.`);
     Object.assign(this, {status, code});
   }
 }
