@@ -132,6 +132,18 @@ def a_real_export(c):
         c.ok(f'damage at byte {at} is rejected or harmless', 'nothing was changed' in output if status else json.loads(output) == again, output)
 
 
+def overlapping():
+    """A ZIP file in which the data of the first entry runs on through the second."""
+    content = io.BytesIO()
+    with zipfile.ZipFile(content, 'w') as z:
+        z.writestr('aaa/quota.json', NO_QUOTA, zipfile.ZIP_DEFLATED)
+        z.writestr('zzz/quota.json', NO_QUOTA + ' ' * 9000)
+    whole = bytearray(content.getvalue())
+    for header, offset in (b'PK\3\4', 18), (b'PK\1\2', 20):
+        whole[whole.index(header) + offset + 1] = 0x20
+    return file_with(whole)
+
+
 def bad_files_change_nothing(c):
     before, good = buckets(), bucket('aaa-good')
 
@@ -147,6 +159,7 @@ def bad_files_change_nothing(c):
             ('no file', ['missing.zip'], 'No such file'), ('an empty file', [file_with(b'')], 'is empty'),
             ('text', [file_with(SECRET.encode())], 'is not a ZIP file'), ('endless input', ['/dev/zero'], '64 MiB'),
             ('half a file', [file_with(RECORDED.read_bytes()[:3000])], 'truncated'), ('too large', [file_with(lying)], '128 MiB'),
+            ('entries that share their data', [overlapping()], 'overlap'),
             ('another ZIP file', [zipped({'word/document.xml': '<a/>', 'a/policy.json': '{}'})], 'not an export'),
             ('another directory', [temp_dir()], 'not an export'), ('the same kind twice', [zipped(good)] * 2, 'both exports of buckets'),
             ('two exports in one', [zipped({**good, 'older/aaa-good/quota.json': NO_QUOTA})], 'twice'),
@@ -155,6 +168,7 @@ def bad_files_change_nothing(c):
             ('no policy', [with_file('policy.json', '[]')], 'is not a policy'),
             ('no quota', [with_file('quota.json', '{"quota": "1GB"}')], 'no quota'),
             ('half a rule', [with_file('lifecycle.xml', lifecycle(a={'Expiration': {'Days': 1}})[:-9])], 'not valid XML'),
+            ('an empty rule', [with_file('lifecycle.xml', '<LifecycleConfiguration><Rule/></LifecycleConfiguration>')], 'without a Status'),
             ('another document', [with_file('object-lock.xml', VERSIONED)], 'is not a <ObjectLockConfiguration>'),
             ('a wrong lock', [with_file('object-lock.xml', lock('GOVERNANCE', 0))], 'retention'),
             ('UTF-16', [with_file('quota.json', NO_QUOTA.encode('utf-16'))], 'UTF-16')):

@@ -163,8 +163,7 @@ static void disable_if_unsafe(struct source *s, S3__LifecycleRule *rule)
     rule->enabled = false;
     note(s, s->values.lock_enabled ? "rule_needs_locks" : "rule_needs_tags",
          "The lifecycle rule '%s' is imported as disabled, because copies may have lost the %s. Check those, and then enable it "
-         "with "
-         "`mc ilm rule edit --enable`.",
+         "with `mc ilm rule edit --enable`.",
          rule->id,
          s->values.lock_enabled ? "retention and legal holds that protect them from it" : "tags by which it selects them");
 }
@@ -173,6 +172,8 @@ static int read_rule(struct source *s, struct xml_node *node, size_t number)
 {
     char *id = xml_child_text(node, "ID");
 
+    if (!has_text(node, "Status", "Enabled") && !has_text(node, "Status", "Disabled"))
+        return damaged(s, "has a Rule without a Status that is Enabled or Disabled");
     if (id == NULL || id[0] == '\0') /* a random one would differ in the next run */
         id = arena_printf(s->reading.arena, "imported-%zu", number);
     if (id == NULL)
@@ -185,9 +186,8 @@ static int read_rule(struct source *s, struct xml_node *node, size_t number)
         return import_out_of_memory(s->im);
     } else {
         note(s, "rule_left_out",
-             "The lifecycle rule '%.255s' is left out as a whole, so it expires nothing. %s Write a rule that dfs accepts with `mc "
-             "ilm "
-             "rule add`.",
+             "The lifecycle rule '%.255s' is left out as a whole, so it expires nothing. %s Write a rule that dfs accepts with "
+             "`mc ilm rule add`.",
              id, s->reading.message);
     }
     return 0;
@@ -235,8 +235,7 @@ static void note_policy(struct source *s, struct translation *t, json_t *stateme
     if (t->allows_uploads)
         note(s, "policy_anonymous_uploads",
              "Unlike in MinIO, an anonymous upload or copy with tags also needs the actions for tags, and one with a public ACL or "
-             "a "
-             "retention is denied. Extend the bucket's policy if clients send those.");
+             "a retention is denied. Extend the bucket's policy if clients send those.");
 }
 
 static int read_policy(struct source *s)

@@ -19,6 +19,7 @@
 struct reader {
     struct minio_export *export;
     char *why;
+    uint64_t packed_left; /* the bytes of the ZIP file that no entry has claimed yet */
 };
 
 __attribute__((format(printf, 3, 4))) static int fail(struct reader *r, int rc, const char *fmt, ...)
@@ -157,6 +158,10 @@ static int unzip_file(struct reader *r, zip_t *archive, zip_uint64_t index)
         return 0;
     if (entry.encryption_method != ZIP_EM_NONE)
         return fail(r, DFS_EUNSUPPORTED, "is encrypted: unpack it, and name the directory");
+    /* Entries that share their data could make the library read the whole file for each, and yet unpack nothing. */
+    if (entry.comp_size > r->packed_left)
+        return fail(r, DFS_ECORRUPT, "is damaged: its files overlap");
+    r->packed_left -= entry.comp_size;
     int rc = begin_file(r, entry.name, entry.size, &room);
     if (rc != 0)
         return rc;
@@ -185,14 +190,17 @@ static int unzip(struct reader *r, struct bytes zip)
                     "needs libzip, which is not installed: install it, or unpack the file and name the directory");
     libzip.error_init(&error);
     zip_source_t *source = libzip.source_buffer_create(zip.p, zip.n, 0, &error);
-    /* No checksum covers the names, but each is stored twice, and ZIP_CHECKCONS compares them. */
+    /* No checksum covers the names, but each is stored twice, and ZIP_CHECKCONS compares them.  With it, libzip 1.9
+     * and earlier also reject the sound archives of macOS. */
     zip_t *archive = source != NULL ? libzip.open_from_source(source, ZIP_RDONLY | ZIP_CHECKCONS, &error) : NULL;
 
     libzip.error_fini(&error);
     if (archive == NULL) {
         libzip.source_free(source);
-        return fail(r, DFS_ECORRUPT, "is truncated or damaged: export it again, and check that mc reports no error");
+        return fail(r, DFS_ECORRUPT,
+                    "is truncated or damaged: export it again, or name the unpacked directory if another program has packed it");
     }
+    r->packed_left = zip.n;
     zip_int64_t count = libzip.get_num_entries(archive, 0);
     int rc = count > EXPORT_FILES_MAX ? too_many_files(r) : 0;
 
@@ -270,7 +278,7 @@ static int read_directory(struct reader *r)
 
 int export_read(struct minio_export *e, const char *path, char why[EXPORT_WHY_MAX])
 {
-    struct reader r = {e, why};
+    struct reader r = {.export = e, .why = why};
     struct stat status;
 
     e->path = path;
