@@ -30,7 +30,8 @@ DENIED = 403
 
 
 def shell(script):
-    return old.shell(script, *programs.admin_of(server), 'DFS_MASTER=' + server.masters,
+    return old.shell(script, *programs.admin_of(server), 'DFS_MASTER=' + server.masters, f'OLD_URL=http://{old.s3}',
+                     'OLD_USER=' + ROOT_KEY.id, 'OLD_PASSWORD=' + ROOT_KEY.secret,
                      path=[os.path.dirname(os.path.abspath(o.dfs)), programs.conda_directory('rclone', 'rclone')])
 
 
@@ -95,9 +96,7 @@ def timed_import(node, what, *files):
 
 
 def settings_are_imported(c):
-    shell(f'rclone config create old s3 provider=Minio endpoint=http://{old.s3} access_key_id={ROOT_KEY.id} '
-          f'secret_access_key={ROOT_KEY.secret}\n' + commands('docs/s3.md', 'rclone').splitlines(True)[0] +
-          commands('docs/s3.md', 'mc').splitlines(True)[0])
+    shell(commands('docs/from-minio.md', 'Name both servers'))
     shell(commands('docs/from-minio.md', 'Export the settings'))
     output = shell(commands('docs/from-minio.md', 'Import them'))
     c.ok('the report names the bucket with locks, and no secret', "bucket 'records'" in output and 'secret-of' not in output, output)
@@ -146,7 +145,8 @@ def objects_are_copied(c):
 
 
 def verify(c):
-    c.equal('no bucket differs', shell(commands('docs/from-minio.md', 'Verify and switch')).count(' 0 differences found'), BUCKETS)
+    output = shell(commands('docs/from-minio.md', 'Verify and switch'))
+    c.equal('no bucket differs', (output.count(' 0 differences found'), output.count('DIFFERENT')), (BUCKETS, 0))
 
 
 def the_switch_and_the_way_back(c):
