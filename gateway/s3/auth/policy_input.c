@@ -1,7 +1,6 @@
 /* Works on the JSON, because a warning quotes what the operator has written, and a parsed policy no longer has that. */
 #include "gateway/s3/auth/policy_input.h"
 
-#include <fnmatch.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -66,29 +65,29 @@ struct review {
     void *arg;
 };
 
-static bool list_matches(json_t *patterns, const char *text, int flags)
+static bool list_matches(json_t *patterns, const char *text, bool ignores_case)
 {
     for (size_t i = 0; i < element_count(patterns); i++) {
         const char *pattern = json_string_value(element_at(patterns, i));
 
-        if (pattern != NULL && (strcmp(pattern, text) == 0 || fnmatch(pattern, text, flags | FNM_NOESCAPE) == 0))
+        if (pattern != NULL && wildcards_match(pattern, bytes_str(text), ignores_case))
             return true;
     }
     return false;
 }
 
 /* `negation` is "NotAction" or "NotResource". */
-static bool covers(json_t *statement, const char *negation, const char *text, int flags)
+static bool covers(json_t *statement, const char *negation, const char *text, bool ignores_case)
 {
     json_t *excluded = json_object_get(statement, negation);
 
-    return excluded != NULL ? !list_matches(excluded, text, flags)
-                            : list_matches(json_object_get(statement, negation + strlen("Not")), text, flags);
+    return excluded != NULL ? !list_matches(excluded, text, ignores_case)
+                            : list_matches(json_object_get(statement, negation + strlen("Not")), text, ignores_case);
 }
 
 static bool covers_action(json_t *statement, const char *action)
 {
-    return covers(statement, "NotAction", action, FNM_CASEFOLD);
+    return covers(statement, "NotAction", action, true);
 }
 
 static bool has_same(json_t *a, json_t *b, const char *element)
@@ -105,7 +104,7 @@ static bool is_covered(const struct review *r, const char *action, const char *r
         json_t *other = element_at(r->statements, i);
 
         if (has_same(other, r->statement, "Effect") && has_same(other, r->statement, "Principal") && covers_action(other, action) &&
-            (resource != NULL ? covers(other, "NotResource", resource, 0) : has_same(other, r->statement, "NotResource")) &&
+            (resource != NULL ? covers(other, "NotResource", resource, false) : has_same(other, r->statement, "NotResource")) &&
             (json_object_get(other, "Condition") == NULL || has_same(other, r->statement, "Condition")))
             return true;
     }
@@ -135,7 +134,7 @@ static void say(const struct review *r, const char *sentences)
 /* Whether the statement has an action on buckets that, for this one, would follow from MinIO's reading only. */
 static bool misses_bucket(const struct review *r, const char *bucket, bool excludes)
 {
-    if (list_matches(json_object_get(r->statement, excludes ? "NotResource" : "Resource"), bucket, 0))
+    if (list_matches(json_object_get(r->statement, excludes ? "NotResource" : "Resource"), bucket, false))
         return false;
     for (size_t i = 0; i < s3_action_count; i++)
         if (s3_actions[i].resource == RESOURCE_BUCKET && covers_action(r->statement, name_of(i).text) &&

@@ -107,12 +107,17 @@ static size_t count_scans(const char *pattern)
     return scans;
 }
 
+static char mark_of(char c)
+{
+    return c == '*' ? ANY_TEXT[0] : c == '?' ? ANY_CHARACTER[0] : c;
+}
+
 bool pattern_compile(struct policy_parser *p, char *text, bool has_wildcards)
 {
     char *w = text;
     for (const char *c = text; *c != '\0'; w++) {
         if (c[0] != '$' || c[1] != '{') {
-            *w = has_wildcards && *c == '*' ? ANY_TEXT[0] : has_wildcards && *c == '?' ? ANY_CHARACTER[0] : *c;
+            *w = has_wildcards ? mark_of(*c) : *c;
             c++;
         } else if ((*w = take_variable(p, &c)) == 0) {
             return false;
@@ -279,6 +284,18 @@ bool pattern_matches(const char *pattern, struct bytes text, bool ignores_case, 
         pattern = expanded;
     }
     return matches(pattern, text.p, text.p + text.n, ignores_case, q != NULL && q->compares_bytes);
+}
+
+bool wildcards_match(const char *written, struct bytes text, bool ignores_case)
+{
+    char pattern[EXPANDED_MAX];
+    size_t n = strlen(written);
+
+    if (n >= sizeof pattern)
+        return false;
+    for (size_t i = 0; i <= n; i++)
+        pattern[i] = mark_of(written[i]);
+    return pattern_matches(pattern, text, ignores_case, NULL);
 }
 
 bool pattern_excludes(const char *pattern, struct bytes text, bool ignores_case, const struct policy_request *q)

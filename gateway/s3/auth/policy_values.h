@@ -47,8 +47,10 @@ bool pattern_fits_prefix(const char *pattern, struct bytes prefix);
 /* The variables get their values from `q`.  A pattern with a variable that has no value, or with any if q is NULL, matches
  * nothing. */
 bool pattern_matches(const char *pattern, struct bytes text, bool ignores_case, const struct policy_request *q);
-/* The same for a pattern whose match takes access away.  It also tries the values that release 0.3.0 gave to the variables of a
- * role, so that an upgrade widens nobody's rights. */
+/* The same for a value as it is written, in which only '*' and '?' are special.  One of 4 KiB or more matches nothing. */
+bool wildcards_match(const char *written, struct bytes text, bool ignores_case);
+/* Like pattern_matches(), for a pattern whose match takes access away.  It also tries the values that release 0.3.0 gave to the
+ * variables of a role, so that an upgrade widens nobody's rights. */
 bool pattern_excludes(const char *pattern, struct bytes text, bool ignores_case, const struct policy_request *q);
 
 #endif
