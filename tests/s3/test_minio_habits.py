@@ -32,6 +32,7 @@ def harmful_differences_are_warnings(c):
             ([deny('s3:GetObject', 'payroll/*')], 'add "s3:GetObjectVersion" to Action'),
             ([deny('s3:GetObjectVersion', 'payroll/*')], 'add "s3:GetObject" to Action'),
             ([deny('s3:DeleteObject', 'payroll/*'), deny('s3:DeleteObject*', 'photos/*')], '"s3:DeleteObjectVersion"'),
+            ([deny('s3:GetObject', 'payroll/a'), deny('s3:GetObject*', 'payroll/[ab]')], 'add "s3:GetObjectVersion" to Action'),
             ([deny('s3:ListBucket', 'payroll')], '"s3:ListBucketVersions"'),
             ([deny(None, both, NotAction='s3:GetObject')], 'remove "s3:GetObject" from NotAction')):
         said = warnings_of(policy(*statements))
@@ -74,6 +75,7 @@ def a_key_sees_what_it_can_use(c):
             ([allow('s3:GetObject', 'photos/a/*'), deny('s3:*', 'photos/a/*')], []), ([allow('s3:*', 'photos*', Condition=elsewhere)], []),
             ([allow('s3:ListBucket', 'home', Condition={'StringEquals': {'s3:prefix': 'p'}})], []),
             ([allow('s3:ListBucket', 'home', Condition={'StringEquals': {'s3:prefix': '', 's3:delimiter': '/'}})], ['home']),
+            ([allow('s3:GetBucketLocation'), allow('s3:GetObject', 'photos/*')], ['photos']),
             ([allow('s3:Get*'), deny('s3:*', ['payroll', 'payroll/*', 'carl*', 'team*'])], ['home', 'photos']), ([deny('s3:PutObject')], [])):
         set_policy(server, 'carl', *statements)
         c.equal(f'{statements}', (names(carl), names(carl, prefix='p')), (seen, [x for x in seen if x[0] == 'p']))
@@ -85,6 +87,16 @@ def a_key_sees_what_it_can_use(c):
             [(['carl', 'home'], 'home'), (['team-a', 'team-abc'], None)])
     narrow = policy(allow('s3:ListAllMyBuckets'), allow('s3:GetObject', ['home/a/*', 'photos/*']))
     c.equal('a session needs both policies', [x for x in names(assume(carl, Policy=narrow)) if x != 'carl'], ['home'])
+
+
+def the_search_for_buckets_is_bounded(c):
+    fred = server.client(server.new_key('fred'))
+    for i in range(80):
+        admin.create_bucket(f'denied-{i}')
+    long_names = [f'denied-*/{i:01000}' for i in range(16)]
+    set_policy(server, 'fred', allow('s3:GetObject', [*long_names, 'home/fred/*', 'photos/*']), deny('s3:GetObject', 'denied-*/*'))
+    c.equal('after many denied examples, it tries only the plain requests', names(fred), ['photos'])
+    c.equal('a narrower list still finds the rest', names(fred, prefix='h'), ['home'])
 
 
 def the_admin_api_names_its_replacement(c):
@@ -109,5 +121,5 @@ with S3Server(o.dfs).up() as server:
         admin.create_bucket(name)
     server.new_key('dora')
     run_cases(checks, [harmful_differences_are_warnings, a_key_sees_what_it_can_use, the_admin_api_names_its_replacement,
-                       policies_as_other_tools_print_them])
+                       policies_as_other_tools_print_them, the_search_for_buckets_is_bounded])
 checks.done()

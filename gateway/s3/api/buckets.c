@@ -118,7 +118,7 @@ static void on_buckets(struct s3_request *r, S3__Result *result)
 /* The holder cannot judge a policy, so it returns all entries, and those that the signer can use move to the front. */
 struct bucket_filter {
     S3__Result *result;
-    size_t judged, kept, limit;
+    size_t judged, kept, limit, denied_bytes;
 };
 
 static void filter_buckets(struct s3_request *r)
@@ -130,7 +130,7 @@ static void filter_buckets(struct s3_request *r)
     while (f->judged < result->n_entries && f->kept <= f->limit) {
         S3__BucketEntry *entry = result->entries[f->judged++];
 
-        if (s3_can_use_bucket(r, entry))
+        if (s3_can_use_bucket(r, entry, &f->denied_bytes))
             result->entries[f->kept++] = entry;
         if (clock_mono_ns() >= until_ns) {
             s3_wait(r, 0, filter_buckets);
