@@ -1,6 +1,7 @@
 # The cross-build for arm64 and its tests.  The Makefile at the top of the tree includes this file.
 ARM64 := build/arm64
-ARM64_SYSROOT := $(ARM64)/sysroot
+# Its name follows from the list of packages, so that a tree that was built earlier gets a new dependency.
+ARM64_SYSROOT := $(ARM64)/sysroot-$(firstword $(shell echo $(DEPS_BUILD) | cksum))
 DEPS_ARM64 := gcc-aarch64-linux-gnu libc6-dev-arm64-cross qemu-user
 # The variables name what the Makefile would otherwise find on this machine.
 ARM64_MAKE = $(SUBMAKE) B=$(ARM64) CC="aarch64-linux-gnu-gcc --sysroot=$(CURDIR)/$(ARM64_SYSROOT)" AR=aarch64-linux-gnu-ar \
