@@ -12,7 +12,9 @@
 
 #define HOST_MAX        255u
 #define UNCHECKED_LOCKS 16u /* of a client; so most calls need not look at the other clients */
-#define STALL_MS        (3 * FS_CLIENTS_PERIOD_MS)
+
+#define OVERDUE_MS (FS_CLIENTS_PERIOD_MS + 1000u) /* after the last run of the holder's job, the next has been waiting */
+#define STALL_MS   (3 * FS_CLIENTS_PERIOD_MS)
 
 struct fs_heard {
     uint64_t client, time_ms;
@@ -75,33 +77,37 @@ bool fs_hearing_find_subvolume(const struct fs_hearing *h, uint64_t client, uint
     return true;
 }
 
-/* While the holder's own job cannot run, mounts wait for responses and send nothing.  That time is not their silence. */
-static void forgive_stall(struct fs_hearing *h, uint64_t now_ms)
+/* While the holder's own job cannot run, mounts wait for responses and send nothing.  That time is not their silence, and after a
+ * long stall their silence begins again.  Returns the time up to which it counts. */
+static uint64_t forgive_stall(struct fs_hearing *h, uint64_t now_ms)
 {
     if (now_ms - h->awake_ms > STALL_MS)
         h->since_ms = now_ms;
+    return min_u64(now_ms, h->awake_ms + OVERDUE_MS);
 }
 
 static uint64_t silent_ms(struct fs_hearing *h, uint64_t client)
 {
     const struct fs_heard *heard = find_heard(h, client);
-    uint64_t now_ms = clock_mono_ms();
+    uint64_t end_ms = forgive_stall(h, clock_mono_ms());
 
-    forgive_stall(h, now_ms);
-    return now_ms - max_u64(h->since_ms, heard != NULL ? heard->time_ms : 0);
+    return end_ms - min_u64(end_ms, max_u64(h->since_ms, heard != NULL ? heard->time_ms : 0));
 }
 
 /* A client without an entry has been silent at least as long as one that is dropped here. */
 static void wake_up(struct fs_hearing *h)
 {
     uint64_t now_ms = clock_mono_ms();
+    uint64_t stalled_ms = now_ms - forgive_stall(h, now_ms);
     uint32_t kept = 0;
 
-    forgive_stall(h, now_ms);
     h->awake_ms = now_ms;
-    for (uint32_t i = 0; i < h->count; i++)
+    h->since_ms = min_u64(h->since_ms + stalled_ms, now_ms);
+    for (uint32_t i = 0; i < h->count; i++) {
+        h->clients[i].time_ms = min_u64(h->clients[i].time_ms + stalled_ms, now_ms);
         if (now_ms - h->clients[i].time_ms < FS_CLIENT_EXPIRY_MS)
             h->clients[kept++] = h->clients[i];
+    }
     h->count = kept;
 }
 

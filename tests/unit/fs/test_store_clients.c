@@ -116,6 +116,23 @@ static void a_takeover_and_a_stall_begin_the_times_again(void **state)
     assert_int_equal(lock_all(second), 0);
 }
 
+static void short_stalls_are_no_silence(void **state)
+{
+    const uint64_t stall_ms = 2 * FS_CLIENTS_PERIOD_MS;
+
+    (void)state;
+    assert_int_equal(lock_all(first), 0);
+    rig_pass(FS_JOB_CLIENTS);
+    for (int i = 0; i < 4; i++) {
+        rig.now_ms += FS_CLIENTS_PERIOD_MS + stall_ms;
+        assert_int_equal(lock_all(second), EAGAIN);
+        rig_pass(FS_JOB_CLIENTS);
+        assert_int_equal(lock_all(second), EAGAIN);
+    }
+    pass_time(FS_CLIENT_SILENT_MS - 4 * FS_CLIENTS_PERIOD_MS);
+    assert_int_equal(lock_all(second), 0);
+}
+
 static void leaving_and_eviction_release_locks(void **state)
 {
     (void)state;
@@ -555,6 +572,7 @@ int main(void)
         TEST(a_silent_client_stays_if_the_lock_has_another_conflict),
         TEST(any_client_expires_after_an_hour),
         TEST(a_takeover_and_a_stall_begin_the_times_again),
+        TEST(short_stalls_are_no_silence),
         TEST(leaving_and_eviction_release_locks),
         TEST(ranges_are_joined_and_limited),
         TEST(waiters_are_served_in_the_order_in_which_they_began),
