@@ -156,20 +156,40 @@ def a_lowered_quota_drops_nothing(c, option, is_subvolume, release=None):
 
 
 def a_needle_without_room_is_sent_in_pieces(c):
+    def write(calls, name, flags, content):
+        with calls.opened(name, os.O_WRONLY | flags):
+            calls.write(content)
+
+    def prepare(calls, top, *names):
+        calls.write_file(new_directory(calls) + '/first', bytes(100_000))  # it has to wait for a grant
+        for name in names:
+            calls.write_file(f'{top}/{name}', b'')
+        sync(calls, top)
+
     s3.must('collection', 'set', 'fs@fast', '-disk=ssd')
-    with buffering(source := gateway.create('team/fast', '-collection=fs@fast')) as a, mounted(source) as b:
-        a.write_file(new_directory(a) + '/first', bytes(100_000))  # it has to wait for a grant
-        top, files = new_directory(a), {'f': rng.randbytes(rng.randrange(150_000, 200_000)), 'later': b'later'}
-        a.write_file(f'{top}/f', b'')
-        sync(a, top)
-        for name, content in files.items():
-            a.write_file(f'{top}/{name}', content)
-        with frozen(a.mount):
-            cluster.volume_nodes[1].restart('-minFreeSpace=100')
-            time.sleep(GRANT_S)
+    source, records = gateway.create('team/fast', '-collection=fs@fast'), [b'x' * 190_000, b'y' * 190_000]
+    files = {name: rng.randbytes(rng.randrange(75_000, 95_000)) for name in ('f', 'log')} | {'later': b'later'}
+    with buffering(source) as a, buffering(source) as x, buffering(source) as y, mounted(source) as b:
+        shared = new_directory(x)
+        with contextlib.ExitStack() as stack:
+            for calls, record in zip((x, y), records):
+                calls.list(shared)
+                time.sleep(3)  # after which the directory can be exclusive again
+                prepare(calls, shared, 'log', str(next(_numbers)), str(next(_numbers)))
+                write(calls, f'{shared}/log', os.O_APPEND, record)
+                stack.enter_context(frozen(calls.mount))
+            prepare(a, top := new_directory(a), 'f', 'log', 'other')
+            for name, content in files.items():
+                write(a, f'{top}/{name}', os.O_APPEND if name == 'log' else os.O_CREAT, content)
+            with frozen(a.mount):
+                cluster.volume_nodes[1].restart('-minFreeSpace=100')
+                time.sleep(GRANT_S)
         c.equal('no error', sync(a, top), 0)
-        c.ok('the mount has found no room', a.mount.says('as deferred writes'))
-        c.ok('the files are whole', contents(b, top) == files)
+        c.ok('the files are whole', contents(b, top) == files | {'other': b''})
+        errors, log = [sync(calls, shared) for calls in (x, y)], b.read_file(f'{shared}/log')
+        c.ok('the mounts have found no room', all(calls.mount.says('as deferred writes') for calls in (a, x, y)))
+        c.ok('all bytes of two late appends arrive', bytes(sorted(log)) == b''.join(records))
+        c.equal('each split is reported', errors, [0 if record in log else errno.EIO for record in records])
 
 
 # ---- time ----

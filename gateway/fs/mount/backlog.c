@@ -27,6 +27,7 @@ struct kept_needle {
     uint64_t inode;
     bool lacks_room;          /* so the bytes of the commit are sent as deferred writes, one piece in each Batch */
     uint64_t committed_bytes; /* by the earlier pieces */
+    uint64_t append_end;      /* the size of the file after them, if they append */
 };
 
 struct buffered_change {
@@ -503,7 +504,8 @@ static struct bytes pack_piece(const struct buffered_change *c, struct extent_li
 struct batch_call {
     struct operation op;
     uint32_t count;
-    size_t piece_bytes; /* if its only call is a piece of a change, and not the last */
+    size_t piece_bytes;    /* if its only call is a piece of a change, and not the last */
+    size_t appended_bytes; /* if that call is any piece of an append */
     bool ends_period;
 };
 
@@ -515,12 +517,32 @@ static void drop_new_directories(struct mount *m, const Fs__Result *result)
             directory_cache_drop(&m->directories, result->inodes[i]->id);
 }
 
+/* After a lapse, no lease keeps the appends of other hosts from between the pieces. */
+static void report_split_append(const struct batch_call *batch, const Fs__Result *result)
+{
+    struct mount *m = batch->op.mount;
+    struct kept_needle *needle = STAILQ_FIRST(&m->backlog.changes)->needle;
+
+    for (size_t i = 0; i < result->n_inodes; i++) {
+        if (result->inodes[i]->id != needle->inode)
+            continue;
+        if (needle->append_end != 0 && result->inodes[i]->size != needle->append_end + batch->appended_bytes) {
+            log_error("a change by another host has split an append to the inode %" PRIu64, fs_inode_number(needle->inode));
+            report_to_inode(m, needle->inode, EIO);
+            note_failure(m, EIO);
+        }
+        needle->append_end = result->inodes[i]->size;
+    }
+}
+
 static void take_success(const struct batch_call *batch, const Fs__Result *result)
 {
     struct mount *m = batch->op.mount;
 
     if (result->n_conflicts != 0)
         report_conflicts(m, result);
+    if (batch->appended_bytes != 0)
+        report_split_append(batch, result);
     if (batch->piece_bytes != 0)
         STAILQ_FIRST(&m->backlog.changes)->needle->committed_bytes += batch->piece_bytes;
     else
@@ -607,6 +629,7 @@ static void start_piece(struct batch_call *batch, const struct buffered_change *
 
     batch->count = 1;
     batch->piece_bytes = is_last ? 0 : list.data_bytes;
+    batch->appended_bytes = list.extent_count != 0 && list.extents[0]->appends ? list.data_bytes : 0;
     if (packed.data != NULL) {
         start_batch(batch, &packed);
     } else {
