@@ -87,8 +87,7 @@ SLOW_CASES = {'nemesis/test_fs': 'with_keys_and_tls', 'nemesis/test_disks': 'nem
               'masters/test_wrong_clocks': 'a_majority_boots_wrong', 's3/test_backup': 'the_list_of_buckets',
               'mirror/test_offline_tenant': 'ten_minutes', 'storage/test_full_in_outage': 'when_it_stays_away',
               'masters/test_faulty_leader': 'also_', 'fs/test_late_changes': 'all_pairs',
-              'fs/test_umount': 'leave_their_files 50',
-              'monitoring/test_faulty_node': 'a_node_'}
+              'fs/test_umount': 'also_', 'monitoring/test_faulty_node': 'a_node_'}
 TIDY_PARTS = 8
 FEWER_CRASHES = {'DFS_CRASH_RUNS': '30'}  # under a sanitizer it is the program that is watched, not the crash points
 
@@ -172,7 +171,8 @@ def split_off_releases(script):
 def split_off_slow_cases(step):
     if step.name not in SLOW_CASES:
         return [step]
-    return [step.variant('', {'EXCEPT': SLOW_CASES[step.name]}, step.tier), step.variant('long/', {'ONLY': SLOW_CASES[step.name]}, 'slow')]
+    return [step.variant('', {'EXCEPT': SLOW_CASES[step.name], 'DFS_TEST_RELEASES': 'fail'}, step.tier),
+            step.variant('long/', {'ONLY': SLOW_CASES[step.name]}, 'slow')]
 
 
 def steps_with_loops(root, dfs, prefix, env, scale):

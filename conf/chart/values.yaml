@@ -6,7 +6,7 @@ replicas: 1
 raiseReplication: true
 # Further pods that only store data.
 volumeServers: 0
-# With several pods, admission policies keep an upgrade from stopping one while another is not ready.  Kubernetes has them
+# With several pods, admission policies keep an upgrade from stopping a ready one while another is not ready.  Kubernetes has them
 # from 1.30 on.  They belong to no namespace, so set this to false if you may not create them.  With auto, a new
 # installation and `helm template` have them, and `helm upgrade` keeps them but does not add them.
 updateGuard: auto

@@ -291,13 +291,21 @@ def the_helper_waits_but_does_not_hang(c):
             c.equal('the process commits later', (exit_status(a), (other / f'helper {words}').stat().st_size), (0, WRITTEN))
 
 
+def also_fifty_containers(c):
+    containers_leave_their_files(c, 50)
+
+
+def also_a_mount_of_the_last_release(c):
+    a_mount_without_a_socket_is_synced(c, 'an earlier release')
+
+
 with FsServer(o.dfs).up() as server, Mount(server, server.create('home')) as other:
-    run_cases(checks, [(containers_leave_their_files, 3), (containers_leave_their_files, 50), bad_requests_change_nothing,
+    run_cases(checks, [(containers_leave_their_files, 3), also_fifty_containers, bad_requests_change_nothing,
                        a_link_or_a_slash_names_the_mount, it_fails_in_an_outage_and_can_be_repeated, an_outage_without_changes_is_no_error,
                        it_reports_lost_changes, it_reports_a_rejected_change,
                        *((an_earlier_failure_is_reported, when) for when in ('before any attempt', 'between two attempts')),
                        a_bind_mount_keeps_the_process, only_root_and_the_owner_unmount, the_socket_rejects_bad_messages,
-                       *((a_mount_without_a_socket_is_synced, why) for why in ('another network namespace', 'an earlier release')),
+                       (a_mount_without_a_socket_is_synced, 'another network namespace'), also_a_mount_of_the_last_release,
                        a_users_socket_does_not_speak_for_a_mount, a_bound_file_is_synced,
                        a_shutdown_commits_and_ends_the_buffering, the_helper_waits_but_does_not_hang])
 checks.done()

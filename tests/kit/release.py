@@ -17,6 +17,8 @@ def released_program(commit=COMMIT, measured=False):
     this program is; any other is built quickly.  The gate builds no releases, so there this call ends the case."""
     if os.environ.get('DFS_TEST_RELEASES') == '0':
         raise LeftOut(f'it needs the release {commit}, so `make test-slow` runs it')
+    if os.environ.get('DFS_TEST_RELEASES') == 'fail':
+        raise LookupError(f'the gate builds no release, so SLOW_CASES in tests/steps.py must name this case, which needs {commit}')
     variable = 'DFS_RELEASE' if commit == COMMIT else f'DFS_RELEASE_{commit}'
     directory = os.path.join(ROOT, 'build', 'released', commit + ('-measured' if measured else ''))
     program = os.environ.get(variable) or os.path.join(directory, 'dfs')
