@@ -18,6 +18,7 @@
 
 #define BATCH_BYTES      (200u << 10) /* so that the rows of a Batch are a small record of the journal, which goes to SSDs */
 #define RETRY_MS         500u         /* without memory, or if the end of a period has failed */
+#define HOMES_MAX        4096u        /* above an inode; outdated ones may form a loop */
 #define SUBJECT_TEXT_MAX (FS_NAME_MAX + 100u)
 
 /* It stays until its commit has a result, because it must be stored again if its grant was closed. */
@@ -316,8 +317,8 @@ static void log_conflict(const struct buffered_change *c, const Fs__Conflict *co
         log_error("%s conflicts with a change by another host, and is skipped", subject);
 }
 
-/* The file that the conflict has left with other bytes, another owner or another directory than its writers believe, or 0. */
-static uint64_t misjudged_file(const Fs__Call *call, const Fs__Conflict *conflict)
+/* The inode that the conflict has left with other bytes, another owner or another path than its writers believe, or 0. */
+static uint64_t misjudged_inode(const Fs__Call *call, const Fs__Conflict *conflict)
 {
     bool has_extents_in_place = conflict->outcome == FS__CONFLICT__OUTCOME__SKIPPED && conflict->inode != 0;
 
@@ -332,26 +333,45 @@ static uint64_t misjudged_file(const Fs__Call *call, const Fs__Conflict *conflic
     return sets_owner || (call->commit->n_extents != 0 && !has_extents_in_place) ? call->commit->inode : 0;
 }
 
-/* Most programs never call fsync(), so their further writes and their close() fail. */
+static bool is_within(struct mount *m, const struct vnode *v, uint64_t id)
+{
+    for (uint32_t depth = 0; v != NULL && v->id != id && depth < HOMES_MAX; depth++)
+        v = v->home != v->id ? vnode_find(m, v->home) : NULL;
+    return v != NULL && v->id == id;
+}
+
+/* Most programs never call fsync(), so their further writes and their close() fail.  Their earlier writes must not follow the
+ * backlog into a file that is not what they have believed, but a new inode is their own under any name. */
 static void fail_writers(struct mount *m, const struct buffered_change *c, const Fs__Conflict *conflict)
 {
     struct arena arena = {0};
     const Fs__Call *call = unpack(&arena, c);
-    const struct vnode *v = call != NULL ? vnode_find(m, misjudged_file(call, conflict)) : NULL;
+    uint64_t id = call != NULL ? misjudged_inode(call, conflict) : 0;
+    bool diverts = call != NULL && call->op_case != FS__CALL__OP_CREATE;
     struct mount_handle *h;
 
     arena_release(&arena);
-    if (v == NULL || v->file == NULL)
-        return;
-    LIST_FOREACH (h, &v->file->handles, link)
-        if (h->is_writable && h->error == 0)
-            h->error = EIO;
+    for (struct open_file *f = id != 0 ? LIST_FIRST(&m->files) : NULL, *next; f != NULL; f = next) {
+        struct vnode *v = f->vnode;
+
+        v->references++;
+        if (is_within(m, v, id)) {
+            LIST_FOREACH (h, &f->handles, link)
+                if (h->is_writable && h->error == 0)
+                    h->error = EIO;
+            if (diverts)
+                commits_divert(m, v, conflict->outcome != FS__CONFLICT__OUTCOME__SKIPPED ? conflict->inode : 0);
+        }
+        next = LIST_NEXT(f, link);
+        vnode_unref(m, v);
+    }
 }
 
 static void report_conflicts(struct mount *m, const Fs__Result *result)
 {
     const struct buffered_change *c = STAILQ_FIRST(&m->backlog.changes);
 
+    note_failure(m, EIO);
     for (uint32_t index = 0; index < result->applied; index++) {
         for (size_t i = 0; i < result->n_conflicts; i++) {
             if (result->conflicts[i]->index != index)
@@ -362,7 +382,6 @@ static void report_conflicts(struct mount *m, const Fs__Result *result)
         }
         c = STAILQ_NEXT(c, link);
     }
-    note_failure(m, EIO);
 }
 
 static void fail_if_predicted(struct mount *m, struct vnode *v)

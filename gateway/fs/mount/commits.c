@@ -25,6 +25,7 @@
 struct commit {
     struct operation op;
     uint32_t batch_count; /* the first ones of the file; 0 once they have been dropped */
+    bool is_diverted;
 };
 
 /* ---- batches ---- */
@@ -703,6 +704,18 @@ static void hand_over_needle(const struct open_file *f, struct needle_write *to)
     needle_write_move(to, &b->write);
 }
 
+/* The cache lacks the name of a new copy. */
+static void note_copy(struct mount *m, struct vnode *v, const Fs__Conflict *conflict)
+{
+    if (conflict->inode == v->file->diversion.copy)
+        return;
+    v->file->diversion.copy = conflict->inode;
+    log_error("writes to the inode %" PRIu64 " have followed a conflict, and that data is kept %sas '%.*s'", fs_inode_number(v->id),
+              conflict->outcome == FS__CONFLICT__OUTCOME__TRASHED ? "in the trash " : "",
+              (int)min_u64(conflict->name.len, FS_NAME_MAX), conflict->name.len != 0 ? (const char *)conflict->name.data : "");
+    vnodes_reset(m);
+}
+
 static void on_committed(struct operation *op, const struct outcome *outcome)
 {
     struct commit *c = CONTAINER_OF(op, struct commit, op);
@@ -719,6 +732,10 @@ static void on_committed(struct operation *op, const struct outcome *outcome)
         vnode_outdate(m, v);
     if (batches_have_appends(v->file)) /* they may end beyond the size that the kernel was given for them */
         vnode_outdate(m, v);
+    if (c->is_diverted && outcome->error == 0 && outcome->result->n_conflicts != 0)
+        note_copy(m, v, outcome->result->conflicts[0]);
+    if (c->is_diverted) /* the pages have bytes that the file lacks */
+        vnode_outdate(m, v);
     if (c->batch_count == 0)
         vnode_outdate(m, v);
     else if (outcome->error == 0)
@@ -727,7 +744,7 @@ static void on_committed(struct operation *op, const struct outcome *outcome)
         error = prepare_retry(c, outcome->error);
     if (error != 0)
         held_writes_hold_or_fail(m, v, error);
-    if (outcome->error == 0)
+    if (outcome->error == 0 && !c->is_diverted)
         cleaning_consider(m, v, outcome->result->cleaning);
     commits_advance(m, v);
     operation_free(op);
@@ -749,26 +766,35 @@ static bool fits_in_commit(const struct batch *b, const struct extent_list *list
 }
 
 /* Takes as many batches as are ready and fit in one call. */
-static int prepare_commit(struct commit *c)
+static int prepare_commit(struct commit *c, const struct mount_attributes *a)
 {
     struct open_file *f = c->op.vnode->file;
+    const struct diversion *d = &f->diversion;
     uint32_t most = f->commits_singly || f->is_cleaning_overdue ? 1 : FS_COMMIT_NEEDLES_MAX;
     struct extent_list list = {0};
     bool defers = false;
     int rc = 0;
 
+    c->batch_count = 0;
+    c->is_diverted = TAILQ_FIRST(&f->batches)->number <= d->last_batch;
     for (struct batch *b = TAILQ_FIRST(&f->batches); rc == 0 && c->batch_count < most; b = TAILQ_NEXT(b, link)) {
         if (b == NULL || b->state != BATCH_READY || b->error != 0 || !fits_in_commit(b, &list))
+            break;
+        if (c->is_diverted && b->number > d->last_batch)
             break;
         rc = needle_write_describe(&b->write, b->appends, &list);
         defers |= b->is_deferred;
         c->batch_count++;
     }
-    Fs__Attributes attributes = commits_encode_attributes(&f->unsent);
+    Fs__Attributes attributes = commits_encode_attributes(a);
+    Fs__Diversion *diversion =
+        FS_MESSAGE(Diversion, diversion, .copy = d->copy, .directory = d->directory, .uid = d->uid, .gid = d->gid);
     Fs__Commit *commit =
         FS_MESSAGE(Commit, commit, .inode = c->op.vnode->id, .n_needles = list.needle_count, .needles = list.needles,
                    .n_extents = list.extent_count, .extents = list.extents, .attributes = &attributes, .defers = defers);
 
+    if (c->is_diverted)
+        commit->diversion = diversion;
     if (rc == 0)
         operation_prepare(&c->op, FS_CALL(COMMIT, commit, commit), on_committed);
     arena_release(&list.arena);
@@ -783,7 +809,7 @@ static struct commit *new_commit(struct mount *m, struct vnode *v)
     if (c == NULL)
         return NULL;
     operation_use_vnode(&c->op, v);
-    if (prepare_commit(c) == 0)
+    if (prepare_commit(c, &v->file->unsent) == 0)
         return c;
     operation_free(&c->op);
     return NULL;
@@ -811,7 +837,31 @@ void commits_advance(struct mount *m, struct vnode *v)
     c->op.time = f->changed;
     f->commit = c;
     f->sending = f->unsent;
-    f->unsent.mask = 0;
+    if (!c->is_diverted) /* later batches may need them */
+        f->unsent.mask = 0;
     f->may_commit_while_overdue = false;
     operation_send(&c->op);
+}
+
+/* A commit that does not wait for the backlog is older than the change that has had the conflict. */
+void commits_divert(struct mount *m, struct vnode *v, uint64_t copy)
+{
+    struct open_file *f = v->file;
+    struct commit *c = f->commit;
+
+    if (!vnode_is_dirty(v))
+        return;
+    if (f->diversion.last_batch <= f->done_batch)
+        f->diversion = (struct diversion){.directory = v->home, .uid = v->uid, .gid = v->gid};
+    f->diversion.last_batch = f->last_batch;
+    if (copy != 0)
+        f->diversion.copy = copy;
+    bool awaits_backlog = c != NULL && (c->op.queue == &m->backlog.waiters || c->op.queue == &m->backlog.throttled);
+
+    if (awaits_backlog && c->batch_count != 0 && prepare_commit(c, &f->sending) != 0) {
+        operation_free(&c->op);
+        f->commit = NULL;
+        commits_fail(m, v, ENOMEM);
+    }
+    commits_flush(m, v);
 }

@@ -53,6 +53,9 @@ void commits_advance(struct mount *m, struct vnode *v);
 void commits_fail(struct mount *m, struct vnode *v, int error);
 /* The same if a commit that the mount has buffered fails late, also for a file without batches. */
 void commits_fail_buffered(struct mount *m, struct vnode *v, int error);
+/* After a conflict of a buffered change on which the file's present batches rely.  They go to that conflict copy, or for 0 to a new
+ * one.  The mount's period must have ended, and its backlog must still have that change. */
+void commits_divert(struct mount *m, struct vnode *v, uint64_t copy);
 /* Only drops them, after all operations were freed. */
 void commits_drop(struct mount *m, struct vnode *v);
 /* The errno for an fsync() whose commits have ended.  As in Linux, a failure reaches each handle that was open then, and a later

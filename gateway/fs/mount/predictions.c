@@ -233,7 +233,7 @@ static bool check_commit(struct prediction *p, const Fs__Commit *commit)
 
     p->shared_directory = 0; /* a host that only appends to a log must not take the directory from its readers */
     p->subject = v;
-    if (v == NULL || (v->has_access_acl && (commit->attributes->mask & FS_SET_MODE) != 0))
+    if (v == NULL || commit->diversion != NULL || (v->has_access_acl && (commit->attributes->mask & FS_SET_MODE) != 0))
         return false;
     return commit->n_extents == 0 || may_buffer_write(v, commit);
 }

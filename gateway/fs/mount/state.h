@@ -139,6 +139,13 @@ struct file_writers {
 };
 
 /* The part of a vnode that only open files need.  It exists while the vnode has references. */
+/* See Diversion in fs.proto. */
+struct diversion {
+    uint64_t last_batch; /* that it concerns */
+    uint64_t copy, directory;
+    uint32_t uid, gid;
+};
+
 struct open_file {
     struct vnode *vnode;
     LIST_ENTRY(open_file) link;
@@ -174,6 +181,7 @@ struct open_file {
     uint64_t failures;                       /* of commits */
     int last_failure;                        /* its errno */
     struct write_hold hold;
+    struct diversion diversion;
     struct file_writers writers;
     const struct destination *oldest_destination; /* of the first batch; NULL if there is none */
 

@@ -171,6 +171,8 @@ int fs_serve_batch(struct fs_txn *t)
     t->result.cleaning = FS__CLEANING__NOT_DUE;
     t->client_row->conflicts += t->result.n_conflicts;
     t->has_changed_client |= t->result.n_conflicts != 0;
+    if (t->batch.has_exposure)
+        t->client_row->exposed_period = t->call->period;
     return rc;
 }
 

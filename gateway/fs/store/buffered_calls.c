@@ -7,6 +7,7 @@
 
 #include "gateway/fs/store/files.h"
 #include "gateway/fs/store/names.h"
+#include "gateway/fs/store/subvolume_rows.h"
 #include "gateway/fs/store/trash.h"
 
 #define SUFFIX_MAX  sizeof ".conflict-18446744073709551615"
@@ -99,23 +100,40 @@ static int put_in_trash(struct fs_txn *t, const struct fs_node *directory, struc
     return fs_trash_keep(t, n, lost);
 }
 
-/* Gives a new inode a name that is derived from `name`.  It goes to the trash if its directory is there, or if that name is taken
- * too. */
+/* Only a backlog may exceed the quotas of files. */
+static int may_add_file(struct fs_txn *t, bool *out)
+{
+    struct fs_subvolume *s;
+
+    *out = t->is_backlog || !fs_exceeds(t->system->quota_files, 0, t->counters->files + 1);
+    if (t->is_backlog || t->client_subvolume == 0)
+        return 0;
+    int rc = fs_subvolume_follow(t, t->client_subvolume, &s);
+
+    *out &= rc == 0 && !fs_exceeds(s->row->quota_files, 0, s->counters->files + 1);
+    return rc;
+}
+
+/* Gives a new inode a name that is derived from `name`.  It goes to the trash if its directory is there, if that name is taken too,
+ * or if a quota allows no further file. */
 static int keep_beside(struct fs_txn *t, struct fs_node *directory, struct bytes name, struct fs_node *n)
 {
     struct fs_node *present;
+    bool has_room;
     int rc = conflict_name(t, name, n->id, &name);
 
+    if (rc == 0)
+        rc = may_add_file(t, &has_room);
     if (rc == 0)
         rc = fs_name_find(t, directory->id, name, &present);
     if (rc != 0)
         return rc;
-    if (present != NULL || directory->inode->links == 0)
+    if (present != NULL || directory->inode->links == 0 || !has_room)
         return put_in_trash(t, directory, name, n);
     return fs_name_add(t, directory, name, n);
 }
 
-/* The same for one whose directory is purged.  It goes to the trash at the top of the client's subvolume, for its owner alone. */
+/* The same for one whose directory is purged.  It goes to the trash at the top of the client's subvolume. */
 static int keep_orphan(struct fs_txn *t, struct bytes name, struct fs_node *n)
 {
     struct fs_node *top;
@@ -123,16 +141,45 @@ static int keep_orphan(struct fs_txn *t, struct bytes name, struct fs_node *n)
 
     if (rc == 0)
         rc = conflict_name(t, name, n->id, &name);
+    return rc != 0 ? rc : put_in_trash(t, top, name, n);
+}
+
+/* An empty file with a name that is derived from that of `source`, which is NULL if it is purged.  It goes to the directory in
+ * which the late client believes its file to be, because the policy of a bucket may publish any file of the present one. */
+static int new_copy(struct fs_txn *t, const struct fs_node *source, uint64_t believed_directory, struct fs_node **out)
+{
+    uint64_t home = believed_directory != 0 || source == NULL ? believed_directory : source->row->directory;
+    struct bytes name = source != NULL ? fs_bytes(source->row->name) : BYTES_LIT(PURGED_NAME);
+    struct fs_node *directory = NULL;
+    int rc = home != 0 ? load(t, home, &directory) : 0;
+
+    if (rc == 0 && directory != NULL && !S_ISDIR(directory->inode->mode))
+        rc = ENOTDIR;
     if (rc == 0)
-        rc = put_in_trash(t, top, name, n);
+        rc = fs_name_new_inode(t, S_IFREG, out);
     if (rc != 0)
+        return rc;
+    (*out)->inode->subvolume = t->client_subvolume;
+    return directory != NULL ? keep_beside(t, directory, name, *out) : keep_orphan(t, name, *out);
+}
+
+/* ---- Create ---- */
+
+/* Keeps a new inode that has missed its name for its owner alone, unless the users whom its client has meant are those who reach
+ * it.  `directory` is NULL if it is purged. */
+static int keep_new_inode(struct fs_txn *t, struct fs_node *directory, struct bytes name, struct fs_node *n)
+{
+    bool is_exposed = true;
+    int rc = directory != NULL ? keep_beside(t, directory, name, n) : keep_orphan(t, name, n);
+
+    if (rc == 0 && directory != NULL)
+        rc = fs_divergence_is_opened_up(t, directory, &is_exposed);
+    if (rc != 0 || !is_exposed)
         return rc;
     if (!S_ISLNK(n->inode->mode))
         n->inode->mode &= ~SHARED_BITS;
     return fs_divergence_note_skip(t, n, true);
 }
-
-/* ---- Create ---- */
 
 /* The inode gets the group that the mount has shown.  `directory` is NULL if it is purged. */
 static int create_inode(struct fs_txn *t, const Fs__Create *create, struct fs_node *directory, struct fs_node **out)
@@ -176,10 +223,8 @@ static int apply_create(struct fs_txn *t)
     if (rc != 0)
         return rc;
     fs_open_files_note_inode(&t->holder->open_files, t->client, n->id);
-    if (directory == NULL)
-        rc = keep_orphan(t, name, n);
-    else if (present != NULL)
-        rc = keep_beside(t, directory, name, n);
+    if (directory == NULL || present != NULL)
+        rc = keep_new_inode(t, directory, name, n);
     else if (directory->inode->links == 0)
         rc = put_in_trash(t, directory, name, n);
     else
@@ -195,6 +240,7 @@ struct meeting {
     struct fs_node *node; /* NULL if it is purged */
     struct fs_divergence *divergence;
     bool is_exposed;
+    uint32_t cleared_bits; /* of SET_ID_BITS, which the call takes from the mode that its client has shown */
 };
 
 static bool has_met(const struct meeting *m, uint32_t kinds)
@@ -210,10 +256,14 @@ static bool may_hold_foreign_data(const struct fs_txn *t, const struct meeting *
     return fs_divergence_is_in_doubt(t) && !m->node->is_new;
 }
 
-static void believe(struct fs_divergence *d, const Fs__Attributes *a)
+static void believe(struct meeting *m, const Fs__Attributes *a)
 {
-    if ((a->mask & FS_SET_MODE) != 0)
+    struct fs_divergence *d = m->divergence;
+
+    if ((a->mask & FS_SET_MODE) != 0) {
+        m->cleared_bits = d->mode & ~a->mode & SET_ID_BITS;
         d->mode = (d->mode & S_IFMT) | (a->mode & ALLPERMS);
+    }
     if ((a->mask & FS_SET_UID) != 0)
         d->uid = a->uid;
     if ((a->mask & FS_SET_GID) != 0)
@@ -231,15 +281,16 @@ static uint32_t narrowed(uint32_t present, uint32_t wanted)
     return mode;
 }
 
+/* A set-ID bit can always be cleared, as it must be before another user's write. */
 static uint32_t permitted_mode(const struct fs_txn *t, const struct meeting *m, uint32_t wanted, bool keeps_owner)
 {
     uint32_t present = m->node->inode->mode;
     bool widens = (wanted & ~present & ((fs_reading_bits(present) & SHARED_BITS) | SET_ID_BITS)) != 0;
 
     if (has_met(m, FS_FOREIGN_MODE))
-        return narrowed(present, wanted);
+        return narrowed(present, wanted) & ~m->cleared_bits;
     if (widens && (keeps_owner || m->is_exposed || has_met(m, FS_FOREIGN_OWNER | FS_FOREIGN_PLACE) || may_hold_foreign_data(t, m)))
-        return narrowed(present, wanted);
+        return narrowed(present, wanted) & ~m->cleared_bits;
     return wanted;
 }
 
@@ -278,17 +329,27 @@ static bool meets_foreign_bytes(const struct meeting *m)
     return false;
 }
 
+/* Whether only the owner that the late client has meant can read the file.  A bucket goes by its path, whatever its mode is. */
+static bool is_private_file(const struct fs_txn *t, const struct meeting *m)
+{
+    const struct fs_divergence *d = m->divergence;
+    const Fs__Inode *inode = m->node->inode;
+
+    if (t->system->has_buckets && d->directory != 0 && d->directory != m->node->row->directory)
+        return false;
+    return inode->uid == d->uid && (inode->mode & fs_reading_bits(inode->mode) & SHARED_BITS) == 0;
+}
+
 /* A client that has replaced bytes and given the file further readers has meant them to read only its own. */
-static bool may_write_in_place(const struct meeting *m)
+static bool may_write_in_place(const struct fs_txn *t, const struct meeting *m)
 {
     const Fs__Inode *inode = m->node->inode;
-    bool is_private = inode->uid == m->divergence->uid && (inode->mode & fs_reading_bits(inode->mode) & SHARED_BITS) == 0;
 
     if (has_met(m, FS_FOREIGN_PRIVILEGES) || (has_met(m, FS_FOREIGN_PLACE) && inode->links == 0))
         return false;
     if (has_met(m, FS_FOREIGN_CONTENT) && has_met(m, FS_FOREIGN_READERS | FS_FOREIGN_PLACE))
         return false;
-    return !meets_foreign_bytes(m) && (!m->is_exposed || is_private);
+    return !meets_foreign_bytes(m) && (!m->is_exposed || is_private_file(t, m));
 }
 
 /* Sets *out to the file that has got the earlier writes of this backlog, or to NULL.  No other client has changed it. */
@@ -306,18 +367,13 @@ static int find_copy(struct fs_txn *t, const struct meeting *m, struct fs_node *
     return rc;
 }
 
-/* An empty file beside the one that the call has meant. */
 static int add_copy(struct fs_txn *t, const struct meeting *m, struct fs_node **out)
 {
-    struct fs_node *source = m->node, *directory = NULL;
-    struct bytes name = source != NULL ? fs_bytes(source->row->name) : BYTES_LIT(PURGED_NAME);
-    int rc = source != NULL ? load(t, source->row->directory, &directory) : 0;
+    struct fs_node *source = m->node;
+    int rc = new_copy(t, source, m->divergence->directory, out);
 
-    if (rc == 0)
-        rc = fs_name_new_inode(t, S_IFREG, out);
     if (rc != 0)
         return rc;
-    (*out)->inode->subvolume = t->client_subvolume;
     if (source != NULL) {
         source->row->conflict_copy = (*out)->id;
         source->row->conflict_period = t->call->period;
@@ -325,7 +381,7 @@ static int add_copy(struct fs_txn *t, const struct meeting *m, struct fs_node **
     } else {
         m->divergence->copy = (*out)->id;
     }
-    return directory != NULL ? keep_beside(t, directory, name, *out) : keep_orphan(t, name, *out);
+    return 0;
 }
 
 /* The copy gets the owner and the mode that the late client believes its file to have.  It is private unless the same users reach
@@ -336,7 +392,10 @@ static int commit_to_copy(struct fs_txn *t, const struct meeting *m, struct fs_n
     bool is_private = m->is_exposed || has_met(m, FS_FOREIGN_ACCESS | FS_FOREIGN_PLACE) || m->node->inode->has_access_acl;
     Fs__Commit commit = *m->commit;
     Fs__Attributes a = *commit.attributes;
+    int rc = is_private ? 0 : fs_divergence_is_opened_up(t, m->node, &is_private);
 
+    if (rc != 0)
+        return rc;
     a.mask |= FS_SET_MODE | SETS_OWNER;
     a.mode = d->mode & (is_private ? S_IRWXU : ACCESSPERMS);
     a.uid = d->uid;
@@ -409,14 +468,14 @@ static int apply_commit(struct fs_txn *t)
     if (rc != 0)
         return rc;
     drop_repetitions(&m, &wanted);
-    believe(m.divergence, &wanted);
+    believe(&m, &wanted);
     Fs__Attributes permitted = wanted;
 
     if (m.node != NULL)
         rc = permit_attributes(t, &m, &permitted);
     if (rc == 0 && (m.divergence->kinds != 0 || m.is_exposed))
         rc = find_copy(t, &m, &copy);
-    if (rc == 0 && copy == NULL && commit.n_extents != 0 && (m.node == NULL || !may_write_in_place(&m)))
+    if (rc == 0 && copy == NULL && commit.n_extents != 0 && (m.node == NULL || !may_write_in_place(t, &m)))
         rc = add_copy(t, &m, &copy);
     if (rc == 0 && copy != NULL)
         rc = commit_to_copy(t, &m, copy);
@@ -429,6 +488,43 @@ static int apply_commit(struct fs_txn *t)
     if (m.node == NULL)
         return report_skipped(t);
     return has_attributes(m.node, &wanted) ? 0 : report_as(t, FS__CONFLICT__OUTCOME__SKIPPED, m.node);
+}
+
+/* ---- writes that follow a conflict ---- */
+
+static int divert(struct fs_txn *t, const Fs__Commit *diverted)
+{
+    const Fs__Diversion *d = diverted->diversion;
+    Fs__Commit commit = *diverted;
+    Fs__Attributes a = commit.attributes != NULL ? *commit.attributes : *FS_MESSAGE(Attributes, attributes, .mask = 0);
+    struct fs_node *source, *copy = NULL;
+    int rc = load(t, commit.inode, &source);
+
+    if (rc == 0 && d->copy != 0)
+        rc = load(t, d->copy, &copy);
+    a.mask &= SETS_TIMES;
+    if (rc == 0 && copy == NULL) {
+        rc = new_copy(t, source, d->directory, &copy);
+        a.mask |= FS_SET_MODE | SETS_OWNER;
+        a.mode = S_IRUSR | S_IWUSR;
+        a.uid = d->uid;
+        a.gid = d->gid;
+    }
+    commit.attributes = &a;
+    if (rc == 0)
+        rc = fs_file_commit(t, &commit, copy->id);
+    return rc != 0 ? rc : report_kept(t, copy);
+}
+
+int fs_serve_or_divert_commit(struct fs_txn *t)
+{
+    const Fs__Commit *commit = t->call->commit;
+
+    if (commit->diversion == NULL || commit->n_extents == 0)
+        return fs_serve_commit(t);
+    if (t->client_row == NULL || (t->key != NULL && t->key->squash != FS__SQUASH__SQUASH_NONE))
+        return EPERM;
+    return divert(t, commit);
 }
 
 /* ---- Unlink and Rename ---- */
@@ -534,6 +630,19 @@ static int may_enter(struct fs_txn *t, struct fs_node *to, struct fs_node *repla
     return 0;
 }
 
+static int believe_move(struct fs_txn *t)
+{
+    struct fs_divergence *d;
+    struct fs_node *n;
+    int rc = load(t, t->call->expected->inode, &n);
+
+    if (rc == 0)
+        rc = fs_divergence_find(t, t->call->expected->inode, n, &d);
+    if (rc == 0)
+        d->directory = t->call->rename->new_directory;
+    return rc;
+}
+
 static int apply_rename(struct fs_txn *t)
 {
     const Fs__Rename *rename = t->call->rename;
@@ -548,6 +657,8 @@ static int apply_rename(struct fs_txn *t)
         rc = may_take(t, n, t->call->expected, true, &is_permitted);
     if (rc == 0 && is_permitted)
         rc = may_enter(t, to, replaced, &is_permitted);
+    if (rc == 0 && changes_home)
+        rc = believe_move(t);
     if (rc != 0)
         return rc;
     if (!is_permitted)

@@ -5,7 +5,7 @@
 #include "needle/array.h"
 #include "needle/order.h"
 
-/* Of 48 bytes each.  A crashed mount keeps its period for an hour, so a full table is no fault. */
+/* Of 56 bytes each.  A crashed mount keeps its period for an hour, so a full table is no fault. */
 #define PERIOD_ENTRIES_MAX 8192u
 #define HOLDER_ENTRIES_MAX (32 * PERIOD_ENTRIES_MAX)
 #define OWN_ENTRIES_MAX    (2 * FS_BACKLOG_CHANGES_MAX) /* that the backlog itself may add to a full table */
@@ -29,12 +29,14 @@ static void put(struct fs_foreign_changes *f, const struct fs_divergence *d, uin
 {
     uint32_t i = lower_bound_u64(f->v, sizeof *f->v, f->count, d->inode);
 
-    if (i < f->count && f->v[i].inode == d->inode)
+    if (i < f->count && f->v[i].inode == d->inode) {
         f->v[i] = *d;
-    else if (f->count < most && ARRAY_RESERVE(f->v, f->cap, f->count + 1))
+    } else if (f->count < most && ARRAY_RESERVE(f->v, f->cap, f->count + 1)) {
         ARRAY_INSERT(f->v, f->count, i, *d);
-    else
+    } else {
         f->is_incomplete = true;
+        f->lacks_exposures |= (d->kinds & FS_FOREIGN_EXPOSURE) != 0;
+    }
 }
 
 /* The entry of an inode, or else one without changes for its state before this transaction. */
@@ -50,6 +52,7 @@ static struct fs_divergence entry_of(const struct fs_foreign_changes *f, uint64_
                                   .mode = n->stored_mode,
                                   .uid = n->stored_uid,
                                   .gid = n->stored_gid,
+                                  .directory = n->stored_directory,
                                   .since_version = n->stored_writer == client ? n->stored_writer_since : n->stored_version,
                                   .data_version = n->stored_data_version};
 }
@@ -129,13 +132,18 @@ static bool is_watched(const struct fs_txn *t, const struct fs_period *p)
     return p->client != t->client && (p->state == FS_PERIOD_LAPSED || p->foreign.count != 0);
 }
 
-static uint32_t most_entries(const struct fs_periods *all)
+static uint64_t total_entries(const struct fs_periods *all)
 {
     uint64_t total = 0;
 
     for (uint32_t i = 0; i < all->count; i++)
         total += all->v[i].foreign.count;
-    return total < HOLDER_ENTRIES_MAX ? PERIOD_ENTRIES_MAX : 0;
+    return total;
+}
+
+static uint32_t most_entries(const struct fs_periods *all)
+{
+    return total_entries(all) < HOLDER_ENTRIES_MAX ? PERIOD_ENTRIES_MAX : 0;
 }
 
 static void add_kinds(struct fs_period *p, const struct fs_node *n, uint32_t kinds, uint32_t most)
@@ -172,10 +180,12 @@ static void keep_divergences(const struct fs_txn *t)
 
     if (p == NULL || p->number != t->call->period)
         return;
-    p->foreign.has_exposure |= t->batch.has_exposure;
+    bool has_room = total_entries(&t->holder->periods) < UINT64_C(2) * HOLDER_ENTRIES_MAX;
+    uint32_t most = has_room ? PERIOD_ENTRIES_MAX + OWN_ENTRIES_MAX : 0;
+
     for (const struct fs_found_divergence *found = t->batch.divergences; found != NULL; found = found->next)
         if (found->divergence.kinds != 0)
-            put(&p->foreign, &found->divergence, PERIOD_ENTRIES_MAX + OWN_ENTRIES_MAX);
+            put(&p->foreign, &found->divergence, most);
 }
 
 int fs_foreign_note_changes(struct fs_txn *t)
@@ -245,7 +255,6 @@ static struct fs_divergence entry_of_purged(const struct fs_foreign_changes *f, 
         d = *noted;
     else
         forget_access(&d);
-    d.kinds |= FS_FOREIGN_CHANGE | FS_FOREIGN_PLACE;
     return d;
 }
 
@@ -259,11 +268,8 @@ static struct fs_divergence *found_earlier(const struct fs_txn *t, uint64_t id, 
     return NULL;
 }
 
-int fs_divergence_find(struct fs_txn *t, uint64_t id, struct fs_node *n, struct fs_divergence **out)
+static int add_found(struct fs_txn *t, uint64_t id, struct fs_node *n, struct fs_divergence **out)
 {
-    *out = found_earlier(t, id, n);
-    if (*out != NULL)
-        return 0;
     struct fs_found_divergence *found = arena_alloc(&t->arena, sizeof *found);
 
     if (found == NULL)
@@ -275,6 +281,16 @@ int fs_divergence_find(struct fs_txn *t, uint64_t id, struct fs_node *n, struct 
     if (n != NULL)
         n->divergence = *out;
     return 0;
+}
+
+int fs_divergence_find(struct fs_txn *t, uint64_t id, struct fs_node *n, struct fs_divergence **out)
+{
+    *out = found_earlier(t, id, n);
+    int rc = *out == NULL ? add_found(t, id, n, out) : 0;
+
+    if (rc == 0 && n == NULL) /* also if an earlier call of the batch has removed it */
+        (*out)->kinds |= FS_FOREIGN_CHANGE | FS_FOREIGN_PLACE;
+    return rc;
 }
 
 /* The rows tell only whether the content is the same. */
@@ -322,19 +338,32 @@ int fs_divergence_note_skip(struct fs_txn *t, struct fs_node *n, bool exposes)
     return rc;
 }
 
-int fs_divergence_is_exposed(struct fs_txn *t, struct fs_node *n, bool *out)
+/* Sets *out to whether the inode or a directory above it has one of these kinds. */
+static int has_on_path(struct fs_txn *t, struct fs_node *n, uint32_t kinds, bool *out)
 {
     const struct fs_foreign_changes *f = own_table(t);
     int rc = 0;
 
     *out = false;
-    if (!f->has_exposure && !t->batch.has_exposure)
+    if (f->count == 0 && !t->batch.has_exposure)
         return 0;
     for (uint32_t depth = 0; rc == 0 && n != NULL && !*out && depth < FS_DEPTH_MAX; depth++) {
         const struct fs_divergence *d = n->divergence != NULL ? n->divergence : find(f, n->id);
 
-        *out = d != NULL && (d->kinds & FS_FOREIGN_EXPOSURE) != 0;
+        *out = d != NULL && (d->kinds & kinds) != 0;
         rc = load_home(t, n, &n);
     }
     return rc;
+}
+
+int fs_divergence_is_exposed(struct fs_txn *t, struct fs_node *n, bool *out)
+{
+    *out = own_table(t)->lacks_exposures;
+    return *out ? 0 : has_on_path(t, n, FS_FOREIGN_EXPOSURE, out);
+}
+
+int fs_divergence_is_opened_up(struct fs_txn *t, struct fs_node *n, bool *out)
+{
+    *out = fs_divergence_is_in_doubt(t);
+    return *out ? 0 : has_on_path(t, n, FS_FOREIGN_READERS | FS_FOREIGN_PLACE, out);
 }

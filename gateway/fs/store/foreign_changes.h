@@ -37,6 +37,7 @@ struct fs_divergence {
     uint64_t inode;
     uint32_t kinds;
     uint32_t mode, uid, gid; /* as that client believes them to be */
+    uint64_t directory;      /* the same for its home, or 0 if that client has just created it */
     uint64_t copy;           /* that has got the late writes to an inode that is purged, or 0 */
 
     /* private */
@@ -46,10 +47,10 @@ struct fs_divergence {
 
 /* Of one period.  Zeroed, it is empty. */
 struct fs_foreign_changes {
-    bool is_incomplete; /* the period has lapsed at an earlier holder, or the table was full */
+    bool is_incomplete;   /* the period has lapsed at an earlier holder, or the table was full */
+    bool lacks_exposures; /* for one of those reasons, so every inode counts as exposed */
 
     /* private */
-    bool has_exposure;
     struct fs_divergence *v; /* in the order of their inodes */
     uint32_t count, cap;
 };
@@ -84,5 +85,7 @@ bool fs_divergence_is_in_doubt(const struct fs_txn *t);
 int fs_divergence_note_skip(struct fs_txn *t, struct fs_node *n, bool exposes);
 /* Sets *out to whether the inode or a directory above it has FS_FOREIGN_EXPOSURE. */
 int fs_divergence_is_exposed(struct fs_txn *t, struct fs_node *n, bool *out);
+/* Sets *out to whether others may have let further users reach the inode, by a change of it or of a directory above it. */
+int fs_divergence_is_opened_up(struct fs_txn *t, struct fs_node *n, bool *out);
 
 #endif

@@ -127,6 +127,7 @@ static int follow_row(struct fs_periods *all, uint64_t client, const Fs__Client 
     if (rc != 0)
         return rc;
     p->foreign.is_incomplete = row->has_lapsed;
+    p->foreign.lacks_exposures = row->exposed_period == row->period;
     if (row->has_lapsed)
         advance(all, p, FS_PERIOD_LAPSED);
     else

@@ -5,6 +5,7 @@
 
 #include "gateway/fs/store/acls.h"
 #include "gateway/fs/store/batch.h"
+#include "gateway/fs/store/buffered_calls.h"
 #include "gateway/fs/store/buffering.h"
 #include "gateway/fs/store/clients.h"
 #include "gateway/fs/store/drain.h"
@@ -111,7 +112,7 @@ static const struct call_type call_types[] = {
     [FS__CALL__OP_LINK] = {.serve = fs_serve_link, .scope = TREE},
     [FS__CALL__OP_UNLINK] = {.serve = fs_serve_unlink, .scope = TREE},
     [FS__CALL__OP_RENAME] = {.serve = fs_serve_rename, .scope = TREE},
-    [FS__CALL__OP_COMMIT] = {.serve = fs_serve_commit, .scope = TREE},
+    [FS__CALL__OP_COMMIT] = {.serve = fs_serve_or_divert_commit, .scope = TREE},
     [FS__CALL__OP_BATCH] = {.serve = fs_serve_batch, .scope = TREE},
     [FS__CALL__OP_MOVE] = {.serve = fs_serve_move, .scope = TREE},
     [FS__CALL__OP_RESIZE] = {.serve = fs_serve_resize, .scope = TREE},

@@ -116,6 +116,8 @@ class Model:
         offset = len(old) if offset is None else offset
         self.set(path, content=old[:offset].ljust(offset, b'\0') + data + old[offset + len(data):])
 
+    write_without_close = write
+
     def create(self, path, data):
         self.add(path, 0o644, data)
 
@@ -218,6 +220,10 @@ class MountedHost:
         if self.keeps_writers:
             self.keep_writer(path)
 
+    def write_without_close(self, path, _data, offset):
+        """The mount commits these late bytes only when it can no longer buffer them."""
+        self.keep_open(path, os.O_WRONLY, self.writers).write(self.late_bytes, offset)
+
     def keep_writer(self, path):
         self.keep_open(path, os.O_WRONLY, self.writers)
 
@@ -316,6 +322,7 @@ LATE_CHANGES = [
     Change('creates a file', [CREATE]),
     Change('creates a tree', [('mkdir', 'd/new'), ('create', 'd/new/x', LATE)]),
     Change('extends a file', [EXTEND]),
+    Change('extends a file and goes on', [EXTEND, ('write_without_close', 'd/f', LATE, END + len(LATE))]),
     Change('appends', [('write', 'd/f', LATE)]),
     Change('extends a file and sets its times', [EXTEND, ('set_times', 'd/f')], {'d/f': 0o644}),
     Change('hides a file and extends it', [('chmod', 'd/f', 0o600), EXTEND], {'d': 0o755, 'd/f': 0o644}),
@@ -335,6 +342,8 @@ LATE_CHANGES = [
     Change('withdraws a file and extends it', [('rename', 'd/f', 'private/f'), ('write', 'private/f', LATE, END)],
            {'d': 0o755, 'd/f': 0o644}),
     WITHDRAWAL,
+    Change('withdraws a file and goes on', [('rename', 'd/f', 'private/f'), ('write_without_close', 'private/f', LATE, END)],
+           {'d': 0o755, 'd/f': 0o644}),
     Change('withdraws a file and opens its directory', [('rename', 'd/f', 'private/f'), ('chmod', 'd', 0o755)],
            {'d': 0o700, 'd/f': 0o644}, 'd'),
 ]
@@ -411,6 +420,11 @@ class Pair:
     def writes(self):
         return bool(holders(self.of_late.state, LATE))
 
+    @property
+    def late_count(self):
+        """How often each file that the late host writes gets LATE."""
+        return max((inode.content or b'').count(LATE) for inode in self.of_late.state.values())
+
     def meant_readers(self, data):
         """A host that only changes the permissions or the names of a file means that for all of its bytes."""
         if data in (PROMPT, AFTERWARDS):
@@ -442,15 +456,20 @@ class Pair:
             yield KEPT, 'the log does not mention the trash'
         elif any(f"is kept as '{name}'" not in outcome.log for name in copies):
             yield KEPT, f'the log does not name {copies}'
+        for state in outcome.state, outcome.restored:
+            if parted := [x for x in holders(state, LATE) if state[x].content.count(LATE) != self.late_count]:
+                yield KEPT, f'{parted} has only a part of the late bytes'
         if (copies or not in_tree) and outcome.write_errors == []:
             yield TOLD, f'they are in {in_tree or "the trash"}'
 
-    def judge(self, outcome, may_doubt=False):
-        """A holder that has taken over `may_doubt` what has happened before."""
+    def judge(self, outcome, may_doubt=False, lacks_bytes=False):
+        """A holder that has taken over `may_doubt` what has happened before.  If a quota `lacks_bytes`, a write that the mount has not
+        buffered may fail at its close, as on any mount."""
         state = outcome.state
-        if self.writes:
+        has_met_quota = lacks_bytes and self.late.paths('write_without_close') and outcome.write_errors
+        if self.writes and not has_met_quota:
             yield from self.judge_bytes(outcome)
-        if self.must_commute() and not may_doubt:
+        if self.must_commute() and not may_doubt and not has_met_quota:
             if outcome.is_reported or outcome.write_errors or without_order(state) != without_order(self.in_order.state):
                 yield COMMUTES, f'reported: {outcome.is_reported}'
         for path, number in self.of_other.names.items():

@@ -478,6 +478,132 @@ static void an_open_counts_although_the_notes_are_full(void **state)
     commit(1);
 }
 
+static void buffer_move(uint64_t to, const char *name)
+{
+    Fs__Rename *rename =
+        FS_MESSAGE(Rename, rename, .directory = directory, .name = rig_text("f"), .new_directory = to, .new_name = rig_text(name));
+
+    rig_buffer(&a, FS_CALL(RENAME, rename, rename), file);
+}
+
+static void buffer_mode(uint32_t mode)
+{
+    Fs__Attributes *attributes = FS_MESSAGE(Attributes, attributes, .mask = FS_SET_MODE, .mode = mode);
+
+    rig_buffer(&a, FS_CALL(COMMIT, commit, FS_MESSAGE(Commit, commit, .inode = file->inode, .attributes = attributes)), file);
+}
+
+/* As a change that the mount knows. */
+static void set_own_mode(uint64_t id, uint32_t mode)
+{
+    Fs__Attributes *attributes = FS_MESSAGE(Attributes, attributes, .mask = FS_SET_MODE, .mode = mode);
+
+    assert_int_equal(RIG_CALL_AS(&a, COMMIT, Commit, commit, .inode = id, .attributes = attributes)->error, 0);
+}
+
+static void a_late_write_still_clears_a_set_id_bit(void **state)
+{
+    (void)state;
+    set_own_mode(file->inode, 04777);
+    set_mode(file->inode, 04775);
+    buffer_mode(0777);
+    rig_buffer_write(&a, file, 5, BYTES_LIT("late"));
+    commit(1);
+    assert_int_equal(rig_inode(file->inode)->mode, S_IFREG | 0775);
+}
+
+static void conflicts_are_private_in_a_directory_that_was_opened_up(void **state)
+{
+    (void)state;
+    set_own_mode(file->inode, 0644);
+    set_own_mode(directory, 0700);
+    write_text(file->inode, "theirs");
+    rig_make(directory, "x", S_IFREG);
+    rig.now_ms += 2 * FS_LEASE_MS;
+    set_mode(directory, 0755);
+    rig_buffer_write(&a, file, 5, BYTES_LIT("late"));
+    rig_buffer_create(&a, directory, "x", S_IFREG);
+    const Fs__Result *r = commit(2);
+
+    for (size_t i = 0; i < r->n_conflicts; i++)
+        assert_int_equal(rig_inode(r->conflicts[i]->inode)->mode, S_IFREG | 0600);
+}
+
+static void a_copy_does_not_follow_its_file_to_another_directory(void **state)
+{
+    (void)state;
+    write_text(file->inode, "theirs");
+    assert_int_equal(RIG_CALL(RENAME, Rename, rename, .directory = directory, .name = rig_text("f"), .new_directory = FS_ROOT_ID,
+                              .new_name = rig_text("f"))
+                         ->error,
+                     0);
+    rig_buffer_write(&a, file, 5, BYTES_LIT("late"));
+    uint64_t copy = commit(1)->conflicts[0]->inode;
+
+    assert_int_equal(id_of(directory, conflict_name("f", copy)), copy);
+}
+
+static void a_new_holder_knows_that_something_is_exposed(void **state)
+{
+    (void)state;
+    set_own_mode(file->inode, 0644);
+    rig_make(FS_ROOT_ID, "taken", S_IFREG);
+    buffer_move(FS_ROOT_ID, "taken");
+    commit(1);
+    rig_take_over();
+    rig_buffer_write(&a, file, 5, BYTES_LIT("secret"));
+    commit(1);
+    assert_int_equal(rig_send_batch(&a, true)->error, 0);
+    assert_string_equal(text_of(file->inode), "first");
+}
+
+static Fs__Result *divert(struct rig_mount *m, uint64_t copy, uint64_t home)
+{
+    Fs__Extent *extent = FS_MESSAGE(Extent, extent, .length = 4, .data = rig_text("late"), .appends = true);
+    Fs__Diversion *diversion = FS_MESSAGE(Diversion, diversion, .copy = copy, .directory = home, .uid = 7);
+
+    return RIG_CALL_AS(m, COMMIT, Commit, commit, .inode = file->inode, .extents = &extent, .n_extents = 1, .diversion = diversion);
+}
+
+static void diverted_writes_go_to_a_private_copy(void **state)
+{
+    (void)state;
+    uint64_t copy = divert(&a, 0, directory)->conflicts[0]->inode;
+
+    assert_int_equal(divert(&a, copy, directory)->conflicts[0]->inode, copy);
+    assert_string_equal(text_of(id_of(directory, conflict_name("f", copy))), "latelate");
+    assert_true(rig_inode(copy)->mode == (S_IFREG | 0600) && rig_inode(copy)->uid == 7);
+    assert_string_equal(text_of(file->inode), "first");
+    assert_int_equal(divert(&a, directory, directory)->error, EISDIR);
+    assert_int_equal(divert(&a, 0, file->inode)->error, ENOTDIR);
+    assert_int_equal(divert(&(struct rig_mount){0}, 0, directory)->error, EPERM);
+}
+
+static void diverted_writes_need_no_quota_of_files(void **state)
+{
+    (void)state;
+    assert_int_equal(RIG_CALL(SET_QUOTA, SetQuota, set_quota, .sets_files = true, .files = 1)->error, 0);
+    assert_int_equal(divert(&a, 0, directory)->conflicts[0]->outcome, FS__CONFLICT__OUTCOME__TRASHED);
+}
+
+/* No mount sends this.  In a full store the removal bypasses the trash. */
+static void a_batch_may_write_to_a_file_that_it_has_removed(void **state)
+{
+    Fs__Unlink *unlink = FS_MESSAGE(Unlink, unlink, .directory = directory, .name = rig_text("g"));
+    Fs__Call *removal = FS_CALL(UNLINK, unlink, unlink);
+    uint64_t id = rig_make(directory, "g", S_IFREG);
+    Fs__Expectation *empty = rig_expect(id, rig_inode(id)->version);
+
+    (void)state;
+    removal->closed_inode = id;
+    rig_buffer(&a, removal, empty);
+    rig_buffer_write(&a, empty, 0, BYTES_LIT("late"));
+    memory_map.is_full = true;
+    rig.holder.reserve_bytes = UINT32_MAX;
+    assert_int_equal(commit(1)->conflicts[0]->outcome, FS__CONFLICT__OUTCOME__RENAMED);
+    memory_map.is_full = false;
+}
+
 static void a_late_batch_waits_for_the_leases_of_others(void **state)
 {
     struct rig_mount other;
@@ -520,6 +646,13 @@ int main(void)
         TEST(a_late_write_never_enters_a_new_set_id_program),
         TEST(the_later_times_of_another_client_stay),
         TEST(an_open_counts_although_the_notes_are_full),
+        TEST(a_late_write_still_clears_a_set_id_bit),
+        TEST(conflicts_are_private_in_a_directory_that_was_opened_up),
+        TEST(a_copy_does_not_follow_its_file_to_another_directory),
+        TEST(a_new_holder_knows_that_something_is_exposed),
+        TEST(diverted_writes_go_to_a_private_copy),
+        TEST(diverted_writes_need_no_quota_of_files),
+        TEST(a_batch_may_write_to_a_file_that_it_has_removed),
         TEST(a_late_batch_waits_for_the_leases_of_others),
     };
 
