@@ -24,7 +24,7 @@ struct journal_admin {
     uint32_t first_contact_ms;
     /* Lets a removal leave behind the needles that it cannot find or delete.  The caller may set it. */
     bool removes_damaged;
-    bool overrides_attachment; /* -force of a removal, rollback, rename or CANCEL; see journal_admin_require_detached() */
+    bool overrides_attachment; /* -force of a removal, rollback, rename, RELEASE or CANCEL; see journal_admin_require_detached() */
     bool skips_trash;          /* makes a removal permanent, as removes_damaged and a cluster that is low on space do */
     char error[JOURNAL_ADMIN_ERROR_MAX];
 

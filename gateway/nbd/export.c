@@ -46,6 +46,14 @@ static enum attachment_role recorded_role(const struct export *e)
     return attachment_role(&e->attachment, own_name(e));
 }
 
+/* Whether the masters know the number of the named client's connection, and so reject its earlier ones. */
+static bool is_connection_recorded(const struct export *e)
+{
+    const struct attachment *a = &e->attachment;
+
+    return (recorded_role(e) == ROLE_TARGET ? a->target.connection : a->gateway.connection) >= own_name(e)->connection;
+}
+
 static bool is_snapshot(const struct export *e)
 {
     return e->name.parts.snapshot[0] != '\0';
@@ -492,6 +500,10 @@ static void on_closed(void *arg, int rc, const char *error)
         e->state = EXPORT_SUSPENDED;
     else
         end_service(e, rc, error);
+    /* The next holder may have taken the disk under a lower number, and yet serve a later connection.  This one could then take the
+     * disk back, and repeat a write that the client has overwritten since. */
+    if (suspends && has_named_client(e) && !is_connection_recorded(e))
+        supersede_users(e, true);
     export_wake(e);
 }
 
@@ -548,7 +560,7 @@ static void step_named_client(struct export *e, bool is_release_wanted, bool is_
 {
     bool is_target = e->role == ROLE_TARGET;
     bool is_unused = e->user_count == 0 && (is_idle(e) || is_release_wanted || !e->expects_client);
-    bool is_unrecorded = !is_target && e->attachment.gateway.connection < own_name(e)->connection;
+    bool is_unrecorded = !is_target && !is_connection_recorded(e);
     bool yields = is_yield_wanted || (is_target && now_ms(e) >= e->active_ms + TARGET_IDLE_MS);
 
     if (is_unused || !keeps_role(e) || (yields && !may_suspend(e))) {

@@ -226,6 +226,16 @@ static int check_cancel(struct journal_call *call, const struct journal_register
     return DFS_EBUSY;
 }
 
+/* A client without a connection may only be waiting for a gateway, and a release would fail its requests for good. */
+static int check_release(struct journal_call *call, const struct journal_register *reg)
+{
+    if (!attachment_has_client(&reg->attachment) || call->request.force)
+        return 0;
+    snprintf(call->response.error, sizeof call->response.error, "it is attached to the host %s; detach it there, or use -force",
+             reg->attachment.gateway.text);
+    return DFS_EBUSY;
+}
+
 int attachments_next_change(struct journal_call *call, const struct journal_register *reg, struct journal_register *change)
 {
     const struct journal_message *request = &call->request;
@@ -246,6 +256,8 @@ int attachments_next_change(struct journal_call *call, const struct journal_regi
                                call->response.error);
     else if (request->attachment == ATTACHMENT_CANCEL)
         rc = check_cancel(call, reg);
+    else if (request->attachment == ATTACHMENT_RELEASE)
+        rc = check_release(call, reg);
     if (rc != 0)
         return rc;
     if ((rc = attachment_apply(&a, request->attachment, &g, reg->name)) != 0)

@@ -572,9 +572,9 @@ static int run_take(struct journal_call *call)
     lease = registry_lease(call->master, reg);
     if (lease == NULL)
         return out_of_memory(call);
+    attachments_note_clients(call, reg); /* also after the commit, which gives a new client its role */
     if (rc == 0)
         return grant_lease(call, reg, lease);
-    attachments_note_clients(call, reg);
     if (call->request.attachment == ATTACHMENT_OPEN && (rc = await_attachments(call)) != 0)
         return rc;
     bool is_client = name_is_client(&call->request.gateway);

@@ -115,7 +115,7 @@ def a_killed_relay_continues(c):
             c.ok('as the same client, so without a wait', client.read(0, 3) == b'one' and time.monotonic() - began < 10)
             c.ok('a second relay for the socket is rejected', 'already serves' in s.relay.rejection())
         s.relay.kill()
-        s.disks.must('release', 'vm')
+        s.disks.must('release', 'vm', '-force')
         c.ok('but not after it has lost the disk', 'dfs nbd detach vm -socket' in s.relay.rejection())
         c.equal('that removes what it has left', (s.relay.detach()[0], os.path.exists(s.relay.address)), (0, False))
         c.equal('and a new one starts', s.relay.start().connect().read(0, 3), b'one')

@@ -52,14 +52,15 @@ def is_closed(client):
 class SharedDisk(contextlib.ExitStack):
     """A server, the gateways a and b, and the disk 'vm', to which client 1 on host1 has written through a."""
 
-    def __init__(self, flags=0):
+    def __init__(self, masters_age_s=0):
         super().__init__()
         self.server = Server(o.dfs)
         self.callback(self.server.abort)
         self.disks = Disks(o.dfs, self.server.master)
         self.disks.create('vm')
         self.a, self.b = (self.enter_context(Gateway(o.dfs, self.server.master, ['-lease=4s'], name=x).start()) for x in 'ab')
-        self.first = self.enter_context(connect_as(self.a, 'vm', 1, 10, flags))
+        time.sleep(masters_age_s)
+        self.first = self.enter_context(connect_as(self.a, 'vm', 1, 10))
         self.first.write(0, b'one')
 
     def state(self):
@@ -105,6 +106,34 @@ def others_are_rejected_while_it_lives(c):
         check_rejected('after it has had no gateway for long')
         with insist(s.b, 1, 30, RECONNECTS) as again:
             c.equal('and it goes on', again.read(0, 3), b'one')
+
+
+def a_new_client_is_protected_at_once(c):
+    """Its gateway stops before a renewal has reported the client, and the minute of a new leader is over."""
+    with SharedDisk(2 * SILENCE_S) as s:
+        s.a.end()
+        c.ok('from another', 'attached to the host host1' in str(rejection(s.b, 2, 1, host='host2')))
+
+
+def a_migration_keeps_only_recorded_connections(c):
+    """A connection that the masters do not know could take the disk back from a later one, and repeat an old write."""
+    with SharedDisk() as s:
+        s.disks.must('migrate', 'vm', '-to=host2')
+        with insist(s.b, 2, 10, host='host2'), connect_as(s.b, 'vm', 2, 20, RECONNECTS, host='host2') as unrecorded:
+            s.first.write(0, b'two')
+            c.equal('another is closed when its gateway gives up the disk', unrecorded.read_until_closed(), b'')
+        with insist(s.b, 2, 30, RECONNECTS, host='host2') as recorded:
+            s.first.write(0, b'333')
+            c.equal('the next one stays', recorded.read(0, 3), b'333')
+
+
+def a_release_needs_force(c):
+    with SharedDisk() as s:
+        s.a.end()
+        status, text = s.disks.run('release', 'vm')
+        c.ok('also between two connections', status == 1 and 'attached to the host host1' in text and '-force' in text, text)
+        with insist(s.b, 1, 20, RECONNECTS) as again:
+            c.equal('the client goes on', again.read(0, 3), b'one')
 
 
 def a_silent_client_loses_the_disk(c):
@@ -190,6 +219,7 @@ def a_malformed_name_is_rejected(c):
 o = arguments(__doc__)
 checks = Checks()
 run_cases(checks, [a_client_moves_without_a_fence, others_are_rejected_while_it_lives, a_silent_client_loses_the_disk,
+                   a_new_client_is_protected_at_once, a_migration_keeps_only_recorded_connections, a_release_needs_force,
                    commands_end_the_attachment, a_guest_keeps_its_disk, a_gateway_without_its_lease_sends_the_client_on,
                    a_gateway_may_stop_if_the_client_can_move, a_malformed_name_is_rejected])
 checks.done()

@@ -103,7 +103,8 @@ static int detach(struct detach *d)
     if (record.phase == ATTACH_ENDED)
         printf("detached '%s'\n", d->name.disk);
     else
-        printf("detached '%s' here, but no gateway has confirmed it; it is free after a minute, or after `dfs nbd release %s`\n",
+        printf("detached '%s' here, but no gateway has confirmed it; it is free after a minute, "
+               "or after `dfs nbd release %s -force`\n",
                d->name.disk, d->name.disk);
     return 0;
 }
