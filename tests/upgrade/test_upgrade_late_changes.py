@@ -26,7 +26,8 @@ BROKEN = {KEPT: ('creates a file', 'purges the tree'), TOLD: ('extends a file', 
 
 def drawn_pairs(rig, rounds=1):
     """The driver of the release has no chown(), and its mount diverts no writes."""
-    pairs = [pair for pair in all_pairs(rig.rng) if rig.late is None or not (pair.late.paths('chown', 'write_without_close') or pair.late is WITHDRAWAL)]
+    pairs = [pair for pair in all_pairs(rig.rng)
+             if rig.late is None or not (pair.late.paths('chown', 'write_without_close') or pair.late is WITHDRAWAL)]
     return pairs[:rounds * ROUND_PAIRS]
 
 

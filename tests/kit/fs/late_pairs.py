@@ -462,11 +462,11 @@ class Pair:
         if (copies or not in_tree) and outcome.write_errors == []:
             yield TOLD, f'they are in {in_tree or "the trash"}'
 
-    def judge(self, outcome, may_doubt=False, lacks_bytes=False):
-        """A holder that has taken over `may_doubt` what has happened before.  If a quota `lacks_bytes`, a write that the mount has not
+    def judge(self, outcome, may_doubt=False, has_low_quota=False):
+        """A holder that has taken over `may_doubt` what has happened before.  If it `has_low_quota`, a write that the mount has not
         buffered may fail at its close, as on any mount."""
         state = outcome.state
-        has_met_quota = lacks_bytes and self.late.paths('write_without_close') and outcome.write_errors
+        has_met_quota = has_low_quota and self.late.paths('write_without_close') and outcome.write_errors
         if self.writes and not has_met_quota:
             yield from self.judge_bytes(outcome)
         if self.must_commute() and not may_doubt and not has_met_quota:

@@ -24,8 +24,7 @@ from kit.system import run, temp_dir
 
 ROUND_PAIRS = 35  # whose changes a mount buffers well within its term
 RECALL_S = 30  # after which the period of a mount that is heard lapses
-LOW_BYTES = '-quota=4k'
-LOW_QUOTAS = LOW_BYTES, '-files=3'
+LOW_QUOTAS = '-quota=4k', '-files=3'
 FILES_MAX = 5000  # of a writer that a quota should stop
 SHOWN = 3  # violations of each rule
 
@@ -51,7 +50,7 @@ class LateRig(contextlib.ExitStack):
     def __init__(self, dfs, seed, holder=None, late=None):
         super().__init__()
         self.dfs, self.late, self.rng, self.numbers = dfs, late, random.Random(seed), itertools.count()
-        self.limited = self.quota = None
+        self.limited = None
         self.violations, self.judged = collections.defaultdict(list), collections.Counter()
         with contextlib.ExitStack() as on_error:
             on_error.push(self)
@@ -116,15 +115,14 @@ class LateRig(contextlib.ExitStack):
     def lower_quota(self, source):
         """That of the subvolume or of its file system, until lift_quota()."""
         self.limited, began = self.rng.choice([source, source.split('/')[0]]), time.monotonic()
-        self.quota = self.rng.choice(LOW_QUOTAS)
-        self.gateway.must('set', self.limited, self.quota)
+        self.gateway.must('set', self.limited, self.rng.choice(LOW_QUOTAS))
         if (waited := time.monotonic() - began) > SILENCE_S + 2 * TERM_S:
             self.violate(ADMITTED, f'the command has waited for {waited:.1f} s')
 
     def lift_quota(self):
         if self.limited:
             self.gateway.must('set', self.limited, '-quota=0', '-files=0')
-        self.limited = self.quota = None
+        self.limited = None
 
     def replace_holder(self, _source):
         self.gateway.kill().up()
@@ -262,11 +260,11 @@ class Round:
             may_doubt = event is not None and event.__name__.endswith('_holder')
             if event:
                 event(self.rig, self.source)
-            lacks_bytes = self.rig.quota == LOW_BYTES
+            has_low_quota = self.rig.limited is not None
             self.rig.network.heal()
             outcomes = self.outcomes()
             self.restore_missing(outcomes)
-        self.judge((pair, outcome, pair.judge(outcome, may_doubt, lacks_bytes)) for pair, outcome in zip(self.pairs, outcomes))
+        self.judge((pair, outcome, pair.judge(outcome, may_doubt, has_low_quota)) for pair, outcome in zip(self.pairs, outcomes))
 
     def finish_in_order(self, rule, seconds, resume):
         """The other host begins at once, and the backlog can be committed after so many seconds."""
