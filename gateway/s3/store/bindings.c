@@ -80,12 +80,17 @@ int binding_check_call(struct s3_txn *t, const S3__Call *call)
     return message != NULL ? s3_txn_reject(t, S3_INVALID_BUCKET_STATE, message) : DFS_ENOMEM;
 }
 
-/* One damaged bucket must not hide the others.  The holder's watch makes this call, so settings that release 0.7.0 has stored get
- * their date soon after an upgrade. */
-static int add_if_bound(struct s3_txn *t, uint64_t id, struct bytes value)
+int binding_date_settings(struct s3_txn *t, struct bytes row, S3__Bucket *bucket)
+{
+    if (bucket->binding == NULL || map_is_full(t->map) || !s3_access_date(bucket, t->rows.date_ms))
+        return 0;
+    return s3_txn_put(t, row, &bucket->base);
+}
+
+/* One damaged bucket must not hide the others. */
+static int add_if_bound(struct s3_txn *t, struct bytes value)
 {
     S3__Bucket *bucket;
-    struct row_key k;
     int rc = s3_txn_decode(t, value, &s3__bucket__descriptor, &bucket);
 
     if (rc != 0 || (bucket->binding == NULL && bucket->suspended_binding == NULL) || bucket->entry == NULL)
@@ -97,9 +102,7 @@ static int add_if_bound(struct s3_txn *t, uint64_t id, struct bytes value)
     bound->name = bucket->entry->name;
     bound->is_suspended = bucket->binding == NULL;
     bound->binding = bound->is_suspended ? bucket->suspended_binding : bucket->binding;
-    if (!bound->is_suspended && !map_is_full(t->map) && s3_access_date(bucket, t->rows.date_ms))
-        rc = s3_txn_put(t, row_of_number(&k, ROW_BUCKET, id), &bucket->base);
-    return rc != 0 ? rc : s3_txn_append(t, &t->result.bound_buckets, &t->result.n_bound_buckets, bound);
+    return s3_txn_append(t, &t->result.bound_buckets, &t->result.n_bound_buckets, bound);
 }
 
 int s3_serve_list_bindings(struct s3_txn *t, const S3__Call *call)
@@ -120,7 +123,7 @@ int s3_serve_list_bindings(struct s3_txn *t, const S3__Call *call)
             return DFS_ECORRUPT;
         t->result.id = be64_get(row.p + 1);
         read_bytes += value.n;
-        rc = add_if_bound(t, t->result.id, value);
+        rc = add_if_bound(t, value);
     }
     t->result.is_truncated = rc == 0;
     return rc == DFS_ENOTFOUND ? 0 : rc;

@@ -16,6 +16,8 @@ void binding_complete(const struct s3_txn *t, S3__Binding *wanted);
 int binding_check_change(struct s3_txn *t, const S3__BindBucket *bind);
 /* Rejects a call about the objects or the trash of the transaction's bucket if that has a binding. */
 int binding_check_call(struct s3_txn *t, const S3__Call *call);
+/* Stores the bucket under that key if release 0.7.0 has left its settings of access without a date (binding_rules.h). */
+int binding_date_settings(struct s3_txn *t, struct bytes row, S3__Bucket *bucket);
 
 /* The call of net/pb/s3.proto. */
 int s3_serve_list_bindings(struct s3_txn *t, const S3__Call *call);

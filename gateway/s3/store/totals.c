@@ -7,6 +7,7 @@
 #include "gateway/client_load.h"
 #include "gateway/s3/auth/policy.h"
 #include "gateway/s3/base/bucket_collections.h"
+#include "gateway/s3/store/bindings.h"
 #include "gateway/s3/store/collections.h"
 #include "gateway/s3/store/versions.h"
 #include "gateway/tenant_sizes.h"
@@ -58,6 +59,8 @@ static int add_bucket(struct s3_txn *t, struct bytes row, struct bytes value, st
 
     if (rc == 0)
         rc = collections_watch(t->holder, bucket);
+    if (rc == 0)
+        rc = binding_date_settings(t, row_of_number(&k, ROW_BUCKET, be64_get(row.p + 1)), bucket);
     if (rc != 0)
         return rc;
     uint64_t quota = bucket->quota_bytes;

@@ -1,4 +1,5 @@
-/* The jobs of the sweep that summarize a partition's buckets for the status.  They only read. */
+/* The jobs of the sweep that summarize a partition's buckets for the status.  Their only change is that of
+ * binding_date_settings(). */
 #ifndef DFS_GATEWAY_S3_STORE_TOTALS_H
 #define DFS_GATEWAY_S3_STORE_TOTALS_H
 
