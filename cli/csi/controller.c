@@ -7,6 +7,7 @@
 #include "cli/csi/access.h"
 #include "cli/csi/clone_queue.h"
 #include "cli/csi/identity.h"
+#include "cli/fs/fs_buckets.h"
 #include "cli/fs/fs_placement.h"
 #include "cli/fs/unfinished_clone.h"
 #include "cli/restore/clone.h"
@@ -55,8 +56,10 @@ static enum grpc_status remove_volume(struct csi_op *op)
         status = find_volume(op);
     if (status == GRPC_OK)
         status = remove_subvolume(op, false);
-    if (status == GRPC_OK)
+    if (status == GRPC_OK) {
         log_info("removed '%s'; `dfs undo fs://%s` restores it", op->spec.id, op->spec.id);
+        fs_buckets_warn_of_loss((struct served_files){&op->admin, op->call->options, op->entry, op->subvolume->id}, NULL);
+    }
     if (status != GRPC_OK && status != GRPC_NOT_FOUND)
         return status;
     return drop_clone_pins(op);

@@ -10,6 +10,7 @@
 #include "gateway/service/txn.h"
 #include "needle/err.h"
 #include "net/health/advice.h"
+#include "net/sys/log.h"
 #include "net/text/reporter.h"
 
 #define S3_TIMEOUT_MS 3000u /* an outage of S3 must not delay the command for long */
@@ -17,6 +18,7 @@
 struct found_buckets {
     struct arena arena;
     S3__BoundBucket **list; /* in the order of their names */
+    const char **faults;    /* NULL, or one for each; see find_fault() */
     size_t count;
     const char *unknown; /* NULL, or why there may be others */
 };
@@ -25,7 +27,7 @@ struct found_buckets {
 
 static bool serves(const S3__BoundBucket *bucket, struct served_files files)
 {
-    const S3__Binding *b = bucket->is_suspended ? NULL : bucket->binding;
+    const S3__Binding *b = bucket->binding;
 
     return b != NULL && b->file_system == files.entry->id && (files.subvolume == 0 || b->subvolume == files.subvolume);
 }
@@ -77,6 +79,36 @@ static void find_buckets(struct served_files files, struct found_buckets *found)
         qsort(found->list, found->count, sizeof(S3__BoundBucket *), by_name);
 }
 
+/* NULL, or why the bucket serves nothing.  What cannot be found out is left to the status. */
+static const char *find_fault(struct served_files files, const S3__BoundBucket *bucket, bool *is_silent)
+{
+    Fs__GetSubvolume *get = FS_MESSAGE(GetSubvolume, get_subvolume, .id = bucket->binding->subvolume);
+    Fs__Result *result;
+
+    if (bucket->is_suspended)
+        return "suspended";
+    if (get->id == files.subvolume || *is_silent)
+        return NULL;
+    int rc = fs_admin_call(files.admin, files.entry, FS_CALL(GET_SUBVOLUME, get_subvolume, get), &result);
+
+    *is_silent = rc != 0 && rc != ENOENT;
+    return rc == ENOENT || (rc == 0 && result->subvolumes[0]->state != FS__STATE__ACTIVE) ? "removed" : NULL;
+}
+
+static void find_faults(struct served_files files, struct found_buckets *found)
+{
+    bool is_silent = false;
+
+    found->faults = arena_alloc(&found->arena, (found->count + 1) * sizeof *found->faults);
+    for (size_t i = 0; i < found->count && found->faults != NULL; i++)
+        found->faults[i] = find_fault(files, found->list[i], &is_silent);
+}
+
+static const char *fault_of(const struct found_buckets *found, size_t index)
+{
+    return found->faults != NULL ? found->faults[index] : NULL;
+}
+
 static void put_buckets(struct jsonw *w, const struct found_buckets *found)
 {
     jsonw_put_array(w, "Buckets");
@@ -84,6 +116,8 @@ static void put_buckets(struct jsonw *w, const struct found_buckets *found)
         jsonw_object(w);
         jsonw_put_str(w, "Name", found->list[i]->name);
         jsonw_put_str(w, "FileSystem", found->list[i]->binding->name);
+        if (fault_of(found, i) != NULL)
+            jsonw_put_str(w, "Fault", fault_of(found, i));
         jsonw_object_end(w);
     }
     jsonw_array_end(w);
@@ -99,6 +133,8 @@ static void print_buckets(struct served_files files, const struct found_buckets 
         printf("  %-10s s3://%s", i == 0 ? "buckets" : "", bucket->name);
         if (bucket->binding->subvolume != files.subvolume)
             printf(", for '%s'", bucket->binding->name);
+        if (fault_of(found, i) != NULL)
+            printf(" (serves nothing: its %s is %s)", bucket->is_suspended ? "binding" : "subvolume", fault_of(found, i));
         putchar('\n');
     }
     if (found->unknown != NULL)
@@ -152,6 +188,7 @@ void fs_buckets_describe(struct served_files files, const Fs__FileSystem *fs, st
 
     if (fs->has_buckets) {
         find_buckets(files, &found);
+        find_faults(files, &found);
         rc = count_uploads(files, &sum);
     }
     put_buckets(json, &found);
@@ -172,6 +209,16 @@ void fs_buckets_describe(struct served_files files, const Fs__FileSystem *fs, st
 
 /* ---- removals ---- */
 
+static void warn(const char *tool, const char *text)
+{
+    if (text == NULL)
+        return;
+    if (tool != NULL)
+        tool_complain(tool, "warning: %s", text);
+    else
+        log_warning("%s", text);
+}
+
 void fs_buckets_warn_of_loss(struct served_files files, const char *tool)
 {
     struct found_buckets found = {0};
@@ -181,10 +228,11 @@ void fs_buckets_warn_of_loss(struct served_files files, const char *tool)
         find_buckets(files, &found);
     fflush(stdout);
     for (size_t i = 0; i < found.count; i++)
-        tool_complain(tool, "warning: the bucket '%s' is bound to '%s', and %s its requests without those files",
-                      found.list[i]->name, found.list[i]->binding->name, files.options->dry_run ? "would reject" : "rejects");
+        warn(tool,
+             arena_printf(&found.arena, "the bucket '%s' is bound to '%s', and %s its requests without those files",
+                          found.list[i]->name, found.list[i]->binding->name, files.options->dry_run ? "would reject" : "rejects"));
     if (found.unknown != NULL)
-        tool_complain(tool, "warning: cannot tell which buckets serve these files, because %s; `dfs s3 bucket` lists them",
-                      found.unknown);
+        warn(tool, arena_printf(&found.arena, "cannot tell which buckets serve these files, because %s; `dfs s3 bucket` lists them",
+                                found.unknown));
     arena_release(&found.arena);
 }

@@ -1,5 +1,5 @@
 /* The S3 buckets that serve the files of a file system, and their open uploads, for the commands about that file system.  None of
- * this can fail a command: what is unknown is reported as such, after a few seconds at most.  One thread. */
+ * this can fail a command: what is unknown is reported as such, after a few seconds at most.  The thread of `admin`. */
 #ifndef DFS_CLI_FS_FS_BUCKETS_H
 #define DFS_CLI_FS_FS_BUCKETS_H
 
@@ -16,7 +16,8 @@ struct served_files {
 
 /* Adds the buckets and the open uploads to the JSON object of `dfs fs info`, and prints their lines unless -json is given. */
 void fs_buckets_describe(struct served_files files, const Fs__FileSystem *fs, struct jsonw *json);
-/* Warns on the standard error of each bucket that loses these files, or with -dryRun would lose them.  tool: such as "fs rm". */
+/* Warns on the standard error of each bucket that loses these files, or with -dryRun would lose them.  tool: such as "fs rm", or
+ * NULL for a server, which logs them. */
 void fs_buckets_warn_of_loss(struct served_files files, const char *tool);
 
 #endif

@@ -402,6 +402,10 @@ static int purge_subvolume(void *arg, const Fs__Subvolume *s)
         return rc == ENOENT ? 0 : rc;
     printf("The subvolume '%s/%s' that was removed at %s %s.\n", c->target.name, s->name, when.text,
            c->o->dry_run ? "would be purged" : "is purged; its data is being deleted");
+    if (s->counters != NULL) {
+        c->done += s->counters->files;
+        c->bytes += s->counters->bytes;
+    }
     warn_of_buckets(c, v->entry, s->id);
     return 0;
 }

@@ -68,7 +68,8 @@ static int bind_bucket(struct worker *w, const struct bucket_copy *b)
 
 int file_bucket_restore(struct worker *w, struct bucket_copy *b)
 {
-    const S3__Binding *saved = b->source->binding;
+    bool is_suspended = b->source->binding == NULL;
+    const S3__Binding *saved = file_bucket_binding(b->source);
     bool files_exist = false;
 
     if (w->run->options->collection[0] != '\0')
@@ -81,12 +82,14 @@ int file_bucket_restore(struct worker *w, struct bucket_copy *b)
         rc = bucket_copy_open_target(w, b);
     if (rc != 0)
         return rc;
-    if (b->is_created && files_exist)
+    if (b->is_created && files_exist && !is_suspended)
         rc = bind_bucket(w, b);
     else if (b->target->binding == NULL)
         printf("the bucket '%s' is not bound, because %s; to let it serve the present files of '%s', run: %s\n", b->to.bucket,
-               files_exist ? "it existed already" : "the files that it served are gone", saved->name,
-               advice_command("dfs s3 bucket %s -fs %s", b->to.bucket, saved->name).text);
+               !files_exist   ? "the files that it served are gone"
+               : is_suspended ? "a restore had suspended its binding"
+                              : "it existed already",
+               saved->name, advice_command("dfs s3 bucket %s -fs %s", b->to.bucket, saved->name).text);
     if (rc == 0)
         printf("its objects are files: restore them with the address fs://%s\n", saved->name);
     return rc;

@@ -5,8 +5,14 @@
 
 #include "cli/restore/bucket_copy.h"
 
-/* Creates the source, which has a binding, with its settings and rights.  It gets that binding only if this run has created it, and
- * the very files still exist.  Otherwise this prints the command that binds it. */
+/* The saved bucket's binding, even if a restore had suspended it, or NULL. */
+static inline const S3__Binding *file_bucket_binding(const S3__Bucket *saved)
+{
+    return saved->binding != NULL ? saved->binding : saved->suspended_binding;
+}
+
+/* Creates the source, which has such a binding, with its settings and rights.  It gets that binding only if this run has created
+ * it, the very files still exist, and it was not suspended.  Otherwise this prints the command that binds it. */
 int file_bucket_restore(struct worker *w, struct bucket_copy *b);
 
 #endif

@@ -141,10 +141,12 @@ static int open_source(struct worker *w, struct selection *s)
     if (w->run->options->lists_backup)
         b->from.is_prefix = true;
     int rc = open_bucket(w, b);
-    if (rc == 0 && b->source->binding != NULL && restores_bucket_itself(w, b))
+    const S3__Binding *binding = rc == 0 ? file_bucket_binding(b->source) : NULL;
+
+    if (binding != NULL && restores_bucket_itself(w, b))
         return 0;
-    if (rc == 0 && b->source->binding != NULL)
-        return worker_reject(w, "this bucket served the files of a file system: use fs://%s/KEY instead", b->source->binding->name);
+    if (binding != NULL)
+        return worker_reject(w, "this bucket served the files of a file system: use fs://%s/KEY instead", binding->name);
     if (rc == 0)
         rc = cursor_begin(b, ROW_OBJECT, &s->objects);
     if (rc == 0)
@@ -353,7 +355,7 @@ static int restore(struct worker *w)
     int rc = open_source(w, &s);
     bool is_deleted = !s.copy.from.is_prefix && s.objects.key[0] == '\0';
 
-    if (rc == 0 && s.copy.source->binding != NULL) {
+    if (rc == 0 && file_bucket_binding(s.copy.source) != NULL) {
         rc = file_bucket_restore(w, &s.copy);
         close_source(&s);
         return rc;

@@ -22,6 +22,7 @@ from kit.grpc_client import fields_of, message
 from kit.grpcio import Code
 from kit.meters import seconds_of
 from kit.release import released_program
+from kit.s3.servers import S3Gateway
 from kit.system import run, small_disk, temp_dir
 from kit.wait import PATIENCE_S, eventually, wait_for
 
@@ -213,6 +214,14 @@ def a_deleted_claim_is_undone(c):
     c.ok('undo', status == 0, output)
     with node.published(volume) as path:
         c.equal('its file', (path / 'f').read_text(), 'kept')
+
+
+def a_deletion_names_the_bucket(c):
+    volume = controller.new_volume('served')
+    with S3Gateway(o.dfs, server.masters, [server.security, '-partitions=1']).up() as gateway:
+        gateway.must('s3', 'bucket', 'site', '-fs=' + volume, server.security)
+        c.equal('the deletion', controller.delete(volume).code(), Code.OK)
+        c.ok('the log', eventually(lambda: "the bucket 'site'" in controller.log_text()), controller.log_text())
 
 
 def bad_input_changes_nothing(c):
@@ -454,5 +463,5 @@ with SecureServer(o.dfs).up() as server:
                            the_fs_group_gets_access, a_full_state_directory_is_reported, calls_are_repeated_after_an_outage,
                            a_running_mount_gets_a_renewed_key, an_ended_mount_does_not_expose_the_node, a_large_log_is_emptied,
                            mounts_propagate_from_the_container_of_the_driver, a_class_limits_its_volumes, a_class_may_write_back,
-                           a_gateway_without_limits_still_provisions, unpublishing_waits_for_the_writes])
+                           a_gateway_without_limits_still_provisions, unpublishing_waits_for_the_writes, a_deletion_names_the_bucket])
 checks.done()

@@ -69,8 +69,24 @@ def the_buckets_are_named(c):
         for words in ('fs', 'rm', files), ('purge', 'fs://' + files):
             c.equal(f'{words} with -dryRun', warned_of(*words, '-dryRun'), buckets)
             c.equal(f'{words}', warned_of(*words), buckets)
+            if files == 'named/web':
+                c.equal('the marks of `dfs fs info`', [x.get('Fault') for x in json_of(server, 'fs', 'info', 'named')['Buckets']],
+                        ['removed', 'removed', None])
     for bucket in ('preview', 'site', 'top'):
         server.must('s3', 'bucket', 'remove', bucket)
+
+
+def a_purge_counts_the_files_of_a_subvolume(c):
+    for name in 'counted', 'counted/web':
+        server.must('fs', 'create', name)
+    server.must('s3', 'bucket', 'counted', '-fs=counted/web')
+    s3.put('counted', 'f', b'12345').must()
+    size = server.must('fs', 'rm', 'counted/web', '-dryRun').split('which has ')[1].split(', and')[0]
+    server.must('fs', 'rm', 'counted/web')
+    for options in ['-dryRun'], []:
+        output = server.must('purge', 'fs://counted/web', *options)
+        c.ok(f'{options}', f'fs://counted/web: {size}' in output and '0 files' not in output, output)
+    server.must('s3', 'bucket', 'remove', 'counted')
 
 
 def open_uploads_are_shown(c):
@@ -166,5 +182,5 @@ def an_older_holder_fails_no_command(c):
 
 with FileBucketServer(o.dfs).up() as server, server.client() as s3:
     run_cases(checks, [the_buckets_are_named, open_uploads_are_shown, an_outage_of_s3_fails_no_command, a_bucket_without_files_is_reported,
-                       an_older_holder_fails_no_command])
+                       an_older_holder_fails_no_command, a_purge_counts_the_files_of_a_subvolume])
 checks.done()
