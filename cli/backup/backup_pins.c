@@ -29,6 +29,11 @@ struct journal_pin *backup_pin_of_state(const struct journal_root *root)
     return NULL;
 }
 
+uint64_t backup_pin_state_s(const struct journal_pin *pin)
+{
+    return max_u64(pin->created_s, pin->tag & ~BACKUP_TAG_OLD_ACCESS);
+}
+
 void backup_pins_mark_earlier(struct saved_journals *s)
 {
     struct journal_pin *pin;
@@ -36,7 +41,7 @@ void backup_pins_mark_earlier(struct saved_journals *s)
 
     for (uint32_t i = 0; i < s->count; i++)
         if ((pin = backup_pin_of_state(&s->roots[i])) != NULL)
-            newest_s = max_u64(newest_s, max_u64(pin->created_s, pin->tag));
+            newest_s = max_u64(newest_s, backup_pin_state_s(pin));
     for (uint32_t i = 0; i < s->count; i++)
         if ((pin = backup_pin_of_state(&s->roots[i])) != NULL && pin->tag == 0)
             pin->tag = newest_s;

@@ -17,6 +17,10 @@ struct journal_pin *backup_pin_of_state(const struct journal_root *root);
  * is 0 in the cluster, becomes the Unix time at which its state was last the newest.  That is the time of the set's newest pin, so
  * it is by the cluster's clock, and is the same for the states of one run although an idle journal keeps its pin. */
 void backup_pins_mark_earlier(struct saved_journals *s);
+/* Is added to such a tag if a later run has found that a file bucket no longer has the settings of access of that state. */
+#define BACKUP_TAG_OLD_ACCESS (UINT64_C(1) << 63)
+/* The time in the tag, or else that of the pin itself. */
+uint64_t backup_pin_state_s(const struct journal_pin *pin);
 /* Reads a root together with its dead lists.  Blocks.  The caller releases the read after any outcome. */
 int backup_pin_read_root(struct journal_admin *a, uint64_t id, struct root_read *read);
 /* Rolls such a root back to the named pin, and drops all other backups' pins from it.  *partition_runs counts the dead runs that a

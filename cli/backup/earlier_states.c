@@ -9,11 +9,14 @@
 #include "cli/journal/needles.h"
 #include "cli/journal/pinned_map.h"
 #include "gateway/fs/store/rows.h"
+#include "gateway/s3/base/binding_rules.h"
 #include "gateway/s3/store/rows.h"
+#include "gateway/service/arena.h"
 #include "needle/array.h"
 #include "needle/crc.h"
 #include "needle/err.h"
 #include "needle/label.h"
+#include "needle/order.h"
 #include "net/text/reporter.h"
 
 #define TENANTS_SHOWN_MAX 10u
@@ -196,8 +199,53 @@ bool earlier_states_advance(const struct state_choice *c)
                       phrase_count(s.named - TENANTS_SHOWN_MAX, "more tenant is", "more tenants are").text);
     if (rc != 0)
         console_error(c->console, "%s is not up to date: %s", journal_label(c->next->name, c->next->id).text, c->admin->error);
-    bool lacks_whole_state = c->needs_whole_states && tenants_count_damaged(&s.lacking) > 0;
-
     free(s.lacking.v);
-    return rc == 0 && !lacks_whole_state && (has_whole_tenant || c->must_advance || c->previous == NULL || keys_have_changed(c));
+    return rc == 0 && (has_whole_tenant || c->must_advance || c->previous == NULL || keys_have_changed(c));
+}
+
+/* ---- a partition that does not advance ---- */
+
+/* A checksum for each file bucket of a state, over its id and its settings of access. */
+struct access_sums {
+    uint32_t *v;
+    size_t count, cap;
+};
+
+static int add_access_sum(void *list, struct bytes key, struct bytes value)
+{
+    struct access_sums *sums = list;
+    struct arena arena = {0};
+    const S3__Bucket *bucket = arena_unpack(&arena, &s3__bucket__descriptor, value);
+    int rc = arena.failed || !ARRAY_RESERVE(sums->v, sums->cap, sums->count + 1) ? DFS_ENOMEM : 0;
+
+    if (rc == 0 && bucket != NULL && bucket->binding != NULL)
+        sums->v[sums->count++] = crc32c(s3_access_crc(bucket), key.p, key.n);
+    arena_release(&arena);
+    return rc;
+}
+
+static int sum_access(struct journal_admin *a, uint64_t journal_id, const char *pin, struct access_sums *out)
+{
+    struct pinned_map map = {.admin = a, .journal_id = journal_id};
+
+    snprintf(map.pin, sizeof map.pin, "%s", pin);
+    int rc = pinned_map_scan_type(&map, ROW_BUCKET, add_access_sum, out);
+
+    if (out->count > 1)
+        qsort(out->v, out->count, sizeof *out->v, order_by_u32);
+    return rc;
+}
+
+void earlier_states_compare_access(struct journal_admin *a, const struct journal_root *previous, const char *pin)
+{
+    struct journal_pin *state = previous->kind == JOURNAL_KIND_MAP ? backup_pin_of_state(previous) : NULL;
+    struct access_sums before = {0}, now = {0};
+
+    if (state != NULL && sum_access(a, previous->id, state->name, &before) == 0 && before.count > 0 &&
+        sum_access(a, previous->id, pin, &now) == 0)
+        for (size_t i = 0; i < before.count; i++)
+            if (now.count == 0 || bsearch(&before.v[i], now.v, now.count, sizeof *now.v, order_by_u32) == NULL)
+                state->tag |= BACKUP_TAG_OLD_ACCESS;
+    free(before.v);
+    free(now.v);
 }

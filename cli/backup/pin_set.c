@@ -345,7 +345,7 @@ static bool lists_other_partitions(const struct pin_set *s, const struct journal
     return false;
 }
 
-/* A partition advances for the sake of its other tenants. */
+/* A backup without points has no later run to wait for, so a partition advances for the sake of its other tenants. */
 static bool advances_with_earlier_states(struct pin_set *s, uint32_t index, const struct pin_terms *terms)
 {
     const struct pin_job *j = &s->jobs[index];
@@ -357,8 +357,7 @@ static bool advances_with_earlier_states(struct pin_set *s, uint32_t index, cons
                                                          .previous = saved_journals_find(&s->previous, j->reg.id),
                                                          .next = &s->journals[index].root,
                                                          .pin = j->wanted,
-                                                         .must_advance = lists_other_partitions(s, &j->reg),
-                                                         .needs_whole_states = has_points(s) && terms->awaits_volumes});
+                                                         .must_advance = lists_other_partitions(s, &j->reg)});
 }
 
 static bool has_damage(const struct pin_set *s)
@@ -369,18 +368,11 @@ static bool has_damage(const struct pin_set *s)
     return false;
 }
 
-/* Only a mirror has a later run to wait for.  After a loss, the restore of a point needs consent, with which it would give no
- * tenant an earlier state. */
-static bool waits_for_next_run(const struct pin_set *s)
-{
-    return has_points(s) && (strcmp(s->suffix, PIN_SUFFIX_MIRROR) == 0 || has_damage(s));
-}
-
 /* The needles that it lacks are probably in a volume that is only offline, so they do not count as lost. */
 static void await_volumes(struct pin_set *s, uint32_t index, const struct pin_terms *terms, uint32_t lost)
 {
     struct pinned_journal *p = &s->journals[index];
-    bool may_advance = !waits_for_next_run(s) && journal_kind_is_map(p->root.kind) && lost != LOST_STATE;
+    bool may_advance = !has_points(s) && journal_kind_is_map(p->root.kind) && lost != LOST_STATE;
 
     p->keeps_previous = true;
     if (may_advance)
@@ -555,6 +547,8 @@ static int choose_state(struct pin_set *s, uint32_t index, const struct pin_term
     struct journal_root *chosen = p->is_new_chosen ? &p->root : previous;
     if (chosen == NULL)
         return 0;
+    if (!p->is_new_chosen && p->is_pinned && p->has_previous_pin && !terms->holds_back)
+        earlier_states_compare_access(&s->admin, previous, s->jobs[index].wanted);
     if (!chosen->is_removed)
         journal_counts_add(&s->counts, chosen->kind);
     int rc = saved_journals_add(&s->next, chosen);

@@ -143,24 +143,13 @@ static int limit_access(struct journal_restore *r, struct journal_root *root, co
     return rc;
 }
 
-/* In the first minutes of an outage, only a single run lets a partition advance although it lacks needles (pin_set.c). */
-static bool may_have_advanced_early(const struct journal_restore *r, const struct journal_root *root)
-{
-    const struct journal_pin *pin = backup_pin_of_state(root);
-
-    return restore_source_awaits_volumes(r->source) && journal_kind_is_map(root->kind) && pin != NULL &&
-           journal_pin_has_suffix(pin, PIN_SUFFIX_POINTS);
-}
-
 /* What the cluster had lost may still be in the backup, so only the backup can tell whether the journal is whole.  An operator who
- * accepts the loss gets the newest state.  That does not apply to a point from the first minutes of an outage, which has lost
- * nothing, and whose promotion needs that consent for another reason. */
+ * accepts the loss gets the newest state. */
 static void settle_damage(struct journal_restore *r, struct journal_root *root, const struct needle_access *access)
 {
     struct journal_label label = journal_label(root->name, root->id);
     const char *loss = restore_accepts_loss(r->source, LOSS_INCOMPLETE) ? LOSS_INCOMPLETE : root->name;
-    bool is_early = may_have_advanced_early(r, root);
-    bool is_checked = is_early || (r->source->may_lack_needles && loss == root->name);
+    bool is_checked = r->source->may_lack_needles && loss == root->name;
 
     if (restore_source_find(r->source, &root->manifest.fid) != 0) {
         restore_note_loss(r->source, root->name, "%s cannot be opened, because the backup lacks its checkpoint in volume %u",
@@ -170,7 +159,7 @@ static void settle_damage(struct journal_restore *r, struct journal_root *root, 
     int rc = is_checked ? r->hooks->check(r->source, root) : 0;
     bool is_rolled_back = false;
 
-    if (rc == DFS_ENOTFOUND && journal_kind_is_map(root->kind) && (is_early || !restore_accepts_loss(r->source, loss))) {
+    if (rc == DFS_ENOTFOUND && journal_kind_is_map(root->kind) && !restore_accepts_loss(r->source, loss)) {
         rc = r->hooks->roll_back_tenants(r->hooks->earlier, r->source, root, access);
         is_rolled_back = rc == 0;
     }

@@ -122,6 +122,11 @@ class Site(TwoTypes):
         status, text = self.backup.command(*options)
         assert status == 1, text
 
+    def write_off(self):
+        for number in self.scratch.dats():
+            self.wait('the write-off', lambda number=number: self.s3_gateway.command('volume', 'accept', str(number), 'none')[0] == 0)
+        self.wait('the status', lambda: self.replica_status()['Unavailable'] == 0)
+
 
 @contextlib.contextmanager
 def restored(s, *options, declared=''):
@@ -251,9 +256,7 @@ def a_volume_that_is_written_off_needs_consent(c):
         s.backup.must()
         s.change('good', 'lost')
         s.back_up_during_outage()
-        for number in s.scratch.dats():
-            s.wait('the write-off', lambda number=number: s.s3_gateway.command('volume', 'accept', str(number), 'none')[0] == 0)
-        s.wait('the status', lambda: s.replica_status()['Unavailable'] == 0)
+        s.write_off()
         c.equal('the next run fails too', s.backup.command()[0], 1)
         check_refusal(c, s, 'is damaged')
 
@@ -331,7 +334,14 @@ def a_bucket_does_not_publish_earlier_files(c):
                 c.equal('the bucket rejects writes', r.s3.put('site', 'new', b'x').status, 409)
                 c.ok('`dfs s3 bucket` has the command', 'dfs s3 bucket site -fs team/web' in r.s3_gateway.must('s3', 'bucket', 'site'))
                 r.wait('the status', lambda r=r: '-fs team/web site' in status_of(r))
-                if not is_alone:
+                c.ok('`dfs fs info` marks it', 'its binding is suspended' in r.gateway.must('info', 'team/web'))
+                if is_alone:
+                    with Mirror(o.dfs, r.masters) as again:
+                        again.must()
+                        r.s3_gateway.must('s3', 'bucket', 'remove', 'site')
+                        text = r.s3_gateway.must('restore', str(again.path), 's3://site')
+                        c.ok('a restore of the bucket says so', 'suspended' in text and 'dfs s3 bucket site -fs team/web' in text, text)
+                else:
                     c.equal('another bucket keeps its files', r.s3.keys('other'), sorted(s.files['good']))
                 r.s3_gateway.must('s3', 'bucket', 'site', '-fs=team/web')
                 r.wait('the end of the finding', lambda r=r: 'suspended' not in status_of(r))
@@ -419,6 +429,31 @@ def acls_of_release_0_7_0_outlast_the_suspension(c):
             c.ok('a restore of its links warns of the private ones', 'of the links of' in text, text)
 
 
+def an_upgrade_dates_the_bindings(c):
+    def install(program):
+        s.s3_gateway.end()
+        s.s3_gateway.dfs = program
+        s.s3 = s.s3_gateway.up().client()
+
+    older = released_program('85552a6d8')
+    with Site() as s:
+        s.begin('-collection=fs@scratch')
+        install(older)
+        s.must('s3', 'bucket', 'site', '-fs=team', '-public')
+        s.s3.put('site', 'page', b'M' * BYTES).must()
+        install(o.dfs)
+        time.sleep(30)
+        c.ok('`dfs fs info` names the bucket', 's3://site' in s.must('fs', 'info', 'team'))
+        install(older)
+        c.equal('the release still serves it', s.s3.keys('site'), ['page'])
+        s.backup.must()
+        s.s3.put('site', 'page', b'T' * BYTES).must()
+        time.sleep(5)
+        s.back_up_during_outage()
+        with restored(s) as r:
+            c.ok('it stays bound', r.s3.with_key(None).get('site', 'page').body == b'M' * BYTES, r.said)
+
+
 def an_unchanged_bucket_stays_bound(c):
     for options in (), (KEEP,):
         with Site() as s:
@@ -438,40 +473,99 @@ def an_unchanged_bucket_stays_bound(c):
 
 
 def a_point_joins_no_files_with_later_settings(c):
-    for is_mirror in False, True:  # a mirror holds the whole partition back
+    with Site() as s:
+        s.begin().add_tenant('offline', True)
+        s.must('fs', 'create', 'team/web')
+        for name in 'site', 'same':
+            s.must('s3', 'bucket', name, '-fs=team/web')
+        s.s3.put('site', 'secret', bytes(BYTES)).must()
+        s.change('offline')
+        s.backup.must(KEEP)
+        whole = s.state_of('offline')
+        s.change_files('offline')
+        time.sleep(5)
+        s.s3.delete('site', 'secret').must()
+        s.s3.put('site', 'page', bytes(BYTES)).must()
+        s.must('s3', 'bucket', 'site', '-public')
+        s.back_up_during_outage(KEEP)
+        s.expect('offline', whole)
+        for option in '-at=' + time_text(s.backup.points()[-1]), '-accept':
+            with restored(s, option) as r:
+                c.ok('the subvolumes are named', all(warnings_about(r.said, f'fs://team/{x}') for x in ('offline', 'web')), r.said)
+                c.equal('the unchanged bucket', r.s3.keys('same'), ['secret'])
+                c.ok('the deleted file is not public', r.s3.with_key(None).get('site', 'secret').status != 200)
+                check_contents(c, s, r)
+        status, text = run([o.dfs, 'restore', '-inPlace', '-accept', str(s.backup.path)])
+        c.ok('a promotion does the same', status == 0 and warnings_about(text, 'fs://team/offline') and
+             'dfs s3 bucket site -fs team/web' in text, text)
+
+
+def release_0_7_0_finds_the_first_point_of_an_outage_whole(c):
+    older = released_program('85552a6d8')
+    with Site() as s:
+        s.begin().add_tenant('good', False)
+        s.add_tenant('offline', True)
+        s.change('good', 'offline')
+        s.backup.must(KEEP)
+        whole = s.state_of('offline')[0]
+        s.change('good', 'offline')
+        s.back_up_during_outage(KEEP)
+        with s.backup.restored(dfs=older) as r, S3Gateway(older, r.masters).up() as gateway, gateway.client() as s3:
+            c.ok('the objects', {key: s3.get('offline', key).body for key in s3.keys('offline')} == whole)
+
+
+def a_partition_that_waits_keeps_its_unchanged_bindings(c):
+    for has_changed in False, True:
         with Site() as s:
-            s.begin().add_tenant('offline', True)
-            s.must('fs', 'create', 'team/web')
-            for name in 'site', 'same':
-                s.must('s3', 'bucket', name, '-fs=team/web')
-            s.s3.put('site', 'secret', bytes(BYTES)).must()
+            s.begin().add_bucket('offline', True)
+            s.must('s3', 'bucket', 'site', '-fs=team', '-public')
             s.change('offline')
+            reader = s.s3_gateway.new_key('reader', offline='read')  # most often in the second of the point
             s.backup.must(KEEP)
-            whole = s.state_of('offline')
-            s.change_files('offline')
+            s.change('offline')
+            s.must('s3', 'bucket', 'site', '-public=false' if has_changed else '-iops=1000')
+            s.must('s3', 'bucket', 'added', '-fs=team')
+            s.calls.write_file('page', bytes(BYTES))
             time.sleep(5)
-            s.s3.delete('site', 'secret').must()
-            s.s3.put('site', 'page', bytes(BYTES)).must()
-            s.must('s3', 'bucket', 'site', '-public')
-            if is_mirror:
-                s.scratch.kill()
-                s.wait('the outage', lambda s=s: s.replica_status()['Unavailable'] > 0)
-                time.sleep(2)
-                s.backup.start(KEEP, '-every=1h').wait('a point', lambda s=s: len(s.backup.points()) == 2)
-                s.backup.abort()
-            else:
-                s.back_up_during_outage(KEEP)
-            s.expect('offline', whole)
-            for option in '-at=' + time_text(s.backup.points()[-1]), '-accept':
-                with restored(s, option) as r:
-                    c.equal('the named subvolumes', [x for x in ('offline', 'web') if warnings_about(r.said, f'fs://team/{x}')],
-                            ['offline', 'web'] if is_mirror else ['offline'])
-                    c.equal('the unchanged bucket', r.s3.keys('same'), ['secret'] if is_mirror else ['page'])
-                    c.ok('the deleted file is not public', r.s3.with_key(None).get('site', 'secret').status != 200)
-                    check_contents(c, s, r)
+            s.back_up_during_outage(KEEP)
+            with restored(s) as r:
+                c.equal('the newer file', r.s3.with_key(None).get('site', 'page').status, 409 if has_changed else 200)
+                c.ok('a right of that state stays', 'withheld' not in r.said and r.s3.with_key(reader).keys('offline'), r.said)
             status, text = run([o.dfs, 'restore', '-inPlace', '-accept', str(s.backup.path)])
-            c.ok('a promotion does the same', status == 0 and warnings_about(text, 'fs://team/offline') and
-                 ('dfs s3 bucket site -fs team/web' in text) == is_mirror, text)
+            c.ok('a promotion does the same', status == 0 and ('dfs s3 bucket site -fs team' in text) == has_changed, text)
+
+
+def a_subvolume_keeps_the_name_of_an_earlier_directory(c):
+    with Site() as s:
+        s.begin('-collection=fs@scratch').calls.mkdir('moved')
+        s.calls.write_file('moved/old', bytes(BYTES))
+        time.sleep(5)
+        s.backup.must()
+        s.calls.rename('moved', 'aside')
+        s.add_tenant('moved', False)
+        s.calls.write_file('later', bytes(BYTES))
+        s.change('moved')
+        s.back_up_during_outage()
+        with restored(s) as r:
+            check_contents(c, s, r)
+            other, = re.findall(r"which is now '(moved[^']+)'", r.said)
+            c.ok('the directory has the name in the warning', r.calls.read_file(f'{other}/old') == bytes(BYTES), r.said)
+
+
+def new_keys_do_not_make_a_loss_need_consent(c):
+    with Site() as s:
+        s.begin('-collection=fs@scratch').calls.write_file('file', bytes(BYTES))
+        time.sleep(5)
+        s.backup.must()
+        s.must('fs', 'key', 'new', 'team', f'-keyFile={s.backup.directory}/new.key')
+        s.calls.write_file('later', bytes(BYTES))
+        time.sleep(5)
+        s.back_up_during_outage()
+        s.write_off()
+        c.equal('the next run fails too', s.backup.command()[0], 1)
+        with restored(s) as r:
+            c.ok('the whole state', not exists(r.calls, 'later') and r.calls.read_file('file') == bytes(BYTES), r.said)
+            c.ok('the warning', warnings_about(r.said, 'fs://team'), r.said)
 
 
 def a_long_outage_takes_its_states_from_an_earlier_point(c):
@@ -490,9 +584,7 @@ def a_long_outage_takes_its_states_from_an_earlier_point(c):
         with restored(s) as r:
             check_contents(c, s, r)
             c.ok('the warnings', warnings_about(r.said, 's3://offline') and warnings_about(r.said, 'fs://team/offline'), r.said)
-        for number in s.scratch.dats():
-            s.wait('the write-off', lambda number=number: s.s3_gateway.command('volume', 'accept', str(number), 'none')[0] == 0)
-        s.wait('the status', lambda: s.replica_status()['Unavailable'] == 0)
+        s.write_off()
         s.backup.command(KEEP)
         said = check_refusal(c, s, 'is damaged')
         c.ok('a loss names the tenant and the point', f"s3://offline; an earlier one is restored with -at '{time_text(first)}'" in said, said)
@@ -555,5 +647,7 @@ run_cases(checks, [offline_tenants_get_their_last_whole_state, the_rest_of_a_fil
                    earlier_settings_do_not_publish_newer_files, acls_of_release_0_7_0_outlast_the_suspension,
                    an_unchanged_bucket_stays_bound, a_point_joins_no_files_with_later_settings,
                    a_long_outage_takes_its_states_from_an_earlier_point, keys_are_the_newest_and_get_only_what_they_could_read,
-                   a_removed_subvolume_keeps_its_last_whole_state])
+                   a_removed_subvolume_keeps_its_last_whole_state, release_0_7_0_finds_the_first_point_of_an_outage_whole,
+                   a_partition_that_waits_keeps_its_unchanged_bindings, a_subvolume_keeps_the_name_of_an_earlier_directory,
+                   new_keys_do_not_make_a_loss_need_consent, an_upgrade_dates_the_bindings])
 checks.done()

@@ -114,13 +114,6 @@ int restore_source_find(struct restore_source *s, const struct fid *fid)
 
 /* ---- the list of volumes ---- */
 
-bool restore_source_awaits_volumes(const struct restore_source *s)
-{
-    const struct point *p = &s->backup_dir->point;
-
-    return p->outage_s != 0 && !point_has_loss(p) && !point_ends_wait(p, s->backup_dir->info.refused_s);
-}
-
 static const char *outdated_volumes(const struct backup_dir *d)
 {
     return d->point.number == 0 || d->point.number == d->info.last_point ? d->info.outdated_volumes : "";
@@ -128,7 +121,7 @@ static const char *outdated_volumes(const struct backup_dir *d)
 
 bool restore_source_records_outages(const struct restore_source *s)
 {
-    return restore_source_awaits_volumes(s) || outdated_volumes(s->backup_dir)[0] != '\0';
+    return outdated_volumes(s->backup_dir)[0] != '\0';
 }
 
 bool restore_source_may_be_outdated(const struct restore_source *s, uint32_t volume_id)
@@ -137,7 +130,7 @@ bool restore_source_may_be_outdated(const struct restore_source *s, uint32_t vol
 
     if (d->point.number != 0 && d->point.outage_s == 0)
         return false;
-    return restore_source_awaits_volumes(s) || volume_choice_has(outdated_volumes(d), volume_id);
+    return volume_choice_has(outdated_volumes(d), volume_id);
 }
 
 /* The Unix time at which the last live record was appended, or 0 if that is unknown. */

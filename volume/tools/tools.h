@@ -177,8 +177,6 @@ struct restore_source {
 /* Returns 0 if the backup has a live needle with that volume and key, or else DFS_ENOTFOUND or the error of reading the index. */
 int restore_source_find(struct restore_source *s, const struct fid *fid);
 
-/* Whether it is a recovery point without a loss, from the first ten minutes of an outage. */
-bool restore_source_awaits_volumes(const struct restore_source *s);
 /* Whether the backup tells the volumes that the run left outdated from those that were lost.  Release 0.7.0 has not recorded them,
  * and the record is only that of the last run. */
 bool restore_source_records_outages(const struct restore_source *s);

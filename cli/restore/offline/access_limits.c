@@ -54,7 +54,7 @@ static struct earlier_tenant times_of(const struct earlier_tenants *earlier, enu
                                       uint64_t id)
 {
     const struct partition_name name = partition_name(journal_service(kind), partition);
-    struct earlier_tenant out = {.state_s = NEWEST_STATE, .right_ms = UINT64_MAX};
+    struct earlier_tenant out = {.state_s = NEWEST_STATE, .right_ms = UINT64_MAX, .has_same_access = true};
 
     for (size_t i = 0; i < earlier->count; i++) {
         const struct earlier_tenant *t = &earlier->v[i];
@@ -63,6 +63,7 @@ static struct earlier_tenant times_of(const struct earlier_tenants *earlier, enu
             continue;
         out.state_s = min_u64(out.state_s, t->state_s);
         out.right_ms = min_u64(out.right_ms, t->right_ms);
+        out.has_same_access &= t->has_same_access;
     }
     return out;
 }
@@ -90,12 +91,15 @@ static int suspend_if_mixed(void *scan, struct arena *a, struct saved_row row)
         return rc == DFS_ECORRUPT ? 0 : rc;
     const S3__BucketEntry *entry = bucket->entry;
     uint64_t files_s = times_of(s->earlier, JOURNAL_KIND_FS, bucket->binding->partition, bucket->binding->subvolume).state_s;
-    uint64_t settings_s = times_of(s->earlier, JOURNAL_KIND_MAP, entry->partition, entry->id).state_s;
+    const struct earlier_tenant settings = times_of(s->earlier, JOURNAL_KIND_MAP, entry->partition, entry->id);
+    uint64_t settings_s = settings.state_s;
 
     if (files_s != NEWEST_STATE)
         rc = earlier_tenants_add(s->earlier, s->edit->root, entry->id, NEWEST_STATE, files_s * 1000);
-    if (rc != 0 || settings_s == files_s || (settings_s > files_s && s3_access_changed_ms(bucket) / 1000 < files_s))
+    if (rc != 0 || settings_s == files_s)
         return rc;
+    if (settings_s < files_s ? settings.has_same_access : s3_access_changed_ms(bucket) / 1000 < files_s)
+        return 0;
     rc = add_limit(s->limits, (struct access_limit){.cause = files_s < settings_s ? EARLIER_FILES : EARLIER_SETTINGS}, entry->name,
                    bucket->binding->name);
     bucket->suspended_binding = bucket->binding;
@@ -151,6 +155,8 @@ static int withhold_later_rights(void *scan, struct arena *a, struct saved_row r
     struct earlier_tenant times = times_of(s->earlier, JOURNAL_KIND_MAP, s->entry->partition, s->entry->id);
 
     if (times.right_ms == UINT64_MAX || s->entry->created_s > times.state_s) /* such a bucket is empty */
+        return 0;
+    if (times_of(s->earlier, JOURNAL_KIND_MAP, 0, ALL_TENANTS).state_s <= times.right_ms / 1000) /* the rights are no newer */
         return 0;
     s->right_ms = times.right_ms;
     return saved_map_each(s->edit->map, row_of_number(&k, ROW_PERMIT_INDEX, s->entry->id), withhold_if_later, s);

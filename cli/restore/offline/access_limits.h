@@ -15,6 +15,8 @@ struct earlier_tenant {
     uint64_t id;       /* as in struct tenant, or ALL_TENANTS */
     uint64_t state_s;  /* when that state was last the newest; NEWEST_STATE for a bucket of which only the files are earlier */
     uint64_t right_ms; /* of a bucket: a right from this time on may never have applied to some of its objects */
+    /* For ALL_TENANTS: no run has found that the file buckets of the partition have got other settings of access since. */
+    bool has_same_access;
 };
 
 /* Zeroed, it is empty.  The owner frees `v`. */
@@ -32,9 +34,9 @@ struct access_limits {
 /* Adds a tenant of the partition.  removed_ms is when it lost the first object that comes back, or 0 if that is unknown. */
 int earlier_tenants_add(struct earlier_tenants *earlier, const struct journal_root *root, uint64_t id, uint64_t state_s,
                         uint64_t removed_ms);
-/* Suspends the binding of each bucket of an S3 partition whose settings may be of another time than its files.  In the first
- * partition, which must come last, it also withholds the rights that were given after the state of their buckets.  Adds both to
- * *out.  The caller commits the edit. */
+/* Suspends the binding of each bucket of an S3 partition whose settings of access are of another time than its files.  In the
+ * first partition, which must come last, it also withholds the rights that were given after the state of their buckets.  Adds both
+ * to *out.  The caller commits the edit. */
 int access_limits_apply(struct earlier_tenants *earlier, struct map_edit *e, struct access_limits *out);
 /* Prints a warning for each, whether the edit was committed or not. */
 void access_limits_warn(const struct access_limits *list, bool is_committed);

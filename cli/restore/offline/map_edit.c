@@ -69,6 +69,18 @@ int map_edit_delete(struct map_edit *e, struct bytes key)
     return change_row(e, key, NULL);
 }
 
+int map_edit_add(struct map_edit *e, struct saved_row row)
+{
+    struct arena arena = {0};
+    struct bytes present;
+    int rc = saved_map_get(e->map, row.key, &arena, &present);
+
+    arena_release(&arena);
+    if (rc != DFS_ENOTFOUND)
+        return rc != 0 ? rc : DFS_EEXIST;
+    return add_change(e, row, false);
+}
+
 /* ---- the difference between two states ---- */
 
 struct cursor {

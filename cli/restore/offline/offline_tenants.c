@@ -33,6 +33,7 @@ struct plan {
     struct state *candidates; /* the newest first */
     size_t count, cap;
     struct tenants damaged;
+    bool has_whole_tenant;
     const struct state **states; /* for each of those; NULL: it becomes empty */
     struct earlier_tenants *earlier;
     struct access_limits limits;
@@ -72,7 +73,7 @@ static int add_candidates(struct plan *p, const struct journal_root *root, struc
             continue;
         if (!ARRAY_RESERVE(p->candidates, p->cap, p->count + 1))
             return DFS_ENOMEM;
-        state.pin.tag = max_u64(state.pin.tag, state.pin.created_s);
+        state.pin.tag = backup_pin_state_s(&state.pin);
         ARRAY_INSERT(p->candidates, p->count, at, state);
     }
     return 0;
@@ -128,12 +129,21 @@ static int list_damaged(struct plan *p)
     size_t kept = 0;
     int rc = whole_state_survey(p->reader, p->root->kind, &p->root->manifest, p->reader, list);
 
-    for (size_t i = 0; i < list->count; i++)
+    for (size_t i = 0; i < list->count; i++) {
+        p->has_whole_tenant |= list->v[i].damage == 0 && !list->v[i].is_removed;
         if (list->v[i].damage != 0)
             list->v[kept++] = list->v[i];
+    }
     list->count = kept;
     p->states = calloc(kept + 1, sizeof(const struct state *));
     return p->states == NULL ? DFS_ENOMEM : rc;
+}
+
+/* Such a file system has advanced only for the sake of its keys.  Otherwise the backup would have kept its last whole state through
+ * any loss (cli/backup/pin_set.c), and that state needs no consent. */
+static bool has_only_newer_keys(const struct plan *p)
+{
+    return p->root->kind == JOURNAL_KIND_FS && !p->has_whole_tenant && earlier_states_exist(p->root);
 }
 
 /* Adds the number of tenants that get this state to *found. */
@@ -158,7 +168,7 @@ static int choose_states(struct plan *p)
 {
     const struct journal_pin *newest = backup_pin_of_state(p->root);
     uint64_t complete_s = backup_reader_times(p->reader).complete_s, newest_s = newest != NULL ? newest->created_s : 0;
-    bool has_record = restore_source_records_outages(p->source);
+    bool has_record = restore_source_records_outages(p->source) || has_only_newer_keys(p);
     size_t found = 0;
     int rc = 0;
 
@@ -322,7 +332,7 @@ int offline_tenants_roll_back(struct earlier_tenants *earlier, struct restore_so
         rc = list_damaged(&p);
     if (rc == 0)
         rc = list_candidates(&p);
-    if (rc == 0)
+    if (rc == 0 && !has_only_newer_keys(&p))
         rc = saved_map_visit_content(edit.map, root->kind, &(struct needle_visitor){find_unless_outdated, source});
     if (rc == 0)
         rc = choose_states(&p);
@@ -382,10 +392,12 @@ int offline_tenants_name(struct earlier_tenants *earlier, struct restore_source 
     if (rc == 0)
         rc = whole_state_survey(reader, root->kind, &root->manifest, may_be_damaged ? reader : NULL, &list);
     if (rc != DFS_ENOMEM) /* the check of the partition reports its damage */
-        rc = earlier_tenants_add(earlier, root, ALL_TENANTS, pin->tag, 0);
+        rc = earlier_tenants_add(earlier, root, ALL_TENANTS, backup_pin_state_s(pin), 0);
+    if (rc == 0)
+        earlier->v[earlier->count - 1].has_same_access = (pin->tag & BACKUP_TAG_OLD_ACCESS) == 0;
     for (size_t i = 0; i < list.count && rc == 0; i++)
         if (list.v[i].damage == 0 && !list.v[i].is_removed)
-            name_tenant(&list.v[i], pin->tag);
+            name_tenant(&list.v[i], backup_pin_state_s(pin));
     free(list.v);
     backup_reader_close(reader);
     return rc;

@@ -1,7 +1,9 @@
 /* The rows of a subvolume are those of its inodes and their contents, which never leave it, and whose ids are never used again.
  * The id 0 stands for the files outside all subvolumes.  Keys, clients and locks stay the newest. */
+#include <inttypes.h>
 #include <sys/stat.h>
 
+#include "cli/admin/tool_run.h"
 #include "cli/restore/offline/rollback.h"
 #include "cli/restore/offline/subvolume_counts.h"
 #include "gateway/fs/store/upload_rows.h"
@@ -60,14 +62,33 @@ static int has_garbage(const struct selection *s, struct arena *a, struct saved_
 }
 
 /* The names of subvolumes are in the root too, and belong to no tenant. */
-static int has_name(const struct selection *s, struct saved_row row)
+static bool is_own_name(const struct selection *s, const struct fs_name *name)
+{
+    return id_set_has(&s->inodes, name->directory) && id_set_has(&s->inodes, name->id) && !id_set_has(&s->subvolumes, name->id);
+}
+
+/* Returns 1 if a subvolume has this key of an FS_ROW_NAME in the edited state, 0 if none has, or an error. */
+static int is_taken(const struct selection *s, struct arena *a, struct bytes key)
+{
+    struct fs_name present;
+    struct bytes value;
+    int rc = saved_map_get(s->edit->map, key, a, &value);
+
+    if (rc == 0)
+        rc = fs_name_decode(key, value, &present);
+    return rc == 0 ? !is_own_name(s, &present) : rc == DFS_ENOTFOUND ? 0 : rc;
+}
+
+/* A name that is taken is left to rename_if_taken(). */
+static int has_name(const struct selection *s, struct arena *a, struct saved_row row)
 {
     struct fs_name name;
     int rc = fs_name_decode(row.key, row.value, &name);
 
-    if (rc != 0)
+    if (rc != 0 || !is_own_name(s, &name))
         return rc;
-    return id_set_has(&s->inodes, name.directory) && id_set_has(&s->inodes, name.id) && !id_set_has(&s->subvolumes, name.id);
+    rc = name.directory == FS_ROOT_ID ? is_taken(s, a, row.key) : 0;
+    return rc < 0 ? rc : !rc;
 }
 
 static bool has_inode(const struct selection *s, uint64_t id)
@@ -87,7 +108,7 @@ static int has_row(void *selection, struct arena *a, struct saved_row row)
     case FS_ROW_XATTR:
         return has_inode(s, first_number(row));
     case FS_ROW_NAME:
-        return has_name(s, row);
+        return has_name(s, a, row);
     case FS_ROW_EXTENT:
     case FS_ROW_NEEDLE:
     case FS_ROW_QUEUE:
@@ -159,6 +180,54 @@ static int recount_root(struct selection *s, uint64_t id)
     return rc;
 }
 
+static int rename_inode(struct selection *s, struct arena *a, uint64_t id, struct bytes name)
+{
+    struct row_key k;
+    struct saved_row row = {.key = row_of_number(&k, FS_ROW_INODE, id)};
+    Fs__InodeRow *inode;
+    int rc = saved_map_get(s->edit->map, row.key, a, &row.value);
+
+    if (rc == 0)
+        rc = fs_inode_decode(a, row.value, &inode);
+    if (rc == 0)
+        rc = count_row(s, a, row, -1);
+    if (rc != 0)
+        return rc;
+    inode->directory = FS_ROOT_ID;
+    inode->name = fs_binary(name);
+    row.value = arena_pack(a, &inode->base);
+    rc = a->failed ? DFS_ENOMEM : count_row(s, a, row, 1);
+    return rc != 0 ? rc : map_edit_put(s->edit, row.key, &inode->base);
+}
+
+/* Takes an earlier entry of the root. */
+static int rename_if_taken(void *selection, struct arena *a, struct saved_row row)
+{
+    struct selection *s = selection;
+    struct fs_name name;
+    struct row_key k;
+    int rc = fs_name_decode(row.key, row.value, &name);
+
+    if (rc == 0 && is_own_name(s, &name))
+        rc = is_taken(s, a, row.key);
+    if (rc != 1)
+        return rc;
+    const char *other = arena_printf(a, "%.*s.restored-%" PRIu64, (int)name.name.n, name.name.p, name.id);
+
+    if (other == NULL || fs_check_name(bytes_str(other)) != 0)
+        return other == NULL ? DFS_ENOMEM : DFS_ECORRUPT;
+    row.key = row_of_key(&k, FS_ROW_NAME, FS_ROOT_ID, bytes_str(other));
+    rc = count_row(s, a, row, 1);
+    if (rc == 0)
+        rc = map_edit_add(s->edit, row);
+    if (rc == 0)
+        rc = rename_inode(s, a, name.id, bytes_str(other));
+    if (rc == 0)
+        tool_complain("restore", "warning: a subvolume of %s has taken the name of an earlier file or directory, which is now '%s'",
+                      journal_label(s->edit->root->name, s->edit->root->id).text, other);
+    return rc != 0 ? rc : map_edit_flush(s->edit);
+}
+
 static int load_counters(void *counts, struct arena *a, struct saved_row row)
 {
     return subvolume_counts_load(counts, a, row.key, row.value);
@@ -172,6 +241,7 @@ static int put_counters(void *edit, struct bytes key, const ProtobufCMessage *va
 static int exchange_rows(struct selection *s, struct saved_map *source)
 {
     static const char counted_types[] = {FS_ROW_COUNTERS, FS_ROW_SUBVOLUME, FS_ROW_SUBVOLUME_COUNTERS};
+    struct row_key k;
     int rc = 0;
 
     fs__counters__init(&s->counts.total);
@@ -181,6 +251,8 @@ static int exchange_rows(struct selection *s, struct saved_map *source)
     id_set_sort(&s->contents);
     if (rc == 0)
         rc = map_edit_replace(s->edit, source, &(struct row_choice){s, has_row, count_row});
+    if (rc == 0 && source != NULL && id_set_has(&s->subvolumes, 0))
+        rc = saved_map_each(source, row_of_number(&k, FS_ROW_NAME, FS_ROOT_ID), rename_if_taken, s);
     for (size_t i = 0; i < s->subvolumes.count && rc == 0; i++)
         rc = recount_root(s, s->subvolumes.v[i] != 0 ? s->subvolumes.v[i] : FS_ROOT_ID);
     if (rc == 0)

@@ -25,8 +25,7 @@ const char *s3_objection_to_binding(const S3__Bucket *b)
     return NULL;
 }
 
-/* Release 0.7.0 keeps the date when it changes a setting, so the date counts only together with this checksum. */
-static uint32_t access_crc(const S3__Bucket *b)
+uint32_t s3_access_crc(const S3__Bucket *b)
 {
     const S3__PublicAccessBlock block = s3_public_block(b);
     const uint64_t numbers[] = {b->binding->file_system, b->binding->subvolume, b->acl,
@@ -39,11 +38,12 @@ static uint32_t access_crc(const S3__Bucket *b)
     return crc32c(crc32c(0, bytes, sizeof bytes), b->policy, strlen(b->policy));
 }
 
+/* Release 0.7.0 keeps the date when it changes a setting, so the date counts only together with the checksum. */
 uint64_t s3_access_changed_ms(const S3__Bucket *b)
 {
     const S3__Binding *binding = b->binding;
 
-    return binding->access_changed_ms != 0 && binding->access_crc == access_crc(b) ? binding->access_changed_ms : UINT64_MAX;
+    return binding->access_changed_ms != 0 && binding->access_crc == s3_access_crc(b) ? binding->access_changed_ms : UINT64_MAX;
 }
 
 bool s3_access_date(S3__Bucket *b, uint64_t now_ms)
@@ -51,6 +51,6 @@ bool s3_access_date(S3__Bucket *b, uint64_t now_ms)
     if (s3_access_changed_ms(b) != UINT64_MAX)
         return false;
     b->binding->access_changed_ms = now_ms;
-    b->binding->access_crc = access_crc(b);
+    b->binding->access_crc = s3_access_crc(b);
     return true;
 }

@@ -15,8 +15,10 @@
 /* Returns NULL, or a static message that names a setting of the bucket which does not apply to files. */
 const char *s3_objection_to_binding(const S3__Bucket *b);
 
-/* Since when (Unix time) a bound bucket has had its binding and the settings that decide who may use the files.  UINT64_MAX: that
- * is unknown, because release 0.7.0 has stored them.  A restore compares it with the time of the files. */
+/* A checksum of a bound bucket's binding, and of the settings that decide who may use the files. */
+uint32_t s3_access_crc(const S3__Bucket *b);
+/* Since when (Unix time) it has had those.  UINT64_MAX: that is unknown, because release 0.7.0 has stored them.  A restore compares
+ * it with the time of the files. */
 uint64_t s3_access_changed_ms(const S3__Bucket *b);
 /* Dates those settings of a bound bucket, unless their date is known.  Returns whether it has. */
 bool s3_access_date(S3__Bucket *b, uint64_t now_ms);
