@@ -11,7 +11,7 @@ from kit.checks import Checks, arguments, run_cases
 from kit.release import LAST_RELEASE, released_program
 from kit.s3.client import Key
 from kit.s3.servers import S3Server
-from kit.s3.sts import allow, assume, file_with, policy, set_policy
+from kit.s3.sts import allow, arn, assume, file_with, policy, set_policy, sts
 from kit.s3.trash import discard, reach
 from kit.system import run, temp_dir
 
@@ -59,6 +59,10 @@ def an_expiry(c):
     b = s3.create_bucket('expiring')
     app = server.client(server.new_key('expiring', expiring='write'))
     outcomes = ways_to_sign(app, b)
+    server.must('s3', 'role', 'new', 'lasting', '-trust=expiring')
+    server.must('s3', 'key', 'set', 'expiring', '-expires=' + time.strftime('%Y-%m-%dT%H:%M:%SZ', time.gmtime(soon := int(time.time()) + 3000)))
+    ends = sts(app, 'AssumeRole', RoleArn=arn('lasting'), RoleSessionName='test').must().text('*/Credentials/Expiration')
+    c.equal('the session of a role ends with the key', ends[:19], time.strftime('%Y-%m-%dT%H:%M:%S', time.gmtime(soon)))
     end = int(time.time()) + 20
     server.must('s3', 'key', 'set', 'expiring', '-expires=' + time.strftime('%Y-%m-%dT%H:%M:%SZ', time.gmtime(end)))
     server.wait('the expiry', lambda: app.get(b).outcome == REJECTED)

@@ -3,7 +3,9 @@
 #include "gateway/s3/api/sts.h"
 
 #include <inttypes.h>
+#include <jansson.h>
 #include <sodium.h>
+#include <stdlib.h>
 
 #include "gateway/s3/api/arguments.h"
 #include "gateway/s3/api/bucket_handlers.h"
@@ -99,14 +101,32 @@ static bool is_session_name(struct bytes name)
     return name.n <= SESSION_NAME_MAX;
 }
 
-/* An empty policy is an error, because its sender has meant to restrict the session. */
-static bool check_policy(struct s3_request *r, struct bytes policy)
+/* The clients of an imported key have written their policies for MinIO, where a Deny of a delete also covers versions.  A text that
+ * is no JSON object stays as it is, and is rejected later. */
+static bool add_dialect(struct s3_request *r, char **policy)
 {
+    json_error_t error;
+    json_t *root = json_loads(*policy, JSON_REJECT_DUPLICATES, &error);
+    bool is_invalid = root != NULL ? !json_is_object(root) : json_error_code(&error) != json_error_out_of_memory;
+    char *text = json_object_set_new(root, POLICY_DIALECT, json_string(POLICY_MINIO)) == 0 ? json_dumps(root, JSON_COMPACT) : NULL;
+    bool is_done = text != NULL ? (*policy = s3_new_text(r, bytes_str(text))) != NULL : is_invalid || s3_fail(r, S3_SLOW_DOWN);
+
+    free(text);
+    json_decref(root);
+    return is_done;
+}
+
+/* An empty policy is an error, because its sender has meant to restrict the session. */
+static bool check_policy(struct s3_request *r)
+{
+    struct sts_request *q = r->state;
     char why[POLICY_WHY_MAX];
 
-    if (policy.n > SESSION_POLICY_MAX)
+    if (strlen(q->values[POLICY]) > SESSION_POLICY_MAX)
         return s3_failf(r, S3_MALFORMED_POLICY_DOCUMENT, "The session's policy is longer than 2,048 bytes.");
-    int rc = policy_parse(policy, NULL, NULL, why);
+    if (q->parent == r->signer && s3_follows_minio(r) && !add_dialect(r, &q->values[POLICY]))
+        return false;
+    int rc = policy_parse(bytes_str(q->values[POLICY]), NULL, NULL, why);
     return rc == 0 || (rc == DFS_EINVAL ? s3_failf(r, S3_MALFORMED_POLICY_DOCUMENT, "%s", why) : s3_fail(r, S3_SLOW_DOWN));
 }
 
@@ -209,6 +229,8 @@ static void create_session(struct s3_request *r)
     session.parent_id = q->parent->id;
     session.parent_number = q->parent->number;
     session.expires_s = dates.expires_s;
+    if (r->signer != NULL && r->signer->expires_s != 0) /* otherwise the key would go on as a role */
+        session.expires_s = min_u64(session.expires_s, r->signer->expires_s);
     session.issued_s = dates.issued_s;
     session.doubt_s = dates.doubt_s;
     session.name = bytes_str(q->values[SESSION_NAME]).n != 0 ? q->values[SESSION_NAME] : session.id;
@@ -237,7 +259,7 @@ static void grant(struct s3_request *r)
     const struct sts_request *q = r->state;
 
     r->http->is_authorized = q->parent->trust != NULL || s3_key_has_rights(q->parent);
-    if (q->values[POLICY] == NULL || check_policy(r, bytes_str(q->values[POLICY])))
+    if (q->values[POLICY] == NULL || check_policy(r))
         s3_require_upgraded_gateways(r, create_session);
 }
 
@@ -317,13 +339,19 @@ static void check_placeholder(struct s3_request *r, S3__Result *result)
     }
 }
 
+/* One of MinIO's root user has no parent here, but the user name of that user. */
+static bool is_service_account(const struct s3_request *r)
+{
+    return r->account != NULL || (r->signer->user_name[0] != '\0' && strcmp(r->signer->user_name, r->signer->id) != 0);
+}
+
 static void assume_role(struct s3_request *r)
 {
     struct sts_request *q = r->state;
 
     if (r->session != NULL) {
         s3_failf(r, S3_ACCESS_DENIED, "A session cannot assume a role, or create another session.");
-    } else if (r->account != NULL) {
+    } else if (is_service_account(r)) {
         s3_failf(r, S3_ACCESS_DENIED, "A service account cannot assume a role, or create a session.");
     } else if (role_arn_name(q->values[ROLE_ARN]) != NULL && !s3_may_assume_roles(r)) {
         s3_failf(r, S3_ACCESS_DENIED, "The policy of the key denies all actions, or all but some of S3, and so also AssumeRole.");

@@ -76,6 +76,8 @@ struct action_list minio_translate_access(const struct s3_request *r, const stru
     if (is_one_of(bytes_str(action), NAMES("s3:GetBucketPolicy", "s3:PutBucketPolicy")))
         q->key = "";
     q->extra_keys |= KEY(VERSION_ID) | KEY(SSE_CUSTOMER);
+    if (r->session != NULL)
+        q->values[CONDITION_PRINCIPAL_TYPE] = BYTES_LIT("AssumedRole");
     if (a->prefix == NULL && s3_param(r, "prefix") == NULL)
         q->values[CONDITION_PREFIX] = BYTES_NONE;
     if (a->delimiter == NULL && s3_param(r, "delimiter") == NULL)
