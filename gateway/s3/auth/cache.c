@@ -35,6 +35,7 @@ struct cached_policy {
 struct s3_auth {
     struct cached_key keys[KEY_SLOTS];
     struct cached_policy policies[POLICY_SLOTS], key_policies[POLICY_SLOTS];
+    struct cached_policy account_policies[POLICY_SLOTS]; /* apart, because each decision also needs that of the parent */
     struct s3_session *sessions[SESSION_SLOTS];
     _Atomic uint64_t *used_keys, own_used_keys[ID_SLOTS]; /* the hash of an id, with its rank in the lowest bits */
     struct text_buffer scratch;
@@ -65,6 +66,7 @@ void s3_auth_free(struct s3_auth *a)
     for (size_t i = 0; i < POLICY_SLOTS; i++) {
         clear_policy(&a->policies[i]);
         clear_policy(&a->key_policies[i]);
+        clear_policy(&a->account_policies[i]);
     }
     for (size_t i = 0; i < SESSION_SLOTS; i++)
         session_release(a->sessions[i]);
@@ -115,7 +117,9 @@ const struct policy *s3_auth_policy(struct s3_auth *a, const S3__Bucket *bucket)
 
 const struct policy *s3_auth_key_policy(struct s3_auth *a, const S3__AccessKey *key)
 {
-    return policy_of(a->key_policies, key->number, key->name, false, key->policy);
+    struct cached_policy *table = key->parent_name[0] != '\0' ? a->account_policies : a->key_policies;
+
+    return policy_of(table, key->number, key->name, false, key->policy);
 }
 
 static struct s3_session **session_slot(struct s3_auth *a, struct bytes id)

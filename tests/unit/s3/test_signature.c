@@ -369,6 +369,25 @@ static void a_head_is_ranked_by_its_key(void **state)
     s3_auth_free(a);
 }
 
+static void a_service_account_never_evicts_its_parents_policy(void **state)
+{
+    (void)state;
+    S3__AccessKey parent = S3__ACCESS_KEY__INIT, account = S3__ACCESS_KEY__INIT;
+    struct s3_auth *a;
+
+    parent.policy = (char *)"{\"Statement\":{\"Effect\":\"Deny\",\"Action\":\"s3:*\",\"Resource\":\"*\"}}";
+    account.policy = (char *)"{\"Statement\":{\"Effect\":\"Allow\",\"Action\":\"s3:*\",\"Resource\":\"*\"}}";
+    account.parent_name = (char *)"parent";
+    assert_int_equal(s3_auth_new(NULL, &a), 0);
+    const struct policy *of_parent = s3_auth_key_policy(a, &parent);
+
+    for (account.number = 1; account.number <= 4096; account.number *= 2) {
+        assert_ptr_not_equal(s3_auth_key_policy(a, &account), of_parent);
+        assert_true(policy_has_deny(of_parent));
+    }
+    s3_auth_free(a);
+}
+
 static void long_names_are_compared_in_every_byte(void **state)
 {
     (void)state;
@@ -393,6 +412,7 @@ int main(void)
         cmocka_unit_test(signed_chunks_and_trailers),
         cmocka_unit_test(unsigned_chunks),
         cmocka_unit_test(a_head_is_ranked_by_its_key),
+        cmocka_unit_test(a_service_account_never_evicts_its_parents_policy),
         cmocka_unit_test(long_names_are_compared_in_every_byte),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
