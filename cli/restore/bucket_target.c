@@ -168,7 +168,7 @@ static int restore_right(void *arg, struct arena *a, struct saved_row row)
     if (row.key.n != ROW_HEAD_BYTES + 8 || row.value.n != 8 || be64_get(row.value.p) > S3__RIGHT__OWN)
         return DFS_ECORRUPT;
     int rc = find_key(arg, a, be64_get(row.key.p + ROW_HEAD_BYTES), &key);
-    if (rc != 0 || key == NULL)
+    if (rc != 0 || key == NULL || key->parent_name[0] != '\0') /* it has become a service account, which takes no right */
         return rc;
     return set_right(arg, key, (S3__Right)be64_get(row.value.p));
 }

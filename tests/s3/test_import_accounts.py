@@ -12,7 +12,7 @@ from kit.checks import Checks, arguments, run_cases
 from kit.release import LAST_RELEASE, released_program
 from kit.s3.client import ADMIN
 from kit.s3.minio_rights import key_of, replay
-from kit.s3.servers import S3Server
+from kit.s3.servers import S3Gateway, S3Server
 from kit.s3.sts import allow, assume, deny, file_with, policy, set_policy, sts
 from kit.s3.trash import discard, reach
 from kit.system import FIXTURES, run, temp_dir
@@ -155,6 +155,22 @@ def names_and_strangers(c):
     c.equal("root's accounts have all rights to data", [client(x).get(b, 'private').status for x in ('of-root', 'of-ours', 'of-ldap')],
             [200, 200, 403])
     c.equal('but are no admin keys', [keys()[x]['Admin'] for x in ('of-root', 'of-ours')], [False] * 2)
+    c.equal('and get no sessions, unlike a renamed user', [sts(client(x), 'AssumeRole').status for x in ('of-root', 'admin')], [403, 200])
+
+
+def sessions_gain_nothing(c):
+    b = s3.create_bucket('sessions')
+    s3.set_versioning(b)
+    version = s3.put(b, 'k').must().version
+    imported(export({'in-person': [allow('s3:*', 'sessions/*', Condition={'StringEquals': {'aws:principaltype': 'User'}})],
+                     'issuer': [allow('s3:*')]}))
+    c.equal('a session is not a user', [x.get(b, 'k').status for x in (client('in-person'), assume(client('in-person')))], [200, 403])
+    text = policy(allow('s3:*', 'sessions/*'), deny('s3:DeleteObject', 'sessions/*'))
+    for name, key, expected in ("MinIO's", client('issuer'), [200, 403]), ("AWS's", s3, [403, 204]):
+        session = assume(key, Policy=text)
+        c.equal(f'its policy has {name} meaning', [session.get(b).status, session.delete(b, 'k', versionId=version).status], expected)
+    c.equal('bad policies', {sts(client('issuer'), 'AssumeRole', Policy=x).code for x in ('', '[]', '{', '{}', text + ' ' * 2048)},
+            {'MalformedPolicyDocument'})
 
 
 def keys_that_exist(c):
@@ -171,7 +187,12 @@ def keys_that_exist(c):
     c.equal('-overwrite spares admin keys', counts(report), [{'Changed': 1, 'LeftOut': 2}, {'Created': 1, 'LeftOut': 1}])
     c.equal('as the dry run has said', {**rehearsal, 'DryRun': False}, report)
     c.equal('the key is replaced', [ours.get(b).status, client('of-twin').put(b, 'k').status, reasons(report, 'twin')],
-            [403, 200, ['rights_kept']])
+            [403, 200, ['rights_removed']])
+    c.equal('without its rights', [client(x).get(b).outcome for x in ('twin', 'of-twin')], [DENIED] * 2)
+    server.must('s3', 'allow', 'twin', b, 'read')
+    for words, reason, status in ((), 'rights_kept', 200), (('-overwrite',), 'rights_removed', 403):
+        c.equal(f'a right that is granted later, {words}',
+                (reasons(imported(*words, path), 'twin'), client('twin').get(b).status), ([reason], status))
     server.must('s3', 'key', 'set', 'twin', '-disabled')
     imported(path)
     c.equal('a later run does not enable it', client('twin').put(b, 'k').outcome, REJECTED)
@@ -188,6 +209,22 @@ def what_the_recorded_release_cannot_export(c):
     c.equal('NotAction', [client('all-but').get(b, 'k').status, client('all-but').put(b, 'k').status], [403, 200])
     c.equal('a Deny with an unknown operator applies', [client('unknown').put(b, 'k').status, reasons(report, 'unknown')],
             [403, ['policy_narrowed']])
+    report = imported(export({'stars': [{**allow('s3:*'), 'Resource': ['**']}, {**deny('s3:PutObject'), 'Resource': ['**']}]}))
+    c.equal('the resource *',
+            [client('stars').get(b, 'k').status, client('stars').put(b, 'k').status, reasons(report, 'stars')], [200, 403, []])
+
+
+def values_that_dfs_compares_otherwise(c):
+    b = s3.create_bucket('values')
+    s3.put(b, 'a b', headers={'x-amz-tagging': 'team=%C3%A9'}).must()
+    tests = {'encoded': {'StringLike': {'s3:x-amz-copy-source': '/values/a%20*'}},
+             'of-versions': {'StringLike': {'s3:x-amz-copy-source': '/values/*versionId=*'}},
+             'accented': {'StringEqualsIgnoreCase': {'s3:ExistingObjectTag/team': 'É'}},
+             'harmless': {'StringLike': {'s3:x-amz-copy-source': '/values/é*'}}}
+    report = imported(export({name: [allow('s3:*'), deny('s3:*', Condition=x)] for name, x in tests.items()}))
+    source = {'x-amz-copy-source': '/values/a%20b?versionId=null'}
+    c.equal('a Deny still applies', [(client(x).put(b, 'copy', headers=source).status, reasons(report, x)) for x in tests],
+            [(403, ['policy_narrowed'])] * 3 + [(200, [])])
 
 
 def large_policies(c):
@@ -203,6 +240,12 @@ def large_policies(c):
             ([200, 403, 403], ['policy_narrowed']))
     c.equal('and no denial ever is', (client('barred').put(b, '399/k').status, reasons(report, 'barred')), (403, ['policy_narrowed']))
     c.equal('a bucket whose tags matter is named', reasons(report, 'large'), ['policy_tests_objects'])
+    path = export({'tagged': [{**tagged, 'Resource': ['arn:aws:s3:::one/*', 'arn:aws:s3:::tw?/*']}]})
+    for name in 'one', 'two', 'three':
+        pathlib.Path(path, name).mkdir()
+        pathlib.Path(path, name, 'quota.json').write_text('{"quota": 0}')
+    report = imported('-dryRun', path)
+    c.equal('also among those of an export', [reasons(report, x) for x in ('one', 'two', 'three')], [['policy_tests_objects']] * 2 + [[]])
 
 
 def bad_exports_change_nothing(c):
@@ -237,7 +280,13 @@ def a_restore(c):
     saved = temp_dir()
     with S3Server(o.dfs).up() as s:
         working = family(s)
+        s.client().create_bucket('gone')
+        s.new_key('by-hand', gone='read')
         s.must('backup', saved)
+        imported('-overwrite', export({'other': []}, {'by-hand': service('other')}), into=s)
+        s.client().delete('gone').must()
+        status, output = s.command('restore', saved, 's3://gone')
+        c.ok('a bucket returns although its key has become a service account', status == 0, output)
     with S3Server(o.dfs) as s:
         status, output = run([o.dfs, 'restore', f'-dir={s.data}', f'-mdir={s.mdir}', saved])
         c.ok('the cluster is restored', status == 0, output)
@@ -257,9 +306,22 @@ def going_back(c):
             c.equal(f'the keys that work with {s.dfs}', working(s.up()), expected)
 
 
+def an_earlier_holder(c):
+    with S3Server(released_program(LAST_RELEASE)).up() as s:
+        older, s.dfs = s.dfs, o.dfs
+        s.end()
+        imported(export({'maker': [allow('s3:CreateBucket')]}), into=s.up())
+        s.end()
+        s.dfs = older
+        with S3Gateway(o.dfs, s.up().masters).up() as newer:
+            c.equal('it would make the key an owner', newer.client(key_of('maker')).put('made').code, 'NotImplemented')
+
+
 checks = Checks()
 with S3Server(o.dfs).up() as server, server.client() as s3:
     run_cases(checks, [an_account_follows_its_parent, an_account_has_its_parents_limit, states_are_kept, names_and_strangers,
-                       keys_that_exist, large_policies, what_the_recorded_release_cannot_export, bad_exports_change_nothing])
-run_cases(checks, [a_restore, going_back, *((recorded_decisions, x) for x in sorted(pathlib.Path(FIXTURES, 'minio').glob('rights-*.zip')))])
+                       sessions_gain_nothing, values_that_dfs_compares_otherwise, keys_that_exist, large_policies,
+                       what_the_recorded_release_cannot_export, bad_exports_change_nothing])
+run_cases(checks, [a_restore, going_back, an_earlier_holder,
+                   *((recorded_decisions, x) for x in sorted(pathlib.Path(FIXTURES, 'minio').glob('rights-*.zip')))])
 checks.done()

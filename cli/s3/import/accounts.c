@@ -68,7 +68,7 @@ static int compare(struct plan *p, const S3__AccessKey *wanted, const S3__Access
     *is_same = key != NULL && s3_is_same_key(key, wanted) && strcmp(key->policy, wanted->policy) == 0 &&
                key->is_disabled == wanted->is_disabled && key->expires_s == wanted->expires_s &&
                strcmp(key->user_name, wanted->user_name) == 0 && strcmp(key->parent_name, wanted->parent_name) == 0 &&
-               (key->parent != NULL) == (wanted->parent_name[0] != '\0');
+               (key->parent != NULL) == (wanted->parent_name[0] != '\0') && (key->n_permits == 0 || !p->im->run.options->overwrite);
     arena_release(&arena);
     return rc;
 }
@@ -105,10 +105,14 @@ static int plan_account(struct plan *p, struct imported_account *a)
     if (rc != 0)
         return rc;
     a->outcome = decide(p, a, own, is_same);
-    if (own != NULL && own->n_permits != 0 && (a->outcome == REPORT_CHANGED || a->outcome == REPORT_UNCHANGED))
+    if (own != NULL && own->n_permits != 0 && a->outcome == REPORT_UNCHANGED)
         note(p, a, "rights_kept",
-             "Its key also keeps the rights to buckets that it has in dfs. `dfs s3 key list` shows them, and `dfs s3 allow NAME "
-             "BUCKET none` removes one.");
+             "Its key also keeps the rights to buckets that it has got in dfs. `dfs s3 key list` shows them, and -overwrite "
+             "removes them.");
+    if (own != NULL && own->n_permits != 0 && a->outcome == REPORT_CHANGED)
+        note(p, a, "rights_removed",
+             "Its key loses the rights to buckets that it has got in dfs, because MinIO has not given them. `dfs s3 allow` grants "
+             "them again.");
     p->changed += a->outcome == REPORT_CHANGED;
     p->created += a->outcome == REPORT_CREATED;
     return a->outcome == REPORT_CREATED ? enter(p, &a->key, -1) : 0;

@@ -412,19 +412,22 @@ static void note_tested_bucket(struct reader *r, const char *name)
 static void note_tested_buckets(struct reader *r)
 {
     const struct minio_export *buckets = &r->im->buckets;
+    json_t *wildcards = keep(r, json_object()), *unused;
     const char *pattern;
-    json_t *unused;
 
-    json_object_foreach (r->tested, pattern, unused)
+    json_object_foreach (r->tested, pattern, unused) {
         if (buckets->count == 0)
             note_tested_bucket(r, pattern);
+        else if (strpbrk(pattern, "*?") != NULL) /* each user may have a bucket, so the others are only looked up */
+            translation_put(&r->json, wildcards, pattern, json_true());
+    }
     for (size_t i = 0; i < buckets->count; i++) {
         const char *name = buckets->files[i].dir;
-        bool is_tested = false;
+        bool is_tested = json_object_get(r->tested, name) != NULL;
 
         if (name[0] == '\0' || (i > 0 && strcmp(name, buckets->files[i - 1].dir) == 0))
             continue;
-        json_object_foreach (r->tested, pattern, unused)
+        json_object_foreach (wildcards, pattern, unused)
             is_tested = is_tested || fnmatch(pattern, name, FNM_NOESCAPE) == 0;
         if (is_tested)
             note_tested_bucket(r, name);
@@ -460,7 +463,7 @@ static int read_all(struct reader *r)
             &r->im->report, REPORT_POLICY, "*", "general",
             "Unlike in MinIO, a write or delete with If-Match also needs s3:GetObject, and every change of a retention needs "
             "s3:PutObjectRetention. Conditions also see the tags of a copy's source and the versions in a DeleteObjects. "
-            "The policy of a temporary credential has AWS's meaning. Review the policies of the keys that this concerns.");
+            "They see a client behind a proxy only with -s3.trustedProxies. Review the policies of the keys that this concerns.");
     return rc;
 }
 

@@ -160,6 +160,27 @@ static bool separates_empty(const struct test *c, const struct action *action)
            judge_absent(c) != judge_empty(c);
 }
 
+static bool is_ascii(const char *text)
+{
+    while (*text != '\0' && (unsigned char)*text < 0x80)
+        text++;
+    return *text == '\0';
+}
+
+/* MinIO compares the source of a copy as it was sent, but dfs decodes it and drops its version.  dfs knows only ASCII's cases. */
+static bool compares_otherwise(const struct test *c)
+{
+    for (size_t i = 0; i < json_array_size(c->values); i++) {
+        const char *value = json_string_value(json_array_get(c->values, i));
+
+        if (bit_of(c->key) == KEY(COPY_SOURCE) && (strchr(value, '%') != NULL || strstr(value, "versionId") != NULL))
+            return true;
+        if (strstr(c->op, "IgnoreCase") != NULL && !is_ascii(value))
+            return true;
+    }
+    return false;
+}
+
 static enum verdict translate_test(struct translation *t, const struct test *c, bool denies, const struct action *action,
                                    json_t *out)
 {
@@ -176,7 +197,7 @@ static enum verdict translate_test(struct translation *t, const struct test *c, 
         return INEXPRESSIBLE;
     if (action != NULL && (bit & (GLOBAL_KEYS | action->keys)) == 0)
         return is_always_present(c->key) ? judge_empty(c) : judge_absent(c);
-    if (separates_empty(c, action) && (denies || c->is_null))
+    if (compares_otherwise(c) || (separates_empty(c, action) && (denies || c->is_null)))
         return INEXPRESSIBLE;
     choose_operator(c, op);
     if (!is_valid(t, op, c) || !add_test(t, out, op, c->key, json_incref(c->values)))

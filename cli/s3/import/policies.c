@@ -129,10 +129,12 @@ static json_t *translate_resources(struct translation *t, struct statement *s, j
         const char *name = text_at(t, names, i);
         bool is_wider = false;
 
-        t->is_malformed |= strcmp(name, "*") != 0 && strncmp(name, "arn:", strlen("arn:")) != 0;
-        if (strcmp(name, "*") != 0 && strncmp(name, RESOURCE_ARN, strlen(RESOURCE_ARN)) != 0)
+        if (is_one_of(bytes_str(name), NAMES("*", "**"))) /* later releases of MinIO export the first as the second */
+            name = RESOURCE_ARN "*";
+        t->is_malformed |= strncmp(name, "arn:", strlen("arn:")) != 0;
+        if (strncmp(name, RESOURCE_ARN, strlen(RESOURCE_ARN)) != 0)
             continue; /* it is one of another service */
-        json_t *resource = translate_variables(t, strcmp(name, "*") == 0 ? RESOURCE_ARN "*" : name, &is_wider);
+        json_t *resource = translate_variables(t, name, &is_wider);
         /* For MinIO, the name of an object without wildcards also covers that name with a slash. */
         if (t->bucket != NULL && resource != NULL && strchr(name, '/') != NULL && strpbrk(name, "*?") == NULL && !is_wider)
             translation_push(t, out, json_sprintf("%s/", json_string_value(resource)));

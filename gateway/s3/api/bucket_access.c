@@ -14,6 +14,7 @@ struct upgrade_check {
     s3_step *next;
     void *handler_state;
     uint32_t attempts;
+    bool needs_key_terms;
 };
 
 static void check_gateways(struct s3_request *r);
@@ -22,10 +23,10 @@ static void on_gateways_checked(struct s3_request *r, S3__Result *result)
 {
     struct upgrade_check *c = r->state;
 
-    if (result->error == S3_OK) {
+    if (result->error == S3_OK && (result->all_limit_trash || !c->needs_key_terms)) {
         r->state = c->handler_state;
         c->next(r);
-    } else if (result->error != S3_NOT_IMPLEMENTED) {
+    } else if (result->error != S3_OK && result->error != S3_NOT_IMPLEMENTED) {
         s3_fail_with(r, result);
     } else if (++c->attempts < S3_UPGRADE_CHECKS) {
         s3_wait(r, S3_UPGRADE_PAUSE_MS, check_gateways);
@@ -39,15 +40,25 @@ static void check_gateways(struct s3_request *r)
     s3_try_call(r, NULL, S3_CALL(CHECK_GATEWAYS, check_gateways, &(S3__Empty)S3__EMPTY__INIT), on_gateways_checked);
 }
 
-void s3_require_upgraded_gateways(struct s3_request *r, s3_step *next)
+static void require_upgrade(struct s3_request *r, bool needs_key_terms, s3_step *next)
 {
     struct upgrade_check *c = s3_alloc(r, sizeof *c);
 
     if (c == NULL)
         return;
-    *c = (struct upgrade_check){.next = next, .handler_state = r->state};
+    *c = (struct upgrade_check){.next = next, .handler_state = r->state, .needs_key_terms = needs_key_terms};
     r->state = c;
     check_gateways(r);
+}
+
+void s3_require_upgraded_gateways(struct s3_request *r, s3_step *next)
+{
+    require_upgrade(r, false, next);
+}
+
+void s3_require_key_terms(struct s3_request *r, s3_step *next)
+{
+    require_upgrade(r, true, next);
 }
 
 /* ---- ownership controls ---- */

@@ -67,6 +67,7 @@ static int create_entry(struct s3_txn *t, const S3__AddEntry *add, const S3__Acc
     entry->owner = creator != NULL ? creator->name : (char *)"admin";
     entry->created_s = t->now_s;
     entry->creator = creator != NULL ? creator->number : 0;
+    entry->gave_no_right = add->gives_no_right;
     if (creator != NULL && !add->gives_no_right)
         permit_set(t, creator->number, entry->id, S3__RIGHT__OWN, 0); /* it precedes all deletions in the bucket */
     rc = link_entry(t, catalog, entry);
@@ -274,8 +275,8 @@ static int recover_rights(struct s3_txn *t, const S3__BucketEntry *entry)
         map_delete(t->map, row_of_pair(&k, ROW_GARBAGE, fields.stamp.time_ms, fields.stamp.number));
         return restore_rights(t, removed);
     }
-    if (rc != DFS_ENOTFOUND)
-        return rc;
+    if (rc != DFS_ENOTFOUND || entry->gave_no_right)
+        return rc != DFS_ENOTFOUND ? rc : 0;
     uint64_t stamp = 0; /* the creator may have lost its right meanwhile */
     rc = rights_stamp_next(t, &stamp);
     return rc == 0 ? restore_right(t, entry->creator, entry->id, S3__RIGHT__OWN, stamp) : rc;

@@ -292,7 +292,18 @@ static int set_terms(struct s3_txn *t, S3__AccessKey *key, const S3__AccessKey *
     return rc == 0 ? set_validity(t, key, wanted->is_disabled, wanted->expires_s) : rc;
 }
 
-/* A key that is replaced keeps its rights, and its policy unless `wanted` has one.  A role is never replaced. */
+static int remove_permits(struct s3_txn *t, S3__AccessKey *key)
+{
+    int rc = access_key_load_permits(t, key);
+
+    for (size_t i = 0; i < key->n_permits && rc == 0; i++)
+        permit_set(t, key->number, key->permits[i]->bucket, S3__RIGHT__NO_RIGHT, 0);
+    key->n_permits = 0;
+    return rc;
+}
+
+/* A key that is replaced keeps its rights unless the call sets its terms, and its policy unless `wanted` has one.  A role is never
+ * replaced. */
 static int put_key(struct s3_txn *t, const S3__PutKey *put)
 {
     const S3__AccessKey *wanted = put->key;
@@ -320,7 +331,9 @@ static int put_key(struct s3_txn *t, const S3__PutKey *put)
         map_delete(t->map, row_of_text(&k, ROW_ACCESS_KEY, bytes_str(key->id)));
     else if ((rc = count_new_key(t, &key)) != 0)
         return rc;
-    if (wanted->has_policy)
+    if (t->result.existed && put->sets_terms)
+        rc = remove_permits(t, key);
+    if (rc == 0 && wanted->has_policy)
         rc = policy_replace_in_key(t, key, wanted->policy);
     if (rc == 0 && strcmp(key->id, wanted->id) != 0)
         rc = begin_history(t, key);
@@ -479,13 +492,11 @@ int s3_serve_remove_key(struct s3_txn *t, const S3__Call *call)
     int rc = find_named(t, call->remove_key->name, &key);
 
     if (rc == 0)
-        rc = access_key_load_permits(t, key);
-    if (rc == 0)
         rc = catalog_load(t, &catalog);
+    if (rc == 0)
+        rc = remove_permits(t, key);
     if (rc != 0)
         return rc;
-    for (size_t i = 0; i < key->n_permits; i++)
-        permit_set(t, key->number, key->permits[i]->bucket, S3__RIGHT__NO_RIGHT, 0);
     map_delete(t->map, row_of_text(&k, ROW_ACCESS_KEY, bytes_str(key->id)));
     map_delete(t->map, row_of_text(&k, ROW_KEY_NAME, bytes_str(key->name)));
     map_delete(t->map, row_of_number(&k, ROW_KEY_NUMBER, key->number));

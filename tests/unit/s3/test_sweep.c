@@ -943,6 +943,28 @@ static void an_unlisted_bucket_is_listed_again_once(void **state)
     assert_false(RIG_CALL(bucket, GET_BUCKET, RIG_NEW(empty))->bucket->public_get);
 }
 
+static void a_repair_gives_a_creator_only_the_right_that_it_had(void **state)
+{
+    S3__PutKey *put = RIG_NEW(put_key);
+    S3__AddEntry *add = RIG_NEW(add_entry);
+
+    (void)state;
+    put->key = RIG_NEW(access_key);
+    put->key->name = put->key->id = put->key->secret = add->key_id = (char *)"maker";
+    put->key->may_create = true;
+    assert_int_equal(RIG_CALL(0, PUT_KEY, put)->error, S3_OK);
+    add->partitions = 1;
+    for (size_t owns = 0; owns < 2; owns++) {
+        add->name = (char *)(owns ? "owned" : "not-owned");
+        add->gives_no_right = !owns;
+        S3__BucketEntry lost = *RIG_CALL(0, ADD_ENTRY, add)->entries[0];
+
+        lost.id += UINT64_C(1) << 40; /* as if the list had never had it */
+        assert_int_equal(RIG_CALL(0, RELIST_ENTRY, &lost)->error, S3_OK);
+        assert_int_equal(rig_count(ROW_PERMIT), 2 * owns);
+    }
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
 int main(void)
@@ -973,6 +995,7 @@ int main(void)
         TEST(purge_removes_trash_unless_it_is_locked),
         TEST(the_audit_finds_planted_faults_and_repair_corrects_them),
         TEST(an_unlisted_bucket_is_listed_again_once),
+        TEST(a_repair_gives_a_creator_only_the_right_that_it_had),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
