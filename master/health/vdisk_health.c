@@ -126,6 +126,7 @@ static void report_ended_lease(const struct cluster_check *e, const struct vdisk
 {
     struct finding f = finding_of(FINDING_VDISK_LEASE, disk->may_have_clients ? SEVERITY_AT_RISK : SEVERITY_FINE, "");
     uint32_t others = e->out->vdisks.lease_ended - 1;
+    bool needs_force = attachment_has_client(&fsm_journals_find_name(registers_of(e->master), disk->name)->attachment);
 
     finding_follows_host(&f, FAULT_NODE, disk->holder);
     finding_say(f.what, "The holder of the virtual disk '%s', %.100s, has stopped or cannot reach the masters.", disk->name,
@@ -139,7 +140,8 @@ static void report_ended_lease(const struct cluster_check *e, const struct vdisk
         finding_say(f.advice, "Start that gateway, or fix its network.");
     if (!lacks_records(e->master, disk->name)) /* that command would wait for them */
         finding_say(f.advice, "If no client needs the disk: %s",
-                    advice_command("dfs nbd release -master %s %s", e->master->self, disk->name).text);
+                    needs_force ? advice_command("dfs nbd release -master %s %s -force", e->master->self, disk->name).text
+                                : advice_command("dfs nbd release -master %s %s", e->master->self, disk->name).text);
     findings_add(e->out, &f);
 }
 

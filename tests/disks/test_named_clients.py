@@ -164,6 +164,17 @@ def commands_end_the_attachment(c):
             c.ok('and no gateway', s.state() == ('', '', []) and s.a.rejection('vm') == '')
 
 
+def the_advice_on_an_ended_lease_works(c):
+    with SharedDisk() as s:
+        def advice():
+            findings = json_of(ask(s.server.master, '/cluster/health')[2]).get('Findings', [])
+            return ''.join(f['Advice'] for f in findings if f['Kind'] == 'vdisk_lease')
+        s.a.kill()
+        command = wait_for('the finding', advice, 3 * SILENCE_S).partition('dfs nbd release')[2].split()
+        status, text = run([o.dfs, 'nbd', 'release', *command])
+        c.ok('the command releases the disk', status == 0 and s.state()[0] == '', (command, text))
+
+
 def a_guest_keeps_its_disk(c):
     server = Server(o.dfs)
     disks = Disks(o.dfs, server.master)
@@ -221,5 +232,5 @@ checks = Checks()
 run_cases(checks, [a_client_moves_without_a_fence, others_are_rejected_while_it_lives, a_silent_client_loses_the_disk,
                    a_new_client_is_protected_at_once, a_migration_keeps_only_recorded_connections, a_release_needs_force,
                    commands_end_the_attachment, a_guest_keeps_its_disk, a_gateway_without_its_lease_sends_the_client_on,
-                   a_gateway_may_stop_if_the_client_can_move, a_malformed_name_is_rejected])
+                   a_gateway_may_stop_if_the_client_can_move, a_malformed_name_is_rejected, the_advice_on_an_ended_lease_works])
 checks.done()
