@@ -17,7 +17,7 @@ struct journal_pin *backup_pin_of_state(const struct journal_root *root);
  * is 0 in the cluster, becomes the Unix time at which its state was last the newest.  That is the time of the set's newest pin, so
  * it is by the cluster's clock, and is the same for the states of one run although an idle journal keeps its pin. */
 void backup_pins_mark_earlier(struct saved_journals *s);
-/* Is added to such a tag if a later run has found that a file bucket no longer has the settings of access of that state. */
+/* Is added to such a tag if the keys, rights or file buckets of that state may give access that has since been taken away. */
 #define BACKUP_TAG_OLD_ACCESS (UINT64_C(1) << 63)
 /* The time in the tag, or else that of the pin itself. */
 uint64_t backup_pin_state_s(const struct journal_pin *pin);

@@ -205,7 +205,7 @@ bool earlier_states_advance(const struct state_choice *c)
 
 /* ---- a partition that does not advance ---- */
 
-/* A checksum for each file bucket of a state, over its id and its settings of access. */
+/* A checksum for each key and each right of a state, and for each file bucket over its id and its settings of access. */
 struct access_sums {
     uint32_t *v;
     size_t count, cap;
@@ -215,22 +215,25 @@ static int add_access_sum(void *list, struct bytes key, struct bytes value)
 {
     struct access_sums *sums = list;
     struct arena arena = {0};
-    const S3__Bucket *bucket = arena_unpack(&arena, &s3__bucket__descriptor, value);
+    bool is_bucket = key.p[0] == ROW_BUCKET;
+    const S3__Bucket *bucket = is_bucket ? arena_unpack(&arena, &s3__bucket__descriptor, value) : NULL;
     int rc = arena.failed || !ARRAY_RESERVE(sums->v, sums->cap, sums->count + 1) ? DFS_ENOMEM : 0;
 
-    if (rc == 0 && bucket != NULL && bucket->binding != NULL)
-        sums->v[sums->count++] = crc32c(s3_access_crc(bucket), key.p, key.n);
+    if (rc == 0 && (!is_bucket || (bucket != NULL && bucket->binding != NULL)))
+        sums->v[sums->count++] = crc32c(is_bucket ? s3_access_crc(bucket) : crc32c(0, value.p, value.n), key.p, key.n);
     arena_release(&arena);
     return rc;
 }
 
 static int sum_access(struct journal_admin *a, uint64_t journal_id, const char *pin, struct access_sums *out)
 {
+    static const char types[] = {ROW_BUCKET, ROW_ACCESS_KEY, ROW_PERMIT};
     struct pinned_map map = {.admin = a, .journal_id = journal_id};
+    int rc = 0;
 
     snprintf(map.pin, sizeof map.pin, "%s", pin);
-    int rc = pinned_map_scan_type(&map, ROW_BUCKET, add_access_sum, out);
-
+    for (size_t i = 0; i < sizeof types && rc == 0; i++)
+        rc = pinned_map_scan_type(&map, types[i], add_access_sum, out);
     if (out->count > 1)
         qsort(out->v, out->count, sizeof *out->v, order_by_u32);
     return rc;
@@ -241,11 +244,15 @@ void earlier_states_compare_access(struct journal_admin *a, const struct journal
     struct journal_pin *state = previous->kind == JOURNAL_KIND_MAP ? backup_pin_of_state(previous) : NULL;
     struct access_sums before = {0}, now = {0};
 
-    if (state != NULL && sum_access(a, previous->id, state->name, &before) == 0 && before.count > 0 &&
-        sum_access(a, previous->id, pin, &now) == 0)
-        for (size_t i = 0; i < before.count; i++)
-            if (now.count == 0 || bsearch(&before.v[i], now.v, now.count, sizeof *now.v, order_by_u32) == NULL)
-                state->tag |= BACKUP_TAG_OLD_ACCESS;
+    if (state == NULL)
+        return;
+    bool is_same = sum_access(a, previous->id, state->name, &before) == 0 &&
+                   (before.count == 0 || (sum_access(a, previous->id, pin, &now) == 0 && now.count > 0));
+
+    for (size_t i = 0; i < before.count && is_same; i++)
+        is_same = bsearch(&before.v[i], now.v, now.count, sizeof *now.v, order_by_u32) != NULL;
+    if (!is_same)
+        state->tag |= BACKUP_TAG_OLD_ACCESS;
     free(before.v);
     free(now.v);
 }

@@ -24,8 +24,8 @@ bool earlier_states_exist(const struct journal_root *root);
 /* Names the damaged tenants on the console.  Returns whether the next state is to be saved; it then has the earlier pins that they
  * need.  Returns false if the previous state serves all tenants better, or after an error, which it prints. */
 bool earlier_states_advance(const struct state_choice *c);
-/* For a journal that stays in its previous state, in any backup.  Marks that state with BACKUP_TAG_OLD_ACCESS if one of its file
- * buckets is known to have other settings of access in the named pin. */
+/* For a journal that stays in its previous state, in any backup.  Marks that state with BACKUP_TAG_OLD_ACCESS if one of its keys,
+ * rights or file buckets is gone or gives other access in the named pin, or if the two cannot be compared. */
 void earlier_states_compare_access(struct journal_admin *a, const struct journal_root *previous, const char *pin);
 
 #endif

@@ -525,6 +525,7 @@ def a_partition_that_waits_keeps_its_unchanged_bindings(c):
             s.change('offline')
             s.must('s3', 'bucket', 'site', '-public=false' if has_changed else '-iops=1000')
             s.must('s3', 'bucket', 'added', '-fs=team')
+            s.add_key('added', 'site')  # a new key or right takes no access away
             s.calls.write_file('page', bytes(BYTES))
             time.sleep(5)
             s.back_up_during_outage(KEEP)
@@ -550,6 +551,56 @@ def a_subvolume_keeps_the_name_of_an_earlier_directory(c):
             check_contents(c, s, r)
             other, = re.findall(r"which is now '(moved[^']+)'", r.said)
             c.ok('the directory has the name in the warning', r.calls.read_file(f'{other}/old') == bytes(BYTES), r.said)
+
+
+def restored_names_get_no_acls_of_release_0_7_0(c):
+    older, keys = released_program('85552a6d8'), ['directory/page', 'file', 'kept']
+    with Site() as s:
+        s.begin('-collection=fs@scratch')
+        for gateway in s.gateway, s.s3_gateway:
+            gateway.end()
+            gateway.dfs = older
+            gateway.up()
+        s.s3 = s.s3_gateway.client()
+        s.must('s3', 'bucket', 'site', '-fs=team')
+        for key in keys:
+            s.s3.put('site', key, bytes(BYTES), headers={'x-amz-acl': 'public-read'}).must()
+        time.sleep(5)
+        s.backup.must()
+        for name in 'directory', 'file':
+            s.calls.rename(name, name + '.aside')
+            s.add_tenant(name, False)
+        s.calls.write_file('later', bytes(BYTES))
+        s.change('directory', 'file')
+        s.back_up_during_outage()
+        with restored(s) as r:
+            r.s3_gateway.must('s3', 'bucket', 'site', '-fs=team')
+            r.wait('the ACL of an unchanged name', lambda: r.s3.with_key(None).get('site', 'kept').status == 200)
+            directory, file = sorted(re.findall(r"which is now '([^']+)'", r.said))
+            for key in directory + '/page', file:
+                c.equal(f'{key} is private', [x.get('site', key).status for x in (r.s3, r.s3.with_key(None))], [200, 403])
+            c.equal('the check', r.s3_gateway.command('fs', 'check')[0], 0)
+
+
+def newer_files_are_not_served_to_a_revoked_key(c):
+    for change in ('key', 'remove', 'reader'), ('allow', 'reader', 'site1', 'none'):
+        with Site(partitions=2) as s:
+            s.begin()
+            for i in range(2):  # one of each kind for each partition
+                s.add_bucket(f'offline{i}', True)
+            for i in range(2):
+                s.must('s3', 'bucket', f'site{i}', '-fs=team')
+            reader = s.s3_gateway.new_key('reader', site0='read', site1='read')
+            s.change(*s.objects)
+            s.backup.must(KEEP)
+            s.change(*s.objects)
+            s.must('s3', *change)
+            s.calls.write_file('secret', bytes(BYTES))
+            time.sleep(5)
+            s.back_up_during_outage(KEEP)
+            with restored(s) as r:
+                c.ok('the newer file is there', r.calls.read_file('secret') == bytes(BYTES))
+                c.equal('and is not served', [r.s3.with_key(reader).get(f'site{i}', 'secret').status for i in range(2)], [409] * 2)
 
 
 def new_keys_do_not_make_a_loss_need_consent(c):
@@ -649,5 +700,6 @@ run_cases(checks, [offline_tenants_get_their_last_whole_state, the_rest_of_a_fil
                    a_long_outage_takes_its_states_from_an_earlier_point, keys_are_the_newest_and_get_only_what_they_could_read,
                    a_removed_subvolume_keeps_its_last_whole_state, release_0_7_0_finds_the_first_point_of_an_outage_whole,
                    a_partition_that_waits_keeps_its_unchanged_bindings, a_subvolume_keeps_the_name_of_an_earlier_directory,
-                   new_keys_do_not_make_a_loss_need_consent, an_upgrade_dates_the_bindings])
+                   new_keys_do_not_make_a_loss_need_consent, an_upgrade_dates_the_bindings, restored_names_get_no_acls_of_release_0_7_0,
+                   newer_files_are_not_served_to_a_revoked_key])
 checks.done()

@@ -92,15 +92,16 @@ static int suspend_if_mixed(void *scan, struct arena *a, struct saved_row row)
     const S3__BucketEntry *entry = bucket->entry;
     uint64_t files_s = times_of(s->earlier, JOURNAL_KIND_FS, bucket->binding->partition, bucket->binding->subvolume).state_s;
     const struct earlier_tenant settings = times_of(s->earlier, JOURNAL_KIND_MAP, entry->partition, entry->id);
+    const struct earlier_tenant keys = times_of(s->earlier, JOURNAL_KIND_MAP, 0, ALL_TENANTS);
     uint64_t settings_s = settings.state_s;
+    bool has_old_access = (settings_s < files_s && !settings.has_same_access) || (keys.state_s < files_s && !keys.has_same_access);
+    bool has_later_settings = files_s < settings_s && s3_access_changed_ms(bucket) / 1000 >= files_s;
 
     if (files_s != NEWEST_STATE)
         rc = earlier_tenants_add(s->earlier, s->edit->root, entry->id, NEWEST_STATE, files_s * 1000);
-    if (rc != 0 || settings_s == files_s)
+    if (rc != 0 || (!has_old_access && !has_later_settings))
         return rc;
-    if (settings_s < files_s ? settings.has_same_access : s3_access_changed_ms(bucket) / 1000 < files_s)
-        return 0;
-    rc = add_limit(s->limits, (struct access_limit){.cause = files_s < settings_s ? EARLIER_FILES : EARLIER_SETTINGS}, entry->name,
+    rc = add_limit(s->limits, (struct access_limit){.cause = has_later_settings ? EARLIER_FILES : EARLIER_SETTINGS}, entry->name,
                    bucket->binding->name);
     bucket->suspended_binding = bucket->binding;
     bucket->binding = NULL;
@@ -197,8 +198,8 @@ void access_limits_warn(const struct access_limits *list, bool is_committed)
             warn_of_right(l, is_committed);
         else if (is_committed && l->cause == EARLIER_SETTINGS)
             tool_complain(TOOL,
-                          "warning: the bucket '%s' is not bound, because it has earlier settings, which may publish newer files "
-                          "of '%s'. Review its settings, and then run: %s",
+                          "warning: the bucket '%s' is not bound, because it has earlier settings or keys, which may publish "
+                          "newer files of '%s'. Review its settings and the keys, and then run: %s",
                           l->bucket, l->other, advice_command("dfs s3 bucket %s -fs %s", l->bucket, l->other).text);
         else if (is_committed)
             tool_complain(TOOL,

@@ -15,7 +15,7 @@ struct earlier_tenant {
     uint64_t id;       /* as in struct tenant, or ALL_TENANTS */
     uint64_t state_s;  /* when that state was last the newest; NEWEST_STATE for a bucket of which only the files are earlier */
     uint64_t right_ms; /* of a bucket: a right from this time on may never have applied to some of its objects */
-    /* For ALL_TENANTS: no run has found that the file buckets of the partition have got other settings of access since. */
+    /* For ALL_TENANTS: the state does not have BACKUP_TAG_OLD_ACCESS. */
     bool has_same_access;
 };
 

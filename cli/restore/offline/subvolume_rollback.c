@@ -6,7 +6,9 @@
 #include "cli/admin/tool_run.h"
 #include "cli/restore/offline/rollback.h"
 #include "cli/restore/offline/subvolume_counts.h"
+#include "gateway/fs/base/stamp_acls.h"
 #include "gateway/fs/store/upload_rows.h"
+#include "gateway/map/manifest.h"
 
 struct selection {
     struct map_edit *edit;
@@ -180,10 +182,41 @@ static int recount_root(struct selection *s, uint64_t id)
     return rc;
 }
 
-static int rename_inode(struct selection *s, struct arena *a, uint64_t id, struct bytes name)
+/* The move gets a version above all that the newest state has given out. */
+static int note_move(const struct saved_map *newest, struct arena *a, Fs__InodeRow *directory)
+{
+    struct lsm_buffer encoded = {0};
+    struct lsm_manifest manifest;
+    int rc = saved_map_encode_manifest(newest, &encoded);
+
+    if (rc == 0)
+        rc = lsm_manifest_decode(bytes_of(encoded.p, encoded.n), &manifest);
+    lsm_buffer_release(&encoded);
+    if (rc != 0)
+        return rc;
+    rc = stamp_acls_note_move(a, directory, manifest.unique + 1);
+    lsm_manifest_release(&manifest);
+    return rc;
+}
+
+static int note_names(struct arena *a, Fs__InodeRow *file, struct bytes lost, struct bytes gained)
+{
+    struct stamp_acls acls;
+    int rc = stamp_acls_read(a, file, &acls);
+
+    if (rc != 0 || acls.untied == NULL)
+        return rc;
+    rc = stamp_acls_note_name(a, &acls, FS_ROOT_ID, lost);
+    if (rc == 0 && acls.untied != NULL)
+        rc = stamp_acls_note_name(a, &acls, FS_ROOT_ID, gained);
+    return rc != 0 ? rc : stamp_acls_write(a, &acls, file->stamp, &file->stamp);
+}
+
+/* The rename is recorded, so that no untied ACL has effect under the new name. */
+static int rename_inode(struct selection *s, struct arena *a, const struct fs_name *old, struct bytes name)
 {
     struct row_key k;
-    struct saved_row row = {.key = row_of_number(&k, FS_ROW_INODE, id)};
+    struct saved_row row = {.key = row_of_number(&k, FS_ROW_INODE, old->id)};
     Fs__InodeRow *inode;
     int rc = saved_map_get(s->edit->map, row.key, a, &row.value);
 
@@ -191,6 +224,8 @@ static int rename_inode(struct selection *s, struct arena *a, uint64_t id, struc
         rc = fs_inode_decode(a, row.value, &inode);
     if (rc == 0)
         rc = count_row(s, a, row, -1);
+    if (rc == 0)
+        rc = S_ISDIR(inode->inode->mode) ? note_move(s->edit->map, a, inode) : note_names(a, inode, old->name, name);
     if (rc != 0)
         return rc;
     inode->directory = FS_ROOT_ID;
@@ -221,7 +256,7 @@ static int rename_if_taken(void *selection, struct arena *a, struct saved_row ro
     if (rc == 0)
         rc = map_edit_add(s->edit, row);
     if (rc == 0)
-        rc = rename_inode(s, a, name.id, bytes_str(other));
+        rc = rename_inode(s, a, &name, bytes_str(other));
     if (rc == 0)
         tool_complain("restore", "warning: a subvolume of %s has taken the name of an earlier file or directory, which is now '%s'",
                       journal_label(s->edit->root->name, s->edit->root->id).text, other);
