@@ -138,7 +138,6 @@ struct file_writers {
     bool has_unknown;
 };
 
-/* The part of a vnode that only open files need.  It exists while the vnode has references. */
 /* See Diversion in fs.proto. */
 struct diversion {
     uint64_t last_batch; /* that it concerns */
@@ -146,6 +145,7 @@ struct diversion {
     uint32_t uid, gid;
 };
 
+/* The part of a vnode that only open files need.  It exists while the vnode has references. */
 struct open_file {
     struct vnode *vnode;
     LIST_ENTRY(open_file) link;

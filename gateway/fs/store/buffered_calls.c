@@ -7,6 +7,7 @@
 
 #include "gateway/fs/store/files.h"
 #include "gateway/fs/store/names.h"
+#include "gateway/fs/store/quotas.h"
 #include "gateway/fs/store/subvolume_rows.h"
 #include "gateway/fs/store/trash.h"
 
@@ -103,15 +104,19 @@ static int put_in_trash(struct fs_txn *t, const struct fs_node *directory, struc
 /* Only a backlog may exceed the quotas of files. */
 static int may_add_file(struct fs_txn *t, bool *out)
 {
+    uint64_t files = t->counters->files + fs_txn_count_unnamed(t, 0).files;
     struct fs_subvolume *s;
 
-    *out = t->is_backlog || !fs_exceeds(t->system->quota_files, 0, t->counters->files + 1);
+    *out = t->is_backlog || !fs_exceeds(t->system->quota_files, 0, files + 1);
     if (t->is_backlog || t->client_subvolume == 0)
         return 0;
     int rc = fs_subvolume_follow(t, t->client_subvolume, &s);
 
-    *out &= rc == 0 && !fs_exceeds(s->row->quota_files, 0, s->counters->files + 1);
-    return rc;
+    if (rc != 0)
+        return rc;
+    files = s->counters->files + fs_txn_count_unnamed(t, t->client_subvolume).files;
+    *out &= !fs_exceeds(s->row->quota_files, 0, files + 1);
+    return 0;
 }
 
 /* Gives a new inode a name that is derived from `name`.  It goes to the trash if its directory is there, if that name is taken too,
@@ -492,6 +497,7 @@ static int apply_commit(struct fs_txn *t)
 
 /* ---- writes that follow a conflict ---- */
 
+/* An existing copy becomes private too, because a call that was skipped after its creation may have hidden the file. */
 static int divert(struct fs_txn *t, const Fs__Commit *diverted)
 {
     const Fs__Diversion *d = diverted->diversion;
@@ -502,11 +508,11 @@ static int divert(struct fs_txn *t, const Fs__Commit *diverted)
 
     if (rc == 0 && d->copy != 0)
         rc = load(t, d->copy, &copy);
-    a.mask &= SETS_TIMES;
+    a.mask = (a.mask & SETS_TIMES) | FS_SET_MODE;
+    a.mode = copy != NULL ? copy->inode->mode & S_IRWXU : S_IRUSR | S_IWUSR;
     if (rc == 0 && copy == NULL) {
         rc = new_copy(t, source, d->directory, &copy);
-        a.mask |= FS_SET_MODE | SETS_OWNER;
-        a.mode = S_IRUSR | S_IWUSR;
+        a.mask |= SETS_OWNER;
         a.uid = d->uid;
         a.gid = d->gid;
     }

@@ -21,6 +21,7 @@ ADMITTED = 'no quota drops a change'
 RULES = KEPT, TOLD, COMMUTES, UNTAKEN, SECRET
 
 LATE, PROMPT, AFTERWARDS = b'<late>', b'<prmt>', b'<aftr>'
+EARLY = b'<erly>'  # a late host writes it before it hides a file, so it is no secret
 FILES = {'d/f': b'<ff-1><ff-2>', 'd/g': b'<gg-1>', 'd/sub/h': b'<hh-1>'}
 DIRECTORIES = 'd', 'd/sub', 'd/empty', 'private', 'public'
 END = len(FILES['d/f'])
@@ -315,6 +316,10 @@ class Change:
     def paths(self, *calls):
         return [path for call, *arguments in self.steps if call in calls for path in arguments if isinstance(path, str)]
 
+    @property
+    def buffers_late_bytes(self):
+        return any(call != 'write_without_close' and LATE in arguments for call, *arguments in self.steps)
+
 
 EXTEND, CREATE = ('write', 'd/f', LATE, END), ('create', 'd/new', LATE)
 WITHDRAWAL = Change('withdraws an open file', [('keep_writer', 'd/f'), ('rename', 'd/f', 'private/f')])
@@ -343,6 +348,9 @@ LATE_CHANGES = [
            {'d': 0o755, 'd/f': 0o644}),
     WITHDRAWAL,
     Change('withdraws a file and goes on', [('rename', 'd/f', 'private/f'), ('write_without_close', 'private/f', LATE, END)],
+           {'d': 0o755, 'd/f': 0o644}),
+    Change('extends, withdraws and goes on',
+           [('write', 'd/f', EARLY, END), ('rename', 'd/f', 'private/f'), ('write_without_close', 'private/f', LATE, END + len(EARLY))],
            {'d': 0o755, 'd/f': 0o644}),
     Change('withdraws a file and opens its directory', [('rename', 'd/f', 'private/f'), ('chmod', 'd', 0o755)],
            {'d': 0o700, 'd/f': 0o644}, 'd'),
@@ -447,17 +455,19 @@ class Pair:
                 return False
         return not any(self.is_used_within(path) for path in self.late.paths('rename', 'rmdir', 'unlink'))
 
-    def judge_bytes(self, outcome):
+    def judge_bytes(self, outcome, may_meet_quota):
         in_tree, restored = holders(outcome.state, LATE), holders(outcome.restored, LATE)
         copies = [name for path in in_tree for name in path.split('/')[-1:] if '.conflict-' in name]
         if not in_tree and not restored:
-            yield KEPT, 'the late bytes are nowhere'
+            if self.late.buffers_late_bytes or not may_meet_quota:
+                yield KEPT, 'the late bytes are nowhere'
         elif not in_tree and 'is kept in the trash' not in outcome.log:
             yield KEPT, 'the log does not mention the trash'
         elif any(f"is kept as '{name}'" not in outcome.log for name in copies):
             yield KEPT, f'the log does not name {copies}'
         for state in outcome.state, outcome.restored:
-            if parted := [x for x in holders(state, LATE) if state[x].content.count(LATE) != self.late_count]:
+            parted = [x for x in holders(state, LATE) if state[x].content.count(LATE) != self.late_count]
+            if parted and not may_meet_quota:
                 yield KEPT, f'{parted} has only a part of the late bytes'
         if (copies or not in_tree) and outcome.write_errors == []:
             yield TOLD, f'they are in {in_tree or "the trash"}'
@@ -466,9 +476,10 @@ class Pair:
         """A holder that has taken over `may_doubt` what has happened before.  If it `has_low_quota`, a write that the mount has not
         buffered may fail at its close, as on any mount."""
         state = outcome.state
-        has_met_quota = has_low_quota and self.late.paths('write_without_close') and outcome.write_errors
-        if self.writes and not has_met_quota:
-            yield from self.judge_bytes(outcome)
+        may_meet_quota = has_low_quota and self.late.paths('write_without_close') and outcome.write_errors
+        has_met_quota = may_meet_quota and set(outcome.write_errors) == {errno.EDQUOT}
+        if self.writes:
+            yield from self.judge_bytes(outcome, may_meet_quota)
         if self.must_commute() and not may_doubt and not has_met_quota:
             if outcome.is_reported or outcome.write_errors or without_order(state) != without_order(self.in_order.state):
                 yield COMMUTES, f'reported: {outcome.is_reported}'
@@ -479,7 +490,7 @@ class Pair:
                     yield UNTAKEN, f'{path} had {content}'
         if self.late is WITHDRAWAL and 'private/f' not in holders(state, FILES['d/f'][-len(LATE):]) and not outcome.write_errors:
             yield SECRET, 'the writer may go on in a file that is not withdrawn'
-        found = {data for inode in state.values() for data in pieces(inode.content) if any(data)}
+        found = {data for inode in state.values() for data in pieces(inode.content) if any(data)} - {EARLY}
         for where, data in (outcome.restored, LATE), *((state, data) for data in sorted(found)):
             if strangers := readers(where, data) - self.meant_readers(data):
                 yield SECRET, f'{strangers} can read {data} in {holders(where, data)}'
