@@ -200,7 +200,7 @@ static void send_session(struct s3_request *r, const S3__Session *session, const
 }
 
 /* The client chooses the session's name, so only its id connects the access log with the subject. */
-static void log_session(struct s3_request *r, const S3__Session *session)
+static void log_session(struct s3_request *r, const S3__Session *session, uint64_t duration_s)
 {
     const struct sts_request *q = r->state;
     char sender[SENDER_TEXT_MAX];
@@ -208,10 +208,10 @@ static void log_session(struct s3_request *r, const S3__Session *session)
 
     if (q->token.issuer != NULL)
         log_info("the session %s (%s/%s, %" PRIu64 " s) was issued to %s for a token of %s with the subject '%s'", session->id,
-                 q->parent->name, session->name, q->duration_s, client, q->token.issuer, q->token.subject);
+                 q->parent->name, session->name, duration_s, client, q->token.issuer, q->token.subject);
     else
         log_info("the session %s (%s/%s, %" PRIu64 " s) was issued to %s for the key '%s' with the id %s", session->id,
-                 q->parent->name, session->name, q->duration_s, client, r->signer->name, r->signer->id);
+                 q->parent->name, session->name, duration_s, client, r->signer->name, r->signer->id);
 }
 
 static void create_session(struct s3_request *r)
@@ -248,7 +248,7 @@ static void create_session(struct s3_request *r)
         s3_fail(r, S3_SLOW_DOWN);
         return;
     }
-    log_session(r, &session);
+    log_session(r, &session, q->duration_s - min_u64(q->duration_s, dates.expires_s - session.expires_s));
     send_session(r, &session, token);
 }
 
