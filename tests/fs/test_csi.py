@@ -223,7 +223,8 @@ def a_deletion_names_the_bucket(c):
             gateway.must('s3', 'bucket', f'site{attempt}', '-fs=' + volume, server.security)
             start = len(controller.log_text())
             c.equal('the deletion', controller.delete(volume).code(), Code.OK)
-            eventually(lambda start=start, text=text: any(x in controller.log_text()[start:] for x in (text, 'cannot tell which buckets')))
+            outcomes = text, 'cannot tell which buckets'
+            c.ok('an outcome is logged', eventually(lambda n=start, texts=outcomes: any(x in controller.log_text()[n:] for x in texts)))
             if text in controller.log_text():
                 break
         c.ok('the log', text in controller.log_text(), controller.log_text())
