@@ -1,22 +1,43 @@
-"""The recorded duration of each step (durations.txt), and what follows from it: the order of the steps, their parts and their time limits."""
+"""The recorded duration of each step (durations.txt), and what follows from it: the order of the steps, their parts, their time limits,
+and whether each tier keeps its budget."""
 import pathlib
+import typing
 
 PATH = pathlib.Path(__file__).with_name('durations.txt')
-HEADING = '# The seconds that each step took beside others, on two cores.  `tests/run.py --record` updates them.\n'
+HEADING = '# The seconds that each step took beside others on two cores, and its seconds of CPU time.  `tests/run.py --record` updates them.\n'
 UNRECORDED_S = 60
 UNRECORDED_FULL_S = 240  # `make test-full` has the longest steps, and is rarely recorded
 # A step must have the time to report a wait that has failed (kit/wait.py).
 LIMIT_BASE_S = 180
 LIMIT_FACTOR = 15
+# A new test is paid for by shortening an old one.  The budgets count CPU time, because the steps wait side by side, and because it
+# depends little on what else the machine does.  Lint is left out, since clang-tidy's share grows until the next release.
+BUDGETS_CPU_S = {'quick': 220, 'gate': 1200, 'slow': 2650}
+
+
+class Duration(typing.NamedTuple):
+    seconds: float
+    cpu_s: typing.Optional[float] = None
 
 
 def read(path=PATH):
     rows = [line.split() for line in path.read_text().splitlines() if not line.startswith('#')]
-    return {name: float(seconds) for name, seconds in rows}
+    return {name: Duration(*map(float, figures)) for name, *figures in rows}
 
 
 def write(recorded, path=PATH):
-    path.write_text(HEADING + ''.join(f'{name} {seconds:.1f}\n' for name, seconds in sorted(recorded.items())))
+    rows = [[name, *(f'{x:.1f}' for x in duration if x is not None)] for name, duration in sorted(recorded.items())]
+    path.write_text(HEADING + ''.join(' '.join(row) + '\n' for row in rows))
+
+
+def budget_faults(recorded, steps, budgets=BUDGETS_CPU_S):
+    """Yields a sentence for each tier that exceeds its budget, and for each of its steps that has no recorded CPU time."""
+    for tier, budget_s in budgets.items():
+        used = {step.name: recorded.get(step.name, Duration(0)).cpu_s for step in steps if step.tier == tier}
+        for name in (name for name, cpu_s in used.items() if cpu_s is None):
+            yield f'{name} has no recorded CPU time; run `make test-step STEP={name} RECORD=1`'
+        if (total_s := sum(filter(None, used.values()))) > budget_s:
+            yield f'the steps of the tier {tier} take {total_s:.0f} s of CPU time, and its budget is {budget_s} s'
 
 
 class Durations:
@@ -27,7 +48,9 @@ class Durations:
         self.expected_s = self.taken_s = 0
 
     def of(self, step):
-        return self.recorded.get(step.name, UNRECORDED_FULL_S if step.tier == 'full' else UNRECORDED_S)
+        if step.name in self.recorded:
+            return self.recorded[step.name].seconds
+        return UNRECORDED_FULL_S if step.tier == 'full' else UNRECORDED_S
 
     def longest_first(self, steps):
         return sorted(steps, key=self.of, reverse=True)

@@ -354,10 +354,11 @@ def chosen_steps(o, recorded):
 
 def record(report):
     """Also forgets the steps that no longer exist."""
-    seconds = durations.read()
-    seconds.update({step.name: outcome.seconds for step, outcome in report.outcomes.items() if outcome.is_good() and not outcome.skips})
+    recorded = durations.read()
+    recorded.update({step.name: durations.Duration(outcome.seconds, outcome.cpu_s) for step, outcome in report.outcomes.items()
+                     if outcome.is_good() and not outcome.skips})
     names = {step.name for step in steps.default_steps(ROOT)}
-    durations.write({name: seconds[name] for name in names.intersection(seconds)})
+    durations.write({name: recorded[name] for name in names.intersection(recorded)})
 
 
 def main():

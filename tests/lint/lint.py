@@ -27,6 +27,7 @@ import script_rules
 
 ROOT = options.ROOT
 sys.path.append(os.path.join(ROOT, 'tests'))
+import durations  # noqa: E402
 import examples  # noqa: E402
 import steps  # noqa: E402
 from kit.system import ruff_binary  # noqa: E402
@@ -676,6 +677,11 @@ def check_gate(_t):
     table = options.read('tests/README.md').split('\n## What the gate guards\n')[1].split('\n## ')[0]
     in_gate = {step.name for step in steps.default_steps(ROOT) if step.tier in steps.GATE_TIERS}
     yield from (f'tests/README.md: the gate has no step {name}' for name in re.findall(r'`(.*?)`', table) if name not in in_gate)
+
+
+def check_budgets(_t):
+    """each step before the full tier has a recorded duration, and each tier keeps its budget"""
+    yield from (f'tests/durations.txt: {fault}' for fault in durations.budget_faults(durations.read(), steps.default_steps(ROOT)))
 
 
 def check_shell(t):

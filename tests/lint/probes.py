@@ -80,7 +80,7 @@ def add(tree, files):
 def make_intact_tree(tree):
     """Lint itself, the engine's outer headers, and calls and initializers that are allowed."""
     shutil.copytree(ROOT / 'tests/lint', tree / 'tests/lint')
-    for name in 'tests/kit', 'tests/steps.py':
+    for name in 'tests/kit', 'tests/steps.py', 'tests/durations.py':
         (tree / name).symlink_to(ROOT / name)
     add(tree, {name: (ROOT / name).read_text() for name in lint.ENGINE_FACE | lint.ENGINE_VALUES})
     add(tree, {SERVER: function('of_server', 'store_maintain'), ENGINE: function('of_engine') + function('store_maintain'),

@@ -178,7 +178,7 @@ def the_exit_of_a_daemon_is_shown(c):
 
 def limits_follow_the_durations_and_the_machine(c):
     short, long = Step('short', []), Step('long', [])
-    recorded = durations.Durations({'short': 1, 'long': 100})
+    recorded = durations.Durations({'short': durations.Duration(1), 'long': durations.Duration(100)})
     c.equal('the order', recorded.longest_first([short, long]), [long, short])
     limit_s = recorded.limit_s(short)
     c.ok('a long step has more time', recorded.limit_s(long) > 2 * limit_s)
@@ -186,6 +186,17 @@ def limits_follow_the_durations_and_the_machine(c):
     c.equal('a fast machine keeps the limit', recorded.limit_s(short), limit_s)
     recorded.observe(long, 2000)
     c.ok('a slow one raises it', recorded.limit_s(short) > 2 * limit_s)
+
+
+def a_tier_keeps_its_budget(c):
+    path, todo = pathlib.Path(temp_dir(), 'durations'), [Step('waits', []), Step('computes', []), Step('later', [], tier='full')]
+    durations.write({'waits': durations.Duration(100, 1), 'computes': durations.Duration(9, 9), 'later': durations.Duration(50)}, path)
+
+    def faults(budget_s, *more):
+        return list(durations.budget_faults(durations.read(path), [*todo, *more], {'quick': budget_s}))
+    c.equal('waiting costs nothing', faults(10), [])
+    c.equal('one second too many', ['10 s of CPU time' in x for x in faults(9)], [True])
+    c.equal('a new step must be recorded', ['STEP=new RECORD=1' in x for x in faults(10, Step('new', []))], [True])
 
 
 def a_lane_has_one_user(c):
@@ -200,5 +211,5 @@ run_cases(checks, [the_parts_have_every_step_once, a_case_that_the_gate_leaves_o
                    the_edit_of_a_script_repeats_no_other_script,
                    an_edit_selects_the_scripts_of_its_subject, a_step_needs_only_its_own_programs, repetitions_get_other_seeds,
                    a_step_that_hangs_is_killed, the_exit_of_a_daemon_is_shown, limits_follow_the_durations_and_the_machine,
-                   a_lane_has_one_user])
+                   a_tier_keeps_its_budget, a_lane_has_one_user])
 checks.done()
