@@ -226,7 +226,7 @@ static int check_cancel(struct journal_call *call, const struct journal_register
     return DFS_EBUSY;
 }
 
-/* A client without a connection may only be waiting for a gateway, and a release would fail its requests for good. */
+/* A client without a connection may only be waiting for a gateway, and a release would fail its requests permanently. */
 static int check_release(struct journal_call *call, const struct journal_register *reg)
 {
     if (!attachment_has_client(&reg->attachment) || call->request.force)

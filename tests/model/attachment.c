@@ -8,7 +8,7 @@
  * From WITH_CLIENTS on, two clients that name themselves use the first two gateways, and only the third has a guest.  Further
  * claims: such a client is never served after the disk was changed behind its back.  It loses the disk only to the operator, or
  * after it has been silent, and never takes it from a guest.  A connection that it has given up has no effect once a later one is
- * served.  It does not wait for good at a gateway without the lease.  From WITH_MIGRATION on there is no guest, and
+ * served.  It does not wait forever at a gateway without the lease.  From WITH_MIGRATION on there is no guest, and
  * the operator may migrate the disk from the first client to the second. */
 #include <stdint.h>
 

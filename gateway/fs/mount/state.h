@@ -398,7 +398,7 @@ struct mount {
 
     /* With `-o writeback`. */
     bool (*take_call)(struct operation *op); /* see writeback.h, which is built on operations; otherwise NULL */
-    bool has_stopped_buffering;              /* for good, because the mount or its host is stopping */
+    bool has_stopped_buffering;              /* permanently, because the mount or its host is stopping */
     struct backlog backlog;
     struct period period;
 
