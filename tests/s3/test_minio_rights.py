@@ -13,9 +13,9 @@ import sys
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 from kit.checks import Checks, arguments, run_cases, seed_of
 from kit.s3.minio import ROOT_KEY, Minio
-from kit.s3.minio_rights import BUCKETS, DIRECTORIES, OBJECTS, TAGS, USERS, OneShotClient, Site, key_of, record, replay
+from kit.s3.minio_rights import BUCKETS, DIRECTORIES, LOCKED, OBJECTS, TAGS, USERS, OneShotClient, Site, key_of, record, replay
 from kit.s3.servers import S3Server
-from kit.s3.sts import file_with
+from kit.s3.sts import allow, deny, file_with, policy as session_policy
 from kit.system import temp_dir
 
 o = arguments(__doc__)
@@ -28,8 +28,10 @@ ACTIONS = [*READS, *LISTS, *LISTS, 's3:GetObject', 's3:PutObject', 's3:PutObject
            's3:ListMultipartUploadParts', 's3:ListBucketMultipartUploads', 's3:GetBucketLocation', 's3:ListAllMyBuckets', 's3:CreateBucket',
            's3:DeleteBucket', 's3:PutBucketPolicy', 's3:GetBucketPolicy', 's3:PutBucketVersioning', 's3:GetBucketTagging',
            's3:ReplicateObject', 's3:HeadBucket', 's3:Get*', 's3:Put*', 's3:List*', 's3:Delete*', 's3:*Object', 's3:*Bucket*', 's3:*t',
-           's3:GetObjectV*', 's3:*Version']
+           's3:GetObjectV*', 's3:*Version', 's3:PutBucketCors', 's3:DeleteBucketCors', 's3:PutObjectRetention']
 AGENTS, REFERERS = ['backup/1', 'browser'], ['https://example.org/a', 'https://example.com/']
+SESSIONS = ['', '', session_policy(allow(['s3:Get*', 's3:List*'], 'photos*')),
+            session_policy(allow('s3:*', '*/*'), deny('s3:*', 'payroll/*'))]
 PREFIXES = ['', 'pub/', 'pub/deep/', 'home/', 'home/alice/', 'home/admin/']
 
 
@@ -65,12 +67,13 @@ def actions_and_tests(allows):
     count = rng.choice(['NumericLessThanEquals', 'NumericGreaterThan', 'NumericNotEquals', 'NumericGreaterThanIfExists']), 's3:max-keys', ['10']
     existing = text_test('s3:ExistingObjectTag/team', ['red', 'blue', 'b*'])
     written = rng.choice([text_test('s3:RequestObjectTag/team', ['red', 'blue']), text_test('s3:RequestObjectTagKeys', ['team', 'level'])])
+    days = rng.choice(['NumericLessThanEquals', 'NumericGreaterThan']), 's3:object-lock-remaining-retention-days', ['10']
     actions, tests = rng.choice([
         *[(some(ACTIONS, 8 if allows else 3), [])] * 6, *[(['s3:*'], [])] * (6 if allows else 1), *[(some(ACTIONS), [general_test()])] * 2,
         (some(LISTS), some([prefix, prefix, count, text_test('s3:delimiter', ['/', ''])], 2)), (some(READS), [existing]),
-        (some(['s3:PutObject', 's3:PutObjectTagging']), [written]),
+        (some(['s3:PutObject', 's3:PutObjectTagging']), [written]), (['s3:PutObject', 's3:PutObjectRetention'], [days]),
         (some(['s3:GetObject', 's3:DeleteObject', 's3:DeleteObjectVersion']), [text_test('s3:versionid', ['', '*', '?*'])]),
-        (['s3:*'], [rng.choice([prefix, existing, written, general_test()])])])
+        (['s3:*'], [rng.choice([prefix, existing, written, days, general_test()])])])
     return actions, tests + [general_test()] * (rng.random() < 0.08)
 
 
@@ -104,6 +107,16 @@ def policy(accepts, bucket=None):
     return document([accepted() for _ in range(rng.randint(1, 4) + (2 if bucket else 0))])
 
 
+def narrow_policy():
+    """Conditions that see something else in a part, a copy or a batch than in a plain request.  Few drawn policies have such."""
+    def where(operator, key, value):
+        return {'resource': '*/*', 'Condition': {operator: {key: [value]}}}
+    return session_policy(allow('s3:GetObject', **where('StringEquals', 's3:ExistingObjectTag/team', 'red')),
+                          allow('s3:PutObject', **where('StringEquals', 's3:RequestObjectTag/team', 'red')),
+                          allow('s3:PutObject', 'photos/*'), allow('s3:DeleteObject', **where('StringLike', 's3:versionid', '?*')),
+                          allow('s3:*', **where('NumericLessThanEquals', 's3:object-lock-remaining-retention-days', '10')))
+
+
 def set_up(minio, root):
     """The ids of all keys."""
     def admin(call, body=b'', **query):
@@ -121,7 +134,7 @@ def set_up(minio, root):
         admin('set-user-or-group-policy', policyName=chosen, userOrGroup=name, isGroup=str(is_group).lower()).must()
 
     for bucket, has_versions in BUCKETS.items():
-        root.create_bucket(bucket)
+        root.create_bucket(bucket, {'x-amz-bucket-object-lock-enabled': 'true' if bucket == LOCKED else None})
         if has_versions:
             root.set_versioning(bucket)
         root.put(bucket, '', policy(lambda text, b=bucket: root.put(b, '', text, policy='').status < 300, bucket), policy='').must()
@@ -143,7 +156,10 @@ def set_up(minio, root):
     mc('admin', 'user', 'svcacct', 'disable', 'old', rng.choice(accounts))
     mc('admin', 'user', 'disable', 'old', rng.choice(USERS))
     mc('admin', 'group', 'disable', 'old', 'group0')
-    return USERS + accounts
+    admin('add-canned-policy', narrow_policy().encode(), name='narrow').must()
+    mc('admin', 'user', 'add', 'old', *key_of('nora'))
+    admin('set-user-or-group-policy', policyName='narrow', userOrGroup='nora', isGroup='false').must()
+    return USERS + accounts + ['nora'] * 3
 
 
 def operation(name, bucket):
@@ -152,7 +168,7 @@ def operation(name, bucket):
     listing = {'prefix': rng.choice([None, *PREFIXES]), 'delimiter': rng.choice([None, '', '/']), 'max-keys': rng.choice([None, 5, 10, 50])}
     method, setting = rng.choice([('HEAD', None), ('DELETE', None), *(('GET', x) for x in (
         'location', 'uploads', 'policy', 'acl', 'versioning', 'tagging', 'lifecycle')),
-        *(('PUT', x) for x in ('policy', 'versioning', 'tagging'))])
+        *(('PUT', x) for x in ('policy', 'versioning', 'tagging')), *[('PUT', 'cors'), ('DELETE', 'cors')] * bool(name)])
     reading = rng.choice([('GET', {})] * 3 + [('HEAD', {}), *(('GET', {x: ''}) for x in ('tagging', 'attributes', *['acl'] * bool(name)))])
     return rng.choice([
         *[('read', bucket, {'method': reading[0], 'key': read, 'query': reading[1], 'of_version': of_version and not read.endswith('/')})] * 5,
@@ -160,16 +176,13 @@ def operation(name, bucket):
         *[('on_bucket', bucket, {'method': method, 'query': {setting: ''} if setting else {}})] * 3,
         *[('upload', bucket, {'key': key, 'tags': rng.choice(TAGS)})] * 2,
         *[('delete', bucket, {'key': key, 'of_version': of_version, 'in_batch': rng.random() < 0.3})] * 2,
-        ('copy', bucket, {'key': key, 'source': [rng.choice(list(BUCKETS)), rng.choice(DIRECTORIES) + 'a.txt']}),
+        ('copy', bucket, {'key': key, 'source': [rng.choice(list(BUCKETS)), rng.choice([x for x in OBJECTS if x[-1] != '/'])],
+                          'tags': rng.choice([{}, {}, *TAGS])}),
+        rng.choice([('part', bucket, {'key': key, 'tags': rng.choice(TAGS)}),
+                    ('retain', LOCKED, {'key': key + '.kept', 'days': rng.choice([5, 20]), 'in_upload': bool(name) and rng.random() < 0.5})]),
         ('retag', bucket, {'key': key, 'before': rng.choice(TAGS), 'after': rng.choice(TAGS)}),
         rng.choice([('multipart', bucket, {'key': key}), ('list_buckets', '', {}),
                     ('create', rng.choice(['new-one', 'alice-own', 'admin-own', 'photos-new']), {'has_lock': rng.random() < 0.3})])])
-
-
-class MinioSite(Site):
-    def delete(self, s3, bucket, headers, key, of_version, in_batch):
-        """A batch evades MinIO's conditions on s3:versionid.  dfs judges it like the single delete, and the report says so."""
-        return super().delete(s3, bucket, headers, key, of_version, in_batch and not of_version)
 
 
 def both_decide_alike(c):
@@ -178,9 +191,10 @@ def both_decide_alike(c):
         root = OneShotClient(minio.s3, ROOT_KEY)
         names = set_up(minio, root) + [None] * 5
         minio.shell('mc admin cluster iam export old && mc admin cluster bucket export old')
-        exports, site = [next(pathlib.Path(minio.home).rglob(x)) for x in ('*iam-info.zip', '*metadata.zip')], MinioSite(root)
+        exports, site = [next(pathlib.Path(minio.home).rglob(x)) for x in ('*iam-info.zip', '*metadata.zip')], Site(root)
         requests = [[name, *operation(name, rng.choice(list(BUCKETS))),
-                     {header: rng.choice(values) for header, values in (('user-agent', AGENTS), ('referer', REFERERS)) if rng.random() < 0.6}]
+                     {header: rng.choice(values) for header, values in (('user-agent', AGENTS), ('referer', REFERERS)) if rng.random() < 0.6},
+                     rng.choice(SESSIONS) if name and rng.random() < (0.2 if name in USERS else 0.02) else None]
                     for name in rng.choices(names, k=REQUESTS)]
         record(recording, exports, requests, [site.decide(*x) for x in requests])
     with S3Server(o.dfs).up() as server:

@@ -462,7 +462,8 @@ static int read_all(struct reader *r)
         report_note(
             &r->im->report, REPORT_POLICY, "*", "general",
             "Unlike in MinIO, a write or delete with If-Match also needs s3:GetObject, and every change of a retention needs "
-            "s3:PutObjectRetention. Conditions also see the tags of a copy's source and the versions in a DeleteObjects. "
+            "s3:PutObjectRetention. Conditions also see the tags of a copy's source, the upload of a part, the days of a new "
+            "object's retention, a new legal hold, and the versions in a DeleteObjects. "
             "They see a client behind a proxy only with -s3.trustedProxies. Review the policies of the keys that this concerns.");
     return rc;
 }

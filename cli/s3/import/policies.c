@@ -21,6 +21,7 @@ static const struct minio_action {
     {"s3:BypassGovernanceRetention", {"s3:BypassGovernanceRetention"}},
     {"s3:CreateBucket", {NULL}},
     {"s3:DeleteBucket", {"s3:DeleteBucket"}},
+    {"s3:DeleteBucketCors", {NULL}},
     {"s3:DeleteBucketPolicy", {"s3:DeleteBucketPolicy"}},
     {"s3:DeleteObject", {"s3:DeleteObject", "s3:DeleteObjectVersion"}},
     {"s3:DeleteObjectTagging", {"s3:DeleteObjectTagging", "s3:DeleteObjectVersionTagging"}},
@@ -48,7 +49,7 @@ static const struct minio_action {
     {"s3:ListBucketMultipartUploads", {"s3:ListBucketMultipartUploads"}},
     {"s3:ListBucketVersions", {"s3:ListBucketVersions"}},
     {"s3:ListMultipartUploadParts", {"s3:ListMultipartUploadParts"}},
-    {"s3:PutBucketCors", {"s3:PutBucketCORS"}},
+    {"s3:PutBucketCors", {NULL}}, /* dfs's action also deletes the rules, and MinIO stores none */
     {"s3:PutBucketNotification", {"s3:PutBucketNotification"}},
     {"s3:PutBucketObjectLockConfiguration", {"s3:PutBucketObjectLockConfiguration"}},
     {"s3:PutBucketPolicy", {"s3:PutBucketPolicy", "s3:PutBucketAcl"}},
@@ -183,7 +184,7 @@ static char *valid_text(struct translation *t, json_t *statements)
     if (t->bucket == NULL)
         translation_put(t, document, POLICY_DIALECT, json_string(POLICY_MINIO));
     else
-        translation_put(t, document, "Id", json_string(POLICY_BYTEWISE_ID));
+        translation_put(t, document, "Id", json_string(POLICY_IMPORTED_ID));
     char *text = json_dumps(document, DUMP_FLAGS);
     int rc = text != NULL ? policy_parse(bytes_str(text), t->bucket, NULL, why) : DFS_ENOMEM;
 

@@ -1,6 +1,6 @@
 /* The table follows the reference of October 2026, without the condition keys that the gateway cannot enforce.  It differs in two
- * ways: s3:prefix also applies to ListBucketMultipartUploads, as it has since release 0.2.0, and it has three actions of MinIO, for
- * requests that the gateway does not serve. */
+ * ways: s3:prefix also applies to ListBucketMultipartUploads, as it has since release 0.2.0, and it has four actions of MinIO,
+ * which decide no request outside MinIO's dialect. */
 #include "gateway/s3/auth/actions.h"
 
 #include <stdlib.h>
@@ -47,6 +47,7 @@ const struct action s3_actions[] = {
     {"DeleteAccessPointPolicy", OTHER, 0},
     {"DeleteAccessPointPolicyForObjectLambda", OTHER, 0},
     {"DeleteBucket", BUCKET, 0},
+    {"DeleteBucketCors", BUCKET, 0}, /* MinIO */
     {"DeleteBucketMetadataTableConfiguration", BUCKET, 0},
     {"DeleteBucketPolicy", BUCKET, 0},
     {"DeleteBucketWebsite", BUCKET, 0},

@@ -48,7 +48,7 @@ struct policy {
     struct statement *statements;
     size_t count;
     uint64_t keys;
-    bool is_minio, compares_bytes;
+    bool is_minio, is_imported;
     bool has_inapplicable;        /* an action that only a stored policy may have */
     char warning[POLICY_WHY_MAX]; /* or empty */
 };
@@ -414,7 +414,7 @@ static bool parse_document(struct policy_parser *p, json_t *root, struct policy 
 {
     json_t *version = json_object_get(root, "Version"), *statements = json_object_get(root, "Statement");
     policy->is_minio = p->bucket == NULL && is_text(json_object_get(root, POLICY_DIALECT), POLICY_MINIO);
-    policy->compares_bytes = policy->is_minio || is_text(json_object_get(root, "Id"), POLICY_BYTEWISE_ID);
+    policy->is_imported = policy->is_minio || is_text(json_object_get(root, "Id"), POLICY_IMPORTED_ID);
     /* MinIO writes "ID". */
     if (!has_only(p, root, NAMES("Version", "Id", "ID", "Statement", policy->is_minio ? POLICY_DIALECT : NULL)))
         return false;
@@ -493,9 +493,9 @@ bool policy_is_minio(const struct policy *p)
     return p->is_minio;
 }
 
-bool policy_compares_bytes(const struct policy *p)
+bool policy_is_imported(const struct policy *p)
 {
-    return p->compares_bytes;
+    return p->is_imported;
 }
 
 const char *policy_warning(const struct policy *p)

@@ -12,7 +12,7 @@
 #define POLICY_ASSUME_ROLE "sts:AssumeRole"
 #define POLICY_DIALECT     "Dialect" /* an element that only the policy of a key or a session may have */
 #define POLICY_MINIO       "MinIO"   /* its only value: see minio_rules.h */
-#define POLICY_BYTEWISE_ID "dfs-compares-bytes"
+#define POLICY_IMPORTED_ID "imported-from-minio"
 #define ANONYMOUS_ID "anonymous" /* aws:userid of a request without a signature */
 
 struct policy;
@@ -36,8 +36,8 @@ const char *policy_warning(const struct policy *p);
 bool policy_is_public(const struct policy *p);
 /* Whether it is in MinIO's dialect. */
 bool policy_is_minio(const struct policy *p);
-/* Whether it is in that dialect or has the Id POLICY_BYTEWISE_ID, which release 0.7.0 accepts in the policy of a bucket. */
-bool policy_compares_bytes(const struct policy *p);
+/* Whether it is in that dialect or has the Id POLICY_IMPORTED_ID, which release 0.7.0 accepts in the policy of a bucket. */
+bool policy_is_imported(const struct policy *p);
 /* Whether some statement is a Deny. */
 bool policy_has_deny(const struct policy *p);
 /* The latest second, up to `unix_s`, at whose start a condition on the time may have changed its result; 0 if there is none. */

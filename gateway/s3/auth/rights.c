@@ -102,29 +102,17 @@ static bool acl_allows(const struct s3_request *r, const struct s3_access *a, co
     return IS_ONE_OF(action, "s3:PutObject", "s3:DeleteObject", "s3:AbortMultipartUpload", "s3:ListMultipartUploadParts");
 }
 
-/* `policy` is NULL if it cannot be parsed.  If forwarded headers name several addresses, the client has written all but one of
- * them, so each must be allowed. */
-static enum policy_effect effect_of(const struct policy *policy, bool must_be_named, const struct s3_request *r,
-                                    const struct s3_access *a, const struct action_list *actions)
+/* If forwarded headers name several addresses, the client has written all but one of them, so each must be allowed. */
+static enum policy_effect effect_on_all(const struct policy *policy, const struct s3_request *r, const struct action_list *actions,
+                                        struct policy_request *q)
 {
-    struct policy_context context;
-    struct action_list translated;
     enum policy_effect effect = POLICY_ALLOW;
 
-    if (policy == NULL || r->sender.address_count == 0)
-        return POLICY_DENY;
-    policy_context_init(&context, r, a, policy_keys(policy));
-    context.request.must_be_named = must_be_named;
-    context.request.compares_bytes = policy_compares_bytes(policy);
-    if (policy_is_minio(policy)) {
-        translated = minio_translate_access(r, a, &context.request);
-        actions = &translated;
-    }
     for (uint32_t k = 0; k < r->sender.address_count; k++) {
-        context.request.source = &r->sender.addresses[k].any;
+        q->source = &r->sender.addresses[k].any;
         for (size_t i = 0; i < actions->count; i++) {
-            context.request.action = actions->v[i];
-            enum policy_effect one = policy_evaluate(policy, &context.request);
+            q->action = actions->v[i];
+            enum policy_effect one = policy_evaluate(policy, q);
             if (one == POLICY_DENY)
                 return POLICY_DENY;
             if (one == POLICY_SILENT && actions->must_be_allowed[i])
@@ -132,6 +120,33 @@ static enum policy_effect effect_of(const struct policy *policy, bool must_be_na
         }
     }
     return effect;
+}
+
+/* `policy` is NULL if it cannot be parsed. */
+static enum policy_effect effect_of(const struct policy *policy, bool must_be_named, const struct s3_request *r,
+                                    const struct s3_access *a, const struct action_list *actions)
+{
+    struct policy_context context;
+    struct action_list translated;
+    struct sent_request sent;
+
+    if (policy == NULL || r->sender.address_count == 0)
+        return POLICY_DENY;
+    policy_context_init(&context, r, a, policy_keys(policy));
+    context.request.must_be_named = must_be_named;
+    context.request.compares_bytes = policy_is_imported(policy);
+    if (policy_is_minio(policy)) {
+        translated = minio_translate_access(r, a, &context.request);
+        actions = &translated;
+    }
+    enum policy_effect effect = effect_on_all(policy, r, actions, &context.request), as_sent = POLICY_DENY;
+
+    if (effect == POLICY_DENY || !policy_is_imported(policy) || !minio_may_differ(r, policy_keys(policy)))
+        return effect;
+    if (minio_describe_as_sent(&sent, r, a, policy_keys(policy), &context.request))
+        as_sent = effect_on_all(policy, r, actions, &context.request);
+    sent_request_release(&sent);
+    return as_sent == POLICY_ALLOW ? effect : as_sent;
 }
 
 static enum policy_effect effect_of_bucket(const struct s3_request *r, const struct s3_access *a, const struct action_list *actions)
@@ -254,7 +269,7 @@ static bool forbids_creation(const struct s3_request *r, enum policy_effect effe
 /* MinIO shows the buckets that a key can use even if it is denied the list of all. */
 static bool may_list_buckets(const struct s3_request *r)
 {
-    return effect_without_bucket(r, r->operation->action) != POLICY_DENY || (r->session == NULL && s3_follows_minio(r));
+    return effect_without_bucket(r, r->operation->action) != POLICY_DENY || s3_follows_minio(r);
 }
 
 /* If the bucket exists, CreateBucket changes nothing, and only says whether the signer may write to it. */

@@ -61,7 +61,7 @@ bool s3_can_use_bucket(const struct s3_request *r, S3__BucketEntry *entry, size_
 
     bucket.entry = entry;
     bucket.versioning = S3__VERSIONING__ENABLED; /* so that each action is judged alone */
-    return (r->account == NULL && s3_has_permit(r->signer, entry->id)) || allows_list(r, &bucket, "") ||
+    return (!s3_follows_minio(r) && s3_has_permit(r->signer, entry->id)) || allows_list(r, &bucket, "") ||
            (s3_follows_minio(r) && allows(r, &bucket, "s3:GetBucketLocation", "")) || allows_object(r, &bucket, "x") ||
            allows_example(r, &bucket, policy_of(r, r->signer), denied_bytes) ||
            allows_example(r, &bucket, policy_of(r, r->account), denied_bytes) ||

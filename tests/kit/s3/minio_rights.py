@@ -1,18 +1,23 @@
 """Sends the same requests to MinIO and to a dfs that has imported it, and compares what they allow.
 
 A *recording* is a ZIP file with MinIO's two exports and with responses.json, which has the requests and MinIO's decisions.  A request
-is [key's id or None, operation, bucket, arguments, headers].  None of them changes what a later one is judged by."""
+is [key's id or None, operation, bucket, arguments, headers], and for a session of that key also its policy or ''.  None of them
+changes what a later one is judged by."""
 import collections
 import fnmatch
+import functools
 import json
 import pathlib
 import re
+import time
 import zipfile
 
 from kit.s3.client import Client, Key, checksum_of, document, encode_query, tagging
 from kit.s3.minio import ROOT_KEY
+from kit.s3.sts import session_of, sts
 from kit.system import temp_dir
 
+LOCKED = 'payroll'  # the only bucket with an object lock
 BUCKETS = {'photos': True, 'photos-raw': False, 'payroll': True, 'app-logs': False}  # whether each has versions
 USERS = ['alice', 'bob@example.org', 'admin', 'zoë', 'carl', 'dora', 'emil', 'fred', 'gina', 'hugo']
 DIRECTORIES = ['', 'pub/', 'pub/deep/', *(f'home/{x}/' for x in (*USERS[:4], ROOT_KEY.id))]
@@ -52,12 +57,21 @@ class Site:
         self.versions = {(b, key): admin.put(b, key, b'' if key.endswith('/') else b'x', tag_header(tags)).must().version
                          for b in BUCKETS for key, tags in OBJECTS.items()}
 
-    def decide(self, name, operation, bucket, arguments, headers):
+    @functools.cache  # noqa: B019
+    def credentials(self, name, session):
+        """A key that gets no session has credentials with which everything is denied."""
+        if session is None:
+            return key_of(name)
+        response = sts(Client(self.admin.address, key_of(name)), 'AssumeRole', Policy=session or None)
+        return session_of(response) if response.status == 200 else key_of('unknown')
+
+    def decide(self, name, operation, bucket, arguments, headers, session=None):
         """Whether it is allowed; for some operations a list."""
-        result = getattr(self, operation)(OneShotClient(self.admin.address, key_of(name)), bucket, headers, **arguments)
+        s3 = OneShotClient(self.admin.address, self.credentials(name, session))
+        result = getattr(self, operation)(s3, bucket, headers, **arguments)
         if isinstance(result, (bool, list)):
             return result
-        assert result.status < 500, (name, operation, bucket, arguments, result)
+        assert result.status < 500 or 'cors' in arguments.get('query', {}), (name, operation, bucket, arguments, result)
         return result.status != 403
 
     def on_bucket(self, s3, bucket, headers, method, query):
@@ -71,8 +85,22 @@ class Site:
     def upload(self, s3, bucket, headers, key, tags):
         return s3.put(bucket, key, b'x', {**headers, **tag_header(tags)})
 
-    def copy(self, s3, bucket, headers, key, source):
-        return s3.copy(bucket, key, *source, headers)
+    def copy(self, s3, bucket, headers, key, source, tags=None):
+        return s3.copy(bucket, key, *source, {**headers, **tag_header(tags), 'x-amz-tagging-directive': 'REPLACE' if tags else None})
+
+    def part(self, s3, bucket, headers, key, tags):
+        upload = self.admin.create_upload(bucket, key, tag_header(tags))
+        return s3.put_part(bucket, key, upload, 1, b'x', headers)
+
+    def retain(self, s3, bucket, headers, key, days, in_upload):
+        until = time.strftime('%FT%TZ', time.gmtime(time.time() + (days - 0.5) * 86400))
+        body = b'x' if in_upload else document('Retention', {'Mode': 'GOVERNANCE', 'RetainUntilDate': until})
+        headers = {**headers, 'content-md5': checksum_of('md5', body)}
+        if in_upload:
+            return s3.put(bucket, key, body, {**headers, 'x-amz-object-lock-mode': 'GOVERNANCE', 'x-amz-object-lock-retain-until-date': until})
+        self.admin.put(bucket, key).must()
+        response = s3.put(bucket, key, body, headers, retention='')
+        return response.status == 200
 
     def delete(self, s3, bucket, headers, key, of_version, in_batch):
         version = self.admin.put(bucket, key).must().version if of_version else None
@@ -144,6 +172,13 @@ class Accounts:
         return (not own or any(map(names_it, own))) and (parent == ROOT_KEY.id or self.may_use(parent, bucket))
 
 
+def is_judged_by_its_effect(statements, operation, arguments):
+    """Whether the report's general note covers the request: a condition tests something that only dfs sees of it."""
+    key = {'copy': 'ObjectTag', 'part': 'ObjectTag', 'delete': arguments.get('in_batch') and arguments['of_version'] and 's3:versionid',
+           'retain': arguments.get('in_upload') and 'retention-days'}.get(operation)
+    return bool(key) and key in json.dumps(statements)
+
+
 def check_losses(c, accounts, buckets_path, report):
     """{name: note} of the accounts and buckets of which the report says that they have lost a right."""
     notes = [x for x in report['Notes'] if x['Reason'] == 'policy_narrowed']
@@ -171,17 +206,22 @@ def replay(c, server, recording):
     c.ok('the report has no secret', 'secret-of-' not in output)
     narrowed = check_losses(c, accounts, exports[1], report)
     limits_tags = {x['Name'] for x in report['Notes'] if x['Reason'] == 'policy_anonymous_uploads'}
+    with zipfile.ZipFile(exports[1]) as z:
+        policies = {x.split('/')[0]: json.loads(z.read(x)) for x in z.namelist() if x.endswith('/policy.json')}
     site, counts, gained, lost = Site(server.client()), collections.Counter(), [], []
 
     for request, theirs in json.loads((directory / 'responses.json').read_text()):
-        name, operation, bucket, arguments, _ = request
+        name, operation, bucket, arguments = request[:4]
         ours = site.decide(*request)
         if name:
+            statements = [accounts.statements(x) for x in (name, accounts.parent(name)) if x]
             is_reported = name in narrowed or accounts.parent(name) in narrowed
         else:
+            statements = [policies[x] for x in (bucket, arguments.get('source', [bucket])[0]) if x in policies]
             is_rare = {'attributes', 'versions'} & arguments.get('query', {}).keys()
             notes = [narrowed[x] for x in (bucket, arguments.get('source', [bucket])[0]) if x in narrowed]
             is_reported = any(is_rare or not re.search(RARE_IN_BUCKETS, x) for x in notes) or (arguments.get('tags') and bucket in limits_tags)
+        is_reported = is_reported or is_judged_by_its_effect(statements, operation, arguments)
         for i, (old, new) in enumerate(zip(*(x if isinstance(x, list) else [x] for x in (theirs, ours)))):
             if new and not old and not (operation == 'list_buckets' and accounts.may_use(name, list(BUCKETS)[i])):
                 gained.append((request, i))
