@@ -261,7 +261,7 @@ deps-reference: deps-bench ## also install Ceph, MooseFS, iozone, MinIO and Gara
 	@missing=""; for p in $(DEPS_CEPH); do command -v $${p%-common} >/dev/null || missing="$$missing $$p"; done; \
 	( $(INSTALL_MISSING) ) || echo "continuing without$$missing" >&2
 
-demo: deps-build ## build, start a server, upload and download a file, and run a short benchmark
+demo: deps-build ## build, start a server, store an S3 object and a blob, and run a short benchmark
 	+@python3 tests/demo.py $(SUBMAKE) dfs
 
 unit: $(UNIT_BIN) ## run the unit tests (a minute or two)

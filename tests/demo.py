@@ -1,10 +1,12 @@
 #!/usr/bin/env python3
-"""make demo: builds dfs, starts a server in a temporary directory, uploads and downloads a file, and runs a short benchmark.
+"""make demo: builds dfs, starts a server in a temporary directory, stores an S3 object and a blob, and runs a short benchmark.
 
 usage: demo.py [COMMAND THAT BUILDS ./dfs]"""
+import contextlib
 import json
 import os
 import re
+import shlex
 import signal
 import subprocess
 import sys
@@ -12,6 +14,7 @@ import tempfile
 import time
 import urllib.request
 
+from kit.s3.client import Client, Key
 from kit.system import ROOT, free_port
 
 DFS = os.path.join(ROOT, 'dfs')
@@ -86,6 +89,24 @@ def upload_and_download(directory, master):
     print(f'read the same {len(content):,} bytes')
 
 
+def use_s3(directory, address):
+    """Signs its requests with the admin key that the gateway writes at its first start."""
+    step(f'S3 at http://{address}')
+    for _ in range(600):
+        with contextlib.suppress(OSError):
+            fetch(f'http://{address}/-/ready')
+            break
+        time.sleep(0.1)
+    with open(os.path.join(directory, 'data/dfs.s3/admin.env')) as f:
+        variables = dict(word.split('=', 1) for word in shlex.split(f.read(), comments=True) if '=' in word)
+    with Client(address, Key(variables['AWS_ACCESS_KEY_ID'], variables['AWS_SECRET_ACCESS_KEY'])) as s3:
+        s3.put(s3.create_bucket('photos'), 'hello.txt', b'hello').must()
+        print(f"created the bucket photos, which now lists {', '.join(s3.keys('photos'))}")
+        if s3.get('photos', 'hello.txt').body != b'hello':
+            sys.exit('the object differs from the uploaded one')
+    print('read the same object')
+
+
 def benchmark(directory, master):
     run(directory, 'benchmark', '-master', master, '-n', str(BLOBS), '-c', '16', '-list', 'ids', '-json', 'report.json')
     with open(os.path.join(directory, 'report.json')) as f:
@@ -100,20 +121,23 @@ def main():
     if sys.argv[1:]:
         build(sys.argv[1:])
     with tempfile.TemporaryDirectory(prefix='dfs-demo-') as directory:
-        ports = {name: free_port() for name in ('master.port', 'master.port.grpc', 'volume.port', 'volume.port.grpc')}
+        ports = {name: free_port() for name in ('master.port', 'master.port.grpc', 'volume.port', 'volume.port.grpc', 's3.port',
+                                                's3.port.peer')}
         master = f"127.0.0.1:{ports['master.port']}"
-        arguments = ['server', '-dir', 'data', *(f'-{name}={port}' for name, port in ports.items())]
+        arguments = ['server', '-dir', 'data', '-s3', *(f'-{name}={port}' for name, port in ports.items())]
         step(' '.join(['dfs', *arguments]))
         with open(os.path.join(directory, 'server.log'), 'wb') as log:
-            server = subprocess.Popen([DFS, *arguments], cwd=directory, stdout=log, stderr=log, stdin=subprocess.DEVNULL)
+            server = subprocess.Popen([DFS, *arguments], cwd=directory, stdout=log, stderr=log, stdin=subprocess.DEVNULL,
+                                      env={k: v for k, v in os.environ.items() if not k.startswith(('AWS_', 'MINIO_'))})
         try:
             wait_ready(server, master)
+            use_s3(directory, f"127.0.0.1:{ports['s3.port']}")
             upload_and_download(directory, master)
             benchmark(directory, master)
             server.send_signal(signal.SIGTERM)
             if server.wait(30) != 0:
                 sys.exit(f'the server exited with status {server.returncode}')
-            print('\nThe server has stopped, and its data is removed. To keep one running: ./dfs server -dir ./data')
+            print('\nThe server has stopped, and its data is removed. To keep one running: ./dfs server -dir ./data -s3')
         finally:
             if server.poll() is None:
                 server.kill()

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """The S3 commands of the README, of docs/getting-started.md, and of docs/s3.md before its clients, as a reader types them.  Needs root."""
 import os
+import re
 import shlex
 import sys
 
@@ -31,6 +32,12 @@ def the_readme_leads_to_an_object(c):
     c.ok('the object is stored', 'hello\n' in text, text)
 
 
+def the_readme_begins_with_all_interfaces(c):
+    text = follow(c, commands('README.md', 'Build, run and test', 1) + './dfs nbd ls; ./dfs fs ls; aws s3 ls')
+    c.equal('the disk, the file system and the bucket are listed', re.findall(r'(?m)^(?:[\d :-]* )?(vm1|home|photos)\b', text)[-3:],
+            ['vm1', 'home', 'photos'])
+
+
 def the_manual_administers_a_bucket(c):
     ready = 'until curl -sf http://127.0.0.1:8333/-/ready; do sleep 0.1; done\n'
     text = follow(c, commands('docs/getting-started.md', 'Start a server') + commands('docs/getting-started.md', 'Store an S3 object') +
@@ -46,5 +53,5 @@ def the_manual_administers_a_bucket(c):
 
 
 checks = Checks()
-run_cases(checks, [the_readme_leads_to_an_object, the_manual_administers_a_bucket])
+run_cases(checks, [the_readme_begins_with_all_interfaces, the_readme_leads_to_an_object, the_manual_administers_a_bucket])
 checks.done()
