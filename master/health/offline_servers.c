@@ -27,7 +27,7 @@ static void say_remedy(const struct cluster_check *e, struct finding *f)
 {
     finding_say(f->advice, "Start it again, or fix its network.");
     if (e->stats != NULL && f->severity == SEVERITY_AT_RISK)
-        finding_say(f->advice, "If it is permanently lost: %s",
+        finding_say(f->advice, "If it is permanently lost, and no other machine will take its address: %s",
                     advice_command("dfs volume drain -master %s %s", e->master->self, f->server).text);
 }
 

@@ -168,7 +168,7 @@ static void check_member(const struct raft_view *v, const struct raft_member *m,
             finding_say(advice, "Start %s or, if it is running, open its Raft port %u.", name.text, m->raft_port);
         }
         if (v->leader[0] != '\0')
-            finding_say(advice, "If it is permanently lost: %s",
+            finding_say(advice, "If it is permanently lost, and no other machine will take its address: %s",
                         advice_command("dfs cluster remove -master %s %s", master_name(v->leader).text, name.text).text);
     } else if (m->cannot_write) {
         finding_say(f->what, "The master %s cannot write to its -mdir.", name.text);
