@@ -6,13 +6,29 @@
 
 #include "net/sys/sock.h"
 
+static bool is_same_host(const struct sockaddr_storage *a, const struct sockaddr_storage *b)
+{
+    if (a->ss_family != b->ss_family)
+        return false;
+    if (a->ss_family == AF_INET)
+        return ((const struct sockaddr_in *)a)->sin_addr.s_addr == ((const struct sockaddr_in *)b)->sin_addr.s_addr;
+    return a->ss_family == AF_INET6 && memcmp(&((const struct sockaddr_in6 *)a)->sin6_addr,
+                                              &((const struct sockaddr_in6 *)b)->sin6_addr, sizeof(struct in6_addr)) == 0;
+}
+
 bool peer_is_local(int fd, const struct sockaddr_storage *peer)
 {
     struct sockaddr_storage own;
-    if (sock_name(fd, &own) == -1 || own.ss_family != peer->ss_family)
-        return false;
-    if (own.ss_family == AF_INET)
-        return ((struct sockaddr_in *)&own)->sin_addr.s_addr == ((const struct sockaddr_in *)peer)->sin_addr.s_addr;
-    return own.ss_family == AF_INET6 && memcmp(&((struct sockaddr_in6 *)&own)->sin6_addr,
-                                               &((const struct sockaddr_in6 *)peer)->sin6_addr, sizeof(struct in6_addr)) == 0;
+
+    return sock_name(fd, &own) != -1 && is_same_host(&own, peer);
+}
+
+/* Only for an address of its own does a machine choose that same address as the source. */
+bool server_is_local(const struct addr *server)
+{
+    struct sockaddr_storage to, from;
+    socklen_t len;
+
+    return !addr_text_is_loopback(server->host) && addr_numeric(server->host, server->port, &to, &len) == 0 &&
+           sock_route_source((struct sockaddr *)&to, len, &from) == 0 && is_same_host(&from, &to);
 }

@@ -1,11 +1,15 @@
-/* Recognizes a connection from this machine.  Never blocks; any thread. */
+/* Recognizes a connection from this machine, and a server on it.  Never blocks; any thread. */
 #ifndef DFS_NET_LOCAL_PEER_H
 #define DFS_NET_LOCAL_PEER_H
 
 #include <stdbool.h>
 #include <sys/socket.h>
 
+#include "net/addr.h"
+
 /* Whether `peer`, the other end of that socket, has the same address as this end. */
 bool peer_is_local(int fd, const struct sockaddr_storage *peer);
+/* Whether a resolved server has an address of this machine.  Loopback does not count, because all servers are near then. */
+bool server_is_local(const struct addr *server);
 
 #endif

@@ -7,6 +7,7 @@
 #include "net/http/access_log.h"
 #include "net/keyring.h"
 #include "net/load/tenant.h"
+#include "net/range_list.h"
 #include "net/submit.h"
 #include "net/sys/clock.h"
 #include "net/text/ascii.h"
@@ -18,6 +19,7 @@
 #include "volume/http/phases.h"
 #include "volume/http/request_tenant.h"
 #include "volume/read/handlers_read.h"
+#include "volume/read/range_list_read.h"
 #include "volume/replica/replica_params.h"
 #include "volume/write/handlers_write.h"
 
@@ -53,6 +55,12 @@ static void write_file(struct http_req *r, struct bytes path)
 {
     if (!rejected_as_write(r))
         vs_write_request(r, path);
+}
+
+static void read_ranges(struct http_req *r, struct bytes path)
+{
+    (void)path;
+    range_list_request(r);
 }
 
 static void submit_file(struct http_req *r, const struct health_sources *s)
@@ -138,6 +146,8 @@ static const struct route routes[] = {
     {"", PERM_WRITE, MAIN, DELETES, NULL, delete_file},
 };
 #define FILE_ROUTES 3u
+/* It is chosen by the query. */
+static const struct route range_list_route = {"", PERM_READ, MAIN, 1 << HTTP_GET, NULL, read_ranges};
 
 static bool has_path(const struct route *route, struct bytes path)
 {
@@ -189,6 +199,13 @@ static bool names_journal_needle(struct data_path *s, struct bytes path)
     return fid_parse_path(path, &file) == 0 && store_volume_holds_journals(s->store, file.fid.volume_id);
 }
 
+/* For any other file, the parameter is ignored like an unknown one. */
+static bool is_range_list(struct http_req *r, struct bytes path)
+{
+    return range_list_is_query(r->head.query) && r->head.method == HTTP_GET && vs_port_of(r)->kind == PORT_MAIN &&
+           names_journal_needle(vs_of(r), path);
+}
+
 static bool names_gateway_needle(struct data_path *s, struct bytes path)
 {
     struct fid_path file;
@@ -214,6 +231,10 @@ static bool admitted(struct http_req *r, const struct route *route, struct bytes
         http_params_release(params);
     }
     q.is_for_journal = route->path[0] == '\0' && keyring_count() != 0 && names_journal_needle(s, path);
+    if (route == &range_list_route) { /* the token for its path does not cover the other needles */
+        q.file = BYTES_NONE;
+        q.is_for_journal = keyring_count() != 0;
+    }
     if (!keyring_enforced() &&
         (q.permission == PERM_SERVER || (route->permission == PERM_WRITE && gate_allowlist(routed_port_of(r)->gate)->n != 0)))
         q.has_issued_key = cluster_key_allows(s->cluster_key, &r->head);
@@ -265,7 +286,7 @@ static void on_request(struct http_req *r)
     }
     if (vs_path(r, &path) != 0)
         return;
-    const struct route *route = find_route(r, path);
+    const struct route *route = is_range_list(r, path) ? &range_list_route : find_route(r, path);
     if (route == NULL) {
         reply_no_route(r);
         return;

@@ -89,6 +89,7 @@ void journal_fetch_start(const struct object_client *c, struct fetch *f)
         .head = f->req.buffer == NULL ? on_head : NULL,
         .take = on_bytes,
         .room = f->req.buffer != NULL ? offer_room : NULL,
+        .batch = f->req.batch,
         .offload = http_client_offloads(c->http, f->req.length) ? &f->offload : NULL,
         .done = on_read,
         .arg = f,

@@ -17,6 +17,7 @@ struct fetch_request {
     bool fails_if_denied; /* otherwise a missing key is waited out too */
     /* For a takeover: the server that has failed with the earlier holder may be among the cached locations, and cost a timeout. */
     bool looks_up_again;
+    struct read_batch *batch; /* or NULL; as in struct object_request */
     uint32_t patience_ms; /* then it fails with DFS_EUNAVAILABLE; 0: never */
     /* May be NULL.  If a worker loop receives the range, it calls this with the filled buffer, also for a response that is then
      * rejected.  The rules of struct http_offload apply. */

@@ -190,6 +190,7 @@ struct journal_read {
      * finds a sound replica and starts the repair of a corrupt one. */
     bool verify;
     const char *tenant; /* net/load/tenant.h; borrowed.  NULL: that of the journal */
+    struct read_batch *batch; /* net/client/read_batch.h; only for a small read without `verify`.  Otherwise NULL */
     void *arg;
     void (*done)(struct journal_read *r, int rc); /* DFS_ENOTFOUND, DFS_ECORRUPT: on every replica */
     /* May be NULL.  As verify() and is_verified of fetch.h: it runs on a worker loop, or not at all. */

@@ -49,6 +49,7 @@ int journal_read_start(const struct journal_client *client, struct journal *j, s
                                           .offset = JOURNAL_HEADER_BYTES + r->offset,
                                           .length = r->length,
                                           .is_unverified = !r->verify,
+                                          .batch = r->batch,
                                           .verify = check,
                                           .done = on_fetched};
     s->fetch.req.tenant = r->tenant;

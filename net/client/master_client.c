@@ -16,6 +16,7 @@
 #include "net/health/quota_error.h"
 #include "net/http/http_retry.h"
 #include "net/http/http_util.h"
+#include "net/local_peer.h"
 #include "net/local_store.h"
 #include "net/site.h"
 #include "net/sys/backoff.h"
@@ -45,6 +46,8 @@ struct places {
     uint32_t count;
     const struct addr *addrs[MASTER_PLACES_MAX];
     uint32_t far;      /* a bit for each of those that is in another site; 0 if this process has no site */
+    uint32_t own;      /* the same for those on this machine */
+    uint32_t offering; /* and for those that take range lists */
     uint64_t known_ms; /* when it was learnt; 0 = not known */
     uint64_t asked_ms; /* when the last lookup began */
     const struct addr *primaries[MASTER_PLACES_MAX]; /* of its last assign that has listed them */
@@ -682,12 +685,32 @@ static uint32_t put_local_last(const struct places *p, const struct addr *out[MA
     return count;
 }
 
-static bool is_far(const struct places *p, const struct addr *server)
+/* 0 if the server is not among the places. */
+static uint32_t bit_of(const struct places *p, const struct addr *server)
 {
     for (uint32_t i = 0; i < p->count; i++)
         if (p->addrs[i] == server)
-            return (p->far >> i & 1) != 0;
-    return false;
+            return 1u << i;
+    return 0;
+}
+
+static bool is_far(const struct places *p, const struct addr *server)
+{
+    return (p->far & bit_of(p, server)) != 0;
+}
+
+/* The sort by work keeps the order of equals, so a reader with few requests spares the link, and a busy one uses all replicas. */
+static void put_own_machine_last(const struct places *p, const struct addr **servers, uint32_t count)
+{
+    for (uint32_t i = count; p->own != 0 && i > 0; i--) {
+        const struct addr *server = servers[i - 1];
+
+        if ((p->own & bit_of(p, server)) != 0) {
+            servers[i - 1] = servers[count - 1];
+            servers[count - 1] = server;
+            return;
+        }
+    }
 }
 
 static void sort_by_site(const struct places *p, const struct addr **servers, uint32_t count)
@@ -739,6 +762,7 @@ static uint32_t shuffle_places(const struct places *p, const struct addr *out[MA
             out[silent++] = server;
         }
     }
+    put_own_machine_last(p, out + silent, p->count - silent);
     peer_health_sort_by_work(&p->client->health, out + silent, p->count - silent);
     put_preferred_host_last(p->client, out + silent, p->count - silent);
 
@@ -779,6 +803,21 @@ bool master_client_is_far(struct master_client *m, uint32_t volume_id, const str
     return p != NULL && is_far(p, server);
 }
 
+void master_client_note_list_offer(struct master_client *m, uint32_t volume_id, const struct addr *server, bool is_offered)
+{
+    struct places *p = places_find(m, volume_id);
+
+    if (p != NULL)
+        p->offering = is_offered ? p->offering | bit_of(p, server) : p->offering & ~bit_of(p, server);
+}
+
+bool master_client_has_list_offer(struct master_client *m, uint32_t volume_id, const struct addr *server)
+{
+    const struct places *p = places_find(m, volume_id);
+
+    return p != NULL && (p->offering & bit_of(p, server)) != 0;
+}
+
 struct peer_health *master_client_health(struct master_client *m)
 {
     return &m->health;
@@ -794,17 +833,17 @@ void master_client_forget(struct master_client *m, uint32_t volume_id)
 /* DFS_EAGAIN: a name is being resolved. */
 static int take_places(struct places *p, struct bytes body, bool *is_unknown, char error[ASSIGN_ERROR_MAX])
 {
-    json_t *root = json_loadb(body.p, body.n, 0, NULL), *place;
+    json_t *root = json_loadb(body.p, body.n, 0, NULL), *locations = json_object_get(root, "locations"), *place;
     bool is_resolving = false;
     const char *text;
     size_t i;
 
-    p->count = p->far = 0;
+    p->count = p->far = p->own = p->offering = 0;
     p->known_ms = 0;
     text = json_string_value(json_object_get(root, SITES_MEMBER));
     if (text != NULL)
         site_warn_unknown("volume server", bytes_str(text));
-    json_array_foreach(json_object_get(root, "locations"), i, place) {
+    json_array_foreach(locations, i, place) {
         json_int_t grpc_port = json_integer_value(json_object_get(place, "grpcPort"));
         struct addr *addr;
 
@@ -817,6 +856,8 @@ static int take_places(struct places *p, struct bytes body, bool *is_unknown, ch
             addr->grpc_port = (uint16_t)grpc_port;
         if (site_is_set() && !site_is_near(json_string_value(json_object_get(place, "dataCenter"))))
             p->far |= 1u << p->count;
+        if (json_array_size(locations) > 1 && server_is_local(addr))
+            p->own |= 1u << p->count;
         p->addrs[p->count++] = addr;
     }
     if (p->count == 0) {

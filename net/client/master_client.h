@@ -65,6 +65,10 @@ void master_client_set_polling(struct master_client *m);
 const struct addr *master_client_local_replica(struct master_client *m, uint32_t volume_id);
 /* Makes reads prefer the replicas on that host, however busy they are.  The name is borrowed. */
 void master_client_prefer_host(struct master_client *m, const char *host);
+/* Notes whether that replica's server takes range lists for the volume (net/range_list.h).  A lookup forgets all offers. */
+void master_client_note_list_offer(struct master_client *m, uint32_t volume_id, const struct addr *server, bool is_offered);
+/* Whether it does, as far as is known. */
+bool master_client_has_list_offer(struct master_client *m, uint32_t volume_id, const struct addr *server);
 /* The server for the next large write to the volume: the least busy of the primaries that its last assign has listed
  * (net/stripe.h), or else `assigned`.  Equals take turns. */
 const struct addr *master_client_next_primary(struct master_client *m, uint32_t volume_id, const struct addr *assigned);

@@ -11,7 +11,7 @@
 #include "net/auth/tokens.h"
 #include "net/http/http_retry.h"
 #include "net/http/http_util.h"
-#include "net/mux.h"
+#include "net/range_list.h"
 #include "net/submit.h"
 #include "net/text/ascii.h"
 #include "net/text/number_text.h"
@@ -160,6 +160,7 @@ void object_attempt_on_head(void *arg, struct http_call *call, const struct http
             op->stored_on = 0;
         return;
     }
+    op->offers_lists = op->req.batch != NULL && http_header_get(head, RANGE_LIST_OFFER_HEADER).p != NULL;
     op->is_stale = http_header_get(head, STALE_HEADER).p != NULL;
     if (op->is_stale && !op->takes_stale)
         op->rejected_rc = DFS_ESTALE;
@@ -345,16 +346,18 @@ static bool has_body(const struct object_request *r)
     return false;
 }
 
-/* With TLS, the small reads, writes and deletes of gateways share a connection.  The HTTP client checks the size of the request.
- * That of the response is only expected, so a repeated read has a connection of its own. */
+/* The small reads of gateways share a connection, and with TLS so do their writes and deletes.  The HTTP client checks the size of
+ * the request.  That of the response is only expected, so a repeated read has a connection of its own. */
 static bool should_multiplex(const struct object_op *op)
 {
     const struct object_request *r = &op->req;
 
-    if (tls_use_towards(ADDR_OF_VOLUME_SERVER) == TLS_NEVER || op->resends > 0)
+    if (op->resends > 0)
         return false;
     if (r->kind == OBJECT_READ)
-        return r->retry.bytes != 0 && r->retry.bytes <= MUX_MESSAGE_MAX / 2;
+        return r->retry.bytes != 0 && r->retry.bytes <= OBJECT_MUX_READ_BYTES_MAX;
+    if (tls_use_towards(ADDR_OF_VOLUME_SERVER) == TLS_NEVER)
+        return false;
     if (r->kind == OBJECT_DELETE)
         return r->trusts_absence; /* only a journal's garbage is deleted in this way */
     return r->kind == OBJECT_OVERWRITE && r->once;
@@ -378,6 +381,16 @@ static struct bytes format_target(const struct object_op *op, char out[TARGET_MA
         w = mempcpy(w, assign.p, assign.n);
     }
     return bytes_of(out, (size_t)(w - out));
+}
+
+void object_attempt_reset(struct object_op *op)
+{
+    op->is_wanted = op->is_stale = op->has_reason = op->lacks_volume = op->lacks_copy = op->is_lost = false;
+    op->status = op->rejected_rc = 0;
+    op->retry_after_ms = op->elsewhere_ms = 0;
+    op->reason.n = 0;
+    if (op->req.response != NULL)
+        op->req.response->n = 0;
 }
 
 int object_attempt_start(struct object_op *op, const struct http_call_ops *ops)
@@ -415,12 +428,7 @@ int object_attempt_start(struct object_op *op, const struct http_call_ops *ops)
         op->got_bytes = 0;
     if (is_ranged(op) || op->got_bytes > 0)
         call.headers = range_lines(op, range);
-    op->is_wanted = op->is_stale = op->has_reason = op->lacks_volume = op->lacks_copy = op->is_lost = false;
-    op->status = op->rejected_rc = 0;
-    op->retry_after_ms = op->elsewhere_ms = 0;
-    op->reason.n = 0;
-    if (r->response != NULL)
-        r->response->n = 0;
+    object_attempt_reset(op);
     op->state = OBJECT_CALLING;
     if (rc == 0)
         rc = http_call_start(op->client->http, &call, &op->call);

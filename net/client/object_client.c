@@ -340,6 +340,8 @@ static void on_attempt_done(void *arg, struct http_call *call, int rc, int statu
         op->rc = 0;
         if (op->offers_submit && op->client->masters != NULL && op->req.addr == NULL)
             submit_servers_add(op->req.submit, op->addr, loop_now_ms(op->client->loop));
+        if (op->req.batch != NULL)
+            master_client_note_list_offer(op->client->masters, op->fid.volume_id, op->addr, op->offers_lists);
         finish(op);
     } else if (is_404 && op->is_gone && op->req.trusts_absence) {
         finish(op);
@@ -351,6 +353,70 @@ static void on_attempt_done(void *arg, struct http_call *call, int rc, int statu
     } else {
         attempt_failed(op);
     }
+}
+
+/* Makes the replica that would be tried next come second, unless the other one is silent or in another site. */
+static void postpone_next_replica(struct object_op *op)
+{
+    struct master_client *masters = op->client->masters;
+
+    if (op->replica_count < 2)
+        return;
+    const struct addr *second = op->replicas[op->replica_count - 2];
+
+    if (master_client_is_silent(masters, second) || master_client_is_far(masters, op->fid.volume_id, second))
+        return;
+    op->replicas[op->replica_count - 2] = op->replicas[op->replica_count - 1];
+    op->replicas[op->replica_count - 1] = second;
+}
+
+/* ---- an attempt that is part of a range list ---- */
+
+/* Only a first attempt begins inside object_start(), which read_batch_send() follows. */
+static bool join_batch(struct object_op *op)
+{
+    const struct addr *server = op->replicas[op->replica_count - 1];
+
+    if (op->req.batch == NULL || op->resends > 0 || !master_client_has_list_offer(op->client->masters, op->fid.volume_id, server))
+        return false;
+    op->addr = server;
+    op->replica_count--;
+    op->state = OBJECT_LISTED;
+    object_attempt_reset(op);
+    start_timing(op);
+    add_load(op);
+    read_batch_join(op);
+    return true;
+}
+
+void object_send_alone(struct object_op *op)
+{
+    peer_health_remove_work(&op->load);
+    finish_unless_started(op, send_request(op));
+}
+
+void object_list_served(struct object_op *op)
+{
+    peer_health_remove_work(&op->load);
+    op->got_bytes = op->req.length;
+    end_timing(op, false);
+    finish(op);
+}
+
+/* The server has given no reason, so it stays among the replicas that the round has yet to try. */
+void object_list_declined(struct object_op *op)
+{
+    peer_health_remove_work(&op->load);
+    master_client_note_list_offer(op->client->masters, op->fid.volume_id, op->addr, false);
+    op->replicas[op->replica_count++] = op->addr;
+    postpone_next_replica(op);
+    retry_at_next_replica(op);
+}
+
+void object_list_failed(struct object_op *op, struct http_call *call, int rc)
+{
+    master_client_note_list_offer(op->client->masters, op->fid.volume_id, op->addr, false);
+    on_attempt_done(op, call, rc, 0);
 }
 
 /* ---- finding the server ---- */
@@ -423,27 +489,22 @@ static int look_up(struct object_op *op)
  * its site. */
 static void relieve_local_replica(struct object_op *op)
 {
-    struct master_client *masters = op->client->masters;
     struct local_store *store = local_store_get();
 
     if (store == NULL || op->req.kind != OBJECT_READ || op->replica_count < 2)
         return;
-    const struct addr *first = op->replicas[op->replica_count - 1];
-    const struct addr *second = op->replicas[op->replica_count - 2];
-
-    if (!store->is_busy_for(store, &op->fid, op->req.offset) || master_client_is_silent(masters, second) ||
-        master_client_is_far(masters, op->fid.volume_id, second) ||
-        first != master_client_local_replica(masters, op->fid.volume_id))
-        return;
-    op->replicas[op->replica_count - 1] = second;
-    op->replicas[op->replica_count - 2] = first;
+    if (store->is_busy_for(store, &op->fid, op->req.offset) &&
+        op->replicas[op->replica_count - 1] == master_client_local_replica(op->client->masters, op->fid.volume_id))
+        postpone_next_replica(op);
 }
 
 static int try_replicas(struct object_op *op)
 {
     op->replica_count = master_client_places(op->client->masters, op->fid.volume_id, op->replicas);
+    if (op->replica_count == 0)
+        return look_up(op);
     relieve_local_replica(op);
-    return op->replica_count > 0 ? try_next_replica(op) : look_up(op);
+    return join_batch(op) ? 0 : try_next_replica(op);
 }
 
 static int located(struct object_op *op, int rc)
@@ -494,6 +555,10 @@ static void abort_with(struct object_op *op, int rc)
     if (op->state == OBJECT_CALLING) {
         http_call_cancel(op->call);
         return;
+    }
+    if (op->state == OBJECT_LISTED) {
+        peer_health_remove_work(&op->load);
+        read_batch_leave(op);
     }
     if (op->state == OBJECT_ASSIGNING)
         master_assign_cancel(&op->ask.assign);

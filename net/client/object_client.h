@@ -44,6 +44,7 @@
 #include "net/client/id_pool.h"
 #include "net/client/master_client.h"
 #include "net/client/peer_health.h"
+#include "net/client/read_batch.h"
 #include "net/client/submit_servers.h"
 #include "net/http/http_client.h"
 #include "net/sys/loop.h"
@@ -167,6 +168,9 @@ struct object_request {
     int (*take)(struct object_op *op, uint64_t at, struct bytes in);
     /* Offers memory to receive into, which saves take() a copy: see room() of struct http_call_request. */
     size_t (*room)(struct object_op *op, void **p);
+    /* Lets the first attempt wait for read_batch_send(), and share a request.  It is for a small range with verify=false, and a
+     * retry policy without patience.  There is then no head(), and take() only copies. */
+    struct read_batch *batch;
 
     /* For a client without masters.  Each hook returns its result, or DFS_EAGAIN and passes the result to object_continue() later.
      * locate() runs before each attempt and sets op->addr, and for a write op->fid; a negative result is final.  The client does
@@ -178,7 +182,7 @@ struct object_request {
 };
 
 enum object_state { OBJECT_IDLE, OBJECT_ASSIGNING, OBJECT_LOOKING_UP, OBJECT_LOCATING, OBJECT_CHECKING_VOLUME, OBJECT_CALLING,
-                    OBJECT_WAITING };
+                    OBJECT_LISTED, OBJECT_WAITING };
 
 /* Zero it before its first use. */
 struct object_op {
@@ -214,6 +218,8 @@ struct object_op {
     const struct object_client *client;
     enum object_state state;
     struct http_call *call;
+    struct list_call *list_call; /* with OBJECT_LISTED; NULL until the batch is sent */
+    TAILQ_ENTRY(object_op) batch_link;
     const struct addr *replicas[MASTER_PLACES_MAX]; /* that this round has not tried yet */
     uint32_t replica_count;
     uint32_t timeout_ms, retries_max; /* the client's, or those of the retry policy */
@@ -227,6 +233,7 @@ struct object_op {
     bool is_looked_up;        /* the masters were asked for the replicas */
     bool is_submit;           /* this attempt has no id */
     bool offers_submit;       /* the response says that its server accepts such attempts */
+    bool offers_lists;        /* the response says that its server accepts range lists for this volume */
     bool is_wanted;           /* the response is the requested one, not an error */
     bool has_reason;          /* the response has X-Dfs-Reason */
     bool lacks_copy;          /* that reason says that the replica's copy is missing or damaged */

@@ -18,7 +18,7 @@ import report
 from servers import ROOT
 
 from kit import nbd, simulation
-from kit.client import BINARY, Client, NoResponse, json_of, metric
+from kit.client import BINARY, Client, NoResponse, json_of, single_reads
 from kit.fs.calls import DIRECT_READ_BYTES, FILE_BYTES_MAX, Calls
 from kit.fs.faults import DrivenMount
 from kit.full_store import MIB
@@ -239,7 +239,7 @@ class Run:
         return (self.stored_bytes() - before) / written
 
     def reads(self) -> float:
-        return metric(self.metrics, 'SeaweedFS_volumeServer_request_total', {'type': 'GET'}) or 0
+        return single_reads(self.metrics)
 
     def scan(self) -> float | None:
         """Reads all in sequence, and returns the volume server's reads for each MiB, including those of the cleaners."""

@@ -9,7 +9,7 @@ import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases
-from kit.client import metric
+from kit.client import single_reads
 from kit.cluster import ReplicaCluster
 from kit.nbd import BLOCK, Disks, Gateway
 from kit.system import small_disk
@@ -41,7 +41,7 @@ class AgedDisk:
         self.client.write(offset, bytes(self.data[offset:offset + BLOCK]))
 
     def requests(self):
-        return metric(self.server.volume, 'SeaweedFS_volumeServer_request_total', {'type': 'GET'}) or 0
+        return single_reads(self.server.volume)
 
     def scan(self, step=MIB, after_read=lambda offset: None):
         """The requests for each MiB."""

@@ -172,6 +172,13 @@ def metric(addr, name, labels=None):
     return total
 
 
+def single_reads(addr):
+    """The GETs of a volume server, where each range of a list counts as one."""
+    counters = ('SeaweedFS_volumeServer_request_total', {'type': 'GET'}), ('dfs_volume_range_lists_total',), ('dfs_volume_listed_ranges_total',)
+    gets, lists, ranges = (metric(addr, *counter) or 0 for counter in counters)
+    return gets - lists + ranges
+
+
 def vacuum(master, threshold=0):
     """Asks for a vacuum and waits until it has ended; its results."""
     status, _, body = get(f'http://{master}/vol/vacuum?garbageThreshold={threshold}')

@@ -57,7 +57,7 @@ ENGINE = {'volume/engine', *(f'volume/engine/{part}' for part in (
 ENGINE_FACE = {f'volume/engine/{name}.h' for name in (
     'store', 'needle_io', 'stage',
     'store_health', 'store_loss', 'store_slots', 'open_files', 'lifetime_stamp',
-    'read/cached_read',
+    'read/cached_read', 'read/listed_reads',
     'location/location_journal_dir',
     'location/location_preview',
     'location/location_returned',

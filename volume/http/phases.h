@@ -27,6 +27,7 @@ struct request_notes {
     uint32_t slot;      /* directory + 1, or 0 */
     uint64_t read_cost; /* struct disk_waits */
     const char *tenant; /* request_tenant.h */
+    bool is_counted;    /* by request_tenant_count_range() */
 };
 
 /* Zeroed at first. */

@@ -54,6 +54,8 @@ void request_tenant_count(const struct http_req *r, uint32_t volume_id)
     struct tenant_counts counts = {.disk_cost = notes->read_cost};
     bool is_read = r->head.method == HTTP_GET || r->head.method == HTTP_HEAD;
 
+    if (notes->is_counted)
+        return;
     if (notes->slot != 0 && !is_read)
         counts.disk_cost += r->body_bytes;
     if (request_is_of_client(r)) {
@@ -63,5 +65,17 @@ void request_tenant_count(const struct http_req *r, uint32_t volume_id)
         counts.written_bytes = is_read ? 0 : r->body_bytes;
         counts.wait_us = (notes->ns[PHASE_LIMIT] + notes->ns[PHASE_PACING] + notes->ns[PHASE_QUEUE]) / 1000;
     }
+    store_count_load(vs_of(r)->store, volume_id, notes->tenant, &counts, loop_now_ms(r->loop));
+}
+
+void request_tenant_count_range(struct http_req *r, uint32_t volume_id, uint32_t bytes, const struct disk_waits *waits)
+{
+    struct request_notes *notes = request_notes_of(r);
+    struct tenant_counts counts = {
+        .reads = 1, .read_bytes = bytes, .disk_cost = waits->read_cost, .wait_us = waits->queue_ns / 1000};
+
+    if (notes == NULL)
+        return;
+    notes->is_counted = true;
     store_count_load(vs_of(r)->store, volume_id, notes->tenant, &counts, loop_now_ms(r->loop));
 }

@@ -85,6 +85,16 @@ static void put_failures(const struct server_metrics *m, struct text_buffer *out
                        metric_value(&m->shard_reads.failed));
 }
 
+static void put_range_lists(const struct server_metrics *m, struct text_buffer *out)
+{
+    struct metric_family f = metric_family(out, METRIC_COUNTER, "dfs_volume_listed_ranges_total", "The ranges of range lists.");
+
+    metric_put(f, LABELS("result", "served"), metric_value(&m->listed_ranges_served));
+    metric_put(f, LABELS("result", "declined"), metric_value(&m->listed_ranges_declined));
+    metric_put_counter(out, "dfs_volume_range_lists_total", "Requests for several ranges of virtual disks.",
+                       metric_value(&m->range_lists));
+}
+
 static void put_replication(const struct server_metrics *m, struct text_buffer *out)
 {
     struct metric_family f = metric_family(out, METRIC_COUNTER, PREFIX "replication_operations_total", "Calls to peer replicas.");
@@ -134,6 +144,7 @@ void server_metrics_write(struct data_path *s, struct text_buffer *out)
 {
     put_requests(&s->metrics, out);
     put_failures(&s->metrics, out);
+    put_range_lists(&s->metrics, out);
     put_replication(&s->metrics, out);
     put_limits(s, out);
 }

@@ -7,8 +7,10 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/gzip.h"
+#include "net/range_list.h"
 #include "net/text/ascii.h"
 #include "volume/read/image_response.h"
+#include "volume/read/range_list_read.h"
 #include "volume/read/summed_chunk.h"
 
 /* ---- headers that the request or the file can override ---- */
@@ -300,6 +302,8 @@ void read_unverified_response(struct read_op *op)
     http_reply_begin(r, count > 0 ? 206 : 416);
     if (op->stale)
         http_reply_header(r, STALE_HEADER, BYTES_LIT("true"));
+    else if (!op->relayed && range_list_is_offered(&op->nr)) /* a proxy would pass the offer on as its own */
+        http_reply_own_header(r, BYTES_LIT(RANGE_LIST_OFFER_HEADER), BYTES_LIT("true"));
     http_reply_own_header(r, BYTES_LIT("Content-Type"), BYTES_LIT("application/octet-stream"));
     if (count > 0)
         http_reply_headerf(r, "Content-Range", "bytes %" PRIu64 "-%" PRIu64 "/%" PRIu64, first, first + count - 1, length);

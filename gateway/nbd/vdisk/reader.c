@@ -21,6 +21,7 @@
 /* A step may do about 200 us of work, counted in copies of a block. */
 #define WORK_PER_STEP 512
 #define WORK_OF_FETCH 24
+#define WORK_OF_BATCHED_FETCH 8
 
 struct fetch {
     TAILQ_ENTRY(fetch) link;
@@ -45,6 +46,7 @@ void vdisk_reader_init(struct vdisk_reader *rd, struct vdisk_context *context, s
     vdisk_queue_init(&rd->awaiting_slices);
     vdisk_queue_init(&rd->waiting);
     vdisk_queue_init(&rd->started);
+    read_batch_init(&rd->batch);
     TAILQ_INIT(&rd->running);
     TAILQ_INIT(&rd->failed);
     TAILQ_INIT(&rd->to_cache);
@@ -308,6 +310,7 @@ static int start_from_server(struct fetch *f)
         .buffer = f->buffer,
         .verify = f->source == SOURCE_VERIFIED,
         .tenant = c->tenant,
+        .batch = f->source == SOURCE_RANGE && f->run.count <= SMALL_FETCH_BLOCKS ? &f->reader->batch : NULL,
         .arg = f,
         .done = on_server_read,
         .check = copy_all_blocks,
@@ -392,6 +395,7 @@ static void serve_window(struct vdisk_reader *rd, int32_t *work)
 
     look_up_window(rd, locations, work);
     for (uint32_t i = 0; i < w->count; i++) {
+        uint32_t batched_count = rd->batch.unsent_count;
         int rc;
 
         if (!w->is_wanted[i])
@@ -402,7 +406,7 @@ static void serve_window(struct vdisk_reader *rd, int32_t *work)
             vdisk_reader_cancel(rd, r, rc);
             return;
         }
-        *work -= WORK_OF_FETCH;
+        *work -= rd->batch.unsent_count > batched_count ? WORK_OF_BATCHED_FETCH : WORK_OF_FETCH;
     }
     w->request = NULL;
     end_part(rd, r);
@@ -441,7 +445,7 @@ static void take_into_window(struct vdisk_reader *rd, struct vdisk_request *r)
     vdisk_queue_move(r, r->taken_bytes < r->length ? &rd->waiting : &rd->started);
 }
 
-void vdisk_reader_step(struct vdisk_reader *rd)
+static void serve_requests(struct vdisk_reader *rd)
 {
     int32_t work = WORK_PER_STEP;
 
@@ -460,6 +464,12 @@ void vdisk_reader_step(struct vdisk_reader *rd)
         serve_window(rd, &work);
     }
     vdisk_wake(rd->context);
+}
+
+void vdisk_reader_step(struct vdisk_reader *rd)
+{
+    serve_requests(rd);
+    read_batch_send(&rd->batch);
 }
 
 void vdisk_reader_fill_cache(struct vdisk_reader *rd)

@@ -4,6 +4,7 @@
 #define DFS_GATEWAY_NBD_VDISK_READER_H
 
 #include "gateway/nbd/vdisk/context.h"
+#include "net/client/read_batch.h"
 
 #define WINDOW_BLOCKS 256u
 #define GAP_BLOCKS_MAX 8u      /* reading this many unwanted blocks is cheaper than another request */
@@ -29,6 +30,7 @@ struct vdisk_reader {
     struct vdisk_queue waiting; /* requests with blocks that have not been in a window */
     struct vdisk_queue started; /* the other requests */
     struct read_window window;
+    struct read_batch batch; /* the small fetches of the current step */
     TAILQ_HEAD(fetch_list, fetch) running, failed, to_cache;
     uint32_t fetch_count, large_fetch_count; /* that are running or wait for the cache */
 };

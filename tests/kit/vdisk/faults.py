@@ -7,6 +7,8 @@ import os
 import tempfile
 import time
 
+from kit import simulation
+from kit.client import NoResponse, metric
 from kit.gateways.faults import LEASE_S, GatewayNemesis, GatewayRig
 from kit.nbd import READ, Disks, Gateway
 from kit.nemesis import fault, say
@@ -46,6 +48,7 @@ class DiskNemesis(GatewayNemesis):
         self.afterwards, self.snapshots = [], []
         self.when_healthy, self.old_guest, self.target = [], None, None
         self.is_standby_fenced = False
+        self.listed_ranges = {}  # by the process of a volume server
         self.tools = concurrent.futures.ThreadPoolExecutor(1)
 
     def wait(self, what, test):
@@ -298,6 +301,12 @@ class DiskNemesis(GatewayNemesis):
         while self.when_healthy and self.load.is_alive():
             self.when_healthy.pop(0)()
 
+    def count_listed_ranges(self):
+        for node in self.s.volume_nodes:
+            with contextlib.suppress(NoResponse):
+                self.listed_ranges[node.p] = int(metric(node.volume, 'dfs_volume_listed_ranges_total', {'result': 'served'}) or 0)
+        self.counts['(ranges served in lists)'] = sum(self.listed_ranges.values())
+
     @contextlib.contextmanager
     def round(self, faults):
         self.rounds += 1
@@ -315,6 +324,7 @@ class DiskNemesis(GatewayNemesis):
         if taken:
             self.keep_snapshot(*taken)
             self.recover()
+        self.count_listed_ranges()
         time.sleep(self.plan.uniform(0, 1))
 
     def inject(self, f, lasting):
@@ -344,4 +354,7 @@ class DiskNemesis(GatewayNemesis):
 
 def run_disk_nemesis(c, dfs, network, seed, rounds, replication, faults=None, evidence=None):
     with Rig(dfs, network, replication) as rig:
-        DiskNemesis(rig, seed).report(c, faults, rounds, evidence)
+        nemesis = DiskNemesis(rig, seed)
+        nemesis.report(c, faults, rounds, evidence)
+        if simulation.ACTIVE and not faults:  # a real disk may be too slow for lists
+            c.ok('reads have shared requests', nemesis.counts['(ranges served in lists)'] > 0)

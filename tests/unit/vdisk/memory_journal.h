@@ -727,7 +727,21 @@ int journal_read_start(const struct journal_client *client, struct journal *j, s
     start_operation((struct operation){.kind = READ, .user = r, .journal = j});
     store.reads++;
     store.verified_reads += r->verify;
+    if (r->batch != NULL) {
+        CHECK(!r->verify);
+        r->batch->unsent_count++;
+    }
     return 0;
+}
+
+void read_batch_init(struct read_batch *b)
+{
+    *b = (struct read_batch){0};
+}
+
+void read_batch_send(struct read_batch *b)
+{
+    b->unsent_count = 0;
 }
 
 void journal_read_cancel(struct journal_read *r)

@@ -20,6 +20,7 @@
 #include "volume/engine/read/direct_buffer.h"
 #include "volume/engine/read/doubts.h"
 #include "volume/engine/read/gen_read.h"
+#include "volume/engine/read/listed_reads.h"
 #include "volume/engine/replica/version_table.h"
 #include "volume/engine/store.h"
 #include "volume/engine/store_internal.h"
@@ -337,6 +338,9 @@ static void run_step(struct work *work)
     case NEEDLE_READ_PIECE:
         needle_read_fetch_piece(r);
         break;
+    case NEEDLE_READ_LIST:
+        r->rc = needle_read_list(r);
+        break;
     case NEEDLE_READ_READY:
         break;
     }
@@ -381,7 +385,7 @@ static bool take_turn(struct needle_read *r)
     t->tenant = r->tenant != 0 ? r->tenant : volume_tenant_id(r->volume);
     if (r->step == NEEDLE_READ_PIECE || !r->is_download)
         t->tenant = tenant_id_of_begun(t->tenant);
-    t->cost = FAIR_SEEK_COST + needle_read_step_bytes(r);
+    t->cost = r->step == NEEDLE_READ_LIST ? needle_read_list_cost(r) : FAIR_SEEK_COST + needle_read_step_bytes(r);
     r->waits.read_cost += t->cost;
     r->turn.start = on_turn;
     r->has_turn = true;
@@ -427,15 +431,16 @@ static int hold(struct needle_read *r, const struct volume_gen *g)
     return locate(r, r->gen);
 }
 
-/* Reads must not pile up behind readers that hang.  Where only writes or flushes do, reads go on. */
-static bool readers_hang(const struct disk_location *loc)
+bool needle_read_would_pile_up(const struct needle_read *r)
 {
+    const struct disk_location *loc = r->volume->location;
+
     return disk_monitor_hangs(loc->monitor) && work_pending(loc->readers) >= LOCATION_READERS;
 }
 
 static int fetch_by_pool(struct needle_read *r, const struct volume_gen *g)
 {
-    int rc = readers_hang(r->volume->location) ? DFS_EUNAVAILABLE : hold(r, g);
+    int rc = needle_read_would_pile_up(r) ? DFS_EUNAVAILABLE : hold(r, g);
 
     if (rc != 0)
         return rc;
@@ -534,6 +539,26 @@ int needle_read_start(struct needle_read *r)
     if (rc != 0 && rc != DFS_EAGAIN)
         needle_read_release(r);
     return rc;
+}
+
+int needle_read_hold_listed(struct needle_read *r)
+{
+    r->volume = store_find(r->store, r->fid.volume_id);
+    if (r->volume == NULL)
+        return DFS_ENOVOLUME;
+    if (!listed_reads_suit(r))
+        return DFS_EUNSUPPORTED;
+    apply_role(r);
+    r->gen = volume_gen_ref(r->volume);
+    int rc = refusal(r->volume, r->gen);
+
+    if (rc != 0 || needle_map_may_block(r->gen->map))
+        return rc != 0 ? rc : DFS_EUNSUPPORTED;
+    struct needle_range range = r->range;
+
+    rc = locate(r, r->gen);
+    r->range = range; /* locate() clears it for a stub */
+    return rc == 0 && r->coded ? DFS_EUNSUPPORTED : rc;
 }
 
 static bool locate_large(struct needle_read *r)

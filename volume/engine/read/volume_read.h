@@ -17,6 +17,7 @@ enum needle_read_step {
     NEEDLE_READ_ATTIC,  /* the same for a key that the map does not have */
     NEEDLE_READ_CHECK,  /* the CRC of a large record, a part at a time */
     NEEDLE_READ_PIECE,  /* one piece of a large record that is not in the page cache */
+    NEEDLE_READ_LIST,   /* the ranges of a list that are in one data directory */
     NEEDLE_READ_READY,
 };
 /* The record does not hold what it must: counted, logged, DFS_ECORRUPT. */
@@ -31,10 +32,29 @@ void needle_read_submit(struct needle_read *r, enum needle_read_step step);
 int needle_read_bytes(const struct volume_gen *g, void *buf, size_t n, uint64_t pos, bool cached);
 /* Ends its turn at the disk, if it has one. */
 void needle_read_end_turn(struct needle_read *r);
+/* For a range of a list: holds the volume and finds the record.  Errors as of needle_read_start(), and DFS_EUNSUPPORTED if it is
+ * better read singly.  The caller releases r in any case. */
+int needle_read_hold_listed(struct needle_read *r);
+/* Whether the readers of its directory hang, so that it must not join them.  Where only writes or flushes do, reads go on. */
+bool needle_read_would_pile_up(const struct needle_read *r);
+
+/* ---- listed_reads.c ---- */
+/* The cost of the turn that this read leads. */
+uint64_t needle_read_list_cost(const struct needle_read *leader);
+/* Pool: reads all ranges of that turn.  DFS_EIO if the disk has failed for one. */
+int needle_read_list(struct needle_read *leader);
 
 /* ---- volume_read_range.c ---- */
 /* Reads r->range into memory.  cached: on a loop, into its scratch buffer, and DFS_EAGAIN rather than wait for the disk. */
 int needle_read_range(struct needle_read *r, struct volume_gen *g, bool cached);
+enum range_effort {
+    RANGE_CACHED, /* on a loop */
+    RANGE_ASK,    /* in a turn: makes the kernel fetch what is not cached, but does not wait */
+    RANGE_WAIT,
+};
+/* Reads r->range of the held record into `out`, which is undefined after an error.  DFS_EAGAIN: it would have to wait.
+ * DFS_EINVAL: the range is not within the data. */
+int needle_read_range_into(struct needle_read *r, char *out, enum range_effort effort);
 
 /* ---- volume_read_large.c ---- */
 /* Reads header and trailer into r.  cached: DFS_EAGAIN rather than wait for the disk.  Otherwise it may also read and verify the

@@ -8,13 +8,18 @@
 #include "volume/engine/read/gen_read.h"
 #include "volume/engine/read/volume_read.h"
 
+static int read_bytes(const struct volume_gen *g, void *buf, size_t n, uint64_t pos, enum range_effort effort)
+{
+    return effort == RANGE_ASK ? volume_gen_read_cached(g, buf, n, pos) : needle_read_bytes(g, buf, n, pos, effort == RANGE_CACHED);
+}
+
 /* Only a header that has passed all checks is cached, so a corrupt one is read again after scrub has repaired it. */
-static int read_header(struct needle_read *r, struct volume_gen *g, bool cached)
+static int read_header(struct needle_read *r, struct volume_gen *g, enum range_effort effort)
 {
     uint8_t head[NEEDLE_HEADER_BYTES + 4];
     struct needle n = {.key = r->fid.key, .body_bytes = r->value.size};
     bool is_known = header_cache_get(&g->headers, r->pos, &n);
-    int rc = is_known ? 0 : needle_read_bytes(g, head, sizeof head, r->pos, cached);
+    int rc = is_known ? 0 : read_bytes(g, head, sizeof head, r->pos, effort);
 
     if (rc != 0)
         return needle_read_failed(r, g, rc);
@@ -54,7 +59,7 @@ static int read_buffered(struct needle_read *r, const struct volume_gen *g, uint
 
 int needle_read_range(struct needle_read *r, struct volume_gen *g, bool cached)
 {
-    int rc = cached && r->range.bytes > NEEDLE_READ_SMALL_MAX ? DFS_EAGAIN : read_header(r, g, cached);
+    int rc = cached && r->range.bytes > NEEDLE_READ_SMALL_MAX ? DFS_EAGAIN : read_header(r, g, cached ? RANGE_CACHED : RANGE_WAIT);
 
     if (rc != 0)
         return rc;
@@ -73,4 +78,22 @@ int needle_read_range(struct needle_read *r, struct volume_gen *g, bool cached)
     if (volume_role(r->volume) == COLLECTION_FS)
         write_cache_asked(&r->volume->shared->write_cache, r->volume->id, r->fid.key, r->record_bytes);
     return 0;
+}
+
+/* If the header is not cached, RANGE_ASK asks for the range too, so that the disk reads both at once. */
+int needle_read_range_into(struct needle_read *r, char *out, enum range_effort effort)
+{
+    struct volume_gen *g = r->gen;
+    int header_rc = read_header(r, g, effort);
+
+    if (header_rc != 0 && (header_rc != DFS_EAGAIN || effort != RANGE_ASK))
+        return header_rc;
+    if (r->range.first + r->range.bytes > (header_rc == 0 ? r->needle.data_bytes : r->value.size))
+        return DFS_EINVAL;
+    int rc = read_bytes(g, out, r->range.bytes, r->pos + needle_data_offset(g->version) + r->range.first, effort);
+
+    if (rc != 0)
+        return needle_read_failed(r, g, rc);
+    volume_gen_read_good(g, effort != RANGE_WAIT);
+    return header_rc;
 }
