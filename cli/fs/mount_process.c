@@ -79,6 +79,8 @@ int mount_process_take_signals(struct mount_process *p, struct loop *loop)
     sigaddset(&set, SIGTERM);
     sigaddset(&set, SIGINT);
     sigaddset(&set, SIGHUP);
+    if (p->extra_signal != 0)
+        sigaddset(&set, p->extra_signal);
     pthread_sigmask(SIG_BLOCK, &set, NULL);
     int fd = signalfd(-1, &set, SFD_NONBLOCK | SFD_CLOEXEC);
     if (fd == -1)

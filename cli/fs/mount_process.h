@@ -11,8 +11,9 @@
 
 struct mount_process {
     /* The caller sets these before mount_process_take_signals(). */
-    void (*signalled)(void *arg, int number); /* SIGTERM, SIGINT or SIGHUP */
+    void (*signalled)(void *arg, int number); /* SIGTERM, SIGINT, SIGHUP or the extra one */
     void *arg;
+    int extra_signal; /* or 0 */
     /* And these before mount_process_start(). */
     const char *log_name;  /* in syslog */
     bool is_in_background; /* already, because it has executed itself again */

@@ -4,6 +4,7 @@ sim: yes"""
 import contextlib
 import os
 import random
+import signal
 import socket
 import struct
 import sys
@@ -165,6 +166,21 @@ def a_stop_ends_without_gateways(c):
         c.equal('and the request fails', s.client.reply().error, nbd.EIO)
 
 
+def a_shutdown_limits_the_wait(c):
+    with Attached() as s:
+        s.relay.p.send_signal(signal.SIGUSR1)
+        time.sleep(100)
+        s.a.kill()
+        s.client.write(0, b'two')
+        c.equal('an idle time and a failover are no error', s.client.read(0, 3), b'two')
+        s.b.kill()
+        began = time.monotonic()
+        c.equal('without gateways a request fails', s.client.request(nbd.WRITE, 0, data=b'bad').error, nbd.EIO)
+        c.ok('after a minute', 59 < time.monotonic() - began < 70, time.monotonic() - began)
+        c.ok('the log says why', s.relay.says('the host is shutting down'))
+        c.equal('the relay stops at once', s.relay.end(5), 0)
+
+
 def a_failed_start_says_why(c):
     with Attached() as s:
         c.ok('the disk is in use', 'detach it there' in s.new_relay().rejection())
@@ -260,6 +276,6 @@ def a_dead_host_loses_the_disk(c):
 o = arguments(__doc__)
 checks = Checks()
 run_cases(checks, [requests_pass_through, the_socket_serves_one_client, restarts_are_pauses, a_killed_relay_continues, a_fence_is_an_error,
-                   a_disk_grows, a_detach_frees_the_disk, a_stop_ends_without_gateways, a_failed_start_says_why,
+                   a_disk_grows, a_detach_frees_the_disk, a_stop_ends_without_gateways, a_shutdown_limits_the_wait, a_failed_start_says_why,
                    a_disk_migrates_between_relays, a_failed_migration_leaves_the_source_running, a_dead_host_loses_the_disk])
 checks.done()

@@ -23,6 +23,9 @@
 #define STOP_MS      30000u /* without progress, after which a stop gives up, so that a shutdown ends */
 #define REOFFER_MS   200u   /* until the kernel gets another socket */
 #define POOL_THREADS 3u     /* so that a name server that hangs delays no growth */
+/* Like STOP_MS, once the host is shutting down.  systemd sends SIGTERM only after the disk's users have ended, and waits minutes
+ * for each that hangs.  A failover takes less than this. */
+#define SHUTDOWN_MS  60000u
 
 enum attach_state { STATE_STARTING, STATE_SERVING, STATE_DRAINING, STATE_ENDING };
 
@@ -44,7 +47,7 @@ struct attach {
     int status;
     bool wants_reload, is_detached, has_given_up;
     uint64_t since_ms; /* of the state */
-    struct loop_timer step, reoffer;
+    struct loop_timer step, reoffer, shutdown;
 
     uint64_t size_bytes, device_bytes; /* the latter is 0 if it is not known */
     bool is_resizing;
@@ -269,6 +272,26 @@ static void end(struct attach *a)
     leave(a);
 }
 
+static void give_up(struct attach *a)
+{
+    a->has_given_up = true;
+    uplink_stop(&a->uplink);
+    disk_relay_fail(a->relay);
+}
+
+static void watch_shutdown(void *arg)
+{
+    struct attach *a = arg;
+    uint64_t idle_ms = disk_relay_awaits_gateway(a->relay) ? loop_now_ms(a->loop) - disk_relay_progress_ms(a->relay) : 0;
+
+    if (idle_ms < SHUTDOWN_MS) {
+        loop_timer_set(&a->shutdown, SHUTDOWN_MS - idle_ms);
+        return;
+    }
+    log_error("the requests of disk '%s' fail, because the host is shutting down and no gateway responds", a->name.disk);
+    give_up(a);
+}
+
 /* A growth waits for the requests in the kernel's socket, so the relay does not pause meanwhile.  The time of the end does not
  * count from the last progress, because it reconnects until it is rejected. */
 static void step(void *arg)
@@ -281,9 +304,7 @@ static void step(void *arg)
     loop_timer_set(&a->step, STEP_MS);
     disk_relay_pause(a->relay, !a->is_resizing);
     if (a->state >= STATE_DRAINING && !a->has_given_up && loop_now_ms(a->loop) >= since_ms + STOP_MS) {
-        a->has_given_up = true;
-        uplink_stop(&a->uplink);
-        disk_relay_fail(a->relay);
+        give_up(a);
     } else if (a->state == STATE_ENDING) {
         if (a->is_detached || a->has_given_up)
             end(a);
@@ -302,6 +323,8 @@ static void on_signal(void *arg, int number)
     if (number == SIGHUP) {
         a->wants_reload |= a->state == STATE_SERVING || a->reexec.is_successor;
         loop_timer_set(&a->step, 0);
+    } else if (number == SIGUSR1) {
+        loop_timer_set(&a->shutdown, SHUTDOWN_MS);
     } else if (a->uplink.id != 0) {
         stop(a);
     } else {
@@ -354,11 +377,13 @@ static int create_parts(struct attach *a)
         return rc;
     loop_timer_init(&a->step, a->loop, step, a);
     loop_timer_init(&a->reoffer, a->loop, reoffer, a);
+    loop_timer_init(&a->shutdown, a->loop, watch_shutdown, a);
     a->server =
         (struct local_server){.loop = a->loop, .relay = a->relay, .path = a->socket_path, .disk = a->name.disk, .admit = admit};
     a->uplink.loop = a->loop;
     a->uplink.pool = a->pool;
     a->uplink.relay = a->relay;
+    a->process.extra_signal = SIGUSR1;
     return mount_process_take_signals(&a->process, a->loop);
 }
 
@@ -385,6 +410,7 @@ static void release(struct attach *a)
     disk_relay_free(a->relay);
     loop_timer_release(&a->step);
     loop_timer_release(&a->reoffer);
+    loop_timer_release(&a->shutdown);
     mount_process_release(&a->process);
     if (a->loop != NULL)
         loop_free(a->loop);
