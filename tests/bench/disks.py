@@ -1,11 +1,12 @@
 #!/usr/bin/env python3
-"""Measures the restart, the memory, the write amplification and the relay of a virtual disk.  It needs 30 GB of disk.  results.py runs its
-comparison with nbdkit and Ceph RBD.
+"""Measures the restart, the memory, the write amplification and the relay of a virtual disk, and its pause in a rolling restart.  It needs
+30 GB of disk.  results.py runs its comparison with nbdkit and Ceph RBD.
 
 The exit status says only whether everything could be measured."""
 import argparse
 import concurrent.futures
 import contextlib
+import functools
 import itertools
 import os
 import pathlib
@@ -22,9 +23,13 @@ import report
 import servers
 from block_devices import GIB, MIB, Gateway
 from kit.nbd import Client
+from kit.network import Namespaces
 from kit.process import Process
 from kit.system import free_port, temp_dir
+from kit.vdisk import databases
+from kit.vdisk.nodes import Nodes
 from kit.vdisk.relay import Relay
+from kit.wait import wait_for
 from report import Row, cell, quotient
 from slowdisk import Unavailable, sh
 
@@ -325,6 +330,39 @@ def relay(setup, sizes, rounds):
         yield report.record('memory', 'relayed', 0, {'mib': process.rss_mb()})
 
 
+def longest_pause_s(database, action):
+    """The longest time between two commits, from the start of the action to the first commit after it."""
+    with concurrent.futures.ThreadPoolExecutor(1) as pool:
+        job, count, times = pool.submit(action), database.commits(), [time.monotonic()]
+        while True:
+            is_over = job.done()
+            count = wait_for('a commit', lambda n=count: (now := database.commits()) > n and now)
+            times.append(time.monotonic())
+            if is_over:
+                job.result()
+                return max(b - a for a, b in itertools.pairwise(times))
+
+
+def restart_in_turn(dfs, rounds):
+    def restart(gateway):
+        nodes.stop(gateway)
+        nodes.start(gateway)
+    with Namespaces() as network:
+        nodes = Nodes(dfs, network)
+        relay = Relay(dfs, 'sqlite', nodes.gateways, [f'-tls={nodes.client_tls}'])
+        database = network.enter_context(databases.Database(relay)).create(nodes.disks, '002')
+        return [longest_pause_s(database, functools.partial(restart, x)) for x in nodes.gateways * rounds]
+
+
+def rolling_restart(setup, _sizes, rounds):
+    """SQLite commits ten times a second while three nodes restart.  This part comes last, because it moves into another network."""
+    if not databases.is_possible():
+        yield {'test': 'rolling restart', 'kind': 'The rolling restart', 'skipped': 'it needs root, network namespaces, FUSE and loop devices'}
+        return
+    for number, seconds in enumerate(restart_in_turn(setup.dfs, rounds)):
+        yield report.record('rolling restart', 'dfs', number, {'seconds': seconds})
+
+
 def relay_row(r, test):
     ratio = r.ratio(*((test, x, 'figures', 'iops') for x in ('relayed', 'direct')))
     return Row(f'{test}, through a relay : directly, both with TLS', 0.8, ratio, False,
@@ -355,10 +393,13 @@ def other_rows(r):
             detail=f"mean {cell(amplification('space_mean'))}"),
         *(relay_row(r, test) for test in RELAY_LOADS),
         Row("the relay's memory at its peak", 32, r.figure('memory', 'relayed', 'mib'), unit=' MiB'),
+        Row("a database's longest pause when one of three nodes restarts, with its gateway", 10,
+            max((x for _, x in r.values('rolling restart', 'dfs', 'figures', 'seconds')), default=None), unit=' s',
+            detail=f"median {cell(r.figure('rolling restart', 'dfs', 'seconds'))} s; SQLite on ext4 through a relay, with three replicas"),
     ]
 
 
-PARTS = footprint, amplification, relay
+PARTS = footprint, amplification, relay, rolling_restart
 
 
 def main():
@@ -374,7 +415,8 @@ def main():
     block_devices.shorten_waits(o.scale)
     rows = [row for part in PARTS if o.only in part.__name__ for row in part(setup, sizes, o.rounds)]
     r = report.Records([{}, *rows])
-    report.publish(o.results, 'Restart and footprint of a virtual disk', report.shortened(o.scale) + 'The disk has one replica.',
+    report.publish(o.results, 'Restart and footprint of a virtual disk',
+                   report.shortened(o.scale) + 'The disk has one replica, unless a row says otherwise.',
                    [*report.table_of(other_rows(r)), '', *report.not_measured(r)])
 
 
