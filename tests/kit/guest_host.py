@@ -110,6 +110,7 @@ def cpu_khz():
 class GuestHost(Process):
     """It is created stopped, and a `with` block boots it.  kill() is a power cut, which only `disk`, its /dev/vda, survives.
     `directories` are copied into it, as {name in its root: path}."""
+    memory_mb = 768
 
     def __init__(self, dfs, network, name, directories=None):
         super().__init__(None, temp_dir(), name)
@@ -119,11 +120,15 @@ class GuestHost(Process):
         root = pathlib.Path(self.directory, 'root')
         for target, source in {'kit': HERE, **(directories or {})}.items():
             shutil.copytree(source, root / target)
+        self.install(dfs, root)
+        sh('ip', '-batch', '-', script=f'tuntap add tap{self.number} mode tap\nlink set tap{self.number} master hub up\n')
+
+    def install(self, dfs, root):
+        """Creates the files `initrd` and `disk`."""
         (root / 'init').write_text(INIT)
         (root / 'init').chmod(0o755)
         output('sh', '-ec', EXTEND, 'sh', dfs, host_files(), cwd=self.directory)
         sh('truncate', '-s', '512M', self.disk)
-        sh('ip', '-batch', '-', script=f'tuntap add tap{self.number} mode tap\nlink set tap{self.number} master hub up\n')
 
     def __enter__(self):
         return self.up()
@@ -132,7 +137,7 @@ class GuestHost(Process):
         self.abort()
 
     def up(self):
-        self.spawn(['qemu-system-x86_64', '-accel', 'tcg', '-cpu', 'Nehalem', '-m', '768', '-nographic', '-no-reboot',
+        self.spawn(['qemu-system-x86_64', '-accel', 'tcg', '-cpu', 'Nehalem', '-m', str(self.memory_mb), '-nographic', '-no-reboot',
                     '-kernel', host_files() + '/kernel', '-initrd', 'initrd', '-drive', 'file=disk,format=raw,if=virtio,cache=unsafe',
                     '-netdev', f'tap,id=net,ifname=tap{self.number},script=no,downscript=no',
                     '-device', f'virtio-net-pci,netdev=net,romfile=,mac=52:54:00:00:00:{self.number:02x}',
