@@ -46,6 +46,11 @@ bench-file-buckets: deps-bench ## compare file buckets with ordinary ones and Se
 	@$(SUBMAKE) dfs $(B)/tests/bench/small_files
 	@python3 tests/bench/file_buckets.py --build $(B) $(BASELINE_DFS:%=--baseline %) $(OPTIONS)
 
+# For OPTIONS, see disk_speed.py -h.
+bench-disk-speed: deps-reference ## compare disks for databases with the last release, nbdkit and Ceph (30 minutes, as root); OPTIONS=--short
+	@$(SUBMAKE) dfs $(B)/tests/bench/raid10
+	@python3 tests/bench/disk_speed.py --build $(B) $(BASELINE_DFS:%=--baseline %) $(OPTIONS)
+
 bench-placement: ## measure the reads of a subvolume on SSDs while a bucket saturates the HDDs (2 minutes, as root)
 	@$(SUBMAKE) dfs $(B)/tests/bench/raid10
 	@python3 tests/bench/placement.py --build $(B) $(OPTIONS)
