@@ -1,11 +1,10 @@
-/* Fixed newstyle negotiation.  A handshake receives exactly one option, and reads on only when the reply has been sent.  So its
- * memory is bounded, and no byte from before STARTTLS or from the transmission phase is ever in its buffer. */
+/* Fixed newstyle negotiation: what each option does, and who may use it. */
 #include "gateway/nbd/handshake.h"
 
-#include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "gateway/nbd/option_stream.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/tls/tls.h"
@@ -15,9 +14,7 @@
 
 /* What happens once the output has been sent. */
 enum handshake_state {
-    HANDSHAKE_READ_FLAGS,
-    HANDSHAKE_READ_HEADER,
-    HANDSHAKE_READ_DATA,
+    HANDSHAKE_READ,
     HANDSHAKE_ATTACH,
     HANDSHAKE_WAIT, /* for the export table or the catalog */
     HANDSHAKE_LIST_MORE,
@@ -38,7 +35,7 @@ struct handshake {
     uint64_t deadline_ms, wait_start_ms;
     char client[SOCK_ADDRESS_TEXT_MAX];
 
-    bool needs_tls, has_tls, no_zeroes;
+    bool needs_tls, has_tls;
     struct nbd_session session;
     struct export_name name;          /* to which it is attaching */
     struct export_name allocation_of; /* the export for which base:allocation was selected; "" for none */
@@ -47,11 +44,8 @@ struct handshake {
     struct export_user export, base;
     struct catalog_query *listing;
 
-    struct text_buffer output;
-    size_t sent_bytes;
-    struct nbd_option option;
-    uint32_t received_bytes;
-    char input[NBD_OPTION_DATA_MAX];
+    struct nbd_output output;
+    struct option_stream stream;
 };
 
 static void advance(struct handshake *h);
@@ -70,7 +64,7 @@ static void handshake_free(struct handshake *h)
     export_detach(&h->base);
     disk_loops_unclaim(h->set->exports->loops, &h->claim);
     catalog_query_free(h->listing);
-    text_release(&h->output);
+    text_release(&h->output.text);
     loop_timer_release(&h->timer);
     TAILQ_REMOVE(&h->set->all, h, entry);
     if (is_counted)
@@ -155,23 +149,23 @@ static void move(struct handshake *h)
 /* NBD_OPT_EXPORT_NAME has no error reply. */
 static void reject(struct handshake *h, uint32_t code, const char *message)
 {
-    if (h->option.type == NBD_OPT_EXPORT_NAME)
+    if (h->stream.option.type == NBD_OPT_EXPORT_NAME)
         drop(h, NBD_DROP_PROTOCOL, message);
     else
-        nbd_put_error(&h->output, h->option.type, code, message);
+        nbd_put_error(&h->output.text, h->stream.option.type, code, message);
 }
 
 static void accept_export(struct handshake *h)
 {
     h->session.size_bytes = h->export.size_bytes;
     h->session.read_only = h->export.read_only;
-    if (h->option.type == NBD_OPT_EXPORT_NAME) {
-        nbd_put_export_name_reply(&h->output, &h->session, h->no_zeroes);
+    if (h->stream.option.type == NBD_OPT_EXPORT_NAME) {
+        nbd_put_export_name_reply(&h->output.text, &h->session, h->stream.no_zeroes);
     } else {
-        nbd_put_info(&h->output, h->option.type, &h->session);
-        nbd_put_ack(&h->output, h->option.type);
+        nbd_put_info(&h->output.text, h->stream.option.type, &h->session);
+        nbd_put_ack(&h->output.text, h->stream.option.type);
     }
-    if (h->option.type != NBD_OPT_INFO)
+    if (h->stream.option.type != NBD_OPT_INFO)
         h->state = HANDSHAKE_TRANSMIT;
 }
 
@@ -186,7 +180,7 @@ static uint32_t reply_code(const struct handshake *h, int rc)
 
 static void end_attaching(struct handshake *h, int rc, const char *error)
 {
-    end_wait(h, HANDSHAKE_READ_HEADER);
+    end_wait(h, HANDSHAKE_READ);
     if (rc != 0)
         export_detach(&h->base);
     if (rc == 0)
@@ -194,7 +188,7 @@ static void end_attaching(struct handshake *h, int rc, const char *error)
     else
         reject(h, reply_code(h, rc), error);
     disk_loops_unclaim(h->set->exports->loops, &h->claim);
-    if (h->state == HANDSHAKE_READ_HEADER)
+    if (h->state == HANDSHAKE_READ)
         h->loop = 0;
     advance(h);
 }
@@ -226,7 +220,7 @@ static void on_export_lost(struct export_user *u)
 
 static void choose_export(struct handshake *h)
 {
-    if (!export_name_parse(h->option.name, &h->name)) {
+    if (!export_name_parse(h->stream.option.name, &h->name)) {
         reject(h, NBD_REP_ERR_UNKNOWN, "the export name must be DISK or DISK@SNAPSHOT; `dfs nbd ls` lists the disks");
         return;
     }
@@ -235,7 +229,7 @@ static void choose_export(struct handshake *h)
         return;
     }
     h->session.allocation = strcmp(h->allocation_of.text, h->name.text) == 0;
-    h->session.bitmap = strcmp(h->bitmap_of.text, h->name.text) == 0 && h->option.type != NBD_OPT_INFO;
+    h->session.bitmap = strcmp(h->bitmap_of.text, h->name.text) == 0 && h->stream.option.type != NBD_OPT_INFO;
     h->loop = disk_loops_choose(h->set->exports->loops, &h->claim, h->name.text);
     h->state = HANDSHAKE_ATTACH;
 }
@@ -244,7 +238,7 @@ static void choose_export(struct handshake *h)
 static bool attach(struct handshake *h)
 {
     int rc = h->session.bitmap ? export_attach(h->set->exports, &h->base, &h->base_name, false)
-                               : export_attach(h->set->exports, &h->export, &h->name, h->option.type == NBD_OPT_INFO);
+                               : export_attach(h->set->exports, &h->export, &h->name, h->stream.option.type == NBD_OPT_INFO);
 
     if (rc == 0)
         begin_wait(h);
@@ -257,16 +251,16 @@ static void on_listed_name(void *arg, const char *name)
 {
     struct handshake *h = arg;
 
-    nbd_put_list_entry(&h->output, name);
+    nbd_put_list_entry(&h->output.text, name);
 }
 
 static void on_listed(void *arg, int rc, const char *error)
 {
     struct handshake *h = arg;
 
-    end_wait(h, rc == DFS_EAGAIN ? HANDSHAKE_LIST_MORE : HANDSHAKE_READ_HEADER);
+    end_wait(h, rc == DFS_EAGAIN ? HANDSHAKE_LIST_MORE : HANDSHAKE_READ);
     if (rc == 0)
-        nbd_put_ack(&h->output, h->option.type);
+        nbd_put_ack(&h->output.text, h->stream.option.type);
     else if (rc != DFS_EAGAIN)
         reject(h, NBD_REP_ERR_POLICY, error);
     if (rc != DFS_EAGAIN) {
@@ -292,16 +286,16 @@ static void on_listed_base(void *arg, const char *name)
     struct handshake *h = arg;
     struct export_name export, base;
 
-    if (export_name_parse(h->option.name, &export) && parse_base(&export, h->option.bitmap, &base) && strcmp(base.text, name) == 0)
-        nbd_put_bitmap_context(&h->output, h->option.type, h->option.bitmap);
+    if (export_name_parse(h->stream.option.name, &export) && parse_base(&export, h->stream.option.bitmap, &base) && strcmp(base.text, name) == 0)
+        nbd_put_bitmap_context(&h->output.text, h->stream.option.type, h->stream.option.bitmap);
 }
 
 static void on_listed_snapshot(void *arg, const char *name)
 {
     struct handshake *h = arg;
 
-    if (!bytes_eq(bytes_str(name), h->option.name))
-        nbd_put_bitmap_context(&h->output, h->option.type, bytes_str(strchr(name, '@') + 1));
+    if (!bytes_eq(bytes_str(name), h->stream.option.name))
+        nbd_put_bitmap_context(&h->output.text, h->stream.option.type, bytes_str(strchr(name, '@') + 1));
 }
 
 /* Lists all exports, or the snapshots of one disk. */
@@ -321,7 +315,7 @@ static void start_tls(struct handshake *h)
     } else if (!h->needs_tls) {
         reject(h, NBD_REP_ERR_POLICY, "the gateway has no TLS on this socket");
     } else {
-        nbd_put_ack(&h->output, NBD_OPT_STARTTLS);
+        nbd_put_ack(&h->output.text, NBD_OPT_STARTTLS);
         h->state = HANDSHAKE_START_TLS;
     }
 }
@@ -330,7 +324,7 @@ static void start_tls(struct handshake *h)
  * request, because a disk that the gateway holds is served while the masters are down. */
 static void reply_meta_context(struct handshake *h)
 {
-    const struct nbd_option *o = &h->option;
+    const struct nbd_option *o = &h->stream.option;
     struct export_name name, base;
     bool selects = o->type == NBD_OPT_SET_META_CONTEXT, is_name = export_name_parse(o->name, &name);
 
@@ -339,7 +333,7 @@ static void reply_meta_context(struct handshake *h)
         return;
     }
     if (o->asks_allocation && (!selects || export_name_parse(o->name, &h->allocation_of)))
-        nbd_put_allocation_context(&h->output, o->type);
+        nbd_put_allocation_context(&h->output.text, o->type);
     if (is_name && (o->lists_bitmaps || (o->lists_all && name.parts.snapshot[0] != '\0'))) {
         start_listing(h, name.parts.disk, on_listed_snapshot);
         return;
@@ -350,26 +344,25 @@ static void reply_meta_context(struct handshake *h)
     }
     if (is_name && selects && parse_base(&name, o->bitmap, &h->base_name)) {
         h->bitmap_of = name;
-        nbd_put_bitmap_context(&h->output, o->type, o->bitmap);
+        nbd_put_bitmap_context(&h->output.text, o->type, o->bitmap);
     }
-    nbd_put_ack(&h->output, o->type);
+    nbd_put_ack(&h->output.text, o->type);
 }
 
 static void name_client(struct handshake *h)
 {
-    const struct nbd_client *c = &h->option.client;
+    const struct nbd_client *c = &h->stream.option.client;
 
     h->export.client = (struct gateway_name){.id = c->id, .connection = c->connection, .can_move = c->can_move};
     snprintf(h->export.client.text, sizeof h->export.client.text, "%s", c->host);
     h->export.is_reconnect = c->is_reconnect;
-    nbd_put_ack(&h->output, h->option.type);
+    nbd_put_ack(&h->output.text, h->stream.option.type);
 }
 
 static void handle_option(struct handshake *h)
 {
-    uint32_t type = h->option.type, error = nbd_option_data_parse(&h->option, h->input);
+    uint32_t type = h->stream.option.type, error = h->stream.error;
 
-    h->state = HANDSHAKE_READ_HEADER;
     if (type == NBD_OPT_SET_META_CONTEXT) /* even a rejected one ends the previous selection */
         h->allocation_of.text[0] = h->bitmap_of.text[0] = '\0';
     if (h->needs_tls && !h->has_tls && type != NBD_OPT_STARTTLS && type != NBD_OPT_ABORT) {
@@ -394,7 +387,7 @@ static void handle_option(struct handshake *h)
         break;
     case NBD_OPT_STRUCTURED_REPLY:
         h->session.structured = true;
-        nbd_put_ack(&h->output, type);
+        nbd_put_ack(&h->output.text, type);
         break;
     case NBD_OPT_LIST_META_CONTEXT:
     case NBD_OPT_SET_META_CONTEXT:
@@ -404,7 +397,7 @@ static void handle_option(struct handshake *h)
         name_client(h);
         break;
     case NBD_OPT_ABORT:
-        nbd_put_ack(&h->output, type);
+        nbd_put_ack(&h->output.text, type);
         h->state = HANDSHAKE_CLOSE;
         break;
     }
@@ -412,63 +405,24 @@ static void handle_option(struct handshake *h)
 
 /* ---- the socket ---- */
 
-static bool is_reading(const struct handshake *h)
-{
-    return h->state == HANDSHAKE_READ_FLAGS || h->state == HANDSHAKE_READ_HEADER || h->state == HANDSHAKE_READ_DATA;
-}
-
-static uint32_t expected_bytes(const struct handshake *h)
-{
-    if (h->state == HANDSHAKE_READ_DATA)
-        return h->option.length;
-    return h->state == HANDSHAKE_READ_FLAGS ? NBD_CLIENT_FLAGS_BYTES : NBD_OPTION_HEADER_BYTES;
-}
-
-static void handle_input(struct handshake *h)
-{
-    if (h->state == HANDSHAKE_READ_DATA) {
-        handle_option(h);
-    } else if (h->state == HANDSHAKE_READ_FLAGS) {
-        h->state = HANDSHAKE_READ_HEADER;
-        if (!nbd_client_flags_parse(h->input, &h->no_zeroes))
-            drop(h, NBD_DROP_PROTOCOL, "the client has set unknown handshake flags, or does not speak NBD");
-    } else if (!nbd_option_header_parse(h->input, &h->option)) {
-        drop(h, NBD_DROP_PROTOCOL, "an option has a wrong magic, or more than 32 MiB of data");
-    } else if (h->option.length == 0) {
-        handle_option(h);
-    } else {
-        h->state = HANDSHAKE_READ_DATA;
-    }
-}
-
-/* Data that does not fit is received in pieces that overwrite one another; the parser does not read it. */
 static void receive(struct handshake *h)
 {
-    uint32_t at = h->received_bytes % NBD_OPTION_DATA_MAX;
-    ssize_t got = sock_recv(&h->sock, h->input + at, min_u64(expected_bytes(h) - h->received_bytes, NBD_OPTION_DATA_MAX - at));
-
-    if (got == 0 || (got == -1 && errno != EAGAIN)) {
+    switch (option_stream_receive(&h->stream, &h->sock)) {
+    case OPTION_AWAITED:
+        break;
+    case OPTION_ARRIVED:
+        handle_option(h);
+        break;
+    case OPTION_STREAM_ENDED:
         h->state = HANDSHAKE_CLOSE;
-    } else if (got > 0 && (h->received_bytes += (uint32_t)got) == expected_bytes(h)) {
-        h->received_bytes = 0;
-        handle_input(h);
+        break;
+    case OPTION_BAD_FLAGS:
+        drop(h, NBD_DROP_PROTOCOL, "the client has set unknown handshake flags, or does not speak NBD");
+        break;
+    case OPTION_BAD_HEADER:
+        drop(h, NBD_DROP_PROTOCOL, "an option has a wrong magic, or more than 32 MiB of data");
+        break;
     }
-}
-
-/* False if the connection is broken. */
-static bool send_output(struct handshake *h)
-{
-    if (h->output.failed || h->output.len == 0)
-        return !h->output.failed;
-    ssize_t sent = sock_send(&h->sock, h->output.data + h->sent_bytes, h->output.len - h->sent_bytes);
-    if (sent == -1)
-        return errno == EAGAIN;
-    h->sent_bytes += (size_t)sent;
-    if (h->sent_bytes == h->output.len) {
-        text_release(&h->output);
-        h->sent_bytes = 0;
-    }
-    return true;
 }
 
 /* Does what had to wait for the output.  False if the handshake is over. */
@@ -483,7 +437,7 @@ static bool follow_output(struct handshake *h)
         return true;
     case HANDSHAKE_START_TLS:
         h->has_tls = true;
-        h->state = HANDSHAKE_READ_HEADER;
+        h->state = HANDSHAKE_READ;
         sock_wait_recv(&h->sock, false);
         sock_wait_send(&h->sock, false);
         return tls_accept(&h->sock, TLS_NBD);
@@ -503,10 +457,10 @@ static void advance(struct handshake *h)
         move(h);
         return;
     }
-    bool goes_on = send_output(h), has_output = h->output.len != 0;
+    bool goes_on = nbd_output_send(&h->output, &h->sock), has_output = h->output.text.len != 0;
 
     if (!goes_on || (!has_output && !follow_output(h)) || !sock_wait_send(&h->sock, has_output) ||
-        !sock_wait_recv(&h->sock, !has_output && is_reading(h)))
+        !sock_wait_recv(&h->sock, !has_output && h->state == HANDSHAKE_READ))
         handshake_free(h);
 }
 
@@ -516,7 +470,7 @@ static void on_socket(evutil_socket_t fd, short what, void *arg)
 
     (void)fd;
     (void)what;
-    if (h->output.len == 0 && is_reading(h))
+    if (h->output.text.len == 0 && h->state == HANDSHAKE_READ)
         receive(h);
     advance(h);
 }
@@ -552,7 +506,7 @@ void handshake_start(struct handshakes *set, int fd, const char *client, bool ne
     sock_init(&h->sock, loop_base(set->exports->loop), fd, on_socket, on_socket, h);
     enter_set(h);
     set->exports->metrics->connections++;
-    nbd_put_greeting(&h->output);
+    nbd_put_greeting(&h->output.text);
     advance(h);
 }
 

@@ -129,7 +129,7 @@ void dial_plan_free(struct dial_plan *p)
 static void release(struct dial *d)
 {
     loop_timer_cancel(&d->timer);
-    text_release(&d->output);
+    text_release(&d->output.text);
     tls_context_put(d->tls);
     d->tls = NULL;
 }
@@ -194,13 +194,13 @@ static bool send_next_option(struct dial *d)
 {
     if (d->option == 0 && d->tls != NULL) {
         d->option = NBD_OPT_STARTTLS;
-        nbd_put_start_tls(&d->output);
+        nbd_put_start_tls(&d->output.text);
     } else if (d->option != NBD_OPT_DFS_CLIENT) {
         d->option = NBD_OPT_DFS_CLIENT;
-        nbd_put_client(&d->output, &d->client);
+        nbd_put_client(&d->output.text, &d->client);
     } else {
         d->option = NBD_OPT_GO;
-        nbd_put_go(&d->output, d->disk);
+        nbd_put_go(&d->output.text, d->disk);
     }
     return true;
 }
@@ -241,7 +241,7 @@ static bool handle_input(struct dial *d)
         return succeed(d);
     d->has_greeting = true;
     loop_timer_cancel(&d->timer);
-    nbd_put_client_flags(&d->output);
+    nbd_put_client_flags(&d->output.text);
     return send_next_option(d);
 }
 
@@ -259,32 +259,17 @@ static bool receive(struct dial *d)
     return handle_input(d);
 }
 
-static bool send_output(struct dial *d)
-{
-    if (d->output.failed)
-        return fail_to_transfer(d, ENOMEM);
-    if (d->output.len == 0)
-        return true;
-    ssize_t sent = sock_send(&d->sock, d->output.data + d->sent_bytes, d->output.len - d->sent_bytes);
-    if (sent == -1)
-        return errno == EAGAIN || fail_to_transfer(d, errno);
-    d->sent_bytes += (size_t)sent;
-    if (d->sent_bytes == d->output.len) {
-        text_release(&d->output);
-        d->sent_bytes = 0;
-    }
-    return true;
-}
-
 static void on_socket(evutil_socket_t fd, short what, void *arg)
 {
     struct dial *d = arg;
 
     (void)fd;
     (void)what;
-    if ((d->output.len == 0 && !receive(d)) || !send_output(d))
+    if (d->output.text.len == 0 && !receive(d))
         return;
-    if (!sock_wait_send(&d->sock, d->output.len != 0) || !sock_wait_recv(&d->sock, d->output.len == 0))
+    if (!nbd_output_send(&d->output, &d->sock))
+        fail_to_transfer(d, errno);
+    else if (!sock_wait_send(&d->sock, d->output.text.len != 0) || !sock_wait_recv(&d->sock, d->output.text.len == 0))
         fail_to_transfer(d, ENOMEM);
 }
 
@@ -312,7 +297,7 @@ void dial_start(struct dial *d, const struct dial_plan *plan, uint32_t target, c
     d->disk = disk;
     d->client = client != NULL ? *client : (struct nbd_client){0};
     d->has_greeting = d->has_header = false;
-    d->size_bytes = d->sent_bytes = d->received_bytes = d->option = 0;
+    d->size_bytes = d->output.sent_bytes = d->received_bytes = d->option = 0;
     if (plan->tls != NULL && d->target.host[0] != '\0') { /* a gateway has no TLS on its Unix socket */
         d->tls = plan->tls;
         d->tls->users++;

@@ -3,7 +3,7 @@
 #ifndef DFS_CLI_NBD_ATTACH_DIAL_H
 #define DFS_CLI_NBD_ATTACH_DIAL_H
 
-#include "gateway/nbd/protocol.h"
+#include "gateway/nbd/option_stream.h"
 #include "net/addr.h"
 #include "net/sys/loop.h"
 #include "net/sys/sock.h"
@@ -63,8 +63,7 @@ struct dial {
     bool has_greeting, has_header;
     uint32_t option; /* whose reply is awaited */
     struct nbd_option_reply reply;
-    struct text_buffer output;
-    size_t sent_bytes;
+    struct nbd_output output;
     uint32_t received_bytes;
     char input[NBD_STRING_MAX];
 };
