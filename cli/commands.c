@@ -18,6 +18,7 @@
 #include "cli/nbd/attach/detach_command.h"
 #include "cli/nbd/disk_commands.h"
 #include "cli/nbd/disk_undo.h"
+#include "cli/nbd/key_commands.h"
 #include "cli/probe.h"
 #include "cli/restore/clone_command.h"
 #include "cli/restore/offline/offline_tenants.h"
@@ -153,6 +154,8 @@ int command_run(struct config *c, enum command_id cmd, int argc, char **argv)
         return plot_main(&c->plot, argc, argv);
     case CMD_FS_CLONE:
         return tool_fs_clone(&c->tool, argc, argv);
+    case CMD_NBD_KEY:
+        return tool_nbd_key(&c->tool, argc, argv);
     case CMD_NBD_ATTACH:
         return attach_command_run(&c->tool, argc, argv);
     case CMD_NBD_DETACH:

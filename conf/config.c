@@ -474,7 +474,7 @@ bool config_runs_gateway(const struct config *c, int cmd, enum command_id gatewa
     return cmd == (int)gateway || (cmd == CMD_SERVER && is_in_server);
 }
 
-/* NBD has no authentication of its own, and whoever connects can read and overwrite every disk. */
+/* Without a key, whoever connects can read and overwrite every disk. */
 static int check_nbd_access(const struct config *c, const char *prefix)
 {
     const struct nbd_options *o = &c->nbd;
@@ -490,11 +490,13 @@ static int check_nbd_access(const struct config *c, const char *prefix)
         return config_error(NULL, config_origin(c, "whiteList", IN(NBD))->where,
                             "value '%s' of option '-%swhiteList' is not a list of addresses and networks such as "
                             "10.0.0.7,192.168.0.0/16", o->white_list, prefix);
-    if (has_entries || o->tls_dir[0] != '\0' || addr_parse(bytes_str(o->listen), &a) != 0 || addr_text_is_loopback(a.host))
+    if (has_entries || o->keys_only || o->tls_dir[0] != '\0' || addr_parse(bytes_str(o->listen), &a) != 0 ||
+        addr_text_is_loopback(a.host))
         return 0;
     return config_error(NULL, config_origin(c, "listen", IN(NBD))->where,
-                        "anyone who reaches %s could read and overwrite every disk: list the clients in -%swhiteList, or require "
-                        "certificates from `dfs cert` with -%stls", o->listen, prefix, prefix);
+                        "anyone who reaches %s could read and overwrite every disk: require keys with -%skeysOnly, list the "
+                        "clients in -%swhiteList, or require certificates from `dfs cert` with -%stls",
+                        o->listen, prefix, prefix, prefix);
 }
 
 /* A list of masters that the user gave may belong to another cluster than the master in this process. */
@@ -541,6 +543,7 @@ static int finish_nbd(struct config *c, int cmd)
 
     if (o->listen[0] == '\0' && o->unix_path[0] == '\0')
         o->listen = DEFAULT_NBD_ADDRESS;
+    o->host = cmd == CMD_SERVER ? c->common.ip : NULL;
     if (cmd == CMD_SERVER && !config_given(c, "undoDays", IN(NBD)))
         o->undo_days = c->volume.undo_days;
     return finish_gateway(c, cmd, CMD_NBD, SERVICE_NBD, &o->core) != 0 ? -1 : check_nbd_access(c, prefix_of(cmd, "nbd."));

@@ -73,6 +73,7 @@ enum command_id {
     CMD_NBD_IMPORT,
     CMD_NBD_EXPORT,
     CMD_NBD_RESTORE,
+    CMD_NBD_KEY,
     CMD_NBD_ATTACH,
     CMD_NBD_DETACH,
     CMD_S3_KEY,
@@ -168,9 +169,10 @@ typedef __uint128_t option_scope;
 #define IN_ADMIN \
     (IN_CHANGES | IN_EC | IN_LISTS | IN(STATUS) | IN(TOP) | IN(CLUSTER) | IN(OK_TO_STOP) | IN(SCRUB) | IN(DISK_CLEAR))
 #define IN_DISK_COPIES (IN(NBD_IMPORT) | IN(NBD_EXPORT) | IN(NBD_RESTORE))
-#define IN_DISKS IN_RANGE(NBD_CREATE, NBD_RESTORE)
+#define IN_DISKS IN_RANGE(NBD_CREATE, NBD_KEY)
 #define IN_DISK_REPORTS                                                                                                            \
-    (IN(NBD_LS) | IN(NBD_INFO) | IN(NBD_CREATE) | IN(NBD_SNAPSHOT) | IN(NBD_CLONE) | IN(NBD_IMPORT) | IN(NBD_RESTORE))
+    (IN(NBD_LS) | IN(NBD_INFO) | IN(NBD_CREATE) | IN(NBD_SNAPSHOT) | IN(NBD_CLONE) | IN(NBD_IMPORT) | IN(NBD_RESTORE) |           \
+     IN(NBD_KEY))
 #define IN_S3_TOOLS IN_RANGE(S3_KEY, S3_CHECK)
 #define IN_LIMITS (IN(S3_BUCKET) | IN(S3_KEY) | IN(NBD_CREATE) | IN(NBD_SET) | IN(FS_CREATE) | IN(FS_SET))
 #define IN_FS_REPORTS (IN(FS_CREATE) | IN(FS_LS) | IN(FS_INFO) | IN(FS_SET) | IN(FS_CLIENTS) | IN(FS_KEY) | IN(FS_CHECK))

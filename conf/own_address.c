@@ -97,6 +97,18 @@ static bool is_local(const struct detection *d, const union addr_socket *s)
     return addr_text_is_loopback(host) || addr_is_any(&s->any);
 }
 
+bool own_address_is_local(const union addr_socket *s)
+{
+    struct detection d = {0};
+
+    if (getifaddrs(&d.interfaces) != 0)
+        return false;
+    bool is_own = is_local(&d, s);
+
+    freeifaddrs(d.interfaces);
+    return is_own;
+}
+
 static int examine_master(struct bytes entry, void *arg)
 {
     struct detection *d = arg;

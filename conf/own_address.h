@@ -13,6 +13,9 @@
  * error. */
 int own_address_choose(struct config *c, enum command_id cmd);
 
+/* Whether this machine has the address.  Never blocks; any thread. */
+bool own_address_is_local(const union addr_socket *s);
+
 /* Whether the options leave it to -peers to name the address of this master.  Never blocks. */
 bool own_address_follows_peers(const struct config *c, enum command_id cmd);
 

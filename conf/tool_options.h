@@ -28,7 +28,8 @@ struct tool_options {
     int load_view;           /* top: enum load_view */
     const char *since;       /* undo, ls; -at of nbd restore */
     const char *gateway;     /* nbd migrate: -to, or "" */
-    const char *gateways, *socket_path, *tls_dir; /* nbd attach; the first is a comma list, and the others may be "" */
+    const char *gateways, *socket_path, *tls_dir; /* nbd attach; each may be "".  The first is a comma list, also of nbd key */
+    bool prints_psk;                              /* nbd key new */
     uint32_t attach_wait_ms;
     uint64_t size_bytes;     /* nbd create; 0: not given */
     bool force;              /* nbd release */
@@ -62,7 +63,7 @@ struct tool_options {
     bool is_foreground;
     bool prepares_shutdown;
     bool verifies_ids; /* s3 check, fs check */
-    const char *key_file; /* mount, fs key new; "" if it is not given */
+    const char *key_file; /* mount, fs key new, nbd attach, nbd key new; "" if it is not given */
     bool is_read_only;    /* fs key new */
     uint64_t buffer_bytes;
     uint32_t loops; /* mount */

@@ -3,10 +3,10 @@
 
 #include <stdlib.h>
 
-#include "cli/admin/saved_policies.h"
 #include "cli/admin/tool_run.h"
 #include "cli/backup/lag_reporter.h"
 #include "cli/backup/pin_set.h"
+#include "cli/backup/saved_policies.h"
 #include "conf/duration.h"
 #include "needle/err.h"
 

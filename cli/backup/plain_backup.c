@@ -3,9 +3,9 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "cli/admin/saved_policies.h"
 #include "cli/backup/mirror_command.h"
 #include "cli/backup/pin_set.h"
+#include "cli/backup/saved_policies.h"
 #include "needle/err.h"
 #include "net/sys/disk.h"
 

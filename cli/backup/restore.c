@@ -4,10 +4,10 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "cli/admin/saved_policies.h"
 #include "cli/admin/tool_run.h"
 #include "cli/backup/backup_pins.h"
 #include "cli/backup/earlier_states.h"
+#include "cli/backup/saved_policies.h"
 #include "cli/journal/journal_tool.h"
 #include "cli/journal/new_roots.h"
 #include "cli/undo/since.h"
@@ -297,7 +297,7 @@ static int on_seed(void *restore, const struct restore_source *source, const cha
 {
     struct journal_restore *r = restore;
     struct fsm *state = &r->state;
-    int rc = saved_policies_load(source, &state->policies);
+    int rc = saved_policies_load(source, state);
 
     state->ids = (struct fsm_ids){.key_high_water = source->key_ceiling + r->count, .max_volume_id = source->max_volume_id};
     snprintf(state->ids.cluster_id, sizeof state->ids.cluster_id, "%s", source->cluster_id);
@@ -318,6 +318,9 @@ static int on_seed(void *restore, const struct restore_source *source, const cha
         printf("The restored master has the policies of %s. A collection accepts new blobs once the cluster has the servers and "
                "disks that its policy asks for.\n",
                phrase_count(state->policies.count, "collection", "collections").text);
+    if (rc == 0 && state->disk_keys.count > 0)
+        printf("The restored master has %s for disks. Use `dfs nbd key rm` again for those that were removed after the backup.\n",
+               phrase_count(state->disk_keys.count, "key", "keys").text);
     return rc;
 }
 

@@ -376,7 +376,7 @@ int tool_fs_key(const struct tool_options *o, int argc, char **argv)
         return tool_usage(TOOL, why);
     if (prints_key(o) && o->json)
         return tool_usage(TOOL, "-json cannot be combined with -keyFile -");
-    if (argc == 3 && !fs_key_id_parse(bytes_str(argv[2]), &run.id))
+    if (argc == 3 && !key_id_parse(bytes_str(argv[2]), &run.id))
         return tool_usagef(TOOL, "write the id of the key as `dfs fs key ls %s` shows it", argv[1]);
     if (step == renew_key && o->key_file[0] == '\0')
         return tool_usage(TOOL, "renew needs -keyFile");

@@ -113,7 +113,7 @@ static void write_file(struct work *w)
         k->has_said_unstored = false;
     } else if (rc != DFS_EBUSY && !k->has_said_unstored) {
         k->has_said_unstored = true;
-        log_warning("cannot store the addresses of the gateways in '%s': %s; before the next mount, write `gateways = %s` into the "
+        log_warning("cannot store the addresses of the gateways in '%s': %s; before the next start, write `gateways = %s` into the "
                     "key file '%s', or into its source",
                     k->path, dfs_err_text(rc), k->running.text, k->key->file);
     }

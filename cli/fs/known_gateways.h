@@ -1,6 +1,6 @@
-/* The gateways that a mount with a key has learned, kept for the next mount in an address file (net/client/address_file.h).  The
- * key file itself is never changed: it may be read-only, a copy of a Kubernetes secret, or about to be renewed.  The file belongs
- * to the key's id and its list of gateways, so an operator who edits that list starts afresh.  The mount's thread. */
+/* The gateways that a mount or a disk's relay has learned, kept for its next start in an address file (net/client/address_file.h).
+ * The key file itself is never changed: it may be read-only, a copy of a Kubernetes secret, or about to be renewed.  The file
+ * belongs to the key's id and its list of gateways, so an operator who edits that list starts afresh.  One thread at a time. */
 #ifndef DFS_CLI_FS_KNOWN_GATEWAYS_H
 #define DFS_CLI_FS_KNOWN_GATEWAYS_H
 

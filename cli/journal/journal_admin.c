@@ -253,6 +253,20 @@ int journal_admin_check_collection(struct journal_admin *a, enum journal_kind ki
     return journal_admin_call(a, &call);
 }
 
+int journal_admin_list_keys(struct journal_admin *a, struct disk_keys *out)
+{
+    struct register_call call;
+    struct key_page page;
+    int rc;
+
+    do {
+        register_call_list_keys(&call, out, &page);
+        if ((rc = journal_admin_call(a, &call)) != 0)
+            return rc;
+    } while ((rc = register_call_take_keys(&call, out)) == DFS_EAGAIN);
+    return rc == 0 ? 0 : journal_admin_fail(a, rc, "%s", dfs_err_text(rc));
+}
+
 int journal_admin_get(struct journal_admin *a, uint64_t id, const char *name, struct register_call *call)
 {
     *call = (struct register_call){.op = REGISTER_GET, .reg.id = id};

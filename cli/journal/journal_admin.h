@@ -52,6 +52,8 @@ int journal_admin_check_collection(struct journal_admin *a, enum journal_kind ki
 int journal_admin_get(struct journal_admin *a, uint64_t id, const char *name, struct register_call *call);
 /* All registers, those of removed journals included, in the order of their ids.  The caller frees *out. */
 int journal_admin_list(struct journal_admin *a, struct journal_register **out, uint32_t *count);
+/* Fills an empty table with the keys of disks.  The caller releases it after any outcome. */
+int journal_admin_list_keys(struct journal_admin *a, struct disk_keys *out);
 /* Run these operations of root_ops.h, and set their `done` and `arg`.  The caller releases the read after any outcome. */
 int journal_admin_read(struct journal_admin *a, struct root_read *r);
 int journal_admin_create(struct journal_admin *a, struct journal_create *create);

@@ -54,7 +54,7 @@ static int explain_status(struct register_call *call, int status, struct bytes b
 
 static int take_response(struct register_call *call, int status, struct bytes body)
 {
-    struct journal_message m = {.page = call->page};
+    struct journal_message m = {.page = call->page, .keys = call->key_page != NULL ? call->key_page->keys : NULL};
 
     if (journal_response_decode(body, &m) != 0)
         return explain_status(call, status, body);
@@ -67,6 +67,11 @@ static int take_response(struct register_call *call, int status, struct bytes bo
         call->request_count = m.request_count;
         excluded_servers_note(m.excluded_servers, clock_mono_ms());
     }
+    if (call->key_page != NULL) {
+        call->key_page->count = m.key_count;
+        memcpy(call->key_page->nbd_gateways, m.nbd_gateways, sizeof m.nbd_gateways);
+    }
+    call->keys_version = m.keys_version;
     call->page_count = m.page_count;
     if (call->op != REGISTER_REBUILD_PUT) /* its caller repeats it with the same names */
         call->collections = m.collections;
@@ -78,6 +83,10 @@ static int take_response(struct register_call *call, int status, struct bytes bo
     memcpy(call->excluded_gateways, m.excluded_gateways, sizeof call->excluded_gateways);
     if (m.rc == DFS_EINVAL && call->op == REGISTER_CHOOSE) { /* release 0.5.0 does not know the call */
         snprintf(call->error, sizeof call->error, "the leader runs a version without -collection: upgrade all masters first");
+        return DFS_EUNSUPPORTED;
+    }
+    if (m.rc == DFS_EINVAL && call->op >= REGISTER_ADD_KEY) { /* nor does 0.7.0 know these */
+        snprintf(call->error, sizeof call->error, "the leader runs a version without keys for disks: upgrade all masters first");
         return DFS_EUNSUPPORTED;
     }
     return m.rc;
@@ -125,6 +134,8 @@ static void encode_request(const struct register_call *call, struct text_buffer 
         .attachment = call->attachment,
         .gateway = call->gateway,
         .wanted_bytes = call->wanted_bytes,
+        .key = call->key,
+        .keys_version = call->keys_version,
     };
 
     memcpy(m.collection, call->collection, sizeof m.collection);
@@ -134,7 +145,8 @@ static void encode_request(const struct register_call *call, struct text_buffer 
 
 int register_call_start(const struct object_client *c, struct register_call *call)
 {
-    size_t response_cap = call->op == REGISTER_LIST ? JOURNAL_PAGE_RESPONSE_MAX : JOURNAL_RESPONSE_MAX;
+    bool has_page = call->op == REGISTER_LIST || call->op == REGISTER_LIST_KEYS;
+    size_t response_cap = has_page ? JOURNAL_PAGE_RESPONSE_MAX : JOURNAL_RESPONSE_MAX;
     struct register_exchange *x = malloc(sizeof *x + response_cap);
     int rc = DFS_ENOMEM;
 
@@ -170,6 +182,26 @@ void register_call_choose(struct register_call *call, enum journal_kind kind, co
     for (char *c = call->collection; *c != '\0'; c++)
         if (*c < ' ' || *c > '~' || (is_cut && c[1] == '\0'))
             *c = '?';
+}
+
+void register_call_list_keys(struct register_call *call, const struct disk_keys *copy, struct key_page *page)
+{
+    *call = (struct register_call){
+        .op = REGISTER_LIST_KEYS, .key.id = copy->count != 0 ? copy->all[copy->count - 1].id : 0, .key_page = page};
+}
+
+int register_call_take_keys(const struct register_call *call, struct disk_keys *copy)
+{
+    uint32_t had = copy->count;
+
+    for (uint32_t i = 0; i < call->key_page->count; i++)
+        if (disk_keys_add(copy, &call->key_page->keys[i]) != 0)
+            return DFS_ENOMEM;
+    if (copy->version == call->keys_version)
+        return 0;
+    if (copy->count == had)
+        disk_keys_release(copy);
+    return DFS_EAGAIN;
 }
 
 void register_call_cancel(struct register_call *call)

@@ -10,6 +10,12 @@
 #include "net/client/object_client.h"
 #include "net/cluster/journal_message.h"
 
+struct key_page {
+    struct disk_key keys[REGISTER_KEYS_PAGE_MAX];
+    uint32_t count;
+    char nbd_gateways[REGISTER_GATEWAYS_MAX];
+};
+
 /* The caller owns it, zeroes it before each start, and sets the fields that its op reads. */
 struct register_call {
     enum register_op op;
@@ -26,6 +32,9 @@ struct register_call {
     struct journal_register *page; /* REGISTER_PAGE_MAX entries of the caller */
     uint32_t page_count;
     struct named_rooms rooms; /* the names of collections whose room is wanted; a response replaces them */
+    struct disk_key key;
+    uint64_t keys_version; /* a response replaces it */
+    struct key_page *key_page; /* of the caller, for REGISTER_LIST_KEYS */
     void *arg;
     void (*done)(struct register_call *call, int rc); /* once, never inside register_call_start(); may free or restart the call */
 
@@ -48,6 +57,11 @@ int register_call_start(const struct object_client *c, struct register_call *cal
  * ends with 0, or with a message for the user and DFS_ENOTFOUND (the name is not valid) or DFS_EUNSUPPORTED (the leader is too
  * old).  Replaces all of *call.  A value for which collection_is_none() holds needs no check. */
 void register_call_choose(struct register_call *call, enum journal_kind kind, const char *collection);
+/* These two copy the masters' keys into *copy, which is empty at first.  One prepares a call for the next page, and replaces all of
+ * *call.  The other takes its successful response, and returns 0 if the copy is complete, DFS_EAGAIN if it needs another call, or
+ * DFS_ENOMEM.  The copy starts again if the keys have changed meanwhile. */
+void register_call_list_keys(struct register_call *call, const struct disk_keys *copy, struct key_page *page);
+int register_call_take_keys(const struct register_call *call, struct disk_keys *copy);
 /* Ends a call without done(); it may still take effect.  Does nothing if the call is not running. */
 void register_call_cancel(struct register_call *call);
 

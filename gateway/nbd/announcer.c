@@ -40,6 +40,8 @@ static void on_response(struct register_call *call, int rc)
     struct announcer *a = call->arg;
     bool is_outage = rc == DFS_ETIMEOUT || rc == DFS_EUNAVAILABLE;
 
+    if (rc == 0)
+        key_table_note_version(a->keys, call->keys_version);
     a->has_announced |= rc == 0;
     loop_timer_set(&a->timer, is_outage && !a->has_announced ? RETRY_MS : GATEWAY_ANNOUNCE_MS);
 }
@@ -52,15 +54,17 @@ static void announce(void *arg)
     a->call = (struct register_call){
         .op = REGISTER_ANNOUNCE, .gateway = a->client->gateway, .force = !a->has_announced, .arg = a, .done = on_response};
     a->call.report.knows_clients = true;
+    memcpy(a->call.reg.address, a->address, sizeof a->address);
     /* The gateway opens its client only when the masters' names resolve. */
     int rc = objects->masters != NULL ? register_call_start(objects, &a->call) : DFS_EUNAVAILABLE;
     if (rc != 0)
         on_response(&a->call, rc);
 }
 
-void announcer_start(struct announcer *a, const struct journal_client *client)
+void announcer_start(struct announcer *a, const struct journal_client *client, struct key_table *keys, const char *address)
 {
-    *a = (struct announcer){.client = client};
+    *a = (struct announcer){.client = client, .keys = keys};
+    snprintf(a->address, sizeof a->address, "%s", address);
     loop_timer_init(&a->timer, client->objects->loop, announce, a);
     loop_timer_set(&a->timer, 1); /* after the client has been opened */
 }

@@ -33,6 +33,30 @@ void client_hints_address(const struct nbd_options *o, char out[ADDR_TEXT_MAX])
             *p = '?';
 }
 
+void client_hints_tcp_address(const struct nbd_options *o, char out[ADDR_TEXT_MAX])
+{
+    struct addr a;
+
+    out[0] = '\0';
+    if (addr_parse(bytes_str(o->listen), &a) != 0)
+        return;
+    if (addr_text_is_any(a.host) && o->host != NULL && !addr_text_is_any(o->host) && !addr_text_is_loopback(o->host))
+        snprintf(a.host, sizeof a.host, "%s", o->host);
+    else if (addr_text_is_any(a.host))
+        machine_name(a.host);
+    addr_format(&a, out);
+}
+
+static void log_keys_only(const struct nbd_options *o)
+{
+    char address[ADDR_TEXT_MAX];
+
+    client_hints_tcp_address(o, address);
+    log_info("serving disks at %s to clients with a key (`dfs nbd create NAME -size 10g` creates a disk)", address);
+    log_info("  dfs nbd key new NAME -keyFile FILE");
+    log_info("  dfs nbd attach NAME -keyFile FILE");
+}
+
 static void log_tcp(struct addr a, bool has_tls)
 {
     char address[ADDR_TEXT_MAX];
@@ -65,7 +89,9 @@ void client_hints_log(const struct nbd_options *o)
 {
     struct addr a;
 
-    if (addr_parse(bytes_str(o->listen), &a) == 0)
+    if (o->listen[0] != '\0' && o->keys_only)
+        log_keys_only(o);
+    else if (addr_parse(bytes_str(o->listen), &a) == 0)
         log_tcp(a, o->tls_dir[0] != '\0');
     if (o->unix_path[0] != '\0')
         log_unix(o->unix_path);

@@ -12,6 +12,7 @@
 #include <stdlib.h>
 
 #include "gateway/client_load.h"
+#include "gateway/nbd/key_table.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/health/request_results.h"
@@ -292,7 +293,8 @@ static bool awaits_predecessor(struct connection *c)
 /* Closing a socket with unread requests resets it, which discards the replies that it has not delivered yet. */
 static void linger(struct connection *c)
 {
-    if (c->state == CONNECTION_FINISHING) {
+    /* TLS ends with bytes of its own.  If the connection waited for those, a relay would reconnect before its attachment ends. */
+    if (c->state == CONNECTION_FINISHING && sock_under_way(&c->sock) > 0) {
         c->state = CONNECTION_LINGERING;
         note_progress(c);
         sock_end_sending(&c->sock);
@@ -829,6 +831,15 @@ void connections_init(struct connections *set, struct loop *loop, struct nbd_met
     loop_signal_init(&set->member.has_turn, loop, on_turn, set);
     loop_signal_init(&set->member.is_short, loop, drop_stalled_clients, set);
     payload_budget_add_member(budget, &set->member);
+}
+
+void connections_check_keys(struct connections *set)
+{
+    struct connection *c;
+
+    LIST_FOREACH (c, &set->all, entry)
+        if (c->state != CONNECTION_CLOSED && c->session.key_id != 0 && !key_table_has(c->session.key_id))
+            drop(c, NBD_DROP_KEY, "its key was removed");
 }
 
 void connections_stop(struct connections *set)

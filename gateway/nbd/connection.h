@@ -32,6 +32,8 @@ void connections_init(struct connections *set, struct loop *loop, struct nbd_met
 int connection_start(struct connections *set, struct sock *sock, const char *client, const struct nbd_session *session,
                      const struct export_user *export, const struct export_user *base);
 
+/* Closes the connections whose keys are no longer in the key table. */
+void connections_check_keys(struct connections *set);
 /* Each connection completes the requests that it has submitted, sends their replies and closes. */
 void connections_stop(struct connections *set);
 /* Closes all sockets at once.  A connection is freed when its disk has ended its requests. */

@@ -34,6 +34,12 @@ static bool has_named_client(const struct export *e)
     return name_is_client(own_name(e));
 }
 
+/* It may have several connections, and knows no other gateway. */
+static bool has_direct_client(const struct export *e)
+{
+    return name_is_direct_client(own_name(e));
+}
+
 /* A named client that has lost its connection takes the disk back at once, which would leave the other side of a migration no
  * turn.  At other times it is better off with a new connection. */
 static bool may_suspend(const struct export *e)
@@ -90,11 +96,11 @@ bool export_is_for(const struct export *e, const struct export_user *u)
 
 void export_join(struct export *e, struct export_user *u)
 {
-    if (name_is_client(&u->client)) {
+    if (name_is_client(&u->client) && !(name_is_direct_client(&u->client) && has_direct_client(e))) {
         e->client.gateway = u->client;
         supersede_users(e, false);
     }
-    e->expects_client |= u->is_connection && has_named_client(e);
+    e->expects_client |= u->is_connection && has_named_client(e) && !has_direct_client(e);
     u->export = e;
     LIST_INSERT_HEAD(&e->users, u, entry);
     e->user_count++;
@@ -112,7 +118,10 @@ void export_leave(struct export_user *u)
 {
     struct export *e = u->export;
 
-    if (u->is_connection && has_named_client(e)) {
+    if (u->is_connection && has_direct_client(e)) {
+        if (u->read_only || (u->has_submitted && !was_probe(u))) /* without a request, it has no cache to protect */
+            e->expects_client = !u->has_sent_disconnect && !u->read_only;
+    } else if (u->is_connection && has_named_client(e)) {
         e->expects_client &= !u->has_sent_disconnect;
     } else if (u->is_connection && !was_probe(u)) {
         e->expects_client = !u->has_disconnected;
@@ -233,6 +242,7 @@ void export_submit(struct export_user *u, struct export_request *r)
 {
     struct export *e = u->export;
 
+    u->has_submitted = true;
     u->has_written |= changes_data(r);
     u->claim = (struct token_claim){0};
     r->user = u;
@@ -568,7 +578,8 @@ static void step_named_client(struct export *e, bool is_release_wanted, bool is_
         e->state = EXPORT_CLOSING;
         vdisk_close(e->disk);
     } else if (!export_has_lease(e)) {
-        supersede_users(e, true);
+        if (!has_direct_client(e))
+            supersede_users(e, true);
     } else if (is_target && !TAILQ_EMPTY(&e->waiting)) {
         call_masters(e, ATTACHMENT_CLAIM);
     } else if (yields && !has_attempts(e)) {
@@ -576,7 +587,8 @@ static void step_named_client(struct export *e, bool is_release_wanted, bool is_
     } else {
         if (is_unrecorded)
             call_masters(e, ATTACHMENT_CLAIM);
-        on_reconnect_requested(e); /* it learns of a new size in no other way */
+        if (!has_direct_client(e))
+            on_reconnect_requested(e); /* a relay learns of a new size in no other way */
     }
 }
 
@@ -710,7 +722,7 @@ int export_open(const struct export_user *u, const struct export_name *name, con
         e->is_reconnect = u->is_reconnect;
     } else if (attachment_is_active(&e->attachment) && e->attachment.gateway.id == own_name(e)->id) {
         e->expects_client = true; /* also if the gateway had another address */
-    } else if (attachment_is_active(&e->attachment) && !e->attachment.has_arrived) {
+    } else if (attachment_is_active(&e->attachment) && !attachment_has_client(&e->attachment) && !e->attachment.has_arrived) {
         e->previous_gateway_id = e->attachment.gateway.id;
         e->takeover_serial = e->attachment.serial + 1;
     }

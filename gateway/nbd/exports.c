@@ -211,6 +211,9 @@ static void use_entry(struct export_user *u, const struct catalog_entry *found)
         export_learn(e, found->attachment);
     if (u->is_reconnect && attachment_role(found->attachment, &u->client) == ROLE_NONE && !INJECTED(JOURNAL_BUG_IGNORES_FENCE)) {
         fail_to_open(u, DFS_ENOTFOUND, "another client or a command has taken the disk from this host");
+    } else if (u->read_only && found->attachment != NULL && attachment_is_active(found->attachment) &&
+               attachment_role(found->attachment, &u->client) == ROLE_NONE) {
+        fail_to_open(u, DFS_EBUSY, "another client has it, and a read-only key takes no disk over; read a snapshot instead");
     } else if (e != NULL && !export_is_for(e, u)) {
         await_other_export(e, u, found);
     } else if (!name_is_client(&u->client) && is_deposed(u->exports, &a->name, found)) {
@@ -276,7 +279,6 @@ int export_attach(struct exports *x, struct export_user *u, const struct export_
         return DFS_ENOMEM;
     *u->attempt = (struct export_attempt){.name = *name, .info_only = info_only, .began_ms = loop_now_ms(x->loop)};
     u->exports = x;
-    u->read_only = is_snapshot(name);
     loop_timer_init(&u->attempt->start, x->loop, on_start, u);
     loop_timer_set(&u->attempt->start, 0);
     loop_timer_init(&u->attempt->give_up, x->loop, on_give_up, u);
@@ -290,6 +292,7 @@ void export_share(struct export_user *u, const struct export_user *first)
     u->exports = first->exports;
     u->disk = first->disk;
     u->size_bytes = first->size_bytes;
+    u->read_only = first->read_only;
     u->is_connection = true;
     export_join(first->export, u);
 }

@@ -51,10 +51,10 @@ struct export_user {
      * the client, and with DFS_EUNAVAILABLE if this gateway does not get the lease soon. */
     struct gateway_name client; /* zeroed if it has not named itself */
     bool is_reconnect;
+    bool read_only; /* likewise; such a client never takes a disk from another */
 
     /* Valid after attached() has reported success. */
     uint64_t size_bytes;
-    bool read_only;
     struct vdisk *disk; /* NULL with info_only, and while another process has borrowed it; valid inside a request's done() */
     /* A connection sets it if its client has ended it.  Otherwise the client may return, and the disk stays attached. */
     bool has_disconnected;
@@ -65,7 +65,7 @@ struct export_user {
     struct export *export;
     LIST_ENTRY(export_user) entry;
     struct export_attempt *attempt; /* until attached() */
-    bool is_connection, has_written;
+    bool is_connection, has_submitted, has_written;
     struct token_claim claim; /* for its next request; zeroed if it has none */
 };
 

@@ -1,6 +1,7 @@
 /* Fixed newstyle negotiation: what each option does, and who may use it. */
 #include "gateway/nbd/handshake.h"
 
+#include <sodium.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -18,6 +19,7 @@ enum handshake_state {
     HANDSHAKE_ATTACH,
     HANDSHAKE_WAIT, /* for the export table or the catalog */
     HANDSHAKE_LIST_MORE,
+    HANDSHAKE_AWAIT_KEYS, /* for a round of the key table, but at most for WATCH_MS */
     HANDSHAKE_START_TLS,
     HANDSHAKE_TRANSMIT,
     HANDSHAKE_CLOSE,
@@ -35,7 +37,11 @@ struct handshake {
     uint64_t deadline_ms, wait_start_ms;
     char client[SOCK_ADDRESS_TEXT_MAX];
 
-    bool needs_tls, has_tls;
+    enum port_access access;
+    bool has_tls, announces_key;
+    uint64_t keys_round;
+    struct disk_key key;      /* that the client has proved; otherwise its id is 0 */
+    struct gateway_name relay; /* zeroed unless the client has named itself */
     struct nbd_session session;
     struct export_name name;          /* to which it is attaching */
     struct export_name allocation_of; /* the export for which base:allocation was selected; "" for none */
@@ -49,6 +55,7 @@ struct handshake {
 };
 
 static void advance(struct handshake *h);
+static void accept_tls(struct handshake *h);
 
 static uint64_t now_ms(const struct handshake *h)
 {
@@ -78,6 +85,11 @@ static void drop(struct handshake *h, enum nbd_drop kind, const char *why)
     h->state = HANDSHAKE_CLOSE;
 }
 
+static bool has_lost_key(const struct handshake *h)
+{
+    return h->key.id != 0 && !key_table_has(h->key.id);
+}
+
 /* ---- waiting for the gateway ---- */
 
 static void begin_wait(struct handshake *h)
@@ -103,6 +115,10 @@ static void on_timer(void *arg)
 {
     struct handshake *h = arg;
 
+    if (h->state == HANDSHAKE_AWAIT_KEYS) {
+        accept_tls(h);
+        return;
+    }
     if (h->state != HANDSHAKE_WAIT) {
         drop(h, NBD_DROP_TIMEOUT, "the client did not finish the handshake in time");
     } else if (sock_peer(&h->sock) == SOCK_PEER_SENDS) {
@@ -126,7 +142,7 @@ static void on_arrival(struct loop_msg *msg)
     struct handshake *h = CONTAINER_OF(msg, struct handshake, arrival);
 
     enter_set(h);
-    if (h->set->exports->stopping)
+    if (h->set->exports->stopping || has_lost_key(h))
         handshake_free(h);
     else
         advance(h);
@@ -159,6 +175,7 @@ static void accept_export(struct handshake *h)
 {
     h->session.size_bytes = h->export.size_bytes;
     h->session.read_only = h->export.read_only;
+    h->session.key_id = h->key.id;
     if (h->stream.option.type == NBD_OPT_EXPORT_NAME) {
         nbd_put_export_name_reply(&h->output.text, &h->session, h->stream.no_zeroes);
     } else {
@@ -218,16 +235,51 @@ static void on_export_lost(struct export_user *u)
     handshake_free(CONTAINER_OF(u, struct handshake, export));
 }
 
+static bool may_use(const struct handshake *h, const struct export_name *name)
+{
+    return h->key.id == 0 || disk_key_covers(&h->key, name->parts.disk);
+}
+
+/* The reply is the same whether or not the disk exists. */
+static void reject_other_disk(struct handshake *h, const struct export_name *name)
+{
+    char why[2 * JOURNAL_NAME_MAX + 128];
+
+    snprintf(why, sizeof why, "the key is only for '%s'; `dfs nbd key new` creates one for '%s'", h->key.disks, name->parts.disk);
+    reject(h, NBD_REP_ERR_POLICY, why);
+}
+
+/* The id depends on the secret, so that the owner of another key cannot name itself like this client. */
+static struct gateway_name name_direct_client(const struct handshake *h)
+{
+    struct gateway_name name = {.connection = DIRECT_CLIENT_CONNECTION};
+    uint8_t hash[crypto_generichash_BYTES_MIN];
+
+    nbd_client_host_format(h->client, name.text);
+    crypto_generichash(hash, sizeof hash, (const uint8_t *)name.text, strlen(name.text), (const uint8_t *)h->key.secret,
+                       strlen(h->key.secret));
+    name.id = be64_get(hash) % NBD_CLIENT_NUMBER_MAX + 1;
+    return name;
+}
+
 static void choose_export(struct handshake *h)
 {
     if (!export_name_parse(h->stream.option.name, &h->name)) {
         reject(h, NBD_REP_ERR_UNKNOWN, "the export name must be DISK or DISK@SNAPSHOT; `dfs nbd ls` lists the disks");
         return;
     }
-    if (name_is_client(&h->export.client) && h->name.parts.snapshot[0] != '\0') {
+    bool is_snapshot = h->name.parts.snapshot[0] != '\0';
+
+    if (!may_use(h, &h->name)) {
+        reject_other_disk(h, &h->name);
+        return;
+    }
+    if (name_is_client(&h->relay) && is_snapshot) {
         reject(h, NBD_REP_ERR_INVALID, "a snapshot cannot be attached; `dfs nbd clone` makes a disk of it");
         return;
     }
+    h->export.client = h->key.id != 0 && !name_is_client(&h->relay) && !is_snapshot ? name_direct_client(h) : h->relay;
+    h->export.read_only = is_snapshot || h->key.is_read_only;
     h->session.allocation = strcmp(h->allocation_of.text, h->name.text) == 0;
     h->session.bitmap = strcmp(h->bitmap_of.text, h->name.text) == 0 && h->stream.option.type != NBD_OPT_INFO;
     h->loop = disk_loops_choose(h->set->exports->loops, &h->claim, h->name.text);
@@ -250,8 +302,10 @@ static bool attach(struct handshake *h)
 static void on_listed_name(void *arg, const char *name)
 {
     struct handshake *h = arg;
+    struct export_name parsed;
 
-    nbd_put_list_entry(&h->output.text, name);
+    if (export_name_parse(bytes_str(name), &parsed) ? may_use(h, &parsed) : h->key.id == 0)
+        nbd_put_list_entry(&h->output.text, name);
 }
 
 static void on_listed(void *arg, int rc, const char *error)
@@ -286,7 +340,8 @@ static void on_listed_base(void *arg, const char *name)
     struct handshake *h = arg;
     struct export_name export, base;
 
-    if (export_name_parse(h->stream.option.name, &export) && parse_base(&export, h->stream.option.bitmap, &base) && strcmp(base.text, name) == 0)
+    if (export_name_parse(h->stream.option.name, &export) && parse_base(&export, h->stream.option.bitmap, &base) &&
+        strcmp(base.text, name) == 0)
         nbd_put_bitmap_context(&h->output.text, h->stream.option.type, h->stream.option.bitmap);
 }
 
@@ -308,16 +363,38 @@ static void start_listing(struct handshake *h, const char *disk, void (*each)(vo
         drop(h, NBD_DROP_LIMIT, "out of memory");
 }
 
+/* The keys are fetched first, so that a new one works at once, and a removed one does not. */
 static void start_tls(struct handshake *h)
 {
     if (h->has_tls) {
         reject(h, NBD_REP_ERR_INVALID, "TLS has already been started");
-    } else if (!h->needs_tls) {
+    } else if (h->access == ACCESS_LOCAL) {
         reject(h, NBD_REP_ERR_POLICY, "the gateway has no TLS on this socket");
+    } else if (h->access == ACCESS_OPEN && !h->announces_key) {
+        reject(h, NBD_REP_ERR_POLICY, "the gateway has no TLS on this socket; for a key, start it with -keys or -keysOnly");
     } else {
-        nbd_put_ack(&h->output.text, NBD_OPT_STARTTLS);
-        h->state = HANDSHAKE_START_TLS;
+        begin_wait(h);
+        h->state = HANDSHAKE_AWAIT_KEYS;
+        h->keys_round = key_table_refresh(h->set->keys);
     }
+}
+
+/* What was negotiated without TLS is forgotten.  It may free the handshake. */
+static void accept_tls(struct handshake *h)
+{
+    bool is_ready = h->set->keys->is_loaded || (h->access == ACCESS_TLS && !h->announces_key);
+
+    end_wait(h, is_ready ? HANDSHAKE_START_TLS : HANDSHAKE_READ);
+    if (is_ready) {
+        nbd_put_ack(&h->output.text, NBD_OPT_STARTTLS);
+        h->session = (struct nbd_session){0};
+        h->allocation_of.text[0] = h->bitmap_of.text[0] = '\0';
+        h->relay = (struct gateway_name){0};
+        h->export.is_reconnect = false;
+    } else {
+        reject(h, NBD_REP_ERR_SHUTDOWN, "the gateway has not got the keys from the masters yet; `dfs status` may say why");
+    }
+    advance(h);
 }
 
 /* A selection looks up no name; a snapshot that does not exist fails the opening.  The bitmaps of a disk are listed only on
@@ -332,17 +409,24 @@ static void reply_meta_context(struct handshake *h)
         reject(h, NBD_REP_ERR_INVALID, "structured replies must be negotiated first");
         return;
     }
+    bool has_base = is_name && parse_base(&name, o->bitmap, &base);
+
+    if (is_name && (!may_use(h, &name) || (has_base && !may_use(h, &base)))) {
+        reject_other_disk(h, may_use(h, &name) ? &base : &name);
+        return;
+    }
     if (o->asks_allocation && (!selects || export_name_parse(o->name, &h->allocation_of)))
         nbd_put_allocation_context(&h->output.text, o->type);
     if (is_name && (o->lists_bitmaps || (o->lists_all && name.parts.snapshot[0] != '\0'))) {
         start_listing(h, name.parts.disk, on_listed_snapshot);
         return;
     }
-    if (is_name && !selects && parse_base(&name, o->bitmap, &base)) {
+    if (has_base && !selects) {
         start_listing(h, base.parts.disk, on_listed_base);
         return;
     }
-    if (is_name && selects && parse_base(&name, o->bitmap, &h->base_name)) {
+    if (has_base) {
+        h->base_name = base;
         h->bitmap_of = name;
         nbd_put_bitmap_context(&h->output.text, o->type, o->bitmap);
     }
@@ -353,10 +437,29 @@ static void name_client(struct handshake *h)
 {
     const struct nbd_client *c = &h->stream.option.client;
 
-    h->export.client = (struct gateway_name){.id = c->id, .connection = c->connection, .can_move = c->can_move};
-    snprintf(h->export.client.text, sizeof h->export.client.text, "%s", c->host);
+    h->relay = (struct gateway_name){.id = c->id, .connection = c->connection, .can_move = c->can_move};
+    snprintf(h->relay.text, sizeof h->relay.text, "%s", c->host);
     h->export.is_reconnect = c->is_reconnect;
+    if (h->key.id != 0)
+        nbd_put_gateways(&h->output.text, h->set->keys->page.nbd_gateways);
     nbd_put_ack(&h->output.text, h->stream.option.type);
+}
+
+/* Takes note of the client's key.  False if the client is rejected. */
+static bool check_access(struct handshake *h)
+{
+    const char *identity = tls_psk_identity(&h->sock);
+
+    if (identity != NULL && !key_table_find(bytes_str(identity), &h->key))
+        drop(h, NBD_DROP_KEY, "its key was removed");
+    else if (h->access == ACCESS_KEYS_ONLY && identity == NULL)
+        reject(h, h->has_tls ? NBD_REP_ERR_POLICY : NBD_REP_ERR_TLS_REQD,
+               "the gateway admits only clients with a key; `dfs nbd key new` creates one");
+    else if (h->access == ACCESS_TLS && !h->has_tls)
+        reject(h, NBD_REP_ERR_TLS_REQD, "the gateway requires TLS with a client certificate or a key");
+    else
+        return true;
+    return false;
 }
 
 static void handle_option(struct handshake *h)
@@ -365,10 +468,8 @@ static void handle_option(struct handshake *h)
 
     if (type == NBD_OPT_SET_META_CONTEXT) /* even a rejected one ends the previous selection */
         h->allocation_of.text[0] = h->bitmap_of.text[0] = '\0';
-    if (h->needs_tls && !h->has_tls && type != NBD_OPT_STARTTLS && type != NBD_OPT_ABORT) {
-        reject(h, NBD_REP_ERR_TLS_REQD, "the gateway requires TLS with a client certificate");
+    if (type != NBD_OPT_STARTTLS && type != NBD_OPT_DFS_KEY && type != NBD_OPT_ABORT && !check_access(h))
         return;
-    }
     if (error != 0) {
         reject(h, error, error == NBD_REP_ERR_UNSUP ? "the option is not supported" : "the option is malformed or too long");
         return;
@@ -395,6 +496,10 @@ static void handle_option(struct handshake *h)
         break;
     case NBD_OPT_DFS_CLIENT:
         name_client(h);
+        break;
+    case NBD_OPT_DFS_KEY:
+        h->announces_key = true;
+        nbd_put_ack(&h->output.text, type);
         break;
     case NBD_OPT_ABORT:
         nbd_put_ack(&h->output.text, type);
@@ -440,7 +545,7 @@ static bool follow_output(struct handshake *h)
         h->state = HANDSHAKE_READ;
         sock_wait_recv(&h->sock, false);
         sock_wait_send(&h->sock, false);
-        return tls_accept(&h->sock, TLS_NBD);
+        return tls_accept_psk(&h->sock, TLS_NBD, key_table_find_psk);
     case HANDSHAKE_TRANSMIT:
         if (connection_start(h->set->connections, &h->sock, h->client, &h->session, &h->export, &h->base) != 0)
             drop(h, NBD_DROP_LIMIT, "out of memory");
@@ -477,26 +582,26 @@ static void on_socket(evutil_socket_t fd, short what, void *arg)
 
 /* ---- the set ---- */
 
-void handshakes_init(struct handshakes *sets, struct exports *exports, struct connections *connections)
+void handshakes_init(struct handshakes *sets, struct exports *exports, struct connections *connections, struct key_table *keys)
 {
     struct handshakes *set = &sets[exports->index];
 
-    *set = (struct handshakes){.exports = exports, .connections = connections, .sets = sets};
+    *set = (struct handshakes){.exports = exports, .connections = connections, .keys = keys, .sets = sets};
     TAILQ_INIT(&set->all);
 }
 
-void handshake_start(struct handshakes *set, int fd, const char *client, bool needs_tls)
+void handshake_start(struct handshakes *set, int fd, const char *client, enum port_access access)
 {
     struct handshake *h = calloc(1, sizeof *h);
 
-    CHECK(!needs_tls || tls_is_on(TLS_NBD));
+    CHECK(access != ACCESS_TLS || tls_is_on(TLS_NBD));
     if (h == NULL) {
         nbd_metrics_drop(set->exports->metrics, NBD_DROP_LIMIT, client, "out of memory");
         sock_drop(fd);
         return;
     }
     h->set = set;
-    h->needs_tls = needs_tls;
+    h->access = access;
     h->export.attached = on_attached;
     h->export.lost = h->export.superseded = on_export_lost;
     h->base.attached = on_base_attached;
@@ -508,6 +613,26 @@ void handshake_start(struct handshakes *set, int fd, const char *client, bool ne
     set->exports->metrics->connections++;
     nbd_put_greeting(&h->output.text);
     advance(h);
+}
+
+void handshakes_take_keys(struct handshakes *set)
+{
+    for (struct handshake *h = TAILQ_FIRST(&set->all), *next; h != NULL; h = next) {
+        next = TAILQ_NEXT(h, entry);
+        if (h->state == HANDSHAKE_AWAIT_KEYS && h->keys_round <= set->keys->rounds)
+            accept_tls(h);
+    }
+}
+
+void handshakes_check_keys(struct handshakes *set)
+{
+    for (struct handshake *h = TAILQ_FIRST(&set->all), *next; h != NULL; h = next) {
+        next = TAILQ_NEXT(h, entry);
+        if (has_lost_key(h)) {
+            drop(h, NBD_DROP_KEY, "its key was removed");
+            handshake_free(h);
+        }
+    }
 }
 
 bool handshakes_evict(struct handshakes *set)

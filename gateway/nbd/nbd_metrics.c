@@ -41,7 +41,7 @@ static void put_requests(struct text_buffer *out, const struct nbd_metrics *m)
 
 static void put_connections(struct text_buffer *out, const struct nbd_metrics *m)
 {
-    static const char *const reasons[NBD_DROPS] = {"allowlist", "limit", "protocol", "timeout"};
+    static const char *const reasons[NBD_DROPS] = {"allowlist", "limit", "protocol", "timeout", "key"};
     struct metric_family f =
         metric_family(out, METRIC_COUNTER, "dfs_nbd_dropped_connections_total", "Connections that the gateway closed, by reason.");
 

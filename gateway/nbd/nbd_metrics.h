@@ -11,7 +11,7 @@
 struct read_cache;
 
 /* Why the gateway closed a connection. */
-enum nbd_drop { NBD_DROP_ALLOWLIST, NBD_DROP_LIMIT, NBD_DROP_PROTOCOL, NBD_DROP_TIMEOUT, NBD_DROPS };
+enum nbd_drop { NBD_DROP_ALLOWLIST, NBD_DROP_LIMIT, NBD_DROP_PROTOCOL, NBD_DROP_TIMEOUT, NBD_DROP_KEY, NBD_DROPS };
 
 struct nbd_metrics {
     struct metric_histogram latency[NBD_COMMANDS]; /* of successful requests */

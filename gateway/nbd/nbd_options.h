@@ -2,6 +2,8 @@
 #ifndef DFS_GATEWAY_NBD_NBD_OPTIONS_H
 #define DFS_GATEWAY_NBD_NBD_OPTIONS_H
 
+#include <stdbool.h>
+
 #include "gateway/core/gateway_options.h"
 
 struct nbd_options {
@@ -10,6 +12,8 @@ struct nbd_options {
     const char *unix_path;       /* or "" */
     const char *white_list;      /* comma list; "" admits every client */
     const char *tls_dir;         /* has ca.crt, node.crt and node.key; or "" */
+    const char *host;            /* at which clients reach a port that listens on all addresses; NULL: the machine's name */
+    bool offers_keys, keys_only; /* on the TCP port; a relay may use a key in any case */
     uint64_t cache_bytes;        /* 0: no read cache */
     uint64_t buffer_bytes;       /* for the payloads of all connections */
     uint32_t max_connections;

@@ -32,6 +32,7 @@ struct nbd_loop {
     struct exports exports;
     struct connections connections;
     struct loop_msg stop, abort;
+    struct loop_signal keys_changed;
 };
 
 struct nbd_server {
@@ -42,6 +43,7 @@ struct nbd_server {
     struct read_cache *cache; /* or NULL */
     struct handshakes handshakes[DISK_LOOPS_MAX];
 
+    struct key_table keys;
     struct announcer announcer;
     struct trash_sweeper *trash_sweeper;
     struct idle_cleaner *idle_cleaner;
@@ -57,14 +59,21 @@ struct nbd_server {
 
 /* ---- new connections ---- */
 
-static void admit(struct nbd_server *s, int fd, const char *client, bool needs_tls)
+static void admit(struct nbd_server *s, int fd, const char *client, enum port_access access)
 {
     if (s->metrics.connections < s->options->max_connections || handshakes_evict(&s->handshakes[0])) {
-        handshake_start(&s->handshakes[0], fd, client, needs_tls);
+        handshake_start(&s->handshakes[0], fd, client, access);
         return;
     }
     nbd_metrics_drop(&s->metrics, NBD_DROP_LIMIT, client, "-maxConnections is reached");
     sock_drop(fd);
+}
+
+static enum port_access access_of(const struct nbd_options *o)
+{
+    if (o->keys_only)
+        return ACCESS_KEYS_ONLY;
+    return o->tls_dir[0] != '\0' ? ACCESS_TLS : o->offers_keys ? ACCESS_OFFERS_KEYS : ACCESS_OPEN;
 }
 
 static void on_tcp_client(void *arg, struct loop *loop, int fd, const struct sockaddr_storage *peer)
@@ -81,7 +90,7 @@ static void on_tcp_client(void *arg, struct loop *loop, int fd, const struct soc
         return;
     }
     sock_keep_alive(fd, KEEP_ALIVE_S);
-    admit(s, fd, client, s->options->tls_dir[0] != '\0');
+    admit(s, fd, client, access_of(s->options));
 }
 
 /* The mode of the socket decides who may connect. */
@@ -90,7 +99,26 @@ static void on_local_client(void *arg, struct loop *loop, int fd, const struct s
     (void)loop;
     (void)peer;
     sock_set_send_buffer(fd, NBD_LOCAL_SEND_BUFFER_BYTES);
-    admit(arg, fd, "a client of the Unix socket", false);
+    admit(arg, fd, "a client of the Unix socket", ACCESS_LOCAL);
+}
+
+/* ---- keys ---- */
+
+static void check_keys(void *arg)
+{
+    struct nbd_loop *l = arg;
+
+    handshakes_check_keys(&l->server->handshakes[l->exports.index]);
+    connections_check_keys(&l->connections);
+}
+
+static void on_keys_refreshed(struct key_table *t, bool has_changed)
+{
+    struct nbd_server *s = CONTAINER_OF(t, struct nbd_server, keys);
+
+    for (struct nbd_loop *l = s->loops; has_changed && l < s->loops + s->loop_count; l++)
+        loop_signal_raise(&l->keys_changed);
+    handshakes_take_keys(&s->handshakes[0]);
 }
 
 /* ---- stopping ---- */
@@ -146,6 +174,7 @@ static void on_stop(struct gateway_core *core)
 
     s->abort_ms = loop_now_ms(s->loops[0].core.loop) + UINT64_C(1000) * s->options->core.stop_timeout_s;
     announcer_stop(&s->announcer);
+    key_table_stop(&s->keys);
     close_listeners(s);
     stop_loop(&s->loops[0].stop);
     for (struct nbd_loop *l = s->loops + 1; l < s->loops + s->loop_count; l++)
@@ -256,7 +285,8 @@ static void init_loop(struct nbd_server *s, struct nbd_loop *l)
                                   .loops = &s->disk_loops,
                                   .index = s->loop_count++};
     connections_init(&l->connections, l->core.loop, &s->metrics, &s->budget);
-    handshakes_init(s->handshakes, &l->exports, &l->connections);
+    handshakes_init(s->handshakes, &l->exports, &l->connections, &s->keys);
+    loop_signal_init(&l->keys_changed, l->core.loop, check_keys, l);
 }
 
 int nbd_server_new(const struct nbd_options *o, struct nbd_server **out)
@@ -274,12 +304,17 @@ int nbd_server_new(const struct nbd_options *o, struct nbd_server **out)
         return rc;
     }
     struct gateway_core *first = &s->loops[0].core;
+    char tcp_address[ADDR_TEXT_MAX];
+
     s->options = o;
     s->metrics.results = first->results;
     s->metrics.load = &first->load;
     client_hints_address(o, first->journals.address);
     announcer_load_name(o->core.dir, first->journals.address, &first->journals.gateway);
-    announcer_start(&s->announcer, &first->journals);
+    s->keys = (struct key_table){.client = &first->journals, .refreshed = on_keys_refreshed};
+    key_table_start(&s->keys);
+    client_hints_tcp_address(o, tcp_address);
+    announcer_start(&s->announcer, &first->journals, &s->keys, tcp_address);
     disk_loops_init(&s->disk_loops, loop_count);
     payload_budget_init(&s->budget, first->loop, &s->metrics, o->buffer_bytes);
     whitelist_init(&s->allowlist);
@@ -326,8 +361,11 @@ void nbd_server_free(struct nbd_server *s)
         gateway_core_join(&s->loops[i].core);
     http_workers_free(s->loops[0].core.workers);
     announcer_stop(&s->announcer);
+    key_table_release(&s->keys);
     close_listeners(s);
     payload_budget_release(&s->budget);
+    for (uint32_t i = 0; i < s->loop_count; i++)
+        loop_signal_release(&s->loops[i].keys_changed);
     idle_cleaner_free(s->idle_cleaner);
     trash_sweeper_free(s->trash_sweeper);
     read_cache_free(s->cache);

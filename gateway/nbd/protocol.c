@@ -1,6 +1,11 @@
 /* Parses and encodes the messages of the NBD protocol.  The names of the constants are those of its specification. */
 #include "gateway/nbd/protocol.h"
 
+#include <stdio.h>
+
+#include "net/addr.h"
+#include "net/text/ascii.h"
+
 #define NBD_MAGIC UINT64_C(0x4e42444d41474943)        /* "NBDMAGIC" */
 #define NBD_OPTION_MAGIC UINT64_C(0x49484156454f5054) /* "IHAVEOPT" */
 #define NBD_OPTION_REPLY_MAGIC UINT64_C(0x3e889045565a9)
@@ -92,9 +97,18 @@ static bool parse_meta_context(struct nbd_option *o, struct bytes rest)
     return rest.n == 0;
 }
 
-bool nbd_client_host_allows(char c)
+static bool host_allows(char c)
 {
     return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') || c == '.' || c == '_' || c == '-';
+}
+
+void nbd_client_host_format(const char *text, char out[NBD_CLIENT_HOST_MAX + 1])
+{
+    size_t n = strnlen(text, NBD_CLIENT_HOST_MAX);
+
+    for (size_t i = 0; i < n; i++)
+        out[i] = host_allows(text[i]) ? text[i] : '_';
+    out[n] = '\0';
 }
 
 static bool parse_client(struct nbd_client *out, struct bytes rest)
@@ -110,7 +124,7 @@ static bool parse_client(struct nbd_client *out, struct bytes rest)
                                .is_reconnect = (flags & CLIENT_RECONNECTS) != 0,
                                .can_move = (flags & CLIENT_CAN_MOVE) != 0};
     for (size_t i = 0; i < host.n; i++)
-        if (!nbd_client_host_allows(out->host[i] = host.p[i]))
+        if (!host_allows(out->host[i] = host.p[i]))
             return false;
     return out->id != 0 && out->id <= NBD_CLIENT_NUMBER_MAX && out->connection != 0 && out->connection <= NBD_CLIENT_NUMBER_MAX &&
            flags <= (CLIENT_RECONNECTS | CLIENT_CAN_MOVE);
@@ -125,6 +139,7 @@ uint32_t nbd_option_data_parse(struct nbd_option *o, const char *data)
         return 0;
     case NBD_OPT_LIST:
     case NBD_OPT_STARTTLS:
+    case NBD_OPT_DFS_KEY:
     case NBD_OPT_STRUCTURED_REPLY:
         return o->length == 0 ? 0 : NBD_REP_ERR_INVALID;
     case NBD_OPT_EXPORT_NAME:
@@ -185,6 +200,12 @@ void nbd_put_error(struct text_buffer *out, uint32_t option, uint32_t code, cons
 {
     put_reply_header(out, option, code, strlen(message));
     text_append(out, bytes_str(message));
+}
+
+void nbd_put_gateways(struct text_buffer *out, const char *list)
+{
+    put_reply_header(out, NBD_OPT_DFS_CLIENT, NBD_REP_DFS_GATEWAYS, strlen(list));
+    text_append(out, bytes_str(list));
 }
 
 void nbd_put_list_entry(struct text_buffer *out, const char *name)
@@ -369,9 +390,9 @@ static void put_option_header(struct text_buffer *out, uint32_t option, size_t l
     put_number(out, length, 4);
 }
 
-void nbd_put_start_tls(struct text_buffer *out)
+void nbd_put_empty_option(struct text_buffer *out, enum nbd_option_type type)
 {
-    put_option_header(out, NBD_OPT_STARTTLS, 0);
+    put_option_header(out, type, 0);
 }
 
 void nbd_put_client(struct text_buffer *out, const struct nbd_client *client)
@@ -420,8 +441,20 @@ bool nbd_simple_reply_parse(const char in[NBD_SIMPLE_REPLY_BYTES], uint64_t *coo
     return be32_get(in) == NBD_SIMPLE_REPLY_MAGIC;
 }
 
-void nbd_info_parse(struct bytes data, uint64_t *size_bytes)
+void nbd_gateways_parse(struct bytes data, char out[NBD_STRING_MAX + 1])
 {
-    if (data.n == 2 + 8 + 2 && be16_get(data.p) == NBD_INFO_EXPORT)
-        *size_bytes = be64_get(data.p + 2);
+    size_t n = 0;
+
+    out[0] = '\0';
+    for (struct bytes address; bytes_split(&data, ',', &address);)
+        if (addr_parse(address, &(struct addr){0}) == 0 && n + 1 + address.n <= NBD_STRING_MAX)
+            n += (size_t)snprintf(out + n, NBD_STRING_MAX + 1 - n, "%s%.*s", n != 0 ? "," : "", (int)address.n, address.p);
+}
+
+void nbd_info_parse(struct bytes data, struct nbd_session *out)
+{
+    if (data.n != 2 + 8 + 2 || be16_get(data.p) != NBD_INFO_EXPORT)
+        return;
+    out->size_bytes = be64_get(data.p + 2);
+    out->read_only = (be16_get(data.p + 2 + 8) & NBD_FLAG_READ_ONLY) != 0;
 }

@@ -24,6 +24,7 @@ struct nbd_session {
     bool allocation; /* the metadata context base:allocation */
     bool bitmap;     /* a dirty bitmap */
     bool is_relayed; /* the server is a relay, which serves one connection */
+    uint64_t key_id; /* that the client has proved, or 0 */
 };
 
 /* ---- the handshake ---- */
@@ -43,6 +44,7 @@ enum nbd_option_type {
     NBD_OPT_LIST_META_CONTEXT = 9,
     NBD_OPT_SET_META_CONTEXT = 10,
     NBD_OPT_DFS_CLIENT = 0x64667301, /* private: struct nbd_client */
+    NBD_OPT_DFS_KEY = 0x64667302,    /* private, and without data: the client will start TLS with a key */
 };
 
 #define NBD_REP_ERR_UNSUP 0x80000001u
@@ -53,6 +55,7 @@ enum nbd_option_type {
 #define NBD_REP_ERR_SHUTDOWN     0x80000007u /* only for a named client, which should try another gateway */
 #define NBD_REP_ERR_TOO_BIG 0x80000009u
 #define NBD_REP_ERR_DFS_DETACHED 0xe4667301u /* private: the disk is no longer attached to the client that reconnects */
+#define NBD_REP_DFS_GATEWAYS     0x64667301u /* private: a comma list of addresses, when a client with a key names itself */
 
 #define NBD_CLIENT_HOST_MAX   64u
 #define NBD_CLIENT_NUMBER_MAX ((UINT64_C(1) << 62) - 1) /* of an id or a connection */
@@ -71,8 +74,8 @@ struct nbd_client {
     char host[NBD_CLIENT_HOST_MAX + 1];
 };
 
-/* Whether the name of a client's host may have this character. */
-bool nbd_client_host_allows(char c);
+/* Makes the name of a client's host from any text that is not empty: it is shortened, and gets '_' for other characters. */
+void nbd_client_host_format(const char *text, char out[NBD_CLIENT_HOST_MAX + 1]);
 
 struct nbd_option {
     uint32_t type;
@@ -97,6 +100,7 @@ uint32_t nbd_option_data_parse(struct nbd_option *o, const char *data);
 void nbd_put_greeting(struct text_buffer *out);
 void nbd_put_ack(struct text_buffer *out, uint32_t option);
 void nbd_put_error(struct text_buffer *out, uint32_t option, uint32_t code, const char *message);
+void nbd_put_gateways(struct text_buffer *out, const char *list);
 void nbd_put_list_entry(struct text_buffer *out, const char *name);
 void nbd_put_allocation_context(struct text_buffer *out, uint32_t option);
 void nbd_put_bitmap_context(struct text_buffer *out, uint32_t option, struct bytes bitmap);
@@ -166,7 +170,7 @@ struct nbd_option_reply {
 
 /* Each appends one step of the handshake. */
 void nbd_put_client_flags(struct text_buffer *out);
-void nbd_put_start_tls(struct text_buffer *out);
+void nbd_put_empty_option(struct text_buffer *out, enum nbd_option_type type);
 void nbd_put_client(struct text_buffer *out, const struct nbd_client *client);
 void nbd_put_go(struct text_buffer *out, const char *name);
 void nbd_request_put(char out[NBD_REQUEST_BYTES], const struct nbd_request *r);
@@ -175,7 +179,9 @@ void nbd_request_put(char out[NBD_REQUEST_BYTES], const struct nbd_request *r);
 bool nbd_greeting_parse(const char in[NBD_GREETING_BYTES]);
 bool nbd_option_reply_parse(const char in[NBD_OPTION_REPLY_BYTES], struct nbd_option_reply *out);
 bool nbd_simple_reply_parse(const char in[NBD_SIMPLE_REPLY_BYTES], uint64_t *cookie, uint32_t *error);
-/* Sets the size if this data of an NBD_REP_INFO has it. */
-void nbd_info_parse(struct bytes data, uint64_t *size_bytes);
+/* Copies the valid addresses from the data of an NBD_REP_DFS_GATEWAYS, with commas between them. */
+void nbd_gateways_parse(struct bytes data, char out[NBD_STRING_MAX + 1]);
+/* Sets size_bytes and read_only if this data of an NBD_REP_INFO has them. */
+void nbd_info_parse(struct bytes data, struct nbd_session *out);
 
 #endif

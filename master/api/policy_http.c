@@ -131,10 +131,13 @@ static void put_policy(struct master_server *m, const char *collection, struct j
 static void reply_all(struct master_req *q)
 {
     const struct fsm_policies *all = &raft_cluster_fsm(q->master->raft)->policies;
+    uint32_t key_count = raft_cluster_fsm(q->master->raft)->disk_keys.count;
     struct jsonw w;
 
     jsonw_init(&w, master_req_pretty(q));
     jsonw_object(&w);
+    if (key_count != 0) /* a backup saves them with the policies */
+        jsonw_put_u64(&w, "DiskKeys", key_count);
     jsonw_put_array(&w, "Policies");
     for (uint32_t i = 0; i < all->count; i++) {
         jsonw_object(&w);

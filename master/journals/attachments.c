@@ -51,10 +51,10 @@ static int reject_fenced(struct journal_call *call, const struct journal_registe
     const struct attachment *a = &reg->attachment;
 
     snprintf(call->response.error, sizeof call->response.error,
-             "%s taken the disk from this gateway%s%s; stop its old guest here, and run `dfs nbd migrate %.100s -to '%s'`",
+             "%s taken the disk from this %s%s%s; stop its old guest here, and run `dfs nbd migrate %.100s -to '%s'`",
              attachment_is_active(a) ? "another holder has" : "another holder or a command has",
-             attachment_is_active(a) ? ", and it is attached to " : "", attachment_is_active(a) ? a->gateway.text : "", reg->name,
-             g->text);
+             name_is_client(g) ? "host" : "gateway", attachment_is_active(a) ? ", and it is attached to " : "",
+             attachment_is_active(a) ? a->gateway.text : "", reg->name, g->text);
     return DFS_EDENIED;
 }
 
@@ -158,7 +158,8 @@ int attachments_check_take(struct journal_call *call, const struct journal_regis
     if (a.serial == 0 && event != ATTACHMENT_EXCLUDE && reg->holder != 0 && reg->holder != request->reg.holder &&
         is_gateway(reg->address))
         a.gateway = name_of_address(reg->address); /* it took the disk before attachments were recorded */
-    if (event == ATTACHMENT_OPEN && attachment_role(&a, &g) == ROLE_NONE && find_namesake(call, reg, &g) != NULL)
+    if ((event == ATTACHMENT_OPEN || event == ATTACHMENT_CONNECT) && attachment_role(&a, &g) == ROLE_NONE &&
+        find_namesake(call, reg, &g) != NULL)
         return reject_fenced(call, reg, &g);
     if ((rc = attachment_apply(&a, event, &g, reg->name)) != 0)
         return explain(call, reg, &g, rc);
@@ -201,15 +202,23 @@ void attachments_note_clients(struct journal_call *call, const struct journal_re
         lease->client_until_ms = clock_mono_ms() + LEASE_CLIENT_SILENCE_MS;
 }
 
-/* The target of a client's migration is another client, which is named by its host and need not run yet. */
-static int name_target_host(struct journal_call *call, const struct journal_register *reg, struct gateway_name *g)
+/* The target of a client's migration is another client, which is named by its host and need not run yet.  A direct client
+ * that is fenced is admitted again in the same way. */
+static int name_target(struct journal_call *call, const struct journal_register *reg, struct gateway_name *g)
 {
+    const struct attachment *a = &reg->attachment;
+    const char *text = call->request.gateway.text;
+
     *g = (struct gateway_name){.connection = 1};
-    memcpy(g->text, call->request.gateway.text, sizeof g->text);
-    if (strpbrk(g->text, ":/ ") == NULL)
+    memcpy(g->text, text, sizeof g->text);
+    if (strpbrk(text, ":/ ") == NULL &&
+        (attachment_has_client(a) || attachment_find_fence(a, g) != NULL || find_namesake(call, reg, g) != NULL))
         return 0;
-    snprintf(call->response.error, sizeof call->response.error,
-             "it is attached to the host %s, so -to needs what `hostname` prints on the target", reg->attachment.gateway.text);
+    if (!attachment_has_client(a))
+        return gateway_list_find(&call->master->journals.gateways, text, a, clock_mono_ms(), g, call->response.error);
+    snprintf(call->response.error, sizeof call->response.error, "it is attached to the host %s, so -to needs %s", a->gateway.text,
+             name_is_direct_client(&a->gateway) ? "the target's address, with _ for each colon"
+                                                : "what `hostname` prints on the target");
     return DFS_EDENIED;
 }
 
@@ -249,11 +258,8 @@ int attachments_next_change(struct journal_call *call, const struct journal_regi
         snprintf(call->response.error, sizeof call->response.error, "only the holder can claim a disk");
         return DFS_ESTALE;
     }
-    if (request->attachment == ATTACHMENT_ADMIT && attachment_has_client(&a))
-        rc = name_target_host(call, reg, &g);
-    else if (request->attachment == ATTACHMENT_ADMIT)
-        rc = gateway_list_find(&call->master->journals.gateways, request->gateway.text, &a, clock_mono_ms(), &g,
-                               call->response.error);
+    if (request->attachment == ATTACHMENT_ADMIT)
+        rc = name_target(call, reg, &g);
     else if (request->attachment == ATTACHMENT_CANCEL)
         rc = check_cancel(call, reg);
     else if (request->attachment == ATTACHMENT_RELEASE)
@@ -299,7 +305,7 @@ void attachments_announce(struct journal_call *call)
     const struct fsm_journals *j = registers_of(call->master);
     const struct gateway_name *g = &call->request.gateway;
     uint64_t now_ms = clock_mono_ms();
-    bool has_returned = gateway_list_add(&call->master->journals.gateways, g, call->request.report.knows_clients, now_ms);
+    bool has_returned = gateway_list_add(&call->master->journals.gateways, &call->request, now_ms);
 
     for (const struct fsm_journal *disk = j->all; disk < j->all + j->count; disk++) {
         const struct attachment *a = &disk->reg.attachment;

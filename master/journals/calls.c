@@ -113,7 +113,8 @@ static int await_barrier(struct journal_call *call)
 static bool is_current(const struct journal_call *call)
 {
     const struct raft_cluster *raft = call->master->raft;
-    bool is_read = call->request.op == REGISTER_GET || call->request.op == REGISTER_LIST;
+    enum register_op op = call->request.op;
+    bool is_read = op == REGISTER_GET || op == REGISTER_LIST || op == REGISTER_LIST_KEYS;
     bool needs_no_barrier = raft_view(raft)->member_count == 1 || (is_read && call->request.is_poll);
 
     return call->synced || (needs_no_barrier && raft_cluster_is_confirmed(raft));
@@ -135,12 +136,16 @@ static void on_committed(void *arg, int rc, const char *why)
     evaluate(call);
 }
 
-static int await_commit(struct journal_call *call, const struct journal_change *change)
+static int await_entry(struct journal_call *call, const struct entry *e)
 {
-    struct entry e = {.op = ENTRY_JOURNAL_CHANGE, .journal_change = *change};
-    int rc = call->proposed ? DFS_ESTALE : raft_cluster_propose(call->master->raft, &e, on_committed, call);
+    int rc = call->proposed ? DFS_ESTALE : raft_cluster_propose(call->master->raft, e, on_committed, call);
 
     return rc == 0 ? WAITING : fail(call, DFS_EUNAVAILABLE, "the change was not made: %s", dfs_err_text(rc));
+}
+
+static int await_commit(struct journal_call *call, const struct journal_change *change)
+{
+    return await_entry(call, &(struct entry){.op = ENTRY_JOURNAL_CHANGE, .journal_change = *change});
 }
 
 /* `why` is the error if the leader does not become ready in time. */
@@ -260,7 +265,7 @@ static const char *feature_text(const struct journal_call *call, enum feature_ve
     if (feature == FEATURE_DISK_LIMITS)
         return "limits of disks";
     if (feature == FEATURE_DISK_CLIENTS)
-        return "`dfs nbd attach`";
+        return call->request.op == REGISTER_ADD_KEY ? "keys for disks" : "`dfs nbd attach`";
     return feature == FEATURE_FILE_SYSTEMS ? "file systems" : "virtual disks and S3";
 }
 
@@ -537,17 +542,23 @@ static int await_attachments(struct journal_call *call)
     return rc;
 }
 
-/* Returns 0 once the log can store a client.  Its gateway would repeat the call for as long as a master is down. */
+/* Returns 0 once the log can store a client or a key.  A gateway would repeat the call for as long as a master is down.  Any host
+ * may be a client, so only the operator's first key ends an upgraded cluster's way back. */
 static int await_disk_clients(struct journal_call *call)
 {
     const struct raft_view *view = raft_view(call->master->raft);
+    bool is_for_key = call->request.op == REGISTER_ADD_KEY;
 
     if (raft_cluster_fsm(call->master->raft)->feature_version >= FEATURE_DISK_CLIENTS)
         return 0;
+    if (!is_for_key && !cluster_postdates_0_7_0(raft_cluster_fsm(call->master->raft)))
+        return fail(call, DFS_EUNSUPPORTED,
+                    "this upgraded cluster has no `dfs nbd attach` until its operator runs `dfs nbd key new`, which ends the way "
+                    "back to release 0.7.0");
     for (const struct raft_member *m = view->members; m < view->members + view->member_count; m++)
         if (!m->up)
-            return fail(call, DFS_EUNSUPPORTED, "the first `dfs nbd attach` of a cluster needs all masters: start %s",
-                        master_name(m->address).text);
+            return fail(call, DFS_EUNSUPPORTED, "the first `dfs nbd %s` of a cluster needs all masters: start %s",
+                        is_for_key ? "key new" : "attach", master_name(m->address).text);
     int rc = reject_old_master(call, FEATURE_DISK_CLIENTS);
 
     if (rc == 0)
@@ -709,6 +720,44 @@ static int run_choose(struct journal_call *call)
     return rc == 0 || is_current(call) ? rc : await_barrier(call);
 }
 
+/* ---- keys ---- */
+
+static const struct disk_keys *keys_of(const struct journal_call *call)
+{
+    return &raft_cluster_fsm(call->master->raft)->disk_keys;
+}
+
+static int change_key(struct journal_call *call, enum entry_op op)
+{
+    bool adds = op == ENTRY_ADD_DISK_KEY;
+    int rc;
+
+    if ((disk_keys_find(keys_of(call), call->request.key.id) != NULL) == adds)
+        return is_current(call) ? 0 : await_barrier(call);
+    if (adds && keys_of(call)->count == DISK_KEYS_MAX)
+        return fail(call, DFS_ETOOBIG, "the cluster has %u keys for disks, which is the limit", DISK_KEYS_MAX);
+    if ((rc = await_disk_clients(call)) != 0)
+        return rc;
+    return await_entry(call, &(struct entry){.op = op, .disk_key = call->request.key});
+}
+
+static int run_list_keys(struct journal_call *call)
+{
+    const struct disk_keys *keys = keys_of(call);
+    uint64_t after = call->request.key.id;
+    uint32_t at = disk_keys_position(keys, after) + (disk_keys_find(keys, after) != NULL);
+
+    if (!is_current(call))
+        return await_barrier(call);
+    call->response.keys_version = keys->version;
+    gateway_list_addresses(&call->master->journals.gateways, clock_mono_ms(), call->response.nbd_gateways);
+    if (at < keys->count && call->request.keys_version != keys->version) {
+        call->response.keys = &keys->all[at];
+        call->response.key_count = (uint32_t)min_u64(keys->count - at, REGISTER_KEYS_PAGE_MAX);
+    }
+    return 0;
+}
+
 /* ---- every call ---- */
 
 static bool is_collection_name(const char *name)
@@ -728,7 +777,12 @@ static const char *missing_parameter(const struct journal_message *request)
     case REGISTER_ENABLE:
     case REGISTER_LIST:
     case REGISTER_REBUILD_END:
+    case REGISTER_LIST_KEYS:
         return NULL;
+    case REGISTER_ADD_KEY:
+        return disk_key_is_valid(&request->key) ? NULL : "key.id, key.disks, and a key.secret of 64 hexadecimal digits";
+    case REGISTER_REMOVE_KEY:
+        return request->key.id != 0 ? NULL : "key.id";
     case REGISTER_GET:
         return reg->id != 0 || reg->name[0] != '\0' ? NULL : "id or name";
     case REGISTER_CREATE:
@@ -793,6 +847,8 @@ static bool works_during_rebuild(const struct journal_call *call)
 
     if (op == REGISTER_GET || op == REGISTER_LIST)
         return registers_of(call->master)->rebuilding;
+    if (op == REGISTER_ADD_KEY || op == REGISTER_REMOVE_KEY || op == REGISTER_LIST_KEYS)
+        return true;
     return op == REGISTER_REBUILD_BEGIN || op == REGISTER_REBUILD_PUT || op == REGISTER_REBUILD_END;
 }
 
@@ -804,6 +860,7 @@ static int step(struct journal_call *call)
         return fail(call, DFS_EUNAVAILABLE, "this master is no longer the leader, or is stopping");
     if (call->request.op == REGISTER_ANNOUNCE) {
         attachments_announce(call);
+        call->response.keys_version = keys_of(call)->version;
         return 0;
     }
     if (awaits_volume_servers(call))
@@ -847,6 +904,12 @@ static int step(struct journal_call *call)
         return run_reclaim(call);
     case REGISTER_CHOOSE:
         return run_choose(call);
+    case REGISTER_ADD_KEY:
+        return change_key(call, ENTRY_ADD_DISK_KEY);
+    case REGISTER_REMOVE_KEY:
+        return change_key(call, ENTRY_REMOVE_DISK_KEY);
+    case REGISTER_LIST_KEYS:
+        return run_list_keys(call);
     }
     return DFS_EINVAL;
 }

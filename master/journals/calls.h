@@ -18,7 +18,7 @@ struct journal_call {
     struct journal_message request;
     /* For REGISTER_LIST the caller sets `page`.  DFS_EUNAVAILABLE in `rc` may mean that another master is now the leader. */
     struct journal_message response;
-    void (*done)(struct journal_call *call); /* once, possibly inside journal_call_run() */
+    void (*done)(struct journal_call *call); /* once, possibly inside journal_call_run(); response.keys ends with it */
     void *arg;
 
     /* private */

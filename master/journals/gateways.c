@@ -16,8 +16,10 @@ bool listed_gateway_is_running(const struct listed_gateway *g, uint64_t now_ms)
     return now_ms < g->seen_ms + SILENT_MS;
 }
 
-bool gateway_list_add(struct gateway_list *l, const struct gateway_name *gateway, bool knows_clients, uint64_t now_ms)
+bool gateway_list_add(struct gateway_list *l, const struct journal_message *announcement, uint64_t now_ms)
 {
+    const struct gateway_name *gateway = &announcement->gateway;
+    struct listed_gateway row = {.name = *gateway, .seen_ms = now_ms, .knows_clients = announcement->report.knows_clients};
     bool is_new = true;
 
     for (uint32_t i = l->count; i-- > 0;) {
@@ -28,9 +30,30 @@ bool gateway_list_add(struct gateway_list *l, const struct gateway_name *gateway
         if (!is_running || is_same)
             l->v[i] = l->v[--l->count];
     }
+    memcpy(row.address, announcement->reg.address, sizeof row.address);
     if (l->count < GATEWAYS_MAX && ARRAY_RESERVE(l->v, l->cap, l->count + 1))
-        l->v[l->count++] = (struct listed_gateway){*gateway, now_ms, knows_clients};
+        l->v[l->count++] = row;
     return is_new;
+}
+
+static void append_addresses(const struct gateway_list *l, bool of_loopback, uint64_t now_ms, char out[REGISTER_GATEWAYS_MAX])
+{
+    for (const struct listed_gateway *g = l->v; g < l->v + l->count; g++) {
+        size_t n = strlen(out);
+        struct addr a;
+
+        if (listed_gateway_is_running(g, now_ms) && addr_parse(bytes_str(g->address), &a) == 0 &&
+            addr_text_is_loopback(a.host) == of_loopback && n + 1 + strlen(g->address) < REGISTER_GATEWAYS_MAX)
+            snprintf(out + n, REGISTER_GATEWAYS_MAX - n, "%s%s", n != 0 ? "," : "", g->address);
+    }
+}
+
+void gateway_list_addresses(const struct gateway_list *l, uint64_t now_ms, char out[REGISTER_GATEWAYS_MAX])
+{
+    out[0] = '\0';
+    append_addresses(l, false, now_ms, out);
+    if (out[0] == '\0')
+        append_addresses(l, true, now_ms, out);
 }
 
 /* Appends the first few names that match the text, or the first few of all if it is NULL. */

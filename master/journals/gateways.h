@@ -11,13 +11,17 @@ struct gateway_list {
         struct gateway_name name;
         uint64_t seen_ms;
         bool knows_clients;
+        char address[ADDR_TEXT_MAX]; /* of its TCP port; "" if it has none, or does not know keys */
     } * v;
     uint32_t count, cap;
 };
 
 /* Records the gateway, unless the list is full or memory is short.  Returns whether it has not counted as running before. */
-bool gateway_list_add(struct gateway_list *l, const struct gateway_name *gateway, bool knows_clients, uint64_t now_ms);
+bool gateway_list_add(struct gateway_list *l, const struct journal_message *announcement, uint64_t now_ms);
 bool listed_gateway_is_running(const struct listed_gateway *g, uint64_t now_ms);
+/* Writes as many addresses of running gateways as fit, with commas between them.  Those of loopback are left out if there is
+ * another, because on a client's host they would mean a different gateway. */
+void gateway_list_addresses(const struct gateway_list *l, uint64_t now_ms, char out[REGISTER_GATEWAYS_MAX]);
 /* Finds the gateway that the text means.  If several match, the one that is attached does not count.  DFS_EINVAL, with a line in
  * `error`: there is none, or more than one. */
 int gateway_list_find(const struct gateway_list *l, const char *text, const struct attachment *attachment, uint64_t now_ms,

@@ -152,7 +152,7 @@ static void log_unreadable_policies(const char *dir, int rc)
 /* `state` has the ids from the file of that name.  A restore of release 0961982d may have left policies beside it. */
 static int bootstrap_from_files(struct node *n, struct fsm *state)
 {
-    int rc = policy_file_read(n->options.dir, POLICY_FILE_IN_STATE_DIR, &state->policies);
+    int rc = policy_file_read(n->options.dir, POLICY_FILE_IN_STATE_DIR, state);
 
     state->feature_version = fsm_policies_feature_version(&state->policies);
     if (rc != 0)

@@ -82,6 +82,16 @@ static void code_shard_changes(struct codec *c, struct bytes *changes)
         shard_change_code(c, &replaces, &record);
 }
 
+void disk_key_code(struct codec *c, struct disk_key *key)
+{
+    codec_u64(c, &key->id);
+    codec_text(c, key->disks, sizeof key->disks);
+    codec_bool(c, &key->is_read_only);
+    codec_u64(c, &key->created_s);
+    codec_text(c, key->secret, sizeof key->secret);
+    codec_require(c, disk_key_is_valid(key));
+}
+
 static void code_body(struct codec *c, struct entry *e)
 {
     switch (e->op) {
@@ -136,6 +146,12 @@ static void code_body(struct codec *c, struct entry *e)
         codec_u64(c, &e->superseded.encoded_ns);
         codec_require(c, e->superseded.volume_id != 0);
         break;
+    case ENTRY_ADD_DISK_KEY:
+        disk_key_code(c, &e->disk_key);
+        break;
+    case ENTRY_REMOVE_DISK_KEY:
+        codec_u64(c, &e->disk_key.id);
+        break;
     }
 }
 
@@ -166,7 +182,7 @@ int entry_decode(struct bytes in, struct entry *out)
     codec_u32(&c, &length);
     if (c.rc != 0 || op == 0 || length != c.in.n)
         return DFS_ECORRUPT;
-    if (op > ENTRY_SUPERSEDE || version != ENTRY_VERSION)
+    if (op > ENTRY_REMOVE_DISK_KEY || version != ENTRY_VERSION)
         return DFS_EVERSION;
     memset(out, 0, sizeof *out);
     out->op = op;
@@ -420,6 +436,11 @@ int fsm_apply(struct fsm *a, const struct entry *e)
         return a->feature_version >= FEATURE_SHARDS && !a->brief ? fsm_shards_change(&a->shards, e->changes, a->location_count) : 0;
     case ENTRY_SUPERSEDE:
         return a->feature_version >= FEATURE_SHARDS && !a->brief ? put_superseded(a, &e->superseded) : 0;
+    case ENTRY_ADD_DISK_KEY:
+        return a->feature_version >= FEATURE_DISK_CLIENTS && !a->brief ? disk_keys_add(&a->disk_keys, &e->disk_key) : 0;
+    case ENTRY_REMOVE_DISK_KEY:
+        disk_keys_remove(&a->disk_keys, e->disk_key.id);
+        break;
     }
     return 0;
 }
@@ -447,6 +468,8 @@ static void encode_without_sets(const struct fsm *a, struct codec *out)
     for (const struct fsm_superseded *s = id_table_next(&a->superseded, 0); s != NULL;
          s = id_table_next(&a->superseded, s->volume_id))
         entry_encode(&(struct entry){.op = ENTRY_SUPERSEDE, .superseded = *s}, out);
+    for (uint32_t i = 0; i < a->disk_keys.count; i++)
+        entry_encode(&(struct entry){.op = ENTRY_ADD_DISK_KEY, .disk_key = a->disk_keys.all[i]}, out);
 }
 
 static void encode_balance(const struct fsm_balance *b, struct codec *out)
@@ -557,5 +580,6 @@ void fsm_release(struct fsm *a)
     id_table_release(&a->balance.pins);
     fsm_journals_release(&a->journals);
     fsm_policies_release(&a->policies);
+    disk_keys_release(&a->disk_keys);
     *a = (struct fsm){0};
 }

@@ -23,6 +23,7 @@
 #include "master/raft/fsm_sets.h"
 #include "master/raft/shards/fsm_shards.h"
 #include "net/addr.h"
+#include "net/cluster/disk_keys.h"
 #include "net/cluster/min_replicas.h"
 #include "net/cluster/uuid.h"
 #include "net/http/cluster_key.h"
@@ -39,7 +40,7 @@ enum feature_version {
     FEATURE_FILE_SYSTEMS, /* the collection of file systems */
     FEATURE_DISK_LIMITS,  /* -rate and -iops of virtual disks */
     FEATURE_PLACEMENT,    /* derived collections, and cold disk types in policies */
-    FEATURE_DISK_CLIENTS, /* clients in the attachments of disks */
+    FEATURE_DISK_CLIENTS, /* clients in the attachments of disks, and the keys of disks */
     FEATURE_LATEST = FEATURE_DISK_CLIENTS,
 };
 
@@ -153,8 +154,9 @@ struct fsm {
     uint32_t emptied_serial;    /* the highest so far */
     struct fsm_journals journals;
     struct fsm_policies policies;
+    struct disk_keys disk_keys;
     struct fsm_balance balance;
-    bool brief; /* stores no locations, plans, sets, shard sets, journals or policies, which its owner does not need */
+    bool brief; /* stores no locations, plans, sets, shard sets, journals, policies or keys, which its owner does not need */
     uint32_t location_count, plan_count, lock_count;
     uint32_t location_cap, plan_cap, lock_cap;
 };
@@ -178,6 +180,8 @@ enum entry_op {
     ENTRY_POLICY,           /* policy_change: from FEATURE_POLICIES on */
     ENTRY_SHARD_SETS,       /* changes: fsm_shards.h; from FEATURE_SHARDS on */
     ENTRY_SUPERSEDE,        /* superseded: from FEATURE_SHARDS on; it never lowers the time */
+    ENTRY_ADD_DISK_KEY,     /* disk_key: from FEATURE_DISK_CLIENTS on, as is the next */
+    ENTRY_REMOVE_DISK_KEY,  /* disk_key.id */
 };
 
 /* These set and clear fsm.is_new.  A new cluster must stay readable by older versions until it needs FEATURE_MIN_REPLICAS, so they
@@ -213,9 +217,12 @@ struct entry {
         struct fsm_journal journal;
         struct policy_change policy_change;
         struct fsm_superseded superseded;
+        struct disk_key disk_key;
     };
 };
 
+/* Encodes or decodes a key.  A reader fails with DFS_ECORRUPT on an invalid one. */
+void disk_key_code(struct codec *c, struct disk_key *key);
 /* Appends the encoded entry; out->rc reports failure. */
 void entry_encode(const struct entry *e, struct codec *out);
 /* DFS_EVERSION: a newer version wrote it; DFS_ECORRUPT. */

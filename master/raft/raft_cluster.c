@@ -412,7 +412,8 @@ int raft_cluster_propose(struct raft_cluster *g, const struct entry *e, raft_don
     CHECK(e->op < ENTRY_MIN_REPLICAS || g->fsm.feature_version >= FEATURE_MIN_REPLICAS);
     CHECK(e->op < ENTRY_JOURNAL_CHANGE || (e->op == ENTRY_JOURNAL_CHANGE && g->fsm.feature_version >= FEATURE_JOURNALS) ||
           (e->op == ENTRY_POLICY && g->fsm.feature_version >= FEATURE_POLICIES) ||
-          ((e->op == ENTRY_SHARD_SETS || e->op == ENTRY_SUPERSEDE) && g->fsm.feature_version >= FEATURE_SHARDS));
+          ((e->op == ENTRY_SHARD_SETS || e->op == ENTRY_SUPERSEDE) && g->fsm.feature_version >= FEATURE_SHARDS) ||
+          (e->op >= ENTRY_ADD_DISK_KEY && g->fsm.feature_version >= FEATURE_DISK_CLIENTS));
     return post(g, (struct request){.entry = *e, .done = done, .arg = arg}, on_proposal);
 }
 

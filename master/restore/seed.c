@@ -43,7 +43,7 @@ static enum feature_version feature_version_of(const struct fsm_journals *j)
 /* The log goes first, because a master starts from a log without `state`, but takes `state` without a log for a loss. */
 static int write_state(struct state_dir *f, struct fsm *state)
 {
-    enum feature_version least = feature_version_of(&state->journals);
+    enum feature_version least = state->disk_keys.count > 0 ? FEATURE_DISK_CLIENTS : feature_version_of(&state->journals);
 
     state->feature_version = (uint32_t)max_u64(least, fsm_policies_feature_version(&state->policies));
     cluster_key_generate(state->ids.cluster_key);

@@ -26,7 +26,7 @@ static bool is_same(const struct gateway_name *a, const struct gateway_name *b)
 static bool is_successor(const struct gateway_name *earlier, const struct gateway_name *g)
 {
     if (name_is_client(g))
-        return false;
+        return is_same(earlier, g);
     return earlier->id != 0 && g->id != 0 ? earlier->id == g->id : strcmp(earlier->text, g->text) == 0;
 }
 
@@ -76,10 +76,12 @@ bool attachment_is_current(const struct attachment *a, const struct gateway_name
 /* A guest reconnects to an address, so the fence also holds for a gateway that has lost its directory. */
 const struct attachment_fence *attachment_find_fence(const struct attachment *a, const struct gateway_name *g)
 {
-    if (name_is_client(g))
+    bool is_host = name_is_client(g) && g->id == 0;
+
+    if (name_is_client(g) && !name_is_direct_client(g) && !is_host)
         return NULL;
     for (const struct attachment_fence *f = a->fences; f < a->fences + ATTACHMENT_FENCES_MAX && is_set(&f->gateway); f++)
-        if ((g->id != 0 && f->gateway.id == g->id) || (!f->is_only_for_id && strcmp(f->gateway.text, g->text) == 0))
+        if ((g->id != 0 && f->gateway.id == g->id) || ((!f->is_only_for_id || is_host) && strcmp(f->gateway.text, g->text) == 0))
             return f;
     return NULL;
 }
@@ -106,6 +108,10 @@ static void add_fence(struct attachment *a, struct attachment_fence fence, const
 {
     size_t at = ATTACHMENT_FENCES_MAX - 1;
 
+    if (name_is_direct_client(&fence.gateway)) { /* a fence stores no connection */
+        fence.gateway.connection = 0;
+        fence.is_only_for_id = true;
+    }
     if (!is_set(&fence.gateway) || name_is_client(&fence.gateway))
         return;
     for (size_t i = 0; i < ATTACHMENT_FENCES_MAX && is_set(&a->fences[ATTACHMENT_FENCES_MAX - 1].gateway); i++)
@@ -167,7 +173,7 @@ static int connect_client(struct attachment *a, const struct gateway_name *clien
 {
     if (attachment_role(a, client) != ROLE_NONE)
         return reconnect_client(a, client);
-    if (attachment_is_active(a) && !attachment_has_client(a))
+    if ((attachment_is_active(a) && !attachment_has_client(a)) || attachment_find_fence(a, client) != NULL)
         return DFS_EDENIED;
     if (attachment_is_active(a) && attachment_admits(a, client)) {
         a->target = *client;

@@ -25,7 +25,8 @@ bool attachment_is_shared(const struct attachment *a);
 /* Whether the gateway is the target of a migration, whether its guest has connected or not.  A client is admitted by its
  * host. */
 bool attachment_admits(const struct attachment *a, const struct gateway_name *gateway);
-/* The gateway's fence, or NULL.  A client needs none, because its reconnect never takes a disk. */
+/* The gateway's fence, or NULL.  A relay needs none, because its reconnect never takes a disk.  A client without an id stands for
+ * all of its host. */
 const struct attachment_fence *attachment_find_fence(const struct attachment *a, const struct gateway_name *gateway);
 /* Whether the fenced gateway's guest asks for the disk under this name. */
 bool attachment_fence_covers(const struct attachment_fence *fence, const char *disk_name);

@@ -176,6 +176,16 @@ static const struct field tool_request_fields[] = {
     {0},
 };
 
+/* In requests they follow "key.". */
+static const struct field key_fields[] = {
+    FIELD(disk_key, id, "id", ID),
+    FIELD(disk_key, disks, "disks", NAME),
+    FIELD(disk_key, is_read_only, "readOnly", FLAG),
+    FIELD(disk_key, created_s, "created", U64),
+    FIELD(disk_key, secret, "secret", NAME),
+    {0},
+};
+
 static const struct field collection_fields[] = {
     FIELD(journal_collections, log, "log", NAME),
     FIELD(journal_collections, data, "data", NAME),
@@ -199,6 +209,7 @@ static const struct field request_fields[] = {
     FIELD(journal_message, gateway.text, "gateway", TEXT),
     FIELD(journal_message, gateway.connection, "connection", U64),
     FIELD(journal_message, gateway.can_move, "canMove", FLAG),
+    FIELD(journal_message, keys_version, "keysVersion", ID),
     {0},
 };
 
@@ -214,6 +225,8 @@ static const struct field response_fields[] = {
     FIELD(journal_message, is_new_cluster, "newCluster", FLAG),
     FIELD(journal_message, excluded_gateways, "excludedGateways", TEXT),
     FIELD(journal_message, excluded_servers, "excludedServers", TEXT),
+    FIELD(journal_message, keys_version, "keysVersion", ID),
+    FIELD(journal_message, nbd_gateways, "nbdGateways", TEXT),
     {0},
 };
 
@@ -252,6 +265,9 @@ static const char *const op_names[] = {
     [REGISTER_LIMIT] = "limit",
     [REGISTER_RECLAIM] = "reclaim",
     [REGISTER_CHOOSE] = "choose",
+    [REGISTER_ADD_KEY] = "addKey",
+    [REGISTER_REMOVE_KEY] = "removeKey",
+    [REGISTER_LIST_KEYS] = "listKeys",
 };
 
 /* The last row stands for every other code and word. */
@@ -331,6 +347,7 @@ void journal_request_encode(const struct journal_message *m, struct text_buffer 
     for (uint32_t i = 0; i < m->rooms.count; i++)
         put_form(out, entry_prefix("room", i, prefix), named_room_fields, &m->rooms.list[i]);
     put_form(out, "request.", tool_request_fields, &m->requests[0]);
+    put_form(out, "key.", key_fields, &m->key);
     put_form(out, "collections.", collection_fields, &m->collections);
 }
 
@@ -415,6 +432,7 @@ int journal_request_decode(const struct http_params *form, struct journal_messag
         !get_named_list(form, &subvolume_list, out->report.subvolumes.list, &out->report.subvolumes.listed, out->error) ||
         !get_named_list(form, &room_list, out->rooms.list, &out->rooms.count, out->error) ||
         !get_form(form, "request.", tool_request_fields, &out->requests[0], out->error) ||
+        !get_form(form, "key.", key_fields, &out->key, out->error) ||
         !get_form(form, "collections.", collection_fields, &out->collections, out->error))
         return DFS_EINVAL;
     out->request_count = out->requests[0].kind != 0;
@@ -477,6 +495,14 @@ static void put_rooms(struct jsonw *w, const struct named_rooms *rooms)
     jsonw_array_end(w);
 }
 
+static void put_keys(struct jsonw *w, const struct journal_message *m)
+{
+    jsonw_put_array(w, "keys");
+    for (uint32_t i = 0; i < m->key_count; i++)
+        put_object(w, NULL, key_fields, &m->keys[i]);
+    jsonw_array_end(w);
+}
+
 void journal_response_encode(const struct journal_message *m, struct jsonw *w)
 {
     jsonw_object(w);
@@ -490,6 +516,8 @@ void journal_response_encode(const struct journal_message *m, struct jsonw *w)
         put_object(w, "earlierRoom", room_fields, &m->space.earlier);
     if (m->rooms.count > 0)
         put_rooms(w, &m->rooms);
+    if (m->key_count > 0)
+        put_keys(w, m);
     put_object(w, "collections", collection_fields, &m->collections);
     if (m->reg.id != 0) {
         jsonw_key(w, "register");
@@ -548,6 +576,20 @@ static bool get_rooms(const json_t *array, struct named_rooms *out)
     return true;
 }
 
+static bool get_keys(const json_t *array, struct journal_message *out)
+{
+    if (json_array_size(array) > (out->keys != NULL ? REGISTER_KEYS_PAGE_MAX : 0))
+        return false;
+    for (; out->keys != NULL && out->key_count < json_array_size(array); out->key_count++) {
+        struct disk_key *key = &out->keys[out->key_count];
+
+        *key = (struct disk_key){0};
+        if (!get_members(json_array_get(array, out->key_count), key_fields, key) || !disk_key_is_valid(key))
+            return false;
+    }
+    return true;
+}
+
 static bool get_response(const json_t *root, struct journal_message *out)
 {
     const json_t *requests = json_object_get(root, "requests"), *page = json_object_get(root, "registers");
@@ -565,7 +607,7 @@ static bool get_response(const json_t *root, struct journal_message *out)
         if (!get_register(json_array_get(page, out->page_count), &out->page[out->page_count]))
             return false;
     }
-    return get_members(root, response_fields, out) &&
+    return get_members(root, response_fields, out) && get_keys(json_object_get(root, "keys"), out) &&
            get_members(json_object_get(root, "logRoom"), room_fields, &out->space.log) &&
            get_members(json_object_get(root, "dataRoom"), room_fields, &out->space.data) &&
            get_members(json_object_get(root, "s3Room"), room_fields, &out->space.s3) &&
@@ -582,7 +624,7 @@ int journal_response_decode(struct bytes json, struct journal_message *out)
     json_t *root = json.n != 0 ? json_loadb(json.p, json.n, 0, NULL) : NULL;
     bool valid;
 
-    *out = (struct journal_message){.page = out->page};
+    *out = (struct journal_message){.page = out->page, .keys = out->keys};
     valid = get_response(root, out);
     json_decref(root);
     return valid ? 0 : DFS_EPROTO;

@@ -8,6 +8,7 @@
 
 #include "net/cluster/collection_room.h"
 #include "net/cluster/derived_collection.h"
+#include "net/cluster/disk_keys.h"
 #include "net/cluster/journal_register.h"
 #include "net/text/jsonw.h"
 #include "net/text/text_buffer.h"
@@ -15,11 +16,13 @@
 #define JOURNAL_ROUTE             "/journal"
 #define REGISTER_ERROR_MAX        640u
 #define REGISTER_EXCLUDED_MAX     1024u
+#define REGISTER_GATEWAYS_MAX     2048u
+#define REGISTER_KEYS_PAGE_MAX    64u
 #define REGISTER_PAGE_MAX         64u
 #define REGISTER_ROOMS_MAX        16u
 /* Numbers other than ids are below this, so that JSON can carry them and an increment cannot overflow. */
 #define JOURNAL_NUMBER_END        (1ull << 62)
-/* No response is longer than these, without and with a page of registers. */
+/* No response is longer than these, without and with a page of registers or keys. */
 #define JOURNAL_RESPONSE_MAX      32768u
 #define JOURNAL_PAGE_RESPONSE_MAX (JOURNAL_RESPONSE_MAX + REGISTER_PAGE_MAX * 5888u)
 
@@ -44,7 +47,8 @@ enum register_op {
     REGISTER_REQUEST,  /* reg.id, requests[0].  DFS_ENOTFOUND */
     REGISTER_ATTACH,   /* reg: id, the attachment.serial to replace, for a claim also epoch and holder; attachment, gateway.  A
                         * repeated call gets DFS_ESTALE.  DFS_EDENIED, DFS_EBUSY: by the rules.  DFS_ENOTFOUND */
-    REGISTER_ANNOUNCE, /* gateway: it is running.  With force it has just started, and its disks are reserved for it */
+    REGISTER_ANNOUNCE, /* gateway: it is running.  With force it has just started, and its disks are reserved for it.
+                        * reg.address: its TCP port.  Returns keys_version */
     REGISTER_REBUILD_BEGIN, /* collections, which may be "" and count only if journals are not enabled.  Rejects all other calls but
                              * GET and LIST from now on.  DFS_EBUSY until every lease has ended, see lease_left_ms; with force,
                              * only the leases that the registers show count */
@@ -58,6 +62,11 @@ enum register_op {
                        * `collection` if that is derived from theirs */
     REGISTER_CHOOSE,  /* reg.kind, collection: whether a user may name that collection for the data of such journals.  Works before
                        * REGISTER_ENABLE.  DFS_ENOTFOUND: the error lists the valid names */
+    /* These three also work before REGISTER_ENABLE, and during a rebuild. */
+    REGISTER_ADD_KEY,    /* key.  Raises the feature version.  DFS_ETOOBIG: too many keys */
+    REGISTER_REMOVE_KEY, /* key.id.  It is no error if there is no such key */
+    REGISTER_LIST_KEYS,  /* key.id, keys_version.  Returns keys_version and nbd_gateways, and unless that version is the caller's, a
+                          * page of the keys that have a higher id */
 };
 
 /* What the masters say with every response. */
@@ -103,6 +112,7 @@ struct journal_message {
     uint32_t request_count;
     struct journal_collections collections;
     struct named_rooms rooms;
+    uint64_t keys_version; /* as in struct disk_keys */
 
     /* Only in requests. */
     enum register_op op;
@@ -111,6 +121,7 @@ struct journal_message {
     struct gateway_name gateway;
     uint64_t wanted_bytes;
     char collection[JOURNAL_NAME_MAX];
+    struct disk_key key;
 
     /* Only in responses. */
     int rc; /* 0, or one of the codes that the masters return above; never DFS_ETIMEOUT */
@@ -125,6 +136,9 @@ struct journal_message {
     char excluded_gateways[REGISTER_EXCLUDED_MAX];
     /* After any RENEW: the URLs of the faulty volume servers that get no new data, likewise. */
     char excluded_servers[REGISTER_EXCLUDED_MAX];
+    char nbd_gateways[REGISTER_GATEWAYS_MAX]; /* the TCP ports of the running NBD gateways that know keys, likewise */
+    struct disk_key *keys; /* a page, or NULL.  For a decoder it is REGISTER_KEYS_PAGE_MAX entries of the caller */
+    uint32_t key_count;
 };
 
 /* Appends the form; out->failed reports failure. */
@@ -134,7 +148,7 @@ int journal_request_decode(const struct http_params *form, struct journal_messag
 
 /* Writes one JSON object; jsonw_done() reports failure. */
 void journal_response_encode(const struct journal_message *m, struct jsonw *w);
-/* Replaces all of *out but `page`.  DFS_EPROTO: this is not such a response. */
+/* Replaces all of *out but `page` and `keys`.  DFS_EPROTO: this is not such a response. */
 int journal_response_decode(struct bytes json, struct journal_message *out);
 /* The word for a response's rc in X-Dfs-Reason; a static string. */
 const char *journal_result_word(int rc);

@@ -59,11 +59,20 @@ static inline bool name_is_client(const struct gateway_name *g)
     return g->connection != 0;
 }
 
-/* A gateway from which a disk was taken.  Its guest may still run, and has outdated caches. */
+/* A direct client has a key but no relay, so its gateway names it.  All its connections have this number, and nothing tells its
+ * reconnect from a first connection. */
+#define DIRECT_CLIENT_CONNECTION ((UINT64_C(1) << 62) - 1)
+
+static inline bool name_is_direct_client(const struct gateway_name *g)
+{
+    return g->connection == DIRECT_CLIENT_CONNECTION;
+}
+
+/* A gateway or a direct client from which a disk was taken.  Its guest may still run, and has outdated caches. */
 struct attachment_fence {
     struct gateway_name gateway;
     uint32_t disk_name_crc; /* of the name under which that guest asks for the disk */
-    bool is_only_for_id;    /* the gateway that took the disk has the same text */
+    bool is_only_for_id;    /* the gateway that took the disk has the same text, or this is a client */
     bool ends_with_clients; /* after a migration: the gateway lifts the fence when its clients have disconnected by themselves */
 };
 

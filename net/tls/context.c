@@ -432,20 +432,37 @@ static bool trust_text(struct tls_context *c, const char *pem)
     return has_one;
 }
 
-struct tls_context *tls_context_new_foreign(const char *ca)
+static struct tls_context *new_without_files(bool server, bool trusts_anybody)
 {
     static const struct setting none = {"TLS", "", "", 0};
     const struct tls_plan plan = {.on = true,
-                                  .trusts_anybody = ca[0] != '\0', /* so that the system's CAs are not loaded */
+                                  .server = server,
+                                  .trusts_anybody = trusts_anybody,
                                   .cert = &none,
                                   .key = &none,
                                   .ca = &none,
                                   .min_version = &none,
                                   .max_version = &none,
                                   .cipher_suites = &none};
-    struct tls_context *c = tls_context_new(&plan, NULL);
 
-    if (c == NULL || !plan.trusts_anybody)
+    return tls_context_new(&plan, NULL);
+}
+
+struct tls_context *tls_context_new_bare(bool server)
+{
+    const char *why = openssl_init();
+
+    if (why == NULL)
+        return new_without_files(server, true);
+    snprintf(last_error, sizeof last_error, "%s", why);
+    return NULL;
+}
+
+struct tls_context *tls_context_new_foreign(const char *ca)
+{
+    struct tls_context *c = new_without_files(false, ca[0] != '\0'); /* so that the system's CAs are not loaded */
+
+    if (c == NULL || ca[0] == '\0')
         return c;
     c->verifies = true;
     SSL_CTX_set_verify(c->ssl, SSL_VERIFY_PEER, NULL);

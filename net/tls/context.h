@@ -45,6 +45,9 @@ struct tls_context *tls_context_new(const struct tls_plan *p, const struct tls_c
 /* A client's context for a host outside the cluster.  It has no certificate, and trusts those in the PEM text `ca`, or the system's
  * if that is "".  It has one user.  Blocks on the disk.  NULL: see tls_error_text().  Any thread, after openssl_init(). */
 struct tls_context *tls_context_new_foreign(const char *ca);
+/* A context that has no certificate and checks none, for pre-shared keys.  It has one user.  NULL: see tls_error_text().  Any
+ * thread. */
+struct tls_context *tls_context_new_bare(bool server);
 /* Adds the certificates in that file to those which c trusts.  Blocks on the disk.  False: see tls_error_text().
  * Call it before c has sessions. */
 bool tls_context_trust(struct tls_context *c, const struct setting *ca);

@@ -1,6 +1,7 @@
 #include "net/tls/openssl.h"
 
 #include <malloc.h>
+#include <pthread.h>
 #include <stdbool.h>
 #include <string.h>
 
@@ -41,19 +42,22 @@ EVP_PKEY *openssl_read_key(int fd)
     return key;
 }
 
-const char *openssl_init(void)
-{
-    static bool initialized;
+static bool is_initialized;
 
-    if (initialized)
-        return NULL;
+static void initialize(void)
+{
     (void)CRYPTO_set_mem_functions(NULL, NULL, free_wiped); /* too late only where another library uses OpenSSL */
     /* No cleaning up at exit: other threads may still be inside the library. */
-    if ((HAS_SECURE_HEAP && CRYPTO_secure_malloc_init(SECURE_HEAP_BYTES, SECURE_HEAP_UNIT) == 0) ||
-        OPENSSL_init_ssl(OPENSSL_INIT_NO_ATEXIT | OPENSSL_INIT_LOAD_SSL_STRINGS, NULL) != 1)
-        return "OpenSSL cannot be initialized";
-    initialized = true;
-    return NULL;
+    is_initialized = (!HAS_SECURE_HEAP || CRYPTO_secure_malloc_init(SECURE_HEAP_BYTES, SECURE_HEAP_UNIT) != 0) &&
+                     OPENSSL_init_ssl(OPENSSL_INIT_NO_ATEXIT | OPENSSL_INIT_LOAD_SSL_STRINGS, NULL) == 1;
+}
+
+const char *openssl_init(void)
+{
+    static pthread_once_t once = PTHREAD_ONCE_INIT;
+
+    pthread_once(&once, initialize);
+    return is_initialized ? NULL : "OpenSSL cannot be initialized";
 }
 
 const char *openssl_reason(void)

@@ -20,6 +20,7 @@
 #include "net/sys/rand.h"
 #include "net/tls/context.h"
 #include "net/tls/handshake_slots.h"
+#include "net/tls/psk.h"
 #include "net/tls/self_connections.h"
 #include "net/tls/setup.h"
 #include "net/tls/wire.h"
@@ -67,6 +68,7 @@ struct session {
     atomic_bool cancelled;  /* skip the step if it has not begun */
     struct tls_context *context;
     SSL *ssl;
+    struct psk_exchange *psk; /* or NULL */
     struct held_write *held;
     uint64_t deadline_ms;
     uint64_t client_turn_ms, client_took_ms; /* when the current wait for the client began; the sum of earlier waits */
@@ -76,7 +78,7 @@ struct session {
     int error;     /* BROKEN: the errno of every call */
     bool buffered; /* a receive may have a result although the socket is empty */
     bool is_to_self; /* both ends are in this process, so nothing is encrypted after the handshake */
-    bool server, step_submitted, certified, sent_close_notify;
+    bool server, step_submitted, certified, has_proved_key, sent_close_notify;
     char host[]; /* for a client: the server's name */
 };
 
@@ -165,6 +167,7 @@ static void session_free(struct session *s, bool reset)
     tls_context_put(s->context);
     tls_wire_close(&s->wire, reset);
     release_held(s);
+    free(s->psk);
     free(s);
 }
 
@@ -209,6 +212,10 @@ static const char *failure_text(const struct session *s, int reason)
 {
     if (fault_of(s, reason) == TLS_FAULT_PLAIN_PEER)
         return "it does not use TLS";
+    if (s->psk != NULL && s->psk->is_offered && s->phase != OPEN)
+        return "its key is wrong or was removed; give it one from `dfs nbd key new`";
+    if (s->psk != NULL && s->server && !tls_is_on(s->use) && s->phase != OPEN)
+        return "it has offered no key with TLS 1.3; give it one from `dfs nbd key new`";
     if (reason != SSL_R_CERTIFICATE_VERIFY_FAILED)
         return openssl_reason();
     long verdict = SSL_get_verify_result(s->ssl);
@@ -246,6 +253,8 @@ static void log_failure(struct session *s, int reason)
     last_fault = fault_of(s, reason);
     if (s->use == TLS_NEVER)
         s->context->failure = why;
+    if (s->psk != NULL && !s->server) /* its owner knows better what to say */
+        return;
     if (log_every(&gates[s->use], LOG_EVERY_MS, &swallowed))
         log_warning("TLS with %s %s failed: %s", s->server ? "the client" : "the server",
                     s->host[0] == '\0' ? sock_other_address(&s->wire.sock, other) : s->host, why);
@@ -288,9 +297,9 @@ static ssize_t result(struct session *s, size_t n)
 static bool make_ssl(struct session *s)
 {
     if (s->context == NULL)
-        s->context = tls_context_get(s->use);
-    s->ssl = tls_context_session(s->context, s->server ? NULL : s->host);
-    if (s->ssl == NULL)
+        s->context = tls_is_on(s->use) ? tls_context_get(s->use) : tls_context_get_bare();
+    s->ssl = s->context != NULL ? tls_context_session(s->context, s->server ? NULL : s->host) : NULL;
+    if (s->ssl == NULL || (s->psk != NULL && !psk_attach(s->ssl, s->psk)))
         return false;
     if (s->is_to_self) /* the request may follow the last record of the handshake at once */
         SSL_set_read_ahead(s->ssl, 0);
@@ -307,6 +316,10 @@ static void run_step(struct work *step)
         s->wire.receives_left = SPARE_RECEIVES;
         int rc = SSL_do_handshake(s->ssl);
         s->outcome = rc == 1 ? (struct outcome){0} : outcome_of(s, rc);
+        /* No other session is ever resumed.  A server that lacks the key may have gone on with a certificate. */
+        s->has_proved_key = rc == 1 && s->psk != NULL && SSL_session_reused(s->ssl) == 1;
+        if (rc == 1 && s->psk != NULL && !s->has_proved_key && !s->context->verifies)
+            s->outcome.error = EPROTO;
     }
     ERR_clear_error();
 }
@@ -693,6 +706,32 @@ bool tls_connect_foreign(struct sock *s, struct tls_context *context, const char
     context->users++;
     session_of(s->layer)->context = context;
     return true;
+}
+
+static bool set_psk(struct sock *s, struct psk_exchange exchange)
+{
+    struct psk_exchange *x = session_of(s->layer)->psk = malloc(sizeof *x);
+
+    if (x != NULL)
+        *x = exchange;
+    return x != NULL;
+}
+
+bool tls_accept_psk(struct sock *s, enum tls_use use, tls_psk_finder *find)
+{
+    return session_new(s, use, true, "") && set_psk(s, (struct psk_exchange){.find = find});
+}
+
+bool tls_connect_psk(struct sock *s, struct tls_context *context, const struct tls_psk *key)
+{
+    return tls_connect_foreign(s, context, "") && set_psk(s, (struct psk_exchange){.key = *key});
+}
+
+const char *tls_psk_identity(const struct sock *s)
+{
+    const struct session *session = s->layer != NULL ? session_of(s->layer) : NULL;
+
+    return session != NULL && !session->step_submitted && session->has_proved_key ? session->psk->key.identity : NULL;
 }
 
 bool tls_is_under_way(const struct sock *s)

@@ -61,6 +61,20 @@ struct tls_context *tls_context_get(enum tls_use use)
     return c;
 }
 
+struct tls_context *tls_context_get_bare(void)
+{
+    static struct tls_context *bare;
+
+    pthread_mutex_lock(&lock);
+    if (bare == NULL)
+        bare = tls_context_new_bare(true);
+    struct tls_context *c = bare;
+    if (c != NULL)
+        c->users++;
+    pthread_mutex_unlock(&lock);
+    return c;
+}
+
 void tls_context_put(struct tls_context *c)
 {
     if (c == NULL)

@@ -38,6 +38,8 @@ const char *tls_expires_soon(int64_t *at_s);
 
 /* For sessions: a reference to the context of an enabled use.  It survives reloads until tls_context_put(), which accepts NULL. */
 struct tls_context *tls_context_get(enum tls_use use);
+/* The same for the one context of tls_context_new_bare() that all servers share.  NULL if it cannot be created. */
+struct tls_context *tls_context_get_bare(void);
 void tls_context_put(struct tls_context *c);
 /* For the renewal.  Takes `next`, and makes it the current context unless a reload has replaced `old` meanwhile. */
 void tls_context_replace(enum tls_use use, struct tls_context *old, struct tls_context *next);

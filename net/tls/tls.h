@@ -37,6 +37,26 @@ bool tls_connect(struct sock *s, enum tls_use use, const char *host);
 /* The same with a context of tls_context_new_foreign(), which only this thread uses. */
 bool tls_connect_foreign(struct sock *s, struct tls_context *context, const char *host);
 
+#define TLS_PSK_IDENTITY_MAX 32u
+#define TLS_PSK_BYTES        32u
+
+/* A pre-shared key. */
+struct tls_psk {
+    char identity[TLS_PSK_IDENTITY_MAX];
+    uint8_t secret[TLS_PSK_BYTES];
+};
+
+/* Sets *out, or returns false.  The identity may be any bytes.  It runs on any thread, also after the socket was closed. */
+typedef bool tls_psk_finder(struct bytes identity, struct tls_psk *out);
+
+/* As tls_accept(), but a client may prove a key instead of a certificate.  If the use has no TLS, it must. */
+bool tls_accept_psk(struct sock *s, enum tls_use use, tls_psk_finder *find);
+/* As tls_connect_foreign(), with a context of tls_context_new_bare().  The handshake fails unless the server has the key, which is
+ * copied. */
+bool tls_connect_psk(struct sock *s, struct tls_context *context, const struct tls_psk *key);
+/* The identity of the key that the peer has proved, or NULL.  Valid as long as s is open. */
+const char *tls_psk_identity(const struct sock *s);
+
 /* TCP is connected.  The handshake has its own timeout, so the owner's connect timeout no longer applies. */
 bool tls_is_under_way(const struct sock *s);
 /* The peer presented a certificate from our CA, with an allowed common name. */

@@ -39,6 +39,11 @@ def a_new_user_writes_to_a_disk(c):
     c.ok('the dump shows what was written', '|hello.' in text and 'the script has ended' in text, text)
 
 
+def the_manual_gives_a_host_a_key(c):
+    text = follow(commands('docs/disks.md', 'Keys') + commands('docs/disks.md', 'A key without a relay'))
+    c.ok('every command succeeds', 'the script has ended' in text and 'virtual size: 10 GiB' in text, text)
+
+
 def the_manual_copies_boots_and_clones_an_image(c):
     qemu = commands('docs/disks.md', 'QEMU and libvirt').rstrip()
     text = follow('qemu-img create -f qcow2 debian.qcow2 64m; qemu-io -c "write -P 7 1m 2m" debian.qcow2\n' +
@@ -56,5 +61,5 @@ def the_manual_copies_boots_and_clones_an_image(c):
 
 checks = Checks()
 run_cases(checks, [the_manual_mounts_a_file_system_without_the_driver, a_new_user_writes_to_a_disk,
-                   the_manual_copies_boots_and_clones_an_image])
+                   the_manual_gives_a_host_a_key, the_manual_copies_boots_and_clones_an_image])
 checks.done()

@@ -23,14 +23,15 @@ static bool recode_request(struct bytes form, struct text_buffer *out)
 static bool recode_response(struct bytes json, struct text_buffer *out)
 {
     static struct journal_register page[REGISTER_PAGE_MAX];
-    struct journal_message m = {.page = page};
+    static struct disk_key keys[REGISTER_KEYS_PAGE_MAX];
+    struct journal_message m = {.page = page, .keys = keys};
     struct jsonw w;
 
     if (journal_response_decode(json, &m) != 0)
         return false;
     jsonw_init(&w, false);
     journal_response_encode(&m, &w);
-    CHECK(jsonw_done(&w, &json) == 0 && json.n <= (m.page_count > 0 ? JOURNAL_PAGE_RESPONSE_MAX : JOURNAL_RESPONSE_MAX));
+    CHECK(jsonw_done(&w, &json) == 0 && json.n <= (m.page_count + m.key_count > 0 ? JOURNAL_PAGE_RESPONSE_MAX : JOURNAL_RESPONSE_MAX));
     text_append(out, json);
     jsonw_release(&w);
     return true;

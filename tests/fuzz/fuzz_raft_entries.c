@@ -1,5 +1,5 @@
 /* Fuzzes Raft log entries. What decodes must encode to the same bytes, and a snapshot must restore the state that the entries
- * produce.  The same bytes are also read as a file of policies. */
+ * produce.  The same bytes are also read as a file of policies and keys. */
 #include "master/raft/fsm.h"
 #include "master/restore/policy_file.h"
 #include "needle/check.h"
@@ -9,14 +9,14 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 static void read_as_policy_file(struct bytes in)
 {
-    struct fsm_policies policies = {0};
+    struct fsm saved = {0};
     struct codec file = {0};
 
     codec_append(&file, in);
     codec_u32(&file, &(uint32_t){crc32c(0, in.p, in.n)});
-    policy_file_decode(in, &policies);
-    policy_file_decode(codec_written(&file), &policies);
-    fsm_policies_release(&policies);
+    policy_file_decode(in, &saved);
+    policy_file_decode(codec_written(&file), &saved);
+    fsm_release(&saved);
     codec_release(&file);
 }
 

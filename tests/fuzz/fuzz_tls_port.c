@@ -1,5 +1,5 @@
-/* The first bytes of a TLS port, in pieces whose size the input's first byte gives; its lowest bit picks HTTP or gRPC.  No input
- * knows the keys of its connection, so the owner must never get a byte, and must hear of the end. */
+/* The first bytes of a TLS port, in pieces whose size the input's first byte gives.  That byte also picks HTTP, gRPC or pre-shared
+ * keys.  No input knows the keys of its connection, so the owner must never get a byte, and must hear of the end. */
 #include <errno.h>
 #include <limits.h>
 #include <stdlib.h>
@@ -14,6 +14,7 @@
 #include "net/tls/setup.h"
 
 #define LAST_STEPS_MAX 1000
+#define PSK_CHOICE     125 /* the first byte without its lowest bit */
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -39,12 +40,19 @@ static void set_up_certificates(void)
     identity_release(&ca);
 }
 
+/* It knows every second identity. */
+static bool find_key(struct bytes identity, struct tls_psk *out)
+{
+    rand_bytes(out->secret, sizeof out->secret);
+    return identity.n % 2 == 0;
+}
+
 static void on_recv(evutil_socket_t fd, short what, void *sock)
 {
     char byte;
 
     (void)fd, (void)what;
-    CHECK(sock_recv(sock, &byte, 1) == -1 && !tls_is_certified(sock));
+    CHECK(sock_recv(sock, &byte, 1) == -1 && !tls_is_certified(sock) && tls_psk_identity(sock) == NULL);
     if (errno != EAGAIN)
         sock_close(sock, false);
 }
@@ -64,7 +72,11 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     }
     CHECK(base != NULL && socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0, ends) == 0);
     sock_init(&s, base, ends[0], on_recv, NULL, &s);
-    CHECK(tls_accept(&s, (data[0] & 1) != 0 ? TLS_GRPC_MASTER : TLS_HTTP_MASTER) && sock_wait_recv(&s, true));
+    if (data[0] >> 1 == PSK_CHOICE)
+        CHECK(tls_accept_psk(&s, (data[0] & 1) != 0 ? TLS_NBD : TLS_HTTP_MASTER, find_key));
+    else
+        CHECK(tls_accept(&s, (data[0] & 1) != 0 ? TLS_GRPC_MASTER : TLS_HTTP_MASTER));
+    CHECK(sock_wait_recv(&s, true));
     size_t piece = 1 + (size_t)data[0] * data[0] / 4;
     for (size_t at = 1; at < size && s.fd != -1; at += piece) {
         (void)send(ends[1], data + at, size - at < piece ? size - at : piece, MSG_NOSIGNAL);

@@ -8,7 +8,7 @@ from kit.checks import Checks, arguments, run_cases
 from kit.nbd import Disks, Gateway
 from kit.node import Server
 from kit.release import released_program
-from kit.vdisk.relay import Relay
+from kit.vdisk.relay import Key, Relay
 from kit.wait import eventually
 
 RELEASE = '85552a6d8'
@@ -20,20 +20,24 @@ def exchange(server, program):
     server.start().wait_ready()
 
 
-def the_first_attach_is_the_step(c):
+def the_first_key_is_the_step(c):
     old = released_program(RELEASE)
     server = Server(old)
     disks = Disks(o.dfs, server.master)
     disks.create('vm')
     with Gateway(o.dfs, server.master).start() as gateway, Relay(o.dfs, 'vm', [gateway]) as relay:
         c.ok('old masters reject a relay', 'upgrade all masters' in (text := relay.rejection()), text)
+        c.ok('and a key', 'upgrade all masters' in (text := disks.run('key', 'new', 'vm', '-psk')[1]), text)
         exchange(server, o.dfs)
+        c.ok('new ones wait for the operator', eventually(lambda: 'dfs nbd key new' in relay.rejection()))
+        disks.must('key', 'ls')
         with gateway.attach('vm') as guest:
             guest.write(0, b'one')
-            c.ok('new ones reject it under a guest', 'a guest has it' in (text := relay.rejection()), text)
+            c.ok('they reject it under a guest', 'a guest has it' in (text := relay.rejection()), text)
             exchange(server, old)
             c.equal('after which the cluster can go back', (disks.attachment('vm', g=gateway)[0], guest.read(0, 3)), ('g', b'one'))
         exchange(server, o.dfs)
+        Key(disks, 'vm').remove()
         c.equal('and forward', relay.start().connect().read(0, 3), b'one')
     server.abort()
 
@@ -48,6 +52,9 @@ def an_old_gateway_keeps_off(c):
         with a.connect('vm') as guest:
             guest.write(0, b'one')
             c.ok("a relay does not take its guest's disk", 'a guest has it' in (text := Relay(o.dfs, 'vm', [b]).rejection()), text)
+        key = Key(Disks(o.dfs, server.master), 'vm')
+        c.ok('nor a key', 'upgrade it' in (text := key.relay('vm', [a]).rejection()), text)
+        relay.options = [f'-keyFile={key.file}']
         with relay.start().connect() as client:
             client.write(0, b'two')
             b.end()
@@ -62,5 +69,5 @@ def an_old_gateway_keeps_off(c):
 
 o = arguments(__doc__)
 checks = Checks()
-run_cases(checks, [the_first_attach_is_the_step, an_old_gateway_keeps_off])
+run_cases(checks, [the_first_key_is_the_step, an_old_gateway_keeps_off])
 checks.done()

@@ -32,7 +32,7 @@ enum attach_state { STATE_STARTING, STATE_SERVING, STATE_DRAINING, STATE_ENDING 
 struct attach {
     const struct tool_options *options;
     struct disk_name name;
-    char socket_path[PATH_MAX], tls_dir[PATH_MAX]; /* absolute, or "" */
+    char socket_path[PATH_MAX], tls_dir[PATH_MAX], key_file[PATH_MAX]; /* absolute, or "" */
     struct mount_process process;
     struct reexec reexec;
     struct attach_lock lock;
@@ -198,11 +198,12 @@ static int begin_to_serve(struct attach *a)
     return 0;
 }
 
-static void on_connected(struct uplink *u, uint64_t size_bytes)
+static void on_connected(struct uplink *u, const struct nbd_session *session)
 {
     struct attach *a = CONTAINER_OF(u, struct attach, uplink);
 
-    a->server.size_bytes = a->size_bytes = size_bytes;
+    a->server.size_bytes = a->size_bytes = session->size_bytes;
+    a->server.read_only = a->device.read_only = session->read_only;
     if (a->state == STATE_STARTING && (a->status = begin_to_serve(a)) != 0)
         stop(a);
     else if (!has_socket(a))
@@ -443,13 +444,15 @@ int attach_command_run(const struct tool_options *o, int argc, char **argv)
     reexec_init(&a.reexec);
     if ((status = attach_parse_disk(TOOL, argc, argv, &a.name)) != 0 ||
         (status = make_absolute(&a, o->socket_path, a.socket_path)) != 0 ||
-        (status = make_absolute(&a, o->tls_dir, a.tls_dir)) != 0)
+        (status = make_absolute(&a, o->tls_dir, a.tls_dir)) != 0 || (status = make_absolute(&a, o->key_file, a.key_file)) != 0)
         return status;
+    if (a.tls_dir[0] != '\0' && a.key_file[0] != '\0')
+        return tool_usage(TOOL, "a key needs no certificates: leave out -tls");
     if (!has_socket(&a) && (obstacle = device_check_kernel()) != NULL)
         return tool_complain(TOOL, "%s", obstacle);
     a.process = (struct mount_process){
         .signalled = on_signal, .arg = &a, .log_name = "dfs-attach", .is_in_background = a.reexec.is_successor};
-    a.uplink = (struct uplink){.settings = {.gateways = o->gateways, .tls_dir = a.tls_dir},
+    a.uplink = (struct uplink){.settings = {.gateways = o->gateways, .tls_dir = a.tls_dir, .key_file = a.key_file},
                                .disk = a.name.disk,
                                .connected = on_connected,
                                .failed = on_failed,

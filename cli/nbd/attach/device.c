@@ -26,6 +26,7 @@
 #define SOCKET_BYTES      (512 << 10)
 /* Has flags, trim and write zeroes.  It offers no flush, because every write is durable. */
 #define SERVER_FLAGS      (1u << 0 | 1u << 5 | 1u << 6)
+#define READ_ONLY_FLAGS   (1u << 0 | 1u << 1)
 
 /* ---- netlink ---- */
 
@@ -220,7 +221,7 @@ static int give_socket(struct device *d, uint64_t size_bytes, uint32_t fd)
     if (is_new) {
         put_u64(&m, NBD_ATTR_SIZE_BYTES, size_bytes);
         put_u64(&m, NBD_ATTR_BLOCK_SIZE_BYTES, SECTOR_BYTES);
-        put_u64(&m, NBD_ATTR_SERVER_FLAGS, SERVER_FLAGS);
+        put_u64(&m, NBD_ATTR_SERVER_FLAGS, d->read_only ? READ_ONLY_FLAGS : SERVER_FLAGS);
         put_u64(&m, NBD_ATTR_TIMEOUT, 0);
         put_u64(&m, NBD_ATTR_DEAD_CONN_TIMEOUT, DEAD_CONNECTION_S);
     }

@@ -14,6 +14,7 @@
 struct device {
     const char *disk; /* its name; borrowed */
     uint64_t client_id;
+    bool read_only; /* for a new device */
     uint32_t index;
     char path[DEVICE_PATH_MAX]; /* "" while there is no device */
 };

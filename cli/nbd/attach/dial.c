@@ -1,5 +1,5 @@
-/* Connects to a gateway and negotiates: STARTTLS if the relay has certificates, then the client's name, and then the disk.  Each
- * option waits for the reply to the last, because a gateway that has rejected the name must not open the disk. */
+/* Connects to a gateway and negotiates: STARTTLS if the relay has a key or certificates, then the client's name, and then the disk.
+ * Each option waits for the reply to the last, because a gateway that has rejected the name must not open the disk. */
 #include "cli/nbd/attach/dial.h"
 
 #include <errno.h>
@@ -9,12 +9,17 @@
 #include <stdlib.h>
 #include <sys/un.h>
 
+#include "cli/fs/fs_key_file.h"
+#include "conf/own_address.h"
+#include "needle/crc.h"
 #include "needle/err.h"
 #include "needle/label.h"
+#include "net/text/ascii.h"
 #include "net/tls/context.h"
 #include "net/tls/setup.h"
 
 #define DEFAULT_PORT ":10809"
+#define DEFAULT_HOST "127.0.0.1"
 #define GREETING_MS  5000u
 #define SILENT_S     18u /* after which a connection whose packets are not acknowledged counts as broken */
 
@@ -96,6 +101,32 @@ static int load_certificates(const char *dir, struct dial_plan *p, char error[DI
     return DFS_EINVAL;
 }
 
+static int load_key(const struct dial_settings *settings, struct dial_plan *p, char error[DIAL_ERROR_MAX])
+{
+    char why[KEY_FILE_WHY_MAX];
+
+    if (disk_key_file_read(settings->key_file, &p->key, why) != 0) {
+        snprintf(error, DIAL_ERROR_MAX, "%.*s", (int)DIAL_ERROR_MAX - 1, why);
+        return DFS_EINVAL;
+    }
+    if ((p->tls = tls_context_new_bare(false)) == NULL) {
+        snprintf(error, DIAL_ERROR_MAX, "%s", tls_error_text());
+        return DFS_EINVAL;
+    }
+    return settings->gateways[0] == '\0' ? known_gateways_new(&p->key, &p->known) : 0;
+}
+
+static int add_unless_listed(struct bytes entry, void *arg)
+{
+    struct planning *g = arg;
+    struct bytes rest = bytes_str(g->plan->key.gateways);
+
+    for (struct bytes listed; bytes_split(&rest, ',', &listed);)
+        if (bytes_eq(listed, entry))
+            return 0;
+    return add_entry(entry, g);
+}
+
 int dial_plan_new(const struct dial_settings *settings, struct dial_plan **out, char error[DIAL_ERROR_MAX])
 {
     struct planning g = {.plan = calloc(1, sizeof *g.plan), .error = error};
@@ -103,9 +134,15 @@ int dial_plan_new(const struct dial_settings *settings, struct dial_plan **out, 
     snprintf(error, DIAL_ERROR_MAX, "%s", dfs_err_text(DFS_ENOMEM));
     if (g.plan == NULL)
         return DFS_ENOMEM;
-    int rc = addr_list_each(bytes_str(settings->gateways), add_entry, &g);
+    int rc = settings->key_file[0] != '\0' ? load_key(settings, g.plan, error) : 0;
+    const char *given = settings->gateways[0] != '\0' ? settings->gateways : DEFAULT_HOST DEFAULT_PORT;
+
+    if (rc == 0)
+        rc = addr_list_each(bytes_str(g.plan->known != NULL ? g.plan->key.gateways : given), add_entry, &g);
+    if (rc == 0 && g.plan->known != NULL)
+        rc = addr_list_each(bytes_str(settings->learned), add_unless_listed, &g);
     if (rc == 0 && g.entries == 0)
-        rc = reject_entry(&g, bytes_str(settings->gateways));
+        rc = reject_entry(&g, bytes_str(given));
     if (rc == 0 && settings->tls_dir[0] != '\0')
         rc = load_certificates(settings->tls_dir, g.plan, error);
     if (rc != 0) {
@@ -117,10 +154,24 @@ int dial_plan_new(const struct dial_settings *settings, struct dial_plan **out, 
     return 0;
 }
 
+uint32_t dial_plan_first(const struct dial_plan *p, const char *disk)
+{
+    if (p->known == NULL || p->count == 0)
+        return 0;
+    uint32_t first = crc32c(0, disk, strlen(disk)) % p->count;
+
+    for (uint32_t i = first; i < first + p->count; i++)
+        if (own_address_is_local((const union addr_socket *)&p->targets[i % p->count].address))
+            return i % p->count;
+    return first;
+}
+
 void dial_plan_free(struct dial_plan *p)
 {
-    if (p != NULL)
-        tls_context_put(p->tls);
+    if (p == NULL)
+        return;
+    known_gateways_free(p->known);
+    tls_context_put(p->tls);
     free(p);
 }
 
@@ -157,6 +208,11 @@ __attribute__((format(printf, 3, 4))) static bool fail(struct dial *d, enum dial
 /* error: an errno, or 0 for the end of the stream. */
 static bool fail_to_transfer(struct dial *d, int error)
 {
+    if (d->sock.layer != NULL && error == EPROTO && d->key.identity[0] != '\0')
+        return fail(d, DIAL_REJECTED,
+                    "the key %s was removed, is damaged or belongs to another cluster; replace its file with one from "
+                    "`dfs nbd key new`",
+                    d->key.identity);
     if (d->sock.layer != NULL && error == EPROTO)
         return fail(d, DIAL_REJECTED, "TLS has failed (%s); -tls needs a certificate from the gateway's CA",
                     d->tls->failure != NULL ? d->tls->failure : strerror(error));
@@ -181,8 +237,12 @@ static bool handle_rejection(struct dial *d)
     char text[DIAL_ERROR_MAX / 2 + 64];
 
     label_text(bytes_of(d->input, d->reply.length), text, sizeof text);
+    if (d->option == NBD_OPT_DFS_KEY)
+        return fail(d, DIAL_REJECTED, "the gateway runs a version without keys; upgrade it");
     if (d->reply.type == NBD_REP_ERR_TLS_REQD)
-        return fail(d, DIAL_REJECTED, "the gateway requires TLS; give -tls a directory with this host's certificate");
+        return fail(d, DIAL_REJECTED,
+                    "the gateway requires TLS; give -keyFile a key from `dfs nbd key new`, or if it admits certificates, give -tls "
+                    "a directory with this host's");
     if (d->option == NBD_OPT_DFS_CLIENT && d->reply.type == NBD_REP_ERR_UNSUP)
         return fail(d, DIAL_REJECTED, "the gateway runs a version without `dfs nbd attach`; upgrade it");
     if (d->option == NBD_OPT_GO && d->reply.type == NBD_REP_ERR_DFS_DETACHED && d->client.is_reconnect)
@@ -192,9 +252,9 @@ static bool handle_rejection(struct dial *d)
 
 static bool send_next_option(struct dial *d)
 {
-    if (d->option == 0 && d->tls != NULL) {
-        d->option = NBD_OPT_STARTTLS;
-        nbd_put_start_tls(&d->output.text);
+    if ((d->option == 0 && d->tls != NULL) || d->option == NBD_OPT_DFS_KEY) {
+        d->option = d->option == 0 && d->key.identity[0] != '\0' ? NBD_OPT_DFS_KEY : NBD_OPT_STARTTLS;
+        nbd_put_empty_option(&d->output.text, d->option);
     } else if (d->option != NBD_OPT_DFS_CLIENT) {
         d->option = NBD_OPT_DFS_CLIENT;
         nbd_put_client(&d->output.text, &d->client);
@@ -209,17 +269,23 @@ static bool handle_reply(struct dial *d)
 {
     d->has_header = false;
     if (d->reply.type == NBD_REP_INFO) {
-        nbd_info_parse(bytes_of(d->input, d->reply.length), &d->size_bytes);
+        nbd_info_parse(bytes_of(d->input, d->reply.length), &d->session);
+        return true;
+    }
+    if (d->reply.type == NBD_REP_DFS_GATEWAYS) {
+        if (tls_psk_identity(&d->sock) != NULL)
+            nbd_gateways_parse(bytes_of(d->input, d->reply.length), d->gateways);
         return true;
     }
     if (d->reply.type != NBD_REP_ACK)
         return handle_rejection(d);
     if (d->option == NBD_OPT_GO)
-        return d->size_bytes != 0 ? succeed(d) : fail(d, DIAL_REJECTED, "the gateway has sent no size");
+        return d->session.size_bytes != 0 ? succeed(d) : fail(d, DIAL_REJECTED, "the gateway has sent no size");
     if (d->option == NBD_OPT_STARTTLS) {
         sock_wait_recv(&d->sock, false);
         sock_wait_send(&d->sock, false);
-        if (!tls_connect_foreign(&d->sock, d->tls, d->target.host))
+        if (!(d->key.identity[0] != '\0' ? tls_connect_psk(&d->sock, d->tls, &d->key)
+                                         : tls_connect_foreign(&d->sock, d->tls, d->target.host)))
             return fail_to_transfer(d, ENOMEM);
     }
     return send_next_option(d);
@@ -297,7 +363,13 @@ void dial_start(struct dial *d, const struct dial_plan *plan, uint32_t target, c
     d->disk = disk;
     d->client = client != NULL ? *client : (struct nbd_client){0};
     d->has_greeting = d->has_header = false;
-    d->size_bytes = d->output.sent_bytes = d->received_bytes = d->option = 0;
+    d->session = (struct nbd_session){0};
+    d->gateways[0] = '\0';
+    if (plan->key.id != 0) {
+        snprintf(d->key.identity, sizeof d->key.identity, DISK_KEY_ID_FORMAT, plan->key.id);
+        memcpy(d->key.secret, plan->key.secret, sizeof d->key.secret);
+    }
+    d->output.sent_bytes = d->received_bytes = d->option = 0;
     if (plan->tls != NULL && d->target.host[0] != '\0') { /* a gateway has no TLS on its Unix socket */
         d->tls = plan->tls;
         d->tls->users++;

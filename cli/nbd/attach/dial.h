@@ -3,20 +3,21 @@
 #ifndef DFS_CLI_NBD_ATTACH_DIAL_H
 #define DFS_CLI_NBD_ATTACH_DIAL_H
 
+#include "cli/fs/known_gateways.h"
 #include "gateway/nbd/option_stream.h"
 #include "net/addr.h"
 #include "net/sys/loop.h"
 #include "net/sys/sock.h"
+#include "net/tls/tls.h"
 
 #define DIAL_TARGETS_MAX 64u
 #define DIAL_ERROR_MAX   640u
 
-struct tls_context;
-
 /* What the operator has given.  The texts are borrowed. */
 struct dial_settings {
-    const char *gateways; /* a comma list of HOST, HOST:PORT and absolute paths */
-    const char *tls_dir;  /* or "" */
+    const char *gateways;             /* a comma list of HOST, HOST:PORT and absolute paths; "" for the key's, or the default */
+    const char *tls_dir, *key_file;   /* or "" */
+    char learned[NBD_STRING_MAX + 1]; /* further gateways of the key, which one of them has named */
 };
 
 /* The result of reading the files and resolving the names.  A name may have several addresses. */
@@ -30,10 +31,14 @@ struct dial_plan {
     uint32_t count;   /* 0 if no name resolves */
     bool has_several; /* gateways were listed */
     struct tls_context *tls;
+    struct partition_key key;     /* its id is 0 without a key */
+    struct known_gateways *known; /* NULL unless the targets are those of the key */
 };
 
 /* Blocks; any thread.  DFS_EINVAL, with a line in `error`; DFS_ENOMEM. */
 int dial_plan_new(const struct dial_settings *settings, struct dial_plan **out, char error[DIAL_ERROR_MAX]);
+/* The target to try first: the operator's first, or of a key's gateways one on this host, or else one that depends on the disk. */
+uint32_t dial_plan_first(const struct dial_plan *p, const char *disk);
 /* Its dials may go on.  Their thread, if it has had any.  NULL is allowed. */
 void dial_plan_free(struct dial_plan *p);
 
@@ -49,7 +54,8 @@ struct dial {
     /* After DIAL_DONE for a disk, the callback takes `sock`.  Otherwise `error` has a line, which names the gateway. */
     void (*done)(struct dial *d, enum dial_result result);
     struct sock sock;
-    uint64_t size_bytes;
+    struct nbd_session session;        /* its size, and whether it is read-only */
+    char gateways[NBD_STRING_MAX + 1]; /* the valid addresses that the gateway has named, with commas between them */
     char error[DIAL_ERROR_MAX];
 
     /* private */
@@ -57,6 +63,7 @@ struct dial {
     struct loop_timer timer;
     struct dial_target target;
     struct tls_context *tls;
+    struct tls_psk key; /* its identity is "" if there is none */
     const char *disk;
     struct nbd_client client;
     int connect_error;

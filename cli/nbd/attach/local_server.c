@@ -46,7 +46,7 @@ static void reject(struct local_handshake *h, uint32_t code, const char *message
 static void choose_export(struct local_handshake *h)
 {
     const struct local_server *s = h->server;
-    const struct nbd_session session = {.size_bytes = s->size_bytes, .is_relayed = true};
+    const struct nbd_session session = {.size_bytes = s->size_bytes, .read_only = s->read_only, .is_relayed = true};
     uint32_t type = h->stream.option.type;
 
     if (h->stream.option.name.n != 0 && !bytes_eq(h->stream.option.name, bytes_str(s->disk))) {
@@ -113,7 +113,8 @@ static void on_socket(evutil_socket_t fd, short what, void *arg)
 
     (void)fd;
     (void)what;
-    enum option_event event = h->output.text.len == 0 && h->state == READ ? option_stream_receive(&h->stream, &h->sock) : OPTION_AWAITED;
+    bool reads = h->output.text.len == 0 && h->state == READ;
+    enum option_event event = reads ? option_stream_receive(&h->stream, &h->sock) : OPTION_AWAITED;
 
     if (event == OPTION_ARRIVED)
         handle_option(h);

@@ -12,7 +12,8 @@ struct local_server {
     struct loop *loop;
     struct disk_relay *relay;
     const char *path, *disk;
-    uint64_t size_bytes; /* the owner keeps it up to date */
+    uint64_t size_bytes; /* the owner keeps these two up to date */
+    bool read_only;
     /* Gives the socket to the relay, which has no client. */
     void (*admit)(struct local_server *s, struct sock *sock);
 

@@ -18,7 +18,7 @@
 /* A gateway that greets may still have lost the connection in a proxy, or the volume servers.  After so long without progress, the
  * relay connects again.  The time doubles, because loading a large block map may take longer. */
 #define PATIENCE_MS 45000u
-#define REFRESH_MS  5000u /* between two readings of the certificates and names, while no gateway can be used */
+#define REFRESH_MS  5000u /* between two readings of the credentials and names, while no gateway can be used */
 #define LOG_MS      30000u
 
 static uint64_t now_ms(const struct uplink *u)
@@ -34,7 +34,7 @@ static void run_refresh(struct work *w)
     char error[DIAL_ERROR_MAX];
 
     if (dial_plan_new(&u->settings, &u->next_plan, error) != 0)
-        log_debug("keeping the certificates and addresses: %s", error);
+        log_debug("keeping the credentials and addresses: %s", error);
 }
 
 static void on_refreshed(struct work *w)
@@ -42,24 +42,42 @@ static void on_refreshed(struct work *w)
     CONTAINER_OF(w, struct uplink, refresh)->is_refreshing = false;
 }
 
-/* Between two rounds, when nothing uses an index into the plan.  A name server that fails leaves the addresses as they are. */
-static void refresh_plan(struct uplink *u)
+static void start_refresh(struct uplink *u)
 {
-    if (u->is_refreshing)
-        return;
-    if (u->next_plan != NULL) {
-        struct dial_plan *unused = u->next_plan->count != 0 ? u->plan : u->next_plan;
-
-        u->plan = unused == u->plan ? u->next_plan : u->plan;
-        u->next_plan = NULL;
-        dial_plan_free(unused);
-    }
-    if (now_ms(u) < u->refreshed_ms + REFRESH_MS)
-        return;
+    dial_plan_free(u->next_plan);
+    u->next_plan = NULL;
     u->refreshed_ms = now_ms(u);
     u->is_refreshing = true;
     u->refresh = (struct work){.loop = u->loop, .run = run_refresh, .done = on_refreshed};
     work_submit(u->pool, &u->refresh);
+}
+
+/* Between two rounds, when no dial uses an index into the plan.  A name server that fails leaves the addresses as they are. */
+static void take_next_plan(struct uplink *u)
+{
+    struct dial_plan *next = u->is_refreshing ? NULL : u->next_plan;
+
+    if (next == NULL || next->count == 0)
+        return;
+    const struct dial_target *last = u->plan->count != 0 ? &u->plan->targets[u->target % u->plan->count] : NULL;
+
+    for (uint32_t i = 0; last != NULL && i < next->count; i++)
+        if (memcmp(&next->targets[i].address, &last->address, sizeof last->address) == 0)
+            u->target = i;
+    dial_plan_free(u->plan);
+    u->plan = next;
+    u->next_plan = NULL;
+}
+
+static void learn_gateways(struct uplink *u, const struct dial *d)
+{
+    if (u->plan->known == NULL || d->gateways[0] == '\0')
+        return;
+    known_gateways_take(u->plan->known, d->gateways, d->target.text);
+    if (u->is_refreshing || strcmp(u->settings.learned, d->gateways) == 0)
+        return;
+    memcpy(u->settings.learned, d->gateways, sizeof u->settings.learned);
+    start_refresh(u);
 }
 
 /* ---- dialling ---- */
@@ -69,10 +87,7 @@ static void name_host(char out[NBD_CLIENT_HOST_MAX + 1])
     char name[HOST_NAME_MAX + 1] = "";
 
     gethostname(name, sizeof name - 1);
-    snprintf(out, NBD_CLIENT_HOST_MAX + 1, "%s", name[0] != '\0' ? name : "localhost");
-    for (char *p = out; *p != '\0'; p++)
-        if (!nbd_client_host_allows(*p))
-            *p = '_';
+    nbd_client_host_format(name[0] != '\0' ? name : "localhost", out);
 }
 
 static void note_failure(struct uplink *u, enum dial_result result, const char *error)
@@ -89,7 +104,9 @@ static void note_failure(struct uplink *u, enum dial_result result, const char *
     if (u->failures < u->plan->count)
         return;
     u->failures = 0;
-    refresh_plan(u);
+    take_next_plan(u);
+    if (!u->is_refreshing && now_ms(u) >= u->refreshed_ms + REFRESH_MS)
+        start_refresh(u);
     if (u->id != 0 && !u->is_ending && log_every(&u->gate, LOG_MS, &suppressed))
         log_warning("disk '%s' waits for a gateway: %s", u->disk, u->best_error);
     u->failed(u, u->best_error, u->best_result == DIAL_NO_DISK);
@@ -100,6 +117,9 @@ static void note_failure(struct uplink *u, enum dial_result result, const char *
 static void dial_next(void *arg)
 {
     struct uplink *u = arg;
+
+    if (u->failures == 0)
+        take_next_plan(u);
     struct nbd_client client = {.id = u->id != 0 ? u->id : rand_u64() % NBD_CLIENT_NUMBER_MAX + 1,
                                 .connection = max_u64(clock_mono_ns() / 1000, u->last_connection + 1),
                                 .is_reconnect = u->id != 0,
@@ -152,7 +172,8 @@ static void on_dialled(struct dial *d, enum dial_result result)
         return;
     }
     log_info("disk '%s' uses the gateway %s", u->disk, d->target.text);
-    u->connected(u, d->size_bytes);
+    learn_gateways(u, d);
+    u->connected(u, &d->session);
 }
 
 /* ---- watching ---- */
@@ -207,6 +228,7 @@ void uplink_start(struct uplink *u)
 {
     u->patience_ms = PATIENCE_MS;
     u->refreshed_ms = now_ms(u);
+    u->target = dial_plan_first(u->plan, u->disk);
     dial_init(&u->dial, u->loop, on_dialled);
     dial_init(&u->probe, u->loop, on_probed);
     loop_timer_init(&u->next, u->loop, dial_next, u);

@@ -20,7 +20,7 @@ struct uplink {
     struct dial_plan *plan; /* taken */
     const char *disk;
     uint64_t id; /* of the client to which the disk is attached; 0 until the first connection, if it is not */
-    void (*connected)(struct uplink *u, uint64_t size_bytes);
+    void (*connected)(struct uplink *u, const struct nbd_session *session);
     /* Every gateway has been tried once more.  `error` is the most telling failure.  is_final: there is no such disk. */
     void (*failed)(struct uplink *u, const char *error, bool is_final);
     /* The attachment has ended, and the uplink has stopped. */

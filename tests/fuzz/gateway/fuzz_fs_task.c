@@ -48,7 +48,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 
     decode_as_task(bytes_of(data, size), false);
     decode_as_task(bytes_of(data, size), true);
-    if (fs_key_file_parse(bytes_of(data, size), &key))
+    if (fs_key_file_parse(bytes_of(data, size), &key) || disk_key_file_parse(bytes_of(data, size), &key))
         CHECK(key.index < PARTITIONS_MAX && strnlen(key.gateways, sizeof key.gateways) < sizeof key.gateways);
     return 0;
 }

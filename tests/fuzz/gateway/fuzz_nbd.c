@@ -68,7 +68,8 @@ static void parse_as_relay(struct bytes in)
 {
     const char *p = take(&in, NBD_GREETING_BYTES);
     struct nbd_option_reply reply;
-    uint64_t size_bytes;
+    struct nbd_session session;
+    char gateways[NBD_STRING_MAX + 1];
 
     if (p == NULL || !nbd_greeting_parse(p))
         return;
@@ -76,7 +77,9 @@ static void parse_as_relay(struct bytes in)
         CHECK(reply.length <= NBD_STRING_MAX);
         if ((p = take(&in, reply.length)) == NULL)
             return;
-        nbd_info_parse(bytes_of(p, reply.length), &size_bytes);
+        nbd_info_parse(bytes_of(p, reply.length), &session);
+        nbd_gateways_parse(bytes_of(p, reply.length), gateways);
+        CHECK(strlen(gateways) <= reply.length);
     }
 }
 

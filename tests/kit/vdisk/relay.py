@@ -27,9 +27,29 @@ def connect_as(gateway, export, *name, **more):
     return client
 
 
+class Key:
+    """A new key, with its `file` for a relay, and in `directory` the file keys.psk for QEMU and libnbd."""
+
+    def __init__(self, disks, pattern, *options):
+        self.disks, self.directory = disks, temp_dir()
+        self.file = self.directory + '/key'
+        self.psk = disks.must('key', 'new', pattern, '-psk', f'-keyFile={self.file}', *options).splitlines()[-1]
+        self.id = self.psk.partition(':')[0]
+        with open(self.directory + '/keys.psk', 'w') as f:
+            f.write(self.psk + '\n')
+
+    def remove(self):
+        self.disks.must('key', 'rm', self.id)
+
+    def relay(self, disk, gateways=()):
+        relay = Relay(self.disks.dfs, disk, gateways, [f'-keyFile={self.file}'])
+        relay.env = {**(relay.env or {}), 'XDG_STATE_HOME': self.directory}
+        return relay
+
+
 class Relay(Process):
     """It is created stopped, keeps its socket `address` across restarts, and leaving a `with` block kills it.  A gateway is a
-    Gateway, or a text for -gateway.  `host`, `data` and `wrap` are for a Network."""
+    Gateway, or a text for -gateway; without any, those of the key are used.  `host`, `data` and `wrap` are for a Network."""
 
     def __init__(self, dfs, disk, gateways, options=(), name='relay', host='127.0.0.1'):
         super().__init__(None, temp_dir(), name)
@@ -45,7 +65,8 @@ class Relay(Process):
 
     def command(self, *options):
         gateways = ','.join(getattr(g, 'label', g) for g in self.gateways)
-        return [*self.wrap, self.dfs, 'nbd', 'attach', self.disk, f'-socket={self.address}', f'-gateway={gateways}', *self.options, *options]
+        return [*self.wrap, self.dfs, 'nbd', 'attach', self.disk, f'-socket={self.address}', *[f'-gateway={gateways}'] * bool(self.gateways),
+                *self.options, *options]
 
     def start(self, wait=True):
         """Waits until it has the disk, however long another client keeps that."""
@@ -59,7 +80,7 @@ class Relay(Process):
 
     def rejection(self):
         """What a start prints that must fail, or ''."""
-        status, text = run(self.command('-foreground', '-wait=0'), PATIENCE_S)
+        status, text = run(self.command('-foreground', '-wait=0'), PATIENCE_S, env=self.env)
         return text if status == 1 else ''
 
     def detach(self, *options):

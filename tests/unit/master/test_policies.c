@@ -67,7 +67,7 @@ static void the_stored_bytes_stay_readable(void **state)
 {
     char file[] = "DFSPOLCY\0\0\0\1" STORED_CHANGE "CRC!", entry[] = STORED_ENTRY;
     size_t n = sizeof file - 1;
-    struct fsm_policies from_file = {0};
+    struct fsm from_file = {0};
 
     (void)state;
     assert_int_equal(fsm_apply_bytes(&a, BYTES_LIT(STORED_ENTRY)), 0);
@@ -75,8 +75,8 @@ static void the_stored_bytes_stay_readable(void **state)
     assert_int_equal(policy_file_decode(bytes_of(file, n), &from_file), DFS_ECORRUPT);
     be32_put((uint8_t *)file + n - 4, crc32c(0, file, n - 4));
     assert_int_equal(policy_file_decode(bytes_of(file, n), &from_file), 0);
-    assert_is_stored_policy(fsm_policies_find(&from_file, fsm_collection_hash("photos")));
-    fsm_policies_release(&from_file);
+    assert_is_stored_policy(fsm_policies_find(&from_file.policies, fsm_collection_hash("photos")));
+    fsm_release(&from_file);
     entry[18] |= 1; /* a later field */
     assert_int_equal(fsm_apply_bytes(&a, bytes_of(entry, sizeof entry - 1)), DFS_EVERSION);
 }

@@ -1,8 +1,9 @@
-/* The policies' part of `dfs backup` and `dfs restore`.  The functions block, and print their errors. */
-#ifndef DFS_CLI_ADMIN_SAVED_POLICIES_H
-#define DFS_CLI_ADMIN_SAVED_POLICIES_H
+/* The part of `dfs backup` and `dfs restore` for the policies, and for the keys of disks, which are saved with them.  The
+ * functions block, and print their errors. */
+#ifndef DFS_CLI_BACKUP_SAVED_POLICIES_H
+#define DFS_CLI_BACKUP_SAVED_POLICIES_H
 
-#include "master/raft/fsm_policies.h"
+#include "master/raft/fsm.h"
 #include "volume/tools/tools.h"
 
 /* The hook save_policies of struct backup_hooks. */
@@ -11,6 +12,6 @@ int saved_policies_update(const char *masters, const char *backup_dir, bool mast
  * exit status. */
 int saved_policies_fetch(const char *masters, struct bytes *out);
 /* Adds the policies of the backup to *out, which the caller releases in any case.  Errors as policy_file_read(). */
-int saved_policies_load(const struct restore_source *source, struct fsm_policies *out);
+int saved_policies_load(const struct restore_source *source, struct fsm *out);
 
 #endif

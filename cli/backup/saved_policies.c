@@ -1,16 +1,19 @@
-/* Copies the collections' policies from the leader to a backup directory, and from there to a new master's directory. */
-#include "cli/admin/saved_policies.h"
+/* Copies the policies and the keys of disks from the leader to a backup, and from there to a new master's directory. */
+#include "cli/backup/saved_policies.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 
 #include "cli/admin/admin_call.h"
 #include "cli/admin/tool_run.h"
+#include "cli/journal/journal_admin.h"
 #include "master/policy/settings.h"
 #include "master/restore/policy_file.h"
 #include "needle/err.h"
 #include "net/health/file_error.h"
 #include "net/text/reporter.h"
+
+#define KEYS_TIMEOUT_MS 60000u
 
 /* The master sends "Code" before its details. */
 static int parse_code_setting(const char *key, const json_t *value, struct collection_policy *p)
@@ -66,7 +69,7 @@ static int parse_policies(const json_t *list, struct fsm_policies *out)
         struct policy_change change = {.replaces = POLICY_FIELDS};
 
         rc = name != NULL ? collection_name_text(bytes_str(name), change.to.collection) : DFS_EPROTO;
-        json_object_foreach(settings, key, value)
+        json_object_foreach (settings, key, value)
             rc = rc != 0 ? rc : parse_setting(key, value, &change.to);
         if (rc == 0)
             rc = fsm_policies_apply(out, &change);
@@ -74,8 +77,20 @@ static int parse_policies(const json_t *list, struct fsm_policies *out)
     return rc;
 }
 
+static int fetch_keys(const char *masters, struct disk_keys *out)
+{
+    struct journal_admin a;
+    int rc = journal_admin_open(&a, "backup", masters, KEYS_TIMEOUT_MS);
+
+    if (rc == 0) {
+        rc = journal_admin_list_keys(&a, out);
+        journal_admin_close(&a);
+    }
+    return rc == 0 ? 0 : tool_complain("backup", "the policies and the keys of disks are not up to date: %s", a.error);
+}
+
 /* Returns the exit status. */
-static int fetch_policies(const char *masters, struct fsm_policies *out)
+static int fetch_policies(const char *masters, struct fsm *out)
 {
     struct admin_target target = admin_target("/col/policy");
     struct tool_options options;
@@ -86,43 +101,46 @@ static int fetch_policies(const char *masters, struct fsm_policies *out)
     if (admin_open(&a, "backup", &options) != 0)
         return 1;
     json_t *response = admin_get(&a, &target);
-    int rc = response != NULL ? parse_policies(json_object_get(response, "Policies"), out) : DFS_EUNAVAILABLE;
+    int rc = response != NULL ? parse_policies(json_object_get(response, "Policies"), &out->policies) : DFS_EUNAVAILABLE;
+    bool has_keys = json_object_get(response, "DiskKeys") != NULL;
 
     json_decref(response);
     admin_close(&a);
-    return rc == 0 ? 0 : tool_complain("backup", "the collections' policies are not up to date: %s", dfs_err_text(rc));
+    if (rc != 0)
+        return tool_complain("backup", "the collections' policies are not up to date: %s", dfs_err_text(rc));
+    return has_keys ? fetch_keys(masters, &out->disk_keys) : 0;
 }
 
 int saved_policies_update(const char *masters, const char *backup_dir, bool masters_have_policies)
 {
-    struct fsm_policies policies = {0};
+    struct fsm saved = {0};
     int status = 0, rc;
 
     if (!masters_have_policies) {
-        if (policy_file_read(backup_dir, POLICY_FILE_IN_BACKUP, &policies) == 0 && policies.count > 0)
+        if (policy_file_read(backup_dir, POLICY_FILE_IN_BACKUP, &saved) == 0 && policy_file_is_needed(&saved))
             puts("The masters have no policies, so they may have lost their state. The backup keeps the policies that it has.");
-    } else if ((status = fetch_policies(masters, &policies)) == 0) {
-        rc = policy_file_write(backup_dir, POLICY_FILE_IN_BACKUP, &policies);
+    } else if ((status = fetch_policies(masters, &saved)) == 0) {
+        rc = policy_file_write(backup_dir, POLICY_FILE_IN_BACKUP, &saved);
         if (rc != 0)
             status = tool_complain("backup", "cannot write '%s/" POLICY_FILE_IN_BACKUP "': %s", backup_dir, dfs_err_text(rc));
     }
-    fsm_policies_release(&policies);
+    fsm_release(&saved);
     return status;
 }
 
 int saved_policies_fetch(const char *masters, struct bytes *out)
 {
-    struct fsm_policies policies = {0};
-    int status = fetch_policies(masters, &policies);
+    struct fsm saved = {0};
+    int status = fetch_policies(masters, &saved);
 
     *out = BYTES_NONE;
-    if (status == 0 && policies.count > 0 && policy_file_encode(&policies, out) != 0)
+    if (status == 0 && policy_file_is_needed(&saved) && policy_file_encode(&saved, out) != 0)
         status = tool_complain("backup", "out of memory");
-    fsm_policies_release(&policies);
+    fsm_release(&saved);
     return status;
 }
 
-int saved_policies_load(const struct restore_source *source, struct fsm_policies *out)
+int saved_policies_load(const struct restore_source *source, struct fsm *out)
 {
     struct bytes content = BYTES_NONE;
     int rc = restore_source_saved(source, SAVED_POLICIES, &content);
@@ -134,7 +152,8 @@ int saved_policies_load(const struct restore_source *source, struct fsm_policies
     snprintf(path, sizeof path, "%s/" POLICY_FILE_IN_BACKUP, source->dir);
     if (file_error_is_damage(rc) || rc == DFS_EVERSION)
         tool_complain("restore",
-                      "cannot read '%s': %s. If you move that file away, the restore goes on without the collections' policies",
+                      "cannot read '%s': %s. If you move that file away, the restore goes on without the collections' policies "
+                      "and the keys of disks",
                       path, dfs_err_text(rc));
     else if (rc != 0)
         tool_complain("restore", "cannot read '%s': %s", path, phrase_file_error(source->dir, path, rc).text);

@@ -1,0 +1,18 @@
+/* Pre-shared keys of TLS 1.3, in the form that GnuTLS, and so QEMU and libnbd, use: the identity is a text, and the hash is
+ * SHA-256.  Both sides prove the key, so neither needs a certificate.  For session.c, on the handshake's thread. */
+#ifndef DFS_NET_TLS_PSK_H
+#define DFS_NET_TLS_PSK_H
+
+#include "net/tls/openssl.h"
+#include "net/tls/tls.h"
+
+struct psk_exchange {
+    tls_psk_finder *find; /* of a server */
+    struct tls_psk key;   /* of a client; or the one that a server has found */
+    bool is_offered;      /* to a server, which may not know it */
+};
+
+/* Lets the handshake use *x, which must outlive it.  False: out of memory. */
+bool psk_attach(SSL *ssl, struct psk_exchange *x);
+
+#endif
