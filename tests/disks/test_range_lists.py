@@ -5,6 +5,7 @@ import contextlib
 import json
 import os
 import random
+import socket
 import sys
 import time
 
@@ -110,6 +111,36 @@ def a_disk_that_seeks_takes_no_lists(c):
     with one_server('-diskReads=slow') as (_, server, fid):
         c.ok('there is no offer', not is_offered(server.volume, fid))
         c.equal('no range is served', ask(server.volume, target_of((fid, 0, 9), (fid, 9, 9)))[1].get('x-dfs-served'), '0')
+
+
+def a_list_spans_directories(c):
+    s = ReplicaCluster(o.dfs, servers=1, server_options=FAST)
+    server, = s.volume_nodes
+    server.use_disks({temp_dir(): 'hdd', temp_dir(): 'ssd'})
+    for directory in server.disks if simulation.ACTIVE else []:
+        simulation.disk_at(directory).set_capacity(0.1, 1 << 30)
+    with s.up(0):
+        Disks(o.dfs, s.masters).create('vm')
+        fids = [s.put(SEGMENT, '000', f'collection=dfs-data&disk={disk}') for disk in ('hdd', 'ssd')]
+        ranges = [(fids[i % 2], i * 60000, BLOCK) for i in range(16)]
+        evict(server)
+        c.ok('the ranges come in order', ask(server.volume, target_of(*ranges))[2] == b''.join(SEGMENT[r[1]:][:BLOCK] for r in ranges))
+
+
+def the_list_of_a_client_that_has_left_is_dropped(c):
+    if not simulation.ACTIVE:
+        c.skip('the case', 'it needs a slow disk')
+        return
+    with one_server(*FAST) as (s, server, fid):
+        simulation.disk_at(server.directory).set_capacity(100, 1 << 30)
+        target = target_of(*[(fid, first, BLOCK) for first in range(0, MIB, MIB // 16)])
+        with contextlib.ExitStack() as stack:
+            for _ in range(40):
+                connection = stack.enter_context(socket.create_connection(server.volume.split(':')))
+                connection.sendall(f'GET {target} HTTP/1.1\r\nHost: x\r\n\r\n'.encode())
+            s.wait('the lists', lambda: metric(server.volume, 'dfs_volume_range_lists_total') == 40)
+        s.wait('their end', lambda: listed(server) + listed(server, 'declined') == 40 * 16)
+        c.ok('those that waited for their turns were not read', listed(server, 'declined') > 0)
 
 
 def ranges_count_for_their_tenant(c):
@@ -269,6 +300,7 @@ def a_server_may_go_back_after_its_offer(c):
 
 
 run_cases(checks, [each_range_has_its_own_result, a_disk_that_seeks_takes_no_lists, only_the_cluster_key_admits_a_list, a_token_admits_no_list,
+                   a_list_spans_directories, the_list_of_a_client_that_has_left_is_dropped,
                    a_damaged_range_fails_alone, a_server_that_fails_costs_one_timeout, ranges_count_for_their_tenant,
                    the_last_release_works_beside_this_one, a_server_may_go_back_after_its_offer])
 checks.done()
