@@ -349,8 +349,7 @@ def restart_in_turn(dfs, rounds):
         nodes.start(gateway)
     with Namespaces() as network:
         nodes = Nodes(dfs, network)
-        relay = Relay(dfs, 'sqlite', nodes.gateways, [f'-tls={nodes.client_tls}'])
-        database = network.enter_context(databases.Database(relay)).create(nodes.disks, '002')
+        database = network.enter_context(databases.Database(nodes.new_key('sqlite').relay('sqlite'))).create(nodes.disks, '002')
         return [longest_pause_s(database, functools.partial(restart, x)) for x in nodes.gateways * rounds]
 
 

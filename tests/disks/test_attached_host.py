@@ -14,7 +14,7 @@ from kit.manual import commands
 from kit.nbd import Gateway
 from kit.systemd.guest import SystemdHost, system_files
 from kit.vdisk.databases import SQLITE
-from kit.vdisk.nodes import NAMES, Nodes
+from kit.vdisk.nodes import Nodes
 
 MIB = 1 << 20
 DEVICE, UNIT = '/dev/disk/by-id/dfs-vm1', 'dfs-attach@vm1'
@@ -89,7 +89,6 @@ def format_and_mount():
 
 def the_manual_attaches_a_disk(c):
     nodes.disks.create('vm1', '64m', '002')
-    host.must(''.join(f'echo {g.host} {name} >>/etc/hosts\n' for name, g in zip(NAMES, nodes.gateways)))
     host.must(commands('docs/disks.md', 'At boot'))
     format_and_mount()
     start_load(c)
@@ -229,7 +228,9 @@ checks = Checks()
 system_files()
 with guest_network(checks) as network:
     nodes = Nodes(o.dfs, network)
-    with SystemdHost(o.dfs, network, 'host', {'etc/dfs/nbd': nodes.client_tls}) as host, \
+    key = nodes.new_key('vm1')
+    os.rename(key.file, key.directory + '/disks.key')
+    with SystemdHost(o.dfs, network, 'host', {'etc/dfs': key.directory}) as host, \
             Gateway(o.dfs, nodes.cluster.masters, [nodes.security, '-whiteList=0.0.0.0/0'], name='lone', host=network.NET + '1') as lone:
         host.finish_boot()
         run_cases(checks, [the_manual_attaches_a_disk])

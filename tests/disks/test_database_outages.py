@@ -13,8 +13,7 @@ from kit.checks import Checks, arguments, run_cases
 from kit.network import Namespaces
 from kit.vdisk.databases import Database, check_commits_go_on, possible_databases
 from kit.vdisk.nodes import Nodes
-from kit.vdisk.relay import Relay
-from kit.wait import PATIENCE_S
+from kit.wait import PATIENCE_S, eventually
 
 TAKEOVER_S = 90
 
@@ -28,7 +27,7 @@ class Host:
 
 
 def new_database(name, host):
-    relay = Relay(o.dfs, name, nodes.gateways, [f'-tls={nodes.client_tls}'], host=host.host)
+    relay = keys[name].relay(name)
     relay.wrap = host.wrap
     return network.enter_context(Database(relay))
 
@@ -39,15 +38,16 @@ def isolate(node, others):
 
 
 def the_nodes_restart_in_turn_twice(c):
-    """The last one stays down."""
-    used = []
-    for n, gateway in enumerate(nodes.gateways * 2, 1):
-        nodes.stop(gateway)
-        check_commits_go_on(c, databases, f'{gateway} stops')
-        used.append(nodes.holder('sqlite'))
-        if n < 2 * len(nodes.gateways):
-            nodes.start(gateway)
-    c.ok('the relay has returned to a gateway that it had left', used[-1] in used[:-2], used)
+    """The node that a relay uses goes first, so the relay has to return to gateways that it has left.  The last one stays down."""
+    for is_last_round in False, True:
+        waiting = list(nodes.gateways)
+        while waiting:
+            gateway = holder if (holder := nodes.holder('sqlite')) in waiting else waiting[0]
+            waiting.remove(gateway)
+            nodes.stop(gateway)
+            check_commits_go_on(c, databases, f'{gateway} stops')
+            if waiting or not is_last_round:
+                nodes.start(gateway)
     c.equal('no fence is left', [nodes.disks.attachment(x)[2] for x in names], [[]] * len(names))
     nodes.start(gateway)
 
@@ -89,6 +89,20 @@ def all_nodes_are_killed(c):
     check_commits_go_on(c, databases, 'and the first goes on')
 
 
+def the_keys_are_removed(c):
+    for key in keys.values():
+        key.remove()
+
+    def stand_still():
+        before = [x.commits() for x in databases]
+        time.sleep(10)
+        return [x.commits() for x in databases] == before
+    c.ok('the commits pause', eventually(stand_still))
+    for name, key in keys.items():
+        os.replace(nodes.new_key(name).file, key.file)
+    check_commits_go_on(c, databases, 'until the files have new keys')
+
+
 def check_load_fails(c, database):
     c.ok(f'{database.name} gets an error', database.load.wait(PATIENCE_S) != 0)
     database.close()
@@ -97,6 +111,7 @@ def check_load_fails(c, database):
 def recover(c, old, new):
     """The commit that was in flight may be there too."""
     new.mount()
+    new.shell('rm -f db/postmaster.pid')  # the hosts share their processes, and the old server may still be ending
     count = new.count_rows()
     c.ok(f'{new.name} recovers all commits', count - old.commits() in (0, 1), (count, old.commits()))
     return new.start_load(count)
@@ -139,7 +154,9 @@ checks = Checks()
 names = possible_databases(checks)
 with Namespaces() as network:
     nodes, hosts = Nodes(o.dfs, network), [Host() for _ in range(2)]
+    keys = {x: nodes.new_key(x) for x in names}
     databases = [new_database(x, hosts[0]).create(nodes.disks, '002') for x in names]
     run_cases(checks, [the_nodes_restart_in_turn_twice, the_node_of_the_gateway_dies, the_node_of_the_gateway_freezes,
-                       the_gateway_loses_the_masters, all_nodes_are_killed, the_host_dies_and_returns, the_relay_is_killed, nothing_is_lost])
+                       the_gateway_loses_the_masters, all_nodes_are_killed, the_keys_are_removed, the_host_dies_and_returns,
+                       the_relay_is_killed, nothing_is_lost])
 checks.done()

@@ -58,7 +58,8 @@ class Database(contextlib.ExitStack):
         return text
 
     def attach(self, *options):
-        assert (result := run(self.relay.command(*options), 3 * PATIENCE_S)) == (0, self.relay.address + '\n'), result
+        result = run(self.relay.command(*options), 3 * PATIENCE_S, env=self.relay.env)
+        assert result == (0, self.relay.address + '\n'), result
         self.callback(self.relay.detach, '-force')
         self.fuse = Process(['nbdfuse', self.image.parent, '--unix', self.relay.address], self.home, 'nbdfuse')
         self.callback(self.fuse.abort)

@@ -4,6 +4,7 @@ import contextlib
 from kit.cluster import Cluster
 from kit.nbd import Disks, Gateway
 from kit.system import run, temp_dir
+from kit.vdisk.relay import Key
 
 NAMES = 'node1', 'node2', 'node3'
 
@@ -17,22 +18,20 @@ def in_new_directory(dfs, *commands):
 
 
 class Nodes(contextlib.ExitStack):
-    """They run in `network`, which is a Namespaces object.  A node is known by its gateway.  `client_tls` is the directory with a
-    client's certificate, which is also valid if the client knows the gateways as NAMES."""
+    """They run in `network`, which is a Namespaces object.  A node is known by its gateway, which admits only clients with a key."""
 
-    def __init__(self, dfs, network, gateway_options=()):
+    def __init__(self, dfs, network):
         super().__init__()
         network.enter_context(self)
         hosts = [network.new_host() for _ in NAMES]
         cluster = in_new_directory(dfs, 'key new', f"cert {','.join(hosts)},{network.NET}1,127.0.0.1")
-        certificates = in_new_directory(dfs, f"cert {','.join([*hosts, *NAMES])} client.example")
-        self.dfs, self.security, self.client_tls = dfs, f'-security={cluster}/security.toml', f'{certificates}/certs/client.example'
+        self.dfs, self.security = dfs, f'-security={cluster}/security.toml'
         self.cluster = self.enter_context(Cluster(dfs, 0, 'server', [self.security, '-volume.max=100', '-master.volumeSizeLimitMB=256']))
         servers = [self.cluster.add(x) for x in hosts]
         self.disks, self.server_of = Disks(dfs, self.cluster.masters, [self.security]), {}
         for name, server in zip(NAMES, servers):
             network.connect(server)
-            gateway = Gateway(dfs, self.cluster.masters, [self.security, f'-tls={certificates}/tls', *gateway_options], name=name)
+            gateway = Gateway(dfs, self.cluster.masters, [self.security, '-keysOnly'], name=name)
             gateway.host, gateway.address, gateway.wrap = server.host, (server.host, 10809), server.wrap
             self.server_of[self.enter_context(gateway)] = server.start()
         self.gateways = list(self.server_of)
@@ -42,6 +41,9 @@ class Nodes(contextlib.ExitStack):
 
     def run(self, *words):
         return run([self.dfs, *words, self.security, f'-master={self.cluster.masters}'])
+
+    def new_key(self, pattern):
+        return Key(self.disks, pattern, '-gateway=' + ','.join(g.label for g in self.gateways))
 
     def wait_until_healthy(self):
         self.cluster.wait('a healthy cluster', lambda: self.run('status')[0] == 0, explain=lambda: self.run('status')[1])
