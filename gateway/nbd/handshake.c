@@ -12,6 +12,7 @@
 
 #define WATCH_MS 1000u /* how often the gateway checks whether a client that it keeps waiting is still there */
 #define EVICTABLE_AFTER_MS 1000u
+#define KEYS_WAIT_MS       3000u /* for masters that do not respond, after which the known keys are used */
 
 /* What happens once the output has been sent. */
 enum handshake_state {
@@ -19,7 +20,7 @@ enum handshake_state {
     HANDSHAKE_ATTACH,
     HANDSHAKE_WAIT, /* for the export table or the catalog */
     HANDSHAKE_LIST_MORE,
-    HANDSHAKE_AWAIT_KEYS, /* for a round of the key table, but at most for WATCH_MS */
+    HANDSHAKE_AWAIT_KEYS, /* for a round of the key table, but at most for KEYS_WAIT_MS */
     HANDSHAKE_START_TLS,
     HANDSHAKE_TRANSMIT,
     HANDSHAKE_CLOSE,
@@ -374,6 +375,7 @@ static void start_tls(struct handshake *h)
         reject(h, NBD_REP_ERR_POLICY, "the gateway has no TLS on this socket; for a key, start it with -keys or -keysOnly");
     } else {
         begin_wait(h);
+        loop_timer_set(&h->timer, KEYS_WAIT_MS);
         h->state = HANDSHAKE_AWAIT_KEYS;
         h->keys_round = key_table_refresh(h->set->keys);
     }

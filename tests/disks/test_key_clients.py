@@ -15,7 +15,7 @@ from kit.nbd import Disks, Gateway
 from kit.node import Server
 from kit.system import run, temp_dir
 from kit.vdisk.relay import Key
-from kit.wait import PATIENCE_S, eventually
+from kit.wait import PATIENCE_S, eventually, wait_for
 
 
 @contextlib.contextmanager
@@ -47,6 +47,11 @@ def nbdinfo(option, *target):
     return run(['nbdinfo', *option.split(), uri(*target)], PATIENCE_S)
 
 
+def await_keys(gateway, *keys):
+    """A gateway does not wait long for slow masters.  test_keys.py shows that a new key otherwise works at once."""
+    wait_for('the keys', lambda: all('only for' in qemu(x, gateway, 'none', 'read 0 1') for x in keys))
+
+
 @contextlib.contextmanager
 def guest(*target):
     """Yields a function that tells whether a request of a running QEMU succeeds."""
@@ -73,6 +78,7 @@ def guest(*target):
 def no_request_reaches_another_disk(c):
     with site('-keysOnly') as (disks, g):
         web, reader = Key(disks, 'web-*'), Key(disks, 'web-1', '-readOnly')
+        await_keys(g, web, reader)
         c.ok('QEMU writes its disk', 'wrote' in (text := qemu(web, g, 'web-1', 'write -P 7 0 1m')), text)
         c.ok('and no other', "only for 'web-*'" in (text := qemu(web, g, 'db', 'write 0 4k')), text)
         status, text = run(['nbdcopy', '--connections=4', '--threads=4', uri(web, g, 'web-1'), image := temp_dir() + '/image'], PATIENCE_S)
@@ -85,18 +91,21 @@ def no_request_reaches_another_disk(c):
         c.ok('a read-only key reads', 'ops/sec' in (text := qemu(reader, g, 'web-1', 'read -P 7 0 4k', '-r')) and 'failed' not in text, text)
         c.ok('and does not write', 'wrote' not in (text := qemu(reader, g, 'web-1', 'write 0 4k')) and 'Permission denied' in text, text)
         pathlib.Path(web.directory, 'keys.psk').write_text(f'{web.id}:{"0" * 64}\n')
-        c.ok('a wrong secret', nbdinfo('--size', web, g, 'web-1')[0] != 0 and 'its key is wrong' in g.log_text(), g.describe())
+        c.ok('a wrong secret', nbdinfo('--size', web, g, 'web-1')[0] != 0)
+        c.ok('which the log explains', eventually(lambda: 'its key is wrong' in g.log_text()), g.describe())
 
 
 def a_guest_holds_its_disk(c):
     with site('-keys') as (disks, g), Gateway(o.dfs, disks.masters, ['-keys', '-lease=4s']).start() as other:
         key, rival = Key(disks, 'db'), Key(disks, 'db')
+        for gateway in g, other:
+            await_keys(gateway, key, rival)
         with guest(key, g, 'db', ',reconnect-delay=86400') as succeeds:
             c.ok('it writes', succeeds('write -P 1 0 4k'))
             texts = [text for x in (g, other) for text in (x.rejection('db'), qemu(rival, x, 'db', 'write 0 4k'))]
             c.ok('clients with another key or none are rejected', all('attached to the host 127.0.0.1' in x for x in texts), texts)
             g.restart()
-            c.ok('a probe with its key', nbdinfo('--map', key, g, 'db')[0] == 0)
+            c.ok('a probe with its key', eventually(lambda: nbdinfo('--map', key, g, 'db')[0] == 0))
             c.ok('does not free the disk', 'attached to the host' in (text := qemu(rival, g, 'db', 'write 0 4k')), text)
             c.ok('it reconnects', succeeds('read -P 1 0 4k'))
         disks.must('release', 'db', '-force')
@@ -112,6 +121,22 @@ def a_guest_holds_its_disk(c):
         c.ok('and admits no new one', nbdinfo('--size', key, g, 'db')[0] != 0)
 
 
+def a_guest_migrates(c):
+    with site('-keysOnly') as (disks, g), Gateway(o.dfs, disks.masters, ['-keysOnly']).start() as other:
+        key, second, stranger = Key(disks, 'db'), Key(disks, 'db'), Key(disks, 'web-*')
+        for gateway in g, other:
+            await_keys(gateway, key, second, stranger)
+        with guest(key, g, 'db', ',reconnect-delay=86400') as source:
+            c.ok('the source writes', source('write -P 1 0 4k'))
+            disks.must('migrate', 'db', '-to=127.0.0.1')
+            c.ok("the admission of a host widens no key's scope", 'only for' in (text := qemu(stranger, other, 'db', 'read 0 1')), text)
+            with guest(second, other, 'db', ',reconnect-delay=86400') as target:
+                c.ok('the target reads what the source writes', source('write -P 2 0 4k') and target('read -P 2 0 4k'))
+                c.ok('and takes the disk', target('write -P 3 0 4k'))
+                c.ok('which the source cannot open again', eventually(lambda: 'stop its old guest' in qemu(key, g, 'db', 'write 0 4k')))
+                c.ok('nor change', target('read -P 3 0 4k'))
+
+
 def keys_share_a_port_with_certificates(c):
     directory = temp_dir()
     run([o.dfs, 'cert', '127.0.0.1'], cwd=directory)
@@ -122,9 +147,10 @@ def keys_share_a_port_with_certificates(c):
             return run(['nbdinfo', '--size', f'nbds://{g.label}/db?tls-certificates={directory}/tls'], PATIENCE_S)[0] == 0
         key, removed = Key(disks, 'web-1'), Key(disks, 'web-1')
         removed.remove()
+        await_keys(g, key)
         c.ok('a certificate opens any disk', certificate_works())
         c.equal('a key its own', [nbdinfo('--size', key, g, x)[0] == 0 for x in ('web-1', 'db')], [True, False])
-        c.ok('a removed one none', nbdinfo('--size', removed, g, 'web-1')[0] != 0)
+        c.ok('a removed one none', eventually(lambda: nbdinfo('--size', removed, g, 'web-1')[0] != 0))
         c.ok('as a relay says', 'was removed' in (text := removed.relay('web-1').rejection()), text)
         g.restart('-keysOnly')
         c.ok('with -keysOnly, the key works', eventually(lambda: nbdinfo('--size', key, g, 'web-1')[0] == 0))
@@ -133,5 +159,5 @@ def keys_share_a_port_with_certificates(c):
 
 o = arguments(__doc__)
 checks = Checks()
-run_cases(checks, [no_request_reaches_another_disk, a_guest_holds_its_disk, keys_share_a_port_with_certificates])
+run_cases(checks, [no_request_reaches_another_disk, a_guest_holds_its_disk, a_guest_migrates, keys_share_a_port_with_certificates])
 checks.done()
