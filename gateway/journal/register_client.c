@@ -85,7 +85,7 @@ static int take_response(struct register_call *call, int status, struct bytes bo
         snprintf(call->error, sizeof call->error, "the leader runs a version without -collection: upgrade all masters first");
         return DFS_EUNSUPPORTED;
     }
-    if (m.rc == DFS_EINVAL && call->op >= REGISTER_ADD_KEY) { /* nor does 0.7.0 know these */
+    if (m.rc == DFS_EINVAL && call->op >= REGISTER_ADD_KEY && call->op <= REGISTER_LIST_KEYS) { /* nor does 0.7.0 know these */
         snprintf(call->error, sizeof call->error, "the leader runs a version without keys for disks: upgrade all masters first");
         return DFS_EUNSUPPORTED;
     }
