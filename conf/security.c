@@ -78,6 +78,8 @@ static int check_watchers(struct security_settings *s)
                                       addresses->where, addresses->name);
     if (strlen(token->text) > WATCH_TOKEN_BYTES_MAX)
         return security_settings_fail(s, "%s: %s is longer than %u bytes", token->where, token->name, WATCH_TOKEN_BYTES_MAX);
+    if (token->text[0] == '\0' && token->where[0] != '\0' && is_server())
+        return security_settings_warn(s, "%s: %s is empty, so no token gives the right to watch", token->where, token->name);
     return check_length(s, token);
 }
 

@@ -159,8 +159,11 @@ static void read_string(struct parser *t, struct text *to)
         take_newline(t);
     while (t->wrong == NULL && !take(t, many_lines ? three : one)) {
         if (t->rest.n == 0 || (!many_lines && (peek(t) == '\n' || peek(t) == '\r'))) {
+            bool has_stray_return = t->rest.n > 1 && t->rest.p[0] == '\r' && t->rest.p[1] == quote;
+
             t->line = first_line;
-            fail(t, "the closing quote is missing");
+            fail(t, has_stray_return ? "the text ends with a carriage return, as in a file from Windows: remove it"
+                                     : "the closing quote is missing");
         } else if (quote == '"' && take(t, "\\")) {
             read_escape(t, to, many_lines);
         } else {

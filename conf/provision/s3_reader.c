@@ -51,8 +51,13 @@ int s3_add_declaration(struct s3_reader *r, struct s3_declaration d)
         return mistake(d.where, "'%s' is already declared at %s", d.bucket != NULL ? d.bucket : d.key->name, earlier->where);
     if (d.bucket != NULL && !s3_is_bucket_name(d.bucket))
         return mistake(d.where, "'%.80s' is not a bucket's name, which has " S3_BUCKET_NAME_RULE, d.bucket);
-    if (all->count == DECLARATIONS_MAX)
-        return mistake(NULL, "more than %u S3 keys, roles, buckets and rights are declared", DECLARATIONS_MAX);
+    if (all->count == DECLARATIONS_MAX) {
+        if (!r->is_full)
+            mistake(d.where, "more than %u S3 keys, roles, buckets and rights are declared; create the others with `dfs s3`",
+                    DECLARATIONS_MAX);
+        r->is_full = true;
+        return -1;
+    }
     d.where = arena_text(&all->arena, bytes_str(d.where));
     if (d.bucket != NULL)
         d.bucket = arena_text(&all->arena, bytes_str(d.bucket));

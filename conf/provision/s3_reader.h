@@ -13,6 +13,7 @@ struct s3_reader {
     struct s3_declarations *out;
     uint32_t section;  /* the index of its declaration; for a rule, that of its bucket */
     const char *where; /* of the section of a rule */
+    bool is_full;      /* a declaration did not fit, which has been reported */
 };
 
 /* s3_reader.c.  The declaration of the present section; it moves when another is added. */

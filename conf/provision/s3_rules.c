@@ -1,5 +1,8 @@
 /* Reads the sections [lifecycle BUCKET NAME] and [cors BUCKET NAME].  Each appends one rule to a bucket that is declared above it,
- * and admits only what the S3 API admits, so that a client can read the rules and put them back. */
+ * and admits only what the S3 API admits, so that a client can read the rules and put them back.
+ *
+ * A filter that is probably misspelled gets a warning, but keeps its literal meaning.  Otherwise an upgrade would make a rule
+ * delete objects that it has never matched. */
 #include <string.h>
 
 #include "conf/provision/s3_reader.h"
@@ -7,6 +10,10 @@
 #include "gateway/s3/base/credentials.h"
 #include "gateway/s3/base/lifecycle.h"
 #include "gateway/s3/base/object_key.h"
+#include "net/text/text_buffer.h"
+
+#define DECORATION BLANKS "\"'[]" /* that the lists of other languages have around their items */
+#define CONFIRMING "A corrected rule deletes the objects that it matches"
 
 static struct arena *arena_of(void *reader)
 {
@@ -22,6 +29,8 @@ static int begin_rule(struct s3_reader *r, S3__Setting setting, char *operands, 
 
     if (!s3_is_plain_name(rule))
         return mistake(where, "the section needs a bucket, and then a name for the rule, which has " S3_PLAIN_NAME_RULE);
+    if (d == NULL && r->is_full) /* it may be one of the buckets that did not fit */
+        return -1;
     if (d == NULL)
         return mistake(where, "the bucket '%.80s' is not declared: add the line [bucket %.80s] above", bucket, bucket);
     size_t count = setting == S3__SETTING__CORS ? d->values->n_cors : d->values->n_lifecycle;
@@ -48,6 +57,15 @@ static char *next_item(char **rest)
     for (size_t n = strlen(item); n > 0 && strchr(BLANKS, item[n - 1]) != NULL; n--)
         item[n - 1] = '\0';
     return item;
+}
+
+static struct bytes without(const char *characters, struct bytes text)
+{
+    while (text.n > 0 && strchr(characters, text.p[0]) != NULL)
+        text = bytes_of(text.p + 1, text.n - 1);
+    while (text.n > 0 && strchr(characters, text.p[text.n - 1]) != NULL)
+        text.n--;
+    return text;
 }
 
 static size_t count_items(const char *list)
@@ -98,6 +116,46 @@ static int begin_lifecycle(void *reader, char *operands, const char *where)
     return 0;
 }
 
+/* The first of a list, without a bucket's address, a leading slash and wildcards. */
+static struct bytes prefix_as_meant(const char *text, bool *is_list)
+{
+    const char *comma = strchr(text, ',');
+
+    *is_list = comma != NULL && ((comma > text && strchr("/*\"'", comma[-1]) != NULL) || comma[1] == ' ');
+    struct bytes meant = bytes_of(text, *is_list ? (size_t)(comma - text) : strlen(text));
+
+    if (text[0] == '[' ? text[strlen(text) - 1] == ']' : *is_list)
+        meant = without(DECORATION, meant);
+    if (meant.n > strlen("s3://") && memcmp(meant.p, "s3://", strlen("s3://")) == 0) {
+        size_t n = min_u64(strlen("s3://") + strcspn(meant.p + strlen("s3://"), "/"), meant.n);
+
+        meant = bytes_of(meant.p + n, meant.n - n);
+    }
+    for (size_t n; meant.n > 0 && (n = meant.p[0] == '/' ? 1 : meant.n > 1 && memcmp(meant.p, "./", 2) == 0 ? 2 : 0) != 0;)
+        meant = bytes_of(meant.p + n, meant.n - n);
+    meant.n = min_u64(meant.n, strcspn(meant.p, "*"));
+    return meant;
+}
+
+static void warn_of_prefix(const struct line *l)
+{
+    bool is_list;
+    struct bytes meant = prefix_as_meant(l->value, &is_list);
+    const char *star = strchr(l->value, '*');
+
+    if (!is_list && meant.n == strlen(l->value))
+        return;
+    const char *advice = arena_printf(arena_of(l->reader), "write `prefix = %.*s`%s", (int)meant.n, meant.p,
+                                      is_list ? ", and a rule of its own for each further prefix" : "");
+
+    if (star != NULL && !is_list && star[strspn(star, "*/")] != '\0')
+        advice = "a rule cannot match the middle or the end of a key, so tag those objects, and use `tags`";
+    else if (meant.n == 0 || advice == NULL)
+        advice = "for the whole bucket, omit `prefix`";
+    config_error(NULL, l->where, "warning: this rule matches only keys that begin with exactly '%s'; %s. " CONFIRMING, l->value,
+                 advice);
+}
+
 /* A value that is empty by accident, or cut off by a comment, would widen the rule to the whole bucket. */
 static int read_prefix(const struct line *l)
 {
@@ -105,7 +163,29 @@ static int read_prefix(const struct line *l)
 
     if (prefix.n == 0 || s3_key_error(l->value) != S3_OK)
         return mistake(l->where, "`prefix` needs 1 to %u bytes of UTF-8; omit it for the whole bucket", S3_KEY_MAX);
+    warn_of_prefix(l);
     return s3_keep_text(l->reader, prefix, &lifecycle_rule_of(l->reader)->prefix);
+}
+
+static void warn_of_tags(const struct line *l, const S3__LifecycleRule *rule)
+{
+    struct text_buffer meant = {0};
+    const S3__Pair *odd = NULL;
+
+    for (size_t i = 0; i < rule->n_tags; i++) {
+        const S3__Pair *tag = rule->tags[i];
+        struct bytes name = without(DECORATION "{}", bytes_str(tag->name)), value = without(DECORATION "{}", bytes_str(tag->value));
+
+        if (odd == NULL && (name.n != strlen(tag->name) || value.n != strlen(tag->value)))
+            odd = tag;
+        text_printf(&meant, "%s%.*s=%.*s", i != 0 ? ", " : "", (int)name.n, name.p, (int)value.n, value.p);
+    }
+    if (odd != NULL && !meant.failed)
+        config_error(
+            NULL, l->where,
+            "warning: this rule matches only objects whose tag '%s' has exactly the value '%s'; write `tags = %s`. " CONFIRMING,
+            odd->name, odd->value, meant.data);
+    text_release(&meant);
 }
 
 static int read_tags(const struct line *l)
@@ -129,6 +209,7 @@ static int read_tags(const struct line *l)
             return -1;
         rule->tags[rule->n_tags++] = tag;
     }
+    warn_of_tags(l, rule);
     return 0;
 }
 
@@ -216,6 +297,38 @@ static int begin_cors(void *reader, char *operands, const char *where)
     return 0;
 }
 
+/* Takes quotes and brackets from an item, and a final slash from an origin.  No browser sends those.  An IPv6 address keeps its
+ * bracket, and an item that has nothing else stays as it is. */
+static char *undecorated(const struct line *l, char *item)
+{
+    struct bytes bare = without(DECORATION, bytes_str(item));
+
+    if (memchr(bare.p, '[', bare.n) != NULL && memchr(bare.p, ']', bare.n) == NULL && bare.p[bare.n] == ']')
+        bare.n++;
+    if (l->setting->detail == ORIGINS && bare.n > 1 && bare.p[bare.n - 1] == '/' && bare.p[bare.n - 2] != '/')
+        bare.n--;
+    if (bare.n == 0)
+        return item;
+    item += bare.p - item;
+    item[bare.n] = '\0';
+    return item;
+}
+
+/* A pattern that begins with * may have any scheme, and a sandboxed page has the origin null. */
+static void warn_of_origin(const struct line *l, const char *origin)
+{
+    const char *separator = strstr(origin, "://"), *host = separator != NULL ? separator + strlen("://") : origin;
+    bool lacks_scheme = separator == NULL && origin[0] != '*' && strcmp(origin, "null") != 0;
+    int length = (int)(strchrnul(host, '/') - origin);
+
+    if (separator == NULL && strncmp(origin, "http", strlen("http")) == 0 && strchr(origin, '*') != NULL)
+        return;
+    if (lacks_scheme || origin[length] != '\0')
+        config_error(NULL, l->where,
+                     "warning: no browser sends the origin '%s', because an origin has a scheme and no path; write %s%.*s", origin,
+                     lacks_scheme ? "https://" : "", length, origin);
+}
+
 static int read_list(const struct line *l)
 {
     S3__CorsRule *rule = cors_rule_of(l->reader);
@@ -238,9 +351,12 @@ static int read_list(const struct line *l)
     if (texts == NULL)
         return mistake(NULL, "out of memory");
     *list->texts = texts;
-    for (const char *item; (item = next_item(&rest)) != NULL; ++*list->count) {
+    for (char *item; (item = next_item(&rest)) != NULL; ++*list->count) {
+        item = undecorated(l, item);
         if (item[0] == '\0' || strpbrk(item, BLANKS) != NULL || !list->is_valid(item))
             return mistake(l->where, "`%s` takes %s, separated by commas", l->setting->name, list->expected);
+        if (l->setting->detail == ORIGINS)
+            warn_of_origin(l, item);
         if (s3_keep_text(l->reader, bytes_str(item), &texts[*list->count]) != 0)
             return -1;
     }
