@@ -272,6 +272,7 @@ def the_trash(c):
     sign_in(visitor)
     go('mistakes')
     c.equal('the trash has a directory and an object', show('trash'), ['../', 'gonedeleted'])
+    expect(c, '#hint', 'keeps objects for 7 days')
     restore('gone')
     expect(c, '#error', 'Cannot restore gone', 'does not have the right')
     sign_in(writer)
@@ -285,6 +286,9 @@ def the_trash(c):
     restore(key)
     expect(c, '#done', 'Restored')
     c.equal('an overwrite is reverted', (s3.get('mistakes', key).body, b.each('img')), (b'first', []))
+    sign_in()
+    go('mistakes', '../')
+    c.equal('an admin sees who has done it', show('trash'), [MARKUP + 'U+0001overwritten by writer'])
     server.must('s3', 'bucket', 'mistakes', '-trashRequests=false')
     go('mistakes')
     show('trash')
@@ -331,6 +335,8 @@ def share_links(c):
     enter('#share [type=button]')
     target = link('page.html', 604800)
     b.look(c, 's3-link')
+    enter('#copy')
+    c.ok('a button copies it', b.shows('#copy', 'Copied') and b.value('getSelection().toString()').strip().endswith(target))
     response = follow(target)
     c.equal('anybody downloads it, as an attachment', (response.body, response.headers['content-type']), (b'<p>', 'application/octet-stream'))
     c.equal('its life cannot be changed', follow(target.replace('Expires=604800', 'Expires=604799')).code, 'SignatureDoesNotMatch')
@@ -367,6 +373,111 @@ def deleting_a_directory(c):
     c.equal('nothing else was deleted', s3.keys('tree'), ['dir', keys[-1], 'directory/a'])
     status, output = run(['bash', '-ec', f'dfs() {{ "$0" "$@" -master={server.masters}; }}; {command}', o.dfs])
     c.ok('the command that was shown restores them', status == 0 and s3.keys('tree', 'dir/') == keys, output[-500:])
+
+
+def restoring_a_directory(c):
+    odd = ['dir/', 'dir/\x01', 'dir/deep/' + MARKUP]
+    for bucket in ('plain', 'history'):
+        s3.create_bucket(bucket)
+        if bucket == 'history':
+            s3.set_versioning(bucket)
+        writer = server.new_key(bucket + '-writer', **{bucket: 'write'})
+        for content in (b'old', b'last'):
+            for key in [*odd, 'dir/again', 'other']:
+                s3.put(bucket, key, content).must()
+        s3.delete(bucket, 'other').must()
+        sign_in(writer)
+        go(bucket)
+        click('Delete the directory dir/')
+        enter('#delete')
+        expect(c, '#done', 'Deleted 4 objects')
+        b.look(c, 's3-deleted-directory')
+        enter('#undo')
+        expect(c, '#done', 'Restored 4 objects of dir/')
+        for key in [*odd, *odd, 'dir/again']:
+            s3.delete(bucket, key).must()
+        s3.put(bucket, 'dir/again', b'new').must()
+        show('versions' if bucket == 'history' else 'trash')
+        for outcome in ('Restored 3 objects of dir/', 'is left to restore'):
+            click('Restore the directory dir/')
+            b.look(c, 's3-restore-directory')
+            enter('#restoring .primary')
+            expect(c, '#done', outcome)
+        c.equal(f'in {bucket}, only what was deleted there is back', {key: s3.get(bucket, key).body for key in s3.keys(bucket)},
+                {**dict.fromkeys(odd, b'last'), 'dir/again': b'new'})
+    s3.delete('plain', 'dir/again').must()
+    sign_in(server.new_key('onlooker', plain='read'))
+    s3.delete('plain', 'dir/').must()
+    go('plain')
+    show('trash')
+    enter('#restore-all')
+    enter('#restoring .primary')
+    expect(c, '#error', '1 version could not be restored', 'does not have the right')
+
+
+def creating_a_directory(c):
+    s3.create_bucket('fresh')
+    sign_in()
+    go('fresh')
+    wait_for_list(lambda: enter('#find input', 'reports'))
+    expect(c, '#hint', 'choose New directory')
+    choose({'stray': b'x'})
+    expect(c, 'tbody', 'stray')
+    wait_for_list(lambda: enter('#find input', MARKUP))
+    enter('#new-directory')
+    b.look(c, 's3-new-directory')
+    wait_for_list(lambda: enter('#directory .primary'))
+    choose({'a': b'x'})
+    expect(c, 'tbody', 'a\t1 B')
+    c.equal('the upload is in it', (s3.keys('fresh'), b.each('img')), ([MARKUP + '/', MARKUP + '/a', 'stray'], []))
+
+
+def emptying_a_bucket(c):
+    def empty(bucket, typed=None):
+        click('Empty ' + bucket)
+        enter('#emptying input', typed or bucket)
+
+    def versions_of(bucket):
+        return len(s3.get(bucket, versions='').texts('Version/VersionId'))
+
+    s3.create_bucket('used')
+    s3.put('used', 'k', b'null').must()
+    s3.create_bucket('vault', {'x-amz-bucket-object-lock-enabled': 'true'})
+    s3.put('vault', 'held', b'x', {'x-amz-object-lock-legal-hold': 'ON'}).must()
+    s3.delete('vault', 'held').must()
+    s3.put('vault', 'free', b'x').must()
+    sign_in()
+    click('Settings of used')
+    server.wait('the dialog', lambda: b.each('#editor[open]', 'id'))
+    pick('#settings [name=versioning]', 'Enabled')
+    enter('#settings .primary')
+    expect(c, '#done', 'Saved')
+    for key, content in (('k', b'1'), ('k', b'2'), ('odd\x01', b'x')):
+        c.ok('the settings have enabled versioning', s3.put('used', key, content).must().version)
+    s3.delete('used', 'odd\x01').must()
+    go('used')
+    c.equal('a delete marker has no size', (show('versions')[-2:], 'Size' in b.text('tbody')),
+            (['oddU+0001deleted', 'oddU+0001old version'], False))
+    click('Delete k, version null')
+    enter('#delete')
+    expect(c, '#done', 'Deleted the version of k')
+    sign_in()
+    empty('used', 'vault')
+    expect(c, '#fault', 'not the name')
+    b.look(c, 's3-emptying')
+    enter('#emptying [type=button]')
+    empty('used')
+    expect(c, '#done', 'Deleted 4 versions of used')
+    enter('#undo')
+    expect(c, '#done', 'Restored 2 objects of used')
+    c.equal('the versions were in the trash', s3.get('used', 'k').body, b'2')
+    empty('used')
+    expect(c, '#done', 'versions of used')
+    delete('used')
+    expect(c, '#done', 'Deleted the bucket used')
+    empty('vault')
+    expect(c, 'main', 'Deleted 1 version of vault', '1 version could not be deleted')
+    c.equal('a lock holds, and what was deleted stays hidden', (versions_of('vault'), s3.keys('vault')), (1, []))
 
 
 def a_file_bucket(c):
@@ -513,7 +624,8 @@ with server.start(), server.client(ADMIN) as s3, Browser(RESOLVER) as b:
     server.wait('readiness', lambda: ask(server.s3, '/-/ready')[0] == 200)
     b.call('Browser.setDownloadBehavior', behavior='allowAndName', downloadPath=downloads)
     run_cases(checks, [routes, signing_in, buckets, names, pages, uploads, keys, settings_of_a_bucket, the_trash, versions,
-                       share_links, deleting_a_directory, a_file_bucket])
+                       share_links, deleting_a_directory, restoring_a_directory, creating_a_directory, emptying_a_bucket,
+                       a_file_bucket])
     complaints = [x['entry']['text'] for x in b.reported('Log.entryAdded') if 'Content Security Policy' in x['entry']['text']]
     checks.equal('the page breaks none of its own rules', complaints, [])
     run_cases(checks, [a_stored_page, the_gateway_is_down])

@@ -45,6 +45,9 @@ static void send_head(struct s3_request *r, S3__Result *result)
         s3_put_number(r, "x-dfs-public", result->bucket->public_get);
         s3_put_number(r, "x-dfs-trash-objects", u->trash_objects);
         s3_put_number(r, "x-dfs-trash-bytes", u->trash_bytes);
+        if (result->bucket->versioning != S3__VERSIONING__OFF)
+            http_reply_header(r->http, "x-dfs-versioning",
+                              bytes_str(result->bucket->versioning == S3__VERSIONING__ENABLED ? "Enabled" : "Suspended"));
     }
     http_reply_bytes(r->http, BYTES_NONE);
 }

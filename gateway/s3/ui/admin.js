@@ -2,7 +2,8 @@
 const manage = (method, what, {bucket, name, value, signal} = {}) =>
     client.request(method, {bucket, signal, query : {['dfs-' + what] : '', 'x-amz-dfs-key' : name, 'x-amz-dfs-value' : value}});
 
-// Shows the dialog with one of its forms.  It stays open if `save` fails.
+// Shows the dialog with one of its forms.  It stays open if `save` fails.  That resolves to a message, or to a
+// function that goes on after the dialog.
 function edit(selector, title, save)
 {
     const form = $(selector), fault = $('#fault');
@@ -17,6 +18,10 @@ function edit(selector, title, save)
         try {
             const message = await save(form.elements);
             $('#editor').close();
+            if (typeof message === 'function') {
+                message();
+                return;
+            }
             await showList();
             $('#done').replaceChildren(...message);
         } catch (error) {
@@ -138,15 +143,21 @@ function editBucket(bucket)
     clearMessages();
     return attempt([ 'Cannot read the settings of ', nameElement(bucket) ], async () => {
         const {header} = await client.request('HEAD', {bucket, headers : {'x-dfs-usage' : 'true'}});
-        const {quota, open} = $('#settings').elements, bytes = Number(header('x-dfs-quota-bytes'));
+        const {quota, open, versioning} = $('#settings').elements, bytes = Number(header('x-dfs-quota-bytes'));
         const unit = [ 5, 4, 3, 2, 1, 0 ].find(x => bytes % 1024 ** x === 0);
         const shown = quota.value = bytes === 0 ? '' : bytes / 1024 ** unit + ' kmgtp'[unit].trim();
         const wasOpen = open.checked = header('x-dfs-public') === '1';
+        const oldVersioning = versioning.value = header('x-dfs-versioning') ?? 'Off';
+        versioning.options[0].disabled = oldVersioning !== 'Off'; // S3 can only suspend it
+        versioning.disabled = Boolean(header('x-dfs-files'));
         edit('#settings', [ 'Settings of ', nameElement(bucket) ], async () => {
             if (quota.value !== shown)
                 await manage('PUT', 'quota', {bucket, value : parseSize(quota.value.trim() || '0')});
             if (open.checked !== wasOpen)
                 await manage('PUT', 'public', {bucket, value : open.checked});
+            if (versioning.value !== oldVersioning)
+                await sendDocument('PUT', bucket, 'versioning',
+                                   `<VersioningConfiguration><Status>${versioning.value}</Status></VersioningConfiguration>`);
             return [ 'Saved the settings of ', nameElement(bucket), '.' ];
         });
     });

@@ -7,7 +7,7 @@ const ERROR_TEXTS = {
   AccessDenied: 'Your key does not have the right to do that.',
   InvalidAccessKeyId: 'No access key has this id.',
   SignatureDoesNotMatch: 'The secret is wrong, or a proxy has changed the host or path of the request.',
-  BucketNotEmpty: 'It still has objects or old versions.',
+  BucketNotEmpty: 'It still has objects or old versions. Empty it first.',
 };
 // These messages of the gateway say more than the texts above.
 const NAMES_A_CAUSE = /^The (requests for the trash|access key is disabled|access key has expired|parent of)/;

@@ -66,7 +66,8 @@ function undoCommand({bucket, files}, key, isDirectory) {
 function remove(bucket, key, files) {
   const subject = () => key === undefined ? ['the bucket ', nameElement(bucket)] : [nameElement(key)];
   const command = key === undefined ? 'dfs undo ' + shellWord(`s3://${bucket}`) : undoCommand({bucket, files}, key, false);
-  const remedy = [ 'It goes to the trash. While it is there, this command restores it: ', element('code', {}, command) ];
+  const way = key === undefined || files ? 'an operator can restore it: ' : 'you can restore it under Trash or Versions, and an operator with: ';
+  const remedy = [ 'It goes to the trash. While it is there, ' + way, element('code', {}, command) ];
   ask([ 'Delete ', ...subject(), '?' ], remedy, 'Delete',
       () => attempt([ 'Cannot delete ', ...subject() ], async () => {
           await client.request('DELETE', {bucket, key});
@@ -138,7 +139,7 @@ async function listBuckets({page}, signal) {
       fillUsage(bucket, usage, badge, signal);
       return [
           [ placeElement(bucket, {bucket}) ], ...usage.map(x => [x]),
-          [ badge, ...settings, button('Delete', bucket, () => remove(bucket)) ]
+          [ badge, ...settings, button('Empty', bucket, () => emptyBucket(bucket)), button('Delete', bucket, () => remove(bucket)) ]
       ];
   });
   return {
@@ -173,7 +174,7 @@ async function listObjects(place, signal) {
   const directories =
       directoryRows(xml, place, path => [button('Delete', `the directory ${path}`, () => removeDirectory(bucket, path, files))]);
   const objects = Array.from(xml.querySelectorAll('Contents'), node => {
-    const key = decodeURIComponent(textOf(node, 'Key'));
+    const key = keyOf(node);
     return [
       [keyElement(key, directory)], [sizeText(Number(textOf(node, 'Size')))], [timeText(textOf(node, 'LastModified'))],
       [
@@ -185,7 +186,8 @@ async function listObjects(place, signal) {
   return {
     columns: ['Name', 'Size', 'Modified', ''], rows: [...directories, ...objects], next: textOf(xml, 'NextContinuationToken'),
     empty: emptyText(place, `This ${directory ? 'directory' : 'bucket'} is empty.`),
-    hint: 'Drop files or directories on this page to upload them here.',
+    hint: prefix === directory ? 'Drop files or directories on this page to upload them here.' :
+        `Uploads go to ${bucket}/${directory}, not to what you have typed. For that, choose New directory.`,
   };
 }
 
@@ -258,7 +260,8 @@ function showPlace() {
   $('#new-key').hidden = !place.keys || !isAdmin;
   $('#find').hidden = !place.bucket;
   $('#find input').value = place.prefix.slice(place.directory.length);
-  $('#choose').hidden = Boolean(place.view);
+  $('#choose').hidden = $('#new-directory').hidden = Boolean(place.view);
+  $('#restore-all').hidden = !place.view;
   showPath(place);
   showViews(place);
   showTable({}, {empty: 'Loading\u2026'});
@@ -308,6 +311,14 @@ function onDrag(event) {
   $('#browser').classList.toggle('target', isTarget && event.type === 'dragover');
 }
 
+// The beginning of a name that was typed as a prefix would hide the new objects.
+function upload(bucket, directory, files) {
+  for (const [path, file] of files)
+    uploads.add(client, bucket, directory + path, file);
+  if (currentPlace().bucket === bucket && currentPlace().directory === directory && currentPlace().prefix !== directory)
+    location.hash = linkTo({bucket, prefix: directory});
+}
+
 function onDrop(event) {
   onDrag(event);
   if (!takesFiles(event))
@@ -318,8 +329,7 @@ function onDrop(event) {
     for (const entry of entries.filter(Boolean))
       for await (const found of filesOf(entry))
         files.push(found);
-    for (const [path, file] of files)
-      uploads.add(client, bucket, directory + path, file);
+    upload(bucket, directory, files);
   });
 }
 
@@ -334,11 +344,12 @@ onSubmit('#find', field => {
 });
 $('#files').onchange = ({target}) => {
   const {bucket, directory} = currentPlace();
-  for (const file of target.files)
-    uploads.add(client, bucket, directory + file.name, file);
+  upload(bucket, directory, Array.from(target.files, file => [file.name, file]));
   target.value = '';
 };
 $('#choose').onclick = () => $('#files').click();
+$('#new-directory').onclick = createDirectory;
+$('#restore-all').onclick = () => restoreDirectory(currentPlace().bucket, currentPlace().directory);
 $('#keep').onclick = () => $('#confirmation').close();
 $('#sign-out').onclick = () => location.replace(location.pathname);
 addEventListener('dragover', onDrag);
