@@ -9,10 +9,12 @@
 #include "cli/csi/csi_command.h"
 #include "cli/dfs_server.h"
 #include "cli/fs/fs_commands.h"
+#include "cli/fs/fs_get.h"
 #include "cli/fs/fs_ls.h"
 #include "cli/fs/fs_undo.h"
 #include "cli/fs/mount_command.h"
 #include "cli/fs/umount_command.h"
+#include "cli/fs/user_access.h"
 #include "cli/journal/journal_tool.h"
 #include "cli/nbd/attach/attach_command.h"
 #include "cli/nbd/attach/detach_command.h"
@@ -92,6 +94,32 @@ static bool names_scheme(const char *scheme, int argc, char **argv)
     return false;
 }
 
+static bool names_path_in_mount(int argc, char **argv)
+{
+    for (int i = 0; i < argc; i++)
+        if (user_access_is_in_mount(argv[i]))
+            return true;
+    return false;
+}
+
+static bool is_about_files(const struct tool_options *o, int argc, char **argv)
+{
+    return names_scheme(FS_SCHEME, argc, argv) || o->key_file[0] != '\0' || o->snapshot[0] != '\0' || o->lists_snapshots;
+}
+
+bool command_needs_only_mounts(const struct config *c, enum command_id cmd, int argc, char **argv)
+{
+    bool reads_snapshots = (cmd == CMD_LS || cmd == CMD_GET || cmd == CMD_DOWNLOAD) && is_about_files(&c->tool, argc, argv);
+
+    return (cmd == CMD_UNDO || reads_snapshots) && !names_scheme(FS_SCHEME, argc, argv) && !names_scheme(DISK_SCHEME, argc, argv) &&
+           names_path_in_mount(argc, argv);
+}
+
+enum command_id command_for_security(enum command_id cmd, int argc, char **argv)
+{
+    return (cmd == CMD_GET || cmd == CMD_DOWNLOAD) && names_scheme(FS_SCHEME, argc, argv) ? CMD_LS : cmd;
+}
+
 static int undo_volumes(const struct tool_options *o, int argc, char **argv)
 {
     int status = tool_undo(o, argc, argv);
@@ -169,13 +197,16 @@ int command_run(struct config *c, enum command_id cmd, int argc, char **argv)
     case CMD_CSI_NODE:
         return csi_node_run(c, argc, argv);
     case CMD_LS:
-        if (names_scheme(FS_SCHEME, argc, argv))
+        if (is_about_files(&c->tool, argc, argv))
             return tool_ls_directory(&c->tool, argc, argv);
         return argc != 0 ? tool_s3_ls(&c->tool, argc, argv) : tool_ls(&c->tool, argc, argv);
+    case CMD_GET:
+    case CMD_DOWNLOAD:
+        return (is_about_files(&c->tool, argc, argv) ? tool_get_from_snapshot : tools[cmd])(&c->tool, argc, argv);
     case CMD_UNDO:
-        if (names_scheme(DISK_SCHEME, argc, argv))
+        if (names_scheme(DISK_SCHEME, argc, argv) && c->tool.key_file[0] == '\0')
             return tool_disk_undo(&c->tool, argc, argv);
-        if (names_scheme(FS_SCHEME, argc, argv))
+        if (is_about_files(&c->tool, argc, argv) || names_path_in_mount(argc, argv))
             return tool_fs_undo(&c->tool, argc, argv);
         return names_scheme(S3_SCHEME, argc, argv) ? tool_s3_undo(&c->tool, argc, argv) : undo_volumes(&c->tool, argc, argv);
     case CMD_PURGE:

@@ -45,6 +45,8 @@ static int read_settings(struct config *c, enum command_id cmd, int argc, char *
         rc = config_finish(c, cmd);
     if (rc == 0 && cmd == CMD_RESTORE && !restore_calls_cluster(c, argc - *rest))
         return 0; /* the settings may name keys that were lost with the cluster */
+    if (rc == 0 && command_needs_only_mounts(c, cmd, argc - *rest, argv + *rest))
+        return 0; /* a user may not be able to read the settings */
     if (rc == 0)
         rc = find_masters(c, cmd);
     if (rc == 0)
@@ -52,7 +54,7 @@ static int read_settings(struct config *c, enum command_id cmd, int argc, char *
     if (rc == 0 && c->common.security_file[0] != '\0')
         advice_set_security_file(c->common.security_file);
     if (rc == 0)
-        rc = security_start(c, cmd);
+        rc = security_start(c, command_for_security(cmd, argc - *rest, argv + *rest));
     return rc != 0 ? rc : security_check_https(c, cmd);
 }
 

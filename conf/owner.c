@@ -1,6 +1,9 @@
-/* Parses the two numbers of an owner. */
+/* Parses an owner, and looks names up in this host's lists of users and groups. */
 #include "conf/owner.h"
 
+#include <grp.h>
+#include <pwd.h>
+#include <stdio.h>
 #include <string.h>
 
 #include "net/text/ascii.h"
@@ -15,4 +18,22 @@ bool owner_parse(const char *text, uint32_t *uid, uint32_t *gid)
     *uid = (uint32_t)user;
     *gid = (uint32_t)group;
     return user < UINT32_MAX && group < UINT32_MAX;
+}
+
+bool owner_look_up(const char *text, uint32_t *uid, uint32_t *gid)
+{
+    const char *colon = strchr(text, ':');
+    char name[256];
+
+    if (owner_parse(text, uid, gid))
+        return true;
+    snprintf(name, sizeof name, "%.*s", (int)strcspn(text, ":"), text);
+    const struct passwd *user = getpwnam(name);
+    const struct group *group = colon != NULL ? getgrnam(colon + 1) : NULL;
+
+    if (user == NULL || (colon != NULL && group == NULL))
+        return false;
+    *uid = user->pw_uid;
+    *gid = group != NULL ? group->gr_gid : user->pw_gid;
+    return true;
 }

@@ -33,6 +33,7 @@ void tool_options_init(struct tool_options *o)
         .cold_disk = "",
         .cold_after = "",
         .since = "",
+        .snapshot = "",
         .gateway = "",
         .trust = "",
         .issuer = "",

@@ -63,7 +63,9 @@ struct tool_options {
     bool is_foreground;
     bool prepares_shutdown;
     bool verifies_ids; /* s3 check, fs check */
-    const char *key_file; /* mount, fs key new, nbd attach, nbd key new; "" if it is not given */
+    const char *key_file; /* mount, fs key new, nbd attach, nbd key new, undo, ls, get; "" if it is not given */
+    const char *snapshot; /* ls, get; the same */
+    bool lists_snapshots; /* ls */
     bool is_read_only;    /* fs key new */
     uint64_t buffer_bytes;
     uint32_t loops; /* mount */

@@ -15,6 +15,7 @@
 
 #include "cli/admin/tool_run.h"
 #include "cli/files/file_source.h"
+#include "cli/files/kept_file.h"
 #include "cli/files/manifest_fetch.h"
 #include "cli/files/stream.h"
 #include "needle/check.h"
@@ -26,7 +27,6 @@
 
 #define NAME_BYTES_MAX 255u
 #define HEADER_MAX 1024u
-#define KEPT_MAX 9999u /* older files of one name */
 #define WINDOW 8u
 #define WRITTEN_BITS (1u << 26)
 #define WRITTEN_HASHES 4u
@@ -209,26 +209,12 @@ static bool has_same_bytes(const struct fetch *f, const char *name)
     return same;
 }
 
-/* Scripts expect the new file under its name, so a different old one is renamed.  Returns 0, or -1 with errno. */
+/* Returns 0, or -1 with errno. */
 static int keep_old(const struct fetch *f, const char *name)
 {
-    char kept[NAME_BYTES_MAX + 1];
-    struct stat st;
-
-    if (fstatat(f->dir_fd, name, &st, AT_SYMLINK_NOFOLLOW) != 0 || S_ISDIR(st.st_mode) || has_same_bytes(f, name))
+    if (has_same_bytes(f, name))
         return 0;
-    for (unsigned i = 1; i <= KEPT_MAX; i++) {
-        snprintf(kept, sizeof kept, "%.240s.~%u~", name, i);
-        if (fstatat(f->dir_fd, kept, &st, AT_SYMLINK_NOFOLLOW) == 0)
-            continue;
-        if (renameat(f->dir_fd, name, f->dir_fd, kept) != 0)
-            return -1;
-        tool_complain(f->download->tool, "a different '%s' already existed, and is kept as '%s'",
-                      f->path != NULL ? f->path : name, kept);
-        return 0;
-    }
-    errno = EEXIST;
-    return -1;
+    return kept_file_rename(f->download->tool, f->dir_fd, name, f->path != NULL ? f->path : name);
 }
 
 /* The list has the times that a server cannot return; they do not apply to a file that has been replaced by one of another size.

@@ -568,8 +568,8 @@ static const char *parse_root(struct command_run *run)
     run->uid = getuid();
     run->gid = getgid();
     run->mode = SUBVOLUME_MODE;
-    if (o->owner[0] != '\0' && !owner_parse(o->owner, &run->uid, &run->gid))
-        return "write -owner as two numbers, such as 1000:1000";
+    if (o->owner[0] != '\0' && !owner_look_up(o->owner, &run->uid, &run->gid))
+        return "write -owner as two numbers, such as 1000:1000, or as USER[:GROUP] with names that this host knows";
     if (o->mode[0] == '\0')
         return NULL;
     if (run->subvolume[0] == '\0')

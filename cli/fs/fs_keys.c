@@ -334,8 +334,8 @@ static const char *parse_owner(struct key_run *run)
         return o->owner[0] != '\0' ? "-owner needs -squash" : NULL;
     run->uid = NOBODY_ID;
     run->gid = NOBODY_ID;
-    if (o->owner[0] != '\0' && (!owner_parse(o->owner, &run->uid, &run->gid) || run->uid == 0 || run->gid == 0))
-        return "write -owner as two numbers other than 0, such as 1000:1000";
+    if (o->owner[0] != '\0' && (!owner_look_up(o->owner, &run->uid, &run->gid) || run->uid == 0 || run->gid == 0))
+        return "write -owner as two numbers other than 0, such as 1000:1000, or as USER[:GROUP] with names that this host knows";
     return NULL;
 }
 

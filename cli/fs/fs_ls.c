@@ -8,6 +8,7 @@
 #include "cli/admin/tool_run.h"
 #include "cli/fs/fs_address.h"
 #include "cli/fs/fs_admin.h"
+#include "cli/fs/user_access.h"
 #include "gateway/fs/store/rows.h"
 #include "needle/check.h"
 #include "needle/err.h"
@@ -25,6 +26,7 @@ struct listing {
 };
 
 static const struct table_column columns[] = {{"SIZE", TABLE_RIGHT}, {"WRITTEN", TABLE_LEFT}, {"NAME", TABLE_LEFT}};
+static const struct table_column snapshot_columns[] = {{"TAKEN", TABLE_LEFT}, {"NAME", TABLE_LEFT}};
 
 static int fail_to_decode(struct listing *l)
 {
@@ -111,6 +113,94 @@ static int print_path(struct listing *l)
     return print_directory(l, id);
 }
 
+/* ---- snapshots ---- */
+
+static int browse(struct listing *l, struct user_access *a, struct arena *arena, Fs__Result **out)
+{
+    Fs__Browse *call = FS_MESSAGE(Browse, browse, .path = fs_binary(bytes_str(a->path)), .after = fs_binary(bytes_str(l->last)));
+    int rc = user_access_call(a, FS_MESSAGE(UserRequest, user_request, .browse = call, .snapshot = a->snapshot), arena, out);
+
+    return rc == 0 ? 0 : fs_admin_fail(&l->admin, rc, "%s", a->error);
+}
+
+static int print_page(struct listing *l, const char *path, const Fs__Result *page)
+{
+    int rc = page->n_inodes == 1 ? 0 : fail_to_decode(l);
+
+    if (rc == 0 && !S_ISDIR(page->inodes[0]->mode))
+        return print_entry(l, bytes_str(basename(path)), page->inodes[0]);
+    for (size_t i = 0; rc == 0 && i < page->n_entries; i++)
+        rc = print_entry(l, fs_bytes(page->entries[i]->name), page->entries[i]->inode);
+    return rc;
+}
+
+static void print_snapshot(struct listing *l, const Fs__Snapshot *s)
+{
+    struct jsonw w;
+
+    if (!l->as_json) {
+        table_time(&l->table, s->created_s);
+        table_name(&l->table, bytes_str(s->name));
+        return;
+    }
+    jsonw_init(&w, false);
+    jsonw_object(&w);
+    jsonw_put_str(&w, "name", s->name);
+    jsonw_put_u64(&w, "created", s->created_s);
+    jsonw_object_end(&w);
+    json_print(&w);
+}
+
+/* Without a snapshot, it lists those. */
+static int print_from_snapshot(struct listing *l, struct user_access *a)
+{
+    bool has_more = true;
+    int rc = 0;
+
+    while (rc == 0 && has_more) {
+        struct arena arena = {0};
+        Fs__Result *page;
+
+        rc = browse(l, a, &arena, &page);
+        has_more = rc == 0 && page->has_more && page->n_entries > 0;
+        if (rc == 0 && a->snapshot[0] != '\0')
+            rc = print_page(l, a->path, page);
+        for (size_t i = 0; rc == 0 && a->snapshot[0] == '\0' && i < page->n_snapshots; i++)
+            print_snapshot(l, page->snapshots[i]);
+        arena_release(&arena);
+    }
+    return rc;
+}
+
+/* ---- the command ---- */
+
+static int end_listing(struct listing *l, const char *text, int rc)
+{
+    if (table_end(&l->table) != 0)
+        rc = fs_admin_fail(&l->admin, DFS_ENOMEM, "%s", dfs_err_text(DFS_ENOMEM));
+    return rc == 0 ? 0 : tool_complain(TOOL, "cannot list '%.200s': %s", text, l->admin.client.admin.error);
+}
+
+static int list_for_user(struct listing *l, const struct tool_options *o, const char *text)
+{
+    const char *why = user_access_check(o, text);
+    struct user_access a;
+
+    if (why == NULL && o->lists_snapshots == (o->snapshot[0] != '\0' || user_access_names_snapshot(text)))
+        why = "either list the -snapshots, or name one with -snapshot or as fs://NAME@SNAP/PATH";
+    if (why != NULL)
+        return tool_usage(TOOL, why);
+    if (o->lists_snapshots)
+        table_begin(&l->table, stdout, snapshot_columns, ARRAY_LEN(snapshot_columns));
+    else
+        table_begin(&l->table, stdout, columns, ARRAY_LEN(columns));
+    int rc = user_access_open(&a, TOOL, o, text);
+
+    rc = rc == 0 ? print_from_snapshot(l, &a) : fs_admin_fail(&l->admin, rc, "%s", a.error);
+    user_access_close(&a);
+    return end_listing(l, text, rc);
+}
+
 static bool has_options(const struct tool_options *o)
 {
     return o->names_collection || o->volumes[0] != '\0' || o->only_ids || o->since[0] != '\0' || o->until[0] != '\0';
@@ -120,9 +210,13 @@ int tool_ls_directory(const struct tool_options *o, int argc, char **argv)
 {
     struct listing l = {.as_json = o->json};
 
+    if (argc == 0)
+        return tool_usage(TOOL, "name an fs:// address, or a path inside a mount, such as .");
     if (argc != 1 || has_options(o))
         return tool_usage(TOOL,
                           "an fs:// address takes no other address, and none of -collection, -volumes, -ids, -since and -until");
+    if (o->lists_snapshots || o->snapshot[0] != '\0' || o->key_file[0] != '\0' || user_access_names_snapshot(argv[0]))
+        return list_for_user(&l, o, argv[0]);
     if (strcmp(argv[0], FS_SCHEME) == 0)
         return tool_usage(TOOL, "name a file system after fs://; `dfs fs ls` lists them");
     const char *why = fs_address_parse(argv[0], &l.address);
@@ -136,9 +230,7 @@ int tool_ls_directory(const struct tool_options *o, int argc, char **argv)
 
     if (rc == 0)
         rc = print_path(&l);
-    if (table_end(&l.table) != 0)
-        rc = fs_admin_fail(&l.admin, DFS_ENOMEM, "%s", dfs_err_text(DFS_ENOMEM));
-    int status = rc == 0 ? 0 : tool_complain(TOOL, "cannot list '%.200s': %s", argv[0], l.admin.client.admin.error);
+    int status = end_listing(&l, argv[0], rc);
 
     fs_admin_close(&l.admin);
     return status;

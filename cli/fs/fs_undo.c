@@ -7,8 +7,9 @@
 #include "cli/admin/tool_run.h"
 #include "cli/fs/fs_admin.h"
 #include "cli/fs/fs_buckets.h"
+#include "cli/fs/user_access.h"
 #include "cli/undo/since.h"
-#include "cli/undo/undo_json.h"
+#include "cli/undo/undo_words.h"
 #include "gateway/fs/base/format.h"
 #include "needle/label.h"
 #include "net/sys/clock.h"
@@ -29,9 +30,12 @@ struct command {
 
     /* Of the present target. */
     struct fs_address target;
+    struct user_access *access; /* with a path inside a mount or a -keyFile; `admin` then only has the arena and the error */
     uint64_t done, failed, bytes;
-    uint64_t versions, journals; /* that an undo has left in the trash */
+    uint64_t versions, journals, withheld; /* that an undo has left in the trash */
+    uint64_t retention_ms;                 /* of the trash; 0: unknown */
     bool has_match;
+    bool has_restored_whole; /* a file system or a subvolume */
 };
 
 /* A visit of the subvolumes that the present target names. */
@@ -57,19 +61,35 @@ static ProtobufCBinaryData path_of(struct fs_address *t)
 
 /* An address with its control characters escaped. */
 struct shown_address {
-    char text[3 * FS_TARGET_MAX + 128];
+    char text[3 * (PATH_MAX + FS_TARGET_MAX) + 128];
 };
 
 static struct shown_address shown(const struct command *c, ProtobufCBinaryData path)
 {
     struct shown_address out;
-    size_t n = (size_t)snprintf(out.text, sizeof out.text, FS_SCHEME "%s%s", c->target.name, path.len != 0 ? "/" : "");
 
+    if (c->access != NULL)
+        label_text(bytes_str(c->access->top), out.text, (size_t)3 * PATH_MAX);
+    else
+        snprintf(out.text, sizeof out.text, FS_SCHEME "%s", c->target.name);
+    size_t n = strlen(out.text);
+
+    if (path.len != 0 && out.text[n - 1] != '/')
+        out.text[n++] = '/';
     label_text(bytes_of(path.data, path.len), out.text + n, sizeof out.text - n);
     return out;
 }
 
 /* ---- calls ---- */
+
+static int call_holder(struct command *c, const Fs__Entry *entry, Fs__Call *call, Fs__Result **out)
+{
+    if (c->access == NULL)
+        return fs_admin_call(&c->admin, entry, call, out);
+    int rc = user_access_call(c->access, FS_MESSAGE(UserRequest, user_request, .undo = call->undo), &c->admin.arena, out);
+
+    return rc == 0 ? 0 : fs_admin_fail(&c->admin, rc, "%s", c->access->error);
+}
 
 /* Repeats an Undo or a Purge, whose position is at *position, and passes each change to take().  Only one result is in memory at a
  * time. */
@@ -83,7 +103,11 @@ static int for_each_change(struct command *c, const Fs__Entry *entry, Fs__Call *
         Fs__Result *result;
 
         c->admin.arena = (struct arena){0};
-        rc = fs_admin_call(&c->admin, entry, call, &result);
+        rc = call_holder(c, entry, call, &result);
+        if (rc == 0) {
+            c->withheld += result->withheld;
+            c->retention_ms = result->retention_ms;
+        }
         for (size_t i = 0; rc == 0 && i < result->n_changes; i++)
             take(c, result->changes[i]);
         *position = rc == 0 ? result->position : NULL;
@@ -199,16 +223,34 @@ static bool print_as_json(const struct command *c, const char *kind, struct byte
                            &(struct undone){.kind = kind, .container = c->target.name, .name = name, .lost_s = lost_ms / 1000});
 }
 
+/* In JSON, the name of a user's file begins at `in`. */
+static void print_restored(const struct command *c, const Fs__Change *change)
+{
+    const Fs__Remover *remover = change->remover != NULL ? change->remover : FS_MESSAGE(Remover, remover);
+    const struct undone item = {.kind = "file",
+                                .container = c->access != NULL ? c->access->top : c->target.name,
+                                .name = fs_bytes(change->path),
+                                .lost_s = change->deleted_ms / 1000,
+                                .access_key = remover->access_key,
+                                .host = remover->host,
+                                .user = remover->user,
+                                .key = remover->key,
+                                .by_undo = remover->is_undo};
+
+    if (undo_json_print(c->o, &item))
+        return;
+    printf("%s%s %s; it was %s at %s%s%s.%s%s\n", shown(c, change->path).text, S_ISDIR(change->type) ? "/" : "",
+           c->o->dry_run ? "would be restored" : "is restored", loss_of(change), phrase_time(item.lost_s).text,
+           undo_words_of_remover(&item).text, remover->is_bucket ? " through a bucket" : "",
+           change->replaces ? " What it replaces goes to the trash." : "", undo_words_of_reversal(c->o, &item));
+}
+
 static void take_restored(struct command *c, const Fs__Change *change)
 {
-    struct bytes path = bytes_of(change->path.data, change->path.len);
-
     if (change->error == EALREADY || change->error == ECANCELED)
         ++*(change->error == EALREADY ? &c->versions : &c->journals);
-    else if (count_change(c, "restore", change) && !print_as_json(c, "file", path, change->deleted_ms))
-        printf("%s%s %s; it was %s at %s.%s\n", shown(c, change->path).text, S_ISDIR(change->type) ? "/" : "",
-               c->o->dry_run ? "would be restored" : "is restored", loss_of(change), phrase_time(change->deleted_ms / 1000).text,
-               change->replaces ? " What it replaces goes to the trash." : "");
+    else if (count_change(c, "restore", change))
+        print_restored(c, change);
 }
 
 static void note_match(struct command *c, const Fs__Change *change)
@@ -237,6 +279,27 @@ static int find_recent_entry(struct command *c, const Fs__Entry *entry, Fs__Undo
     return 0;
 }
 
+/* An undo that is repeated finds nothing either, so this is no failure. */
+static void advise_on_nothing(struct command *c)
+{
+    tool_say(c->o, "Nothing under %s is left to restore since then, so check the time%s. %s.\n", shown(c, path_of(&c->target)).text,
+             c->target.path[0] != '\0' ? ", and the spelling and case of the path" : "",
+             undo_words_of_retention("files", c->retention_ms).text);
+    if (c->target.path[0] != '\0')
+        tool_say(c->o, "To see what is there, name a directory above it, and add -dryRun.\n");
+    tool_say(c->o, "For older files, and for changes within a file, see `dfs ls -snapshots`.\n");
+}
+
+static int fail_for_nothing(struct command *c)
+{
+    if (c->withheld != 0)
+        return fs_admin_fail(&c->admin, EACCES, "your permissions do not allow you to restore it; its owner or an operator can");
+    return fs_admin_fail(&c->admin, ENOENT,
+                         "the trash has nothing under this exact path%s: the path is wrong, or the file has expired or was purged. "
+                         "%s. For everything below a directory, add -since",
+                         c->access != NULL ? " that you may see" : "", undo_words_of_retention("files", c->retention_ms).text);
+}
+
 static int undo_files(struct command *c, const Fs__Entry *entry)
 {
     Fs__Undo *undo = FS_MESSAGE(Undo, undo, .path = path_of(&c->target), .since_ms = 1000 * c->since_s, .is_dry = c->o->dry_run,
@@ -246,6 +309,7 @@ static int undo_files(struct command *c, const Fs__Entry *entry)
 
     if (start.time_ms != 0)
         undo->position = &start;
+    c->withheld = 0;
     if (rc == 0)
         rc = for_each_change(c, entry, FS_CALL(UNDO, undo, undo), &undo->position, take_restored);
     if (c->versions != 0)
@@ -254,6 +318,9 @@ static int undo_files(struct command *c, const Fs__Entry *entry)
     if (c->journals != 0)
         tool_say(c->o, "Left in the trash: %s of SQLite, which would undo committed changes. To restore one, name it.\n",
                  phrase_count(c->journals, "old journal", "old journals").text);
+    if (c->withheld != 0 && c->since_s != 0)
+        tool_say(c->o, "Left in the trash: %s that your permissions do not allow you to restore.\n",
+                 phrase_files(c->withheld).text);
     if (rc == EDQUOT)
         return fs_admin_fail(&c->admin, rc, "a quota is reached after %s: raise it with `dfs fs set`, and run this again",
                              phrase_files(c->done).text);
@@ -262,11 +329,13 @@ static int undo_files(struct command *c, const Fs__Entry *entry)
                  c->o->dry_run  ? "would be restored"
                  : c->done == 1 ? "was restored"
                                 : "were restored");
-    else if (rc == 0 && c->done + c->failed == 0)
-        rc = fs_admin_fail(&c->admin, ENOENT,
-                           "the trash has nothing under this exact path: the path is wrong, or the file has expired "
-                           "or was purged. For everything below a directory, add -since");
-    return rc;
+    if (rc != 0 || c->done + c->failed != 0)
+        return rc;
+    if (c->since_s == 0)
+        return fail_for_nothing(c);
+    if (c->versions + c->journals + c->withheld == 0 && !c->has_restored_whole)
+        advise_on_nothing(c);
+    return 0;
 }
 
 static void restore_chosen(struct subvolume_visit *v)
@@ -325,6 +394,7 @@ static int undo_subvolumes_and_files(struct command *c, const Fs__Entry *entry)
     if (rc != 0)
         return rc;
     restore_chosen(&v);
+    c->has_restored_whole |= v.found != 0;
     if (v.found != 0 && c->since_s == 0)
         return 0;
     return undo_files(c, entry);
@@ -358,6 +428,7 @@ static int undo_target(struct command *c)
             printf("The file system '%s' %s with its files; it was removed at %s.\n", c->target.name,
                    c->o->dry_run ? "would be restored" : "is restored", phrase_time(removed_ms / 1000).text);
         active = c->o->dry_run ? NULL : removed;
+        c->has_restored_whole = true;
     }
     if (active == NULL || (is_whole && c->since_s == 0))
         return 0;
@@ -475,9 +546,61 @@ static int purge_target(struct command *c)
 
 /* ---- the commands ---- */
 
+static bool has_other_options(const struct tool_options *o)
+{
+    return o->collection[0] != '\0' || o->purge_all || o->is_prefix;
+}
+
+static void announce_time(const struct command *c)
+{
+    if (c->since_s != 0)
+        tool_say(c->o, "Looking for what was removed or replaced since %s.\n", phrase_time(c->since_s).text);
+}
+
+static void begin_target(struct command *c)
+{
+    c->done = c->failed = c->bytes = c->versions = c->journals = 0;
+    c->has_restored_whole = false;
+}
+
+static void undo_for_user(struct command *c, const char *text)
+{
+    struct user_access access;
+
+    begin_target(c);
+    c->access = &access;
+    int rc = user_access_open(&access, c->tool, c->o, text);
+
+    memcpy(c->target.path, access.path, sizeof c->target.path);
+    if (rc != 0)
+        FAIL(c, "%.200s: %s", text, access.error);
+    else if (undo_files(c, NULL) != 0)
+        FAIL(c, "%s: %s", shown(c, path_of(&c->target)).text, c->admin.client.admin.error);
+    user_access_close(&access);
+    c->access = NULL;
+}
+
+static int run_for_user(struct command *c, int argc, char **argv)
+{
+    if (argc == 0 || has_other_options(c->o))
+        return tool_usage(c->tool, "name paths inside a mount, or fs:// addresses with a -keyFile, and no -collection or -prefix");
+    for (int i = 0; i < argc; i++) {
+        const char *why = user_access_check(c->o, argv[i]);
+
+        if (why == NULL && user_access_names_snapshot(argv[i]))
+            why = "`dfs get` copies a file out of a snapshot";
+        if (why != NULL)
+            return tool_usage(c->tool, why);
+    }
+    announce_time(c);
+    for (int i = 0; i < argc; i++)
+        undo_for_user(c, argv[i]);
+    return c->status;
+}
+
 static int run(struct command *c, int argc, char **argv, int (*work)(struct command *c))
 {
-    if (c->o->collection[0] != '\0' || c->o->purge_all || c->o->is_prefix)
+    if (has_other_options(c->o))
         return tool_usage(c->tool, "an fs:// address cannot be combined with -collection, -all or -prefix");
     for (int i = 0; i < argc; i++) {
         const char *why = fs_address_parse(argv[i], &c->target);
@@ -487,11 +610,10 @@ static int run(struct command *c, int argc, char **argv, int (*work)(struct comm
     }
     if (fs_admin_open(&c->admin, c->tool, c->o) != 0)
         return 1;
-    if (c->since_s != 0)
-        tool_say(c->o, "Looking for what was removed or replaced since %s.\n", phrase_time(c->since_s).text);
+    announce_time(c);
     for (int i = 0; i < argc; i++) {
         (void)fs_address_parse(argv[i], &c->target);
-        c->done = c->failed = c->bytes = c->versions = c->journals = 0;
+        begin_target(c);
         if (work(c) != 0)
             FAIL(c, "%s: %s", shown(c, path_of(&c->target)).text, c->admin.client.admin.error);
         arena_release(&c->admin.arena);
@@ -507,7 +629,12 @@ int tool_fs_undo(const struct tool_options *o, int argc, char **argv)
 
     if (why != NULL)
         return tool_usage("undo", why);
-    return run(&(struct command){.tool = "undo", .o = o, .since_s = range.since_s}, argc, argv, undo_target);
+    struct command c = {.tool = "undo", .o = o, .since_s = range.since_s};
+    bool has_address = false;
+
+    for (int i = 0; i < argc; i++)
+        has_address |= fs_address_skip_scheme(argv[i]) != argv[i];
+    return has_address && o->key_file[0] == '\0' ? run(&c, argc, argv, undo_target) : run_for_user(&c, argc, argv);
 }
 
 int tool_fs_purge(const struct tool_options *o, int argc, char **argv)

@@ -1,4 +1,4 @@
-/* `dfs undo` and `dfs purge` for addresses of the form fs://NAME[/PATH].  Main thread. */
+/* `dfs undo` and `dfs purge` for addresses of the form fs://NAME[/PATH], and the first for paths inside mounts.  Main thread. */
 #ifndef DFS_CLI_FS_FS_UNDO_H
 #define DFS_CLI_FS_FS_UNDO_H
 

@@ -202,6 +202,7 @@ int mount_source_open(struct mount_source *s, uint32_t patience_ms, struct mount
     if (rc != 0 || (rc = s->snapshot[0] != '\0' ? open_snapshot(s, entry, o) : open_partitions(s)) != 0)
         return rc;
     o->objects = a->client.objects;
+    o->journals = &a->client;
     o->partitions = s->partitions;
     o->snapshot = s->map;
     o->partition = entry->partition;

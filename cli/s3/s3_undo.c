@@ -9,7 +9,7 @@
 #include "cli/s3/address.h"
 #include "cli/s3/holder_call.h"
 #include "cli/undo/since.h"
-#include "cli/undo/undo_json.h"
+#include "cli/undo/undo_words.h"
 #include "needle/err.h"
 #include "needle/label.h"
 #include "net/health/advice.h"
@@ -26,6 +26,7 @@ struct command {
     /* Of the present target. */
     struct s3_address target;
     uint64_t done, failed, bytes;
+    uint64_t retention_ms; /* of the trash; 0: unknown */
     bool existed, has_reported_lock;
 };
 
@@ -64,6 +65,7 @@ static int for_each_change(struct command *c, const S3__BucketEntry *bucket, S3_
         if ((rc = holder_call(&c->client, &arenas[turn], bucket, call, &result)) != 0)
             break;
         c->existed |= result->existed;
+        c->retention_ms = result->retention_ms;
         if (*is_dry && !is_dry_run && result->n_changes > 0) {
             *is_dry = false;
             continue;
@@ -210,23 +212,39 @@ static void report_forbidden(struct command *c, const S3__Change *change)
     c->failed++;
 }
 
-static bool print_as_json(const struct command *c, const S3__Change *change)
+static void print_restored(const struct command *c, const S3__Change *change)
 {
+    const S3__Remover *remover = change->remover != NULL ? change->remover : &(S3__Remover)S3__REMOVER__INIT;
     char version[20];
     struct undone item = {.kind = "object",
                           .container = c->target.bucket,
                           .name = bytes_str(change->key),
                           .version = change->version != 0 ? version : NULL,
-                          .lost_s = change->deleted_s};
+                          .lost_s = change->deleted_s,
+                          .access_key = remover->sender,
+                          .by_undo = remover->is_undo,
+                          .by_lifecycle = remover->is_expiry};
 
     snprintf(version, sizeof version, "%016" PRIx64, change->version);
-    return undo_json_print(c->o, &item);
+    if (undo_json_print(c->o, &item))
+        return;
+    struct undo_words by = undo_words_of_remover(&item);
+
+    printf("s3://%s/%s", c->target.bucket, shown(change->key).text);
+    if (change->version != 0)
+        printf(", version %s,", version);
+    printf(" %s as written at %s", c->o->dry_run ? "would be restored" : "is restored", phrase_time(change->written_s).text);
+    if (change->replaced_s == 0)
+        printf("; it was deleted at %s%s.", phrase_time(change->deleted_s).text, by.text);
+    else
+        printf(", in place of the version of %s.", phrase_time(change->replaced_s).text);
+    if (change->replaced_s != 0 && by.text[0] != '\0')
+        printf(" It was %s%s.", change->is_from_trash ? "put in the trash" : "superseded", by.text);
+    puts(undo_words_of_reversal(c->o, &item));
 }
 
 static bool take_restored(struct command *c, const S3__Change *change)
 {
-    char version[40] = "";
-
     if (change->error == S3_INVALID_REQUEST) {
         report_forbidden(c, change);
         return true;
@@ -238,16 +256,7 @@ static bool take_restored(struct command *c, const S3__Change *change)
                  c->o->dry_run ? "would lock" : "locks", phrase_time(change->locked_until_s).text);
         c->has_reported_lock = true;
     }
-    if (print_as_json(c, change))
-        return true;
-    if (change->version != 0)
-        snprintf(version, sizeof version, ", version %016" PRIx64 ",", change->version);
-    printf("s3://%s/%s%s %s as written at %s", c->target.bucket, shown(change->key).text, version,
-           c->o->dry_run ? "would be restored" : "is restored", phrase_time(change->written_s).text);
-    if (change->replaced_s != 0)
-        printf(", in place of the version of %s.\n", phrase_time(change->replaced_s).text);
-    else
-        printf("; it was deleted at %s.\n", phrase_time(change->deleted_s).text);
+    print_restored(c, change);
     return true;
 }
 
@@ -277,12 +286,26 @@ static int explain_nothing(struct command *c, const S3__BucketEntry *bucket)
     all.is_prefix = true;
     int rc = call_undo(c, bucket, &all, max_u64(c->since_s, 1), true, take_first);
     if (rc == 0 && c->done == 0)
-        FAIL(c, "%s: %s", shown(all.url).text, why);
+        FAIL(c, "%s: %s. %s", shown(all.url).text, why, undo_words_of_retention("objects", c->retention_ms).text);
     else if (rc == 0)
         FAIL(c, "%s: nothing can be restored under this exact key. For all keys that begin with it, run: %s", shown(all.url).text,
              advice_command("dfs undo -master %s %s -prefix -since %s", c->o->server, all.url,
                             c->since_s != 0 ? c->o->since : "1h").text);
     return rc;
+}
+
+/* An undo that is repeated finds nothing either, so this is no failure. */
+static void advise_on_nothing(const struct command *c)
+{
+    char bucket[sizeof S3_SCHEME + S3_BUCKET_NAME_MAX];
+
+    snprintf(bucket, sizeof bucket, S3_SCHEME "%s", c->target.bucket);
+    tool_say(c->o, "Nothing under %s is left to restore since then, so check the time%s. %s.\n", shown(c->target.url).text,
+             c->target.key[0] != '\0' ? ", and the spelling and case of the key" : "",
+             undo_words_of_retention("objects", c->retention_ms).text);
+    if (c->target.key[0] != '\0')
+        tool_say(c->o, "This lists all that the bucket has lost since then: %s\n",
+                 advice_command("dfs undo -master %s -dryRun -since %s %s", c->o->server, c->o->since, bucket).text);
 }
 
 /* A bucket that cannot be read counts as an ordinary one, whose holder then reports the cause. */
@@ -329,6 +352,8 @@ static int undo_target(struct command *c)
     if (c->since_s != 0)
         tool_say(c->o, "%s with %s %s.\n", phrase_count(c->done, "object", "objects").text, phrase_bytes(c->bytes).text,
                  c->o->dry_run ? "would be restored" : c->done == 1 ? "was restored" : "were restored");
+    if (c->since_s != 0 && c->done + c->failed == 0 && !is_restored)
+        advise_on_nothing(c);
     return 0;
 }
 

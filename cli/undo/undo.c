@@ -301,6 +301,9 @@ static void run(struct undoing *u)
         tool_say(a->o, "%s and %s %s.\n", phrase_count(u->volumes, "volume", "volumes").text,
                  phrase_count(u->files, "single file", "single files").text,
                  a->o->dry_run ? "would be restored" : "were restored");
+    if (a->named.count == 0 && a->status == 0 && u->volumes + u->files == 0)
+        tool_say(a->o, "No blob is left to restore since then, so check the time. The trash keeps blobs for -undoDays, or for "
+                       "less when space is short. Objects and files need an address such as s3://BUCKET or fs://NAME.\n");
     report_doubtful(u);
 }
 

@@ -127,15 +127,12 @@ static struct row *row_of(struct s3_metrics *m, const char *operation, int statu
 
 static void log_request(struct s3_request *r, const char *operation, const char *bucket)
 {
-    char more[224], client[SENDER_TEXT_MAX], user[S3_CREDENTIAL_MAX + SESSION_NAME_MAX + 2];
-    const char *child = r->session != NULL ? r->session->content->name : r->account != NULL ? r->account->name : NULL;
+    char more[224], client[SENDER_TEXT_MAX], user[S3_SENDER_BYTES];
 
-    snprintf(user, sizeof user, "%s%s%s", r->signer != NULL ? r->signer->name : "-", child != NULL ? "/" : "",
-             child != NULL ? child : "");
     snprintf(more, sizeof more, "s3 %s %s %s%s%s", operation, bucket[0] != '\0' ? bucket : "-",
              r->error != S3_OK ? s3_error_info(r->error)->code : "-", r->session != NULL ? " " : "",
              r->session != NULL ? r->session->content->id : "");
-    http_log_access_by(r->http, sender_format(&r->sender, client), user, more);
+    http_log_access_by(r->http, sender_format(&r->sender, client), s3_sender_name(r, user), more);
 }
 
 static enum request_class class_of(const struct http_req *http)

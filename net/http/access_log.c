@@ -10,7 +10,8 @@
 #include "net/sys/log.h"
 #include "net/text/ascii.h"
 
-#define PATH_SHOWN 512u
+#define PATH_SHOWN      512u
+#define ITEM_PATH_SHOWN (3 * ACCESS_ITEM_PATH_MAX + 4)
 #define COOKIE_DIGITS 8u
 
 static size_t end_of_hex(struct bytes path, size_t from)
@@ -63,9 +64,17 @@ void http_logged_path(struct bytes path, char *out, size_t cap)
     format_path(path, true, out, cap);
 }
 
-static void write_line(struct http_req *r, bool has_secrets, const char *client, const char *user, const char *more)
+/* The fields that differ between the line of a request and that of an item. */
+struct summary {
+    struct bytes method;
+    const char *path; /* escaped */
+    int status;
+    uint64_t sent_bytes, received_bytes;
+};
+
+static void write_summary(struct http_req *r, struct summary s, const char *client, const char *user, const char *more)
 {
-    char line[3 * PATH_SHOWN], path[PATH_SHOWN], when[32];
+    char line[ITEM_PATH_SHOWN + 2 * PATH_SHOWN], when[32];
     time_t now = (time_t)loop_wall_s(r->loop);
     struct bytes id = http_req_id(r);
     struct tm tm = {0};
@@ -73,12 +82,29 @@ static void write_line(struct http_req *r, bool has_secrets, const char *client,
 
     gmtime_r(&now, &tm);
     strftime(when, sizeof when, "%d/%b/%Y:%T", &tm);
-    format_path(r->head.path, has_secrets, path, sizeof path);
     n = snprintf(line, sizeof line, "%s - %s [%s +0000] \"%.*s %s HTTP/1.%d\" %d %" PRIu64 " %" PRIu64 " %.6f %.*s %s\n",
-                 client, user, when, BYTES_SHOWN(r->head.method_text, 16), path, r->head.minor, http_logged_status(r),
-                 r->sent_bytes, r->body_bytes, (double)(clock_mono_ns() - r->start_ns) / 1e9, BYTES_SHOWN(id, 128), more);
+                 client, user, when, BYTES_SHOWN(s.method, 16), s.path, r->head.minor, s.status, s.sent_bytes, s.received_bytes,
+                 (double)(clock_mono_ns() - r->start_ns) / 1e9, BYTES_SHOWN(id, 128), more);
     if (n > 0 && (size_t)n < sizeof line)
         log_access(line, (size_t)n);
+}
+
+static void write_line(struct http_req *r, bool has_secrets, const char *client, const char *user, const char *more)
+{
+    char path[PATH_SHOWN];
+
+    format_path(r->head.path, has_secrets, path, sizeof path);
+    write_summary(r, (struct summary){r->head.method_text, path, http_logged_status(r), r->sent_bytes, r->body_bytes}, client, user,
+                  more);
+}
+
+void http_log_access_item(struct http_req *r, const struct access_item *item, const char *client, const char *user,
+                          const char *more)
+{
+    char path[ITEM_PATH_SHOWN];
+
+    format_path(item->path, false, path, sizeof path);
+    write_summary(r, (struct summary){.method = bytes_str(item->method), .path = path, .status = item->status}, client, user, more);
 }
 
 void http_log_access(struct http_req *r, const char *daemon)

@@ -21,4 +21,17 @@ void http_log_access(struct http_req *r, const char *daemon);
  * "-".  more: the last fields.  None needs escaping, and together they have at most 400 bytes. */
 void http_log_access_by(struct http_req *r, const char *client, const char *user, const char *more);
 
+#define ACCESS_ITEM_PATH_MAX 1100u
+
+/* One of the things that a request has done in a batch, as the request that would have done only that. */
+struct access_item {
+    const char *method;
+    struct bytes path; /* at most ACCESS_ITEM_PATH_MAX bytes, which are all shown */
+    int status;
+};
+
+/* Like http_log_access_by().  The line has the time and the id of the request, and no bytes. */
+void http_log_access_item(struct http_req *r, const struct access_item *item, const char *client, const char *user,
+                          const char *more);
+
 #endif

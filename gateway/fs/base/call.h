@@ -84,9 +84,12 @@ static inline bool fs_call_changes(const Fs__Call *call)
     case FS__CALL__OP_LIST_SUBVOLUMES:
     case FS__CALL__OP_PLAN_CLEANING:
     case FS__CALL__OP_COUNT_UPLOADS:
+    case FS__CALL__OP_BROWSE:
         return false;
     case FS__CALL__OP_UNDO:
         return !call->undo->is_dry;
+    case FS__CALL__OP_USER_UNDO:
+        return !call->user_undo->is_dry;
     case FS__CALL__OP_PURGE:
         return !call->purge->is_dry;
     case FS__CALL__OP_OBJECT_CALL:
@@ -94,6 +97,11 @@ static inline bool fs_call_changes(const Fs__Call *call)
     default:
         return true;
     }
+}
+
+static inline bool fs_call_is_undo(const Fs__Call *call)
+{
+    return call->op_case == FS__CALL__OP_UNDO || call->op_case == FS__CALL__OP_USER_UNDO;
 }
 
 /* The bytes of a file that the extents carry themselves. */

@@ -61,6 +61,7 @@ static int check(const Fs__Key *key, const Fs__Task *task, struct bytes data)
         return DFS_EPROTO;
     switch (task->kind) {
     case FS__TASK__KIND__ATTACH:
+    case FS__TASK__KIND__LIST_SNAPSHOTS:
         return 0;
     case FS__TASK__KIND__READ:
         return may_read(key, task) ? 0 : DFS_EINVAL;

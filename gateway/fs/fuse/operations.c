@@ -12,6 +12,7 @@
 #include "gateway/fs/fuse/moves.h"
 #include "gateway/fs/fuse/request.h"
 #include "gateway/fs/fuse/shrinks.h"
+#include "gateway/fs/fuse/user_requests.h"
 #include "needle/check.h"
 #include "net/sys/log.h"
 
@@ -23,9 +24,9 @@ static void on_init(void *arg, struct fuse_conn_info *connection)
     const struct fuse_channel *channel = arg;
 
     connection->want =
-        connection->capable &
-        (FUSE_CAP_ASYNC_READ | FUSE_CAP_ASYNC_DIO | FUSE_CAP_PARALLEL_DIROPS | FUSE_CAP_READDIRPLUS | FUSE_CAP_READDIRPLUS_AUTO |
-         FUSE_CAP_POSIX_LOCKS | FUSE_CAP_FLOCK_LOCKS | FUSE_CAP_CACHE_SYMLINKS | FUSE_CAP_POSIX_ACL | FUSE_CAP_DONT_MASK);
+        connection->capable & (FUSE_CAP_ASYNC_READ | FUSE_CAP_ASYNC_DIO | FUSE_CAP_PARALLEL_DIROPS | FUSE_CAP_READDIRPLUS |
+                               FUSE_CAP_READDIRPLUS_AUTO | FUSE_CAP_POSIX_LOCKS | FUSE_CAP_FLOCK_LOCKS | FUSE_CAP_CACHE_SYMLINKS |
+                               FUSE_CAP_POSIX_ACL | FUSE_CAP_DONT_MASK | FUSE_CAP_IOCTL_DIR);
     if (channel->has_one_user) /* this would make the kernel check all permissions */
         connection->want &= ~(unsigned)FUSE_CAP_POSIX_ACL;
     if (channel->is_exported) {
@@ -417,7 +418,10 @@ static void change_xattr(fuse_req_t req, fuse_ino_t node, const char *name, cons
 
 static void on_setxattr(fuse_req_t req, fuse_ino_t node, const char *name, const char *value, size_t size, int flags)
 {
-    change_xattr(req, node, name, &(struct bytes){.p = value, .n = size}, flags);
+    if (strcmp(name, USER_REQUEST_XATTR) == 0)
+        user_requests_serve_setxattr(req, node, bytes_of(value, size));
+    else
+        change_xattr(req, node, name, &(struct bytes){.p = value, .n = size}, flags);
 }
 
 static void on_removexattr(fuse_req_t req, fuse_ino_t node, const char *name)
@@ -707,4 +711,5 @@ const struct fuse_lowlevel_ops fuse_server_operations = {
     .getlk = on_getlk,
     .setlk = on_setlk,
     .flock = on_flock,
+    .ioctl = user_requests_serve_ioctl,
 };

@@ -5,6 +5,7 @@
 
 #include "gateway/fs/fuse/callers.h"
 #include "gateway/fs/fuse/invalidation.h"
+#include "gateway/fs/fuse/user_requests.h"
 #include "needle/check.h"
 
 #define KILL_POLL_MS 100u
@@ -185,5 +186,6 @@ void channel_release(struct fuse_channel *c)
         next = LIST_NEXT(r, link);
         free(r);
     }
+    user_results_release(c);
     loop_timer_release(&c->kill_timer);
 }

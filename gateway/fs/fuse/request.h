@@ -39,6 +39,7 @@ struct fuse_channel {
     uint32_t responses;             /* that they have not ended */
     LIST_HEAD(, shrink) shrinks;
     LIST_HEAD(, move) moves;
+    LIST_HEAD(, user_result) user_results; /* the newest first */
 };
 
 struct fuse_request {

@@ -62,6 +62,7 @@ struct mount_callers {
 
 struct mount_options {
     const struct object_client *objects;
+    const struct journal_client *journals; /* without a key: for the snapshots that users read */
     /* Either the partitions of the service, which must wait out outages, or the map of a snapshot.  A snapshot is read-only. */
     struct partitions *partitions;
     struct map *snapshot;
@@ -149,6 +150,7 @@ struct mount_request {
     uint32_t thread;                 /* 0: unknown */
     uint32_t umask;                  /* for the mode of a new inode */
     bool is_squashed, loses_group_0; /* see mount_squash() */
+    bool is_privileged;              /* for mount_serve_user(): the caller has root's rights, whatever its uid is */
     bool keeps_set_gid;              /* for mount_set_acl(): the kernel has found the user in the file's group, or privileged */
 
     /* The results, as each function names them. */
@@ -300,6 +302,14 @@ void mount_sync(struct mount *m, struct mount_request *r, struct mount_handle *h
 /* For close(): the same, except that the commit may be buffered.  It then releases the fcntl() locks that the owner has on the
  * file. */
 void mount_close(struct mount *m, struct mount_request *r, struct mount_handle *h, uint64_t lock_owner);
+
+/* ---- the trash and snapshots ---- */
+
+/* Serves a packed UserRequest of net/pb/fs.proto, whose paths begin at `directory`, under the caller's permissions.  `root` is the
+ * mounted directory.  Without `may_change`, an undo that is no dry run gets EROFS.  It also works on a mount that was not started.
+ * data: the packed Result. */
+void mount_serve_user(struct mount *m, struct mount_request *r, uint64_t root, uint64_t directory, struct bytes request,
+                      bool may_change);
 
 /* ---- locks ---- */
 

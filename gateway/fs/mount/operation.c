@@ -18,7 +18,7 @@
 #include "net/sys/log.h"
 
 /* The fields of a Call other than its op change with each sending, and are encoded in front of it. */
-#define HEADER_BYTES_MAX    (112u + 6u * MOUNT_GROUPS_MAX)
+#define HEADER_BYTES_MAX    (120u + 6u * MOUNT_GROUPS_MAX)
 #define TROUBLE_INTERVAL_MS 10000u
 #define NO_ROOM_PAUSE_MS    500u
 
@@ -27,6 +27,11 @@ struct timespec operation_clock(void)
     uint64_t ns = clock_wall_ns();
 
     return (struct timespec){.tv_sec = (time_t)(ns / NS_PER_S), .tv_nsec = (long)(ns % NS_PER_S)};
+}
+
+uint64_t operation_user(const struct operation *op)
+{
+    return op->request != NULL && op->request->uid != MOUNT_UID_UNKNOWN ? (uint64_t)op->request->uid + 1 : 0;
 }
 
 /* ---- lifetime ---- */
@@ -616,6 +621,8 @@ static struct bytes add_header(struct operation *op)
                                   .time_s = op->time.tv_sec, .time_ns = (uint32_t)op->time.tv_nsec, .feed_id = m->feed_id,
                                   .feed_position = m->feed_position, .uses_leases = true, .is_by_user = !is_squashed);
 
+    if (op->changes_files)
+        header->user = operation_user(op);
     header->obeys_limit = m->options.obeys_limit;
     header->uses_directory_leases = mount_leases_directories(m);
     if (op->backlog_rule == MAY_JOIN_BACKLOG)

@@ -81,6 +81,8 @@ struct operation {
 
 /* The mount's wall clock. */
 struct timespec operation_clock(void);
+/* The value for Call.user. */
+uint64_t operation_user(const struct operation *op);
 
 /* Returns a zeroed operation of so many bytes.  If memory has run out, it fails the request and returns NULL. */
 void *operation_new(struct mount *m, struct mount_request *r, size_t bytes);

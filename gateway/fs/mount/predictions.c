@@ -369,6 +369,8 @@ bool prediction_check(struct prediction *p)
         return false;
     if (p->call->op_case != FS__CALL__OP_CREATE)
         p->call->expected = expect(p->subject, &p->expected);
+    if (p->call->op_case == FS__CALL__OP_UNLINK || p->call->op_case == FS__CALL__OP_RENAME)
+        p->call->user = operation_user(p->op);
     p->call->time_s = p->op->time.tv_sec;
     p->call->time_ns = (uint32_t)p->op->time.tv_nsec;
     return true;

@@ -360,6 +360,7 @@ struct mount {
     LIST_HEAD(, open_file) unclaimed; /* those with an unclaimed_database */
     uint64_t last_waiter_id;
     uint32_t abandoned_changes; /* see mount_abandon() */
+    uint32_t user_reads;        /* of snapshots, by mount_serve_user() */
     struct operation_queue abandoned_waiters;
     struct work_pool *searchers; /* for mappings; NULL until a barrier needs it */
 

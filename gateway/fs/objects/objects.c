@@ -119,6 +119,8 @@ int fs_serve_objects(struct fs_txn *t)
     if (call == NULL || call->bucket == 0 || s3_call_changes(call) != o.call->changes)
         return EINVAL;
     o.bucket = o.call->acl_bucket != 0 ? o.call->acl_bucket : call->bucket;
+    if (strlen(call->sender) <= S3_SENDER_MAX)
+        t->access_key = call->sender;
     t->only_removes = call->op_case == S3__CALL__OP_DELETE_OBJECTS || call->op_case == S3__CALL__OP_ABORT_UPLOAD;
     int rc = check_binding(t, o.call->subvolume);
 

@@ -11,6 +11,7 @@
 #include "gateway/fs/base/fs_tenant.h"
 #include "gateway/fs/base/id_source.h"
 #include "gateway/fs/base/injected_bugs.h"
+#include "gateway/fs/base/snapshot_list.h"
 #include "gateway/fs/base/task.h"
 #include "gateway/fs/relay/route.h"
 #include "gateway/fs/relay/stall_watch.h"
@@ -815,10 +816,25 @@ static int choose_tag(struct task *t)
     return 0;
 }
 
+static void end_with_snapshots(struct task *t)
+{
+    Fs__Result result = FS__RESULT__INIT;
+    uint64_t subvolume = t->key->subvolume != 0 ? t->key->subvolume : t->message->subvolume;
+
+    if (fs_snapshot_list(&t->root.root.pins, subvolume, &t->arena, &result) == 0)
+        end_with_message(t, &result.base);
+    else
+        end_task(t, DFS_ENOMEM, BYTES_NONE);
+}
+
 static void on_pins_read(struct root_read *root, int rc)
 {
     struct task *t = root->arg;
 
+    if (rc == 0 && t->message->kind == FS__TASK__KIND__LIST_SNAPSHOTS) {
+        end_with_snapshots(t);
+        return;
+    }
     if (rc == 0 && t->message->kind == FS__TASK__KIND__ATTACH)
         rc = choose_tag(t);
     if (rc == 0)
@@ -1015,6 +1031,8 @@ static int start(struct task *t, struct bytes permit)
     }
     if (t->message->kind == FS__TASK__KIND__SNAPSHOT_CALL || t->message->kind == FS__TASK__KIND__RESERVE)
         return find_tenant(t);
+    if (t->message->kind == FS__TASK__KIND__LIST_SNAPSHOTS)
+        return read_pins(t);
     if (t->message->snapshot[0] != '\0')
         return attach_to_snapshot(t);
     end_attach(t, 0);

@@ -68,7 +68,10 @@ static int check_op(const Fs__Key *key, const Fs__Call *call)
     case FS__CALL__OP_LIST:
     case FS__CALL__OP_GET_XATTR:
     case FS__CALL__OP_TEST_LOCK:
+    case FS__CALL__OP_BROWSE:
         return 0;
+    case FS__CALL__OP_USER_UNDO:
+        return call->user_undo->is_dry ? 0 : check_change(key, NULL, 0);
     case FS__CALL__OP_SET_LOCK:
         if (call->set_lock->claims || (call->set_lock->lock != NULL && call->set_lock->lock->type == FS__LOCK_TYPE__EXCLUSIVE))
             return check_change(key, NULL, 0);
@@ -102,6 +105,8 @@ int fs_key_check_call(const struct fs_txn *t)
         return FS_REMOVED;
     if (t->holder->is_snapshot) /* it has no sweep to hold off */
         return call->op_case == FS__CALL__OP_POLL && call->poll->n_open_inodes != 0 ? EPERM : 0;
+    if (call->op_case == FS__CALL__OP_USER_UNDO || call->op_case == FS__CALL__OP_BROWSE)
+        return 0;
     return call->client != 0 || call->op_case == FS__CALL__OP_REGISTER_CLIENT ? 0 : EPERM;
 }
 

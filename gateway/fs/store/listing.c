@@ -96,9 +96,8 @@ static int read_page(struct fs_txn *t, struct page *p)
     return p->is_at_end ? 0 : rc;
 }
 
-int fs_serve_list(struct fs_txn *t)
+int fs_list(struct fs_txn *t, const Fs__List *list)
 {
-    const Fs__List *list = t->call->list;
     struct page p = {.directory = list->directory,
                      .after = fs_bytes(list->after),
                      .limit = list->limit != 0 ? min_u64(list->limit, FS_LIST_MAX) : FS_LIST_MAX,
@@ -117,6 +116,11 @@ int fs_serve_list(struct fs_txn *t)
     t->result.n_entries = p.count;
     t->result.has_more = !p.is_at_end;
     return rc;
+}
+
+int fs_serve_list(struct fs_txn *t)
+{
+    return fs_list(t, t->call->list);
 }
 
 /* ---- leases ---- */

@@ -8,6 +8,8 @@
 int fs_serve_directory_request(struct fs_txn *t);
 /* Gives the creator of a directory a lease on it, if it can use one.  Call it when the Create has succeeded. */
 int fs_lease_new_directory(struct fs_txn *t);
+/* Serves that List, whatever the call is. */
+int fs_list(struct fs_txn *t, const Fs__List *list);
 /* The call of net/pb/fs.proto. */
 int fs_serve_list(struct fs_txn *t);
 

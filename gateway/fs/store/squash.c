@@ -299,6 +299,8 @@ int fs_squash_check_call(struct fs_txn *t)
     case FS__CALL__OP_POLL:
     case FS__CALL__OP_WATCH_LEASES:
     case FS__CALL__OP_RETURN_LEASE:
+    case FS__CALL__OP_USER_UNDO: /* viewer.h squashes the user of these two */
+    case FS__CALL__OP_BROWSE:
         return 0;
     case FS__CALL__OP_LOOKUP:
         return load_permitted(t, call->lookup->directory, X_OK, &n);

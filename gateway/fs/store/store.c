@@ -5,6 +5,7 @@
 
 #include "gateway/fs/store/acls.h"
 #include "gateway/fs/store/batch.h"
+#include "gateway/fs/store/browse.h"
 #include "gateway/fs/store/buffered_calls.h"
 #include "gateway/fs/store/buffering.h"
 #include "gateway/fs/store/clients.h"
@@ -150,6 +151,8 @@ static const struct call_type call_types[] = {
     [FS__CALL__OP_REMOVE_SUBVOLUME] = {.serve = fs_serve_remove_subvolume, .scope = CLIENT},
     [FS__CALL__OP_RESTORE_SUBVOLUME] = {.serve = fs_serve_restore_subvolume, .scope = CLIENT},
     [FS__CALL__OP_UNDO] = {.serve = fs_serve_undo, .scope = CLIENT},
+    [FS__CALL__OP_USER_UNDO] = {.serve = fs_serve_user_undo, .scope = SYSTEM},
+    [FS__CALL__OP_BROWSE] = {.serve = fs_serve_browse, .scope = SYSTEM},
     [FS__CALL__OP_PLAN_DRAIN] = {.serve = fs_serve_plan_drain, .scope = SYSTEM},
     [FS__CALL__OP_DRAIN] = {.serve = fs_serve_drain, .scope = SYSTEM},
     [FS__CALL__OP_PLAN_CLEANING] = {.serve = fs_serve_plan_cleaning, .scope = SYSTEM},

@@ -9,6 +9,7 @@
 #include "gateway/fs/store/subvolume_rows.h"
 #include "gateway/service/outcome.h"
 #include "needle/check.h"
+#include "needle/label.h"
 #include "net/cluster/trash_room.h"
 #include "net/sys/clock.h"
 
@@ -22,6 +23,7 @@
 #define RESERVE_BYTES         (2u << 20)
 #define SMALL_FILE_BYTES      (1u << 20)
 #define ENTRY_OVERHEAD_BYTES  256u /* of the rows that a deletion writes, beside the name */
+#define REMOVER_HOST_BYTES    65u  /* as on Linux */
 /* A pass that has looked beyond so many entries of other collections delays the next such search by a millisecond. */
 #define PASSED_ENTRIES_PER_MS 50u
 
@@ -134,7 +136,7 @@ static bool bypasses_trash(struct fs_txn *t, const struct fs_node *n, size_t nam
 {
     bool is_reserve_used = map_is_full(t->rows.map) && t->holder->reserve_bytes + t->reserve_bytes >= RESERVE_BYTES;
 
-    if (is_reserve_used && t->call->op_case != FS__CALL__OP_UNDO && (!loses_data || is_expendable(t, n)))
+    if (is_reserve_used && !fs_call_is_undo(t->call) && (!loses_data || is_expendable(t, n)))
         return true;
     t->reserve_bytes += 2 * name_bytes + ENTRY_OVERHEAD_BYTES;
     return false;
@@ -164,11 +166,17 @@ static int count_content(struct fs_txn *t, uint64_t subvolume, uint64_t bytes, u
 
 static int add_entry(struct fs_txn *t, uint64_t time_ms, const Fs__Garbage *entry, uint64_t *number)
 {
+    char host[REMOVER_HOST_BYTES];
+    Fs__Garbage signed_entry = *entry;
     int rc = fs_trash_charge(t, entry->subvolume, (int64_t)fs_trash_cost(entry));
 
     if (rc != 0)
         return rc;
-    return fs_txn_queue(t, time_ms, entry, number);
+    label_text(bytes_str(t->client_row != NULL ? t->client_row->host : ""), host, sizeof host);
+    signed_entry.remover =
+        FS_MESSAGE(Remover, remover, .user = t->call->user, .host = host, .key = t->key != NULL ? t->key->id : 0,
+                   .access_key = t->access_key, .is_undo = fs_call_is_undo(t->call), .is_bucket = fs_txn_is_for_bucket(t));
+    return fs_txn_queue(t, time_ms, &signed_entry, number);
 }
 
 int fs_trash_bypass(struct fs_txn *t, struct fs_node *n, uint32_t *budget)
@@ -224,8 +232,9 @@ int fs_trash_content(struct fs_txn *t, struct fs_node *n)
                            .row = FS_MESSAGE(Garbage, garbage, .kind = FS__GARBAGE__KIND__CONTENT, .inode = n->id,
                                              .directory = n->row->directory, .name = n->row->name, .truncated = old,
                                              .subvolume = n->inode->subvolume)};
+    g.row->permissions = FS_MESSAGE(Inode, inode, .mode = n->inode->mode, .uid = n->inode->uid, .gid = n->inode->gid,
+                                    .acl_version = n->inode->acl_version);
     rc = add_entry(t, g.time_ms, g.row, &g.number);
-
     if (rc != 0)
         return rc;
     return fs_deferred_note_trash(t, &g);
@@ -281,7 +290,7 @@ int fs_trash_purge(struct fs_txn *t, const struct fs_garbage *g, uint32_t *budge
 
 /* ---- the sweep ---- */
 
-static uint64_t retention_ms(const struct fs_txn *t)
+uint64_t fs_trash_retention_ms(const struct fs_txn *t)
 {
     return max_u64((uint64_t)(t->holder->store->undo_days * DAY_MS), FS_TRASH_MIN_MS);
 }
@@ -289,7 +298,7 @@ static uint64_t retention_ms(const struct fs_txn *t)
 uint64_t fs_trash_wait_ms(const struct fs_txn *t, const struct sweep_step *step, uint64_t time_ms)
 {
     uint64_t age_ms = t->rows.now_ms - min_u64(time_ms, t->rows.now_ms);
-    uint64_t kept_ms = retention_ms(t);
+    uint64_t kept_ms = fs_trash_retention_ms(t);
 
     return max_u64(kept_ms - min_u64(age_ms, kept_ms), step->settles_in_ms);
 }
@@ -312,7 +321,7 @@ static bool has_outlived_room(const struct fs_txn *t, const struct fs_collection
 
     if (space_level_of(space) < SPACE_SHORT || step->early_bytes >= space_release_bytes(space))
         return false;
-    return time_ms + space_retention_ms(space, FS_TRASH_MIN_MS, retention_ms(t)) <= t->rows.now_ms;
+    return time_ms + space_retention_ms(space, FS_TRASH_MIN_MS, fs_trash_retention_ms(t)) <= t->rows.now_ms;
 }
 
 /* Old trash and large trashes go first, so that the file system that fills the store does not cost the others their undo. */
@@ -426,7 +435,7 @@ static int sweep_trash(struct fs_txn *t, struct sweep_step *step, const struct f
     if (is_early)
         step->early_bytes += max_u64(bytes, EARLY_BYTES_MIN);
     else
-        step->overdue_ms = max_u64(step->overdue_ms, t->rows.now_ms - g->time_ms - retention_ms(t));
+        step->overdue_ms = max_u64(step->overdue_ms, t->rows.now_ms - g->time_ms - fs_trash_retention_ms(t));
     return fs_trash_purge(t, g, budget);
 }
 

@@ -26,6 +26,8 @@ int fs_trash_bypass(struct fs_txn *t, struct fs_node *n, uint32_t *budget);
 /* Deletes the rows of a content that nothing has any longer, and those of `inode` unless that is 0.  What exceeds the budget is
  * queued. */
 int fs_trash_discard(struct fs_txn *t, uint64_t subvolume, uint64_t inode, Fs__InodeRow *row, uint32_t *budget);
+/* How long the trash keeps an entry if space allows. */
+uint64_t fs_trash_retention_ms(const struct fs_txn *t);
 /* The time until what was deleted at `time_ms` is due, if space allows. */
 uint64_t fs_trash_wait_ms(const struct fs_txn *t, const struct sweep_step *step, uint64_t time_ms);
 /* Whether the trash exceeds both the free space and twice the quota, which removing every file once cannot cause.  The counters are

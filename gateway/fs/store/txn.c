@@ -466,7 +466,7 @@ static void note_writer(const struct fs_txn *t, struct fs_node *n)
 /* An undo or a restore brings back the keys that a bucket has had, and no others.  Only a restore or a clone ignores quotas. */
 static bool keeps_directories_implicit(const struct fs_txn *t)
 {
-    if (t->call == NULL || fs_txn_is_for_bucket(t) || t->call->op_case == FS__CALL__OP_UNDO)
+    if (t->call == NULL || fs_txn_is_for_bucket(t) || fs_call_is_undo(t->call))
         return true;
     return t->call->client == 0 && t->call->ignores_quotas;
 }

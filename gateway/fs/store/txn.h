@@ -147,6 +147,7 @@ struct fs_txn {
     bool has_changed_client;   /* fs_buffering_update_row() must write that row */
     bool is_backlog;           /* its mount has confirmed the changes, so no quota, limit or lack of space rejects them */
     bool only_removes;         /* a bucket's call deletes or aborts, which no limit on metadata prevents */
+    char *access_key;          /* with which a bucket's call was signed, or NULL */
     struct fs_batch batch;
     uint64_t subvolume;     /* that a mount's call is about, or 0 */
     uint64_t reserve_bytes; /* what this transaction adds to the holder's */

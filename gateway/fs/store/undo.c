@@ -2,6 +2,8 @@
  * from its directory, through directories in the trash too. */
 #include "gateway/fs/store/undo.h"
 
+#include <unistd.h>
+
 #include "gateway/fs/store/clients.h"
 #include "gateway/fs/store/directory_keys.h"
 #include "gateway/fs/store/extents.h"
@@ -10,6 +12,7 @@
 #include "gateway/fs/store/older_acls.h"
 #include "gateway/fs/store/subvolume_rows.h"
 #include "gateway/fs/store/trash.h"
+#include "gateway/fs/store/viewer.h"
 #include "gateway/service/outcome.h"
 
 /* The limits of one call.  Its changes are stored with its ticket. */
@@ -19,7 +22,7 @@
 #define CHANGE_PATH_BYTES_MAX (16u << 10)
 #define PURGED_ROWS_MAX       2048u
 
-/* The directories from one up to the root, which is left out. */
+/* The directories from one up to the walk's top, which is left out. */
 struct ancestry {
     uint64_t directory;
     struct fs_node **nodes;
@@ -30,13 +33,15 @@ struct ancestry {
 
 struct walk {
     struct fs_txn *txn;
+    uint64_t top;                   /* the directory at which paths begin */
+    const struct fs_viewer *viewer; /* of a user's undo; otherwise NULL */
     struct bytes path;
     uint64_t since_ms;
     bool is_dry, is_single, overwrites;
     Fs__Position *position;
     int (*visit)(struct walk *w, const struct fs_garbage *g, struct bytes path);
     struct ancestry ancestry; /* of the last entry */
-    size_t path_bytes;        /* of the changes */
+    size_t path_bytes;        /* of the changes, with their removers */
     uint32_t budget;          /* of rows to purge */
     enum fs_census_state census;
 };
@@ -68,7 +73,7 @@ static int find_ancestry(struct walk *w, uint64_t directory)
 
     if (w->ancestry.path.p != NULL && w->ancestry.directory == directory)
         return 0;
-    while (directory != FS_ROOT_ID && a.count < FS_DEPTH_MAX) {
+    while (directory != w->top && directory != FS_ROOT_ID && a.count < FS_DEPTH_MAX) {
         int rc = fs_node_load(t, directory, &n);
 
         if (rc == ESTALE)
@@ -87,7 +92,7 @@ static int find_ancestry(struct walk *w, uint64_t directory)
     if (text == NULL)
         return DFS_ENOMEM;
     char *end = text;
-    a.is_rooted = directory == FS_ROOT_ID;
+    a.is_rooted = directory == w->top;
     if (!a.is_rooted)
         end = mempcpy(end, "?/", 2);
     for (size_t i = a.count; i > 0; i--) {
@@ -120,7 +125,7 @@ static int find_path(struct walk *w, const struct fs_garbage *g, struct bytes *o
 static bool is_wanted(const struct walk *w, struct bytes path)
 {
     if (w->path.n == 0)
-        return !w->is_single;
+        return !w->is_single && (w->viewer == NULL || w->ancestry.is_rooted);
     if (!w->ancestry.is_rooted || path.n < w->path.n || memcmp(path.p, w->path.p, w->path.n) != 0)
         return false;
     return path.n == w->path.n || (!w->is_single && path.p[w->path.n] == '/');
@@ -132,7 +137,42 @@ static bool may_be_wanted(const struct walk *w, struct bytes name)
     return !w->is_single || (name.n <= w->path.n && memcmp(w->path.p + w->path.n - name.n, name.p, name.n) == 0);
 }
 
+/* Sets *out to whether the user may know the names in the path of the ancestry's entry.  Those that the call has named need no
+ * right to list their directories. */
+static int is_visible(const struct walk *w, bool *out)
+{
+    const struct ancestry *a = &w->ancestry;
+    struct fs_node *directory;
+    size_t path_bytes = 0;
+    int rc = fs_node_follow(w->txn, w->top, &directory);
+
+    for (size_t i = a->count; rc == 0; i--) {
+        rc = fs_viewer_check_access(w->txn, w->viewer, directory, path_bytes < w->path.n ? X_OK : R_OK | X_OK);
+        if (i == 0)
+            break;
+        directory = a->nodes[i - 1];
+        path_bytes += directory->row->name.len + 1;
+    }
+    *out = rc == 0;
+    return rc == EACCES ? 0 : rc;
+}
+
 /* ---- the walk ---- */
+
+/* Other keys and buckets may belong to other tenants. */
+static Fs__Remover *remover_for_user(struct fs_txn *t, const Fs__Remover *remover)
+{
+    Fs__Remover *shown = FS_NEW(t, remover);
+
+    if (shown == NULL)
+        return NULL;
+    shown->user = remover->user;
+    shown->is_undo = remover->is_undo;
+    shown->is_bucket = remover->is_bucket;
+    if (remover->key == (t->key != NULL ? t->key->id : 0))
+        shown->host = remover->host;
+    return shown;
+}
 
 static bool has_room(const struct walk *w)
 {
@@ -147,6 +187,11 @@ static int report(struct walk *w, const struct fs_garbage *g, struct bytes path,
 
     if (change == NULL)
         return DFS_ENOMEM;
+    change->remover = g->row->remover;
+    if (change->remover != NULL && w->viewer != NULL)
+        change->remover = remover_for_user(t, change->remover);
+    if (change->remover != NULL)
+        w->path_bytes += fs__remover__get_packed_size(change->remover);
     change->path = fs_binary(bytes_of(path.p, min_u64(path.n, FS_TARGET_MAX)));
     change->was_truncated = g->row->kind == FS__GARBAGE__KIND__CONTENT;
     change->was_replaced = g->row->was_replaced;
@@ -166,16 +211,22 @@ static int visit_if_wanted(struct walk *w, const struct fs_garbage *g)
 
     if (!may_be_wanted(w, fs_bytes(g->row->name)))
         return 0;
+    if (fs_confinement(w->txn) != 0 && g->row->subvolume != fs_confinement(w->txn))
+        return 0;
     int rc = 0;
-    if (g->row->subvolume != 0 && w->txn->call->op_case == FS__CALL__OP_UNDO)
+    if (g->row->subvolume != 0 && fs_call_is_undo(w->txn->call))
         rc = fs_subvolume_find(w->txn, g->row->subvolume, FS__STATE__ACTIVE, &s);
     if (rc != 0) /* a removed subvolume has no path */
         return rc == ENOENT ? 0 : rc;
     rc = find_path(w, g, &path);
     if (rc != 0)
         return rc;
-    if (!is_wanted(w, path))
-        return 0;
+    bool is_visited = is_wanted(w, path);
+
+    if (is_visited && w->viewer != NULL)
+        rc = is_visible(w, &is_visited);
+    if (rc != 0 || !is_visited)
+        return rc;
     return w->visit(w, g, path);
 }
 
@@ -405,8 +456,22 @@ static int restore_ancestor(struct walk *w, struct fs_node *directory, struct fs
     return put_back(w->txn, &g, directory, n, NULL);
 }
 
+/* Whether the user may put each directory of the ancestry from `first` down where it was.  EACCES. */
+static int check_missing_ancestors(const struct walk *w, const struct fs_node *directory, size_t first)
+{
+    int rc = 0;
+
+    for (size_t i = first + 1; i > 0 && rc == 0; i--) {
+        const struct fs_node *n = w->ancestry.nodes[i - 1];
+
+        rc = fs_viewer_check_naming(w->txn, w->viewer, directory, n);
+        directory = n;
+    }
+    return rc;
+}
+
 /* Finds the directory that has the path of the ancestry now, and restores those that are missing.  In a dry run it is NULL if any
- * is. ENOENT, EEXIST, EXDEV, EDQUOT, FS_UNFINISHED. */
+ * is.  ENOENT, EEXIST, EXDEV, EDQUOT, EACCES, FS_UNFINISHED. */
 static int restore_ancestors(struct walk *w, struct fs_node **out)
 {
     const struct ancestry *a = &w->ancestry;
@@ -414,7 +479,7 @@ static int restore_ancestors(struct walk *w, struct fs_node **out)
 
     if (!a->is_rooted)
         return ENOENT;
-    int rc = fs_node_follow(w->txn, FS_ROOT_ID, out);
+    int rc = fs_node_follow(w->txn, w->top, out);
     for (size_t i = a->count; i > 0 && rc == 0 && *out != NULL; i--) {
         struct fs_node *n = a->nodes[i - 1];
         struct fs_node *present = n;
@@ -428,7 +493,8 @@ static int restore_ancestors(struct walk *w, struct fs_node **out)
             return EEXIST;
         if (present != NULL && present->inode->subvolume != n->inode->subvolume)
             return EXDEV;
-        if (present == NULL && !w->is_dry) {
+        rc = present != NULL ? fs_viewer_check_access(w->txn, w->viewer, present, X_OK) : check_missing_ancestors(w, *out, i - 1);
+        if (rc == 0 && present == NULL && !w->is_dry) {
             rc = restore_ancestor(w, *out, n, bytes_of(a->path.p, path_bytes - 1));
             present = n;
         }
@@ -499,10 +565,14 @@ static int find_destination(struct walk *w, const struct fs_garbage *g, struct b
         return rc;
     if (out->directory == NULL)
         return 0;
-    rc = check_journal(w->txn, out->directory, database_of(w, g, path), n->inode);
+    rc = fs_name_read(w->txn, out->directory->id, fs_bytes(g->row->name), &out->name, &out->present);
+    if (rc == 0)
+        rc = fs_viewer_check_naming(w->txn, w->viewer, out->directory, n);
+    if (rc == 0 && out->present != NULL && w->viewer != NULL && !S_ISDIR(out->present->inode->mode))
+        rc = fs_viewer_check_naming(w->txn, w->viewer, out->directory, out->present);
     if (rc != 0)
         return rc;
-    return fs_name_read(w->txn, out->directory->id, fs_bytes(g->row->name), &out->name, &out->present);
+    return check_journal(w->txn, out->directory, database_of(w, g, path), n->inode);
 }
 
 /* Gives the key of an entry to the implicit directory that has its path.  One that an undo since this time has taken from the trash
@@ -528,7 +598,7 @@ static int merge_directory(struct walk *w, const struct fs_garbage *g, struct by
 {
     Fs__DirectoryKey *key;
 
-    if (fs_node_is_implicit(n) || !fs_node_is_implicit(present))
+    if (fs_node_is_implicit(n) || !fs_node_is_implicit(present) || !fs_viewer_owns(w->viewer, present))
         return 0;
     int rc = fs_directory_key_read(w->txn, n, &key);
 
@@ -550,6 +620,8 @@ static int restore_key(struct walk *w, const struct fs_garbage *g, struct bytes 
 
     if (rc != 0 || !lacks_key(n, g))
         return rc == ESTALE ? 0 : rc;
+    if (!fs_viewer_owns(w->viewer, n))
+        return EACCES;
     rc = find_ancestry(w, n->id);
     if (rc == 0)
         rc = restore_ancestors(w, &directory);
@@ -572,6 +644,9 @@ static int restore_name(struct walk *w, const struct fs_garbage *g, struct bytes
         return rc == ESTALE ? 0 : rc;
     if (S_ISDIR(n->inode->mode) && n->row->trash_number != g->number) /* it was restored as an ancestor */
         return 0;
+    rc = fs_viewer_check_entry(t, w->viewer, g->row, n);
+    if (rc != 0)
+        return rc;
     bool overwrites = may_overwrite(w, path);
     if (g->row->was_replaced && !overwrites)
         return report(w, g, path, n->row, false, EALREADY);
@@ -605,17 +680,37 @@ static int restore_name(struct walk *w, const struct fs_garbage *g, struct bytes
     return put_back(t, g, to.directory, n, to.present);
 }
 
+/* Finds the present path of a file.  EACCES: the user cannot reach it there. */
+static int follow_rename(struct walk *w, const struct fs_garbage *present, struct bytes *path)
+{
+    struct bytes earlier = *path;
+    int rc = find_path(w, present, path);
+
+    if (rc != 0 || w->viewer == NULL || (w->ancestry.is_rooted && bytes_eq(*path, earlier)))
+        return rc;
+    struct walk unnamed = *w;
+    bool is_reached = false;
+
+    unnamed.path = BYTES_NONE;
+    if (w->ancestry.is_rooted)
+        rc = is_visible(&unnamed, &is_reached);
+    return rc == 0 && !is_reached ? EACCES : rc;
+}
+
 /* A file that is in the trash gets its content too, but is reported only when it gets its name. */
 static int restore_content(struct walk *w, const struct fs_garbage *g, struct bytes path)
 {
     struct fs_txn *t = w->txn;
     struct fs_node *n;
+    int rc = fs_viewer_check_content(t, w->viewer, g->row);
 
+    if (rc != 0)
+        return rc;
     if (!may_overwrite(w, path))
         return report(w, g, path, g->row->truncated, false, EALREADY);
     if (database_of(w, g, path).n != 0)
         return report(w, g, path, g->row->truncated, false, ECANCELED);
-    int rc = fs_node_load(t, g->row->inode, &n);
+    rc = fs_node_load(t, g->row->inode, &n);
     if (rc == ESTALE || (rc == 0 && w->is_single && n->inode->links == 0))
         return report(w, g, path, g->row->truncated, false, ENOENT);
     if (rc != 0 || has_older_state(w, n->row->restored_ms, n->row->restored_number, g))
@@ -625,7 +720,7 @@ static int restore_content(struct walk *w, const struct fs_garbage *g, struct by
     /* The file may have been renamed since then. */
     struct fs_garbage present = {.row = FS_MESSAGE(Garbage, garbage, .directory = n->row->directory, .name = n->row->name)};
     if (n->inode->links != 0) {
-        rc = find_path(w, &present, &path);
+        rc = follow_rename(w, &present, &path);
         if (rc == 0)
             rc = check_quota(t, n->inode->subvolume, growth(g->row->truncated->inode, n->inode), 0);
         if (rc == EDQUOT)
@@ -657,11 +752,16 @@ static int restore(struct walk *w, const struct fs_garbage *g, struct bytes path
     w->position->has_journals |= is_journal;
     if (is_journal != w->position->is_at_journals)
         return 0;
+    int rc;
+
     if (g->row->kind == FS__GARBAGE__KIND__CONTENT)
-        return restore_content(w, g, path);
-    if (g->row->key != NULL)
-        return restore_key(w, g, path);
-    return restore_name(w, g, path);
+        rc = restore_content(w, g, path);
+    else if (g->row->key != NULL)
+        rc = restore_key(w, g, path);
+    else
+        rc = restore_name(w, g, path);
+    w->txn->result.withheld += rc == EACCES;
+    return rc == EACCES ? 0 : rc;
 }
 
 static int choose(struct walk *w, const struct fs_garbage *g, struct bytes path)
@@ -685,7 +785,7 @@ static int restore_choice(struct walk *w)
 }
 
 /* The backlogs that can reach the path may still add to its trash.  FS_LEASED. */
-static int await_backlogs(struct fs_txn *t, struct bytes path)
+static int await_backlogs(struct fs_txn *t, uint64_t start, struct bytes path)
 {
     const char *slash = path.n != 0 ? memchr(path.p, '/', path.n) : NULL;
     struct fs_node *top;
@@ -693,8 +793,9 @@ static int await_backlogs(struct fs_txn *t, struct bytes path)
 
     if (t->holder->periods.count == 0)
         return 0;
-    if (path.n != 0) {
-        int rc = fs_name_find(t, FS_ROOT_ID, bytes_of(path.p, slash != NULL ? (size_t)(slash - path.p) : path.n), &top);
+    if (start != FS_ROOT_ID || path.n != 0) {
+        struct bytes name = bytes_of(path.p, slash != NULL ? (size_t)(slash - path.p) : path.n);
+        int rc = start != FS_ROOT_ID ? fs_node_follow(t, start, &top) : fs_name_find(t, FS_ROOT_ID, name, &top);
 
         if (rc != 0)
             return rc;
@@ -705,10 +806,11 @@ static int await_backlogs(struct fs_txn *t, struct bytes path)
     return wait_ms != 0 ? fs_leases_wait(t, wait_ms) : 0;
 }
 
-int fs_serve_undo(struct fs_txn *t)
+static int serve_undo(struct fs_txn *t, const Fs__Undo *undo, const struct fs_viewer *viewer)
 {
-    const Fs__Undo *undo = t->call->undo;
     struct walk w = {.txn = t,
+                     .top = viewer != NULL ? viewer->directory->id : FS_ROOT_ID,
+                     .viewer = viewer,
                      .path = fs_bytes(undo->path),
                      .since_ms = undo->since_ms,
                      .is_dry = undo->is_dry,
@@ -717,7 +819,8 @@ int fs_serve_undo(struct fs_txn *t)
     int rc = begin(&w, undo->position);
 
     if (rc == 0 && undo->position == NULL)
-        rc = await_backlogs(t, w.path);
+        rc = await_backlogs(t, w.top, w.path);
+    t->result.retention_ms = fs_trash_retention_ms(t);
     t->client = 0;
     w.visit = w.is_single ? choose : restore;
     if (rc == 0)
@@ -731,6 +834,21 @@ int fs_serve_undo(struct fs_txn *t)
         rc = FS_UNFINISHED;
     }
     return end(&w, rc);
+}
+
+int fs_serve_undo(struct fs_txn *t)
+{
+    return serve_undo(t, t->call->undo, NULL);
+}
+
+int fs_serve_user_undo(struct fs_txn *t)
+{
+    struct fs_viewer viewer;
+    int rc = t->holder->is_snapshot ? EROFS : fs_viewer_init(t, t->call->user_undo->viewpoint, &viewer);
+
+    if (rc != 0)
+        return rc;
+    return viewer.directory->inode->links == 0 ? ESTALE : serve_undo(t, t->call->user_undo, &viewer);
 }
 
 /* ---- purge ---- */
@@ -762,6 +880,7 @@ int fs_serve_purge(struct fs_txn *t)
 {
     const Fs__Purge *p = t->call->purge;
     struct walk w = {.txn = t,
+                     .top = FS_ROOT_ID,
                      .path = fs_bytes(p->path),
                      .since_ms = p->since_ms,
                      .is_dry = p->is_dry,

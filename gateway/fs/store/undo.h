@@ -6,6 +6,7 @@
 
 /* The calls of net/pb/fs.proto. */
 int fs_serve_undo(struct fs_txn *t);
+int fs_serve_user_undo(struct fs_txn *t);
 int fs_serve_purge(struct fs_txn *t);
 
 #endif

@@ -1,10 +1,15 @@
 /* DeleteObject and DeleteObjects. */
+#include <stdio.h>
+
 #include "gateway/s3/api/arguments.h"
 #include "gateway/s3/api/fields.h"
 #include "gateway/s3/api/handlers.h"
 #include "gateway/s3/auth/auth.h"
 #include "gateway/s3/base/object_key.h"
+#include "needle/check.h"
+#include "net/http/access_log.h"
 #include "net/sys/clock.h"
+#include "net/sys/log.h"
 #include "net/text/ascii.h"
 
 #define SLICE_MS 2u /* for which a batch may hold the loop while its keys are authorized */
@@ -94,6 +99,8 @@ struct entry {
 };
 
 struct batch {
+    struct s3_request *request;
+    struct s3_cleanup logging;
     bool is_quiet;
     const struct xml_node *unparsed; /* the next <Object> */
     struct entry *entries;
@@ -101,6 +108,7 @@ struct batch {
     S3__Deletion **accepted;
     const S3__Item **outcomes; /* of the accepted ones */
     size_t accepted_count, done;
+    size_t logged, logged_accepted; /* so many entries have their lines in the access log, and so many of those were accepted */
 };
 
 static enum s3_error parse_entry(struct s3_request *r, const struct xml_node *node, struct entry *e)
@@ -181,10 +189,51 @@ static void send_outcomes(struct s3_request *r, const struct batch *b)
     xml_send(r, &w);
 }
 
+/* `outcome` is the code of an error, or "-". */
+static void log_entry(struct s3_request *r, const struct entry *e, int status, const char *outcome)
+{
+    char path[ACCESS_ITEM_PATH_MAX + 1], more[256], client[SENDER_TEXT_MAX], user[S3_SENDER_BYTES];
+
+    snprintf(path, sizeof path, "/%s/%s", r->bucket_name, e->deletion.key);
+    snprintf(more, sizeof more, "s3 BatchDeleteObject %s %s %s", r->bucket_name, outcome,
+             e->deletion.version != NULL ? e->version_text : "-");
+    http_log_access_item(r->http, &(struct access_item){.method = "DELETE", .path = bytes_str(path), .status = status},
+                         sender_format(&r->sender, client), s3_sender_name(r, user), more);
+}
+
+/* Logs the entries whose outcome is known.  A request that has ended will learn no more, but the holder may delete the rest. */
+static void log_entries(struct s3_request *r, struct batch *b, bool has_ended)
+{
+    if (!r->gateway->options->logs_batches || !log_access_is_open())
+        return;
+    for (; b->logged < b->count; b->logged++) {
+        const struct entry *e = &b->entries[b->logged];
+        uint32_t error = e->error;
+
+        if (error == S3_OK && b->logged_accepted == b->done) {
+            if (!has_ended)
+                return;
+            log_entry(r, e, http_logged_status(r->http), "Unknown");
+            continue;
+        }
+        if (error == S3_OK)
+            error = b->outcomes[b->logged_accepted++]->error;
+        log_entry(r, e, error != S3_OK ? s3_error_info(error)->status : 204, error != S3_OK ? s3_error_info(error)->code : "-");
+    }
+}
+
+static void log_rest(struct s3_cleanup *c)
+{
+    struct batch *b = CONTAINER_OF(c, struct batch, logging);
+
+    log_entries(b->request, b, true);
+}
+
 static s3_result_step on_some_deleted;
 
-static void delete_rest(struct s3_request *r, const struct batch *b)
+static void delete_rest(struct s3_request *r, struct batch *b)
 {
+    log_entries(r, b, false);
     if (b->done < b->accepted_count)
         call_holder(r, b->accepted + b->done, b->accepted_count - b->done, on_some_deleted);
     else
@@ -228,6 +277,9 @@ static void parse_entries(struct s3_request *r)
         if (e->error == S3_OK)
             b->accepted[b->accepted_count++] = &e->deletion;
     }
+    b->request = r;
+    b->logging.run = log_rest;
+    s3_add_cleanup(r, &b->logging);
     delete_rest(r, b);
 }
 

@@ -39,10 +39,22 @@ struct listing {
     struct trash_limit limit;
     struct bytes prefix, delimiter, start;
     uint32_t count, max_count, calls;
+    uint64_t retention_ms; /* 0: the holder has not said */
     const S3__TrashItem *items[S3_PAGE_MAX];
 };
 
-static void write_item(struct xml_writer *w, const S3__TrashItem *item)
+/* Other keys may belong to other tenants, so only an admin learns their names. */
+static void write_remover(const struct s3_request *r, struct xml_writer *w, const S3__Remover *remover)
+{
+    char own[S3_SENDER_BYTES];
+
+    if (remover->is_expiry)
+        xml_bool(w, "WasExpired", true);
+    if (remover->sender[0] != '\0' && (s3_signer_is_operator(r) || strcmp(remover->sender, s3_sender_name(r, own)) == 0))
+        xml_text(w, "RemovedBy", remover->sender);
+}
+
+static void write_item(const struct s3_request *r, struct xml_writer *w, const S3__TrashItem *item)
 {
     const char *element = item->is_prefix ? "CommonPrefixes" : "Deleted", *name = item->is_prefix ? "Prefix" : "Key";
     char id[TRASH_ID_BYTES + 1];
@@ -58,6 +70,8 @@ static void write_item(struct xml_writer *w, const S3__TrashItem *item)
         xml_number(w, "Size", item->size);
         xml_time(w, "Time", item->time_ms);
         xml_bool(w, "WasReplaced", item->was_replaced);
+        if (item->remover != NULL)
+            write_remover(r, w, item->remover);
     }
     xml_close(w, element);
 }
@@ -73,7 +87,9 @@ static void send_page(struct s3_request *r, struct bytes next, bool is_sealed)
     s3_begin(r, 200);
     xml_begin(&w, "Trash");
     for (size_t i = 0; i < l->count; i++)
-        write_item(&w, l->items[i]);
+        write_item(r, &w, l->items[i]);
+    if (l->retention_ms != 0)
+        xml_number(&w, "RetentionSeconds", l->retention_ms / 1000);
     if (token != NULL)
         xml_text(&w, "NextContinuationToken", token);
     xml_send(r, &w);
@@ -128,6 +144,7 @@ static void on_rows(struct s3_request *r, S3__Result *result)
     struct listing *l = r->state;
     struct row_key k;
 
+    l->retention_ms = result->retention_ms;
     for (size_t i = 0; i < result->n_trash_items; i++) {
         S3__TrashItem *item = result->trash_items[i];
         struct bytes prefix = prefix_of(l, bytes_str(item->key));

@@ -165,6 +165,7 @@ static bool accept_signer(struct s3_request *r, const S3__AccessKey *key)
     r->signer = is_account ? key->parent : key;
     r->account = is_account ? key : NULL;
     r->session = r->authentication->session;
+    r->session_name = r->session != NULL ? r->session->content->name : NULL;
     return true;
 }
 

@@ -28,6 +28,8 @@
 #define S3_TRASH_REQUESTS_DENIED "The requests for the trash are turned off in this bucket. An operator can run `dfs undo`."
 #define S3_FILES_EXCEED_QUOTA    "The quota of the file system or subvolume that this bucket serves would be exceeded."
 
+#define S3_SENDER_MAX 199u /* bytes of Call.sender; a holder records no longer one */
+
 /* A call that lives until the end of the block: S3_CALL(GET_OBJECT, get_object, &get). */
 #define S3_CALL(CASE, member, value) \
     (&(S3__Call){.base = PROTOBUF_C_MESSAGE_INIT(&s3__call__descriptor), .op_case = S3__CALL__OP_##CASE, .member = (value)})

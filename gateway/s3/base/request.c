@@ -1,6 +1,8 @@
 /* The arguments and the lifetime of a request. */
 #include "gateway/s3/base/request.h"
 
+#include <stdio.h>
+
 #include "net/text/ascii.h"
 
 #define FORM_PARSER_BYTES 8192u
@@ -89,6 +91,15 @@ void s3_request_release(struct s3_request *r)
     }
     http_params_release(&r->params);
     arena_release(&r->arena);
+}
+
+char *s3_sender_name(const struct s3_request *r, char out[S3_SENDER_BYTES])
+{
+    const char *child = r->session_name != NULL ? r->session_name : r->account != NULL ? r->account->name : NULL;
+
+    snprintf(out, S3_SENDER_BYTES, "%s%s%s", r->signer != NULL ? r->signer->name : "-", child != NULL ? "/" : "",
+             child != NULL ? child : "");
+    return out;
 }
 
 void *s3_alloc(struct s3_request *r, size_t bytes)

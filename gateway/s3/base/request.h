@@ -8,6 +8,7 @@
 #ifndef DFS_GATEWAY_S3_BASE_REQUEST_H
 #define DFS_GATEWAY_S3_BASE_REQUEST_H
 
+#include "gateway/s3/base/call.h"
 #include "gateway/s3/base/error.h"
 #include "gateway/s3/base/gateway.h"
 #include "gateway/s3/base/list_page.h"
@@ -89,6 +90,7 @@ struct s3_request {
     const S3__AccessKey *signer;      /* NULL: the request is anonymous.  Of a session or a service account, it is the parent */
     const S3__AccessKey *account;     /* the service account that has signed, or NULL */
     const struct s3_session *session; /* gateway/s3/auth/session.h; NULL unless the credentials are temporary */
+    const char *session_name;         /* the same */
     const S3__Bucket *bucket;    /* may be a second old; the holder judges versioning, locks and quotas itself */
     uint64_t policy_time_s;      /* the Unix time for the conditions of policies; 0: the present */
     /* Headers from a link's query or a form's fields, with names in lower case.  A form's replace those of the HTTP request. */
@@ -121,6 +123,11 @@ struct s3_request {
     LIST_ENTRY(s3_request) awaiting;
     enum s3_error error;
 };
+
+#define S3_SENDER_BYTES (S3_SENDER_MAX + 1)
+/* The name of the key that has signed, with that of its session or service account after a slash; "-" without a key.  Returns out.
+ */
+char *s3_sender_name(const struct s3_request *r, char out[S3_SENDER_BYTES]);
 
 /* For dispatch.c.  Creates the request of an HTTP request, and stores it in http->user.  NULL: out of memory. */
 struct s3_request *s3_request_new(struct s3_gateway *g, struct http_req *http);

@@ -119,6 +119,13 @@ static void start_call(struct s3_request *r, const S3__Bucket *bucket, S3__Call 
         s3_fail(r, S3_INTERNAL_ERROR);
         return;
     }
+    if (bucket != NULL && s3_call_changes(call)) {
+        char *sender = s3_alloc(r, S3_SENDER_BYTES);
+
+        if (sender == NULL)
+            return;
+        call->sender = s3_sender_name(r, sender);
+    }
     if (bucket != NULL && bucket->binding == NULL && r->signer != NULL)
         call->rights_stamp = r->signer->last_stamp;
     *c = how;

@@ -15,6 +15,7 @@ struct s3_options {
     uint64_t request_bytes; /* for all else that requests hold; s3_server.c and data/document.c take their shares */
     double undo_days;
     bool accepts_signature_v2;
+    bool logs_batches;    /* the access log gets a line for each object of a DeleteObjects */
     bool acts_as_minio;   /* MinIO's variables are set */
 };
 

@@ -45,7 +45,7 @@ static int expire(struct scan *s, char *key, const S3__Object *version, bool *is
     S3__Item outcome = S3__ITEM__INIT;
 
     deletion.key = key;
-    s->t->is_expiry = true;
+    s->t->remover.is_expiry = true;
     if (version != NULL) {
         id.is_null = version->is_null;
         id.number = version->is_null ? 0 : version->version;

@@ -209,9 +209,9 @@ static int sweep_uploads(struct s3_txn *t, struct entry *e, uint32_t *budget)
 
 /* ---- the queue ---- */
 
-static uint64_t retention_ms(const struct s3_txn *t, const struct sweep_step *step)
+uint64_t trash_retention_ms(const struct s3_txn *t, uint32_t day_s)
 {
-    return max_u64((uint64_t)(t->holder->gateway->options->undo_days * 1000.0 * step->day_s), s3_read_grace_ms(step->day_s));
+    return max_u64((uint64_t)(t->holder->gateway->options->undo_days * 1000.0 * day_s), s3_read_grace_ms(day_s));
 }
 
 /* The time until an entry is due.  Even a full store keeps the trash for an hour, because a shorter GET does not tell the
@@ -219,7 +219,7 @@ static uint64_t retention_ms(const struct s3_txn *t, const struct sweep_step *st
 static uint64_t wait_ms(const struct s3_txn *t, const struct sweep_step *step, struct space_state space, uint64_t time_ms)
 {
     uint64_t age_ms = t->now_ms - min_u64(time_ms, t->now_ms);
-    uint64_t kept_ms = space_retention_ms(space, s3_read_grace_ms(step->day_s), retention_ms(t, step));
+    uint64_t kept_ms = space_retention_ms(space, s3_read_grace_ms(step->day_s), trash_retention_ms(t, step->day_s));
     uint64_t settles_in_ms = space_level_of(space) == SPACE_SCARCE ? 0 : step->settles_in_ms;
 
     return time_ms == 0 ? 0 : max_u64(kept_ms - min_u64(age_ms, kept_ms), settles_in_ms);
@@ -291,7 +291,7 @@ static int sweep_entry(struct s3_txn *t, const struct sweep_step *step, struct b
 
 static void note_swept(const struct s3_txn *t, struct sweep_step *step, const struct entry *e)
 {
-    uint64_t due_ms = e->stamp.time_ms + retention_ms(t, step);
+    uint64_t due_ms = e->stamp.time_ms + trash_retention_ms(t, step->day_s);
 
     if (e->outcome == ENTRY_HELD || e->outcome == ENTRY_SKIPPED)
         step->wait_ms = clock_interval_ms(SWEEP_POLL_MS);

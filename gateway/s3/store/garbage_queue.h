@@ -10,6 +10,8 @@
 /* A job of the sweep. */
 int garbage_queue_step(struct s3_txn *t, struct sweep_step *step);
 
+/* How long the trash keeps a version if space allows.  day_s is that of s3_day_s(). */
+uint64_t trash_retention_ms(const struct s3_txn *t, uint32_t day_s);
 /* Decodes and validates a trash row.  DFS_ECORRUPT, DFS_ENOMEM. */
 int trash_decode(struct s3_txn *t, struct bytes value, S3__Trash **out);
 /* Removes a trash row of the selected bucket, which may be a deleted one, with its entry in the queue and its reference.  If that

@@ -41,6 +41,7 @@ int object_prepare(struct s3_txn *t, S3__Object *object)
     object->parts = 0;
     object->md5 = (ProtobufCBinaryData){0};
     object->is_null = object->is_marker = false;
+    object->remover = NULL;
     object->chunk = NULL;
     object->has_legal_hold = object->has_legal_hold || object->legal_hold;
     bool has_lock = object->lock_mode != S3__LOCK_MODE__UNLOCKED || object->retain_until_ms != 0 || object->has_legal_hold;

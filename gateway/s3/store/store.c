@@ -173,6 +173,9 @@ static int serve(void *state, struct map_txn *map, struct bytes request)
     if (call == NULL)
         return s3_txn_end(&t, t.arena.failed ? DFS_ENOMEM : DFS_EPROTO);
     t.requester = call->requester;
+    if (strlen(call->sender) <= S3_SENDER_MAX)
+        t.remover.sender = call->sender;
+    t.remover.is_undo = call->op_case == S3__CALL__OP_UNDO || call->op_case == S3__CALL__OP_RESTORE_TRASH;
     rights_stamp_note(&t, call);
     if (!s3_call_changes(call))
         map_declare_read_only(map);

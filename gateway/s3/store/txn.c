@@ -15,6 +15,7 @@ void s3_txn_init(struct s3_txn *t, struct s3_holder *holder, struct map_txn *map
 
     *t = (struct s3_txn){.holder = holder, .map = map, .now_ms = now_ms, .now_s = now_ms / 1000, .result = S3__RESULT__INIT};
     t->rows = (struct txn){.map = map, .arena = &t->arena, .now_ms = now_ms, .date_ms = times.latest_ns / NS_PER_MS};
+    s3__remover__init(&t->remover);
     t->doubts_time = times.earliest_ns != times.latest_ns || times.awaits_vote;
 }
 

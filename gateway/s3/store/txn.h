@@ -60,7 +60,7 @@ struct s3_txn {
     bool has_responded; /* the call has used map_respond() itself, and `result` is not sent */
     S3__Requester *requester; /* of the call, for events; or NULL */
     uint64_t rights_stamp;    /* for its rows of the trash */
-    bool is_expiry;           /* a lifecycle rule makes the changes */
+    S3__Remover remover;      /* who makes the changes */
 
     /* The bucket that s3_txn_enter() has selected. */
     uint64_t bucket_id;

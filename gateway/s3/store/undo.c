@@ -7,6 +7,7 @@
 #include "gateway/s3/store/undo.h"
 
 #include "gateway/s3/base/call.h"
+#include "gateway/s3/base/lifecycle.h"
 #include "gateway/s3/base/object_key.h"
 #include "gateway/s3/store/bodies.h"
 #include "gateway/s3/store/garbage_queue.h"
@@ -16,7 +17,7 @@
 #define CALL_ROWS 256u /* that one call visits */
 #define CALL_ENTRIES 4096u /* of the garbage queue, most of which may belong to other keys */
 #define CALL_ARENA_BYTES (ARENA_MAX / 4)
-#define CHANGE_BYTES (S3_KEY_MAX + 80u)
+#define CHANGE_BYTES (S3_KEY_MAX + S3_SENDER_MAX + 96u)
 
 struct undo {
     struct s3_txn *t;
@@ -44,6 +45,8 @@ static int begin(struct undo *u, const char *key, const S3__Position *position)
     u->next = arena_message(&t->arena, &s3__position__descriptor);
     if (t->result.changes == NULL || u->next == NULL)
         return DFS_ENOMEM;
+    if (t->holder->gateway != NULL)
+        t->result.retention_ms = trash_retention_ms(t, s3_day_s());
     if (position != NULL)
         *u->next = *position;
     return 0;
@@ -166,6 +169,7 @@ static int restore_from_trash(struct undo *u, struct bytes key, struct trash_sta
     change.deleted_s = stamp.time_ms / 1000;
     change.replaced_s = replaced != NULL && !replaced->is_marker ? replaced->time_s : 0;
     change.is_from_trash = true;
+    change.remover = trash->remover;
     change.locked_until_s = default_retention_ms(u->t, object) / 1000;
     bool is_overwrite = replaced != NULL ? !replaced->is_marker : trash->was_replaced;
     if (is_overwrite && encryption_check(u->t, object, FROM_OLD_VERSION) != 0)
@@ -216,6 +220,8 @@ static int make_current(struct undo *u, struct bytes key, const S3__Object *obje
         return rc;
     change.deleted_s = newest.object->time_s;
     change.replaced_s = newest.object->is_marker ? 0 : newest.object->time_s;
+    change.remover = newest.object->remover;
+    copy.remover = &t->remover;
     if (t->bucket->versioning != S3__VERSIONING__ENABLED)
         rc = find_null_version(t, key, &replaced);
     copy.lock_mode = S3__LOCK_MODE__UNLOCKED;
@@ -616,6 +622,7 @@ static int list_row(struct undo *u, struct map_cursor *cursor, const struct row_
     item->size = trash->object->size;
     item->was_replaced = trash->was_replaced;
     item->rights_stamp = trash->rights_stamp;
+    item->remover = trash->remover;
     return 0;
 }
 

@@ -258,6 +258,7 @@ static int trash_version(struct s3_txn *t, struct bytes key, struct version v, b
     trash.object = v.object;
     trash.was_replaced = was_replaced;
     trash.rights_stamp = t->rights_stamp;
+    trash.remover = &t->remover;
     garbage.kind = S3__GARBAGE__KIND__TRASH;
     garbage.bucket = t->bucket_id;
     garbage.key = arena_text(&t->arena, key);
@@ -330,7 +331,7 @@ static int check_readmission(struct s3_txn *t)
 static S3__EventType type_of_addition(const struct s3_txn *t, const S3__Object *object, enum version_origin origin)
 {
     if (object->is_marker)
-        return t->is_expiry ? S3__EVENT_TYPE__EXPIRED_MARKER_CREATED : S3__EVENT_TYPE__REMOVED_MARKER_CREATED;
+        return t->remover.is_expiry ? S3__EVENT_TYPE__EXPIRED_MARKER_CREATED : S3__EVENT_TYPE__REMOVED_MARKER_CREATED;
     if (origin == FROM_PARTS)
         return S3__EVENT_TYPE__CREATED_MULTIPART;
     if (origin != FROM_REQUEST || events_operation_is(t, "CopyObject"))
@@ -384,7 +385,7 @@ static bool bypasses_trash(const struct s3_txn *t, const S3__Object *object)
 static int remove_version(struct s3_txn *t, struct bytes key, struct version v)
 {
     CHECK(v.object->is_marker || !version_is_locked(t, v.object, true));
-    int rc = events_add(t, t->is_expiry ? S3__EVENT_TYPE__EXPIRED : S3__EVENT_TYPE__REMOVED, key, v.object);
+    int rc = events_add(t, t->remover.is_expiry ? S3__EVENT_TYPE__EXPIRED : S3__EVENT_TYPE__REMOVED, key, v.object);
     if (rc != 0)
         return rc;
     if (bypasses_trash(t, v.object)) {
@@ -426,6 +427,7 @@ static int add_marker(struct s3_txn *t, struct bytes key, const char *owner, S3_
         return rc;
     marker->is_marker = true;
     marker->owner = (char *)owner;
+    marker->remover = &t->remover;
     count_rows(t, key, marker);
     rc = version_add(t, key, marker, FROM_REQUEST);
     if (rc == 0)

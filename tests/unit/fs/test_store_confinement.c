@@ -70,6 +70,17 @@ static Fs__Result *send_call(Fs__Call *call)
 
 #define SEND(CASE, Type, type, ...) send_call(FS_CALL(CASE, type, FS_MESSAGE(Type, type, __VA_ARGS__)))
 
+static Fs__Result *send_for_user(Fs__Call *call)
+{
+    uint64_t client = rig.client;
+
+    rig.client = 0;
+    Fs__Result *result = send_call(call);
+
+    rig.client = client;
+    return result;
+}
+
 /* Sends a valid call about `t`.  There are two variants, which differ in the id or name that they take from it.  NULL: no such call
  * is known here. */
 static Fs__Result *probe(Fs__Call__OpCase op, struct tree t, bool is_second)
@@ -79,8 +90,14 @@ static Fs__Result *probe(Fs__Call__OpCase op, struct tree t, bool is_second)
     ProtobufCBinaryData present = rig_text("f"), absent = rig_text("new");
     Fs__Lock *lock = FS_MESSAGE(Lock, lock, .type = FS__LOCK_TYPE__SHARED, .is_flock = is_second);
     Fs__Extent *extent = FS_MESSAGE(Extent, extent, .length = 1, .data = rig_text("x"));
+    Fs__Viewpoint *viewpoint =
+        FS_MESSAGE(Viewpoint, viewpoint, .directory = t.directory, .mount_root = is_second ? t.directory : 0);
 
     switch (op) {
+    case FS__CALL__OP_USER_UNDO:
+        return send_for_user(FS_CALL(USER_UNDO, user_undo, FS_MESSAGE(Undo, undo, .since_ms = 1, .viewpoint = viewpoint)));
+    case FS__CALL__OP_BROWSE:
+        return send_for_user(FS_CALL(BROWSE, browse, FS_MESSAGE(Browse, browse, .viewpoint = viewpoint, .path = present)));
     case FS__CALL__OP_POLL:
         return SEND(POLL, Poll, poll, .subvolume = t.directory);
     case FS__CALL__OP_LOOKUP:
@@ -306,6 +323,27 @@ static void it_neither_reads_nor_commits_the_needle_of_another(void **state)
     expect_only(SEND(MOVE, Move, move, .inode = neighbour.file, .n_needles = 1, .needles = &needle), EPERM);
 }
 
+static void it_restores_only_its_own_trash(void **state)
+{
+    (void)state;
+    uint64_t key = rig.key, client = rig.client;
+    Fs__Undo *undo =
+        FS_MESSAGE(Undo, undo, .since_ms = 1, .viewpoint = FS_MESSAGE(Viewpoint, viewpoint, .directory = own.directory));
+
+    rig.key = 0;
+    rig.client = trusted_client;
+    assert_int_equal(rig_unlink(own.directory, "f", false)->error, 0);
+    assert_int_equal(rig_unlink(neighbour.directory, "f", false)->error, 0);
+    assert_int_equal(rig_unlink(top.directory, "f", false)->error, 0);
+    rig.key = key;
+    rig.client = client;
+    const Fs__Result *result = send_for_user(FS_CALL(USER_UNDO, user_undo, undo));
+
+    assert_int_equal(result->n_changes, 1);
+    assert_int_equal(result->withheld, 0);
+    assert_int_equal(rig_lookup(own.directory, "f")->error, 0);
+}
+
 static void a_snapshot_without_its_subvolume_shows_nothing(void **state)
 {
     (void)state;
@@ -325,6 +363,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(it_sees_and_returns_only_its_own_leases, set_up, tear_down),
         cmocka_unit_test_setup_teardown(it_keeps_only_its_own_files_open, set_up, tear_down),
         cmocka_unit_test_setup_teardown(it_neither_reads_nor_commits_the_needle_of_another, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(it_restores_only_its_own_trash, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_snapshot_without_its_subvolume_shows_nothing, set_up, tear_down),
     };
 

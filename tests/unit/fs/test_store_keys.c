@@ -68,9 +68,10 @@ static void only_the_calls_of_a_mount_are_open(void **state)
             uint32_t error = rig_call(call)->error;
             bool is_about_leases = op->id == FS__CALL__OP_WATCH_LEASES || op->id == FS__CALL__OP_RETURN_LEASE;
             bool is_batch = op->id == FS__CALL__OP_BATCH;
+            bool is_for_users = op->id == FS__CALL__OP_USER_UNDO || op->id == FS__CALL__OP_BROWSE;
 
-            assert_int_equal(error == EPERM, op->id > FS__CALL__OP_SET_LOCK && !is_about_leases && !is_batch);
-            if (op->id < FS__CALL__OP_SET_LOCK || is_batch)
+            assert_int_equal(error == EPERM, op->id > FS__CALL__OP_SET_LOCK && !is_about_leases && !is_batch && !is_for_users);
+            if (op->id < FS__CALL__OP_SET_LOCK || is_batch || is_for_users)
                 assert_int_equal(error == EROFS, is_read_only && fs_call_changes(call));
         }
     }

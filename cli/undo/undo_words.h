@@ -1,0 +1,19 @@
+/* The sentences that `dfs undo` has in common for buckets and file systems.  Main thread. */
+#ifndef DFS_CLI_UNDO_UNDO_WORDS_H
+#define DFS_CLI_UNDO_UNDO_WORDS_H
+
+#include "cli/undo/undo_json.h"
+
+struct undo_words {
+    char text[1024];
+};
+
+/* Such as " by the key 'cleaner'", or "" if the remover is unknown.  Control characters are escaped.  It may block, because it asks
+ * this host for the name of a user. */
+struct undo_words undo_words_of_remover(const struct undone *item);
+/* A sentence with a space before it if the item has been displaced by an undo, and otherwise "". */
+const char *undo_words_of_reversal(const struct tool_options *o, const struct undone *item);
+/* How long the trash keeps `things`, as a sentence without its full stop.  0 ms: the gateway has not said. */
+struct undo_words undo_words_of_retention(const char *things, uint64_t retention_ms);
+
+#endif

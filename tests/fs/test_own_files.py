@@ -1,0 +1,253 @@
+#!/usr/bin/env python3
+"""Users restore their own files from the trash and from snapshots, through mounts and with key files, and reach nothing else.
+The cluster has keys and mutual TLS, whose settings the users cannot read."""
+import json
+import os
+import pathlib
+import random
+import shutil
+import socket
+import sys
+
+sys.path.insert(1, os.path.dirname(sys.path[0]))
+from kit.checks import Checks, arguments, run_cases, seed_of
+from kit.fs import acls
+from kit.fs.mounts import Mount, covered, error_of, isolate, mount_point
+from kit.fs.servers import FsServer
+from kit.release import released_program
+from kit.system import run, temp_dir
+from kit.tokens import KEYS, certificates, cluster_key, write_toml
+
+o = arguments(__doc__)
+checks = Checks()
+isolate(checks)
+rng = random.Random(seed_of('own_files'))
+secrets, public = temp_dir(), pathlib.Path(temp_dir())
+SECURITY = '-security=' + write_toml(secrets, {**KEYS, **cluster_key(secrets), **certificates(secrets, https=True)})
+public.chmod(0o1777)
+DFS = shutil.copy(o.dfs, public)  # the users may be unable to reach the build
+ALICE, BOB, TEAM = 4001, 4002, 4100
+
+
+def operator(*words):
+    return run([o.dfs, *map(str, words), '-master=' + server.masters, SECURITY])
+
+
+def must(*words):
+    status, output = operator(*words)
+    if status != 0:
+        raise RuntimeError(f'dfs {words} exited with {status}: {output}')
+    return output
+
+
+def shell(uid, directory, script, groups=()):
+    """(exit status, output) of a user's script, in which `dfs` has no settings."""
+    identity = [f'--reuid={uid}', f'--regid={uid}', '--groups=' + ','.join(map(str, groups)) if groups else '--clear-groups']
+    return run(['setpriv', *identity, 'sh', '-ec', f'PATH={public}:$PATH; umask 022; cd "$0"; {script}', directory])
+
+
+def do(uid, directory, script, groups=()):
+    status, output = shell(uid, directory, script, groups)
+    if status != 0:
+        raise RuntimeError(f'{script} exited with {status}: {output}')
+    return output
+
+
+def directory(path, uid, mode, gid=None):
+    path.mkdir()
+    os.chown(path, uid, gid or uid)
+    path.chmod(mode)
+    return path
+
+
+def new_key(name, *options):
+    path = os.path.join(temp_dir(), 'key')
+    must('fs', 'key', 'new', name, '-keyFile=' + path, *options)
+    return path
+
+
+def mount(source, *options):
+    return Mount(server, source, [SECURITY, *options])
+
+
+def with_key(key, *words):
+    return run([o.dfs, *map(str, words), '-keyFile=' + key, SECURITY])
+
+
+def trash(output):
+    return {x['name']: x for x in map(json.loads, filter(lambda x: x.startswith('{'), output.splitlines()))}
+
+
+def says(c, what, result, status, *words):
+    c.ok(what, result[0] == status and all(x in result[1] for x in words), result)
+
+
+def the_trash_names_user_and_host(c):
+    must('fs', 'create', 'who')
+    key = new_key('who')
+    for i, (kind, options) in enumerate({'plain': [], 'buffering': ['-o=writeback'], 'keyed': ['-keyFile=' + key]}.items()):
+        with mount('who', *options) as m:
+            do(ALICE, directory(m / str(i), ALICE, 0o755), 'mkdir d; cd d; for x in a b c n; do echo x >$x; done; rm a; mv n b; : >c; sync .')
+        entries = trash(must('undo', f'fs://who/{i}', '-since=1h', '-overwrite', '-dryRun', '-json'))
+        c.equal(f'of a removal, a rename and a truncation, in a {kind} mount',
+                {k: (x.get('byUid'), x.get('byHost'), 'byKey' in x) for k, x in entries.items()},
+                {f'{i}/d/{x}': (ALICE, socket.gethostname(), i == 2) for x in 'abc'})
+    says(c, 'in words', operator('undo', 'fs://who/0/d/a', '-dryRun'), 0, f"by the user {ALICE} on the host '{socket.gethostname()}'")
+    entries = trash(with_key(key, 'undo', 'fs://who', '-since=1h', '-dryRun', '-json')[1])
+    c.equal('a key learns only the hosts of its own mounts', {k: 'byHost' in x for k, x in entries.items()},
+            {'0/d/a': False, '1/d/a': False, '2/d/a': True})
+
+
+def a_user_restores_through_a_mount(c):
+    must('fs', 'create', 'home')
+    for i, options in enumerate(([], ['-o=writeback'], ['-keyFile=' + new_key('home')])):
+        with mount('home', *options) as m:
+            home = directory(m / f'alice{i}', ALICE, 0o700)
+            do(ALICE, home, 'mkdir -p notes/deep; echo one >notes/deep/a; ln -s deep notes/link; echo good >f; echo bad >f; rm -r notes')
+            c.equal('another user sees nothing of it', trash(do(BOB, m, 'dfs undo . -since 1h -dryRun -json')), {})
+            says(c, 'and restores nothing', shell(BOB, m, f'dfs undo {home}/f'), 1, 'that you may see')
+            c.ok('its owner restores a directory', do(ALICE, home, 'dfs undo notes -since 1h; cat notes/link/a').endswith('\none\n'))
+            says(c, 'a repetition changes nothing', shell(ALICE, home, 'dfs undo notes -since 1h'), 0, '0 files', 'spelling', 'for 7 days')
+            first, second = (do(ALICE, home, 'dfs undo f; cat f') for _ in range(2))
+            c.equal('a second undo says that it reverts the first', [(x.split()[-1], 'reverted that undo' in x) for x in (first, second)],
+                    [('good', False), ('bad', True)])
+            c.ok('files return to a directory that was created again',
+                 do(ALICE, home, 'rm -r notes; mkdir notes; cd notes; dfs undo . -since 1h; cat deep/a').endswith('\none\n'))
+
+
+def permissions_limit_an_undo(c):
+    must('fs', 'create', 'rules')
+    with mount('rules') as m:
+        sticky, shared = directory(m / 'tmp', 0, 0o1777), directory(m / 'team', 0, 0o2770, TEAM)
+        readable, listed = directory(m / 'readable', ALICE, 0o755), directory(m / 'acl', ALICE, 0o700)
+        acls.set_acl(listed, f'u::7 u:{BOB}:7 g::0 m::7 o::0')
+        for path in (sticky, shared, readable, listed):
+            do(ALICE, path, 'echo x >open; echo x >secret; chmod 600 secret; rm open secret', [TEAM])
+        do(ALICE, shared, 'echo old >opened; chmod 600 opened; echo new >opened; chmod 666 opened', [TEAM])
+        do(ALICE, shared, 'mkdir -m 700 d; echo x >d/f; rm -r d', [TEAM])
+        do(0, shared, 'echo x >program; chmod 4755 program; rm program')
+        do(BOB, sticky, 'echo x >taken; rm taken')
+        do(ALICE, sticky, 'echo hers >taken')
+        c.equal('outside the group, only an ACL counts', set(trash(do(BOB, m, 'dfs undo . -since 1h -overwrite -dryRun -json'))), {'acl/open'})
+        output = do(BOB, m, 'dfs undo . -since 1h -overwrite', [TEAM])
+        c.ok('the others are counted, but not named', 'do not allow you to restore' in output and 'secret' not in output, output)
+        c.equal('a member restores what it could read', {str(x.relative_to(m)): x.read_text() for x in m.path.glob('*/*')},
+                {'acl/open': 'x\n', 'team/open': 'x\n', 'team/opened': 'new\n', 'tmp/taken': 'hers\n'})
+        says(c, 'a file that it names', shell(BOB, m, 'dfs undo readable/open'), 1, 'your permissions do not allow')
+        do(0, m, 'dfs undo team -since 1h')
+        c.ok('root restores the rest', (shared / 'program').exists() and (shared / 'd/f').exists())
+
+
+def what_is_read_only_restores_nothing(c):
+    must('fs', 'create', 'fixed')
+    key = new_key('fixed', '-readOnly')
+    with mount('fixed') as m, mount('fixed', '-o=ro') as ro, mount('fixed', '-keyFile=' + key) as keyed:
+        do(0, m, 'echo x >f; rm f')
+        bound = mount_point()
+        with covered(bound, '--bind', '-o', 'ro', m.path):
+            for what, path in (('a mount', ro), ('a mount with such a key', keyed), ('a bind mount', bound)):
+                says(c, what, shell(0, path, 'dfs undo f'), 1, 'read-only')
+        says(c, 'a key', with_key(key, 'undo', 'fs://fixed/f'), 1, 'read-only')
+        says(c, 'the file is still in the trash', shell(0, ro, 'dfs undo f -dryRun'), 0, 'would be restored')
+
+
+def a_key_reaches_its_own_files(c):
+    must('fs', 'create', 'tenants')
+    for name in ('one', 'two'):
+        must('fs', 'create', 'tenants/' + name, '-mode=777')
+    key, squashing = new_key('tenants/one'), new_key('tenants/one', '-squash=all', f'-owner={BOB}:{BOB}')
+    with mount('tenants') as m:
+        for name in ('one', 'two'):
+            do(ALICE, m / name, f'echo {name} >open; mkdir -m 700 d; echo x >d/secret')
+            must('fs', 'snapshot', f'tenants/{name}@of-{name}')
+        must('fs', 'snapshot', 'tenants@all')
+        do(ALICE, m, 'rm one/open one/d/secret two/open')
+        for words in (('undo', 'fs://tenants/two/open'), ('undo', 'fs://tenants', '-since=1h'), ('ls', 'fs://tenants@all/two')):
+            says(c, f'{words} is rejected', with_key(key, *words), 1, 'only for')
+        c.equal('it lists its own snapshots', list(trash(with_key(key, 'ls', '-snapshots', 'fs://tenants/one', '-json')[1])), ['of-one', 'all'])
+        says(c, "and reads no other's", with_key(key, 'ls', 'fs://tenants@of-two/one'), 1, 'no such snapshot')
+        for name in ('of-one', 'all'):
+            c.equal(f'it copies a file out of {name}', with_key(key, 'get', f'fs://tenants@{name}/one/open', '-o', '-'), (0, 'one\n'))
+        c.equal('so does the operator', operator('get', 'fs://tenants@of-two/two/open', '-o', '-'), (0, 'two\n'))
+        says(c, 'a key that squashes reads as its user', with_key(squashing, 'get', 'fs://tenants@all/one/d/secret', '-o', '-'), 1, 'denied')
+        c.equal('and restores as that', list(trash(with_key(squashing, 'undo', 'fs://tenants/one', '-since=1h', '-json')[1])), ['open'])
+        c.equal('the other restores the rest', list(trash(with_key(key, 'undo', 'fs://tenants/one', '-since=1h', '-json')[1])), ['d/secret'])
+        c.ok('and nothing of the other tenant', not (m / 'two/open').exists())
+        with mount('tenants/two', '-keyFile=' + new_key('tenants/two', '-squash=root')) as two:
+            do(ALICE, two, 'rm d/secret')
+            c.equal('a squashed root sees nothing private', list(trash(do(0, two, 'dfs undo . -since 1h -dryRun -json'))), ['open'])
+
+
+def a_user_reads_a_snapshot(c):
+    must('fs', 'create', 'past')
+    must('fs', 'create', 'past/alice', f'-owner={ALICE}:{ALICE}', '-mode=700')
+    content = rng.randbytes(2500000) + bytes(3 << 20) + b'end'
+    with mount('past') as m:
+        do(ALICE, m / 'alice', 'mkdir -p d/many; echo old >d/f; echo x >d/secret; chmod 600 d/secret; : >d/large; ln -s f d/link')
+        with open(m / 'alice/d/large', 'wb') as f:
+            f.write(content[:2500000])
+            f.seek(len(content) - 3)
+            f.write(b'end')
+        for i in range(300):
+            (m / f'alice/d/many/{i:0100}').touch()
+        must('fs', 'snapshot', 'past@closed')
+        (m / 'alice').chmod(0o755)
+        must('fs', 'snapshot', 'past/alice@open')
+        do(ALICE, m / 'alice/d', 'echo new >f; rm large')
+    for options in ([], ['-keyFile=' + new_key('past')]):
+        with mount('past', *options) as m:
+            d = m / 'alice/d'
+            c.equal('the snapshots of a path', [list(trash(do(ALICE, x, 'dfs ls -snapshots . -json'))) for x in (d, m)],
+                    [['closed', 'open'], ['closed']])
+            c.equal('a directory', len(trash(do(ALICE, d, 'dfs ls -snapshot open many -json'))), 300)
+            do(ALICE, d, 'dfs get -snapshot closed large f')
+            c.equal('files are copied, and the present one is kept', ((d / 'large').read_bytes() == content, (d / 'f').read_text(),
+                                                                      (d / 'f.~1~').read_text()), (True, 'old\n', 'new\n'))
+            c.equal('another user reads what was open', do(BOB, d, 'dfs get -snapshot open f -o -'), 'old\n')
+            for words in ('get -snapshot open secret -o -', 'get -snapshot closed f -o -', 'ls -snapshot closed .'):
+                says(c, f'but `dfs {words}` is denied', shell(BOB, d, 'dfs ' + words), 1, 'denied')
+            says(c, 'a link is not followed', shell(ALICE, d, 'dfs get -snapshot open link -o -'), 1, 'not a regular file')
+            says(c, 'a failure leaves no file', shell(ALICE, d, 'dfs get -snapshot open absent || ! ls -A | grep download'), 0, 'has nothing')
+
+
+def an_owner_has_a_name(c):
+    must('fs', 'create', 'named', '-owner=nobody')
+    with mount('named') as m:
+        c.equal('on this host', m.path.owner(), 'nobody')
+
+
+def release_0_7_0_serves_the_trash(c):
+    old, key = released_program('85552a6d8'), temp_dir() + '/key'
+    with FsServer(old).up() as s:
+        s.must('key', 'new', s.create('both'), '-keyFile=' + key)
+        s.dfs = o.dfs
+        with Mount(s, 'both') as m:
+            do(0, m, 'echo x >early; rm early')
+            says(c, 'its gateway does not run the undo of a user', shell(BOB, m, 'dfs undo . -since 1h'), 1, 'too old')
+            says(c, 'nor list snapshots for a key', run([o.dfs, 'ls', '-snapshots', 'fs://both', '-keyFile=' + key]), 1, 'too old')
+            c.equal('and xattrs still work', error_of(os.setxattr, m, 'user.a', b'x'), 0)
+        s.end()
+        s.up()
+        with Mount(s, 'both') as m:
+            do(0, m, 'echo x >late; rm late; echo old >f; : >f')
+        s.end()
+        s.dfs = old
+        s.up()
+        says(c, 'it restores what this one has recorded', run([old, 'undo', 'fs://both', '-since=1h', '-overwrite', '-master=' + s.masters]),
+             0, '3 files')
+        c.equal('and its check passes', s.fs('check')[0], 0)
+        with Mount(s, 'both') as m:
+            says(c, 'its mount is named as the cause', shell(0, m, 'dfs undo f'), 1, 'earlier release')
+
+
+class Server(FsServer):
+    def fs(self, *words):
+        return super().fs(*words, SECURITY)
+
+
+with Server(o.dfs, [SECURITY]).up() as server:
+    run_cases(checks, [the_trash_names_user_and_host, a_user_restores_through_a_mount, permissions_limit_an_undo,
+                       what_is_read_only_restores_nothing, a_key_reaches_its_own_files, a_user_reads_a_snapshot, an_owner_has_a_name])
+    checks.equal('the file systems are intact', server.fs('check')[0], 0)
+run_cases(checks, [release_0_7_0_serves_the_trash])
+checks.done()
