@@ -10,6 +10,7 @@
 #include "cli/admin/tool_run.h"
 #include "cli/journal/journal_admin.h"
 #include "cli/nbd/disk_copy.h"
+#include "cli/nbd/disk_ops.h"
 #include "cli/nbd/disk_report.h"
 #include "cli/nbd/disk_undo.h"
 #include "cli/undo/since.h"
@@ -22,7 +23,6 @@
 #include "net/address_forms.h"
 #include "net/cluster/attachment.h"
 #include "net/sys/clock.h"
-#include "net/sys/rand.h"
 #include "net/text/reporter.h"
 
 #define ADMIT_POLL_MS 200u
@@ -36,12 +36,6 @@ struct invocation {
     uint64_t size_bytes;
     struct journal_admin admin;
 };
-
-/* For the id of a journal and the tag of a pin; the masters store numbers below 2^62. */
-static uint64_t random_id(void)
-{
-    return (rand_u64() >> 3) + 1;
-}
 
 /* Puts what failed in front of the cause. */
 static int cannot(struct invocation *v, int rc, const char *verb)
@@ -68,19 +62,6 @@ static int read_disk(struct invocation *v, struct root_read *r)
     return rc != 0 ? rc : cannot(v, journal_admin_read(&v->admin, r), "read");
 }
 
-/* Copies the pin.  DFS_ENOTFOUND. */
-static int read_pin(struct invocation *v, uint64_t id, const char *name, struct journal_pin *out)
-{
-    struct root_read r = {.id = id};
-    int rc = journal_admin_read(&v->admin, &r);
-    const struct journal_pin *pin = rc == 0 ? journal_pins_find(&r.root.pins, name) : NULL;
-
-    if (pin != NULL)
-        *out = *pin;
-    root_read_release(&r);
-    return rc == 0 && pin == NULL ? DFS_ENOTFOUND : rc;
-}
-
 static int no_snapshot(struct invocation *v)
 {
     return journal_admin_fail(&v->admin, DFS_ENOTFOUND, "there is no snapshot '%s'", v->subject);
@@ -94,13 +75,8 @@ static int find_snapshot(struct invocation *v, uint64_t *id, struct journal_pin 
     if (rc != 0)
         return rc;
     *id = found.reg.id;
-    rc = read_pin(v, *id, v->name.snapshot, pin);
+    rc = disk_read_pin(&v->admin, *id, v->name.snapshot, pin);
     return rc == DFS_ENOTFOUND ? no_snapshot(v) : cannot(v, rc, "read");
-}
-
-static int name_is_taken(struct invocation *v, const char *name)
-{
-    return journal_admin_fail(&v->admin, DFS_EEXIST, "the disk '%s' already exists", name);
 }
 
 static int check_name_is_free(struct invocation *v, const char *name)
@@ -108,21 +84,9 @@ static int check_name_is_free(struct invocation *v, const char *name)
     struct register_call found;
     int rc = journal_admin_get(&v->admin, 0, name, &found);
 
-    return rc == 0 ? name_is_taken(v, name) : rc == DFS_ENOTFOUND ? 0 : rc;
-}
-
-/* Frees the manifest, whose encoder had the result `encoded`. */
-static int create_journal(struct invocation *v, struct journal_create *create, int encoded)
-{
-    struct journal_admin *a = &v->admin;
-    int rc = encoded == 0 ? journal_admin_create(a, create) : journal_admin_fail(a, encoded, "%s", dfs_err_text(encoded));
-
-    free((void *)create->manifest.p);
-    if (rc == DFS_EEXIST)
-        return name_is_taken(v, create->name);
-    if (rc == DFS_ESTALE)
-        journal_admin_fail(a, rc, "`dfs journal check` or `dfs nbd rm` has cancelled this command; run it again");
-    return rc == 0 ? 0 : journal_admin_fail(a, rc, "cannot create '%s': %s", create->name, a->error);
+    if (rc == 0)
+        return journal_admin_fail(&v->admin, DFS_EEXIST, "the disk '%s' already exists", name);
+    return rc == DFS_ENOTFOUND ? 0 : rc;
 }
 
 static int limit_disk(struct invocation *v)
@@ -138,9 +102,7 @@ static int limit_disk(struct invocation *v)
                                  .keeps_rate = !o->sets_rate,
                                  .keeps_iops = !o->sets_iops};
 
-    rc = journal_admin_call(&v->admin, &call);
-    if (rc == DFS_EINVAL)
-        journal_admin_fail(&v->admin, rc, "the leader runs a version without limits of disks: upgrade all masters first");
+    rc = disk_set_limit(&v->admin, &call);
     if (rc != 0)
         return cannot(v, rc, "limit");
     tool_say(v->options, "the limit of '%s' is now: %s\n", v->subject, limit_describe(call.reg.limit).text);
@@ -204,7 +166,7 @@ static int create_disk(struct invocation *v)
     if (rc == 0)
         rc = check_collection(v);
     if (rc == 0)
-        rc = create_journal(v, &create, vdisk_manifest_empty(v->size_bytes, &create.manifest));
+        rc = disk_create_journal(&v->admin, &create, vdisk_manifest_empty(v->size_bytes, &create.manifest));
     if (rc == 0)
         tool_say(v->options, "created the disk '%s' of %s\n", create.name, phrase_bytes(v->size_bytes).text);
     if (rc == 0 && limit_is_given(v->options))
@@ -301,84 +263,37 @@ static int migrate_disk(struct invocation *v)
 
 static int take_snapshot(struct invocation *v)
 {
-    struct journal_request request = {.kind = JOURNAL_REQUEST_PIN, .value = random_id()};
     struct register_call found;
-    struct journal_pin pin = {0};
     int rc = find_disk(v, &found);
 
     if (rc != 0)
         return rc;
-    memcpy(request.name, v->name.snapshot, sizeof request.name);
-    rc = journal_admin_apply(&v->admin, found.reg.id, &request);
-    if (rc == 0)
-        rc = read_pin(v, found.reg.id, request.name, &pin);
+    rc = disk_take_snapshot(&v->admin, found.reg.id, v->name.snapshot, &(struct journal_pin){0});
+    /* Another command's snapshot may lack writes that were acknowledged before this command began. */
+    if (rc == DFS_EEXIST)
+        return journal_admin_fail(&v->admin, rc, "the snapshot '%s' already exists", v->subject);
     if (rc != 0)
         return cannot(v, rc, "take the snapshot");
-    /* Another command's snapshot may lack writes that were acknowledged before this command began. */
-    if (pin.tag != request.value)
-        return journal_admin_fail(&v->admin, DFS_EEXIST, "the snapshot '%s' already exists", v->subject);
     tool_say(v->options, "took the snapshot '%s'\n", v->subject);
     return 0;
 }
 
-/* Reads the manifest through the clone's own pin, because the snapshot may have been replaced since it was copied. */
-static int create_from_pin(struct invocation *v, struct journal_create *create)
-{
-    struct root_read r = {.id = create->parent_id, .wants_manifest = true, .pin = create->parent_pin};
-    int rc = cannot(v, journal_admin_read(&v->admin, &r), "read");
-
-    if (rc == 0) {
-        const struct journal_pin *pin = journal_pins_find(&r.root.pins, create->parent_pin);
-
-        CHECK(pin != NULL);
-        create->usage = (struct journal_usage){.size_bytes = pin->size_bytes, .live_bytes = pin->live_bytes};
-        create->replication = v->options->replication[0] != '\0' ? v->options->replication : r.root.replication;
-        create->collection = v->options->collection[0] != '\0' ? v->options->collection : r.root.collection;
-        rc = create_journal(v, create, vdisk_manifest_clone(r.manifest, &create->manifest));
-        create->replication = NULL;
-        create->collection = NULL;
-    }
-    root_read_release(&r);
-    return rc;
-}
-
-/* The clone's pin is set before the clone exists.  If the command is killed in between, `dfs journal check` drops the pin a day
- * later.  Nothing may drop it sooner, because a pin without a clone looks the same while its command is still running. */
 static int clone_snapshot(struct invocation *v)
 {
-    struct journal_admin *a = &v->admin;
-    struct journal_request copy = {.kind = JOURNAL_REQUEST_COPY_PIN};
-    struct journal_create create = {
-        .name = v->new_name.disk, .kind = JOURNAL_KIND_DISK, .id = random_id(), .parent_pin = copy.name};
-    struct journal_pin pin;
-    int rc = find_snapshot(v, &create.parent_id, &pin);
+    struct disk_clone clone = {.snapshot = v->name.snapshot,
+                               .source = v->subject,
+                               .name = v->new_name.disk,
+                               .replication = v->options->replication,
+                               .collection = v->options->collection};
+    int rc = find_snapshot(v, &clone.parent_id, &(struct journal_pin){0});
 
     if (rc == 0)
-        rc = check_name_is_free(v, create.name);
+        rc = check_name_is_free(v, clone.name);
     if (rc == 0)
         rc = check_collection(v);
-    if (rc != 0)
+    if (rc != 0 || (rc = disk_clone(&v->admin, &clone)) != 0)
         return rc;
-    clone_pin_format(create.id, copy.name);
-    memcpy(copy.source, v->name.snapshot, sizeof copy.source);
-    rc = journal_admin_apply(a, create.parent_id, &copy);
-    if (rc != 0)
-        return rc == DFS_ENOTFOUND ? no_snapshot(v) : cannot(v, rc, "clone");
-    rc = create_from_pin(v, &create);
-    if (rc != 0) {
-        char why[sizeof a->error];
-
-        memcpy(why, a->error, sizeof why);
-        if (!create.may_exist)
-            (void)journal_admin_unpin(a, create.parent_id, copy.name);
-        return journal_admin_fail(a, rc, "%s", why);
-    }
-    if (read_pin(v, create.parent_id, copy.name, &pin) == DFS_ENOTFOUND) { /* this command was suspended for that long */
-        a->skips_trash = true;
-        (void)journal_admin_remove(a, create.id, true);
-        return journal_admin_fail(a, DFS_ESTALE, "cannot clone '%s': the clone's pin was dropped meanwhile", v->subject);
-    }
-    tool_say(v->options, "created the disk '%s' from '%s'\n", create.name, v->subject);
+    tool_say(v->options, "created the disk '%s' from '%s'\n", clone.name, v->subject);
     if (v->options->collection[0] != '\0')
         tool_say(v->options, "%s\n", COLLECTION_AFFECTS_NEW_DATA);
     return 0;
@@ -469,16 +384,11 @@ static int restore_disk(struct invocation *v)
 
 static int remove_snapshot(struct invocation *v)
 {
-    struct journal_request request = {.kind = JOURNAL_REQUEST_UNPIN};
     struct journal_pin pin = {0};
     uint64_t id = 0;
     int rc = find_snapshot(v, &id, &pin);
 
-    if (rc != 0)
-        return rc;
-    memcpy(request.name, pin.name, sizeof request.name);
-    request.value = pin.tag; /* a repeated request must not drop a later snapshot of that name */
-    return cannot(v, journal_admin_apply(&v->admin, id, &request), "remove");
+    return rc != 0 ? rc : cannot(v, disk_drop_snapshot(&v->admin, id, &pin), "remove");
 }
 
 static const char *permanently(const struct invocation *v)

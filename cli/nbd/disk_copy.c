@@ -54,6 +54,42 @@ static int remove_predecessor(struct journal_admin *a, const char *unfinished_na
     return rc == DFS_ENOTFOUND ? 0 : rc;
 }
 
+static int prepare_names(struct disk_copy *c, const char *name, char unfinished_name[JOURNAL_NAME_MAX])
+{
+    struct journal_admin *a = c->admin;
+
+    snprintf(unfinished_name, JOURNAL_NAME_MAX, "%s" IMPORT_SUFFIX, name);
+    a->first_contact_ms = a->timeout_ms; /* the cluster may have been started just before this command */
+    bool needs_check = c->collection != NULL && !c->is_collection_kept;
+    int rc = needs_check ? journal_admin_check_collection(a, JOURNAL_KIND_DISK, c->collection) : 0;
+    if (rc == 0)
+        rc = remove_predecessor(a, unfinished_name);
+    if (rc == 0)
+        rc = journal_admin_prepare_name(a, name);
+    return rc == DFS_EEXIST && c->replaced_id != 0 ? 0 : rc;
+}
+
+static int apply_limit(struct disk_copy *c, uint64_t id)
+{
+    struct register_call call = {.op = REGISTER_LIMIT, .reg = {.id = id, .limit = c->limit}};
+
+    return rate_limit_is_set(c->limit) ? disk_set_limit(c->admin, &call) : 0;
+}
+
+/* After the failure `rc`.  Returns that, or 0 if the disk is complete after all. */
+static int discard_unfinished(const struct disk_copy *c, uint64_t id, const char *name, int rc)
+{
+    struct journal_admin cleaner = *c->admin; /* keeps the cause in the other */
+    struct register_call now;
+
+    if (journal_admin_get(&cleaner, id, NULL, &now) != 0)
+        return rc;
+    if (strcmp(now.reg.name, name) == 0) /* only the release has failed */
+        return 0;
+    (void)journal_admin_remove_import(&cleaner, id);
+    return rc;
+}
+
 static int fill_and_rename(struct disk_copy *c, uint64_t id, const char *name, int (*fill)(void *arg, struct open_disk *d),
                            void *arg)
 {
@@ -64,6 +100,8 @@ static int fill_and_rename(struct disk_copy *c, uint64_t id, const char *name, i
         rc = fill(arg, &d);
     if (rc == 0)
         rc = open_disk_drain(&d);
+    if (rc == 0)
+        rc = apply_limit(c, id);
     if (rc == 0 && c->replaced_id != 0)
         rc = journal_admin_remove(c->admin, c->replaced_id, false);
     if (rc == 0) /* the disk may have closed during the removal */
@@ -77,21 +115,13 @@ int disk_create_filled(struct disk_copy *c, const char *name, int (*fill)(void *
 {
     struct journal_admin *a = c->admin;
     char unfinished_name[JOURNAL_NAME_MAX];
-    struct journal_create create = {
-        .name = unfinished_name, .kind = JOURNAL_KIND_DISK, .replication = c->replication, .usage.size_bytes = c->size_bytes};
-    struct register_call now;
+    struct journal_create create = {.name = unfinished_name,
+                                    .kind = JOURNAL_KIND_DISK,
+                                    .replication = c->replication,
+                                    .collection = c->collection,
+                                    .usage.size_bytes = c->size_bytes};
+    int rc = prepare_names(c, name, unfinished_name);
 
-    snprintf(unfinished_name, sizeof unfinished_name, "%s" IMPORT_SUFFIX, name);
-    a->first_contact_ms = a->timeout_ms; /* the cluster may have been started just before this command */
-    create.collection = c->collection;
-    bool needs_check = c->collection != NULL && !c->is_collection_kept;
-    int rc = needs_check ? journal_admin_check_collection(a, JOURNAL_KIND_DISK, c->collection) : 0;
-    if (rc == 0)
-        rc = remove_predecessor(a, unfinished_name);
-    if (rc == 0)
-        rc = journal_admin_prepare_name(a, name);
-    if (rc == DFS_EEXIST && c->replaced_id != 0)
-        rc = 0;
     if (rc == 0 && (rc = vdisk_manifest_empty(c->size_bytes, &create.manifest)) != 0)
         journal_admin_fail(a, rc, "%s", dfs_err_text(rc));
     if (rc == 0)
@@ -99,14 +129,29 @@ int disk_create_filled(struct disk_copy *c, const char *name, int (*fill)(void *
     free((void *)create.manifest.p);
     if (rc != 0 || (rc = fill_and_rename(c, create.id, name, fill, arg)) == 0)
         return rc;
+    return discard_unfinished(c, create.id, name, rc);
+}
 
-    struct journal_admin cleaner = *a; /* keeps the cause in `a` */
-    if (journal_admin_get(&cleaner, create.id, NULL, &now) != 0)
+int disk_create_cloned(struct disk_copy *c, struct disk_clone *clone, const char *name)
+{
+    const struct journal_request resize = {.kind = JOURNAL_REQUEST_RESIZE, .value = c->size_bytes};
+    char unfinished_name[JOURNAL_NAME_MAX];
+    int rc = prepare_names(c, name, unfinished_name);
+
+    clone->name = unfinished_name;
+    clone->replication = c->replication;
+    clone->collection = c->collection != NULL ? c->collection : "";
+    if (rc == 0)
+        rc = disk_clone(c->admin, clone);
+    clone->name = name;
+    if (rc != 0)
         return rc;
-    if (strcmp(now.reg.name, name) == 0) /* only the release has failed */
-        return 0;
-    (void)journal_admin_remove_import(&cleaner, create.id);
-    return rc;
+    rc = journal_admin_apply(c->admin, clone->id, &resize);
+    if (rc == 0)
+        rc = apply_limit(c, clone->id);
+    if (rc == 0)
+        rc = journal_admin_rename(c->admin, clone->id, name);
+    return rc == 0 ? 0 : discard_unfinished(c, clone->id, name, rc);
 }
 
 /* ---- import ---- */

@@ -3,12 +3,13 @@
 #ifndef DFS_CLI_NBD_DISK_COPY_H
 #define DFS_CLI_NBD_DISK_COPY_H
 
+#include "cli/nbd/disk_ops.h"
 #include "cli/nbd/open_disk.h"
 #include "gateway/nbd/disk_names.h"
 #include "net/text/progress.h"
 #include "volume/backup/backup_reader.h"
 
-/* The caller zeroes it, and sets the first six fields. */
+/* The caller zeroes it, and sets the first seven fields. */
 struct disk_copy {
     struct journal_admin *admin;
     const char *replication; /* of a new disk; "" for the masters' default */
@@ -16,6 +17,7 @@ struct disk_copy {
     bool is_collection_kept; /* it is that of the replaced disk, and is not checked */
     struct progress bar;     /* initialized; the caller clears it in the end */
     uint64_t replaced_id;    /* the disk that has the new one's name, and is removed once that is complete; or 0 */
+    struct rate_limit limit; /* of a new disk */
 
     uint64_t size_bytes;
     uint64_t copied_bytes; /* without the holes */
@@ -38,5 +40,7 @@ int disk_each_saved_segment(struct backup_reader *backup, const struct fid *mani
 void disk_copy_show(struct disk_copy *c, uint64_t done_bytes);
 /* Creates a disk of c->size_bytes, to which fill() writes the content. */
 int disk_create_filled(struct disk_copy *c, const char *name, int (*fill)(void *arg, struct open_disk *d), void *arg);
+/* The same for a clone of that source, which grows to c->size_bytes.  It sets the other fields of `clone`. */
+int disk_create_cloned(struct disk_copy *c, struct disk_clone *clone, const char *name);
 
 #endif
