@@ -4,6 +4,7 @@
  * waits as a RESERVE, so that its data is sent once. */
 #include "gateway/fs/mount/relayed_call.h"
 
+#include "gateway/fs/base/claim_limit.h"
 #include "gateway/fs/base/reservations.h"
 #include "gateway/fs/mount/pace.h"
 #include "needle/check.h"
@@ -43,11 +44,14 @@ static void call_holder(struct relayed_call *c, struct bytes request, struct byt
         continue_after(c, 0, report_no_memory);
 }
 
-/* The fields by which the holder finds the tenant and the reservation. */
+/* The fields by which the holder finds the tenant, the reservation, and a claim that has a limit of its own. */
 static Fs__Task describe_payer(const struct relayed_call *c)
 {
-    return *FS_MESSAGE(Task, task, .ticket = c->ticket, .mounted_subvolume = c->mount->options.mounted_subvolume,
-                       .obeys_limit = c->mount->options.obeys_limit);
+    const struct mount_options *o = &c->mount->options;
+    bool names_claim = o->obeys_limit && o->snapshot_name != NULL && rate_limit_is_set(claim_limit_of(o->snapshot_name));
+
+    return *FS_MESSAGE(Task, task, .ticket = c->ticket, .mounted_subvolume = o->mounted_subvolume, .obeys_limit = o->obeys_limit,
+                       .snapshot_tag = names_claim ? o->snapshot_tag : 0);
 }
 
 static void send_to_holder(void *arg)

@@ -7,6 +7,7 @@
 
 #include "gateway/client_load.h"
 #include "gateway/fs/base/call.h"
+#include "gateway/fs/base/claim_limit.h"
 #include "gateway/fs/base/format.h"
 #include "gateway/fs/base/fs_tenant.h"
 #include "gateway/fs/base/id_source.h"
@@ -28,6 +29,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/health/request_results.h"
+#include "net/load/token_bucket.h"
 #include "net/sys/clock.h"
 #include "net/sys/rand.h"
 
@@ -60,6 +62,7 @@ struct snapshot {
     uint32_t partition;
     char name[JOURNAL_NAME_MAX]; /* of its pin */
     uint64_t tag;
+    struct token_bucket bucket; /* for the limit of a read-only claim */
     struct map *map;
     uint32_t calls;
     uint64_t used_ms;
@@ -653,6 +656,7 @@ static int open_snapshot(struct task *t)
         free(s);
         return rc;
     }
+    token_bucket_set(&s->bucket, claim_limit_of(s->name), clock_mono_ms());
     LIST_INSERT_HEAD(&r->snapshots, s, link);
     t->snapshot = s;
     return 0;
@@ -700,8 +704,35 @@ static int run_call(struct map_call *call, struct map_txn *txn)
     return scope != 0 ? confine_key(t, txn, scope) : 0;
 }
 
-/* Returns the pause after which a call must be sent again, or 0 once its transfer is charged. */
-static uint32_t charge_call(struct task *t, uint64_t bytes)
+/* The snapshot whose limit holds the task, or NULL.  A READ names only its tag, and the polls of its mount keep it open. */
+static struct snapshot *find_claim(const struct task *t)
+{
+    struct snapshot *s = NULL;
+
+    if (t->message->obeys_limit && t->message->snapshot_tag != 0)
+        LIST_FOREACH (s, &t->relay->snapshots, link)
+            if (s->partition == t->peer->index && s->tag == t->message->snapshot_tag)
+                break;
+    return s;
+}
+
+/* A transfer gets its reservation for the source's limit only when the claim has no debt. */
+static uint32_t claim_wait_ms(const struct task *t)
+{
+    struct snapshot *claim = find_claim(t);
+
+    return claim != NULL ? (uint32_t)min_u64(token_bucket_debt_ms(&claim->bucket, clock_mono_ms()), RESERVATION_PAUSE_MAX_MS) : 0;
+}
+
+static void charge_claim(const struct task *t, uint64_t bytes)
+{
+    struct snapshot *claim = find_claim(t);
+
+    if (claim != NULL)
+        token_bucket_claim(&claim->bucket, &(struct token_claim){.bytes = bytes, .operations = 1}, clock_mono_ms());
+}
+
+static uint32_t charge_subvolume(struct task *t, uint64_t bytes)
 {
     struct reservations *reservations = t->relay->store->reservations;
     struct limited_transfer transfer = {
@@ -710,6 +741,18 @@ static uint32_t charge_call(struct task *t, uint64_t bytes)
 
     if (wait_ms == 0)
         t->waited_ms = reservations_charge(reservations, &transfer, clock_mono_ms());
+    return wait_ms;
+}
+
+/* Returns the pause after which a call must be sent again, or 0 once its transfer is charged. */
+static uint32_t charge_call(struct task *t, uint64_t bytes)
+{
+    uint32_t wait_ms = claim_wait_ms(t);
+
+    if (wait_ms == 0 && is_limited(t))
+        wait_ms = charge_subvolume(t, bytes);
+    if (wait_ms == 0)
+        charge_claim(t, bytes);
     return wait_ms;
 }
 
@@ -725,7 +768,7 @@ static void end_snapshot_call(struct task *t, struct bytes response)
     if (result != NULL && result->layout != NULL)
         counts.read_bytes = fs_inline_bytes(result->layout->extents, result->layout->n_extents);
     counts.reads = counts.read_bytes != 0;
-    uint32_t wait_ms = counts.reads != 0 && is_limited(t) ? charge_call(t, counts.read_bytes) : 0;
+    uint32_t wait_ms = counts.reads != 0 ? charge_call(t, counts.read_bytes) : 0;
 
     if (wait_ms == 0) {
         count_load(t, counts);
@@ -885,6 +928,7 @@ static int start_transfer(struct task *t)
 {
     if (is_limited(t))
         t->waited_ms = reservations_charge(t->relay->store->reservations, &t->limit.transfer, clock_mono_ms());
+    charge_claim(t, t->message->length);
     return t->message->kind == FS__TASK__KIND__READ ? start_read(t) : start_write(t);
 }
 
@@ -898,9 +942,9 @@ static void on_limit_waited(struct task_limit *limit, int rc)
         end_task(t, rc, BYTES_NONE);
 }
 
-static int send_away(struct task *t, uint32_t wait_ms)
+static int send_away(struct task *t, struct rate_limit reached, uint32_t wait_ms)
 {
-    Fs__Limit limit = reservations_describe(t->relay->store->reservations, t->payer.tenant, t->payer.limit, clock_mono_ms());
+    Fs__Limit limit = reservations_describe(t->relay->store->reservations, t->payer.tenant, reached, clock_mono_ms());
 
     limit.wait_ms = wait_ms;
     struct bytes response = arena_pack(&t->arena, &limit.base);
@@ -925,10 +969,14 @@ static int admit_transfer(struct task *t)
 {
     const Fs__Task *m = t->message;
 
+    if (!is_at_holder(t) && (is_limited(t) || m->snapshot_tag != 0)) /* the holder has the only queue, and the mount turns to it */
+        return DFS_EUNSUPPORTED;
+    uint32_t wait_ms = claim_wait_ms(t);
+
+    if (wait_ms != 0)
+        return send_away(t, claim_limit_of(find_claim(t)->name), wait_ms);
     if (!is_limited(t))
         return start_reserved(t);
-    if (!is_at_holder(t)) /* the holder has the only queue, and the mount turns to it */
-        return DFS_EUNSUPPORTED;
     t->limit = (struct task_limit){
         .loop = t->relay->loop,
         .reservations = t->relay->store->reservations,
@@ -938,9 +986,8 @@ static int admit_transfer(struct task *t)
     };
     if (m->ticket == 0)
         return task_limit_await(&t->limit, t->key->id) ? start_transfer(t) : 0;
-    uint32_t wait_ms = reservations_ask(t->limit.reservations, &t->limit.transfer, clock_mono_ms());
-
-    return wait_ms == 0 ? start_reserved(t) : send_away(t, wait_ms);
+    wait_ms = reservations_ask(t->limit.reservations, &t->limit.transfer, clock_mono_ms());
+    return wait_ms == 0 ? start_reserved(t) : send_away(t, t->payer.limit, wait_ms);
 }
 
 /* ---- tenants ---- */
