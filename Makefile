@@ -176,7 +176,10 @@ $(B)/tests/fault/test_crash: $(B)/injected/volume/engine/append/append_queue.o
 $(B)/tests/unit/fs/test_lease_invariants: $(filter $(B)/injected/gateway/fs/store/%,$(INJECTED_OBJ))
 $(MISTAKEN): $(MISTAKEN).o $(B)/cli/dfs.o $(INJECTED_OBJ) $(LIBDFS)
 $(MOUNT_DRIVER): $(MOUNT_DRIVER).o $(MISTAKEN).o $(INJECTED_OBJ) $(LIBDFS)
-$(MISTAKEN) $(MOUNT_DRIVER):
+# Its relays get their devices from tests/kit/vdisk/loop_driver.py, for kernels without the NBD driver.
+LOOP_DFS := $(B)/tests/disks/loop_dfs
+$(LOOP_DFS): $(LOOP_DFS).o $(B)/cli/dfs.o $(LIBDFS)
+$(MISTAKEN) $(MOUNT_DRIVER) $(LOOP_DFS):
 	@echo "  LD    $@"
 	$(Q)$(CC) $(LDFLAGS_ALL) -o $@ $^ $(LIBS)
 
@@ -198,7 +201,7 @@ build/sim/simulate build/sim/libsim.so: $(wildcard tests/sim/*.[ch])
 	$(Q)mkdir -p $(@D)
 	$(Q)$(SIM_CC) -o $@.$$$$ $(SIM_ARGUMENTS) && mv -f $@.$$$$ $@
 
-tests-build: simulator $(FLEET) $(MISTAKEN) $(MOUNT_DRIVER) $(TEST_BIN) $(B)/dfs
+tests-build: simulator $(FLEET) $(MISTAKEN) $(MOUNT_DRIVER) $(LOOP_DFS) $(TEST_BIN) $(B)/dfs
 asan-build: $(FLEET) $(UNIT_BIN) $(FAULT_BIN) $(FUZZ_BIN) $(B)/dfs
 # Pure functions over memory have no races to find.
 tsan-build: $(filter-out $(B)/tests/unit/needle/%,$(UNIT_BIN)) $(FAULT_BIN) $(B)/dfs

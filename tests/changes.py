@@ -7,7 +7,7 @@ SUBJECTS_OF = {
     'bench/': ('benchmark',),
     'cli/': ('admin',),
     'cli/backup/': ('mirror',),
-    'cli/csi/': ('fs',),
+    'cli/csi/': ('disks', 'fs'),
     'cli/fs/': ('fs',),
     'cli/journal/': ('disks',),
     'cli/nbd/': ('disks',),

@@ -30,7 +30,7 @@ soak-container: dfs build/prometheus/usr/bin/prometheus
 	@python3 tests/admin/soak_chart_updates.py
 	@python3 tests/admin/soak_chart.py
 
-soak-csi: dfs
+soak-csi: dfs $(LOOP_DFS)
 	@python3 tests/fs/soak_csi_sanity.py
 	@python3 tests/fs/soak_csi.py
 

@@ -242,8 +242,11 @@ def programs_of(step, root, build):
         return [f'{build}/dfs']
     dfs = os.path.relpath(step.argv[step.argv.index('--dfs') + 1], root)
     programs = [dfs, 'simulator', f'{build}/tests/nemesis/mistaken', f'{build}/tests/nemesis/mount_driver']
-    if 'scale/fleet' in pathlib.Path(step.argv[1]).read_text():
+    script = pathlib.Path(step.argv[1]).read_text()
+    if 'scale/fleet' in script:
         programs.append(f'{os.path.dirname(dfs)}/tests/scale/fleet')
+    if 'BlockNode' in script:
+        programs.append(f'{os.path.dirname(dfs)}/tests/disks/loop_dfs')
     return programs
 
 

@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "needle/check.h"
+#include "net/sys/clock.h"
 
 #define POLL_MS      50
 #define EXIT_WAIT_MS 2000 /* a mount whose process is stopped may not even let a killed caller go */
@@ -50,7 +51,7 @@ static int await_outcome(const struct csi_call *call, const struct child_call *c
     struct outcome outcome;
 
     while (awaits(fd, POLLIN, POLL_MS))
-        if (c->should_end(call))
+        if (c->should_end(call) || (c->deadline_ms != 0 && clock_mono_ms() >= c->deadline_ms))
             return ECANCELED;
     if (read(fd, &outcome, sizeof outcome) != sizeof outcome)
         return ECANCELED;

@@ -13,6 +13,7 @@ struct child_call {
     size_t result_bytes;
     /* The child is killed once this is true, and when the driver ends. */
     bool (*should_end)(const struct csi_call *call);
+    uint64_t deadline_ms; /* of clock_mono_ms(), at which it is killed too; 0: none */
 };
 
 /* Returns the errno of run(), or that of starting it.  ECANCELED: the child was killed.  Blocks; on the thread of the call. */

@@ -2,17 +2,25 @@
 #include "cli/csi/controller.h"
 
 #include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "cli/csi/access.h"
+#include "cli/csi/block/disk_id.h"
+#include "cli/csi/block/disk_volumes.h"
 #include "cli/csi/clone_queue.h"
 #include "cli/csi/identity.h"
 #include "cli/fs/fs_buckets.h"
 #include "cli/fs/fs_placement.h"
 #include "cli/fs/unfinished_clone.h"
 #include "cli/restore/clone.h"
+#include "gateway/fs/base/claim_limit.h"
 #include "needle/check.h"
 #include "net/sys/log.h"
+#include "net/sys/rand.h"
+
+/* The lower half of the tag of a claim's pin.  Release 0.7.0 has random tags, and ignores the limit of a claim's class. */
+#define KNOWS_LIMIT_TAG 0x6c696d74u
 
 /* Sets op->subvolume, or for a read-only claim the results of its pin. */
 static enum grpc_status find_volume(struct csi_op *op)
@@ -69,6 +77,9 @@ static enum grpc_status delete_volume(struct csi_call *call)
 {
     const Csi__Reference *request = call->request;
     struct csi_op op = {.call = call};
+
+    if (disk_id_has_scheme(request->id))
+        return disk_volume_delete(call);
     enum grpc_status status = volume_spec_from_id(call, request->id, &op.spec);
 
     if (status == GRPC_OK) {
@@ -117,7 +128,7 @@ static enum grpc_status check_limit(struct csi_op *op)
     return GRPC_OK;
 }
 
-/* A clone gets its limit only when it is complete. */
+/* A clone gets its limit before its copy begins, so one that is complete without a limit was created so. */
 static enum grpc_status set_limit_of_clone(struct csi_op *op)
 {
     const struct volume_spec *spec = &op->spec;
@@ -240,6 +251,9 @@ static enum grpc_status create_clone(struct csi_op *op)
         return status;
     if (clone_has_other_collection(&request, op->subvolume))
         return reject_other_collection(op);
+    status = rc == EALREADY ? check_limit(op) : set_limit_of_clone(op);
+    if (status != GRPC_OK)
+        return status;
     rc = rc == EALREADY ? clone_queue_cancel(op) : clone_queue_await(op);
     if (rc == ENOSPC || rc == EDQUOT)
         return abandon_clone(op);
@@ -247,23 +261,38 @@ static enum grpc_status create_clone(struct csi_op *op)
         return discard_clone(op);
     if (rc != 0)
         return csi_op_status(op, rc);
-    status = set_limit_of_clone(op);
-    if (status != GRPC_OK)
-        return status;
     return reply_with_volume(op, spec->id);
 }
 
-/* Completes spec.pin if an earlier call has created the claim, and otherwise leaves it without a subvolume. */
+static bool is_claim(const struct fs_pin *pin, const struct fs_pin *plain, const struct fs_pin *stem)
+{
+    size_t length = strlen(stem->name);
+
+    if (pin->kind != FS_PIN_CLAIM)
+        return false;
+    if (strcmp(pin->name, plain->name) == 0)
+        return true;
+    return strncmp(pin->name, stem->name, length) == 0 && strrchr(pin->name, '.') == pin->name + length &&
+           rate_limit_is_set(claim_limit_of(fs_pin_format(pin).text));
+}
+
+/* Completes spec.pin if an earlier call has created the claim, with any limit, and otherwise leaves it without a subvolume. */
 static int find_claim(struct csi_op *op)
 {
+    const struct fs_pin plain = op->spec.pin, stem = volume_limited_stem(&op->spec);
+    struct fs_pin common = stem;
     struct fs_pin_list pins;
-    int rc = fs_pins_await(&op->admin, op->entry, &op->spec.pin);
+
+    for (size_t i = 0; common.name[i] != '\0'; i++)
+        if (common.name[i] != plain.name[i])
+            memset(common.name + i, 0, sizeof common.name - i);
+    int rc = fs_pins_await(&op->admin, op->entry, &common);
 
     if (rc != 0)
         return rc;
     rc = fs_pins_list(&op->admin, op->entry, &pins);
     for (uint32_t i = 0; rc == 0 && i < pins.count; i++)
-        if (pins.v[i].kind == FS_PIN_CLAIM && strcmp(pins.v[i].name, op->spec.pin.name) == 0)
+        if (is_claim(&pins.v[i], &plain, &stem))
             op->spec.pin = pins.v[i];
     free(pins.v);
     return rc;
@@ -302,6 +331,10 @@ static int pin_new_claim(struct csi_op *op)
     struct volume_spec *spec = &op->spec;
     int rc = reject_writable_namesake(op);
 
+    if (rate_limit_is_set(volume_spec_limit(spec)))
+        snprintf(spec->pin.name, sizeof spec->pin.name, "%.48s" CLAIM_LIMIT_FORMAT, volume_limited_stem(spec).name,
+                 spec->rate_bytes, spec->iops);
+    spec->pin.tag = (rand_u64() >> 35) << 32 | KNOWS_LIMIT_TAG;
     if (rc == 0)
         rc = pin_source_find(&op->admin, op->entry, &spec->source);
     if (rc == 0)
@@ -316,6 +349,10 @@ static int compare_claim(struct csi_op *op)
 {
     struct pin_source *source = &op->spec.source;
     const struct fs_pin *claim = &op->spec.pin;
+    struct rate_limit limit = claim_limit_of(fs_pin_format(claim).text);
+
+    if ((uint32_t)claim->tag == KNOWS_LIMIT_TAG && !rate_limit_equals(limit, volume_spec_limit(&op->spec)))
+        return fs_admin_fail(&op->admin, EEXIST, "it exists with another rate or iops");
     int rc = pin_source_find(&op->admin, op->entry, source);
 
     if (rc != 0)
@@ -345,6 +382,12 @@ static enum grpc_status create_volume(struct csi_call *call)
 
     if (request->n_volume_capabilities == 0)
         return csi_fail(call, GRPC_INVALID_ARGUMENT, "the volume capabilities are missing");
+    if (request->name[0] == '\0')
+        return csi_fail(call, GRPC_INVALID_ARGUMENT, "the name is missing");
+    if (request->n_mutable_parameters != 0)
+        return csi_fail(call, GRPC_INVALID_ARGUMENT, "volume attributes classes are not supported");
+    if (disk_volume_is_wanted(request))
+        return disk_volume_create(call);
     enum grpc_status status = volume_spec_from_request(call, request, &op.spec);
     if (status != GRPC_OK)
         return status;
@@ -384,6 +427,8 @@ static enum grpc_status expand_volume(struct csi_call *call)
 
     if (request->capacity_range == NULL)
         return csi_fail(call, GRPC_INVALID_ARGUMENT, "the capacity range is missing");
+    if (disk_id_has_scheme(request->volume_id))
+        return disk_volume_expand(call);
     enum grpc_status status = volume_spec_from_id(call, request->volume_id, &op.spec);
     if (status == GRPC_OK)
         status = volume_spec_set_size(call, request->capacity_range, &op.spec);
@@ -400,12 +445,15 @@ static enum grpc_status validate_volume(struct csi_call *call)
 
     if (request->n_volume_capabilities == 0)
         return csi_fail(call, GRPC_INVALID_ARGUMENT, "the volume capabilities are missing");
-    enum grpc_status status = volume_spec_from_id(call, request->volume_id, &op.spec);
-    if (status == GRPC_OK)
+    bool is_disk = disk_id_has_scheme(request->volume_id);
+    enum grpc_status status =
+        is_disk ? disk_volume_find(call, request->volume_id) : volume_spec_from_id(call, request->volume_id, &op.spec);
+    if (status == GRPC_OK && !is_disk)
         status = csi_op_run(&op, find_volume);
     if (status != GRPC_OK)
         return status;
-    status = csi_access_check_all(call, request->volume_capabilities, request->n_volume_capabilities, &is_read_only);
+    status = csi_access_check_all(call, is_disk ? csi_access_parse_for_disk : csi_access_parse, request->volume_capabilities,
+                                  request->n_volume_capabilities, &is_read_only);
     if (status == GRPC_OK && op.spec.is_pin && !is_read_only)
         status = csi_fail(call, GRPC_INVALID_ARGUMENT, "the volume is read-only");
     if (status != GRPC_OK)

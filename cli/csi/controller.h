@@ -1,5 +1,6 @@
 /* The service Controller.  A volume is a subvolume, its size is the quota, and its id is NAME/DIR.  A read-only claim with a
- * source is only a pin, and its id is NAME@claim=CLAIM+ID.  The controller stores nothing itself. */
+ * source is only a pin, and its id is NAME@claim=CLAIM+ID.  The controller stores nothing itself.  Block volumes
+ * are in block/. */
 #ifndef DFS_CLI_CSI_CONTROLLER_H
 #define DFS_CLI_CSI_CONTROLLER_H
 

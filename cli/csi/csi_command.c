@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "cli/admin/tool_run.h"
+#include "cli/csi/block/node_disk.h"
 #include "cli/csi/clone_queue.h"
 #include "cli/csi/controller.h"
 #include "cli/csi/identity.h"
@@ -22,6 +23,7 @@
 
 #define SOCKET_SCHEME "unix://"
 #define SOCKET_USAGE  "name the Unix socket at which to listen"
+#define REVIVE_MS     1000u /* the relays may be children of an earlier driver, so no signal tells of their end */
 
 struct driver {
     const char *tool;
@@ -29,8 +31,18 @@ struct driver {
     const struct csi_method *const *tables;
     bool has_security;
     const char *masters; /* NULL if it calls none */
+    bool has_relays;
     struct loop *loop;
+    struct loop_timer revival;
 };
+
+static void revive_relays(void *arg)
+{
+    struct driver *d = arg;
+
+    node_disks_revive(&d->config->tool);
+    loop_timer_set(&d->revival, REVIVE_MS);
+}
 
 static void on_signal(void *arg, int number)
 {
@@ -53,7 +65,11 @@ static int serve(struct driver *d, const char *path)
     if (csi_server_new(d->loop, path, d->tables, &d->config->tool, &server) != 0)
         return tool_complain(d->tool, "cannot listen at '%.200s': %m", path);
     log_info("listening at '%s'", path);
+    loop_timer_init(&d->revival, d->loop, revive_relays, d);
+    if (d->has_relays)
+        loop_timer_set(&d->revival, 0);
     loop_run(d->loop);
+    loop_timer_release(&d->revival);
     (void)unlink(path);
     csi_server_free(server);
     return 0;
@@ -109,7 +125,7 @@ int csi_controller_run(struct config *config, int argc, char **argv)
 int csi_node_run(struct config *config, int argc, char **argv)
 {
     static const struct csi_method *const tables[] = {csi_identity_methods, csi_registration_methods, csi_node_methods, NULL};
-    struct driver d = {.tool = "csi node", .config = config, .tables = tables};
+    struct driver d = {.tool = "csi node", .config = config, .tables = tables, .has_relays = true};
     const struct tool_options *o = &config->tool;
 
     if (argc != 1)

@@ -14,6 +14,7 @@
 #include "net/sys/log.h"
 
 #define HASH_BYTES    16u
+#define KEY_BYTES_MAX (64u << 10) /* no request is longer */
 #define TAIL_BYTES    8192
 #define LOG_BYTES_MAX (256 << 10)
 
@@ -42,6 +43,11 @@ void mount_state_init(struct mount_state *s, const char *parent, const char *mou
 
     crypto_hash_sha256(hash, (const unsigned char *)mount_point, strlen(mount_point));
     sodium_bin2hex(name, sizeof name, hash, HASH_BYTES);
+    mount_state_init_named(s, parent, name);
+}
+
+void mount_state_init_named(struct mount_state *s, const char *parent, const char *name)
+{
     snprintf(s->dir, sizeof s->dir, "%s/%s", parent, name);
     path_of(s, "key", s->key);
     path_of(s, "log", s->log);
@@ -58,17 +64,48 @@ static int write_file(const char *path, const char *text)
     return error;
 }
 
-int mount_state_set_key(const struct mount_state *s, const char *text)
+int mount_state_write(const struct mount_state *s, const char *name, const char *text)
 {
-    char temporary[PATH_MAX];
+    char temporary[PATH_MAX], path[PATH_MAX];
 
     if (mkdir(s->dir, 0700) != 0 && errno != EEXIST)
         return errno;
-    path_of(s, "key.new", temporary);
+    snprintf(temporary, sizeof temporary, "%s/%s.new", s->dir, name);
+    path_of(s, name, path);
     int error = write_file(temporary, text);
     if (error != 0)
         return error;
-    return rename(temporary, s->key) == 0 ? 0 : errno;
+    return rename(temporary, path) == 0 ? 0 : errno;
+}
+
+bool mount_state_read(const struct mount_state *s, const char *name, char *out, size_t cap)
+{
+    char path[PATH_MAX];
+
+    path_of(s, name, path);
+    int fd = open(path, O_RDONLY | O_CLOEXEC);
+    if (fd == -1)
+        return false;
+    ssize_t n = read(fd, out, cap);
+    close(fd);
+    if (n == -1 || (size_t)n == cap)
+        return false;
+    out[n] = '\0';
+    return true;
+}
+
+int mount_state_set_key(const struct mount_state *s, const char *text)
+{
+    return mount_state_write(s, basename(s->key), text);
+}
+
+bool mount_state_has_key(const struct mount_state *s, const char *text)
+{
+    char present[KEY_BYTES_MAX];
+    bool is_equal = mount_state_read(s, basename(s->key), present, sizeof present) && strcmp(present, text) == 0;
+
+    sodium_memzero(present, sizeof present);
+    return is_equal;
 }
 
 int mount_state_create_log(const struct mount_state *s, int *fd)
@@ -118,6 +155,19 @@ bool mount_state_has_mark(const struct mount_state *s, const char *mark)
     return access(path, F_OK) == 0;
 }
 
+unsigned mount_state_count_marks(const struct mount_state *s, const char *prefix)
+{
+    DIR *dir = opendir(s->dir);
+    unsigned count = 0;
+
+    if (dir == NULL)
+        return errno == ENOENT ? 0 : UINT_MAX;
+    for (const struct dirent *entry = readdir(dir); entry != NULL; entry = readdir(dir))
+        count += strncmp(entry->d_name, prefix, strlen(prefix)) == 0;
+    closedir(dir);
+    return count;
+}
+
 static void copy_log(const struct mount_state *s, char last_line[MOUNT_STATE_LINE_MAX])
 {
     FILE *file = fopen(s->log, "re");
@@ -148,9 +198,15 @@ void mount_state_trim_log(const struct mount_state *s)
         log_warning("cannot truncate '%s': %s", s->log, strerror(errno));
 }
 
-int mount_state_remove(const struct mount_state *s, char last_line[MOUNT_STATE_LINE_MAX])
+void mount_state_remove_log(const struct mount_state *s, char last_line[MOUNT_STATE_LINE_MAX])
 {
     copy_log(s, last_line);
+    (void)unlink(s->log);
+}
+
+int mount_state_remove(const struct mount_state *s, char last_line[MOUNT_STATE_LINE_MAX])
+{
+    mount_state_remove_log(s, last_line);
     DIR *dir = opendir(s->dir);
     if (dir == NULL)
         return errno == ENOENT ? 0 : errno;

@@ -13,15 +13,15 @@
 #include <sys/mman.h>
 #include <sys/mount.h>
 #include <sys/stat.h>
-#include <sys/statvfs.h>
 #include <sys/xattr.h>
 #include <unistd.h>
 
 #include "cli/csi/access.h"
+#include "cli/csi/block/disk_id.h"
+#include "cli/csi/block/disk_targets.h"
 #include "cli/csi/child_call.h"
 #include "cli/csi/fs_group.h"
 #include "cli/csi/identity.h"
-#include "cli/csi/mount_state.h"
 #include "cli/csi/placeholder.h"
 #include "cli/csi/spawn.h"
 #include "cli/fs/fs_key_file.h"
@@ -32,26 +32,10 @@
 #include "needle/check.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
-#include "net/sys/mounts.h"
 
-#define POLL_MS           20u
 #define VOLUME_ID_MAX     512u
-#define SECRET_ENTRY      "key"
 #define OWNER_BYTES       16u
 #define MOUNT_OPTIONS_MAX (CSI_MOUNT_OPTIONS_MAX + 64u) /* with the owner */
-
-/* The activities for which a target is locked. */
-#define CHANGING  "changing"
-#define MEASURING "measuring"
-
-/* The place where a volume is published. */
-struct target {
-    struct csi_call *call;
-    const char *volume_id;
-    char path[PATH_MAX];
-    struct mount_state state;
-    uint64_t deadline_ms;
-};
 
 struct publication {
     struct target target;
@@ -62,28 +46,6 @@ struct publication {
 enum occupant { NO_VOLUME, THIS_VOLUME, OTHER_VOLUME };
 
 /* ---- targets ---- */
-
-/* Writes the path as the table of mounts has it.  Its last name is not looked up, because a mount there may be dead or waiting. */
-static bool resolve_target(const char *path, char out[PATH_MAX])
-{
-    const char *name = basename(path);
-
-    if (path[0] != '/' || name[strspn(name, ".")] == '\0')
-        return false;
-    return path_resolve_parent(path, out);
-}
-
-static enum grpc_status find_target(struct target *t, struct csi_call *call, const char *volume_id, const char *path)
-{
-    *t = (struct target){.call = call, .volume_id = volume_id, .deadline_ms = clock_mono_ms() + call->options->timeout_ms};
-    if (volume_id[0] == '\0')
-        return csi_fail(call, GRPC_INVALID_ARGUMENT, "the volume id is missing");
-    if (!resolve_target(path, t->path))
-        return csi_fail(call, GRPC_INVALID_ARGUMENT, "the target path '%.200s' must be absolute, and end with a name", path);
-    mount_state_init(&t->state, call->options->state_dir, t->path);
-    mount_state_trim_log(&t->state); /* also while an earlier call hangs */
-    return GRPC_OK;
-}
 
 static enum occupant occupant_of(const char *path, const char *volume_id)
 {
@@ -99,21 +61,6 @@ static bool is_mounted(const struct target *t)
     return occupant_of(t->path, t->volume_id) != NO_VOLUME;
 }
 
-static int read_space(const struct child_call *c)
-{
-    return statvfs(c->arg, c->result) == 0 ? 0 : errno;
-}
-
-/* Returns 0 or an errno. */
-static int measure(const struct csi_call *call, const char *path, struct statvfs *out)
-{
-    const struct child_call child = {
-        .run = read_space, .arg = path, .result = out, .result_bytes = sizeof *out, .should_end = csi_is_abandoned};
-
-    *out = (struct statvfs){0};
-    return child_call_run(call, &child);
-}
-
 /* The kernel is asked too, because somebody may have removed the log. */
 static bool is_dead(const struct target *t)
 {
@@ -121,7 +68,7 @@ static bool is_dead(const struct target *t)
 
     if (mount_state_has_process(&t->state))
         return false;
-    int error = measure(t->call, t->path, &unused);
+    int error = target_measure(t, &unused);
 
     return error == ENOTCONN || error == ECONNABORTED;
 }
@@ -130,10 +77,10 @@ static bool is_dead(const struct target *t)
 static enum grpc_status await_mount_or_exit(const struct target *t)
 {
     while (mount_state_has_process(&t->state) && !is_mounted(t)) {
-        if (clock_mono_ms() >= t->deadline_ms || csi_is_abandoned(t->call))
+        if (target_is_overdue(t))
             return csi_fail(t->call, GRPC_ABORTED, "the mount of '%s' is still starting or stopping; see '%s' on the node",
                             t->volume_id, t->state.log);
-        clock_sleep_ms(POLL_MS);
+        clock_sleep_ms(TARGET_POLL_MS);
     }
     return GRPC_OK;
 }
@@ -176,7 +123,7 @@ static enum grpc_status parse_publication(struct publication *p, const Csi__Publ
     struct mount_source source = {0};
     enum grpc_status status = csi_access_parse(call, request->volume_capability, request->readonly, &p->access);
 
-    p->key = csi_map_get(request->secrets, request->n_secrets, SECRET_ENTRY);
+    p->key = csi_map_get(request->secrets, request->n_secrets, TARGET_SECRET_ENTRY);
     if (status != GRPC_OK)
         return status;
     if (strlen(id) > VOLUME_ID_MAX || !mount_source_parse(&source, id) || source.masters.n != 0)
@@ -186,7 +133,8 @@ static enum grpc_status parse_publication(struct publication *p, const Csi__Publ
         return csi_fail(call, GRPC_INVALID_ARGUMENT, "the volume id '%.200s' must not contain '#'", id);
     if (!is_key_file(p->key))
         return csi_fail(call, GRPC_INVALID_ARGUMENT,
-                        "the volume's node-publish secret needs an entry '" SECRET_ENTRY "' with a file from `dfs fs key new`");
+                        "the volume's node-publish secret needs an entry '" TARGET_SECRET_ENTRY
+                        "' with a file from `dfs fs key new`");
     return GRPC_OK;
 }
 
@@ -406,10 +354,12 @@ static enum grpc_status publish(struct csi_call *call)
     const Csi__PublishRequest *request = call->request;
     struct publication p;
     const struct target *t = &p.target;
-    enum grpc_status status = find_target(&p.target, call, request->volume_id, request->target_path);
+    enum grpc_status status = target_find(&p.target, call, request->volume_id, request->target_path);
 
+    if (status == GRPC_OK && disk_id_has_scheme(t->volume_id))
+        return disk_target_publish(t);
     if (status == GRPC_OK)
-        status = csi_lock(call, CHANGING, t->path);
+        status = csi_lock(call, TARGET_CHANGING, t->path);
     if (status == GRPC_OK)
         status = await_mount_or_exit(t);
     if (status != GRPC_OK)
@@ -431,15 +381,17 @@ static enum grpc_status unpublish(struct csi_call *call)
     const Csi__PublishedVolume *request = call->request;
     char unused[MOUNT_STATE_LINE_MAX];
     struct target t;
-    enum grpc_status status = find_target(&t, call, request->volume_id, request->path);
+    enum grpc_status status = target_find(&t, call, request->volume_id, request->path);
 
     if (status != GRPC_OK)
         return status;
+    if (disk_id_has_scheme(t.volume_id))
+        return disk_target_unpublish(&t);
     if (occupant_of(t.path, t.volume_id) == THIS_VOLUME) { /* the driver's own calls must not keep it busy */
-        csi_cancel(call, CHANGING, t.path, true);
-        csi_cancel(call, MEASURING, t.path, false);
+        csi_cancel(call, TARGET_CHANGING, t.path, true);
+        csi_cancel(call, TARGET_MEASURING, t.path, false);
     }
-    status = csi_lock(call, CHANGING, t.path);
+    status = csi_lock(call, TARGET_CHANGING, t.path);
     if (status != GRPC_OK)
         return status;
     enum occupant occupant = occupant_of(t.path, t.volume_id);
@@ -462,48 +414,40 @@ static enum grpc_status unpublish(struct csi_call *call)
     return GRPC_OK;
 }
 
-/* ---- reports ---- */
-
-static Csi__VolumeUsage usage_of(Csi__Unit unit, uint64_t total, uint64_t unused, uint64_t available)
-{
-    return *CSI_MESSAGE(VolumeUsage, volume_usage, .unit = unit, .total = (int64_t)min_u64(total, INT64_MAX),
-                        .used = (int64_t)min_u64(total - unused, INT64_MAX), .available = (int64_t)min_u64(available, INT64_MAX));
-}
+/* ---- the other methods ---- */
 
 static enum grpc_status get_volume_stats(struct csi_call *call)
 {
     const Csi__PublishedVolume *request = call->request;
-    char path[PATH_MAX];
-    struct mount_state state;
-    struct statvfs fs;
+    struct target t;
+    enum grpc_status status = target_find_published(&t, call, request->volume_id, request->path);
 
-    if (request->volume_id[0] == '\0' || request->path[0] == '\0')
-        return csi_fail(call, GRPC_INVALID_ARGUMENT, "the volume id or the path is missing");
-    if (!resolve_target(request->path, path) || occupant_of(path, request->volume_id) != THIS_VOLUME)
-        return csi_fail(call, GRPC_NOT_FOUND, "'%.200s' is not mounted on '%s'", request->volume_id, request->path);
-    /* kubelet stops publishing if it cannot get the secret, but goes on asking for the usage. */
-    mount_state_init(&state, call->options->state_dir, path);
-    mount_state_trim_log(&state);
-    /* A mount that hangs takes only one thread. */
-    enum grpc_status status = csi_lock(call, MEASURING, path);
     if (status != GRPC_OK)
         return status;
-    int error = measure(call, path, &fs);
-    if (error != 0)
-        return csi_fail(call, error == ECANCELED ? GRPC_ABORTED : GRPC_INTERNAL, "cannot get the usage of '%s': %s", path,
-                        strerror(error));
-    Csi__VolumeUsage bytes =
-        usage_of(CSI__UNIT__BYTES, fs.f_blocks * fs.f_frsize, fs.f_bfree * fs.f_frsize, fs.f_bavail * fs.f_frsize);
-    Csi__VolumeUsage inodes = usage_of(CSI__UNIT__INODES, fs.f_files, fs.f_ffree, fs.f_favail);
-    Csi__VolumeUsage *list[] = {&bytes, &inodes};
+    if (disk_id_has_scheme(t.volume_id))
+        return disk_target_measure(&t);
+    return occupant_of(t.path, t.volume_id) == THIS_VOLUME ? target_reply_with_usage(&t) : target_reject_unpublished(&t);
+}
 
-    return csi_reply(call, CSI_MESSAGE(StatsResponse, stats_response, .n_usage = ARRAY_LEN(list), .usage = list));
+/* A mount of a subvolume needs nothing for a new quota. */
+static enum grpc_status expand_volume(struct csi_call *call)
+{
+    const Csi__NodeExpandRequest *request = call->request;
+    struct target t;
+    enum grpc_status status = target_find_published(&t, call, request->volume_id, request->volume_path);
+
+    if (status != GRPC_OK)
+        return status;
+    if (disk_id_has_scheme(t.volume_id))
+        return disk_target_expand(&t);
+    return occupant_of(t.path, t.volume_id) == THIS_VOLUME ? GRPC_OK : target_reject_unpublished(&t);
 }
 
 static enum grpc_status get_capabilities(struct csi_call *call)
 {
     Csi__Capability *list[] = {
         CSI_CAPABILITY(feature, CSI__NODE_RPC__GET_VOLUME_STATS),
+        CSI_CAPABILITY(feature, CSI__NODE_RPC__NODE_EXPAND_VOLUME),
         CSI_CAPABILITY(feature, CSI__NODE_RPC__NODE_SINGLE_NODE_MULTI_WRITER),
         CSI_CAPABILITY(feature, CSI__NODE_RPC__VOLUME_MOUNT_GROUP),
     };
@@ -522,6 +466,7 @@ const struct csi_method csi_node_methods[] = {
     {.path = "/csi.v1.Node/NodePublishVolume", .request_type = &csi__publish_request__descriptor, .run = publish},
     {.path = "/csi.v1.Node/NodeUnpublishVolume", .request_type = &csi__published_volume__descriptor, .run = unpublish},
     {.path = "/csi.v1.Node/NodeGetVolumeStats", .request_type = &csi__published_volume__descriptor, .run = get_volume_stats},
+    {.path = "/csi.v1.Node/NodeExpandVolume", .request_type = &csi__node_expand_request__descriptor, .run = expand_volume},
     {.path = "/csi.v1.Node/NodeGetCapabilities", .request_type = &csi__empty__descriptor, .run = get_capabilities},
     {.path = "/csi.v1.Node/NodeGetInfo", .request_type = &csi__empty__descriptor, .run = get_info},
     {.path = NULL},

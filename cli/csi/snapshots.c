@@ -4,18 +4,11 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "cli/csi/block/disk_id.h"
+#include "cli/csi/block/disk_snapshots.h"
 #include "cli/csi/csi_op.h"
-#include "needle/array.h"
 #include "needle/err.h"
 #include "net/sys/log.h"
-
-/* It must not move, because the messages point into it. */
-struct description {
-    Csi__SnapshotEntry entry;
-    Csi__Snapshot snapshot;
-    Csi__Timestamp created;
-    struct volume_id id, source;
-};
 
 static bool is_snapshot(const struct fs_pin *pin)
 {
@@ -23,20 +16,16 @@ static bool is_snapshot(const struct fs_pin *pin)
 }
 
 /* ENOENT: the pin was dropped meanwhile. */
-static int describe(struct csi_op *op, const struct fs_pin *pin, struct description *d)
+static int describe(struct csi_op *op, const struct fs_pin *pin, struct snapshot_description *d)
 {
+    struct volume_id source;
     Fs__Subvolume *s;
     int rc = fs_pin_get_subvolume(&op->admin, pin, "", &s);
 
     if (rc != 0)
         return rc;
-    d->id = volume_id_of_pin(op->entry->name, pin);
-    snprintf(d->source.text, sizeof d->source.text, "%s/%s", op->entry->name, s->name);
-    d->created = *CSI_MESSAGE(Timestamp, timestamp, .seconds = (int64_t)pin->created_s);
-    d->snapshot = *CSI_MESSAGE(Snapshot, snapshot, .size_bytes = (int64_t)min_u64(pin_source_least_quota(s), INT64_MAX),
-                               .snapshot_id = d->id.text, .source_volume_id = d->source.text, .creation_time = &d->created,
-                               .ready_to_use = true);
-    d->entry = *CSI_MESSAGE(SnapshotEntry, snapshot_entry, .snapshot = &d->snapshot);
+    snprintf(source.text, sizeof source.text, "%s/%s", op->entry->name, s->name);
+    snapshot_describe(d, volume_id_of_pin(op->entry->name, pin).text, source.text, pin->created_s, pin_source_least_quota(s));
     return 0;
 }
 
@@ -54,7 +43,7 @@ static int reject_replaced_source(struct csi_op *op, const struct fs_pin *pin)
 }
 
 /* Finds the result of an earlier call, whose source may be gone by now.  ENOENT.  EEXIST. */
-static int find_taken(struct csi_op *op, struct description *out)
+static int find_taken(struct csi_op *op, struct snapshot_description *out)
 {
     struct fs_pin_list pins;
     int rc = fs_pins_list(&op->admin, op->entry, &pins);
@@ -105,7 +94,7 @@ static int reject_foreign_namesakes(struct csi_op *op)
     return rc;
 }
 
-static int take_new(struct csi_op *op, struct description *out)
+static int take_new(struct csi_op *op, struct snapshot_description *out)
 {
     struct volume_spec *spec = &op->spec;
     int rc = pin_source_find(&op->admin, op->entry, &spec->source);
@@ -123,7 +112,7 @@ static int take_new(struct csi_op *op, struct description *out)
 
 static enum grpc_status take_snapshot(struct csi_op *op)
 {
-    struct description d;
+    struct snapshot_description d;
     int rc = find_taken(op, &d);
 
     if (rc == ENOENT)
@@ -137,13 +126,16 @@ static enum grpc_status create_snapshot(struct csi_call *call)
 {
     const Csi__SnapshotRequest *request = call->request;
     struct csi_op op = {.call = call};
-    enum grpc_status status = volume_spec_from_snapshot_request(call, request, &op.spec);
+    enum grpc_status status = volume_spec_check_snapshot_request(call, request);
 
-    if (status == GRPC_OK) /* the lock of the id covers only one file system */
+    if (status == GRPC_OK) /* the lock of the id covers only one file system or disk */
         status = csi_lock(call, "taking the snapshot", request->name);
     if (status != GRPC_OK)
         return status;
-    return csi_op_run(&op, take_snapshot);
+    if (disk_id_has_scheme(request->source_volume_id))
+        return disk_snapshot_create(call);
+    status = volume_spec_from_snapshot_request(call, request, &op.spec);
+    return status == GRPC_OK ? csi_op_run(&op, take_snapshot) : status;
 }
 
 static enum grpc_status delete_snapshot(struct csi_call *call)
@@ -153,6 +145,8 @@ static enum grpc_status delete_snapshot(struct csi_call *call)
 
     if (request->id[0] == '\0')
         return csi_fail(call, GRPC_INVALID_ARGUMENT, "the snapshot id is missing");
+    if (disk_id_has_scheme(request->id))
+        return disk_snapshot_delete(call);
     if (!volume_spec_from_pin_id(request->id, FS_PIN_SNAPSHOT, &op.spec))
         return GRPC_OK;
     enum grpc_status status = csi_op_run(&op, csi_op_drop_pin);
@@ -162,16 +156,13 @@ static enum grpc_status delete_snapshot(struct csi_call *call)
 
 /* ---- listing ---- */
 
-/* The order is by file system, subvolume and name.  A token is the id at which the next page begins, and stays valid if that
- * snapshot is removed. */
+/* The order is by file system, subvolume and name, and those of disks come last.  A token is the id at which the next page begins,
+ * and stays valid if that snapshot is removed. */
 struct listing {
     struct csi_op op; /* its spec has the only file system to list, or "" */
-    const Csi__ListSnapshotsRequest *request;
+    struct snapshot_page page;
     struct volume_spec first;
     uint64_t skipped_subvolume; /* of the present file system: it is not the wanted source */
-    Csi__SnapshotEntry **entries;
-    size_t count, cap;
-    struct volume_id next;
 };
 
 static int order_entries(const void *a, const void *b)
@@ -194,39 +185,35 @@ static bool wants_file_system(const struct listing *l, const Fs__Entry *entry)
 {
     const char *only = l->op.spec.file_system;
 
-    if (entry->removed_ms != 0 || l->next.text[0] != '\0' || strcmp(entry->name, l->first.file_system) < 0)
+    if (entry->removed_ms != 0 || l->page.next != NULL || strcmp(entry->name, l->first.file_system) < 0)
         return false;
     return only[0] == '\0' || strcmp(only, entry->name) == 0;
 }
 
 static bool wants_pin(const struct listing *l, const struct fs_pin *pin)
 {
-    if (!is_snapshot(pin) || l->next.text[0] != '\0' || pin->subvolume == l->skipped_subvolume)
+    if (!is_snapshot(pin) || l->page.next != NULL || pin->subvolume == l->skipped_subvolume)
         return false;
     if (strcmp(l->op.entry->name, l->first.file_system) == 0 && order_pins(pin, &l->first.pin) < 0)
         return false;
-    return l->request->snapshot_id[0] == '\0' || order_pins(pin, &l->op.spec.pin) == 0;
+    return l->page.request->snapshot_id[0] == '\0' || order_pins(pin, &l->op.spec.pin) == 0;
 }
 
 static int list_pin(struct listing *l, const struct fs_pin *pin)
 {
-    const Csi__ListSnapshotsRequest *request = l->request;
-    struct description *d = arena_alloc(&l->op.call->arena, sizeof *d);
-
-    if (d == NULL || !ARRAY_RESERVE(l->entries, l->cap, l->count + 1))
-        return fs_admin_fail(&l->op.admin, DFS_ENOMEM, "%s", dfs_err_text(DFS_ENOMEM));
-    if (csi_is_abandoned(l->op.call))
-        return fs_admin_fail(&l->op.admin, DFS_ECANCELLED, "%s", dfs_err_text(DFS_ECANCELLED));
-    int rc = describe(&l->op, pin, d);
+    const char *source = l->page.request->source_volume_id;
+    struct snapshot_description *d;
+    int rc = snapshot_page_prepare(&l->page, &d);
 
     if (rc != 0)
+        return fs_admin_fail(&l->op.admin, rc, "%s", dfs_err_text(rc));
+    rc = describe(&l->op, pin, d);
+    if (rc != 0)
         return rc == ENOENT ? 0 : rc;
-    if (request->source_volume_id[0] != '\0' && strcmp(request->source_volume_id, d->source.text) != 0)
+    if (source[0] != '\0' && strcmp(source, d->source.text) != 0)
         l->skipped_subvolume = pin->subvolume;
-    else if (request->max_entries != 0 && l->count == (size_t)request->max_entries)
-        l->next = d->id;
     else
-        l->entries[l->count++] = &d->entry;
+        snapshot_page_add(&l->page, d);
     return 0;
 }
 
@@ -246,9 +233,12 @@ static int list_file_system(struct listing *l, Fs__Entry *entry)
     return rc;
 }
 
-static enum grpc_status list_all(struct listing *l)
+static enum grpc_status list_shared(struct listing *l)
 {
     Fs__Result *all;
+
+    if (fs_admin_open(&l->op.admin, CONTROLLER_TOOL, l->op.call->options) != 0)
+        return csi_fail(l->op.call, GRPC_UNAVAILABLE, "%s", l->op.admin.client.admin.error);
     int rc = fs_admin_list_entries(&l->op.admin, &all);
 
     if (rc == 0 && all->n_file_systems != 0)
@@ -256,39 +246,48 @@ static enum grpc_status list_all(struct listing *l)
     for (size_t i = 0; rc == 0 && i < all->n_file_systems; i++)
         if (wants_file_system(l, all->file_systems[i]))
             rc = list_file_system(l, all->file_systems[i]);
-    if (rc != 0)
-        return csi_fail(l->op.call, GRPC_UNAVAILABLE, "%s", l->op.admin.client.admin.error);
-    return csi_reply(l->op.call, CSI_MESSAGE(ListSnapshotsResponse, list_snapshots_response, .n_entries = l->count,
-                                             .entries = l->entries, .next_token = l->next.text));
+    enum grpc_status status = rc == 0 ? GRPC_OK : csi_fail(l->op.call, GRPC_UNAVAILABLE, "%s", l->op.admin.client.admin.error);
+
+    fs_admin_close(&l->op.admin);
+    return status;
 }
 
-/* Returns false if nothing can match. */
+/* Returns false if no snapshot of a subvolume can match. */
 static bool parse_filter(struct listing *l)
 {
-    if (l->request->snapshot_id[0] != '\0')
-        return volume_spec_from_pin_id(l->request->snapshot_id, FS_PIN_SNAPSHOT, &l->op.spec);
-    if (l->request->source_volume_id[0] != '\0')
-        return volume_spec_from_id(l->op.call, l->request->source_volume_id, &l->op.spec) == GRPC_OK;
+    if (l->page.request->snapshot_id[0] != '\0')
+        return volume_spec_from_pin_id(l->page.request->snapshot_id, FS_PIN_SNAPSHOT, &l->op.spec);
+    if (l->page.request->source_volume_id[0] != '\0')
+        return volume_spec_from_id(l->op.call, l->page.request->source_volume_id, &l->op.spec) == GRPC_OK;
     return true;
+}
+
+static bool may_match_disk(const char *filter)
+{
+    return filter[0] == '\0' || disk_id_has_scheme(filter);
 }
 
 static enum grpc_status list_snapshots(struct csi_call *call)
 {
-    struct listing l = {.op.call = call, .request = call->request};
-    const char *token = l.request->starting_token;
+    const Csi__ListSnapshotsRequest *request = call->request;
+    struct listing l = {.op.call = call, .page = {.call = call, .request = request}};
+    const char *token = request->starting_token;
+    bool is_among_disks = disk_id_parse_snapshot(token, &(struct disk_snapshot){0});
+    enum grpc_status status = GRPC_OK;
 
-    if (l.request->max_entries < 0)
+    if (request->max_entries < 0)
         return csi_fail(call, GRPC_INVALID_ARGUMENT, "the number of entries is negative");
-    if (token[0] != '\0' && !volume_spec_from_pin_id(token, FS_PIN_SNAPSHOT, &l.first))
+    if (token[0] != '\0' && !is_among_disks && !volume_spec_from_pin_id(token, FS_PIN_SNAPSHOT, &l.first))
         return csi_fail(call, GRPC_ABORTED, "the token '%.200s' is not from an earlier response", token);
-    if (!parse_filter(&l))
-        return GRPC_OK;
-    if (fs_admin_open(&l.op.admin, CONTROLLER_TOOL, call->options) != 0)
-        return csi_fail(call, GRPC_UNAVAILABLE, "%s", l.op.admin.client.admin.error);
-    enum grpc_status status = list_all(&l);
-
-    free(l.entries);
-    fs_admin_close(&l.op.admin);
+    if (!is_among_disks && parse_filter(&l))
+        status = list_shared(&l);
+    if (status == GRPC_OK && l.page.next == NULL && may_match_disk(request->snapshot_id) &&
+        may_match_disk(request->source_volume_id))
+        status = disk_snapshots_list(&l.page);
+    if (status == GRPC_OK)
+        status = csi_reply(call, CSI_MESSAGE(ListSnapshotsResponse, list_snapshots_response, .n_entries = l.page.count,
+                                             .entries = l.page.entries, .next_token = l.page.next));
+    free(l.page.entries);
     return status;
 }
 

@@ -1,4 +1,5 @@
-/* The controller's methods for snapshots.  A snapshot is a pin of one subvolume, and its id is NAME@SNAP+ID. */
+/* The controller's methods for snapshots.  A snapshot is a pin of one subvolume, and its id is NAME@SNAP+ID.  Those of block
+ * volumes are in block/. */
 #ifndef DFS_CLI_CSI_SNAPSHOTS_H
 #define DFS_CLI_CSI_SNAPSHOTS_H
 

@@ -6,17 +6,19 @@
 #include <stdlib.h>
 
 #include "cli/csi/access.h"
+#include "cli/csi/block/disk_id.h"
 #include "cli/fs/unfinished_clone.h"
 #include "conf/size.h"
+#include "gateway/fs/base/claim_limit.h"
 #include "needle/check.h"
 #include "net/text/ascii.h"
 
 #define ID_MAX              128u /* the specification's limit for a string */
 #define PIN_ID_OVERHEAD     (sizeof "@claim=+18446744073709551615" - 1)
+#define LIMITED_STEM_BYTES  48u /* the id may then exceed ID_MAX only with a long name of the file system */
 #define NAME_HASH_BYTES     20u
 #define DEFAULT_FILE_SYSTEM "kubernetes"
 #define DEFAULT_MODE        0755u
-#define RESERVED_PREFIX     "csi.storage.k8s.io/" /* of the parameters that Kubernetes adds */
 
 struct volume_id volume_id_of_pin(const char *file_system, const struct fs_pin *pin)
 {
@@ -84,42 +86,55 @@ static bool parse_mode(const char *text, uint32_t *out)
 
 static bool is_reserved(const char *key)
 {
-    return strncmp(key, RESERVED_PREFIX, strlen(RESERVED_PREFIX)) == 0;
+    return strncmp(key, CSI_RESERVED_PREFIX, strlen(CSI_RESERVED_PREFIX)) == 0;
+}
+
+enum grpc_status volume_spec_reject_value(struct csi_call *call, const char *key, const char *value)
+{
+    return csi_fail(call, GRPC_INVALID_ARGUMENT, "the parameter %s cannot be '%.100s'; see `man dfs-csi`", key, value);
+}
+
+enum grpc_status volume_spec_apply_common(struct csi_call *call, const char *key, const char *value, const char *known,
+                                          struct volume_spec *spec)
+{
+    bool is_valid = true;
+
+    if (strcmp(key, "rate") == 0) {
+        is_valid = size_parse_bytes(value, &spec->rate_bytes) && spec->rate_bytes <= INT64_MAX;
+    } else if (strcmp(key, "iops") == 0) {
+        is_valid = bytes_u64(bytes_str(value), &spec->iops) && spec->iops <= UINT32_MAX;
+    } else if (strcmp(key, "collection") == 0) {
+        is_valid = strlen(value) < sizeof spec->collection;
+        snprintf(spec->collection, sizeof spec->collection, "%s", value);
+    } else if (!is_reserved(key)) {
+        return csi_fail(call, GRPC_INVALID_ARGUMENT, "unknown parameter '%.100s'; there are %s, rate and iops", key, known);
+    }
+    return is_valid ? GRPC_OK : volume_spec_reject_value(call, key, value);
 }
 
 static enum grpc_status apply_parameter(struct csi_call *call, const char *key, const char *value, struct volume_spec *spec)
 {
-    bool is_valid = true;
+    bool is_valid;
 
     if (strcmp(key, "fileSystem") == 0) {
         is_valid = fs_is_valid_name(value);
         snprintf(spec->file_system, sizeof spec->file_system, "%s", value);
     } else if (strcmp(key, "files") == 0) {
         is_valid = bytes_u64(bytes_str(value), &spec->quota_files);
-    } else if (strcmp(key, "rate") == 0) {
-        is_valid = size_parse_bytes(value, &spec->rate_bytes) && spec->rate_bytes <= INT64_MAX;
-    } else if (strcmp(key, "iops") == 0) {
-        is_valid = bytes_u64(bytes_str(value), &spec->iops) && spec->iops <= UINT32_MAX;
     } else if (strcmp(key, "mode") == 0) {
         is_valid = parse_mode(value, &spec->mode);
-    } else if (strcmp(key, "collection") == 0) {
-        is_valid = strlen(value) < sizeof spec->collection;
-        snprintf(spec->collection, sizeof spec->collection, "%s", value);
-    } else if (!is_reserved(key)) {
-        return csi_fail(call, GRPC_INVALID_ARGUMENT,
-                        "unknown parameter '%.100s'; there are collection, fileSystem, files, mode, rate and iops", key);
+    } else {
+        return volume_spec_apply_common(call, key, value, "collection, fileSystem, files, mode", spec);
     }
-    if (!is_valid)
-        return csi_fail(call, GRPC_INVALID_ARGUMENT, "the parameter %s cannot be '%.100s'; see `man dfs-csi`", key, value);
-    return GRPC_OK;
+    return is_valid ? GRPC_OK : volume_spec_reject_value(call, key, value);
 }
 
 /* The name is NAMESPACE.CLAIM.VOLUME, so that the subvolume of a deleted claim can be found.  The last part makes it unique, and is
  * replaced by its hash if it cannot be used.  The others are cut to fit. */
 static void choose_name(const Csi__CreateRequest *request, struct volume_spec *spec)
 {
-    const char *space = csi_map_get(request->parameters, request->n_parameters, RESERVED_PREFIX "pvc/namespace");
-    const char *claim = csi_map_get(request->parameters, request->n_parameters, RESERVED_PREFIX "pvc/name");
+    const char *space = csi_map_get(request->parameters, request->n_parameters, CSI_NAMESPACE_PARAMETER);
+    const char *claim = csi_map_get(request->parameters, request->n_parameters, CSI_CLAIM_PARAMETER);
     const char *unique = request->name;
     size_t room = ID_MAX - strlen(spec->file_system) - 1;
     char hex[2 * NAME_HASH_BYTES + 1];
@@ -145,12 +160,23 @@ struct fs_pin volume_pin_of(const char *file_system, enum fs_pin_kind kind, cons
     return pin;
 }
 
+struct fs_pin volume_limited_stem(const struct volume_spec *spec)
+{
+    struct fs_pin pin = {.kind = FS_PIN_CLAIM};
+
+    _Static_assert(LIMITED_STEM_BYTES + CLAIM_LIMIT_BYTES_MAX <= FS_PIN_NAME_MAX, "the limit fits");
+    pin_derive_name(&pin, spec->subvolume, LIMITED_STEM_BYTES);
+    return pin;
+}
+
 static enum grpc_status parse_source(struct csi_call *call, const Csi__ContentSource *content, struct volume_spec *spec)
 {
     const Csi__Reference *named = content->snapshot != NULL ? content->snapshot : content->volume;
 
     if (named == NULL || named->id[0] == '\0')
         return csi_fail(call, GRPC_INVALID_ARGUMENT, "the content source names neither a snapshot nor a volume");
+    if (disk_id_has_scheme(named->id))
+        return csi_fail(call, GRPC_INVALID_ARGUMENT, "'%.200s' needs a class with the parameter `disks`", named->id);
     spec->has_source = pin_source_parse(named->id, &spec->source);
     if (content->snapshot != NULL && !(spec->has_source && is_pin_id(&spec->source, FS_PIN_SNAPSHOT)))
         return csi_fail(call, GRPC_NOT_FOUND, "'%.200s' is not the id of a snapshot", named->id);
@@ -170,7 +196,7 @@ static enum grpc_status parse_content(struct csi_call *call, const Csi__CreateRe
 {
     bool is_read_only;
     enum grpc_status status =
-        csi_access_check_all(call, request->volume_capabilities, request->n_volume_capabilities, &is_read_only);
+        csi_access_check_all(call, csi_access_parse, request->volume_capabilities, request->n_volume_capabilities, &is_read_only);
 
     if (status != GRPC_OK || request->volume_content_source == NULL)
         return status;
@@ -181,10 +207,6 @@ static enum grpc_status parse_content(struct csi_call *call, const Csi__CreateRe
 enum grpc_status volume_spec_from_request(struct csi_call *call, const Csi__CreateRequest *request, struct volume_spec *out)
 {
     *out = (struct volume_spec){.file_system = DEFAULT_FILE_SYSTEM, .mode = DEFAULT_MODE};
-    if (request->name[0] == '\0')
-        return csi_fail(call, GRPC_INVALID_ARGUMENT, "the name is missing");
-    if (request->n_mutable_parameters != 0)
-        return csi_fail(call, GRPC_INVALID_ARGUMENT, "volume attributes classes are not supported");
     for (size_t i = 0; i < request->n_parameters; i++) {
         enum grpc_status status = apply_parameter(call, request->parameters[i]->key, request->parameters[i]->value, out);
 
@@ -201,18 +223,23 @@ enum grpc_status volume_spec_from_request(struct csi_call *call, const Csi__Crea
     return parse_content(call, request, out);
 }
 
-enum grpc_status volume_spec_from_snapshot_request(struct csi_call *call, const Csi__SnapshotRequest *request,
-                                                   struct volume_spec *out)
+enum grpc_status volume_spec_check_snapshot_request(struct csi_call *call, const Csi__SnapshotRequest *request)
 {
-    *out = (struct volume_spec){.has_source = true};
     if (request->name[0] == '\0')
         return csi_fail(call, GRPC_INVALID_ARGUMENT, "the name is missing");
-    if (!pin_source_parse(request->source_volume_id, &out->source) || out->source.has_pin)
-        return csi_fail(call, GRPC_INVALID_ARGUMENT, "the source '%.200s' is not a writable subvolume", request->source_volume_id);
     for (size_t i = 0; i < request->n_parameters; i++)
         if (!is_reserved(request->parameters[i]->key))
             return csi_fail(call, GRPC_INVALID_ARGUMENT, "unknown parameter '%.100s'; a snapshot class has none",
                             request->parameters[i]->key);
+    return GRPC_OK;
+}
+
+enum grpc_status volume_spec_from_snapshot_request(struct csi_call *call, const Csi__SnapshotRequest *request,
+                                                   struct volume_spec *out)
+{
+    *out = (struct volume_spec){.has_source = true};
+    if (!pin_source_parse(request->source_volume_id, &out->source) || out->source.has_pin)
+        return csi_fail(call, GRPC_INVALID_ARGUMENT, "the source '%.200s' is not a writable subvolume", request->source_volume_id);
     memcpy(out->file_system, out->source.file_system, sizeof out->file_system);
     out->is_pin = true;
     out->pin = volume_pin_of(out->file_system, FS_PIN_SNAPSHOT, request->name);

@@ -15,7 +15,8 @@ import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases
-from kit.fs.csi import FILE_SYSTEM, MANY_READERS, MB, WRITABLE, Controller, NodeDriver, SecureServer, capability, target
+from kit.fs.csi import FILE_SYSTEM, MANY_READERS, MB, READ_ONLY, WRITABLE, Controller, NodeDriver, SecureServer, capability
+from kit.fs.csi import from_volume, target
 from kit.fs.mounts import NOBODY, as_user, error_of, isolate, mount_point, opened, processes_of, table_entry
 from kit.fs.users import User, frozen
 from kit.grpc_client import fields_of, message
@@ -71,7 +72,7 @@ def the_driver_describes_itself(c):
         c.equal('probe', driver.peer.code('/csi.v1.Identity/Probe'), Code.OK)
         c.equal('services', features(driver.peer.begin('/csi.v1.Identity/GetPluginCapabilities')), [(1, 1), (2, 1)])
     c.equal('controller', features(controller.call('ControllerGetCapabilities', {})), [(1, 1), (1, 5), (1, 6), (1, 7), (1, 9), (1, 13)])
-    c.equal('node', features(node.call('NodeGetCapabilities', {})), [(1, 2), (1, 5), (1, 6)])
+    c.equal('node', features(node.call('NodeGetCapabilities', {})), [(1, 2), (1, 3), (1, 5), (1, 6)])
     c.equal('its id', node.peer.unary('/csi.v1.Node/NodeGetInfo'), {1: [b'worker']})
     c.equal('registration', node.peer.unary('/pluginregistration.Registration/GetInfo'), {1: [b'CSIPlugin'], 2: [b'dfs.csi'], 4: [b'1.0.0']})
     c.equal('a node deletes no volumes', node.peer.code('/csi.v1.Controller/DeleteVolume'), Code.UNIMPLEMENTED)
@@ -87,6 +88,27 @@ def a_class_limits_its_volumes(c):
     c.equal('a repeated call', controller.new_volume('slow', parameters={'iops': '10'}), volume)
     for other in {'iops': '20'}, {'iops': '10', 'rate': '1m'}, {}:
         c.equal(f'a call with {other}', controller.create('slow', parameters=other).code(), Code.ALREADY_EXISTS)
+
+
+def a_claim_with_a_source_has_the_limit_of_its_class(c):
+    source, slow = controller.new_volume('source'), {'rate': '1m'}
+    with node.published(source) as pod:
+        (pod / 'large').write_bytes(bytes(3 * MB))
+    for kind, use in ('read-only', READ_ONLY), ('cloned', WRITABLE):
+        for first, other in (slow, {'rate': '2m'}), (slow, {}), ({}, slow):
+            name, how = f'{kind}-{first.get("rate")}-' + 'x' * 50, {'use': use, 'source': from_volume(source)}
+            volume = controller.new_volume(name, parameters=first, **how)
+            c.equal(f'{kind} with {first}: repeated', controller.new_volume(name, parameters=first, **how), volume)
+            c.equal(f'and with {other}', controller.create(name, parameters=other, **how).code(), Code.ALREADY_EXISTS)
+
+    def time_to_read(name, parameters):
+        volume = controller.new_volume(name, parameters=parameters, use=READ_ONLY, source=from_volume(source))
+        with node.published(volume, use=READ_ONLY) as pod:
+            return seconds_of((pod / 'large').read_bytes)
+    c.ok('a read-only claim is held to its own limit', (took := time_to_read('own', slow)) > 0.9, took)
+    c.ok('the source has got none', 'MiB/s' not in server.must('info', source))
+    server.must('set', source, '-rate=1m')
+    c.ok("the source's limit applies too", (took := time_to_read('both', {'rate': '100m'})) > 0.9, took)
 
 
 def a_gateway_without_limits_still_provisions(c):
@@ -469,5 +491,6 @@ with SecureServer(o.dfs).up() as server:
                            the_fs_group_gets_access, a_full_state_directory_is_reported, calls_are_repeated_after_an_outage,
                            a_running_mount_gets_a_renewed_key, an_ended_mount_does_not_expose_the_node, a_large_log_is_emptied,
                            mounts_propagate_from_the_container_of_the_driver, a_class_limits_its_volumes, a_class_may_write_back,
+                           a_claim_with_a_source_has_the_limit_of_its_class,
                            a_gateway_without_limits_still_provisions, unpublishing_waits_for_the_writes, a_deletion_names_the_bucket])
 checks.done()

@@ -25,7 +25,7 @@ KERNEL = os.environ.get('GUEST_KERNEL', 'linux-image-cloud-amd64')
 PACKAGES = ('busybox-static kmod netbase nfs-kernel-server nfs-common rpcbind libtirpc-common libwrap0 libnsl2 nbd-client libnl-3-200 '
             'libnl-genl-3-200 cryptsetup-bin libcryptsetup12 libdevmapper1.02.1 libargon2-1 libjson-c5 libpopt0 udev libkmod2')
 PROGRAMS = 'exportfs rpc.nfsd rpc.mountd rpcbind mount.nfs nbd-client cryptsetup mkfs.ext4 e2fsck resize2fs udevadm'
-MODULES = 'virtio_pci virtio_net virtio_blk crc32c_generic ext4 fuse nfsd nfsv3 nfsv4 nbd dm-crypt xts ecb'
+MODULES = 'virtio_pci virtio_net virtio_blk crc32c_generic ext4 fuse nfsd nfsv3 nfsv4 nbd dm-crypt xts ecb xfs loop'
 SHELL_PORT = 23
 GUEST_PATIENCE_S = 5 * PATIENCE_S
 COPY_LIBRARIES = '''

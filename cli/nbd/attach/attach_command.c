@@ -217,6 +217,7 @@ static void on_failed(struct uplink *u, const char *error, bool is_final)
     if (a->state != STATE_STARTING || a->reexec.is_successor)
         return;
     if (is_final || loop_now_ms(a->loop) >= a->since_ms + a->options->attach_wait_ms) {
+        mount_process_report_errno(is_final ? ENOENT : u->best_result == DIAL_REJECTED ? EBUSY : 0);
         a->status = tool_complain(TOOL, "%s", error);
         leave(a);
     }

@@ -81,8 +81,8 @@ class SecureServer(FsServer):
 class Driver(Process):
     """A `with` block starts it.  Calls return a future, which has code(), details() and result()."""
 
-    def __init__(self, dfs, role, options):
-        super().__init__(None, temp_dir(), role)
+    def __init__(self, dfs, role, options, env=None):
+        super().__init__(None, temp_dir(), role, env)
         self.socket, self.peer = os.path.join(self.directory, 'csi.sock'), None
         self.command = [dfs, 'csi', role, *options, self.socket]
 
@@ -105,8 +105,8 @@ class Driver(Process):
         self.peer = Peer('unix://' + self.socket)
         return self
 
-    def call(self, method, fields):
-        return self.peer.begin(f'/csi.v1.{self.name.title()}/{method}', message(fields))
+    def call(self, method, fields, timeout=PATIENCE_S):
+        return self.peer.begin(f'/csi.v1.{self.name.title()}/{method}', message(fields), timeout)
 
     def is_killed(self, system_call, nth, begin):
         """Makes a call, during which the driver or its child is killed before a thread's nth such system call.  Restarts the driver."""
@@ -120,8 +120,8 @@ class Driver(Process):
 
 
 class Controller(Driver):
-    def __init__(self, server, *options):
-        super().__init__(server.dfs, 'controller', ['-master=' + server.masters, server.security, *options])
+    def __init__(self, server, *options, env=None):
+        super().__init__(server.dfs, 'controller', ['-master=' + server.masters, server.security, *options], env)
 
     def create(self, name, size=8 * MB, limit=0, parameters=None, use=WRITABLE, source=None):
         return self.call('CreateVolume', {1: name, 2: message({1: size, 2: limit}), 3: use, 4: pairs(parameters or {}), 6: source or []})
@@ -176,6 +176,9 @@ class NodeDriver(Driver):
             yield path
         finally:
             self.unpublish(volume, path).result()
+
+    def expand(self, volume, path, size):
+        return self.call('NodeExpandVolume', {1: volume, 2: str(path), 3: message({1: size})})
 
     def stats(self, volume, path):
         return self.call('NodeGetVolumeStats', {1: volume, 2: str(path)})
