@@ -1,4 +1,4 @@
-# `make manifests` renders conf/container/kubernetes.yaml and kubernetes-volumes.yaml with these values.
+# `make manifests` renders conf/container/kubernetes.yaml, kubernetes-volumes.yaml and csi.yaml with these values.
 manifestLayout: true
 replicas: 3
 volumeServers: 1

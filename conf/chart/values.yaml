@@ -64,6 +64,23 @@ roles: []
 fileSystems: []
 #  - {name: home, quota: 1t, files: 10000000, owner: "1000:1000"}
 
+# The CSI driver, with a class for shared volumes and one for block volumes; see docs/kubernetes.md.  A Kubernetes cluster can have
+# it only once.  It needs the right to create objects outside the namespace, and the namespace must admit privileged pods.
+csi:
+  enabled: false
+  kubeletDir: /var/lib/kubelet
+  # These two cannot change later.  The first is created if it does not exist, and the second begins the name of each disk.
+  fileSystem: kubernetes
+  disks: k8s-
+  # `man dfs-csi` has the parameters, such as {rate: 100m, iops: "5000"}.  Kubernetes lets no one change those of a class.
+  sharedClass: {name: dfs, parameters: {}, mountOptions: []}
+  blockClass: {name: dfs-block, fsType: ext4, parameters: {}, mountOptions: [discard]}
+  images:
+    provisioner: longhornio/csi-provisioner:v5.3.0-20251030
+    resizer: longhornio/csi-resizer:v1.14.0-20251030
+    snapshotter: longhornio/csi-snapshotter:v8.3.0-20250709
+    kubectl: registry.k8s.io/kubectl:v1.34.1
+
 persistence:
   enabled: true # without it, a pod loses its data when it is deleted
   size: 100Gi

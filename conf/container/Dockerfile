@@ -4,7 +4,8 @@ FROM debian:13-slim AS build
 WORKDIR /src
 COPY Makefile ./
 COPY conf/package/install-raft.sh conf/package/
-RUN apt-get update && apt-get install -y --no-install-recommends busybox ca-certificates git make tzdata && make deps-build
+RUN apt-get update && apt-get install -y --no-install-recommends busybox ca-certificates e2fsprogs git make tzdata xfsprogs && \
+    make deps-build
 COPY . .
 # The commit for `dfs version`, if the tree cannot tell it, as in a git worktree.
 ARG COMMIT=

@@ -1,6 +1,7 @@
 #!/bin/sh
-# Assembles the file system of the container image: the program, BusyBox for a shell, the libraries that they load, CA certificates
-# and time zones, all taken from this Debian system.  Run it as root from the top of the tree.
+# Assembles the file system of the container image: the program, BusyBox for a shell, the mkfs programs for block volumes, the
+# libraries that they load, CA certificates and time zones, all taken from this Debian system.  Run it as root from the top of
+# the tree.
 #
 # usage: make-root.sh PROGRAM DIR ["LIBRARY ..."]     the libraries are further ones that dfs loads on demand, such as libgd.so.3
 set -eu
@@ -40,7 +41,7 @@ record_package tzdata
 libfuse=$(grep -ao 'libfuse3\.so\.[0-9][0-9]*' "$root/usr/bin/dfs" | sort -u)
 # `dfs s3 import` loads any version of libzip.
 libzip=$(/sbin/ldconfig -p | awk '$1 ~ /^libzip\.so\.[45]$/ { print $1; exit }')
-files=/usr/bin/busybox
+files="/usr/bin/busybox /sbin/mkfs.ext4 /sbin/mkfs.xfs"
 for name in $libfuse $libzip ${3:-}; do
     path=$(/sbin/ldconfig -p | awk -v name="$name" '$1 == name { print $NF; exit }')
     files="$files ${path:?there is no library $name}"

@@ -1,6 +1,6 @@
 #!/bin/sh
 # Usage: render-manifests.sh HELM DIRECTORY
-# Renders the two manifests of dfs from the Helm chart into that directory.
+# Renders the manifests of dfs and of its CSI driver from the Helm chart into that directory.
 set -eu
 helm=$1 directory=$2 chart=$(dirname "$0")/../chart
 
@@ -20,3 +20,5 @@ render kubernetes.yaml 'Three nodes with three replicas, and S3 at the service d
     --show-only templates/update-guard.yaml --show-only templates/network.yaml --show-only templates/pods.yaml
 render kubernetes-volumes.yaml 'Further volume servers for the cluster of kubernetes.yaml.  Raise "replicas" to grow.' \
     --show-only templates/volume-servers.yaml
+render csi.yaml 'The CSI driver for kubernetes.yaml in the namespace default.  docs/kubernetes.md creates its secrets.' \
+    --set csi.enabled=true --show-only templates/csi.yaml

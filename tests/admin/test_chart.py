@@ -35,12 +35,13 @@ DECLARED = {
     'roles': [{'name': 'reader', 'trust': 'app', 'read': ['photos', 'site']},
               {'name': 'ci', 'issuer': 'https://issuer.example.org', 'audience': 'dfs', 'subject': 'repo:team/*', 'own': ['*']}],
     'fileSystems': [{'name': 'home', 'quota': '1.5 TiB', 'files': 10000000, 'owner': '1000:1000'}, {'name': '010'}]}
+CSI = {'enabled': True, 'kubeletDir': '/k', 'blockClass': {'name': 'no', 'fsType': 'xfs', 'parameters': {'iops': '500'}}}
 
 o = arguments(__doc__)
 
 
 def it_renders_valid_manifests(c):
-    variants = {'the least values': LEAST, 'the most': MOST, 'all declarations': DECLARED,
+    variants = {'the least values': LEAST, 'the most': MOST, 'all declarations': DECLARED, 'the CSI driver': {**MOST, 'csi': CSI},
                 'no persistence': {**LEAST, 'persistence': {'enabled': False}},
                 'what exists': {'existingSecret': 'a', 'cluster': {'existingSecret': 'b'}, 'persistence': {'existingClaim': 'c'}}}
     results = {name: rendered(values) for name, values in variants.items()}
@@ -91,6 +92,22 @@ def names_stay_text(c):
     for release, values, is_valid in ('my.shop', LEAST, False), ('010', LEAST, False), ('010', {**LEAST, 'fullnameOverride': 's3'}, True):
         status, text = helm('template', values, release=release)
         c.ok(f'the release {release}', status == 0 if is_valid else status != 0 and 'set fullnameOverride' in text, text)
+
+
+def the_csi_driver_is_an_option(c):
+    """test_chart_pods.py runs its containers."""
+    plain, documents = (rendered({**LEAST, 'networkPolicy': {'enabled': True}, 'csi': x})[1] for x in (None, CSI))
+    c.ok('without it, as with the reused values of an older chart, NBD stays on loopback', '10809' not in str(plain))
+    c.equal('and all objects belong to the namespace', {kind for kind, _ in plain},
+            {'NetworkPolicy', 'PodDisruptionBudget', 'Secret', 'Service', 'StatefulSet'})
+    c.equal('the block class', documents['StorageClass', 'no']['parameters'],
+            {'disks': 'k8s-', 'iops': '500', 'csi.storage.k8s.io/fstype': 'xfs', 'csi.storage.k8s.io/node-publish-secret-name': 'dfs-csi-block',
+             'csi.storage.k8s.io/node-publish-secret-namespace': NAMESPACE})
+    c.equal('the controller may change only its secrets', documents['Role', 'dfs-csi-keys']['rules'][0]['resourceNames'],
+            [name for (kind, name), x in documents.items() if kind == 'Secret' and 'stringData' not in x])
+    node = str(documents['DaemonSet', 'dfs-csi-node'])
+    c.ok("the nodes have no cluster key, and kubelet's directory", 'ecret' not in node and '/var/lib/kubelet' not in node)
+    c.ok('the network policy admits their relays', {'ports': [{'port': 10809}]} in documents['NetworkPolicy', 'dfs']['spec']['ingress'])
 
 
 def growth_changes_no_immutable_field(c):
@@ -165,6 +182,7 @@ def a_wrong_value_fails_with_its_name(c):
                          ('cluster.secret', {'cluster': {'secret': ''}}), ('replicas', {'replicas': 2}), ('replica', {'replica': 3}),
                          ('buckets', bucket(name='a]\n[key x')), ('buckets', bucket(name='a..b')), ('quota', bucket(quota=1048576)),
                          ('quota', bucket(quota='1.5')), ('quota', bucket(quota='99999Pi')),
+                         ('disks', {'csi': {'disks': 'a*'}}), ('storageClass', {'csi': CSI, 'persistence': {'storageClass': 'dfs'}}),
                          ('buckets', bucket(fs='a/b/c')), ('serves files', bucket(fs='home', quota='1g')),
                          ('serves files', bucket(fs='home', versioning=True)), ('serves files', bucket(fs='home', lifecycle=[RULE])),
                          ('objectLock', bucket(retention='governance 1d')), ('versioning', bucket(objectLock=True, versioning=False)),
@@ -289,6 +307,7 @@ def the_manifests_come_from_it(c):
     directory, names = temp_dir(), ('kubernetes.yaml', 'kubernetes-volumes.yaml')
     status, text = run([pathlib.Path(ROOT, 'conf/container/render-manifests.sh'), helm_binary(), directory])
     c.ok('they are rendered', status == 0, text)
+    c.ok('so is csi.yaml', pathlib.Path(ROOT, 'conf/container/csi.yaml').read_text() == pathlib.Path(directory, 'csi.yaml').read_text())
     documents = {}
     for name in names:
         path = pathlib.Path(ROOT, 'conf/container', name)
@@ -317,6 +336,6 @@ def the_manifests_come_from_it(c):
 
 checks = Checks()
 run_cases(checks, [it_renders_valid_manifests, dfs_accepts_the_variables, names_stay_text, growth_changes_no_immutable_field,
-                   the_update_guard_is_only_where_it_works, stores_of_one_release_keep_apart,
+                   the_update_guard_is_only_where_it_works, stores_of_one_release_keep_apart, the_csi_driver_is_an_option,
                    a_wrong_value_fails_with_its_name, a_change_keeps_the_majority, only_the_pinned_helm_is_used, the_manifests_come_from_it])
 checks.done()

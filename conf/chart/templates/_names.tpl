@@ -98,6 +98,10 @@ a pod that has just started cannot reach its own master until the name server's 
 {{ include "dfs.peerService" . }}.$(NAMESPACE).svc{{ if and .Values.clusterDomain (not .Values.manifestLayout) }}.{{ .Values.clusterDomain }}{{ end }}
 {{- end }}
 
+{{- define "dfs.image" -}}
+{{ printf "%s:%s" .Values.image.repository (.Values.image.tag | default .Chart.AppVersion) | quote }}
+{{- end }}
+
 {{- define "dfs.masters" -}}
 {{- $masters := list -}}
 {{- range until (int .Values.replicas) -}}

@@ -48,7 +48,7 @@ template:
     {{- end }}
     containers:
       - name: dfs
-        image: {{ printf "%s:%s" $values.image.repository ($values.image.tag | default $.Chart.AppVersion) | quote }}
+        image: {{ include "dfs.image" $ }}
         imagePullPolicy: {{ $values.image.pullPolicy }}
         {{- if not $isServer }}
         args: [server, -master=false, -fs] # the gateway relays the contents that this pod stores
@@ -155,6 +155,10 @@ volumeClaimTemplates:
 - {name: DFS_S3, value: "true"}
 - {name: DFS_FS, value: "true"}
 - {name: DFS_NBD, value: "true"}
+{{- if include "dfs.hasCsi" . }}
+- {name: DFS_NBD_LISTEN, value: "0.0.0.0:10809"}
+- {name: DFS_NBD_KEYSONLY, value: "true"}
+{{- end }}
 - name: DFS_MASTER_PEERS
   value: {{ include "dfs.masters" . | quote }}
 - {name: DFS_MASTER_DEFAULTREPLICATION, value: {{ ternary "000" "002" (eq (int .Values.replicas) 1) | quote }}}

@@ -107,4 +107,8 @@ spec:
     - ports: [{port: s3}, {port: fs}, {port: metrics}]
     - from:
         - podSelector: {{- include "dfs.networkPolicySelector" . | nindent 12 }}
+    {{- if include "dfs.hasCsi" . }}
+        - podSelector: {matchLabels: {app.kubernetes.io/name: dfs-csi-controller}}
+    - ports: [{port: 10809}] # it admits only clients with a key
+    {{- end }}
 {{- end }}

@@ -94,9 +94,9 @@ def container_of(documents, pod):
     return container
 
 
-def environment_of(documents, pod):
-    secrets = FOREIGN_SECRETS | {name: x['stringData'] for (kind, name), x in documents.items() if kind == 'Secret'}
-    container = container_of(documents, pod)
+def environment_of(documents, pod, container=None):
+    secrets = FOREIGN_SECRETS | {name: x.get('stringData') for (kind, name), x in documents.items() if kind == 'Secret'}
+    container = container or container_of(documents, pod)
     environment = dict(secrets[container['envFrom'][0]['secretRef']['name']])
     for v in container['env']:
         if 'value' in v:
