@@ -21,6 +21,7 @@
 #include "master/heartbeat/heartbeat_response.h"
 #include "master/heartbeat/membership.h"
 #include "master/heartbeat/node_reach.h"
+#include "master/heartbeat/shrunken_volumes.h"
 #include "master/master.h"
 #include "master/repair/repair_nodes.h"
 #include "master/sets/controller.h"
@@ -102,6 +103,7 @@ static void node_down(struct master_server *m, struct data_node *n, const char *
     log_warning("volume server %s is down: %s", n->url, why);
     grpc_call_set_user(n->stream, NULL);
     n->stream = NULL;
+    shrunken_volumes_remember(n);
     topology_node_down(&m->topology, n);
     controller_server_changed(m->controller, n);
     health_invalidate(m);
@@ -209,6 +211,7 @@ static struct data_node *bind_node(struct master_server *m, struct grpc_call *ca
         /* The server came back before its old stream was seen to break. */
         grpc_call_set_user(n->stream, NULL);
         grpc_call_cancel(n->stream);
+        shrunken_volumes_remember(n);
         topology_node_down(&m->topology, n);
     }
     node_reach(m, n, &addr);
@@ -285,6 +288,7 @@ static void report_full(struct master_server *m, struct data_node *n, const Mast
     if (v->replica_placement > UINT8_MAX || replica_placement_from_byte((uint8_t)v->replica_placement, &r.placement) != 0)
         r.id = 0; /* topology_report() refuses it, and it is counted */
     report(m, n, &r);
+    shrunken_volumes_compare(m, n, r.id);
 }
 
 static void report_short(struct master_server *m, struct data_node *n, const MasterPb__VolumeShortInformationMessage *v)
@@ -627,6 +631,7 @@ void heartbeat_sweep(struct master_server *m)
         if (m->topology.nodes_up <= MEMBERSHIP_TOLD_AT_ONCE)
             membership_announce(m, n);
         send_to_other_masters(m, n, now_ms);
+        shrunken_volumes_sweep(m, n);
         if (!n->up || stream == NULL || now_ms <= n->last_heartbeat_ms + limit_ms)
             continue;
         node_down(m, n, "three heartbeats are missing");

@@ -46,6 +46,7 @@ void data_node_free(struct data_node *n)
         return;
     data_node_close(n);
     free(n->health);
+    id_table_release(&n->former_replicas);
     free(n->unnamed);
     rejected_replicas_clear(&n->rejected);
     free(n->uuids);

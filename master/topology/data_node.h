@@ -12,6 +12,7 @@
 #include "master/topology/rejected_replica.h"
 #include "net/addr.h"
 #include "net/cluster/collection_role.h"
+#include "net/cluster/id_table.h"
 #include "net/cluster/node_version.h"
 #include "net/grpc/grpc.h"
 #include "net/http/cluster_key.h"
@@ -146,6 +147,7 @@ struct data_node {
     struct node_disks by_type[DISK_TYPES_MAX];
     uint8_t last_type; /* the greatest index in use, apart from DISK_TYPE_JOURNAL */
 
+    struct id_table former_replicas; /* master/heartbeat/shrunken_volumes.h */
     struct node_claim claim;
     struct node_contest contest;
     struct node_vacuum vacuum;

@@ -1059,6 +1059,11 @@ void topology_decay(struct data_node *n)
     }
 }
 
+bool replica_is_as_reported(const struct replica *r)
+{
+    return r->digest != DIGEST_UNTOLD;
+}
+
 void topology_amend(struct topology *t, struct topo_volume *v, const struct replica *to)
 {
     struct replica *rep = topo_volume_replica(v, to->node);

@@ -224,6 +224,8 @@ struct volume_work topo_volume_work(const struct topo_volume *v);
 int topo_volume_set_work(struct topo_volume *v, struct volume_work to);
 /* Its files less the overwritten and the deleted ones, which file_count has until a vacuum. */
 uint64_t replica_live_files(const struct replica *r);
+/* Whether its numbers are those of a heartbeat, and not the master's estimate, as after a vacuum. */
+bool replica_is_as_reported(const struct replica *r);
 /* The part of its deleted bytes that is punched out. */
 uint64_t replica_hole_bytes(const struct replica *r);
 /* The space that it takes on its disk, which is less than its size if it has holes or stubs. */

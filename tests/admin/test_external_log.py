@@ -22,9 +22,9 @@ home = pathlib.Path(temp_dir())
 point = home / 'data'
 
 
-def new_device(stack, name, size):
+def new_device(stack, name, size, sector_bytes=512):
     output('truncate', '-s', size, home / name)
-    device = output('losetup', '--find', '--show', home / name).strip()
+    device = output('losetup', '--find', '--show', f'--sector-size={sector_bytes}', home / name).strip()
     stack.callback(run, ['losetup', '--detach', device])
     return device
 
@@ -37,7 +37,8 @@ def typed(script, log):
 
 
 with contextlib.ExitStack() as stack:
-    array, old_log, new_log = new_device(stack, 'array', '200G'), new_device(stack, 'old', '64M'), new_device(stack, 'new', '64M')
+    array, old_log = new_device(stack, 'array', '200G'), new_device(stack, 'old', '64M')
+    new_log = new_device(stack, 'new', '64M', sector_bytes=4096)
     (home / 'blob').write_bytes(os.urandom(3000000))
     create = commands('docs/deployment.md', '3. Create the file system')
     status, text = typed(create + 'cp blob /data/dfs; findmnt /data/dfs; umount /data/dfs', old_log)

@@ -43,6 +43,18 @@ void store_loss_close(struct store *s, uint32_t volume_id, bool reconciled)
     volume_unref(v);
 }
 
+void store_loss_declare(struct store *s, uint32_t volume_id)
+{
+    const unsigned faults = VOLUME_LOADING | VOLUME_BROKEN | VOLUME_OFFLINE | VOLUME_DAMAGED;
+    struct volume *v = store_get(s, volume_id);
+
+    if (v != NULL && (atomic_load(&v->no_write) & faults) == 0 && atomic_load(&v->loss) == LOSS_NONE) {
+        log_error("volume %" PRIu32 " has lost writes that the masters had counted, and no other replica has them", v->id);
+        change_soon(v, LOSS_FINAL);
+    }
+    volume_unref(v);
+}
+
 void store_loss_accept(struct store *s, uint32_t volume_id)
 {
     struct volume *v = store_get(s, volume_id);

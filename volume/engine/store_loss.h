@@ -27,11 +27,13 @@ static inline bool loss_is_open(enum loss loss)
 /* Returns LOSS_NONE also for a volume that is absent or has not been opened.  Any thread; does not block. */
 enum loss store_loss(struct store *s, uint32_t volume_id);
 
-/* These two take effect at once, and become durable within seconds.  Any thread; they do not block. */
+/* These three take effect at once, and become durable within seconds.  Any thread; they do not block. */
 
 /* Ends an open loss, because no peer has more to supply.  A proven loss becomes final, unless the replica was `reconciled` with its
  * peers and its .dat has thereby regained the length that it had lost. */
 void store_loss_close(struct store *s, uint32_t volume_id, bool reconciled);
+/* Sets a final loss that a master has found.  A volume with a mark or with damaged files is left to its own repair. */
+void store_loss_declare(struct store *s, uint32_t volume_id);
 /* Removes the mark. */
 void store_loss_accept(struct store *s, uint32_t volume_id);
 

@@ -13,7 +13,8 @@
 #include "volume/sets/sets.h"
 
 /* How long a new volume may wait for its flushes.  It has no files yet, so none is at risk. */
-#define CREATION_MS 5000u
+#define CREATION_MS  5000u
+#define LOSSES_NAMED 64u
 
 enum problem {
     LOST,
@@ -172,8 +173,16 @@ static void check_open_files(const struct health_sources *s, struct findings *ou
     findings_add(out, &f);
 }
 
+/* The operator must restore each of these volumes, so the finding names them. */
+static void note_lost_writes(const struct volume_info *v, uint32_t earlier, struct text_buffer *ids)
+{
+    if (earlier < LOSSES_NAMED)
+        text_printf(ids, "%s%" PRIu32, earlier > 0 ? ", " : "", v->id);
+}
+
+/* `ids` lists volumes with that problem, or is NULL. */
 static void report_problem(const struct health_sources *s, enum problem t, const struct volume_info *first, uint32_t count,
-                           struct findings *out)
+                           const struct text_buffer *ids, struct findings *out)
 {
     const char *server = s->node->self_url;
     struct finding f = finding_of(problems[t].kind, problems[t].severity, server);
@@ -182,6 +191,8 @@ static void report_problem(const struct health_sources *s, enum problem t, const
         finding_say(f.what, "Volume %u on %s is %s.", first->id, server, problems[t].state);
     else
         finding_say(f.what, "Volume %u and %u more on %s are %s.", first->id, count - 1, server, problems[t].state);
+    if (count > 1 && ids != NULL && !ids->failed)
+        finding_say(f.what, "The volumes %s %.*s.", count > LOSSES_NAMED ? "include" : "are", (int)ids->len, ids->data);
     if (t < LOADING && first->reason[0] != '\0')
         finding_say(f.what, "The cause: %s.", first->reason);
     finding_say(f.doing, "%s", problems[t].doing);
@@ -323,6 +334,7 @@ int volumes_check(const struct health_sources *s, struct dir_health *dirs, struc
 {
     const struct volume_info *first[PROBLEMS + 1] = {NULL};
     uint32_t with[PROBLEMS + 1] = {0}, count;
+    struct text_buffer lost_ids = {0};
     struct volume_info *all;
     int rc = store_snapshot(s->store, &all, &count);
 
@@ -349,12 +361,15 @@ int volumes_check(const struct health_sources *s, struct dir_health *dirs, struc
         totals->unreadable += dir->gone || t == LOST || t == BROKEN;
         dir->volumes++;
         dir->sole_volumes += (dir->gone || bad_disk) && is_last_replica(s, v);
+        if (t == LOST_WRITES)
+            note_lost_writes(v, with[t], &lost_ids);
         if (with[t]++ == 0 || v->id < first[t]->id)
             first[t] = v;
     }
     for (enum problem t = 0; t < PROBLEMS; t++)
         if (first[t] != NULL)
-            report_problem(s, t, first[t], with[t], out);
+            report_problem(s, t, first[t], with[t], t == LOST_WRITES ? &lost_ids : NULL, out);
+    text_release(&lost_ids);
     free(all);
     check_open_files(s, out);
     check_leftovers(s, out);

@@ -14,6 +14,7 @@
 #include "volume/base/collection_limits.h"
 #include "volume/base/fence.h"
 #include "volume/base/node.h"
+#include "volume/engine/store_loss.h"
 #include "volume/heartbeat/heartbeat_message.h"
 #include "volume/heartbeat/known_masters.h"
 #include "volume/heartbeat/master_link.h"
@@ -582,6 +583,8 @@ static void on_response(struct master_link *l, const MasterPb__HeartbeatResponse
         set_duplicate(h, r->duplicate_of->url, r->duplicate_of->uuid);
     if (r->requested_volume_id != 0)
         store_request_load(h->deps.store, r->requested_volume_id);
+    if (r->shrunken_volume_id != 0)
+        store_loss_declare(h->deps.store, r->shrunken_volume_id);
     if (r->resend_full_volume_list)
         heartbeat_in_full(m);
     if (!h->to_all)

@@ -1,0 +1,22 @@
+/* Notices a volume that has returned smaller than this master knew it.  A file system that has lost its log takes all files of a
+ * volume back to one earlier state, so the server cannot tell.  A heartbeat counts only acknowledged writes, and only a vacuum
+ * removes any.
+ *
+ * If no other replica has the rest, its server is told.  It keeps the loss with the volume, and reports it until an
+ * operator accepts it (volume/engine/store_loss.h).  Each master does this from its own memory, on its loop. */
+#ifndef DFS_MASTER_HEARTBEAT_SHRUNKEN_VOLUMES_H
+#define DFS_MASTER_HEARTBEAT_SHRUNKEN_VOLUMES_H
+
+#include <stdint.h>
+
+struct data_node;
+struct master_server;
+
+/* Remembers the server's replicas, as far as there is memory.  Call it before the topology forgets them. */
+void shrunken_volumes_remember(struct data_node *n);
+/* Call it when the topology has taken a report with the numbers of that replica. */
+void shrunken_volumes_compare(struct master_server *m, struct data_node *n, uint32_t volume_id);
+/* Judges the server's replicas that wait for others to return, and forgets those that it no longer has.  Call it periodically. */
+void shrunken_volumes_sweep(struct master_server *m, struct data_node *n);
+
+#endif
