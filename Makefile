@@ -115,6 +115,7 @@ $(B)/%.o: %.c
 $(B)/tests/unit/%.o $(B)/tests/fault/%.o: CFLAGS_ALL += $(if $(SAN),-Og,-O0 -U_FORTIFY_SOURCE)
 
 $(B)/net/page/frame.o: net/page/page.css net/page/page.js
+$(B)/net/page/symptoms.o: docs/symptoms.md
 $(B)/gateway/s3/ui/ui.o: net/page/page.css $(wildcard $(addprefix gateway/s3/ui/*.,css html js))
 
 # Any file may include the generated protobuf headers, so they are built first.

@@ -108,6 +108,8 @@ static const char *tls_mistake(void)
         return "the CA of its certificate is not trusted: set AWS_CA_BUNDLE to the file of that CA, such as ca.crt";
     case TLS_FAULT_OTHER_HOST:
         return "its certificate names another host: use that name in -endpoint";
+    case TLS_FAULT_EXPIRED:
+        return "its certificate has expired";
     case TLS_FAULT_OTHER:
         break;
     }

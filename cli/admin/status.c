@@ -10,8 +10,10 @@
 #include "needle/err.h"
 #include "net/client/waiting_response.h"
 #include "net/health/advice.h"
+#include "net/health/certificate.h"
 #include "net/health/events.h"
 #include "net/health/findings_format.h"
+#include "net/health/impact.h"
 #include "net/sys/clock.h"
 #include "net/text/json_print.h"
 
@@ -72,6 +74,48 @@ static void add_own_findings(const struct tool_options *o, const struct surveyed
         memcpy(l->now.summary, l->other.summary, sizeof l->now.summary);
 }
 
+/* Since when the host has been out of service, as far as the findings tell. */
+static uint64_t outage_start_s(const struct findings *all, const char *host, uint64_t now_s)
+{
+    struct addr at;
+
+    for (const struct finding *f = all->list; f < all->list + all->count; f++)
+        if (f->severity != SEVERITY_FINE && addr_parse(bytes_str(f->server), &at) == 0 && strcmp(at.host, host) == 0)
+            now_s = min_u64(now_s, f->since_s);
+    return now_s;
+}
+
+/* Such a master cannot report that itself.  Returns the finding in the list, or NULL. */
+static const struct finding *add_expiry(const struct surveyed *m, enum severity severity, struct findings *all)
+{
+    struct finding f = finding_of(FINDING_CERTIFICATE, severity, m->name);
+
+    if (!m->is_expired || findings_find(all, f.kind, f.server) != NULL)
+        return NULL;
+    f.faults = FAULT_EXPIRED;
+    f.since_s = outage_start_s(all, m->at.host, clock_wall_s());
+    finding_say(f.what, "The certificate of %s has expired: new connections fail.", m->name);
+    finding_say(f.advice, CERTIFICATE_ADVICE " If it should still be valid, check the clock of this host.");
+    findings_add(all, &f);
+    return findings_find(all, f.kind, f.server);
+}
+
+/* Merges what the other masters know into the events of `best`. */
+static void add_other_masters(const struct tool_options *o, const struct survey *s, const struct surveyed *best, struct report *l)
+{
+    bool has_expiry = false;
+
+    for (const struct surveyed *m = s->masters; m < s->masters + s->count; m++) {
+        if (m != best)
+            add_own_findings(o, m, best, l);
+        has_expiry |= add_expiry(m, SEVERITY_AT_RISK, &l->now) != NULL;
+    }
+    if (l->now.of_kind[FINDING_CERTIFICATE] > 0)
+        findings_group(&l->now);
+    if (has_expiry)
+        findings_summarize(&l->now, "");
+}
+
 static uint16_t waiting_port_of(const struct surveyed *m)
 {
     return waiting_response_port(bytes_of(m->response, m->response_bytes));
@@ -118,7 +162,10 @@ static void report_no_response(const struct tool_options *o, const struct survey
         finding_say(f.what, "No master responds, so the state of the cluster is unknown. The first one tried was %s: %s.",
                     s->masters[0].name, s->masters[0].error);
         survey_advise(o, advice);
-        finding_say(f.advice, "%c%s.", toupper((unsigned char)advice[0]), advice + 1);
+        if (!s->masters[0].is_expired)
+            finding_say(f.advice, "%c%s.", toupper((unsigned char)advice[0]), advice + 1);
+        if (!s->masters[0].is_expired && o->unreadable_conf == NULL)
+            finding_say(f.advice, "If the only node has lost its disks, restore a backup (docs/backup.md).");
     } else {
         f = finding_of(FINDING_UNKNOWN, SEVERITY_AT_RISK, best->name);
         finding_say(f.what, "%s does not report the health of the cluster: %s.", best->name,
@@ -128,6 +175,12 @@ static void report_no_response(const struct tool_options *o, const struct survey
     findings_add(&l->now, &f);
     for (uint32_t i = 0; best == NULL && i < s->count; i++)
         add_causes_of_wait(o, &s->masters[i], l);
+    for (uint32_t i = 0; best == NULL && i < s->count; i++) {
+        const struct finding *expiry = add_expiry(&s->masters[i], SEVERITY_UNREADABLE, &l->now);
+
+        if (expiry != NULL)
+            findings_fold(&l->now, expiry, findings_find(&l->now, FINDING_NO_MASTER, ""));
+    }
     findings_date(&l->now, &l->before, now_s);
     findings_summarize(&l->now, "");
 }
@@ -147,9 +200,8 @@ static int fetch_report(const struct tool_options *o, struct report *l)
     snprintf(l->source, sizeof l->source, "%s", rc == 0 ? best->name : "");
     if (rc != 0)
         report_no_response(o, s, best, rc, l);
-    for (uint32_t i = 0; rc == 0 && i < s->count; i++)
-        if (&s->masters[i] != best)
-            add_own_findings(o, &s->masters[i], best, l);
+    else
+        add_other_masters(o, s, best, l);
     survey_free(s);
     return 0;
 }
@@ -185,8 +237,10 @@ static void print_consequences(const struct findings *all, const struct finding 
 static void print_finding(const struct findings *all, const struct finding *f, uint64_t now_s)
 {
     static const char *const heads[] = {"Note", "AT RISK", "UNREADABLE"};
+    char impact[FINDING_TEXT_MAX];
 
     printf("\n%s %s\n  %s\n", heads[f->severity], phrase_since(&(struct reporter){.now_s = now_s}, f->since_s).text, f->what);
+    print_part("For clients: ", findings_impact(all, f, impact));
     print_part("Meanwhile: ", f->doing);
     print_part("To do: ", f->advice);
     print_consequences(all, f);

@@ -46,6 +46,7 @@ struct request {
     enum nbd_error error;
     uint64_t start_ns;
     uint64_t paused_ns; /* before it was taken from the input */
+    bool was_limited;   /* the disk's rate limit has caused that pause */
     char *data; /* NULL if the request has no data or was rejected */
     uint32_t capacity;
     uint32_t reply_header_bytes, reply_data_bytes;
@@ -80,6 +81,7 @@ struct connection {
     char host[SOCK_ADDRESS_TEXT_MAX]; /* the same without the port */
 
     uint64_t paused_since_ns; /* of the next request; 0: it has not waited */
+    bool awaits_limit;        /* it has waited for the disk's rate limit */
     uint32_t request_count;
     struct payload_account memory;
     struct request *receiving; /* a write whose payload is incomplete */
@@ -479,6 +481,8 @@ static void count_load(const struct request *r)
     struct requester who = {.tenant = export_tenant(&c->export), .address = c->host};
     struct tenant_counts counts = {.wait_us = 1000 * r->io.waited_ms + r->paused_ns / 1000};
 
+    if (r->was_limited)
+        counts.limited_us = r->paused_ns / 1000;
     if (r->wire.command == NBD_CMD_READ || r->wire.command == NBD_CMD_BLOCK_STATUS)
         counts.reads = 1;
     else
@@ -594,6 +598,7 @@ static bool is_within_limit(struct connection *c, const struct nbd_request *wire
         return true;
     uint64_t wait_ms = export_await_limit(&c->export, moves_data ? wire->length : 0);
 
+    c->awaits_limit |= wait_ms != 0;
     if (wait_ms != 0)
         loop_timer_set(&c->watch, min_u64(wait_ms, WATCH_MS));
     return wait_ms == 0;
@@ -632,6 +637,8 @@ static void take_request(struct connection *c)
     r->wire = wire;
     r->error = error;
     r->paused_ns = c->paused_since_ns != 0 ? r->start_ns - c->paused_since_ns : 0;
+    r->was_limited = c->awaits_limit;
+    c->awaits_limit = false;
     c->paused_since_ns = 0;
     c->input_start += NBD_REQUEST_BYTES;
     if (wire.command != NBD_CMD_WRITE) {

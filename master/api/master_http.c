@@ -463,7 +463,7 @@ static void run_top(struct master_req *q)
         return;
     }
     jsonw_init(&w, false);
-    if (top_json(q->master, master_page_load(q->master->page), view, &w) == 0 && jsonw_done(&w, &text) == 0)
+    if (top_json(q->master, health_load(q->master), view, &w) == 0 && jsonw_done(&w, &text) == 0)
         http_reply_json_text(q->http, 200, text);
     else
         http_reply_error(q->http, 503, "out of memory");

@@ -339,14 +339,6 @@ static void on_drain_set(void *arg, int rc, const char *why)
     http_req_drop(q->http);
 }
 
-static bool may_drain(const struct master_req *q, const char *url, const struct reporter *s)
-{
-    struct master_server *m = q->master;
-
-    return drain_is_possible(m->repair, url, s) &&
-           shard_drain_is_possible(m->coding, topology_find_node(&m->topology, bytes_str(url)), DIR_NONE, s);
-}
-
 void master_drain(struct master_req *q)
 {
     struct repair *r = master_req_planner(q, false);
@@ -360,7 +352,7 @@ void master_drain(struct master_req *q)
 
     if (drain_is_on(r, url, &on) != 0)
         http_reply_error(q->http, 404, "unknown volume server '%.100s': `dfs node ls` lists the servers", url);
-    else if (!cancel && !on && (asks(q, "apply") || asks(q, "check")) && !may_drain(q, url, &s))
+    else if (!cancel && !on && (asks(q, "apply") || asks(q, "check")) && !server_drain_is_possible(q->master, url, &s))
         http_reply_error(q->http, 409, "%s cannot be drained. %s", url, missing.first[0]);
     else if (!cancel && !asks(q, "apply"))
         reply_drain(q, on);

@@ -3,6 +3,7 @@
 
 #include "master/coding/coding.h"
 #include "master/coding/shard_repair.h"
+#include "master/repair/drain.h"
 
 /* Volumes times servers that one request examines: some milliseconds. */
 #define LOOKS_MAX 20000u
@@ -61,4 +62,10 @@ void shard_drain_say_dry_run(const struct coding *c, const struct data_node *n, 
     if (usage.shards > 0)
         reportf(s, "%s (%s) would move to other directories.", phrase_count(usage.shards, "shard", "shards").text,
                 phrase_bytes(usage.bytes).text);
+}
+
+bool server_drain_is_possible(struct master_server *m, const char *url, const struct reporter *s)
+{
+    return drain_is_possible(m->repair, url, s) &&
+           shard_drain_is_possible(m->coding, topology_find_node(&m->topology, bytes_str(url)), DIR_NONE, s);
 }

@@ -99,7 +99,7 @@ static const struct service_wording wording = {
     .other = "other file system",
     .others = "other file systems",
     .contents = "files",
-    .no_gateway = "No gateway holds the file systems.",
+    .no_gateway = "No gateway holds the file systems, so none can be used.",
     .start_advice = "Start a gateway with `dfs fs` or `dfs server -fs`.",
     .while_unheld = "Mounts wait, and continue when a gateway has taken over.",
     .while_waiting = "Mounts wait, and continue when the cause is gone.",
@@ -129,6 +129,7 @@ static void report_full(const struct cluster_check *e, const struct partition_st
     struct finding f = finding_of(FINDING_FS_QUOTA, SEVERITY_FINE, "");
     char usage[FS_SUMMARY_TEXT_MAX];
 
+    f.affects_clients = true;
     finding_say(f.what, "%s has used at least %u %% of a quota (%s), and rejects what would exceed it.", subject_of(p).text,
                 FS_FULL_PERCENT, fs_usage_describe(&p->view.report.fs, usage));
     partition_say_others(&wording, e->out->fs.full, &f);

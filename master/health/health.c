@@ -6,6 +6,7 @@
 #include <string.h>
 #include <sys/queue.h>
 
+#include "master/health/causes.h"
 #include "master/health/cluster_findings.h"
 #include "master/health/coding_health.h"
 #include "master/health/faulty_nodes.h"
@@ -13,6 +14,7 @@
 #include "master/health/gateway_reports.h"
 #include "master/health/journal_dir_health.h"
 #include "master/health/leader_traffic.h"
+#include "master/health/load_sources.h"
 #include "master/health/min_replicas_status.h"
 #include "master/health/mirror_health.h"
 #include "master/health/node_health.h"
@@ -80,6 +82,7 @@ struct health {
     struct loop_timer probe_timer;
     struct mirror_reports mirrors;
     struct gateway_reports gateways;
+    struct load_sources load;
     struct site_survey *sites;
     uint64_t changed_ms;
     uint64_t reported_ms; /* since when all servers have reported after that change; 0 = they have not */
@@ -315,6 +318,7 @@ static void check_all(struct health *h, uint64_t now_s, struct write_dry_run *wr
         check_journal_dirs(&e);
         check_mirrors(&e, &h->mirrors);
         check_gateway_reports(&e, &h->gateways);
+        check_rate_limits(&e, &h->load);
         check_weak_replication(&e);
         check_reclaimable(&e);
         check_rebuild_room(&e, &h->rebuild_turn);
@@ -337,9 +341,12 @@ static void check_all(struct health *h, uint64_t now_s, struct write_dry_run *wr
     findings_date(e.out, &h->shown, now_s);
     offline_servers_claim_findings(&e);
     faulty_nodes_claim_findings(&e);
+    if (master_leads(m))
+        causes_claim_findings(&e);
     findings_group(e.out);
     if (master_leads(m))
         faulty_nodes_reword_findings(&e);
+    causes_reword_findings(e.out);
     findings_summarize(e.out, overview);
 }
 
@@ -352,6 +359,8 @@ static void repeat_leader(struct health *h, uint64_t now_s)
     if (findings_find(&h->next, FINDING_VERSIONS, "") == NULL)
         check_versions(h->master, &h->next);
     findings_date(&h->next, &h->shown, now_s);
+    if (h->next.of_kind[FINDING_CERTIFICATE] > 1)
+        findings_group(&h->next);
     if (h->next.verdict != h->leaders.verdict)
         findings_summarize(&h->next, h->leaders.summary);
 }
@@ -579,6 +588,7 @@ void health_free(struct health *h)
     loop_timer_release(&h->wait_timer);
     text_release(&h->response);
     site_survey_free(h->sites);
+    load_sources_release(&h->load);
     free(h);
 }
 
@@ -640,6 +650,11 @@ int health_take_gateway_report(const struct master_server *m, const struct http_
     if (is_news)
         m->health->reuse_until_ms = 0;
     return rc;
+}
+
+struct load_sources *health_load(const struct master_server *m)
+{
+    return &m->health->load;
 }
 
 struct mirror_reports *health_mirrors(const struct master_server *m)

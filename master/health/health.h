@@ -11,6 +11,7 @@ struct cluster_check;
 struct health;
 struct http_params;
 struct http_req;
+struct load_sources;
 struct master_server;
 struct mirror_reports;
 struct text_buffer;
@@ -30,6 +31,8 @@ const struct findings *health_findings(const struct master_server *m);
 bool health_is_starting(const struct master_server *m);
 /* Reports the findings of one check of cluster_findings.h, as this master sees them now.  /cluster/status is built from this. */
 void health_report(const struct master_server *m, void (*check)(const struct cluster_check *e), const struct reporter *s);
+/* The load reports of the servers and gateways.  They live as long as the master. */
+struct load_sources *health_load(const struct master_server *m);
 /* The reports of the mirrors, for a caller that changes them. */
 struct mirror_reports *health_mirrors(const struct master_server *m);
 /* Takes the verdict in the parameters of /gateway/report.  DFS_EINVAL. */

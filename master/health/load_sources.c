@@ -4,15 +4,20 @@
 #include <jansson.h>
 #include <stdio.h>
 
+#include "master/health/cluster_findings.h"
+#include "master/master.h"
 #include "needle/array.h"
 #include "needle/label.h"
 #include "needle/order.h"
+#include "net/health/advice.h"
 #include "net/http/http_util.h"
 
 #define SOURCES_MAX      16384u
 #define REPORT_BYTES_MAX (64u << 10)
 #define CURRENT_MS       12000u /* one report may be lost */
 #define FORGET_MS        60000u
+/* A tenant whose requests wait for less than a tenth of the time has only had a burst. */
+#define LIMITED_US       (LOAD_REPORT_SPAN_S * 100000u)
 
 static int compare_with_source(const void *name, const void *source)
 {
@@ -82,12 +87,41 @@ void load_sources_take_server(struct load_sources *all, const char *address, con
 void load_sources_take_gateway(struct load_sources *all, const struct http_params *params, uint64_t now_ms)
 {
     struct load_source source = {.is_gateway = true, .heard_ms = now_ms};
+    struct bytes report = http_params_get(params, "load");
     char kind[32], address[ADDR_TEXT_MAX];
+    struct tenant_row row;
 
+    while (load_report_next(&report, &row))
+        if (load_view_of(row.name) == LOAD_BY_TENANT && row.counts.limited_us > source.most_limited.counts.limited_us)
+            source.most_limited = row;
     label_text(http_params_get(params, "kind"), kind, sizeof kind);
     label_text(http_params_get(params, "address"), address, sizeof address);
     snprintf(source.name, sizeof source.name, "%s gateway %s", kind, address);
     store(all, &source, http_params_get(params, "load"));
+}
+
+void check_rate_limits(const struct cluster_check *e, const struct load_sources *all)
+{
+    const struct load_source *worst = NULL;
+
+    for (uint32_t i = 0; i < all->count; i++) {
+        const struct load_source *s = &all->v[i];
+        uint64_t least_us = worst != NULL ? worst->most_limited.counts.limited_us : LIMITED_US;
+
+        if (s->most_limited.counts.limited_us > least_us && load_source_is_current(s, loop_now_ms(e->master->loop)))
+            worst = s;
+    }
+    if (worst == NULL)
+        return;
+    struct finding f = finding_of(FINDING_RATE_LIMIT, SEVERITY_FINE, "");
+    const struct tenant_row *row = &worst->most_limited;
+
+    finding_say(f.what, "The requests of '%s' wait for a rate limit, and move %s/s at the %s.", row->name,
+                phrase_bytes((row->counts.read_bytes + row->counts.written_bytes) / LOAD_REPORT_SPAN_S).text, worst->name);
+    finding_say(f.advice,
+                "If that is not intended, raise or remove the -rate or -iops of that tenant, or of the key that it uses.");
+    finding_say(f.advice, "To see all tenants that wait: %s", advice_command("dfs top -master %s", e->master->self).text);
+    findings_add(e->out, &f);
 }
 
 void load_sources_release(struct load_sources *all)

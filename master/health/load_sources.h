@@ -5,6 +5,7 @@
 #include "net/addr.h"
 #include "net/load/load_report.h"
 
+struct cluster_check;
 struct http_params;
 struct json_t;
 
@@ -14,6 +15,7 @@ struct load_source {
     bool is_old; /* its release does not report the load */
     uint64_t heard_ms;
     struct text_buffer report;
+    struct tenant_row most_limited; /* of a gateway: the tenant that has waited longest for a rate limit */
 };
 
 /* Zeroed, it is empty. */
@@ -31,6 +33,8 @@ void load_sources_take_gateway(struct load_sources *all, const struct http_param
 const struct load_source *load_sources_find(const struct load_sources *all, const char *name);
 /* Whether the source's report tells its present load. */
 bool load_source_is_current(const struct load_source *s, uint64_t now_ms);
+/* Adds a note if a tenant waits for a rate limit at some gateway. */
+void check_rate_limits(const struct cluster_check *e, const struct load_sources *all);
 /* Frees all reports. */
 void load_sources_release(struct load_sources *all);
 

@@ -3,6 +3,7 @@
 
 #include <stdio.h>
 
+#include "master/coding/shard_drain.h"
 #include "master/health/faulty_nodes.h"
 #include "master/health/node_health.h"
 #include "master/health/raft_findings.h"
@@ -23,12 +24,26 @@ static bool is_offline(const struct master_server *m, const struct data_node *n)
     return node_health_is_unresponsive(n) && (n->up || (n->away && (n->claim.to_all || master_leads(m))));
 }
 
-static void say_remedy(const struct cluster_check *e, struct finding *f)
+/* A server that is down can always be drained.  Checking a silent one takes milliseconds, so only the first is checked. */
+static bool may_drain(const struct cluster_check *e, const struct data_node *n)
+{
+    struct stats_examples missing = {0};
+    struct reporter s = planner_speaker(e->master->repair, &missing);
+
+    return n == NULL || !n->up || (e->out->of_kind[FINDING_SERVER_DOWN] == 0 && server_drain_is_possible(e->master, n->url, &s));
+}
+
+/* `n` is NULL for a server that this master has never seen. */
+static void say_remedy(const struct cluster_check *e, const struct data_node *n, struct finding *f)
 {
     finding_say(f->advice, "Start it again, or fix its network.");
-    if (e->stats != NULL && f->severity == SEVERITY_AT_RISK)
-        finding_say(f->advice, "If it is permanently lost, and no other machine will take its address: %s",
-                    advice_command("dfs volume drain -master %s %s", e->master->self, f->server).text);
+    if (f->severity == SEVERITY_UNREADABLE)
+        finding_say(f->advice, "If its disks are lost, restore a backup (docs/backup.md).");
+    if (e->stats == NULL || f->severity != SEVERITY_AT_RISK || !may_drain(e, n))
+        return;
+    finding_say(f->advice, "To replace it, start a new machine with the same address and empty disks.");
+    finding_say(f->advice, "If it is permanently lost, and no other machine will take its address: %s",
+                advice_command("dfs volume drain -master %s %s", e->master->self, f->server).text);
 }
 
 /* False if those files have appeared on another server, or were written off. */
@@ -114,7 +129,7 @@ static void report_down(const struct cluster_check *e, const struct data_node *n
     if (awaits_verdict(e, n))
         finding_say(f.doing, "The leader is finding out whether it has stopped.");
     else if (f.severity != SEVERITY_FINE)
-        say_remedy(e, &f);
+        say_remedy(e, n, &f);
     if (n->health->lost_domain.text[0] != '\0') {
         set_origin(&f, &n->health->lost_domain);
         f.follows = FAULT_DOMAIN;
@@ -136,7 +151,7 @@ static void report_never_seen(const struct cluster_check *e)
         f = finding_of(FINDING_SERVER_DOWN, SEVERITY_AT_RISK, d->url);
         f.faults = FAULT_REPLICAS;
         finding_say(f.what, "The volume server %s is down.", d->url);
-        say_remedy(e, &f);
+        say_remedy(e, NULL, &f);
         findings_add(e->out, &f);
     }
 }

@@ -35,7 +35,6 @@ struct master_page {
     struct timeline *timeline;
     struct metric_histogram response_seconds;
     struct traffic_sum traffic[INTERFACES];
-    struct load_sources load;
     struct loop_timer timer;
     STAILQ_HEAD(, reader) waiting;
     uint32_t waiting_count;
@@ -105,7 +104,7 @@ int master_page_take_traffic(struct master_page *p, const struct http_params *pa
             return DFS_EINVAL;
     if (interface < INTERFACES)
         master_page_add_traffic(p, (enum interface)interface, &increase);
-    load_sources_take_gateway(&p->load, params, loop_now_ms(p->master->loop));
+    load_sources_take_gateway(health_load(p->master), params, loop_now_ms(p->master->loop));
     return 0;
 }
 
@@ -116,11 +115,6 @@ void master_page_put_traffic(struct master_page *p, struct jsonw *w)
     for (unsigned interface = 0; interface < INTERFACES; interface++)
         totals[interface] = *traffic_sum_total(&p->traffic[interface], loop_now_ms(p->master->loop));
     leader_traffic_put(totals, w);
-}
-
-struct load_sources *master_page_load(struct master_page *p)
-{
-    return &p->load;
 }
 
 /* The charts of gateways appear with their first request. */
@@ -141,6 +135,15 @@ static uint32_t unused_charts(const struct master_page *p)
 /* ---- requests ---- */
 
 enum { BUCKETS, FILE_SYSTEMS, SUBVOLUMES, VDISKS, CONTENT_TABLES };
+
+/* Releases the text. */
+static void reply(struct http_req *r, struct text_buffer *text)
+{
+    http_reply_begin(r, text->failed ? 500 : 200);
+    http_reply_header(r, "Content-Type", BYTES_LIT(FRAME_TYPE));
+    http_reply_bytes(r, bytes_of(text->data, text->failed ? 0 : text->len));
+    text_release(text);
+}
 
 static void respond(struct master_page *p, struct reader *reader)
 {
@@ -165,7 +168,7 @@ static void respond(struct master_page *p, struct reader *reader)
                       .hidden_charts = unused_charts(p)};
 
     page_table_of_servers(m, f.view, &servers);
-    page_table_of_tenants(m, &p->load, f.view, &tenants);
+    page_table_of_tenants(m, health_load(m), f.view, &tenants);
     page_table_of_buckets(m, f.view, &contents[BUCKETS]);
     page_table_of_file_systems(m, f.view, &contents[FILE_SYSTEMS]);
     page_table_of_subvolumes(m, f.view, &contents[SUBVOLUMES]);
@@ -177,10 +180,7 @@ static void respond(struct master_page *p, struct reader *reader)
     replica_status_page(m, &text);
     coding_status_page(m, &text);
     frame_end(&f, &text);
-    http_reply_begin(reader->r, text.failed ? 500 : 200);
-    http_reply_header(reader->r, "Content-Type", BYTES_LIT(FRAME_TYPE));
-    http_reply_bytes(reader->r, bytes_of(text.data, text.failed ? 0 : text.len));
-    text_release(&text);
+    reply(reader->r, &text);
     table_release(&servers);
     table_release(&tenants);
     for (size_t i = 0; i < CONTENT_TABLES; i++)
@@ -230,6 +230,13 @@ static void on_timer(void *arg)
 
 void master_page_serve(struct master_page *p, struct http_req *r)
 {
+    if (bytes_eq(r->head.query, BYTES_LIT(FRAME_SYMPTOMS_QUERY))) {
+        struct text_buffer text = {0};
+
+        frame_write_symptoms(&text);
+        reply(r, &text);
+        return;
+    }
     struct reader *reader = p->waiting_count < WAITING_MAX ? http_req_alloc(r, sizeof *reader) : NULL;
 
     if (reader == NULL) {
@@ -281,7 +288,6 @@ void master_page_free(struct master_page *p)
     if (p == NULL)
         return;
     loop_timer_release(&p->timer);
-    load_sources_release(&p->load);
     timeline_free(p->timeline);
     free(p);
 }

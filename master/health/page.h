@@ -28,7 +28,5 @@ void master_page_add_traffic(struct master_page *p, enum interface interface, co
 int master_page_take_traffic(struct master_page *p, const struct http_params *params);
 /* Writes the sums of those reports into the open object, for the followers (leader_traffic.h). */
 void master_page_put_traffic(struct master_page *p, struct jsonw *w);
-/* The load reports (load_sources.h), to which that call also adds.  Valid as long as the page. */
-struct load_sources *master_page_load(struct master_page *p);
 
 #endif

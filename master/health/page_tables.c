@@ -123,6 +123,17 @@ static uint64_t available_as_shown(const struct data_node *n, const struct disk_
     return d->free_bytes - min_u64(d->free_bytes, d->reserve_bytes);
 }
 
+static bool is_filling_up(const struct data_node *n, const struct disk_report *d)
+{
+    for (uint32_t i = 0; node_health_is_current(n) && i < n->health->count; i++) {
+        const struct finding *f = &n->health->list[i];
+
+        if (f->kind == FINDING_SPACE && f->severity != SEVERITY_FINE && f->disk == d->space + 1)
+            return true;
+    }
+    return false;
+}
+
 static void offer_disk(const struct master_server *m, const struct data_node *n, const struct disk_report *d, struct table *table)
 {
     bool is_online = n->up && !node_health_is_unresponsive(n);
@@ -146,6 +157,9 @@ static void offer_disk(const struct master_server *m, const struct data_node *n,
         row.cells[1].text = state;
     } else if (works && (d->draining || n->draining)) {
         row.cells[1].text = "being drained";
+    } else if (works && is_filling_up(n, d)) {
+        row.severity = SEVERITY_AT_RISK;
+        row.cells[1].text = "filling up";
     }
     table_offer(table, &row);
 }

@@ -108,6 +108,7 @@ static void report_unserved(const struct cluster_check *e, const struct service_
     bool was_stopped = w->held_count == 0 && reg->holder == 0;
     struct finding f = finding_of(words->unserved_kind, was_stopped ? SEVERITY_FINE : SEVERITY_AT_RISK, "");
 
+    f.affects_clients = was_stopped;
     if (w->held_count == 0) {
         finding_say(f.what, "%s", words->no_gateway);
         if (!node_health_advise_on_gateway(e->master, words->gateway, NULL, &f))
@@ -129,6 +130,7 @@ static void report_unreadable(const struct cluster_check *e, const struct servic
 {
     struct finding f = finding_of(FINDING_CORRUPT, SEVERITY_UNREADABLE, "");
 
+    f.follows = FAULT_DOWN | FAULT_DISK;
     finding_say(f.what, "%s cannot read %s of names from any replica, so some or all requests fail.", words->subject_of(p).text,
                 phrase_count(p->view.report.common.unreadable_tables, "table", "tables").text);
     finding_say(f.advice,

@@ -36,12 +36,16 @@ static void report_quota(const struct cluster_check *e, struct affected a, bool 
 
     if (a.first == NULL)
         return;
+    struct advice_command twice = advice_size(2 * max_u64(a.first->quota_bytes, quota_usage(e->master, a.first)));
+
+    f.affects_clients = is_reached;
     finding_say(f.what, "Collection '%s' has %s its quota: it uses %s of %s%s.", a.first->collection,
                 is_reached ? "reached" : "nearly reached", phrase_bytes(quota_usage(e->master, a.first)).text,
                 phrase_bytes(a.first->quota_bytes).text, is_reached ? ", and new blobs are rejected" : "");
     say_others(&f, a);
     finding_say(f.advice, "Delete blobs, or raise the quota: %s",
-                advice_command("dfs collection set -master %s -quota SIZE %s", e->master->self, a.first->collection).text);
+                advice_command("dfs collection set -master %s -quota %s %s", e->master->self, twice.text, a.first->collection)
+                    .text);
     findings_add(e->out, &f);
 }
 

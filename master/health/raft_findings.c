@@ -237,6 +237,24 @@ static bool has_all_problems(const struct raft_view *v, const struct raft_member
     return v->notice_count > 0 || is_unwell(v, suspect);
 }
 
+/* The master whose disk is the only problem of all masters, or NULL.  The first notice is about this master's own disk. */
+static const struct raft_member *only_disk_problem(const struct raft_view *v)
+{
+    const struct raft_member *found = NULL;
+
+    if (v->notice_count > (v->has_disk_notice ? 1 : 0))
+        return NULL;
+    for (const struct raft_member *m = v->members; m < v->members + v->member_count; m++) {
+        bool has_it = (m->up && m->cannot_write) || (m->self && v->has_disk_notice);
+
+        if (has_it ? found != NULL : is_unwell(v, m))
+            return NULL;
+        if (has_it)
+            found = m;
+    }
+    return found;
+}
+
 /* The finding covers all problems of the masters, so it belongs to the event on a host only if that explains them all. */
 static void set_origin(const struct raft_view *v, struct finding *f)
 {
@@ -249,6 +267,10 @@ static void set_origin(const struct raft_view *v, struct finding *f)
             finding_follows_host(f, FAULT_NODE, m->address);
         if (!m->up)
             down = m;
+    }
+    if (only_disk_problem(v) != NULL && f->kind != FINDING_NO_LEADER) {
+        finding_follows_host(f, f->follows | FAULT_STATE, only_disk_problem(v)->address);
+        return;
     }
     if (problems != 1 || f->kind == FINDING_NO_LEADER)
         return;

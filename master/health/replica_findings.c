@@ -1,6 +1,8 @@
 /* Findings about the replicas of volumes, from the counts of the repair planner. */
 #include "master/health/cluster_findings.h"
 
+#include <string.h>
+
 #include "master/health/node_health.h"
 #include "master/master.h"
 #include "net/health/advice.h"
@@ -12,10 +14,26 @@ static void say_count(char *text, uint64_t n, const char *one, const char *many,
         finding_say(text, "%s %s.", phrase_count(n, one, many).text, rest);
 }
 
+/* What an example says after "Volume 7" or "Volume 7 (2.0 GiB)". */
+static const char *without_volume(const char *text)
+{
+    if (strncmp(text, "Volume ", strlen("Volume ")) != 0)
+        return text;
+    text += strlen("Volume ");
+    text += strspn(text, "0123456789");
+    return strncmp(text, " (", 2) == 0 && strchr(text, ')') != NULL ? strchr(text, ')') : text;
+}
+
 static void advise(const struct cluster_check *e, struct finding *f, const struct stats_examples *examples)
 {
-    for (uint32_t i = 0; i < examples->count; i++)
-        finding_advise(e->out, f, examples->first[i]);
+    for (uint32_t i = 0; i < examples->count; i++) {
+        uint32_t same = 0;
+
+        while (strcmp(without_volume(examples->first[same]), without_volume(examples->first[i])) != 0)
+            same++;
+        if (same == i)
+            finding_advise(e->out, f, examples->first[i]);
+    }
 }
 
 /* What the planner is doing, what it is waiting for, and what it cannot do. */
@@ -197,7 +215,7 @@ static void check_expected_back(const struct cluster_check *e)
     finding_follows_server(&f, FAULT_DOWN | FAULT_REPLICAS | FAULT_NODE, s->url);
     finding_say(f.what, "%s tombstones and expired blobs until %s%s is back and its replicas are verified.",
                 phrase_count(s->volumes, "volume keeps", "volumes keep").text, lacks_dir ? "a data directory of " : "", s->url);
-    if (!lacks_dir)
+    if (!lacks_dir && (n == NULL || !n->up)) /* the masters may reject the drain of a server that is up */
         finding_say(f.advice, "Start that server. If it is permanently lost: %s",
                     advice_command("dfs volume drain %s -master %s", s->url, e->stats->master).text);
     findings_add(e->out, &f);

@@ -87,7 +87,7 @@ static const struct service_wording wording = {
     .other = "other partition",
     .others = "other partitions",
     .contents = "objects",
-    .no_gateway = "No gateway serves S3.",
+    .no_gateway = "No gateway serves S3, so no bucket can be read or written.",
     .start_advice = "Start a gateway with `dfs s3` or `dfs server -s3`.",
     .while_unheld = "The requests for the affected buckets fail until a gateway has taken over.",
     .while_waiting = "Requests wait for up to 30 s and then get 503. The partition continues when the cause is gone.",
@@ -131,6 +131,7 @@ static void report_full_buckets(const struct cluster_check *e)
     const struct s3_totals *totals = &e->out->s3.totals;
     struct finding f = finding_of(FINDING_S3_QUOTA, SEVERITY_FINE, "");
 
+    f.affects_clients = true;
     finding_say(f.what, "The bucket '%s' has used at least %u %% of its quota, and rejects uploads that would exceed it.",
                 totals->full_bucket, S3_FULL_PERCENT);
     if (totals->full_buckets > 1)

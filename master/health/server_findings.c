@@ -353,13 +353,15 @@ static void check_other_clocks(const struct cluster_check *e)
     uint32_t count = wrong_clocks_list(clocks);
     int64_t own_offset_s = (int64_t)clock_system_s() - (int64_t)clock_wall_s();
     uint64_t step_s = cluster_clock_omitted_step_ns() / NS_PER_S;
+    struct addr own = {.host = ""};
 
+    (void)addr_parse(bytes_str(e->master->self), &own);
     for (uint32_t i = 0; i < count; i++)
         report_listed_clock(e, &clocks[i]);
     if (raft_view(e->master->raft)->member_count != 1)
         return;
     if (llabs(own_offset_s) > CLOCK_TOLERANCE_S)
-        report_clock(e, e->master->self, e->master->self, own_offset_s, "It has jumped, and the master does not trust that yet.");
+        report_clock(e, e->master->self, own.host, own_offset_s, "It has jumped, and the master does not trust that yet.");
     else if (step_s != 0)
         report_step(e, step_s);
 }

@@ -511,7 +511,7 @@ static void take_health_report(struct master_server *m, struct data_node *n, con
 
     verdict_note_health_report(m, n);
     master_page_add_traffic(m->page, INTERFACE_BLOBS, &served);
-    load_sources_take_server(master_page_load(m->page), n->url, report, loop_now_ms(m->loop));
+    load_sources_take_server(health_load(m), n->url, report, loop_now_ms(m->loop));
     json_decref(report);
 }
 

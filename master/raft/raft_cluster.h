@@ -137,6 +137,7 @@ struct raft_view {
     char trouble[RAFT_TEXT_MAX];                   /* why there is no leader or nothing can be committed; "" = healthy */
     char notices[RAFT_NOTICES_MAX][RAFT_TEXT_MAX]; /* a wrong key, another list of peers, another cluster */
     uint32_t notice_count;
+    bool has_disk_notice;            /* the first is about this master's disk */
     char wrong_clock[ADDR_TEXT_MAX]; /* a master whose clock has one of the notices; or "" */
     char lost_commits_at[ADDR_TEXT_MAX]; /* a master that has committed entries which this log lacks; or "" */
     uint64_t lost_term_base;             /* that master's; the loss is recorded once this log has a higher one */

@@ -127,6 +127,7 @@ static void fill_notices(struct node *n, const struct peer_status *self, struct 
 {
     int disk_rc = node_disk_rc(n), create_error = disk_monitor_status(n->monitor).create_error;
 
+    v->has_disk_notice = disk_rc != 0 || create_error != 0;
     if (disk_rc != 0)
         say(v->notices[v->notice_count++], NODE_DISK_TEXT, n->options.dir, dfs_err_text(disk_rc));
     else if (create_error != 0)

@@ -329,7 +329,6 @@ void choice_say_missing(const struct repair *r, const struct choice *c, const st
             phrase_more(closed, " accepting no new data").text, phrase_more(legacy, " running SeaweedFS or an older dfs").text,
             phrase_more(old, " with a stale replica").text, phrase_more(failed, " with its replica on a failed disk").text,
             phrase_more(elsewhere, " in an unsuitable rack or data center").text,
-            failed > 0 ? "Run `dfs disk drain` or `dfs disk replace` for that disk, or add a server"
-                       : "Add a server or free some space",
+            failed > 0 ? "Replace that disk, or add a server" : "Add a server or free some space",
             legacy + old > 0 ? ", or use volume.fix.replication of `weed shell`" : "");
 }

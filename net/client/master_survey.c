@@ -10,6 +10,7 @@
 #include "net/client/waiting_response.h"
 #include "net/site.h"
 #include "net/sys/clock.h"
+#include "net/tls/setup.h"
 
 /* The leader knows which masters are down, so the others are not waited for much longer. */
 #define AFTER_LEADER_MS 1000u
@@ -62,7 +63,10 @@ static void on_done(void *arg, struct http_call *call, int rc, int status)
         m->status = NULL;
     }
     m->group = json_object_get(m->status, "Group");
-    if (rc == DFS_EUNAVAILABLE)
+    m->is_expired = rc == DFS_EUNAVAILABLE && tls_has_met_expired(m->at.host);
+    if (m->is_expired)
+        m->error = "its certificate has expired";
+    else if (rc == DFS_EUNAVAILABLE)
         m->error = "no connection";
     else if (status == 503 && waiting_response_port(bytes_of(m->response, m->response_bytes)) != 0)
         m->error = "it waits for its directory, which `dfs status` names";

@@ -20,7 +20,8 @@ void certificate_check(const char *server, uint64_t now_s, struct findings *out)
                     phrase_span((uint64_t)at_s - now_s).text, phrase_time((uint64_t)at_s).text);
     else
         finding_say(f.what, "The certificate of %s (%s) has expired: new connections fail.", server, setting);
-    finding_say(f.advice, "Issue a new certificate (dfs cert HOST) and replace the old file. The server reloads it automatically.");
+    f.faults = at_s > (int64_t)now_s ? 0 : FAULT_EXPIRED;
+    finding_say(f.advice, CERTIFICATE_ADVICE);
     findings_add(out, &f);
     if (log_every(&log_rate, LOG_EVERY_MS, NULL))
         log_warning("%s", f.what);

@@ -29,7 +29,7 @@ static const struct {
     [FINDING_NO_WRITES] = {.follows_there = FAULT_CLOCK | FAULT_NODE,
                            .follows_anywhere = FAULT_DOWN | FAULT_REPLICAS | FAULT_FULL | FAULT_NODE},
     [FINDING_VDISK_WAITING] = {.follows_anywhere = FAULT_REPLICAS | FAULT_FULL | FAULT_NODE},
-    [FINDING_VDISK_LEASE] = {.follows_there = FAULT_NODE},
+    [FINDING_VDISK_LEASE] = {.follows_there = FAULT_DOWN | FAULT_NODE},
     [FINDING_S3_UNSERVED] = {.follows_there = FAULT_NODE},
     [FINDING_S3_WAITING] = {.follows_anywhere = FAULT_REPLICAS | FAULT_FULL | FAULT_NODE},
     [FINDING_FS_UNSERVED] = {.follows_there = FAULT_NODE},
@@ -81,6 +81,20 @@ bool finding_can_follow(const struct finding *f, unsigned faults)
     return (faults_followed_by(f) & faults) != 0;
 }
 
+/* No new connection to any server of that host works, although those that are open do. */
+static bool is_cut_off_by_certificate(const struct finding *cause, const struct finding *f)
+{
+    bool is_outage =
+        f->is_faulty_node || f->kind == FINDING_SERVER_DOWN || f->kind == FINDING_UNREACHABLE || f->kind == FINDING_MASTERS;
+    struct addr at;
+
+    if ((cause->faults & FAULT_EXPIRED) == 0 || !is_outage || cause->severity < f->severity || finding_place(f)[0] == '\0')
+        return false;
+    if (cause->since_s > f->since_s + EARLIER_S || addr_parse(bytes_str(cause->server), &at) != 0)
+        return false;
+    return is_within(finding_place(f), at.host);
+}
+
 static bool explains(const struct finding *cause, const struct finding *f)
 {
     unsigned faults = (cause->faults | rules[cause->kind].faults) & faults_followed_by(f);
@@ -89,6 +103,8 @@ static bool explains(const struct finding *cause, const struct finding *f)
     bool may_be_late = (faults & FAULT_DOMAIN) != 0 || ((faults & FAULT_NODE) != 0 && finding_place(f)[0] != '\0');
     bool is_too_late = cause->since_s > f->since_s + EARLIER_S && !may_be_late;
 
+    if (is_cut_off_by_certificate(cause, f))
+        return true;
     if (cause == f || faults == 0)
         return false;
     if (cause->severity == SEVERITY_FINE || cause->severity < f->severity || is_too_late)
@@ -111,6 +127,13 @@ static uint32_t find_root(const struct findings *all, const uint32_t *roots, uin
     return root;
 }
 
+static void move_event(const struct findings *all, uint32_t *roots, uint32_t from, uint32_t to)
+{
+    for (uint32_t k = 0; k < all->count; k++)
+        if (roots[k] == from)
+            roots[k] = to;
+}
+
 /* Moves each event that another one explains into that one.  Returns whether any has moved. */
 static bool merge_events(const struct findings *all, uint32_t *roots)
 {
@@ -121,24 +144,26 @@ static bool merge_events(const struct findings *all, uint32_t *roots)
             continue;
         uint32_t root = find_root(all, roots, i);
 
-        for (uint32_t k = 0; k < all->count; k++)
-            if (roots[k] == i)
-                roots[k] = root;
+        move_event(all, roots, i, root);
         has_merged |= root != i;
     }
     return has_merged;
 }
 
-void findings_group(struct findings *all)
+/* Sets for each finding the index of the cause of its event. */
+static void read_roots(const struct findings *all, uint32_t *roots)
 {
-    uint32_t roots[FINDINGS_MAX] = {0}; /* for each finding, the index of the cause of its event */
-
     for (uint32_t i = 0; i < all->count; i++) {
-        roots[i] = i;
-        all->list[i].event = 0;
+        const struct finding *cause = findings_cause_of(all, &all->list[i]);
+
+        roots[i] = cause != NULL ? (uint32_t)(cause - all->list) : i;
     }
-    while (merge_events(all, roots))
-        continue;
+}
+
+static void write_roots(struct findings *all, const uint32_t *roots)
+{
+    for (uint32_t i = 0; i < all->count; i++)
+        all->list[i].event = 0;
     for (uint32_t i = 0; i < all->count; i++) {
         all->list[i].is_consequence = roots[i] != i;
         if (roots[i] == i)
@@ -146,6 +171,39 @@ void findings_group(struct findings *all)
         all->list[i].event = roots[i] + 1;
         all->list[roots[i]].event = roots[i] + 1;
     }
+}
+
+void findings_fold(struct findings *all, const struct finding *cause, const struct finding *f)
+{
+    uint32_t roots[FINDINGS_MAX] = {0};
+
+    read_roots(all, roots);
+    move_event(all, roots, roots[f - all->list], roots[cause - all->list]);
+    write_roots(all, roots);
+}
+
+/* The servers of a host share its certificate files, and each reports them. */
+static bool is_same_certificate(const struct finding *a, const struct finding *b)
+{
+    struct addr at;
+
+    if (a->kind != FINDING_CERTIFICATE || b->kind != FINDING_CERTIFICATE || a->faults != b->faults)
+        return false;
+    return addr_parse(bytes_str(a->server), &at) == 0 && is_within(b->server, at.host);
+}
+
+void findings_group(struct findings *all)
+{
+    uint32_t roots[FINDINGS_MAX] = {0};
+
+    read_roots(all, roots);
+    for (uint32_t i = 0; i < all->count; i++)
+        for (uint32_t k = 0; k < i; k++)
+            if (is_same_certificate(&all->list[k], &all->list[i]))
+                move_event(all, roots, roots[i], roots[k]);
+    while (merge_events(all, roots))
+        continue;
+    write_roots(all, roots);
 }
 
 const struct finding *findings_cause_of(const struct findings *all, const struct finding *f)

@@ -18,7 +18,10 @@ const char *finding_place(const struct finding *f);
 /* Whether one of those faults at that place would explain it. */
 bool finding_can_follow(const struct finding *f, unsigned faults);
 
-/* Sets `event` and `is_consequence` of all findings.  Call it after findings_date(). */
+/* Puts `f`, with its consequences, into the event of `cause`.  This is for a check that knows them to have one cause. */
+void findings_fold(struct findings *all, const struct finding *cause, const struct finding *f);
+/* Merges the events of the list as far as they explain each other, and so may be repeated after findings were added.  Call it after
+ * findings_date(). */
 void findings_group(struct findings *all);
 /* The finding of the list beneath which `f` is shown, or NULL.  The result never has a cause itself. */
 const struct finding *findings_cause_of(const struct findings *all, const struct finding *f);

@@ -105,6 +105,8 @@ static bool comes_before(const struct finding *a, const struct finding *b)
 {
     if (a->severity != b->severity)
         return a->severity > b->severity;
+    if (a->affects_clients != b->affects_clients)
+        return a->affects_clients;
     return a->is_faulty_node != b->is_faulty_node ? a->is_faulty_node : a->kind < b->kind;
 }
 
@@ -191,7 +193,7 @@ void findings_summarize(struct findings *all, const char *overview)
 
     while (first + 1 < all->count && all->list[first].is_consequence)
         first++;
-    if (all->verdict != SEVERITY_FINE)
+    if (all->verdict != SEVERITY_FINE || (all->count > 0 && all->list[first].affects_clients))
         append(worst, all->list[first].what);
     snprintf(all->summary, sizeof all->summary, "%s%s%s", worst, worst[0] != '\0' && overview[0] != '\0' ? " " : "", overview);
 }

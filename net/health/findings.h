@@ -74,6 +74,7 @@ enum severity { SEVERITY_FINE, SEVERITY_AT_RISK, SEVERITY_UNREADABLE };
     X(S3_EVENTS, "s3_events", "the events of a bucket do not reach their target")                                                  \
     X(FS_SWEEP, "fs_sweep", "the sweep of a file system's trash is overdue")                                                       \
     X(FS_QUOTA, "fs_quota", "a file system has nearly used its quota")                                                             \
+    X(RATE_LIMIT, "rate_limit", "a tenant waits for its rate limit")                                                               \
     X(FAILING_REQUESTS, "failing_requests", "a server fails most of its requests")                                                 \
     X(SITE_LOSS, "site_loss", "the cluster depends on one data center")                                                            \
     X(VERSIONS, "versions", "the nodes run different versions")                                                                    \
@@ -94,6 +95,8 @@ enum fault {
     FAULT_REPLICAS = 1 << 6, /* some of its replicas are out of service */
     FAULT_DOMAIN = 1 << 7,   /* its whole rack or data center is down */
     FAULT_NODE = 1 << 8,     /* it runs, but the leader has found it faulty */
+    FAULT_STATE = 1 << 9,    /* the disk that has failed or is full also has the state of its master */
+    FAULT_EXPIRED = 1 << 10, /* its certificate */
 };
 
 /* The texts are complete sentences without markup, and may contain any bytes of a path.  A command ends its line. */
@@ -107,6 +110,8 @@ struct finding {
     char doing[FINDING_TEXT_MAX];  /* what dfs does about it, and how long that takes; or "" */
     char advice[FINDING_TEXT_MAX]; /* what to do or to type; or "" */
     bool is_faulty_node;           /* it is the leader's verdict on `server`, and so comes first in its severity */
+    bool affects_clients;          /* a note: it comes before other notes, and begins a summary without problems */
+    uint32_t disk;                 /* 1 + the number of the server's directory that it is about; or 0 */
 
     /* A check may set these for findings_group(). */
     unsigned faults, follows;   /* enum fault: those that it reports, and those that would explain it */
@@ -187,7 +192,7 @@ void findings_add(struct findings *all, const struct finding *f);
 const struct finding *findings_find(const struct findings *all, enum finding_kind kind, const char *server);
 /* Findings without a time get the one that they have in `before`, or else now_s. */
 void findings_date(struct findings *all, const struct findings *before, uint64_t now_s);
-/* Sets the summary to the most severe problem that is no consequence, if there is one, followed by `overview`. */
+/* Sets the summary to the first finding that is no consequence, if it is a problem or affects clients, followed by `overview`. */
 void findings_summarize(struct findings *all, const char *overview);
 /* Reports the texts of all findings, one line per call. */
 void findings_report(const struct findings *all, const struct reporter *s);

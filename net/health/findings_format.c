@@ -25,6 +25,14 @@ static void put_finding(const struct finding *f, struct jsonw *w)
         jsonw_put_str(w, "Origin", f->origin);
     if (f->is_faulty_node)
         jsonw_put_bool(w, "FaultyNode", true);
+    if (f->affects_clients)
+        jsonw_put_bool(w, "AffectsClients", true);
+    if (f->disk != 0)
+        jsonw_put_u64(w, "DiskId", f->disk - 1);
+    if ((f->faults & FAULT_STATE) != 0)
+        jsonw_put_bool(w, "HasMasterState", true);
+    if ((f->faults & FAULT_EXPIRED) != 0)
+        jsonw_put_bool(w, "Expired", true);
     if (f->event != 0) {
         jsonw_put_u64(w, "Event", f->event);
         jsonw_put_bool(w, "Consequence", f->is_consequence);
@@ -276,6 +284,13 @@ static void take_finding(const json_t *object, struct findings *out)
     take_text(object, "Advice", f.advice, sizeof f.advice);
     take_text(object, "Origin", f.origin, sizeof f.origin);
     f.is_faulty_node = json_is_true(json_object_get(object, "FaultyNode"));
+    f.affects_clients = json_is_true(json_object_get(object, "AffectsClients"));
+    if (json_is_integer(json_object_get(object, "DiskId")))
+        f.disk = (uint32_t)number_at(object, "DiskId") + 1;
+    if (json_is_true(json_object_get(object, "HasMasterState")))
+        f.faults |= FAULT_STATE;
+    if (json_is_true(json_object_get(object, "Expired")))
+        f.faults |= FAULT_EXPIRED;
     f.event = (uint32_t)number_at(object, "Event");
     f.is_consequence = json_is_true(json_object_get(object, "Consequence"));
     findings_add(out, &f);

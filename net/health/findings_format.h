@@ -8,7 +8,7 @@
 #include "net/text/jsonw.h"
 
 #define FINDINGS_JSON_MAX (256u * 1024u)
-#define FINDINGS_BRIEF_MAX 2560u
+#define FINDINGS_BRIEF_MAX 2816u
 
 struct json_t;
 

@@ -35,8 +35,8 @@ void load_report_append(struct text_buffer *out, struct tenant_load *load, uint6
 
     for (const struct tenant_row *row = rows; row < rows + count; row++) {
         const struct tenant_counts *c = &row->counts;
-        const uint64_t columns[] = {c->reads,     c->writes,  c->read_bytes, c->written_bytes,
-                                    c->disk_cost, c->wait_us, c->calls,      c->continued};
+        const uint64_t columns[] = {c->reads,   c->writes, c->read_bytes, c->written_bytes, c->disk_cost,
+                                    c->wait_us, c->calls,  c->continued,  c->limited_us};
 
         if (out->len + TENANT_NAME_MAX + ARRAY_LEN(columns) * sizeof "18446744073709551615" > end)
             return;
@@ -74,5 +74,6 @@ bool load_report_next(struct bytes *report, struct tenant_row *out)
     }
     c->calls = take_optional_column(&line);
     c->continued = take_optional_column(&line);
+    c->limited_us = take_optional_column(&line);
     return true;
 }

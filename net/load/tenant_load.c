@@ -68,6 +68,7 @@ void tenant_counts_add(struct tenant_counts *sum, const struct tenant_counts *mo
     sum->wait_us += more->wait_us;
     sum->calls += more->calls;
     sum->continued += more->continued;
+    sum->limited_us += more->limited_us;
 }
 
 uint32_t tenant_load_span_ms(uint64_t now_ms)

@@ -14,10 +14,11 @@ struct tenant_load;
 struct tenant_counts {
     uint64_t reads, writes; /* operations */
     uint64_t read_bytes, written_bytes;
-    uint64_t disk_cost; /* what the disks did for it, in the unit of fair_queue.h */
-    uint64_t wait_us;   /* in queues, summed over the operations */
-    uint64_t calls;     /* of mounts, to the metadata of a file system */
-    uint64_t continued; /* operations that began before the counted time; add each once in every further period that it lasts */
+    uint64_t disk_cost;  /* what the disks did for it, in the unit of fair_queue.h */
+    uint64_t wait_us;    /* in queues, summed over the operations */
+    uint64_t calls;      /* of mounts, to the metadata of a file system */
+    uint64_t continued;  /* operations that began before the counted time; add each once in every further period that it lasts */
+    uint64_t limited_us; /* the part of wait_us in which a -rate or -iops has held them back */
 };
 
 struct tenant_row {

@@ -4,9 +4,11 @@
 #include <string.h>
 
 #include "net/health/events.h"
+#include "net/health/impact.h"
 #include "net/page/charts.h"
 #include "net/page/embed.h"
 #include "net/page/html.h"
+#include "net/page/symptoms.h"
 #include "net/text/reporter.h"
 #include "net/version.h"
 
@@ -34,14 +36,28 @@ static void write_link(const struct table *t, struct text_buffer *out)
         text_printf(out, "<a href='#%s'>%s</a> ", t->spec->id, t->spec->title);
 }
 
-static void write_head(const struct frame *f, struct text_buffer *out)
+/* The title follows. */
+static void begin_document(struct text_buffer *out)
 {
     text_printf(out, "<!DOCTYPE html>\n<html lang='en'><head><meta charset='utf-8'>");
     write_policy(out);
     text_printf(out,
                 "<meta name='viewport' content='width=device-width, initial-scale=1'><link rel='icon' href='data:,'>"
-                "<style>%s</style><title>%s &middot; dfs %s ",
-                page_css, verdicts[f->findings->verdict], f->role);
+                "<style>%s</style><title>",
+                page_css);
+}
+
+static const char *verdict_of(const struct findings *all)
+{
+    bool has_complaint = all->verdict == SEVERITY_FINE && all->count > 0 && all->list[0].affects_clients;
+
+    return has_complaint ? "No data is at risk" : verdicts[all->verdict];
+}
+
+static void write_head(const struct frame *f, struct text_buffer *out)
+{
+    begin_document(out);
+    text_printf(out, "%s &middot; dfs %s ", verdict_of(f->findings), f->role);
     html_text(out, "", f->server, "</title></head>\n");
     text_printf(out, "<body><header><h1>dfs %s ", f->role);
     html_text(out, "<span>", f->server, "</span></h1>");
@@ -53,6 +69,7 @@ static void write_head(const struct frame *f, struct text_buffer *out)
     text_printf(out, "<a href='#activity'>Activity</a> ");
     write_link(f->collections, out);
     write_link(f->volumes, out);
+    text_printf(out, "<a href='?" FRAME_SYMPTOMS_QUERY "'>Symptoms</a> ");
     text_printf(out, "<label hidden><input id='live' type='checkbox' checked> Live</label></nav></header>\n"
                      "<p id='lost' class='grave' role='alert'></p><main>");
 }
@@ -98,22 +115,26 @@ static void write_remedy(const char *title, const char *text, struct text_buffer
 
 static void write_consequences(const struct findings *all, const struct finding *cause, struct text_buffer *out)
 {
-    const char *heading = "<dt>consequences</dt>";
+    uint32_t count = 0;
 
+    for (const struct finding *f = all->list; f < all->list + all->count; f++)
+        count += findings_cause_of(all, f) == cause;
+    if (count == 0)
+        return;
+    text_printf(out, "<details><summary>%s</summary>", phrase_count(count, "consequence", "consequences").text);
     for (const struct finding *f = all->list; f < all->list + all->count; f++) {
         if (findings_cause_of(all, f) != cause)
             continue;
-        text_printf(out, "%s<dd class='consequence'>", heading);
-        html_text(out, "", f->what, "<dl class='note'>");
+        html_text(out, "<div class='consequence'>", f->what, "<dl class='note'>");
         write_remedy("meanwhile", f->doing, out);
         write_remedy("what to do", f->advice, out);
-        text_printf(out, "</dl></dd>");
-        heading = "";
+        text_printf(out, "</dl></div>");
     }
+    text_printf(out, "</details>");
 }
 
 /* in_summary: the summary just above already contains f->what. */
-static void write_finding(const struct findings *all, const struct finding *f, bool in_summary, uint64_t now_s,
+static void write_finding(const struct findings *all, const struct finding *f, const char *impact, bool in_summary, uint64_t now_s,
                           struct text_buffer *out)
 {
     text_printf(out, "<article class='%s'>", html_class(f->severity));
@@ -121,21 +142,24 @@ static void write_finding(const struct findings *all, const struct finding *f, b
         html_text(out, "<h3>", f->what, "</h3>");
     text_printf(out, "<dl><dt class='state'>%s</dt><dd>%s</dd>", f->severity == SEVERITY_FINE ? "note" : severity_name(f->severity),
                 phrase_since(&(struct reporter){.now_s = now_s}, f->since_s).text);
+    write_remedy("for clients", impact, out);
     write_remedy("meanwhile", f->doing, out);
     write_remedy("what to do", f->advice, out);
+    text_printf(out, "</dl>");
     write_consequences(all, f, out);
-    text_printf(out, "</dl></article>\n");
+    text_printf(out, "</article>\n");
 }
 
 static void write_health(const struct findings *all, const char *caveat, uint64_t now_s, struct text_buffer *out)
 {
     uint64_t age_s = findings_age_s(all, now_s);
+    char impact[FINDING_TEXT_MAX] = "";
     bool is_first = true;
 
     text_printf(out,
                 "<section id='health' class='%s%s' data-live><div class='verdict'><header><h2>%s%s</h2>"
                 "<time class='note'>%s</time></header>",
-                html_class(all->verdict), age_s > FINDINGS_OLD_S ? " old" : "", verdicts[all->verdict],
+                html_class(all->verdict), age_s > FINDINGS_OLD_S ? " old" : "", verdict_of(all),
                 caveat != NULL ? " here" : "", phrase_time(now_s).text);
     say_in_html(out, all->summary);
     if (age_s > FINDINGS_OLD_S)
@@ -146,7 +170,9 @@ static void write_health(const struct findings *all, const char *caveat, uint64_
     for (const struct finding *f = all->list; f < all->list + all->count; f++) {
         if (findings_cause_of(all, f) != NULL)
             continue;
-        write_finding(all, f, is_first && strstr(all->summary, f->what) != NULL, now_s, out);
+        if (caveat == NULL) /* a single server does not know */
+            findings_impact(all, f, impact);
+        write_finding(all, f, impact, is_first && strstr(all->summary, f->what) != NULL, now_s, out);
         is_first = false;
     }
     if (all->left_out > 0)
@@ -186,6 +212,15 @@ void frame_begin(const struct frame *f, struct text_buffer *out)
         table_write(f->collections, out);
     table_write(f->volumes, out);
     text_printf(out, "<div id='more' data-live>");
+}
+
+void frame_write_symptoms(struct text_buffer *out)
+{
+    begin_document(out);
+    text_printf(out, "Symptoms &middot; dfs</title></head>\n"
+                     "<body><header><h1>dfs</h1><nav><a href='?'>Status</a></nav></header><main>");
+    symptoms_write(out);
+    text_printf(out, "</main></body></html>\n");
 }
 
 void frame_end(const struct frame *f, struct text_buffer *out)

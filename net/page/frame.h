@@ -28,4 +28,9 @@ struct frame {
 void frame_begin(const struct frame *f, struct text_buffer *out);
 void frame_end(const struct frame *f, struct text_buffer *out);
 
+/* With this query, the address of a page shows the page of symptoms instead. */
+#define FRAME_SYMPTOMS_QUERY "symptoms"
+/* Writes that whole page. */
+void frame_write_symptoms(struct text_buffer *out);
+
 #endif

@@ -5,14 +5,16 @@ const REST = 10; // times as long as a response took: an open page must not keep
 const live = document.getElementById('live'), lost = document.getElementById('lost');
 let timer, turn = 0, tookMs = performance.now();
 
-// Text that is being copied stays, unless the verdict changes; the focus stays on its link.
+// Text that is being copied stays, unless the verdict changes; the focus stays on its link, and what was unfolded stays so.
 function renew(part, fresh) {
+  const folds = part.querySelectorAll('details');
+  fresh?.querySelectorAll('details').forEach((fold, i) => fold.open = folds[i]?.open ?? false);
   const copying = !getSelection().isCollapsed && part.contains(getSelection().anchorNode);
   if (!fresh || part.isEqualNode(fresh) || (copying && part.className === fresh.className))
     return;
   const focused = part.contains(document.activeElement) && document.activeElement.textContent;
   part.replaceWith(fresh);
-  [...fresh.querySelectorAll('a')].find(link => link.textContent === focused)?.focus({preventScroll: true});
+  [...fresh.querySelectorAll('a, summary')].find(link => link.textContent === focused)?.focus({preventScroll: true});
 }
 
 // The table of disks, for example, appears with the first disk and disappears with the last.

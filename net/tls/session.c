@@ -180,6 +180,12 @@ static void keep_waiting(struct session *s)
 }
 
 static _Thread_local enum tls_fault last_fault;
+static _Thread_local char last_host[ADDR_TEXT_MAX];
+
+bool tls_has_met_expired(const char *host)
+{
+    return last_fault == TLS_FAULT_EXPIRED && strcmp(last_host, host) == 0;
+}
 
 enum tls_fault tls_last_fault(void)
 {
@@ -203,6 +209,8 @@ static enum tls_fault fault_of(const struct session *s, int reason)
     case X509_V_ERR_HOSTNAME_MISMATCH:
     case X509_V_ERR_IP_ADDRESS_MISMATCH:
         return TLS_FAULT_OTHER_HOST;
+    case X509_V_ERR_CERT_HAS_EXPIRED:
+        return TLS_FAULT_EXPIRED;
     default:
         return TLS_FAULT_OTHER;
     }
@@ -251,6 +259,7 @@ static void log_failure(struct session *s, int reason)
     uint64_t swallowed;
 
     last_fault = fault_of(s, reason);
+    (void)snprintf(last_host, sizeof last_host, "%s", s->host);
     if (s->use == TLS_NEVER)
         s->context->failure = why;
     if (s->psk != NULL && !s->server) /* its owner knows better what to say */

@@ -25,10 +25,12 @@ const char *tls_trust_also(const struct setting *ca);
 
 /* All below: any thread. */
 
-enum tls_fault { TLS_FAULT_OTHER, TLS_FAULT_PLAIN_PEER, TLS_FAULT_UNKNOWN_CA, TLS_FAULT_OTHER_HOST };
+enum tls_fault { TLS_FAULT_OTHER, TLS_FAULT_PLAIN_PEER, TLS_FAULT_UNKNOWN_CA, TLS_FAULT_OTHER_HOST, TLS_FAULT_EXPIRED };
 /* Why TLS has last failed on this thread, or TLS_FAULT_OTHER if it never has.  A client's handshakes run on
  * the thread of its loop. */
 enum tls_fault tls_last_fault(void);
+/* Whether the last failure on this thread was that `host` has shown an expired certificate. */
+bool tls_has_met_expired(const char *host);
 
 /* The member "Tls" of a status, and the dfs_tls_* metrics.  Both add nothing without TLS. */
 void tls_status(struct jsonw *w);

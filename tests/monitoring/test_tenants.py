@@ -71,6 +71,8 @@ def parallel_downloads(c):
     time.sleep(8)
     waits_ms = [time.sleep(3) or top()['bucket:shared']['WaitMs'] for _ in range(5)]
     c.ok('top shows the wait of one, within the 5 to 10 s that it covers', all(3000 <= x <= 11000 for x in waits_ms), waits_ms)
+    c.ok('the status notes the limit', "'bucket:shared' wait for a rate limit" in (text := s.must('status')), text)
+    c.ok('/readyz names no tenant', b'shared' not in ask(s.master, '/readyz')[2])
     s.must('s3', 'bucket', 'shared', '-rate=0')
     c.equal('all are complete', [x.result() for x in downloads], [4 * MIB] * 4)
 
@@ -94,6 +96,7 @@ def a_key(c):
         c.equal('many connections', {read_response(x).status for x in connections}, {200})
         c.ok('share the limit on all loops', time.monotonic() - began > 3.5)
     c.ok('an idle key leaves the table', eventually(lambda: time.sleep(5) or not top('key'), 30))
+    c.ok('and the status no longer notes a limit', 'rate limit' not in (text := s.must('status')), text)
 
 
 def a_disk(c):
@@ -106,6 +109,7 @@ def a_disk(c):
         s.must('nbd', 'set', 'vm', '-rate=256k')
         takes(c, 'reads', 15, lambda: disk.read(0, 64 << 10), 64)
         c.ok('top has its rate', 200 << 10 < top()['disk:vm']['ReadBytesPerSecond'] < 300 << 10, top())
+        c.ok('the status notes its limit', "'disk:vm' wait for a rate limit" in (text := s.must('status')), text)
         s.must('nbd', 'set', 'vm', '-rate=1')
         time.sleep(2)
         reads = pool.submit(lambda: [disk.read(0, 4096) for _ in range(2)])

@@ -19,7 +19,7 @@ from kit.browser import Browser
 from kit.checks import Checks, arguments, run_cases
 from kit.client import ask
 from kit.cluster import ReplicaCluster
-from kit.system import preload, small_disk, temp_dir
+from kit.system import ROOT, preload, small_disk, temp_dir
 
 o = arguments(__doc__)
 MARKUP = '''<i x='"&amp;>'''
@@ -54,9 +54,15 @@ def healthy_then_a_server_down(c):
         expect(c, '#servers tbody tr:first-child', victim.volume, 'down')
         expect(c, '#volumes tbody tr:first-child', f'{sole}\tno replica online', victim.volume)
         expect(c, '#volumes .risk', 'under-replicated')
-        expect(c, 'code', 'dfs cluster repair -now')
+        expect(c, '#health', 'for clients', 'consequences')
         c.ok('the focus has stayed on its link', b.has_focus(link))
+        c.ok('the consequences are folded', 'under-replicated' not in b.text('#health article'), b.text('#health article'))
         b.look(c, 'server-down')
+        b.value("document.querySelector('summary').click()")
+        shown_at = b.text('time')
+        s.wait('a refresh', lambda: b.text('time') != shown_at)
+        expect(c, 'details[open] code', 'dfs cluster repair -now')
+        b.look(c, 'consequences')
         victim.start()
         s.wait('its return', lambda: 'All is well' in source(victim.volume))
         b.enter()
@@ -88,6 +94,18 @@ def a_disk_is_full(c):
             b.look(c, name)
             for query in ('rows=0', 'rows=-1', 'rows=' + '9' * 30, 'sort=-', 'find=%', 'find=%ff,+,', 'find=' + 'a+' * 1000):
                 c.ok(f'?{query:.20}', source(addr, query).endswith('</html>\n'))
+
+
+def the_page_of_symptoms(c):
+    rows = [line for line in pathlib.Path(ROOT, 'docs/symptoms.md').read_text().splitlines() if line.startswith('|') and '](' in line]
+    with ReplicaCluster(o.dfs, 1, 1).up(0) as s:
+        for addr in s[0].master, s.volume_nodes[0].volume:
+            visit(addr, False)
+            b.tab_to('nav a[href="?symptoms"]').enter()
+            c.equal('each row of the manual names its procedure', len(b.each('td strong')), len(rows))
+            expect(c, 'main', 'A disk has failed.', 'Replace the disk (docs/replication.md#replace-a-disk)')
+            c.ok('no Markdown is left', not re.search(r'[`|\[\]]', b.text('main')), b.text('main'))
+        b.look(c, 'symptoms')
 
 
 def a_thousand_volumes(c):
@@ -149,7 +167,7 @@ def history(c):
 checks = Checks()
 with concurrent.futures.ThreadPoolExecutor() as beside_it, Browser() as b:
     beside_it.submit(run_cases, checks, [history])
-    run_cases(checks, [healthy_then_a_server_down, a_disk_is_full, a_thousand_volumes])
+    run_cases(checks, [healthy_then_a_server_down, a_disk_is_full, the_page_of_symptoms, a_thousand_volumes])
     asked = {x['request']['url'] for x in b.reported('Network.requestWillBeSent')}
     checks.equal('only pages were asked for', [x for x in asked if not re.match(r'http://127.0.0.1:\d+/ui/index.html|data:', x)], [])
     complaints = [x for x in b.reported('Log.entryAdded') if x['entry']['source'] != 'network' and x['entry']['level'] == 'error']

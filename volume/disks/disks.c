@@ -206,6 +206,7 @@ int disks_start(struct disks *d, const struct disks_deps *deps)
 
         store_location_info(deps->store, i, &dir);
         mount_point_of(MOUNTS_CURRENT, dir.dir, d->slots[i].mount_point);
+        d->slots[i].lacks_mount_point = d->slots[i].mount_point[0] == '\0';
         if (!dir.released)
             slot_note_opened(d, i, &(struct dir_spec){o->dirs[i], o->max_volumes[i], o->disk_types[i], o->min_free[i]});
     }

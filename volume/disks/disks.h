@@ -44,6 +44,24 @@ bool disks_is_missing(struct disks *d, uint32_t index, char why[DIR_WHY_MAX]);
  * 0. Any thread. */
 uint64_t disks_lost_write_ns(const struct disks *d, uint32_t index);
 
+/* Why `dfs disk replace` rejects a directory, in the order of its checks. */
+enum replace_obstacle {
+    REPLACE_ALLOWED,
+    REPLACE_HAS_STATE,      /* of the master or a gateway */
+    REPLACE_ONLY_DIR,       /* no other directory works */
+    REPLACE_UNKNOWN_MOUNT,  /* the server could not recognize the new disk */
+    REPLACE_WORKS,          /* and holds data; -force overrules this and the rest */
+    REPLACE_NEEDED_REPLICA, /* it may be the only current one */
+    REPLACE_NEEDED_SHARD,
+    REPLACE_UNSERVED, /* it has volumes that the server does not serve */
+    REPLACE_NO_MEMORY,
+};
+
+/* Makes the command's checks, except that it does not ask other servers whether a shard is needed.  Any thread; does not block. */
+enum replace_obstacle disks_replace_obstacle(struct disks *d, uint32_t index);
+/* Whether the directory contains that of the master or a gateway.  Any thread. */
+bool disks_has_state(const struct disks *d, uint32_t index);
+
 /* Returns what the start has found, or NULL.  Any thread. */
 const struct discovery *disks_discovery(const struct disks *d);
 /* Adds the members of net/health/dir_history.h to an open object.  Any thread. */

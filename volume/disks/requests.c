@@ -118,34 +118,73 @@ static void clear(struct disk_request *q)
 
 /* ---- replace ---- */
 
-static bool has_other_dir(const struct disk_request *q)
+static bool has_other_dir(const struct disks *d, uint32_t index)
 {
-    for (uint32_t i = 0; i < store_location_count(q->disks->deps.store); i++) {
+    for (uint32_t i = 0; i < store_location_count(d->deps.store); i++) {
         struct location_info dir;
 
-        store_location_info(q->disks->deps.store, i, &dir);
-        if (i != q->number && !dir.offline && !dir.read_only && dir.disk.state == DISK_HEALTHY)
+        store_location_info(d->deps.store, i, &dir);
+        if (i != index && !dir.offline && !dir.read_only && dir.disk.state == DISK_HEALTHY)
             return true;
     }
     return false;
+}
+
+bool disks_has_state(const struct disks *d, uint32_t index)
+{
+    struct location_info dir;
+
+    store_location_info(d->deps.store, index, &dir);
+    return slot_state_dir(d, &dir) != NULL;
+}
+
+static enum replace_obstacle obstacle_in_server(const struct disks *d, uint32_t index)
+{
+    if (disks_has_state(d, index))
+        return REPLACE_HAS_STATE;
+    if (!has_other_dir(d, index))
+        return REPLACE_ONLY_DIR;
+    return d->slots[index].lacks_mount_point ? REPLACE_UNKNOWN_MOUNT : REPLACE_ALLOWED;
+}
+
+static enum replace_obstacle obstacle_in_contents(const struct slot_contents *has)
+{
+    if (has->replicas + has->stake.shards > 0 && !has->has_failed)
+        return REPLACE_WORKS;
+    if (has->needed > 0)
+        return REPLACE_NEEDED_REPLICA;
+    if (has->stake.needed)
+        return REPLACE_NEEDED_SHARD;
+    return has->unserved > 0 ? REPLACE_UNSERVED : REPLACE_ALLOWED;
+}
+
+enum replace_obstacle disks_replace_obstacle(struct disks *d, uint32_t index)
+{
+    enum replace_obstacle obstacle = obstacle_in_server(d, index);
+    struct slot_contents has;
+
+    if (obstacle != REPLACE_ALLOWED)
+        return obstacle;
+    return slot_glance(d, index, &has) == 0 ? obstacle_in_contents(&has) : REPLACE_NO_MEMORY;
 }
 
 /* These two return the HTTP status. */
 static int check_server(struct disk_request *q)
 {
     const char *path = q->dir.dir_as_given, *state_dir = slot_state_dir(q->disks, &q->dir);
+    enum replace_obstacle obstacle = obstacle_in_server(q->disks, (uint32_t)q->number);
 
-    if (state_dir != NULL)
+    if (obstacle == REPLACE_HAS_STATE)
         return dir_fail(q->error, 409,
                         "'%s' cannot be released, because the master or a gateway uses '%s': stop the server, swap "
                         "the disk, and start it",
                         path, state_dir);
-    if (!has_other_dir(q))
+    if (obstacle == REPLACE_ONLY_DIR)
         return dir_fail(q->error, 409,
                         "the server has no working data directory besides '%s': stop it, swap the disk, and "
                         "start it",
                         path);
-    if (q->disks->slots[q->number].mount_point[0] == '\0')
+    if (obstacle == REPLACE_UNKNOWN_MOUNT)
         return dir_fail(q->error, 409, "the server cannot read " MOUNTS_CURRENT ", so it could not recognize the new disk");
     return 200;
 }
@@ -157,20 +196,22 @@ static int check_contents(struct disk_request *q)
 
     if (slot_examine(q->disks, (uint32_t)q->number, q->force, &has) != 0)
         return dir_fail(q->error, 503, "out of memory");
-    if (has.replicas + has.stake.shards > 0 && !has.has_failed && !q->force)
+    enum replace_obstacle obstacle = q->force ? REPLACE_ALLOWED : obstacle_in_contents(&has);
+
+    if (obstacle == REPLACE_WORKS)
         return dir_fail(q->error, 409, "'%s' works and holds %s; drain it first: %s", path, slot_phrase_held(&has).text,
                         advice_command("dfs disk drain %s %s -master %s", server, q->dir.dir, q->disks->deps.node->o.masters).text);
-    if (has.needed > 0 && !q->force)
+    if (obstacle == REPLACE_NEEDED_REPLICA)
         return dir_fail(q->error, 409,
                         "'%s' may hold the only current replica of %s, such as %u; mount or repair the disk, or "
                         "copy their files to another. If that is impossible, -force gives them up",
                         path, phrase_count(has.needed, "volume", "volumes").text, has.needed_id);
-    if (has.stake.needed && !q->force)
+    if (obstacle == REPLACE_NEEDED_SHARD)
         return dir_fail(q->error, 409,
                         "'%s' holds shard %s, and too few other shards are confirmed to rebuild it; start all "
                         "volume servers, or repair the disk. If that is impossible, -force gives up its files",
                         path, has.stake.needed_name);
-    if (has.unserved > 0 && !q->force)
+    if (obstacle == REPLACE_UNSERVED)
         return dir_fail(q->error, 409,
                         "'%s' holds %s that the server does not serve (see /status); move those files away "
                         "first. Otherwise -force gives them up",

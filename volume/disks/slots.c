@@ -16,6 +16,7 @@
 #include "volume/engine/location/location_journal_dir.h"
 #include "volume/engine/location/location_preview.h"
 #include "volume/engine/location/location_returned.h"
+#include "volume/engine/store_quarantine.h"
 #include "volume/heartbeat/heartbeat.h"
 #include "volume/maintenance/auto_vacuum.h"
 #include "volume/maintenance/scrub.h"
@@ -114,6 +115,7 @@ int slot_fill(struct disks *d, uint32_t index, struct disk_location *loc, const 
         return dir_fail(why, rc, "cannot use data directory '%s': %s", spec->path, dfs_err_text(rc));
     store_location_info(d->deps.store, index, &dir);
     mount_point_of(MOUNTS_CURRENT, dir.dir, slot->mount_point);
+    slot->lacks_mount_point = slot->mount_point[0] == '\0';
     slot->max_volumes = spec->max_volumes;
     rc = sets_add_dir(d->deps.sets, index);
     if (rc == 0)
@@ -143,7 +145,7 @@ int slot_fill(struct disks *d, uint32_t index, struct disk_location *loc, const 
 
 /* ---- releasing ---- */
 
-int slot_examine(struct disks *d, uint32_t index, bool forced, struct slot_contents *out)
+int slot_glance(struct disks *d, uint32_t index, struct slot_contents *out)
 {
     struct location_info dir;
     struct volume_info *all;
@@ -154,7 +156,7 @@ int slot_examine(struct disks *d, uint32_t index, bool forced, struct slot_conte
         return rc;
     store_location_info(d->deps.store, index, &dir);
     *out = (struct slot_contents){.has_failed = dir.offline || dir.disk.state == DISK_FAILED};
-    out->unserved = store_dir_count_unserved(d->deps.store, index);
+    out->unserved = store_count_unserved(d->deps.store, index);
     for (const struct volume_info *v = all; v < all + count; v++) {
         if (v->location_index != index)
             continue;
@@ -163,6 +165,17 @@ int slot_examine(struct disks *d, uint32_t index, bool forced, struct slot_conte
             out->needed_id = v->id;
     }
     free(all);
+    return 0;
+}
+
+int slot_examine(struct disks *d, uint32_t index, bool forced, struct slot_contents *out)
+{
+    uint32_t unserved = store_dir_count_unserved(d->deps.store, index);
+    int rc = slot_glance(d, index, out);
+
+    if (rc != 0)
+        return rc;
+    out->unserved = unserved;
     return holder_examine_dir(d->deps.holder, index, out->has_failed || forced, &out->stake);
 }
 

@@ -15,6 +15,7 @@
 
 struct slot {
     char mount_point[PATH_MAX];    /* of the directory when it was opened; "" if that is unknown */
+    atomic_bool lacks_mount_point; /* for disks_replace_obstacle() */
     uint32_t max_volumes;          /* as given */
     char waits_for[DIR_WHY_MAX];   /* why the new disk of a replacement is not in use yet */
     char why_missing[DIR_WHY_MAX]; /* the same for disks_is_missing(), under disks.lock; "" unless it was missing at the start */
@@ -76,6 +77,8 @@ struct slot_contents {
 };
 /* The holders of other shards are asked only if the disk has failed, or with `forced`.  DFS_ENOMEM. */
 int slot_examine(struct disks *d, uint32_t index, bool forced, struct slot_contents *out);
+/* The same from what is in memory, without asking anyone.  Any thread. */
+int slot_glance(struct disks *d, uint32_t index, struct slot_contents *out);
 /* Counts its replicas, or its shards if it has no replica. */
 struct phrase slot_phrase_held(const struct slot_contents *has);
 /* Returns the master's or a gateway's directory if it lies in this data directory, or else NULL. */

@@ -28,6 +28,7 @@
 
 struct visit {
     struct store *store;
+    struct disks *disks;
     struct auto_vacuum *auto_vacuum;
     uint32_t index;
     struct location_info location;
@@ -40,12 +41,52 @@ struct visit {
 static void add(const struct visit *v, struct finding *f)
 {
     f->dir = v->location.dir;
+    f->disk = v->index + 1;
     findings_add(v->out, f);
 }
 
-static struct advice_command replace_command(const struct visit *v)
+/* For a fault that keeps the master from writing too, if its state is there. */
+static void add_outage(const struct visit *v, struct finding *f)
 {
-    return advice_command("dfs disk replace %s %s", v->server, v->location.dir);
+    if (disks_has_state(v->disks, v->index))
+        f->faults |= FAULT_STATE;
+    add(v, f);
+}
+
+/* It names `dfs disk replace` only if the server would accept that now. */
+static void advise_replacement(const struct visit *v, struct finding *f)
+{
+    enum replace_obstacle obstacle = disks_replace_obstacle(v->disks, v->index);
+
+    if (v->health->sole_volumes > 0 && obstacle != REPLACE_WORKS && obstacle != REPLACE_ALLOWED) {
+        finding_say(f->advice, "Repair it, or copy its files to a new disk. If they are lost, restore a backup (docs/backup.md).");
+        if (obstacle == REPLACE_NEEDED_REPLICA)
+            finding_say(f->advice, "Without a backup, `dfs disk replace -force` gives them up.");
+        return;
+    }
+    switch (obstacle) {
+    case REPLACE_ALLOWED:
+        finding_say(f->advice, "If it is lost, replace it: %s",
+                    advice_command("dfs disk replace %s %s", v->server, v->location.dir).text);
+        break;
+    case REPLACE_HAS_STATE:
+    case REPLACE_ONLY_DIR:
+    case REPLACE_UNKNOWN_MOUNT:
+        finding_say(f->advice, "If it is lost, stop the server, swap the disk, create the empty directory, and start the server.");
+        if (obstacle == REPLACE_HAS_STATE)
+            finding_say(f->advice, "The stop is needed because the disk also has the state of a master or a gateway.");
+        break;
+    case REPLACE_NEEDED_REPLICA:
+    case REPLACE_NEEDED_SHARD:
+        finding_say(f->advice, "Do not replace it until the masters have confirmed that other servers have its data.");
+        break;
+    case REPLACE_UNSERVED:
+        finding_say(f->advice, "Before you replace it, save the volumes that the server does not serve (see /status).");
+        break;
+    case REPLACE_WORKS:
+    case REPLACE_NO_MEMORY:
+        break;
+    }
 }
 
 static void report_awaited(const struct visit *v)
@@ -85,9 +126,9 @@ static void report_missing(const struct visit *v)
     if (h->volumes > h->sole_volumes)
         finding_say(f.doing, "Reads of %s go to other replicas, if there are any.",
                     phrase_count(h->volumes - h->sole_volumes, "volume", "volumes").text);
-    finding_say(f.advice, "Check the disk (dmesg, findmnt) and mount it again. If it has failed, replace it: %s",
-                replace_command(v).text);
-    add(v, &f);
+    finding_say(f.advice, "Check the disk (dmesg, findmnt) and mount it again.");
+    advise_replacement(v, &f);
+    add_outage(v, &f);
 }
 
 static void report_disk(const struct visit *v)
@@ -116,8 +157,8 @@ static void report_disk(const struct visit *v)
         finding_say(f.advice, "If it has been fixed, return it to service now: %s",
                     advice_command("dfs disk clear %s %s", v->server, v->location.dir).text);
     else
-        finding_say(f.advice, "If it is lost, replace it: %s", replace_command(v).text);
-    add(v, &f);
+        advise_replacement(v, &f);
+    add_outage(v, &f);
 }
 
 /* An empty directory has no volume that would report this; it may be the mount point of a missing disk. */
@@ -191,7 +232,8 @@ static void advise_more_space(const struct visit *v, const struct capacity *c, u
                     phrase_bytes(stored_bytes).text);
     if (c->garbage_bytes >= CAPACITY_GARBAGE_MIN_BYTES)
         finding_say(f->what, "Deleted blobs take %s there until a vacuum.", phrase_bytes(c->garbage_bytes).text);
-    finding_say(f->advice, "Free some space there, add a directory to -dir and reload, or add a server and run: %s",
+    finding_say(f->advice,
+                "Free some space there, enlarge the disk, add a directory to -dir and reload, or add a server and run: %s",
                 advice_command("dfs balance -apply -master %s", v->masters).text);
 }
 
@@ -209,7 +251,7 @@ static void report_full(const struct visit *v)
     if (resume_bytes > l->free_bytes)
         finding_say(f.doing, "Writes resume when another %s have been freed.", phrase_bytes(resume_bytes - l->free_bytes).text);
     advise_more_space(v, &c, stored_bytes, &f);
-    add(v, &f);
+    add_outage(v, &f);
 }
 
 static void report_journal_dir_full(const struct visit *v)
@@ -435,6 +477,7 @@ void dir_check(const struct health_sources *s, uint32_t index, struct dir_health
 {
     struct dir_health *h = &dirs[index];
     struct visit v = {.store = s->store,
+                      .disks = s->disks,
                       .auto_vacuum = s->auto_vacuum,
                       .index = index,
                       .health = h,

@@ -132,7 +132,7 @@ static int fill_tables(const struct health_sources *s, const struct findings *fi
     return 0;
 }
 
-int volume_page_write(const struct health_sources *s, struct bytes query, struct text_buffer *out)
+static int write_status(const struct health_sources *s, struct bytes query, struct text_buffer *out)
 {
     static const char *const documents[] = {"/health", "/status", NULL};
     struct findings *findings = health_check_findings(s);
@@ -155,4 +155,12 @@ int volume_page_write(const struct health_sources *s, struct bytes query, struct
     table_release(&dirs);
     free(findings);
     return out->failed ? DFS_ENOMEM : rc;
+}
+
+int volume_page_write(const struct health_sources *s, struct bytes query, struct text_buffer *out)
+{
+    if (!bytes_eq(query, BYTES_LIT(FRAME_SYMPTOMS_QUERY)))
+        return write_status(s, query, out);
+    frame_write_symptoms(out);
+    return out->failed ? DFS_ENOMEM : 0;
 }

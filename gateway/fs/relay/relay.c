@@ -155,7 +155,7 @@ static void count_load(const struct task *t, struct tenant_counts counts)
 {
     struct requester who = {.tenant = t->payer.tenant, .address = partition_task_sender(t->peer)};
 
-    counts.wait_us = 1000 * t->waited_ms;
+    counts.wait_us = counts.limited_us = 1000 * t->waited_ms;
     client_load_add(t->relay->load, who, &counts, loop_now_ms(t->relay->loop));
 }
 

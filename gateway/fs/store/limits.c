@@ -171,6 +171,7 @@ static void count_call(struct fs_txn *t, uint64_t now_ms)
 
     if (transfer.operations != 0 && rate_limit_is_set(meter->limit))
         meter->counts.wait_us = 1000 * reservations_charge(store->reservations, &transfer, now_ms);
+    meter->counts.limited_us = meter->counts.wait_us;
     meter->counts.calls = !is_upkeep(t->call) && !meter->waits;
     if (store->load == NULL || transfer.operations + meter->counts.calls == 0)
         return;

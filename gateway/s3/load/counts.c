@@ -27,6 +27,8 @@ void s3_count_load(struct s3_request *r, uint64_t queued_ms)
     struct tenant_counts more = {.wait_us = 1000 * queued_ms - r->counted.wait_us};
     uint64_t period = loop_now_ms(r->gateway->loop) / TENANT_LOAD_PERIOD_MS;
 
+    if (r->was_limited)
+        more.limited_us = more.wait_us;
     if (http->head.method == HTTP_GET || http->head.method == HTTP_HEAD) {
         more.reads = 1 - r->counted.reads;
         more.read_bytes = http->sent_bytes - r->counted.read_bytes;

@@ -264,10 +264,10 @@ class Clients:
                 store.written[name] = Write(content, time.monotonic())
 
     def wrong_names(self, patience_s: float) -> list[str]:
-        deadline, wrong = time.monotonic() + patience_s, []
+        deadline, wrong, nodes = time.monotonic() + patience_s, [], self.site.nodes
         self.files.disconnect()
         for store in self.stores:
-            for (name, write), node in zip(store.written.items(), itertools.cycle(self.rng.sample(self.site.nodes, 3))):
+            for (name, write), node in zip(store.written.items(), itertools.cycle(self.rng.sample(nodes, len(nodes)))):
                 if (found := self.persist(store, deadline, store.read, node, name)) != {write.content}:
                     wrong.append(f'{store.label} {name} is {"gone" if None in found - {write.content} else "outdated or wrong"}')
         self.files.disconnect()

@@ -28,6 +28,8 @@ static struct finding problem(enum finding_kind kind, const char *server, unsign
 static void add(struct finding f)
 {
     findings_add(&all, &f);
+    for (uint32_t i = 0; i < all.count; i++) /* as in a new list */
+        all.list[i].event = 0;
     findings_group(&all);
 }
 
@@ -140,6 +142,33 @@ static void a_verdict_keeps_its_age_when_its_kind_changes(void **state)
     assert_int_equal(all.list[0].since_s, NOW_S);
 }
 
+static void folded_causes_explain_what_they_share(void **state)
+{
+    (void)state;
+    add(problem(FINDING_DISK_FULL, "a:1", 0, 0));
+    add(problem(FINDING_DISK_FULL, "b:1", 0, 0));
+    add(problem(FINDING_NO_WRITES, "", 0, 0));
+    assert_int_equal(count_events(), 3);
+    findings_fold(&all, &all.list[0], &all.list[1]);
+    findings_group(&all);
+    assert_int_equal(count_events(), 1);
+    assert_false(all.list[0].is_consequence);
+}
+
+static void only_an_expired_certificate_explains_the_outage_of_its_host(void **state)
+{
+    (void)state;
+    add(problem(FINDING_SERVER_DOWN, "a:1", 0, 0));
+    add(problem(FINDING_SERVER_DOWN, "b:1", 0, 0));
+    add(problem(FINDING_CERTIFICATE, "a:1", 0, 0));
+    add(problem(FINDING_CERTIFICATE, "a:2", 0, 0));
+    assert_int_equal(count_events(), 3);
+    add(problem(FINDING_CERTIFICATE, "b:2", FAULT_EXPIRED, 0));
+    assert_int_equal(count_events(), 3);
+    assert_true(findings_find(&all, FINDING_SERVER_DOWN, "b:1")->is_consequence);
+    assert_false(findings_find(&all, FINDING_SERVER_DOWN, "a:1")->is_consequence);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -150,6 +179,8 @@ int main(void)
         cmocka_unit_test_setup(a_verdict_comes_first_and_explains_old_complaints_about_its_node, set_up),
         cmocka_unit_test_setup(a_full_list_has_room_for_a_verdict, set_up),
         cmocka_unit_test_setup(a_verdict_keeps_its_age_when_its_kind_changes, set_up),
+        cmocka_unit_test_setup(folded_causes_explain_what_they_share, set_up),
+        cmocka_unit_test_setup(only_an_expired_certificate_explains_the_outage_of_its_host, set_up),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

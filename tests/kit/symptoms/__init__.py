@@ -1,0 +1,1 @@
+"""An operator who meets one fault, and knows only what `dfs status` says."""
