@@ -175,8 +175,9 @@ static enum grpc_status fail_as_relay_did(struct node_disk *d, const struct targ
         error = 0;
     if (reason[0] == '\0')
         return csi_fail(t->call, GRPC_INTERNAL, "the relay of '%s' has ended without a message", t->volume_id);
-    return csi_fail(t->call, error == ENOENT ? GRPC_NOT_FOUND : error == EBUSY ? GRPC_FAILED_PRECONDITION : GRPC_INTERNAL, "%s",
-                    reason);
+    if (error == EBUSY)
+        return csi_fail(t->call, GRPC_FAILED_PRECONDITION, "%s", reason);
+    return csi_fail(t->call, error == ENOENT ? GRPC_NOT_FOUND : GRPC_INTERNAL, "%s", reason);
 }
 
 static enum grpc_status start_and_await(struct node_disk *d, const struct target *t, const char *key, int errno_fd)
