@@ -207,6 +207,8 @@ void store_location_info(struct store *s, uint32_t index, struct location_info *
         .waiting = wb.waiting,
         .flush_errors = wb.flush_errors,
         .direct_bytes = atomic_load_explicit(&loc->direct_bytes, memory_order_relaxed),
+        .zeroed_bytes = atomic_load_explicit(&loc->zeroed_bytes, memory_order_relaxed),
+        .lone_flushes = atomic_load_explicit(&loc->lone_flushes, memory_order_relaxed),
         .flush_seconds = wb.flush_seconds,
         .read_seconds = &loc->read_seconds,
         .queue_seconds = &loc->queue_seconds,
@@ -324,6 +326,9 @@ static void pacing_metrics(struct text_buffer *out, const struct location_info *
     PUT_EACH(metric_put_histogram, queue_seconds, METRIC_HISTOGRAM, "dfs_volume_disk_queue_seconds",
              "Time that reads and writes waited in the disk queue.");
     PUT_EACH(metric_put, direct_bytes, METRIC_COUNTER, "dfs_volume_direct_write_bytes_total", "Bytes written with direct I/O.");
+    PUT_EACH(metric_put, zeroed_bytes, METRIC_COUNTER, "dfs_volume_zeroed_bytes_total", "Zeros written ahead of the data.");
+    PUT_EACH(metric_put, lone_flushes, METRIC_COUNTER, "dfs_volume_lone_flushes_total",
+             "Slow flushes that the writer thread did itself, because there was only one client.");
 }
 
 static void vacuum_step_metrics(struct text_buffer *out, const char *name, const char *help, const struct vacuum_metrics *m)

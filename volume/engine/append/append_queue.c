@@ -32,6 +32,8 @@
 #define STARVED_SLEEP_MS 10u
 /* A lone sync that takes longer is handed over, so that another volume's writes need not wait for it. */
 #define SYNC_HERE_MAX_NS 1000000u
+/* That is needless after so many syncs in a row during which nothing else has arrived. */
+#define LONE_SYNCS 16u
 /* A batch with no more than this to write may use all of the window of dirty bytes; larger ones leave a part of it to those. */
 #define SMALL_BATCH_BYTES CHUNK_BYTES
 /* Once a large batch has waited so long, small ones leave that part free, too. */
@@ -62,6 +64,7 @@ struct append_queue {
     struct append_batch *unsynced;       /* written in this round */
     uint32_t unsynced_count;
     uint64_t sync_ns;                    /* how long the last one took */
+    uint32_t lone_syncs;                 /* in a row, up to LONE_SYNCS */
     uint32_t batches, kept, held;
     bool starved;                        /* a volume in the list has to wait for a batch to become free */
     struct volume *aside, *aside_last;   /* whose batch has to wait for the disk */
@@ -446,12 +449,18 @@ static void plan_syncs_of_flush_rounds(struct append_queue *q)
         plan_sync(q, due[i]);
 }
 
+static bool idle_otherwise(const struct append_queue *q)
+{
+    return q->listed == NULL && q->todo == NULL && batches_under_way(q) == 1 && writer_inbox_empty(q->inbox);
+}
+
 static void on_synced(struct writer_cmd *cmd)
 {
     struct append_batch *b = CONTAINER_OF(cmd, struct append_batch, cmd);
     const struct volume_appends *a = &b->volume->appends;
 
     b->queue->sync_ns = b->sync_ns;
+    b->queue->lone_syncs = idle_otherwise(b->queue) ? (uint32_t)min_u64(b->queue->lone_syncs + 1, LONE_SYNCS) : 0;
     if (b->round.is_member)
         flush_round_flushed(&b->queue->flush_rounds, b, clock_mono_ns());
     for (uint32_t i = 0; i < a->flight_count; i++)
@@ -476,19 +485,17 @@ static void run_sync(struct work *work)
     writer_post(b->queue->inbox, &b->cmd);
 }
 
-static bool idle_otherwise(const struct append_queue *q)
-{
-    return q->listed == NULL && q->todo == NULL && batches_under_way(q) == 1 && writer_inbox_empty(q->inbox);
-}
-
 /* Only a file's own fdatasync makes it durable and reports its errors, so each file gets one.  They run at once, because the kernel
  * serves all that are waiting with one commit of the journal and one flush of the device. */
 static void start_syncs(struct append_queue *q)
 {
-    /* A lone one that is short is done here: handing it over costs two changes of threads, and nobody else waits. */
+    /* A lone one is done here if it is short, or nobody else writes: handing it over costs two changes of threads. */
+    bool is_slow = q->sync_ns >= SYNC_HERE_MAX_NS;
     bool here = q->unsynced_count == 1 && q->unsynced->end_pos - q->unsynced->start_pos <= SMALL_BATCH_BYTES &&
-                q->sync_ns < SYNC_HERE_MAX_NS && idle_otherwise(q);
+                (!is_slow || q->lone_syncs == LONE_SYNCS) && idle_otherwise(q);
 
+    if (here && is_slow)
+        atomic_fetch_add_explicit(&q->loc->lone_flushes, 1, memory_order_relaxed);
     while (q->unsynced != NULL) {
         struct append_batch *b = q->unsynced;
         q->unsynced = b->next_free;

@@ -8,6 +8,7 @@
 #include "needle/idx.h"
 #include "net/sys/disk.h"
 #include "net/sys/log.h"
+#include "volume/engine/location/disk_location.h"
 #include "volume/engine/preallocate.h"
 #include "volume/engine/volume.h"
 
@@ -15,8 +16,9 @@
 #define STEP_MIN ((uint64_t)128 << 10)
 /* A batch longer than this is not written over zeros. */
 #define BATCH_MAX ((uint64_t)128 << 10)
-/* The same for a journal's log.  It takes every small write to a virtual disk, and zeros would double what those cost the device;
- * up to this length, a commit of the file system's journal would cost it more. */
+/* The same for a journal's log in a data directory.  It takes every small write to a virtual disk, and zeros would double what
+ * those cost the device; up to this length, a commit of the file system's journal would cost it more.  A journal directory keeps
+ * BATCH_MAX, because records there carry deferred writes of up to 64 KiB, and each would pause the zeros for all the others. */
 #define JOURNAL_BATCH_MAX ((uint64_t)16 << 10)
 /* Either of these where that commit waits for two seeks, and so takes as long as some megabytes of zeros. */
 #define SEEKING_BATCH_MAX ((uint64_t)512 << 10)
@@ -27,6 +29,8 @@ static uint64_t batch_max(const struct volume *v)
 {
     if (volume_flushes_seek(v))
         return SEEKING_BATCH_MAX;
+    if (disk_type_is_journal(v->location->disk_type))
+        return BATCH_MAX;
     return collection_holds_journals(volume_role(v)) ? JOURNAL_BATCH_MAX : BATCH_MAX;
 }
 
@@ -61,6 +65,7 @@ void zero_ahead_extend(struct volume *v, uint64_t start_pos, uint64_t end_pos, u
         (void)volume_cut(v, fd, start_pos); /* zeros that stay are written over, or cut by the next opening */
         return;
     }
+    atomic_fetch_add_explicit(&v->location->zeroed_bytes, to - start_pos, memory_order_relaxed);
     a->zero_end = to;
     a->zero_step = 2 * step;
 }

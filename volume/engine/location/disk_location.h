@@ -149,6 +149,8 @@ struct disk_location {
     atomic_bool has_load_requests;  /* a volume has become is_requested since the loader last looked */
     _Atomic uint64_t upload_wait_ns; /* in upload_queues, summed since start */
     _Atomic uint64_t direct_bytes;  /* written past the page cache, since start */
+    _Atomic uint64_t zeroed_bytes;  /* written ahead of the data, since start */
+    _Atomic uint64_t lone_flushes;  /* slow ones that the writer did not hand over, since start */
     struct metric_histogram read_seconds, queue_seconds;
     _Atomic uint64_t suspicions; /* store_bad_read_count() */
     atomic_bool has_trash;       /* these five: trash/trash_dir.h */
