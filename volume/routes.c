@@ -3,6 +3,7 @@
 
 #include "needle/check.h"
 #include "net/auth/tokens.h"
+#include "net/delete_run.h"
 #include "net/health/peer_probe.h"
 #include "net/http/access_log.h"
 #include "net/keyring.h"
@@ -214,12 +215,26 @@ static bool names_gateway_needle(struct data_path *s, struct bytes path)
     return fid_parse_path(path, &file) == 0 && store_volume_facts(s->store, file.fid.volume_id, &v) && v.role != COLLECTION_USER;
 }
 
+/* The last id of a run of deletes, or none.  The handler rejects invalid parameters. */
+static struct bytes last_of_run(const struct http_params *params, struct bytes path, char text[FID_TEXT_MAX])
+{
+    struct fid_path file;
+    uint64_t further_keys;
+
+    if (http_params_u64(params, FURTHER_KEYS_PARAMETER, 0, &further_keys) != 0 || further_keys == 0 ||
+        fid_parse_path(path, &file) != 0)
+        return BYTES_NONE;
+    file.fid.key += further_keys_reach(further_keys);
+    return bytes_of(text, fid_format(&file.fid, text));
+}
+
 /* Returns false after responding with an error. */
 static bool admitted(struct http_req *r, const struct route *route, struct bytes path)
 {
     struct data_path *s = vs_of(r);
     struct gate_request q = {.permission = route->permission, .port = vs_port_of(r)->kind, .file = path};
     struct http_params *params = NULL;
+    char last_file[FID_TEXT_MAX];
     bool query_counts = route->methods == DELETES || keyring_count() != 0 || tokens_needed(TOKEN_WRITE);
     /* The query is parsed as in the handlers, so that no other spelling bypasses the check. */
     if (q.permission == PERM_WRITE && query_counts && vs_params(r, &params) != 0)
@@ -228,6 +243,8 @@ static bool admitted(struct http_req *r, const struct route *route, struct bytes
         if (bytes_eq(http_params_get(params, "type"), BYTES_LIT("replicate")))
             ask_as_replica(params, &q);
         q.as_manifest = route->methods == WRITES && http_params_bool(params, "cm", false);
+        if (route->methods == DELETES)
+            q.last_file = last_of_run(params, path, last_file);
         http_params_release(params);
     }
     q.is_for_journal = route->path[0] == '\0' && keyring_count() != 0 && names_journal_needle(s, path);

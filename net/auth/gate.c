@@ -206,6 +206,8 @@ static bool has_token(struct access_check *v, struct http_req *r, const struct g
         return true;
     struct bytes token = token_of_request(&r->head);
     enum jwt_verdict verdict = q->as_manifest ? token_check_manifest(token, q->file, why) : token_check(use, token, q->file, why);
+    if (verdict == JWT_GOOD && q->last_file.n > 0)
+        verdict = token_check(use, token, q->last_file, why);
     return verdict == JWT_GOOD || reject(v, REJECTED_TOKEN, "wrong jwt: %s", why);
 }
 

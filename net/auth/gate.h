@@ -74,6 +74,7 @@ struct gate_request {
     enum permission permission;
     enum gate_port port;
     struct bytes file;   /* the decoded path, where a token may be needed */
+    struct bytes last_file; /* of a run that begins with `file`, or none; a token must cover both */
     bool as_manifest;    /* that file is to be written as a chunk manifest */
     bool is_for_journal; /* a register or a needle of a journal: an enforced cluster key is required, whatever the permission */
     bool has_dfs_terms;  /* a replica write uses dfs's extensions */

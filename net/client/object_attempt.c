@@ -9,6 +9,7 @@
 #include "needle/crc.h"
 #include "needle/err.h"
 #include "net/auth/tokens.h"
+#include "net/delete_run.h"
 #include "net/http/http_retry.h"
 #include "net/http/http_util.h"
 #include "net/range_list.h"
@@ -158,6 +159,7 @@ void object_attempt_on_head(void *arg, struct http_call *call, const struct http
             op->rejected_rc = DFS_ECORRUPT;
         if (!bytes_u64(http_header_get(head, STORED_ON_HEADER), &op->stored_on))
             op->stored_on = 0;
+        op->deletes_runs = op->req.kind == OBJECT_DELETE && http_header_get(head, DELETE_RUNS_HEADER).n > 0;
         return;
     }
     op->offers_lists = op->req.batch != NULL && http_header_get(head, RANGE_LIST_OFFER_HEADER).p != NULL;

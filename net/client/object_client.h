@@ -203,6 +203,7 @@ struct object_op {
     bool is_gone;             /* an up-to-date replica confirmed that the object does not exist */
     bool lacks_volume;        /* the last server said that it does not have the volume */
     bool is_stale;            /* the last response was marked as stale */
+    bool deletes_runs;        /* the last response to a delete has the header of net/delete_run.h */
     uint64_t stored_on;       /* the replicas that have a change, if the last response says so; else 0 */
     uint64_t got_bytes;       /* of a read */
     uint64_t size_bytes;      /* of the whole object, or OBJECT_SIZE_UNKNOWN; valid from head() on */

@@ -6,6 +6,7 @@
 #include "needle/err.h"
 #include "net/auth/proof.h"
 #include "net/auth/tokens.h"
+#include "net/delete_run.h"
 #include "net/http/http_client_internal.h"
 #include "net/keyring.h"
 #include "net/load/tenant.h"
@@ -78,8 +79,11 @@ static char *put_token(struct http_call *call, char *w)
         .submit = call->token.is_submit,
         .longer_s = call->token.longer_s,
     };
+    uint64_t further_keys = call->method == HTTP_DELETE ? further_keys_in_target(grant.file) : 0;
     char token[JWT_TEXT_MAX];
 
+    if (further_keys != 0)
+        grant.count = 1 + further_keys_reach(further_keys);
     if (token_issue(&grant, token) == 0)
         return w;
     call->token.at = (size_t)(w - call->text);

@@ -107,6 +107,8 @@ static void put_replication(const struct server_metrics *m, struct text_buffer *
         metric_put(f, LABELS("operation", operations[op], "result", "failure"), failed);
         metric_put(f, LABELS("operation", operations[op], "result", "success"), metric_value(&m->replication_ok[op]));
     }
+    metric_put_counter(out, "dfs_volume_joined_deletes_total", "Deletes of a journal's garbage that shared another one's request.",
+                       metric_value(&m->further_deletes));
     f = metric_family(out, METRIC_COUNTER, "dfs_volume_early_sends_total", "Bodies sent to a peer replica while they arrived.");
     metric_put(f, LABELS("result", "completed"), metric_value(&m->early_sends_completed));
     metric_put(f, LABELS("result", "cancelled"), metric_value(&m->early_sends_cancelled));

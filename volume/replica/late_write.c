@@ -8,6 +8,7 @@
 #include "needle/err.h"
 #include "volume/base/stamps.h"
 #include "volume/engine/store_tenants.h"
+#include "volume/replica/run_write.h"
 
 static void on_written(struct needle_write *w, int rc);
 
@@ -21,7 +22,7 @@ static bool is_moving(struct disk_wait *wait, uint64_t since_ms)
 static int start_write(struct late_write *l)
 {
     static const struct disk_wait_ops wait_ops = {.is_moving = is_moving};
-    int rc = needle_write_start(&l->w);
+    int rc = l->further_keys != 0 ? run_write_start(&l->w, &l->further_keys) : needle_write_start(&l->w);
     if (rc == 0)
         disk_wait_start(&l->wait, l->request, &wait_ops);
     return rc;
@@ -93,6 +94,7 @@ int late_write_start(struct late_write *l)
 {
     l->given_ns = l->w.append_at_ns;
     l->reordered = l->given_ns == 0 || l->w.generation != 0; /* nothing can be late; or the writer goes by the needle itself */
+    CHECK(l->reordered || l->further_keys == 0);
     l->w.done = on_written;
     return start_write(l);
 }

@@ -13,6 +13,7 @@
 struct late_write {
     struct needle_write w; /* in and out as for needle_write; but its done is ours: */
     void (*done)(struct late_write *l, int rc);
+    uint64_t further_keys;    /* in and out as for run_write_start(); only with a generation, or without a given time */
     struct http_req *request; /* gets interim responses while the disk works, and is held until done(); may be NULL */
     struct disk_wait wait;
     bool reordered; /* out: it was late for the volume, not for the needle */

@@ -9,6 +9,7 @@
 #include "needle/check.h"
 #include "needle/crc.h"
 #include "needle/err.h"
+#include "net/delete_run.h"
 #include "net/http/http_retry.h"
 #include "net/sys/log.h"
 #include "net/sys/rand.h"
@@ -67,6 +68,7 @@ static void on_head(void *arg, struct http_call *call, const struct http_head *h
     s->skipped = bytes_eq(reason, BYTES_LIT("skipped"));
     s->no_space = s->skipped || bytes_eq(reason, BYTES_LIT("space"));
     s->replaced = http_header_get(head, "X-Dfs-Replaced").n > 0;
+    s->deletes_runs = http_header_get(head, DELETE_RUNS_HEADER).n > 0;
     struct bytes fanned_out = http_header_get(head, FAN_OUT_HEADER);
     snprintf(s->fanned_out, sizeof s->fanned_out, "%.*s", BYTES_SHOWN(fanned_out, FAN_OUT_MAX));
     s->has_crc = http_etag_crc(http_header_get(head, "ETag"), &s->crc);
@@ -368,7 +370,7 @@ static int call_now(struct replica_call *s, bool fresh)
     struct http_call_request req;
     s->rc = 0;
     s->rejected = s->is_dfs = s->takes_bare = s->gone = s->has_crc = s->replaced = s->absent = s->lags = s->wrong_cookie = false;
-    s->no_space = s->skipped = s->rejects_key = s->is_unexplained = false;
+    s->no_space = s->skipped = s->rejects_key = s->is_unexplained = s->deletes_runs = false;
     s->sent_ms = loop_now_ms(s->l->loop);
     s->error_len = 0;
     s->error[0] = '\0';

@@ -43,6 +43,7 @@ struct replica_call {
     bool lags;               /* it has not stored the named generation yet */
     bool wrong_cookie, no_space;
     bool rejects_key;
+    bool deletes_runs;   /* net/delete_run.h */
     bool is_unexplained; /* the status is an error of the peer, or denies access, and no report to the leader gives the reason */
     bool skipped;   /* with no_space: it is being backfilled, and will fetch the put later */
     bool replaced;  /* the write replaced another version there */

@@ -5,6 +5,7 @@
 
 #include "needle/crc.h"
 #include "net/auth/gate.h"
+#include "net/delete_run.h"
 #include "net/text/ascii.h"
 #include "net/text/number_text.h"
 #include "volume/base/stamps.h"
@@ -40,6 +41,8 @@ size_t replica_target(const struct fid *fid, const struct needle *meta, const st
     w = put_if(w, t->reserve.kind != CLAIM_NONE, "&reserve=true");
     if (t->reserve.kind == CLAIM_CHECKPOINT)
         w = put_number(w, "&remaining=", t->reserve.remaining_bytes);
+    if (t->further_keys != 0)
+        w = put_number(w, "&" FURTHER_KEYS_PARAMETER "=", t->further_keys);
     w = put_if(w, t->relayed, "&relayed=true");
     if (t->waited_ms != 0)
         w = put_number(w, "&waited_ms=", t->waited_ms);

@@ -17,6 +17,7 @@ struct fan_out_list {
 struct replica_params {
     enum durability durability; /* what the primary promises: its own mode or a stronger one */
     uint64_t stamp_ns;          /* the timestamp of the version; 0 from SeaweedFS */
+    uint64_t further_keys;      /* formatted only: of a delete (net/delete_run.h) */
     uint32_t generation;        /* of the set; 0 = none */
     uint32_t recipient;         /* parsed only: replica_recipient() of the server that it is meant for; 0 = any */
     uint64_t waited_ms;         /* by the client of a forwarded write, before it was sent; 0 if that client is known to wait on */

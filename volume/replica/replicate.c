@@ -32,6 +32,7 @@
 static void choose(struct replicated_write *w);
 static void judge(struct replicated_write *w);
 static void judge_first(struct replicated_write *w);
+static void round_send(struct replicated_write *w, bool to_first);
 static void settle_recipients(struct replicated_write *w, const struct replica_call *head);
 
 static struct data_path *data_of(struct replicated_write *w)
@@ -239,12 +240,22 @@ static void replica_is_away(struct replicated_write *w, uint32_t away)
 }
 
 /* ---- one round ---- */
+
+/* Whether this server is the primary of a run of deletes.  It executes that before its peers, and sends them only the keys that it
+ * has deleted.  A peer that lacks a needle cannot check its cookie, and would store a tombstone for another writer's needle. */
+static bool leads_run(const struct replicated_write *w)
+{
+    return w->asked.further_keys != 0 && w->generation != 0;
+}
+
 static void part_done(struct replicated_write *w)
 {
     CHECK(w->running > 0);
     if (--w->running > 0)
         return;
-    if (w->sends_to_first)
+    if (w->sends_to_first && leads_run(w))
+        round_send(w, false);
+    else if (w->sends_to_first)
         judge_first(w);
     else
         judge(w);
@@ -287,6 +298,7 @@ static void start_local(struct replicated_write *w, const struct replica_params 
     replica_params_apply(terms, n);
     w->local.done = on_local;
     w->local.request = w->request;
+    w->local.further_keys = leads_run(w) ? w->asked.further_keys : 0;
     w->local_rc = late_write_start(&w->local);
     w->running += w->local_rc == 0;
 }
@@ -369,7 +381,8 @@ static void take_stamp(struct replicated_write *w)
     if (tried->count == NEEDLE_UNDO_STAMPS_MAX)
         memmove(tried->stamps_ns, tried->stamps_ns + 1, --tried->count * sizeof tried->stamps_ns[0]);
     tried->stamps_ns[tried->count++] = w->stamp_ns;
-    stamps_hold(data_of(w)->stamps, &w->hold, w->fid.volume_id, w->stamp_ns, bytes_of_body(w));
+    /* A run reaches the peers a flush later, so it holds the watermarks back as a large write does. */
+    stamps_hold(data_of(w)->stamps, &w->hold, w->fid.volume_id, w->stamp_ns, leads_run(w) ? UINT64_MAX : bytes_of_body(w));
 }
 
 static int build_body(struct replicated_write *w)
@@ -392,6 +405,7 @@ static struct replica_params round_terms(struct replicated_write *w)
     return (struct replica_params){
         .durability = durability_of(data_of(w), &w->asked),
         .stamp_ns = w->stamp_ns,
+        .further_keys = w->relaying ? w->asked.further_keys : leads_run(w) ? w->local.further_keys : 0,
         .generation = w->generation,
         .explicit_ts = w->asked.explicit_ts,
         .reserve = w->asked.reserve,
@@ -497,7 +511,7 @@ static void round_start(struct replicated_write *w)
         return;
     }
     take_stamp(w);
-    w->first = rejecter_first_member(w);
+    w->first = leads_run(w) ? w->replica_count : rejecter_first_member(w);
     w->rounds++;
     w->error[0] = '\0';
     w->started_ns = clock_mono_ns();
@@ -576,6 +590,7 @@ static enum verdict space_verdict(struct replicated_write *w, uint32_t *skipped)
 static void finish_relayed(struct replicated_write *w, const struct replica_call *t)
 {
     w->unchanged = false;
+    w->deletes_runs = t->deletes_runs;
     w->data_crc = t->crc;
     w->stored_on = t->stored_on;
     w->old_body_bytes = t->size.first;
@@ -601,6 +616,14 @@ static void judge_first(struct replicated_write *w)
     if (w->first != w->replica_count)
         w->local_rc = DFS_EUNAVAILABLE;
     fail_rejected(w, w->local_rc);
+}
+
+static bool all_delete_runs(const struct replicated_write *w)
+{
+    for (uint32_t i = 0; i < w->replica_count; i++)
+        if (!w->replicas[i].deletes_runs)
+            return false;
+    return w->generation != 0;
 }
 
 static void judge(struct replicated_write *w)
@@ -636,6 +659,7 @@ static void judge(struct replicated_write *w)
     case STORED:
         CHECK(here == STORED && away == 0);
         w->stored_on = w->replica_count + 1 - (uint32_t)__builtin_popcount(w->duplicates | skipped);
+        w->deletes_runs = all_delete_runs(w);
         finish(w, w->local_rc);
         return;
     case TOO_OLD:

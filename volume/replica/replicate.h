@@ -56,6 +56,7 @@ struct replicated_write {
 
     /* out */
     bool unchanged;
+    bool deletes_runs; /* every replica accepts asked.further_keys, and has deleted them */
     uint64_t old_body_bytes;
     uint32_t data_crc;
     uint32_t stored_on; /* how many replicas have the successful write; 0 if an older server replicated it and did not say */

@@ -1,4 +1,4 @@
-/* DELETE of a needle, chunks first when it is a manifest, and the batch form of release 0.76. */
+/* DELETE of a needle, chunks first when it is a manifest, of a run of a gateway's needles, and the batch form of release 0.76. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -7,6 +7,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/auth/tokens.h"
+#include "net/delete_run.h"
 #include "net/http/http_form.h"
 #include "net/http/http_retry.h"
 #include "net/sys/clock.h"
@@ -29,6 +30,8 @@ struct delete_op {
     struct vs_loop *l;
     struct fid fid;
     bool replicate;
+    bool accepts_run; /* net/delete_run.h */
+    bool has_deleted_run;
     struct replica_params terms;
     struct needle_read look;
     bool looking;
@@ -44,8 +47,9 @@ struct delete_op {
 
 static void remove_everywhere(struct delete_op *op);
 
-static void reply_size(struct http_req *r, int status, uint64_t size, uint64_t last_ns, uint32_t stored_on)
+static void reply_size(struct delete_op *op, int status, uint64_t size, uint64_t last_ns, uint32_t stored_on)
 {
+    struct http_req *r = op->r;
     char json[64];
     int n = snprintf(json, sizeof json, "{\"size\":%" PRIu64 "}", size);
     vs_reply_begin(r, status);
@@ -53,6 +57,10 @@ static void reply_size(struct http_req *r, int status, uint64_t size, uint64_t l
         http_reply_headerf(r, "X-Dfs-Last-Ns", "%" PRIu64, last_ns);
     if (stored_on != 0)
         http_reply_headerf(r, STORED_ON_HEADER, "%" PRIu32, stored_on);
+    if (op->has_deleted_run) {
+        http_reply_header(r, DELETE_RUNS_HEADER, BYTES_LIT("true"));
+        metric_add(&vs_of(r)->metrics.further_deletes, (uint64_t)__builtin_popcountll(op->terms.further_keys));
+    }
     if (status == 404)
         http_reply_header(r, "X-Dfs-Reason", BYTES_LIT("needle"));
     http_reply_json_type(r);
@@ -95,7 +103,7 @@ static void reply(struct delete_op *op, int rc, uint64_t body_bytes, const char 
     const char *reason;
     int status = vs_write_status(rc, &reason);
     if (rc == 0) {
-        reply_size(r, 202, op->was_manifest ? op->manifest_bytes : body_bytes, last_ns, op->all.stored_on);
+        reply_size(op, 202, op->was_manifest ? op->manifest_bytes : body_bytes, last_ns, op->all.stored_on);
         return;
     }
     if (rc == DFS_ENOVOLUME && store_has_shards(s->store, op->fid.volume_id)) {
@@ -112,7 +120,7 @@ static void reply(struct delete_op *op, int rc, uint64_t body_bytes, const char 
         return;
     }
     if (rc == DFS_ENOTFOUND || rc == DFS_ECOOKIE) { /* one answer: a guess does not find out what exists */
-        reply_size(r, 404, 0, last_ns, 0);
+        reply_size(op, 404, 0, last_ns, 0);
         return;
     }
     server_metrics_event(&s->metrics, EVENT_DELETE_FAILED);
@@ -139,6 +147,7 @@ static void on_local(struct late_write *late, int rc)
     struct http_req *r = op->r;
     phases_add_disk(r, &w->waits);
     stamps_seen(vs_of(r)->stamps, w->last_ns);
+    op->has_deleted_run = op->accepts_run;
     if (r->dead)
         ;
     else if (rc == DFS_EVERSION && !op->replicate)
@@ -154,6 +163,7 @@ static void on_all(struct replicated_write *w, int rc)
     struct http_req *r = op->r;
     phases_add_disk(r, &w->local.w.waits);
     phases_add(r, PHASE_REPLICAS, w->peers_ns);
+    op->has_deleted_run = op->accepts_run && w->deletes_runs;
     if (!r->dead)
         reply(op, rc, w->old_body_bytes, w->error, op->replicate ? w->local.w.last_ns : 0);
     http_req_drop(r);
@@ -170,6 +180,7 @@ static void remove_here(struct delete_op *op)
     replica_params_apply(&op->terms, w);
     op->local.done = on_local;
     op->local.request = op->r;
+    op->local.further_keys = op->terms.further_keys;
     http_req_hold(op->r);
     int rc = late_write_start(&op->local);
     if (rc != 0)
@@ -349,10 +360,25 @@ static void on_close(struct http_req *r)
         needle_read_release(&op->look);
 }
 
+/* A run is never rolled back, has no manifests, and relies on the timestamps that a managed set keeps for each needle.  Where it is
+ * not accepted, only its first id is deleted, as by an older server.  A server without the volume may forward it. */
+static bool accepts_run(const struct delete_op *op)
+{
+    const struct replica_params *t = &op->terms;
+    struct volume_facts v;
+
+    if (t->with_chunks || t->any_cookie || t->undo.count > 0 || (op->replicate && !t->relayed && t->generation == 0))
+        return false;
+    return !store_volume_facts(op->l->data->store, op->fid.volume_id, &v) || v.role != COLLECTION_USER;
+}
+
 static void begin(struct http_req *r)
 {
     struct delete_op *op = r->user;
     struct set_view set;
+    op->accepts_run = accepts_run(op);
+    if (!op->accepts_run)
+        op->terms.further_keys = 0;
     sets_view(vs_of(r)->sets, op->fid.volume_id, &set);
     /* Only a copy that is up to date knows which chunks a file has. */
     if (!op->terms.with_chunks || set.role == SET_OUTSIDE || set.role == SET_BACKFILLING) {
@@ -387,6 +413,9 @@ static const char *parse_query(struct delete_op *op, const struct http_params *p
     op->replicate = bytes_eq(http_params_get(p, "type"), BYTES_LIT("replicate"));
     const char *wrong = replica_params_parse(p, op->replicate, &op->terms);
     op->terms.with_chunks |= !op->replicate && http_params_bool(p, "cm", true);
+    if (http_params_u64(p, FURTHER_KEYS_PARAMETER, 0, &op->terms.further_keys) != 0 ||
+        op->fid.key > UINT64_MAX - further_keys_reach(op->terms.further_keys))
+        return FURTHER_KEYS_PARAMETER " is not a set of keys";
     return http_params_u64(p, "ts", 0, &ts_s) != 0 ? "ts is not a timestamp" : wrong;
 }
 
@@ -401,6 +430,8 @@ void vs_delete_request(struct http_req *r, struct bytes path)
     if (vs_params(r, &p) != 0)
         return;
     struct delete_op *op = http_req_alloc(r, sizeof *op);
+    if (op != NULL)
+        op->fid = fp.fid;
     const char *wrong = op != NULL ? parse_query(op, p) : "out of memory";
     if (p != NULL)
         http_params_release(p);
@@ -414,7 +445,6 @@ void vs_delete_request(struct http_req *r, struct bytes path)
     op->q = (struct vs_request){NULL, on_end, on_close};
     op->r = r;
     op->l = vs_loop_of(r);
-    op->fid = fp.fid;
     r->user = op;
 }
 

@@ -57,7 +57,7 @@ static void test_both_ends(void **state)
     struct fid fid = {.volume_id = UINT32_MAX, .key = UINT64_MAX, .cookie = UINT32_MAX};
     struct needle n = sample();
     struct needle_undo undo = {{UINT64_MAX, UINT64_MAX - 1, UINT64_MAX - 2, UINT64_MAX - 3}, 4, true, UINT64_MAX - 4};
-    struct replica_params all = {DURABILITY_GROUP, STAMP_MAX_NS, UINT32_MAX, 0, UINT32_MAX, true, true, true, true, false, undo,
+    struct replica_params all = {DURABILITY_GROUP, STAMP_MAX_NS, 0, UINT32_MAX, 0, UINT32_MAX, true, true, true, true, false, undo,
                                  {0}, {CLAIM_CHECKPOINT, UINT64_MAX}}, got;
 
     (void)state;
