@@ -50,13 +50,20 @@ static void on_stored(struct range_write *w)
     acknowledge(w->journal);
 }
 
+uint32_t journal_spread_records(const struct journal *j)
+{
+    return ranges_have_small_stream(j) && journal_is_on_ssd(j) ? SPREAD_RECORDS_IN_FLIGHT : 0;
+}
+
 bool journal_can_append(const struct journal *j, uint32_t bytes)
 {
     const struct appends *a = &j->appends;
     enum range_kind kind = kind_of(bytes);
+    uint64_t most =
+        kind == RANGE_LARGE_RECORDS ? LARGE_RECORDS_IN_FLIGHT : max_u64(SMALL_RECORDS_IN_FLIGHT, journal_spread_records(j));
 
     return j->phase == PHASE_SERVING && !j->root.is_removed && journal_has_user(j) &&
-           a->in_flight[kind] < (kind == RANGE_LARGE_RECORDS ? LARGE_RECORDS_IN_FLIGHT : SMALL_RECORDS_IN_FLIGHT) &&
+           a->in_flight[kind] < most && a->last - a->acked < RECORDS_IN_FLIGHT &&
            a->last - a->covered < 2 * TAIL_RECORDS && a->last_bytes - a->covered_bytes < 2 * TAIL_BYTES;
 }
 

@@ -1,4 +1,4 @@
-/* Chooses how many deletes of garbage a journal has in flight.
+/* Chooses how many deletes of garbage a journal has in flight.  Each id counts, also if it shares a request.
  *
  * Deletes that wait for a flush share it, so their rate grows with their number.  Deletes that wait for seeks, as on release 0.5.0
  * or without a version table, get no faster, and more of them would only delay the clients' reads.  So the window is what the
@@ -30,12 +30,12 @@ static inline void delete_window_resume(struct delete_window *w, uint64_t now_ms
     w->since_ms = now_ms;
 }
 
-/* Counts a delete that has ended. */
-static inline void delete_window_count(struct delete_window *w, uint64_t now_ms)
+/* Counts a request that has deleted so many ids, at least one. */
+static inline void delete_window_count(struct delete_window *w, uint32_t ids, uint64_t now_ms)
 {
     uint64_t elapsed_ms = now_ms - w->since_ms;
 
-    w->ended++;
+    w->ended += ids;
     if (elapsed_ms < DELETE_WINDOW_DELAY_MS)
         return;
     uint64_t prompt = (uint64_t)w->ended * DELETE_WINDOW_DELAY_MS / elapsed_ms;

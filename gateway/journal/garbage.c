@@ -6,6 +6,7 @@
  * on what they keep.  One of these three jobs runs at a time. */
 #include "gateway/journal/state.h"
 
+#include <inttypes.h>
 #include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -15,10 +16,12 @@
 #include "needle/err.h"
 #include "needle/order.h"
 #include "net/clock/possible_times.h"
+#include "net/delete_run.h"
 #include "net/mux.h"
 #include "net/sys/log.h"
 #include "net/tls/tls.h"
 
+#define DELETE_QUERY "?cm=false&fsync=true" /* the id is forgotten afterwards, so the delete must be durable */
 #define DELETE_TIMEOUT_MS 10000u
 #define BATCH_RUNS_MAX 65536u /* so that the ids of a batch can be counted in 32 bits */
 #define DELETES_WORTH_A_COMMIT 4096u /* which keeps a successor from repeating them */
@@ -120,29 +123,83 @@ static bool is_still_needed(struct journal *j, const struct dead_run *run)
     return true;
 }
 
-static bool prepare_delete(struct delete_batch *b, uint32_t index, uint32_t slot, struct object_request *req)
+static struct fid next_id(const struct garbage *g)
 {
-    struct journal *j = CONTAINER_OF(b, struct journal, garbage.batch);
+    struct fid fid = g->chosen[g->next_run].first;
+
+    fid.key += g->next_id;
+    return fid;
+}
+
+/* Moves on to the id after the next one.  Returns false if the next one is to be skipped. */
+static bool take_id(struct journal *j)
+{
     struct garbage *g = &j->garbage;
     struct chosen_run *chosen = &g->chosen[g->next_run];
     const struct dead_run *run = &j->root.dead.v[chosen->index];
 
-    (void)index, (void)slot;
-    CHECK(g->state == GARBAGE_DELETING && g->next_run < g->chosen_count);
     CHECK(g->next_id < run->count && run->version <= reads_oldest_version(j));
     chosen->has_failed = chosen->has_failed || is_still_needed(j, run);
-    req->fid = run->first;
-    req->fid.key += g->next_id;
-    req->query = BYTES_LIT("?cm=false&fsync=true"); /* the id is forgotten afterwards, so the delete must be durable */
-    req->trusts_absence = true;
-    req->arg = chosen;
     if (++g->next_id == chosen->count) {
         g->next_run++;
         g->next_id = 0;
     }
     for (uint32_t i = 0; i < g->failed_count; i++)
-        chosen->has_failed |= g->failed_volumes[i] == req->fid.volume_id;
+        chosen->has_failed |= g->failed_volumes[i] == run->first.volume_id;
     return !chosen->has_failed;
+}
+
+/* Takes the ids that can share the request for `first`, and returns them as in net/delete_run.h.  They may belong to several runs,
+ * because the records of one range have gaps where other ranges had their turn. */
+static uint64_t take_further_keys(struct journal *j, const struct fid *first)
+{
+    struct garbage *g = &j->garbage;
+    uint64_t further_keys = 0;
+
+    if (g->deletes_singly || first->volume_id != g->joining_volume)
+        return 0;
+    for (uint32_t count = 1; count < g->window.size && g->next_run < g->chosen_count; count++) {
+        struct fid fid = next_id(g);
+        uint64_t bit = fid.key - first->key - 1;
+
+        if (fid.volume_id != first->volume_id || fid.cookie != first->cookie || fid.key <= first->key || bit >= FURTHER_KEYS_MAX)
+            break;
+        further_keys |= (uint64_t)take_id(j) << bit;
+    }
+    return further_keys;
+}
+
+/* The window counts ids, and the batch counts requests. */
+static void limit_requests(struct garbage *g)
+{
+    g->batch.limit = g->window.size > g->further_in_flight ? g->window.size - g->further_in_flight : 1;
+}
+
+/* The batch has an index for each id, so those that are left over in the end are skipped. */
+static bool prepare_delete(struct delete_batch *b, uint32_t index, uint32_t slot, struct object_request *req)
+{
+    struct journal *j = CONTAINER_OF(b, struct journal, garbage.batch);
+    struct garbage *g = &j->garbage;
+
+    (void)index;
+    CHECK(g->state == GARBAGE_DELETING);
+    if (g->next_run == g->chosen_count)
+        return false;
+    req->fid = next_id(g);
+    req->arg = &g->chosen[g->next_run];
+    req->trusts_absence = true;
+    req->query = BYTES_LIT(DELETE_QUERY);
+    if (!take_id(j))
+        return false;
+
+    uint64_t further_keys = take_further_keys(j, &req->fid);
+    if (further_keys != 0) {
+        snprintf(g->queries[slot], sizeof g->queries[slot], DELETE_QUERY "&" FURTHER_KEYS_PARAMETER "=%" PRIu64, further_keys);
+        req->query = bytes_str(g->queries[slot]);
+        g->further_in_flight += (uint32_t)__builtin_popcountll(further_keys);
+        limit_requests(g);
+    }
+    return true;
 }
 
 static void give_up_wide_window(const struct journal *j)
@@ -161,7 +218,7 @@ static void apply_window(struct journal *j)
         g->window.size = DELETE_WINDOW_MIN;
     if (tls_use_towards(ADDR_OF_VOLUME_SERVER) != TLS_NEVER) /* a call that finds no free channel costs a handshake */
         g->window.size = (uint32_t)min_u64(g->window.size, MUX_CHANNELS_MAX / 2);
-    g->batch.limit = g->window.size;
+    limit_requests(g);
 }
 
 static bool on_deleted(struct delete_batch *b, uint32_t index, const struct object_op *op)
@@ -169,17 +226,28 @@ static bool on_deleted(struct delete_batch *b, uint32_t index, const struct obje
     struct journal *j = CONTAINER_OF(b, struct journal, garbage.batch);
     struct garbage *g = &j->garbage;
     struct chosen_run *chosen = op->req.arg;
+    const struct fid *first = &op->req.fid;
+    uint64_t further_keys = further_keys_in_target(op->req.query), last_key = first->key + further_keys_reach(further_keys);
+    uint32_t further_count = (uint32_t)__builtin_popcountll(further_keys);
+    bool has_failed = op->rc != 0 && !op->is_gone, is_unconfirmed = !has_failed && further_keys != 0 && !op->deletes_runs;
 
     (void)index;
-    if (op->rc == 0 || op->is_gone) {
-        delete_window_count(&g->window, journal_now_ms(j));
-        apply_window(j);
-        return true;
+    g->further_in_flight -= further_count;
+    if (has_failed) {
+        if (!chosen->has_failed && g->failed_count < ARRAY_LEN(g->failed_volumes))
+            g->failed_volumes[g->failed_count++] = first->volume_id;
+        snprintf(g->error, sizeof g->error, "%s", op->error);
+    } else {
+        g->joining_volume = op->deletes_runs ? first->volume_id : 0;
+        delete_window_count(&g->window, 1 + further_count, journal_now_ms(j));
     }
-    if (!chosen->has_failed && g->failed_count < ARRAY_LEN(g->failed_volumes))
-        g->failed_volumes[g->failed_count++] = op->fid.volume_id;
-    chosen->has_failed = true;
-    snprintf(g->error, sizeof g->error, "%s", op->error);
+    do {
+        chosen->has_failed |= has_failed;
+        chosen->is_unconfirmed |= is_unconfirmed;
+        chosen++;
+    } while ((has_failed || is_unconfirmed) && further_keys != 0 && chosen < g->chosen + g->chosen_count &&
+             chosen->first.volume_id == first->volume_id && chosen->first.key <= last_key);
+    apply_window(j);
     return true;
 }
 
@@ -192,16 +260,18 @@ static void on_batch_done(struct delete_batch *b, int rc)
     give_up_wide_window(j);
     if (rc != 0)
         return;
+    g->deletes_singly = false;
     for (const struct chosen_run *chosen = g->chosen; chosen < g->chosen + g->chosen_count; chosen++) {
         struct dead_run *run = &j->root.dead.v[chosen->index];
 
+        g->deletes_singly |= chosen->is_unconfirmed;
         if (chosen->has_failed) {
             run->due_s = now_s(j) + (is_vanishing ? 1 : RETRY_S);
             g->has_failed = true;
             continue;
         }
         g->progress_ms = journal_now_ms(j);
-        if (run->count > chosen->count) /* it has grown meanwhile, and is deleted again */
+        if (chosen->is_unconfirmed || run->count > chosen->count) /* or it has grown meanwhile; the next batch deletes it again */
             continue;
         if (run->is_doubtful && !is_vanishing)
             run->due_s = clock_latest_s() + LATE_WRITE_S;
@@ -225,10 +295,14 @@ static void start_deleting(struct journal *j)
 {
     struct garbage *g = &j->garbage;
 
+    if (g->queries == NULL)
+        g->queries = calloc(DELETE_WINDOW_MAX, sizeof *g->queries);
+    if (!journal_allocated(j, g->queries != NULL ? 0 : DFS_ENOMEM))
+        return;
     g->client = *j->client->objects;
     g->client.timeout_ms = DELETE_TIMEOUT_MS;
     g->client.retries = 1;
-    g->next_run = g->next_id = g->failed_count = 0;
+    g->next_run = g->next_id = g->failed_count = g->further_in_flight = 0;
     qsort(g->chosen, g->chosen_count, sizeof *g->chosen, order_by_place);
     delete_window_resume(&g->window, journal_now_ms(j));
     g->batch =
@@ -444,4 +518,6 @@ void garbage_stop(struct journal *j)
     writer_put_cancel(&g->put);
     free(g->chosen);
     g->chosen = NULL;
+    free(g->queries);
+    g->queries = NULL;
 }

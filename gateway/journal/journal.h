@@ -125,6 +125,9 @@ bool journal_is_stalled(const struct journal *j);
 bool journal_is_full(const struct journal *j);
 /* Whether the next record below JOURNAL_LARGE_BYTES goes to journal directories (-journalDir).  This may change at any time. */
 bool journal_is_on_ssd(const struct journal *j);
+/* While the small records of a disk are spread over several volumes, how many of them may be in flight; otherwise 0.  The user
+ * should then divide its writes among so many records. */
+uint32_t journal_spread_records(const struct journal *j);
 /* The estimated free space for the content of its user, as in space.h: 0 while the store is full, and UINT64_MAX if the
  * masters have not reported it. */
 uint64_t journal_room_bytes(const struct journal *j);

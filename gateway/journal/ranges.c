@@ -22,9 +22,8 @@
 #define FULL_PAUSE_DIVISOR 8u /* a write that the reserve rejects pauses for this fraction of the time that it has waited */
 #define FULL_PAUSE_MAX_MS 30000u
 
-/* Several ranges spread large writes over volumes.  A stream of large records may have more. */
-static const uint32_t wanted_ranges[SUPPLIES] = {
-    [RANGE_SMALL_RECORDS] = 1, [RANGE_LARGE_RECORDS] = 4, [RANGE_BLOBS] = 2, [SUPPLY_SSD] = 1};
+/* Several ranges spread large writes over volumes.  A stream may have more. */
+static const uint32_t wanted_ranges[RANGE_KINDS] = {[RANGE_SMALL_RECORDS] = 1, [RANGE_LARGE_RECORDS] = 4, [RANGE_BLOBS] = 2};
 
 struct range {
     TAILQ_ENTRY(range) link;
@@ -40,6 +39,7 @@ struct range {
     uint32_t plan_version; /* of the writer when it was ordered */
     uint64_t last_stored; /* the highest record in it; for blobs, 1 if one was stored since the last checkpoint */
     bool has_failed, is_in_reserve, is_obsolete;
+    bool is_for_small_stream; /* it is given up when that ends, because a takeover needs the volume of every range */
     bool may_be_far; /* its assign followed a failure, and did not name the site */
 };
 
@@ -59,12 +59,24 @@ static enum range_kind kind_of_supply(unsigned supply)
     return supply == SUPPLY_SSD ? RANGE_SMALL_RECORDS : (enum range_kind)supply;
 }
 
+bool ranges_have_small_stream(const struct journal *j)
+{
+    return small_stream_is_active(&j->ranges.small, journal_now_ms(j));
+}
+
+static uint32_t ssd_width(const struct journal *j)
+{
+    return small_stream_width(&j->ranges.small, journal_now_ms(j));
+}
+
 /* Whether it needs no replacement yet. */
 static bool is_fresh(const struct journal *j, const struct range *r)
 {
     uint64_t ids = r->ids.kind == RANGE_BLOBS ? BLOB_IDS : ROOT_RANGE_IDS_MAX;
 
     if (r->supply == SUPPLY_SSD && r->bytes > 0 && journal_now_ms(j) >= r->assigned_ms + SSD_RANGE_MS)
+        return false;
+    if (r->is_for_small_stream && ssd_width(j) == 1)
         return false;
     if (r->supply == RANGE_LARGE_RECORDS && r->plan_version != j->writer.plan.version)
         return false;
@@ -143,6 +155,7 @@ static void add_range(struct journal *j, unsigned supply, const struct writer_as
     r->plan_version = j->ranges.orders[supply].plan_version;
     r->assigned_ms = journal_now_ms(j);
     r->server = a->result.addr;
+    r->is_for_small_stream = supply == SUPPLY_SSD && count_fresh(j, supply, false) > 0;
     r->may_be_far = a->result.omits_site;
     r->is_in_reserve = a->uses_reserve;
     r->max_bytes = RANGE_BYTES_MAX;
@@ -179,6 +192,8 @@ static bool needs_range(const struct journal *j, unsigned supply)
         return false;
     if (j->goal == GOAL_SERVE && supply == RANGE_LARGE_RECORDS)
         return fresh < write_stream_width(&j->ranges.stream, wanted_ranges[supply]);
+    if (supply == SUPPLY_SSD)
+        return fresh < ssd_width(j);
     if (j->goal == GOAL_SERVE)
         return fresh < wanted_ranges[supply];
     return fresh == 0 && (kind == RANGE_BLOBS ? !TAILQ_EMPTY(&j->checkpoint.blobs) : j->appends.in_flight[kind] > 0);
@@ -231,7 +246,7 @@ void ranges_step(struct journal *j)
         order->assign.is_data = kind != RANGE_SMALL_RECORDS;
         order->assign.count = kind == RANGE_BLOBS ? BLOB_IDS : ROOT_RANGE_IDS_MAX;
         order->assign.avoids_reserve = supply == SUPPLY_SSD;
-        order->assign.is_for_stream = supply == RANGE_LARGE_RECORDS;
+        order->assign.is_for_stream = supply == RANGE_LARGE_RECORDS || (supply == SUPPLY_SSD && j->root.kind == JOURNAL_KIND_DISK);
         order->assign.stripe = stripe_of(j, supply);
         order->plan_version = j->writer.plan.version;
         order->assign.done = on_assigned;
@@ -464,6 +479,20 @@ void ranges_leave_collection(struct journal *j)
     }
 }
 
+/* The transactions of a map have no deep queue, so only a disk forms a stream of small records. */
+static void note_ssd_record(struct journal *j, const struct range_write *w)
+{
+    uint64_t now_ms = journal_now_ms(j);
+    uint32_t width = ssd_width(j);
+    bool is_alone = j->appends.in_flight[RANGE_SMALL_RECORDS] == 1;
+
+    ssd_note_record(j, w->number);
+    if (j->root.kind == JOURNAL_KIND_DISK)
+        small_stream_note(&j->ranges.small, w->user->needle.bytes, is_alone, now_ms - w->started_ms, now_ms);
+    if (ssd_width(j) > width)
+        journal_wake(j);
+}
+
 static void on_sent(struct writer_send *s, int rc)
 {
     struct range_write *w = CONTAINER_OF(s, struct range_write, send);
@@ -477,7 +506,7 @@ static void on_sent(struct writer_send *s, int rc)
     if (rc == 0 || (INJECTED(JOURNAL_BUG_ACK_BEFORE_STORED) && w->kind != RANGE_BLOBS && rc != DFS_EUNAVAILABLE)) {
         r->last_stored = max_u64(r->last_stored, w->kind == RANGE_BLOBS ? 1 : w->number);
         if (r->supply == SUPPLY_SSD)
-            ssd_note_record(j, w->number);
+            note_ssd_record(j, w);
         w->is_stored = true;
         w->stored(w);
         return;
@@ -551,6 +580,7 @@ void range_write_step(struct range_write *w)
     w->send.is_required = w->kind == RANGE_BLOBS ? !w->user->is_optional : journal_kind_is_map(j->root.kind);
     w->send.remaining_bytes = j->checkpoint.remaining_bytes;
     w->send.avoids_reserve = w->range->supply == SUPPLY_SSD;
+    w->send.is_of_stream = w->range->supply == SUPPLY_SSD && ranges_have_small_stream(j);
     if (writer_send_start(writer_of(j, w->range->supply), &w->send, fid, w->range->server) != 0)
         on_sent(&w->send, DFS_EUNAVAILABLE);
 }

@@ -22,11 +22,12 @@
 #include "net/cluster/pin_budget.h"
 #include "net/load/tenant.h"
 
-/* Unacknowledged records.  A successor relies on the sum to bound the ids that its predecessor may have used, so no release may
+/* Unacknowledged records.  A successor relies on this number to bound the ids that its predecessor may have used, so no release may
  * raise it without a new format version. */
+#define RECORDS_IN_FLIGHT 10u
 #define SMALL_RECORDS_IN_FLIGHT 2u
+#define SPREAD_RECORDS_IN_FLIGHT 8u /* small ones, while they form a stream */
 #define LARGE_RECORDS_IN_FLIGHT 8u
-#define RECORDS_IN_FLIGHT (SMALL_RECORDS_IN_FLIGHT + LARGE_RECORDS_IN_FLIGHT)
 
 /* A checkpoint begins at this size of the tail, or earlier on small disks, and appends wait at twice the size. */
 #define TAIL_BYTES (64u << 20)
@@ -104,6 +105,7 @@ struct ranges {
         uint32_t plan_version;
     } orders[SUPPLIES];
     struct write_stream stream; /* of the large records */
+    struct small_stream small;  /* of a disk's records on the SSDs */
 };
 
 struct ssd {
@@ -162,6 +164,8 @@ struct commit {
     struct repeated_call call;
 };
 
+#define DELETE_QUERY_MAX 64u
+
 enum garbage_state { GARBAGE_IDLE, GARBAGE_DELETING, GARBAGE_READING, GARBAGE_WRITING };
 
 struct garbage {
@@ -175,6 +179,7 @@ struct garbage {
         struct fid first;
         uint32_t index, count;
         bool has_failed;
+        bool is_unconfirmed; /* a request for several of its ids may have deleted only the first */
     } *chosen;
     uint32_t chosen_count, chosen_cap;
 
@@ -182,6 +187,10 @@ struct garbage {
     struct delete_batch batch;
     struct delete_window window;
     uint32_t next_run, next_id; /* of the batch */
+    uint32_t further_in_flight; /* the ids that share the request of another */
+    uint32_t joining_volume;    /* the last one whose replicas have all said that they delete runs, or 0 */
+    bool deletes_singly;        /* the previous batch had an unconfirmed run */
+    char (*queries)[DELETE_QUERY_MAX]; /* for each slot of the batch */
     uint32_t failed_volumes[64], failed_count; /* the rest of the batch skips these */
     uint32_t list; /* the index of the one that is being read */
     struct fetch fetch;
@@ -333,6 +342,8 @@ void ranges_list(struct journal *j);
 void ranges_give_up(struct journal *j, uint32_t volume_id);
 /* Stops using and ordering the ranges of the data collection, after the writer has got another one. */
 void ranges_leave_collection(struct journal *j);
+/* Whether the records on the SSDs form a stream (stream.h). */
+bool ranges_have_small_stream(const struct journal *j);
 /* Prepares a write of w->user's payload. */
 void range_write_init(struct range_write *w, enum journal_needle_kind kind);
 /* Sends it if it is waiting and a range is ready.  stored() is called in the end. */

@@ -1,4 +1,4 @@
-/* Asks for the plan with an assign, whose one id is never used. */
+/* A stream of large needles asks for its plan with an assign, whose one id is never used. */
 #include "gateway/journal/stream.h"
 
 #include "needle/check.h"
@@ -83,4 +83,25 @@ void write_stream_stop(struct write_stream *s)
     if (s->is_asking)
         master_assign_cancel(&s->request.result);
     s->is_asking = false;
+}
+
+/* ---- small records ---- */
+
+void small_stream_note(struct small_stream *s, uint32_t bytes, bool is_alone, uint64_t took_ms, uint64_t at_ms)
+{
+    bool is_slow = took_ms >= SMALL_STREAM_SLOW_MS && (!is_alone || bytes >= SMALL_STREAM_BYTES);
+
+    s->slow_ms = is_slow ? min_u64(s->slow_ms + took_ms, UINT64_C(4) * SMALL_STREAM_SUM_MS) : s->slow_ms / 2;
+    if (s->slow_ms >= SMALL_STREAM_SUM_MS)
+        s->until_ms = at_ms + SMALL_STREAM_HOLD_MS;
+}
+
+bool small_stream_is_active(const struct small_stream *s, uint64_t at_ms)
+{
+    return s->slow_ms >= SMALL_STREAM_SUM_MS && at_ms < s->until_ms;
+}
+
+uint32_t small_stream_width(const struct small_stream *s, uint64_t at_ms)
+{
+    return at_ms < s->until_ms ? SMALL_STREAM_WIDTH : 1;
 }

@@ -17,7 +17,7 @@ static void verify_appends(const struct journal *j)
         in_flight[w->kind]++;
     }
     CHECK(memcmp(in_flight, a->in_flight, sizeof in_flight) == 0);
-    CHECK(in_flight[RANGE_SMALL_RECORDS] <= SMALL_RECORDS_IN_FLIGHT && in_flight[RANGE_LARGE_RECORDS] <= LARGE_RECORDS_IN_FLIGHT);
+    CHECK(in_flight[RANGE_SMALL_RECORDS] <= SPREAD_RECORDS_IN_FLIGHT && in_flight[RANGE_LARGE_RECORDS] <= LARGE_RECORDS_IN_FLIGHT);
     CHECK(a->last == a->acked || j->phase == PHASE_SERVING);
 }
 

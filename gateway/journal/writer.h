@@ -37,7 +37,7 @@ struct writer_assign {
     uint32_t count;
     uint64_t data_bytes; /* what all ids together are expected to store; 0: unknown */
     struct stripe_volumes stripe; /* the caller uses these volumes in turn with the new one */
-    bool is_for_stream;           /* the plan applies */
+    bool is_for_stream;           /* the stripe and the primaries apply, and for data the plan */
     bool prefers_own_node;        /* whatever the plan says */
     bool avoids_reserve;
     /* Once, never inside the start.  DFS_ENOSPC: no volume is writable or can be created.  DFS_EINVAL, DFS_EDENIED, or an
@@ -66,7 +66,7 @@ int writer_plan_start(struct writer *w, struct writer_assign *a, void (*done)(st
 bool writer_should_return_to_site(const struct writer *w, uint64_t assigned_ms);
 
 /* One durable write under a given id.  A replica in this process is the primary in place of the server that the assign has named.
- * Without one, the replicas take turns as the primary of large needles. */
+ * Without one, the replicas take turns as the primary of large needles, and of those of a stream. */
 struct writer_send {
     struct bytes body[1 + JOURNAL_PIECES_MAX]; /* borrowed until done() */
     uint32_t body_count;
@@ -75,6 +75,7 @@ struct writer_send {
     const char *tenant;  /* NULL: the writer's */
     uint64_t date_s;     /* the needle's modification time; 0: now */
     bool avoids_reserve;
+    bool is_of_stream;
     /* Set if a checkpoint or a commit cannot do without this needle.  It may then take more of the reserve, provided that the
      * bytes which the checkpoint has yet to copy fit too. */
     bool is_required;

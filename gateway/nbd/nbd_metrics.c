@@ -4,6 +4,7 @@
 #include <inttypes.h>
 
 #include "gateway/journal/read_cache.h"
+#include "gateway/nbd/vdisk/record_counts.h"
 #include "net/sys/log.h"
 
 #define DROP_LOG_INTERVAL_MS 5000u
@@ -39,6 +40,15 @@ static void put_requests(struct text_buffer *out, const struct nbd_metrics *m)
     metric_put_counter(out, "dfs_nbd_io_errors_total", "Requests that failed because a block is corrupt or missing.", m->io_errors);
 }
 
+static void put_records(struct text_buffer *out)
+{
+    struct metric_family f =
+        metric_family(out, METRIC_COUNTER, "dfs_nbd_limited_records_total", "Journal records whose size was limited, by reason.");
+
+    metric_put(f, LABELS("reason", "ssd"), metric_value(&vdisk_record_counts.kept_small));
+    metric_put(f, LABELS("reason", "spread"), metric_value(&vdisk_record_counts.spread));
+}
+
 static void put_connections(struct text_buffer *out, const struct nbd_metrics *m)
 {
     static const char *const reasons[NBD_DROPS] = {"allowlist", "limit", "protocol", "timeout", "key"};
@@ -69,6 +79,7 @@ static void put_cache(struct text_buffer *out, struct read_cache *cache)
 void nbd_metrics_write(const struct nbd_metrics *m, struct text_buffer *out)
 {
     put_requests(out, m);
+    put_records(out);
     put_connections(out, m);
     if (m->cache != NULL)
         put_cache(out, m->cache);

@@ -9,6 +9,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "gateway/nbd/vdisk/record_counts.h"
 #include "needle/check.h"
 #include "needle/err.h"
 
@@ -19,6 +20,24 @@
 /* A checkpoint is requested when trims have unmapped this much, so that the space is freed soon. */
 #define FREED_CHECKPOINT_BLOCKS ((64u << 20) / VDISK_BLOCK_BYTES)
 #define PASSED_MAX 64u /* requests that one record may pass, not counting the writes that a full store stalls */
+
+/* Records are acknowledged in order, and a large one goes to the data directories, so all commits behind it wait for the hard
+ * disks.  While a guest commits, its records therefore stay small enough for the SSDs, unless it also streams.  Small records are
+ * stored twice, which a purely sequential writer is spared. */
+#define SMALL_RECORD_BLOCKS 62u
+#define COMMIT_BYTES_MAX (64u << 10) /* a write up to this size counts as a commit, unless it continues the previous write */
+#define COMMIT_MS 1000u              /* longer than a commit waits for busy hard disks */
+#define STREAM_BLOCKS ((4u << 20) / VDISK_BLOCK_BYTES) /* so many unacknowledged blocks make a stream */
+#define STREAM_MS 250u
+#define SPREAD_BLOCKS_MIN 4u /* a smaller share is not worth a request */
+_Static_assert(SEGMENT_BYTES_MAX - (SEGMENT_BLOCKS_MAX - SMALL_RECORD_BLOCKS) * STORED_BLOCK_BYTES < JOURNAL_LARGE_BYTES,
+               "such a record is small");
+
+/* The blocks of the next record. */
+struct record_size {
+    uint32_t max;
+    uint32_t enough; /* it takes no further request once it has so many */
+};
 
 struct record {
     TAILQ_ENTRY(record) link;
@@ -41,6 +60,8 @@ struct partial_block {
 
 static const char zero_block[VDISK_BLOCK_BYTES];
 
+struct vdisk_record_counts vdisk_record_counts;
+
 void vdisk_writer_init(struct vdisk_writer *w, struct vdisk_context *context, struct vdisk_reader *reader)
 {
     *w = (struct vdisk_writer){.context = context, .reader = reader};
@@ -51,6 +72,11 @@ void vdisk_writer_init(struct vdisk_writer *w, struct vdisk_context *context, st
 
 void vdisk_writer_submit(struct vdisk_writer *w, struct vdisk_request *r)
 {
+    if (r->op == VDISK_WRITE) {
+        if (r->length <= COMMIT_BYTES_MAX && r->offset != w->last_end)
+            w->commits_until_ms = loop_now_ms(w->context->loop) + COMMIT_MS;
+        w->last_end = r->offset + r->length;
+    }
     vdisk_queue_move(r, &w->waiting);
     vdisk_wake(w->context);
 }
@@ -213,15 +239,18 @@ static bool overlaps_any(const struct vdisk_request *r, struct vdisk_request *co
     return false;
 }
 
-/* A large write that would be split begins a record of its own, so that aligned writes keep the map's pages as single runs. */
-static bool wants_own_record(const struct record *record, const struct vdisk_request *r)
+/* A large write that would be split begins a record of its own, so that aligned writes keep the map's pages as single runs.  Small
+ * records are packed later, so there a write is kept whole only if that is possible. */
+static bool wants_own_record(const struct record *record, const struct vdisk_request *r, struct record_size size)
 {
     uint32_t used = record->segment.view.block_count;
+    bool is_large = blocks_left(r) * VDISK_BLOCK_BYTES >= JOURNAL_LARGE_BYTES;
+    bool stays_whole = size.max == SEGMENT_BLOCKS_MAX ? is_large : blocks_left(r) <= size.max;
 
-    return used > 0 && blocks_left(r) * VDISK_BLOCK_BYTES >= JOURNAL_LARGE_BYTES && used + blocks_left(r) > SEGMENT_BLOCKS_MAX;
+    return used >= size.enough || (used > 0 && stays_whole && used + blocks_left(r) > size.max);
 }
 
-static void fill_record(struct record *record, bool only_trims)
+static void fill_record(struct record *record, bool only_trims, struct record_size size)
 {
     struct vdisk_writer *w = record->writer;
     struct vdisk_request *passed[PASSED_MAX], *next;
@@ -233,11 +262,11 @@ static void fill_record(struct record *record, bool only_trims)
         next = TAILQ_NEXT(r, link);
         if (only_trims && r->op == VDISK_WRITE)
             continue;
-        if (wants_own_record(record, r))
+        if (wants_own_record(record, r, size))
             return;
         rc = overlaps_any(r, passed, passed_count) ? DFS_EAGAIN : 0;
         while (rc == 0 && r->taken_bytes < r->length) {
-            if (segment_is_full(&record->segment))
+            if (segment_is_full(&record->segment) || record->segment.view.block_count == size.max)
                 return;
             rc = add_next(record, r);
         }
@@ -282,8 +311,41 @@ static void on_acknowledged(struct journal_write *write)
         journal_want_checkpoint(c->journal);
 }
 
+/* The blocks that the waiting writes take in records.  The count ends once it has reached `enough`. */
+static uint64_t waiting_blocks(const struct vdisk_writer *w, uint64_t enough)
+{
+    uint64_t blocks = 0;
+
+    for (const struct vdisk_request *r = vdisk_queue_first(&w->waiting); r != NULL && blocks < enough; r = TAILQ_NEXT(r, link))
+        blocks += blocks_left(r);
+    return blocks;
+}
+
+static struct record_size choose_size(struct vdisk_writer *w)
+{
+    static const struct record_size whole = {SEGMENT_BLOCKS_MAX, SEGMENT_BLOCKS_MAX};
+    const struct journal *j = w->context->journal;
+    uint64_t now_ms = loop_now_ms(w->context->loop);
+    const struct record *record;
+
+    if (now_ms >= w->commits_until_ms || !journal_is_on_ssd(j))
+        return whole;
+    uint64_t blocks = waiting_blocks(w, STREAM_BLOCKS);
+
+    TAILQ_FOREACH(record, &w->records, link)
+        blocks += record->segment.view.block_count;
+    if (blocks >= STREAM_BLOCKS)
+        w->streams_until_ms = now_ms + STREAM_MS;
+    if (now_ms < w->streams_until_ms)
+        return whole;
+    uint32_t records = journal_spread_records(j);
+    uint64_t share = records > 0 ? max_u64(blocks / records, SPREAD_BLOCKS_MIN) : SMALL_RECORD_BLOCKS;
+
+    return (struct record_size){SMALL_RECORD_BLOCKS, (uint32_t)min_u64(share, SMALL_RECORD_BLOCKS)};
+}
+
 /* Sets w->unsent, unless no request can proceed. */
-static void build_record(struct vdisk_writer *w, bool only_trims)
+static void build_record(struct vdisk_writer *w, bool only_trims, struct record_size size)
 {
     struct record *record = calloc(1, sizeof *record);
     char *buffer = record != NULL ? buffer_pool_get(&w->context->pool, POOL_BUFFER_BYTES) : NULL;
@@ -297,7 +359,7 @@ static void build_record(struct vdisk_writer *w, bool only_trims)
     vdisk_queue_init(&record->requests);
     segment_begin(&record->segment, buffer);
     TAILQ_INSERT_TAIL(&w->records, record, link);
-    fill_record(record, only_trims);
+    fill_record(record, only_trims, size);
     if (record->segment.view.extent_count == 0) {
         end_record(record, 0);
         return;
@@ -306,18 +368,16 @@ static void build_record(struct vdisk_writer *w, bool only_trims)
     record->write = (struct journal_write){.pieces = &record->payload, .piece_count = 1, .arg = record, .done = on_acknowledged,
                                            .keep = record->payload.n >= JOURNAL_LARGE_BYTES};
     w->unsent = record;
+    if (size.enough < size.max)
+        metric_add(&vdisk_record_counts.spread, 1);
+    else if (size.max < SEGMENT_BLOCKS_MAX && record->segment.view.block_count + waiting_blocks(w, size.max + 1) > size.max)
+        metric_add(&vdisk_record_counts.kept_small, 1);
 }
 
 /* Estimates the size of the next record, as far as the journal cares: small or large.  Also tells whether a write is waiting. */
-static uint32_t estimate_bytes(const struct vdisk_writer *w)
+static uint32_t estimate_bytes(const struct vdisk_writer *w, struct record_size size)
 {
-    const struct vdisk_request *r;
-    uint64_t blocks = 0;
-
-    TAILQ_FOREACH(r, &w->waiting.requests, link)
-        if ((blocks += blocks_left(r)) * VDISK_BLOCK_BYTES >= JOURNAL_LARGE_BYTES)
-            break;
-    return (uint32_t)min_u64(blocks, SEGMENT_BLOCKS_MAX) * STORED_BLOCK_BYTES;
+    return (uint32_t)min_u64(waiting_blocks(w, JOURNAL_LARGE_BYTES / VDISK_BLOCK_BYTES), size.max) * STORED_BLOCK_BYTES;
 }
 
 static void set_stall(struct vdisk_writer *w, enum write_stall stall)
@@ -330,7 +390,8 @@ static void set_stall(struct vdisk_writer *w, enum write_stall stall)
 static void build_if_possible(struct vdisk_writer *w)
 {
     struct vdisk_context *c = w->context;
-    uint32_t bytes = estimate_bytes(w);
+    struct record_size size = choose_size(w);
+    uint32_t bytes = estimate_bytes(w, size);
     bool is_full = journal_is_full(c->journal);
     uint64_t memory_max = OVERLAYS_BYTES_MAX + (is_full ? TRIMS_BYTES_MAX : 0);
     bool lacks_memory = overlay_bytes(&c->layers.active) + overlay_bytes(&c->layers.frozen) >= memory_max;
@@ -342,7 +403,7 @@ static void build_if_possible(struct vdisk_writer *w)
     }
     set_stall(w, is_full && bytes > 0 ? STALL_STORE_FULL : STALL_NONE);
     if (is_full ? journal_can_append(c->journal, 0) : journal_can_append(c->journal, bytes) && !journal_tail_is_long(c->journal))
-        build_record(w, is_full);
+        build_record(w, is_full, size);
 }
 
 void vdisk_writer_step(struct vdisk_writer *w)

@@ -16,6 +16,8 @@ struct vdisk_writer {
     LIST_HEAD(, partial_block) partials;
     enum write_stall stall;
     uint64_t stalled_since_ms;
+    uint64_t last_end;                           /* the offset behind the last write */
+    uint64_t commits_until_ms, streams_until_ms; /* the guest counts as doing that until then */
 };
 
 /* A writer without requests.  It needs no release once it is idle. */

@@ -9,6 +9,7 @@ from kit.vdisk.faults import DiskNemesis
 from kit.wait import eventually
 
 SSD_MB = 128
+SLOW_LINK_MBIT = 4
 RETURN_S = 10  # within which most journals are back on the SSDs after a fault
 
 
@@ -17,7 +18,7 @@ def add_ssds(rig):
     for node in rig.s.volume_nodes:
         node.end()
         node.journal_dirs = [rig.machines.new_disk(SSD_MB)]
-        node.options.append(f'-journalDir={node.journal_dirs[0]}')
+        node.options += [f'-journalDir={node.journal_dirs[0]}', '-zeroAheadMB=1']
         rig.s.up().converge()
     return rig
 
@@ -72,7 +73,37 @@ class SsdFaults:
 
 
 class DiskSsdNemesis(SsdFaults, DiskNemesis):
-    pass
+    """Its own faults cut all power while a path that needs a particular load is in use."""
+
+    def rush_until_grown(self, what, count):
+        before = count()
+        self.wait(what, lambda: self.load.rush(1) or count() > before)
+        self.counts[f'({what})'] += int(count() - before)
+
+    @fault('all')
+    def cut_power_with_records_kept_small(self):
+        self.rush_until_grown('zeros written ahead on the SSDs', lambda: self.rig.server_total('dfs_volume_zeroed_bytes_total', True))
+        self.rush_until_grown('records kept small for the SSDs', lambda: self.rig.limited_records(self.load.gateway, 'ssd'))
+        yield from self.cut_all_power()
+
+    @fault('all', simulated=True)
+    def cut_power_with_spread_records(self):
+        self.network.limit(self.s.volume_nodes, SLOW_LINK_MBIT)
+        self.rush_until_grown('records spread over volumes', lambda: self.rig.limited_records(self.load.gateway, 'spread'))
+        yield from self.cut_all_power()
+
+    @fault('all', simulated=True)
+    def cut_power_during_lone_flushes(self):
+        self.load.depth = 1
+        with contextlib.ExitStack() as stack:
+            for node in self.s.volume_nodes:
+                stack.enter_context(self.rig.machines.flushes(node, 'spinning', node.journal_dirs[0]))
+            self.rush_until_grown('slow flushes on the writer', lambda: self.rig.server_total('dfs_volume_lone_flushes_total', True))
+            yield from self.cut_all_power()
+
+    def report(self, c, faults, rounds, evidence):
+        super().report(c, faults, rounds, evidence)
+        self.check_runs(c)
 
 
 class S3SsdNemesis(SsdFaults, S3Nemesis):

@@ -4,16 +4,18 @@ import concurrent.futures
 import contextlib
 import math
 import os
+import re
 import tempfile
 import time
 
 from kit import simulation
-from kit.client import NoResponse, metric
+from kit.client import NoResponse, metric, raw
 from kit.gateways.faults import LEASE_S, GatewayNemesis, GatewayRig
 from kit.nbd import READ, Disks, Gateway
 from kit.nemesis import fault, say
 from kit.pace import RUSH_S, paced
 from kit.pauses import disk_client
+from kit.system import free_port
 from kit.vdisk.checker import OLD_GUEST, SECTOR, DiskChecker
 from kit.vdisk.writer import Load, OldGuest, read_snapshot, write_as_old_guest
 from kit.wait import eventually
@@ -23,6 +25,7 @@ SNAPSHOTS_KEPT, SNAPSHOT_SHARE = 3, 0.25
 NEEDS_STANDBY = ('freeze_gateway_and_take_over', 'cut_off_gateway_and_take_over', 'migrate', 'fail_to_migrate', 'roll_back')
 LONG_OUTAGE_S = paced(8, 20)
 FLOOD_BYTES = 72 << 20  # more than the tail at which a checkpoint begins
+JOINED_DELETES = 'dfs_volume_joined_deletes_total'
 
 
 class Rig(GatewayRig):
@@ -31,11 +34,23 @@ class Rig(GatewayRig):
     def __init__(self, dfs, network, replication, masters=3, servers=3, size_bytes=DISK_BYTES, gateway_dfs=None, gateway_env=None):
         super().__init__(dfs, network, masters, servers)
         with self.closed_on_error():
-            self.add_gateways(Gateway(gateway_dfs or dfs, self.s.masters, [f'-lease={LEASE_S}s', *options], gateway_env, name,
-                                      unix=True, host=network.new_host())
-                              for name, options in (('g1', ['-loops=4', '-cacheMB=0']), ('g2', ['-loops=1', '-cacheMB=8'])))
+            self.metrics_port = free_port()
+            self.add_gateways(Gateway(gateway_dfs or dfs, self.s.masters,
+                                      [f'-lease={LEASE_S}s', f'-metricsIp={host}', f'-metricsPort={self.metrics_port}', *options],
+                                      gateway_env, name, unix=True, host=host)
+                              for name, options in (('g1', ['-loops=4', '-cacheMB=0']), ('g2', ['-loops=1', '-cacheMB=8']))
+                              for host in [network.new_host()])
             self.disks, self.checker = Disks(dfs, self.s.masters), DiskChecker(size_bytes)
             self.disks.create(DISK, size_bytes, replication)
+
+    def limited_records(self, gateway, reason):
+        """Since its start.  Its port for metrics never has TLS."""
+        text = raw(f'{gateway.host}:{self.metrics_port}', b'GET /metrics HTTP/1.0\r\n\r\n')[0].decode()
+        return int(re.search(rf'^dfs_nbd_limited_records_total{{reason="{reason}"}} (\d+)', text, re.M)[1])
+
+    def server_total(self, name, on_ssds=False):
+        """The sum of a metric, since the start of each volume server."""
+        return sum(metric(node.volume, name, {'name': node.journal_dirs[0]} if on_ssds else None) or 0 for node in self.s.volume_nodes)
 
 
 class DiskNemesis(GatewayNemesis):
@@ -325,6 +340,7 @@ class DiskNemesis(GatewayNemesis):
             self.keep_snapshot(*taken)
             self.recover()
         self.count_listed_ranges()
+        self.counts['(rounds after which a server had deleted runs)'] += self.rig.server_total(JOINED_DELETES) > 0
         time.sleep(self.plan.uniform(0, 1))
 
     def inject(self, f, lasting):
@@ -343,6 +359,9 @@ class DiskNemesis(GatewayNemesis):
         for snapshot in self.snapshots:
             self.check_snapshot(*snapshot)
 
+    def check_runs(self, c):
+        c.ok('garbage was deleted in runs', self.counts['(rounds after which a server had deleted runs)'] > 0)
+
     def steady_clients(self):
         return {'disk': disk_client(self.load.gateway.attach(DISK))}
 
@@ -358,3 +377,5 @@ def run_disk_nemesis(c, dfs, network, seed, rounds, replication, faults=None, ev
         nemesis.report(c, faults, rounds, evidence)
         if simulation.ACTIVE and not faults:  # a real disk may be too slow for lists
             c.ok('reads have shared requests', nemesis.counts['(ranges served in lists)'] > 0)
+        if not faults:
+            nemesis.check_runs(c)

@@ -125,7 +125,7 @@ class Load(threading.Thread):
         self.stopping = self.wants_probe = False
         self.wants_rush, self.rushes = 0, threading.Event()
         self.rush_until = self.flood_bytes = self.scans = 0
-        self.wanted_scans = 1
+        self.wanted_scans, self.depth = 1, DEPTH
         self.start()
 
     def __repr__(self):
@@ -139,7 +139,7 @@ class Load(threading.Thread):
         return self.writer.acknowledged if self.writer else 0
 
     def rush(self, seconds):
-        """Keeps DEPTH requests in flight for so long.  Returns when that has begun, unless the writer is held up."""
+        """Keeps `depth` requests in flight for so long.  Returns when that has begun, unless the writer is held up."""
         self.wants_rush = seconds
         self.rushes.clear()
         self.rushes.wait(POLL_S)
@@ -199,7 +199,7 @@ class Load(threading.Thread):
             self.rushes.set()
         flooding = self.flood_bytes > 0
         hurried = flooding or time.monotonic() < self.rush_until
-        for _ in range(min(DEPTH - len(w.in_flight), DEPTH if hurried else self.rng.choice([1, 1, 3, 12]))):
+        for _ in range(min(self.depth - len(w.in_flight), DEPTH if hurried else self.rng.choice([1, 1, 3, 12]))):
             self.send_one(0.5 if flooding else 0.003 if hurried else 0.02)
         if not hurried:
             self.pause(self.rng.uniform(0, 2 * mean_pause_s(PAUSE_S, self.rush_until)))

@@ -11,6 +11,7 @@
 #include "gateway/journal/header.h"
 #include "gateway/journal/register_client.h"
 #include "needle/err.h"
+#include "net/delete_run.h"
 
 #define FAKE_BUCKETS 8192u
 #define FAKE_EVENTS_MAX 1024u
@@ -34,7 +35,8 @@ struct fake_event {
     enum object_kind object_kind;
     struct fake_needle needle; /* after a read, only the data that it asked for */
     uint64_t offset, length;
-    bool uses_reserve, completes_checkpoint, is_unverified;
+    uint64_t further_keys;
+    bool uses_reserve, completes_checkpoint, is_unverified, deletes_runs;
     struct register_call *call; /* a copy */
 };
 
@@ -49,13 +51,15 @@ static struct {
     struct journal_request request; /* for the next renewal */
     struct journal_report report;   /* of the last renewal */
     uint32_t stored[JOURNAL_PROBE + 1]; /* needles of each kind; [0]: of all kinds */
-    uint64_t deletes, root_bytes;   /* requests so far; the size of the last root */
+    uint64_t deletes, root_bytes;   /* ids so far; the size of the last root */
+    uint64_t delete_requests;
     uint64_t reads, read_bytes, written_bytes;
     uint64_t read_retries;
     bool is_avoided[1 + FAKE_VOLUMES]; /* the last write to that volume has failed */
 
     /* Faults. */
     uint32_t failure_percent;
+    bool has_old_servers; /* they delete no runs */
     bool is_full, is_silent, lacks_key, holds_reads, holds_deletes, holds_renewals, lease_is_over, fails_deletes;
     bool damages_unverified; /* as if the first replica of each needle were corrupt */
     bool has_low_reserve;    /* a full store accepts only writes of up to 256 KiB, and those with remaining=0 */
@@ -117,6 +121,25 @@ static inline char *fake_set(struct fake_needle *n, char *data)
     return old;
 }
 
+/* A failure stands for a replica that has just been replaced with an old one. */
+static inline void fake_delete(struct fake_event *e)
+{
+    struct fake_needle *n = fake_find(&e->needle.fid);
+
+    if (n == NULL || n->data == NULL)
+        e->rc = DFS_ENOTFOUND;
+    else
+        free(fake_set(n, NULL));
+    e->deletes_runs = !fake.has_old_servers && !fake_fails();
+    for (uint32_t i = 0; e->deletes_runs && i < FURTHER_KEYS_MAX; i++) {
+        struct fid fid = e->needle.fid;
+
+        fid.key += i + 1;
+        if ((e->further_keys >> i & 1) != 0 && fake_has(&fid))
+            free(fake_set(fake_find(&fid), NULL));
+    }
+}
+
 static inline void fake_run_object(struct fake_event *e)
 {
     struct fake_needle *n = fake_find(&e->needle.fid);
@@ -138,10 +161,10 @@ static inline void fake_run_object(struct fake_event *e)
         e->needle.data = NULL;
         fake.root_bytes = fake_kind_of(n) == JOURNAL_ROOT ? n->bytes : fake.root_bytes;
         e->rc = fake_fails() ? DFS_ETIMEOUT : 0;
+    } else if (e->object_kind == OBJECT_DELETE) {
+        fake_delete(e);
     } else if (n == NULL || n->data == NULL) {
         e->rc = DFS_ENOTFOUND;
-    } else if (e->object_kind == OBJECT_DELETE) {
-        free(fake_set(n, NULL));
     } else {
         assert_true(e->offset + e->length <= n->bytes);
         e->length = e->length != 0 ? e->length : n->bytes;
@@ -176,6 +199,7 @@ static inline void fake_respond_object(struct fake_event *e)
     op->status = e->status;
     op->call_rc = e->rc == DFS_ETIMEOUT ? e->rc : 0;
     op->is_gone = e->rc == DFS_ENOTFOUND;
+    op->deletes_runs = e->deletes_runs;
     snprintf(op->error, sizeof op->error, "%s", dfs_err_text(e->rc));
     op->state = OBJECT_IDLE;
     op->req.done(op, op->rc);
@@ -379,7 +403,11 @@ static inline void fake_send_object(void *arg)
     e.offset = op->req.offset;
     e.length = op->req.length;
     e.is_unverified = bytes_eq(op->req.query, BYTES_LIT("?verify=false"));
-    fake.deletes += op->req.kind == OBJECT_DELETE;
+    if (op->req.kind == OBJECT_DELETE) {
+        e.further_keys = further_keys_in_target(op->req.query);
+        fake.deletes += 1 + (uint64_t)__builtin_popcountll(e.further_keys);
+        fake.delete_requests++;
+    }
     if (op->req.kind == OBJECT_OVERWRITE) {
         struct fake_needle *n = calloc(1, sizeof *n), **bucket = &fake.needles[op->fid.key % FAKE_BUCKETS];
         struct text body;

@@ -12,7 +12,7 @@ static uint32_t settle(struct delete_window *w, uint64_t flush_us, uint64_t seek
         now_us += flush_us;
         for (uint32_t left = w->size; left > 0; left--) {
             now_us += seek_us;
-            delete_window_count(w, now_us / 1000);
+            delete_window_count(w, 1, now_us / 1000);
         }
     }
     return w->size;

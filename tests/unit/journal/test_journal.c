@@ -407,6 +407,35 @@ static void a_long_tail_starts_checkpoints_and_renews_its_ranges(void **state)
     assert_in_range(fake.deletes, 100, 1000); /* not every id of every range */
 }
 
+/* Appends records, and leaves them as the garbage of a checkpoint. */
+static void make_garbage(struct user *u, uint32_t records)
+{
+    append(u, records);
+    fake.deletes = fake.delete_requests = 0;
+    journal_want_checkpoint(u->j);
+}
+
+static void garbage_is_deleted_in_runs_where_the_servers_can(void **state)
+{
+    (void)state;
+    begin(3, 4);
+    struct user *u = open_as(0, 1);
+    make_garbage(u, 2000);
+    RUN_UNTIL(fake.stored[JOURNAL_RECORD] == 0);
+    assert_in_range(fake.delete_requests, 2000 / (1 + FURTHER_KEYS_MAX), 2000 / 10);
+
+    make_garbage(u, 2000);
+    RUN_UNTIL(fake.stored[JOURNAL_RECORD] < 1000);
+    fake.has_old_servers = true; /* while runs are in flight */
+    RUN_UNTIL(fake.stored[JOURNAL_RECORD] == 0);
+
+    make_garbage(u, 500);
+    RUN_UNTIL(fake.stored[JOURNAL_RECORD] == 0);
+    assert_int_equal(fake.delete_requests, fake.deletes);
+    end(u, journal_remove, 0);
+    expect_nothing_left();
+}
+
 static void nothing_is_acknowledged_without_a_lease(void **state)
 {
     (void)state;
@@ -1092,6 +1121,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_teardown(a_closed_journal_has_only_its_checkpoint, teardown),
         cmocka_unit_test_teardown(a_long_tail_starts_checkpoints_and_renews_its_ranges, teardown),
+        cmocka_unit_test_teardown(garbage_is_deleted_in_runs_where_the_servers_can, teardown),
         cmocka_unit_test_teardown(nothing_is_acknowledged_without_a_lease, teardown),
         cmocka_unit_test_teardown(a_late_write_is_deleted_a_day_later, teardown),
         cmocka_unit_test_teardown(a_root_that_calls_its_manifest_dead_keeps_it, teardown),

@@ -99,6 +99,9 @@ static struct {
     uint32_t operation_count;
 
     bool is_full, lacks_lease, stalls_reads, stalls_blobs;
+    bool is_on_ssd;
+    uint32_t spread_records;
+    uint64_t large_appends;
     uint64_t room_bytes;    /* that the masters report; 0: unknown */
     uint64_t earlier_through; /* not 0: the needles up to this checkpoint are in a full collection */
     uint32_t reserve_blobs; /* the optional ones that a full store still accepts */
@@ -666,7 +669,19 @@ bool journal_can_append(const struct journal *j, uint32_t bytes)
     CHECK(j->state != CLOSED && bytes <= JOURNAL_PAYLOAD_MAX);
     for (uint32_t i = 0; i < j->append_count; i++)
         alike += (j->appends[i]->pieces[0].n >= JOURNAL_LARGE_BYTES) == is_large;
-    return j->state == OPEN && alike < (is_large ? 8 : 2);
+    return j->state == OPEN && alike < (is_large ? 8 : max_u64(store.spread_records, 2)) && j->append_count < ARRAY_LEN(j->appends);
+}
+
+bool journal_is_on_ssd(const struct journal *j)
+{
+    CHECK(j->state != CLOSED);
+    return store.is_on_ssd;
+}
+
+uint32_t journal_spread_records(const struct journal *j)
+{
+    CHECK(j->state != CLOSED);
+    return store.spread_records;
 }
 
 int journal_append(struct journal *j, struct journal_write *w)
@@ -674,6 +689,7 @@ int journal_append(struct journal *j, struct journal_write *w)
     CHECK(journal_can_append(j, (uint32_t)w->pieces[0].n) && (!w->keep || w->pieces[0].n >= JOURNAL_LARGE_BYTES));
     j->appends[j->append_count++] = w;
     store.appends++;
+    store.large_appends += w->pieces[0].n >= JOURNAL_LARGE_BYTES;
     return 0;
 }
 

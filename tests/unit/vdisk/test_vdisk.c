@@ -177,6 +177,8 @@ static void run_history(uint64_t seed, bool is_on_demand)
 
         if (d->journal->is_removed)
             continue;
+        store.is_on_ssd = (seed + round / 4) % 2 == 0;
+        store.spread_records = store.is_on_ssd ? round % 3 * 4 : 0;
         work(d, pick(is_on_demand ? 50 : 150));
         if (is_on_demand) {
             reopen_and_read(d);
@@ -791,11 +793,59 @@ static void writes_wait_when_memory_is_used_up(void **state)
     finish();
 }
 
+/* Submits the writes together, and returns how many large records they get. */
+static uint64_t large_records_for(struct disk *d, uint32_t count, uint64_t length, uint64_t stride)
+{
+    static uint64_t offset;
+    uint64_t before = store.large_appends;
+
+    if (store.appends == 0)
+        offset = 0;
+    for (uint32_t i = 0; i < count; i++, offset += stride)
+        submit(d, VDISK_WRITE, offset, length, false, NULL);
+    drain(d);
+    return store.large_appends - before;
+}
+
+static void on_ssds_a_guest_that_commits_gets_small_records(void **state)
+{
+    struct disk *d = begin(1, 32 * MIB, 0, 32 * MIB);
+
+    (void)state;
+    store.is_on_ssd = true;
+    assert_int_equal(large_records_for(d, 2, MIB, MIB), 2); /* a sequential writer, whatever its requests */
+    assert_int_equal(large_records_for(d, 32, 8 * BLOCK, 8 * BLOCK), 1);
+    assert_int_equal(large_records_for(d, 32, 4 * BLOCK, 5 * BLOCK), 0);
+    assert_int_equal(large_records_for(d, 2, MIB, MIB), 0);
+    assert_int_equal(large_records_for(d, 6, MIB, MIB), 6); /* a stream */
+    check_disk(d);
+    finish();
+
+    d = begin(1, 32 * MIB, 0, 32 * MIB);
+    assert_int_equal(large_records_for(d, 32, 4 * BLOCK, 5 * BLOCK), 1); /* without SSDs */
+    finish();
+}
+
+static void spread_records_share_the_writes(void **state)
+{
+    struct disk *d = begin(1, 32 * MIB, 0, 32 * MIB);
+
+    (void)state;
+    store.is_on_ssd = true;
+    store.spread_records = 8;
+    large_records_for(d, 32, BLOCK, 2 * BLOCK);
+    assert_int_equal(store.appends, 8);
+    check_disk(d);
+    finish();
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(random_histories),
         cmocka_unit_test(writes_that_wait_share_a_record),
+        cmocka_unit_test(on_ssds_a_guest_that_commits_gets_small_records),
+        cmocka_unit_test(spread_records_share_the_writes),
         cmocka_unit_test(a_corrupt_block_fails_only_its_requests),
         cmocka_unit_test(a_full_store_stalls_only_writes),
         cmocka_unit_test(a_cancelled_write_without_a_record_has_no_effect),
