@@ -158,7 +158,7 @@ static uint64_t take_further_keys(struct journal *j, const struct fid *first)
 
     if (g->deletes_singly || first->volume_id != g->joining_volume)
         return 0;
-    for (uint32_t count = 1; count < g->window.size && g->next_run < g->chosen_count; count++) {
+    while (g->next_run < g->chosen_count) {
         struct fid fid = next_id(g);
         uint64_t bit = fid.key - first->key - 1;
 
@@ -169,7 +169,7 @@ static uint64_t take_further_keys(struct journal *j, const struct fid *first)
     return further_keys;
 }
 
-/* The window counts ids, and the batch counts requests. */
+/* The window counts ids, and the batch counts requests.  The last run may exceed the window, but its needles are neighbors. */
 static void limit_requests(struct garbage *g)
 {
     g->batch.limit = g->window.size > g->further_in_flight ? g->window.size - g->further_in_flight : 1;

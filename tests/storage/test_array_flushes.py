@@ -36,6 +36,11 @@ def write_block(clients, _name, content):
     clients.disk.flush()
 
 
+def commit_and_write_block(clients, name, content):
+    clients.disk.write(2 * MIB, content[:4 * KIB])
+    write_block(clients, name, content)
+
+
 def create(clients, name, _content):
     with clients.files.opened(name, os.O_CREAT | os.O_WRONLY):
         pass
@@ -75,8 +80,9 @@ ROWS = [
     (put_object, 4 * KIB, (2, 2, 1, 1)),
     (put_object, 100 * KIB, (2, 2, 1, 1)),
     (put_object, MIB, (2, 2, 1, 1)),
+    (write_block, MIB, (1, 1, 1, 1)),  # before any small write
     (write_block, 4 * KIB, (1, 1, 0, 0)),
-    (write_block, MIB, (1, 1, 1, 1)),
+    (commit_and_write_block, MIB // 2, (2, 2, 0, 0)),
     (create, 0, (1, 1, 0, 0)),
     (unlink, 0, (1, 1, 0, 0)),
     (write_file, 8 * KIB, (2, 2, 0, 0)),

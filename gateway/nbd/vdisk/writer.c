@@ -28,6 +28,7 @@
 #define COMMIT_BYTES_MAX (64u << 10) /* a write up to this size counts as a commit, unless it continues the previous write */
 #define COMMIT_MS 1000u              /* longer than a commit waits for busy hard disks */
 #define STREAM_BLOCKS ((4u << 20) / VDISK_BLOCK_BYTES) /* so many unacknowledged blocks make a stream */
+#define STREAM_OVERLAYS_BYTES (80u << 20)              /* and so do writes that outrun the checkpoint, which would stall them */
 #define STREAM_MS 250u
 #define SPREAD_BLOCKS_MIN 4u /* a smaller share is not worth a request */
 _Static_assert(SEGMENT_BYTES_MAX - (SEGMENT_BLOCKS_MAX - SMALL_RECORD_BLOCKS) * STORED_BLOCK_BYTES < JOURNAL_LARGE_BYTES,
@@ -321,6 +322,11 @@ static uint64_t waiting_blocks(const struct vdisk_writer *w, uint64_t enough)
     return blocks;
 }
 
+static uint64_t overlays_bytes(const struct vdisk_context *c)
+{
+    return overlay_bytes(&c->layers.active) + overlay_bytes(&c->layers.frozen);
+}
+
 static struct record_size choose_size(struct vdisk_writer *w)
 {
     static const struct record_size whole = {SEGMENT_BLOCKS_MAX, SEGMENT_BLOCKS_MAX};
@@ -334,7 +340,7 @@ static struct record_size choose_size(struct vdisk_writer *w)
 
     TAILQ_FOREACH(record, &w->records, link)
         blocks += record->segment.view.block_count;
-    if (blocks >= STREAM_BLOCKS)
+    if (blocks >= STREAM_BLOCKS || overlays_bytes(w->context) >= STREAM_OVERLAYS_BYTES)
         w->streams_until_ms = now_ms + STREAM_MS;
     if (now_ms < w->streams_until_ms)
         return whole;
@@ -394,7 +400,7 @@ static void build_if_possible(struct vdisk_writer *w)
     uint32_t bytes = estimate_bytes(w, size);
     bool is_full = journal_is_full(c->journal);
     uint64_t memory_max = OVERLAYS_BYTES_MAX + (is_full ? TRIMS_BYTES_MAX : 0);
-    bool lacks_memory = overlay_bytes(&c->layers.active) + overlay_bytes(&c->layers.frozen) >= memory_max;
+    bool lacks_memory = overlays_bytes(c) >= memory_max;
 
     /* The step that ends a merge makes room, and is followed by another. */
     if (lacks_memory || (c->layers.is_loading && journal_tail_is_long(c->journal))) {

@@ -826,6 +826,23 @@ static void on_ssds_a_guest_that_commits_gets_small_records(void **state)
     finish();
 }
 
+static void writes_that_outrun_the_checkpoint_leave_the_ssds(void **state)
+{
+    struct disk *d = begin(1, 128 * MIB, 0, MIB);
+    uint64_t written = 0;
+
+    (void)state;
+    store.is_on_ssd = store.stalls_blobs = true;
+    for (; store.large_appends == 0; written += MIB) {
+        submit(d, VDISK_WRITE, 127 * MIB, BLOCK, false, NULL);
+        submit(d, VDISK_WRITE, written, MIB, false, NULL);
+        drain(d);
+    }
+    assert_in_range(written, 64 * MIB, 90 * MIB);
+    store.stalls_blobs = false;
+    finish();
+}
+
 static void spread_records_share_the_writes(void **state)
 {
     struct disk *d = begin(1, 32 * MIB, 0, 32 * MIB);
@@ -845,6 +862,7 @@ int main(void)
         cmocka_unit_test(random_histories),
         cmocka_unit_test(writes_that_wait_share_a_record),
         cmocka_unit_test(on_ssds_a_guest_that_commits_gets_small_records),
+        cmocka_unit_test(writes_that_outrun_the_checkpoint_leave_the_ssds),
         cmocka_unit_test(spread_records_share_the_writes),
         cmocka_unit_test(a_corrupt_block_fails_only_its_requests),
         cmocka_unit_test(a_full_store_stalls_only_writes),
