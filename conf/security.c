@@ -78,8 +78,8 @@ static int check_watchers(struct security_settings *s)
                                       addresses->where, addresses->name);
     if (strlen(token->text) > WATCH_TOKEN_BYTES_MAX)
         return security_settings_fail(s, "%s: %s is longer than %u bytes", token->where, token->name, WATCH_TOKEN_BYTES_MAX);
-    if (token->text[0] == '\0' && token->where[0] != '\0' && is_server())
-        return security_settings_warn(s, "%s: %s is empty, so no token gives the right to watch", token->where, token->name);
+    if (token->text[0] == '\0' && s->has_empty_watch_token) /* it weakens nothing, so even -strictSecurity accepts it */
+        security_notes_add(&s->notes, "watch.token is empty, so no token gives the right to watch");
     return check_length(s, token);
 }
 

@@ -282,6 +282,7 @@ int security_settings_set(struct security_settings *s, const char *name, const c
         return security_settings_fail(s, "%s: %s is already set in line %u", where, rows[i].name, s->line_of[i]);
     s->seen[i] = true;
     s->line_of[i] = line;
+    s->has_empty_watch_token |= value[0] == '\0' && setting_of(s, &rows[i]) == &s->options.watch_token;
     int rc = store(s, &rows[i], value, where);
     if (rows[i].kind == SECRET && value[0] != '\0')
         s->secret_where = setting_of(s, &rows[i])->where;

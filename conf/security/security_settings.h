@@ -17,6 +17,7 @@
 struct security_settings {
     struct security_options options;
     bool strict; /* warnings are errors; true after security_settings_init() */
+    bool has_empty_watch_token; /* in the file, as after the copy of a token has failed */
     struct security_notes notes;
     const char *secret_where;       /* of a signing key in the file that was read last; NULL: none */
     char error[SETTINGS_ERROR_MAX]; /* after -1: one line with the location, never a value */

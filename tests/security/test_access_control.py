@@ -295,7 +295,7 @@ def bad_input(c):
 k = Keys(o.dfs)
 admin, public, metrics = (f'127.0.0.{n}:{free_port()}' for n in (3, 1, 1))
 # The token ends with a line break, like a secret of Kubernetes that was made from a file.
-s = Server(o.dfs, wait=False, env={**k.env, 'DFS_WATCH_TOKEN': WATCH_TOKEN + '\n', 'DFS_WATCH_ALLOWLIST': WATCHER}, options=[
+s = Server(o.dfs, wait=False, env={**k.env, 'DFS_WATCH_TOKEN': f'\ufeff{WATCH_TOKEN}\r\n', 'DFS_WATCH_ALLOWLIST': WATCHER}, options=[
     k.option, f'-whiteList={LISTED}', '-logLevel=debug', '-master.key', MASTER_KEY, '-master.ip.admin=127.0.0.3', '-volume.max=100',
     f'-master.port.admin={admin[-5:]}', f'-volume.port.public={public[-5:]}', f'-metricsPort={metrics[-5:]}'])
 wait_for('the server', lambda: ask(s.volume, '/servingz')[0] == 200 and call(LISTED, s.master, '/dir/assign')[0] == 200)
