@@ -83,6 +83,18 @@ def unverified_reads_return_only_their_range(c):
         c.equal("a user's collection ignores the parameter", read_range(server, users, 0, 9)[0], 500)
 
 
+def pages_of_a_database_are_written_over_zeros(c):
+    """Such a flush commits nothing in the file system."""
+    def zeros_after(size):
+        fid = s.put(SEGMENT[:size], '000', LOG)
+        content = s.volume_nodes[0].dats()[volume_of(fid)].read_bytes()
+        return len(content) - len(content.rstrip(b'\0'))
+    with ReplicaCluster(o.dfs, servers=1, server_options=['-diskFlushes=fast', '-zeroAheadMB=1']).up(0) as s:
+        enable(s)
+        c.ok('three pages of 16 KiB', zeros_after(50000) > 100000)
+        c.ok('but not a deep queue, whose bytes they would double', zeros_after(200000) < 100)
+
+
 def a_corrupt_cookie_is_not_absence(c):
     with ReplicaCluster(o.dfs, servers=2).up() as s:
         enable(s)
@@ -296,7 +308,7 @@ def the_reserve_lets_a_full_store_free_space(c):
         c.ok('the other records are intact', all(small.read(fid) == SEGMENT for fid in written[30:]))
 
 
-run_cases(checks, [unverified_reads_return_only_their_range,
+run_cases(checks, [unverified_reads_return_only_their_range, pages_of_a_database_are_written_over_zeros,
                    a_corrupt_cookie_is_not_absence, a_damaged_volume_reports_no_absence,
                    journals_cannot_be_deleted_expired_or_undone, a_users_collection_of_the_same_name_is_unchanged,
                    volumes_avoid_a_server_of_an_earlier_release, holes_survive_backfill_check_and_export,

@@ -17,9 +17,10 @@
 /* A batch longer than this is not written over zeros. */
 #define BATCH_MAX ((uint64_t)128 << 10)
 /* The same for a journal's log in a data directory.  It takes every small write to a virtual disk, and zeros would double what
- * those cost the device; up to this length, a commit of the file system's journal would cost it more.  A journal directory keeps
- * BATCH_MAX, because records there carry deferred writes of up to 64 KiB, and each would pause the zeros for all the others. */
-#define JOURNAL_BATCH_MAX ((uint64_t)16 << 10)
+ * a deep queue costs the device.  A few pages of a database must fit, or they would pause the zeros for its commits, each of which
+ * would then wait for a commit of the file system too.  A journal directory keeps BATCH_MAX, because records there carry deferred
+ * writes of up to 64 KiB, and each would pause the zeros for all the others. */
+#define JOURNAL_BATCH_MAX ((uint64_t)64 << 10)
 /* Either of these where that commit waits for two seeks, and so takes as long as some megabytes of zeros. */
 #define SEEKING_BATCH_MAX ((uint64_t)512 << 10)
 /* Nor are so many after it: where long and short ones mix, the long ones would cover the zeros, and be written twice. */
