@@ -697,6 +697,8 @@ static int check_not_empty(const struct config *c, int cmd)
         {CMD_S3_BUCKET, "storageClass", c->tool.storage_class},
         {CMD_S3_BUCKET, "fs", c->tool.file_system},
         {CMD_RESTORE, "collection", c->tool.collection},
+        {CMD_FS_SET, "snapshotPlan", c->tool.snapshot_plan},
+        {CMD_NBD_SET, "snapshotPlan", c->tool.snapshot_plan},
     };
 
     for (size_t i = 0; i < sizeof options / sizeof *options; i++)

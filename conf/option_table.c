@@ -924,6 +924,10 @@ const struct option option_table[] = {
      "Limit for the bytes read and written per second, such as 100m; 0 removes it. If omitted, the limit is kept.", NULL},
     {"iops", NULL, IN_LIMITS, OPTION_U32, TOOL(iops), 0, 0, 0, NULL, "0", NULL,
      "Limit for the requests per second; 0 removes it. If omitted, the limit is kept.", NULL},
+    {"snapshotPlan", NULL, IN(FS_SET) | IN(NBD_SET), OPTION_TEXT, TOOL(snapshot_plan), 0, 0, 0, NULL, "", "plan",
+     "How many snapshots to take and keep, such as hourly=24,daily=7,weekly=4,monthly=12; none stops that. With "
+     "whenFull=drop, the plan gives up its oldest snapshots when the cluster is nearly full.",
+     NULL},
     {"webhook", NULL, IN(S3_TARGET), OPTION_TEXT, TOOL(webhook), 0, 0, 0, NULL, NULL, "url",
      "The http:// or https:// address to which the gateways post events.", NULL},
     {"buckets", NULL, IN(S3_TARGET), OPTION_TEXT, TOOL(buckets), 0, 0, 0, NULL, NULL, "pattern",

@@ -10,6 +10,7 @@ void tool_options_init(struct tool_options *o)
         .dir = "",
         .into = ".",
         .list = "",
+        .snapshot_plan = "",
         .include = "",
         .replication = "",
         .collection = "",

@@ -55,6 +55,7 @@ struct tool_options {
     uint64_t rate_bytes; /* per second */
     uint32_t iops;
     bool sets_rate, sets_iops;
+    const char *snapshot_plan; /* fs set, nbd set; "" if it is not given */
     bool sets_files, enables_acls;
     uint32_t fs_format;        /* fs create, fs set; 0 if it is not given */
     const char *owner, *mode;  /* fs create, and the first for fs key new; "" if not given */

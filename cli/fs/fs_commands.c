@@ -13,10 +13,12 @@
 #include "cli/fs/fs_check.h"
 #include "cli/fs/fs_keys.h"
 #include "cli/fs/fs_placement.h"
+#include "cli/fs/fs_plans.h"
 #include "cli/fs/fs_snapshots.h"
 #include "cli/fs/fs_subvolumes.h"
 #include "cli/fs/fs_usage.h"
 #include "cli/journal/needles.h"
+#include "cli/journal/plan_option.h"
 #include "conf/owner.h"
 #include "gateway/fs/base/creation.h"
 #include "needle/check.h"
@@ -367,7 +369,16 @@ static int change_file_system(struct command_run *run)
         rc = set_owner(run);
     if (rc == 0 && o->collection[0] != '\0')
         rc = set_collection(run);
+    if (rc == 0)
+        rc = fs_plan_set(&run->admin, o, run->name, "", 0);
     return rc != 0 ? rc : show_file_system(run);
+}
+
+static int plan_each_subvolume(struct command_run *run)
+{
+    int rc = fs_plan_set(&run->admin, run->options, run->name, "*", PLAN_EACH_SCOPE);
+
+    return rc == 0 && run->options->json ? show_file_system(run) : rc;
 }
 
 static int preview_removal(struct command_run *run, const Fs__Entry *entry)
@@ -580,6 +591,26 @@ static const char *parse_root(struct command_run *run)
     return NULL;
 }
 
+static bool sets_format(const struct tool_options *o)
+{
+    return o->fs_format != 0 || o->enables_acls;
+}
+
+static bool sets_more_than_plan(const struct tool_options *o)
+{
+    return o->sets_quota || o->sets_files || limit_is_given(o) || o->owner[0] != '\0' || o->collection[0] != '\0' || sets_format(o);
+}
+
+/* Returns false unless the word is the name of a file system and FS_EACH_SUBVOLUME. */
+static bool parse_each_subvolume(const char *word, struct fs_address *out)
+{
+    const char *name = fs_address_skip_scheme(word);
+    size_t length = strcspn(name, "/");
+
+    snprintf(out->name, sizeof out->name, "%.*s", (int)length, name);
+    return strcmp(name + length, FS_EACH_SUBVOLUME) == 0 && length < sizeof out->name && fs_is_valid_name(out->name);
+}
+
 int fs_command(enum command_id cmd, const struct tool_options *o, int argc, char **argv)
 {
     const struct subcommand *sub = &subcommands[cmd];
@@ -596,6 +627,11 @@ int fs_command(enum command_id cmd, const struct tool_options *o, int argc, char
         return tool_usagef(tool, "expected %s",
                            sub->words <= 1 ? "the name of one file system"
                                            : "the name of a file system, and a client that `dfs fs clients` lists");
+    if (!plan_option_check(tool, o))
+        return 2;
+    if (o->snapshot_plan[0] != '\0' && argc == 1 && parse_each_subvolume(argv[0], &address))
+        return sets_more_than_plan(o) ? tool_usage(tool, "only -snapshotPlan applies to each subvolume at once")
+                                      : run_step(tool, &run, plan_each_subvolume);
     if (argc > 0)
         why = fs_address_parse_subvolume(argv[0], &address);
     if (why == NULL && (cmd == CMD_FS_CREATE || cmd == CMD_FS_SET))
@@ -606,16 +642,14 @@ int fs_command(enum command_id cmd, const struct tool_options *o, int argc, char
         return tool_usagef(tool, "'%.100s' is not a client: write the number that `dfs fs clients %s` shows", argv[1], run.name);
     if (limit_is_given(o) && run.subvolume[0] == '\0')
         return tool_usage(tool, "-rate and -iops apply only to a subvolume, such as home/alice");
-    bool sets_amount = o->sets_quota || o->sets_files || limit_is_given(o);
-    bool sets_format = o->fs_format != 0 || o->enables_acls;
-
-    if (cmd == CMD_FS_SET && !sets_amount && o->owner[0] == '\0' && o->collection[0] == '\0' && !sets_format)
-        return tool_usage(tool, "there is nothing to set: give -quota, -files, -rate, -iops, -owner, -collection, -format or -acl");
+    if (cmd == CMD_FS_SET && !sets_more_than_plan(o) && o->snapshot_plan[0] == '\0')
+        return tool_usage(tool, "there is nothing to set: give -quota, -files, -rate, -iops, -owner, -collection, -snapshotPlan, "
+                                "-format or -acl");
     if (o->enables_acls && o->fs_format == FS_FORMAT_1)
         return tool_usage(tool, "-acl needs format 2");
     if (run.subvolume[0] == '\0' && argc == sub->words)
         return run_step(tool, &run, sub->step);
-    if (sub->subvolume_step == NULL || sets_format)
+    if (sub->subvolume_step == NULL || sets_format(o))
         return tool_usage(tool, "this applies only to a whole file system");
     return run_step(tool, &run, sub->subvolume_step);
 }

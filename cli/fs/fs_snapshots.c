@@ -7,6 +7,7 @@
 #include "cli/admin/tool_run.h"
 #include "cli/fs/fs_address.h"
 #include "cli/fs/fs_pins.h"
+#include "cli/fs/fs_plans.h"
 #include "needle/err.h"
 #include "net/text/json_print.h"
 #include "net/text/reporter.h"
@@ -67,8 +68,10 @@ static void print_pin(const Fs__Entry *entry, const struct fs_pin *pin, const ch
 int fs_snapshots_describe(struct fs_admin *a, const Fs__Entry *entry, const Fs__Subvolume *only, struct jsonw *json, bool prints)
 {
     struct listing l = {0};
-    int rc = fs_pins_list(a, entry, &l.pins);
+    int rc = fs_plans_describe(a, entry, only, json, prints);
 
+    if (rc == 0)
+        rc = fs_pins_list(a, entry, &l.pins);
     if (rc == 0)
         rc = name_subvolumes(a, entry, only, &l);
     jsonw_put_array(json, "Snapshots");
@@ -97,9 +100,11 @@ int fs_snapshots_describe(struct fs_admin *a, const Fs__Entry *entry, const Fs__
 
 int fs_snapshots_require_none(struct fs_admin *a, const Fs__Entry *entry)
 {
-    struct fs_pin_list pins;
-    int rc = fs_pins_list(a, entry, &pins);
+    struct fs_pin_list pins = {0};
+    int rc = fs_plans_require_none(a, entry);
 
+    if (rc == 0)
+        rc = fs_pins_list(a, entry, &pins);
     if (rc == 0 && pins.count > 0)
         rc = fs_admin_fail(a, EEXIST, "the file system '%s' has snapshots: remove them first, beginning with `dfs fs rm %s@%s`",
                            entry->name, entry->name, fs_pin_format(&pins.v[0]).text);
@@ -110,10 +115,12 @@ int fs_snapshots_require_none(struct fs_admin *a, const Fs__Entry *entry)
 /* The state is read after the pins, so none of them belongs to a file system that has got the partition since. */
 int fs_snapshots_drop_stale(struct fs_admin *a, const Fs__Entry *entry)
 {
-    struct fs_pin_list pins;
+    struct fs_pin_list pins = {0};
     Fs__Result *found;
-    int rc = fs_pins_list(a, entry, &pins);
+    int rc = fs_plans_drop_stale(a, entry);
 
+    if (rc == 0)
+        rc = fs_pins_list(a, entry, &pins);
     for (uint32_t i = 0; rc == 0 && i < pins.count; i++) {
         rc = fs_admin_get_file_system(a, entry, &found);
         if (rc == 0 && found->file_system->state == FS__STATE__SWEPT)

@@ -5,6 +5,7 @@
 #include "cli/admin/tool_run.h"
 #include "cli/fs/fs_buckets.h"
 #include "cli/fs/fs_placement.h"
+#include "cli/fs/fs_plans.h"
 #include "cli/fs/fs_snapshots.h"
 #include "cli/fs/fs_usage.h"
 #include "cli/fs/unfinished_clone.h"
@@ -174,6 +175,8 @@ int subvolume_change(struct command_run *run)
         rc = fs_admin_set_owner(&run->admin, entry, s->id, run->uid, run->gid);
     if (rc == 0 && o->collection[0] != '\0')
         rc = fs_placement_set(&run->admin, entry, s, o);
+    if (rc == 0)
+        rc = fs_plan_set(&run->admin, o, run->name, s->name, s->id);
     if (rc != 0)
         return rc;
     return subvolume_show(run);

@@ -6,6 +6,7 @@
 #include "cli/fs/known_gateways.h"
 #include "gateway/fs/base/task.h"
 #include "gateway/journal/pin_scope.h"
+#include "gateway/journal/snapshot_use.h"
 #include "needle/err.h"
 #include "net/client/master_follower.h"
 #include "net/client/master_lists.h"
@@ -104,7 +105,9 @@ static int open_snapshot(struct mount_source *s, const Fs__Entry *entry, struct 
     struct root_read read = {.id = pin.journal_id, .wants_manifest = true, .pin = name.text};
 
     o->subvolume = pin.subvolume;
-    rc = journal_admin_read(&s->fs.client.admin, &read);
+    rc = journal_admin_use_snapshot(&s->fs.client.admin, pin.journal_id, name.text, &s->use);
+    if (rc == 0)
+        rc = journal_admin_read(&s->fs.client.admin, &read);
     if (rc == 0)
         rc = open_checkpoint(s, read.manifest);
     root_read_release(&read);
@@ -212,6 +215,7 @@ int mount_source_open(struct mount_source *s, uint32_t patience_ms, struct mount
 
 void mount_source_close(struct mount_source *s, struct mount *m)
 {
+    snapshot_use_free(s->use);
     map_free(s->map);
     mount_free(m);
     map_cache_free(s->cache);

@@ -19,6 +19,7 @@ struct mount_source {
     struct partitions *partitions;
     struct map_cache *cache;
     struct map *map; /* of a snapshot */
+    struct snapshot_use *use;
 };
 
 /* Fills the first fields of zeroed memory.  Returns false if the text has not that form. */

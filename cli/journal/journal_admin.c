@@ -11,6 +11,8 @@
 #include "cli/admin/survey.h"
 #include "gateway/journal/holder_id.h"
 #include "gateway/journal/pin_change.h"
+#include "gateway/journal/plan_change.h"
+#include "gateway/journal/snapshot_use.h"
 #include "gateway/nbd/disk_names.h"
 #include "gateway/nbd/trash_sweeper.h"
 #include "gateway/nbd/vdisk/vdisk.h"
@@ -607,6 +609,34 @@ int journal_admin_apply(struct journal_admin *a, uint64_t id, const struct journ
             break;
     }
     return rc;
+}
+
+static void on_plan_changed(struct plan_change *p, int rc)
+{
+    sync_finish(p->arg, rc);
+}
+
+int journal_admin_change_plan(struct journal_admin *a, struct plan_change *change)
+{
+    struct sync_wait o = {0};
+
+    change->arg = &o;
+    change->done = on_plan_changed;
+    int rc = sync_await(a->sync, &o, plan_change_start(&a->client, change));
+
+    plan_change_cancel(change);
+    change->arg = NULL;
+    return result(a, rc, change->error);
+}
+
+int journal_admin_use_snapshot(struct journal_admin *a, uint64_t id, const char *pin, struct snapshot_use **out)
+{
+    struct journal_request request = {.kind = JOURNAL_REQUEST_USE};
+
+    snprintf(request.name, sizeof request.name, "%s", pin);
+    bool is_marked = plan_may_own(pin) && change_pin(a, id, &request) == 0;
+
+    return result(a, snapshot_use_new(&a->client, id, pin, is_marked, out), "");
 }
 
 int journal_admin_unpin(struct journal_admin *a, uint64_t id, const char *pin)

@@ -65,6 +65,13 @@ int journal_admin_create(struct journal_admin *a, struct journal_create *create)
 int journal_admin_apply(struct journal_admin *a, uint64_t id, const struct journal_request *request);
 /* The same for JOURNAL_REQUEST_UNPIN. */
 int journal_admin_unpin(struct journal_admin *a, uint64_t id, const char *pin);
+/* Runs the operation of plan_change.h, and sets its `done` and `arg`. */
+struct plan_change;
+int journal_admin_change_plan(struct journal_admin *a, struct plan_change *change);
+/* Keeps a plan from removing the snapshot until snapshot_use_free(*out), which comes before the close.  DFS_ENOMEM.  A mark that
+ * cannot be set now is set later, so that a snapshot can be read also while nothing can be written. */
+struct snapshot_use;
+int journal_admin_use_snapshot(struct journal_admin *a, uint64_t id, const char *pin, struct snapshot_use **out);
 /* Takes and recovers the disk or map, applies the requests, and releases it.  The errors are those of journal_ops.closed(). */
 int journal_admin_hold(struct journal_admin *a, const struct journal_open_options *options, const struct journal_request *requests,
                        uint32_t count);

@@ -80,6 +80,7 @@ int new_root_restore(const struct saved_journals *roots, struct journal_root *ro
     int rc = root->is_removed ? 0 : probe_snapshots(root, access, &are_whole);
 
     root->epoch = restored_epoch(root);
+    root->plans.summary.review_s = 0; /* the saved state may lack the newest snapshots */
     for (uint32_t i = root->pins.count; i-- > 0 && rc == 0;) {
         struct journal_pin *pin = &root->pins.v[i];
         uint64_t clone_id;
@@ -136,6 +137,7 @@ int new_root_store(struct journal_root *root, bool is_saved, const struct needle
     *out = (struct journal_register){
         .id = root->id, .kind = root->kind, .epoch = root->epoch, .version = root->version, .usage = root->usage};
     register_set_collections(out, root->collection, root->earlier_collections);
+    out->plans = root->plans.summary;
     if (!root->is_removed)
         memcpy(out->name, root->name, sizeof out->name);
     if (rc == 0 && (rc = journal_root_encode(root, &needle)) == 0)

@@ -9,12 +9,14 @@
 #include "cli/admin/limit_options.h"
 #include "cli/admin/tool_run.h"
 #include "cli/journal/journal_admin.h"
+#include "cli/journal/plan_option.h"
 #include "cli/nbd/disk_copy.h"
 #include "cli/nbd/disk_ops.h"
 #include "cli/nbd/disk_report.h"
 #include "cli/nbd/disk_undo.h"
 #include "cli/undo/since.h"
 #include "conf/size.h"
+#include "gateway/journal/snapshot_use.h"
 #include "gateway/nbd/disk_names.h"
 #include "gateway/nbd/vdisk/vdisk.h"
 #include "needle/check.h"
@@ -145,10 +147,22 @@ static int change_collection(struct invocation *v)
     return 0;
 }
 
+static int change_plan(struct invocation *v)
+{
+    struct plan_change change = {0};
+    struct register_call found;
+    int rc = find_disk(v, &found);
+
+    memcpy(change.journal, v->name.disk, sizeof change.journal);
+    return rc != 0 ? rc : plan_option_apply(&v->admin, v->options, v->subject, &change);
+}
+
 static int set_disk(struct invocation *v)
 {
     int rc = v->options->collection[0] != '\0' ? change_collection(v) : 0;
 
+    if (rc == 0 && v->options->snapshot_plan[0] != '\0')
+        rc = change_plan(v);
     return rc == 0 && limit_is_given(v->options) ? limit_disk(v) : rc;
 }
 
@@ -360,9 +374,15 @@ static int export_disk(struct invocation *v)
     struct disk_copy c = begin_copy(v);
     struct register_call found;
     struct journal_pin pin;
+    struct snapshot_use *use = NULL;
     int rc = is_snapshot ? find_snapshot(v, &found.reg.id, &pin) : find_disk(v, &found);
 
-    return rc != 0 ? rc : end_copy(v, &c, disk_export(&c, found.reg.id, is_snapshot ? pin.name : NULL, v->path), "export", v->path);
+    if (rc == 0 && is_snapshot)
+        rc = journal_admin_use_snapshot(&v->admin, found.reg.id, pin.name, &use);
+    if (rc == 0)
+        rc = end_copy(v, &c, disk_export(&c, found.reg.id, is_snapshot ? pin.name : NULL, v->path), "export", v->path);
+    snapshot_use_free(use);
+    return rc;
 }
 
 /* A backup that cannot be opened prints its own line. */
@@ -558,10 +578,13 @@ static bool parse_words(struct invocation *v, enum command_id cmd, int argc, cha
         tool_complain(v->tool, "give either -to or -cancel; for example: %s", command_table[cmd].example);
         return false;
     }
-    if (cmd == CMD_NBD_SET && !limit_is_given(v->options) && v->options->collection[0] == '\0') {
-        tool_complain(v->tool, "there is nothing to set: give -collection, -rate or -iops");
+    if (cmd == CMD_NBD_SET && !limit_is_given(v->options) && v->options->collection[0] == '\0' &&
+        v->options->snapshot_plan[0] == '\0') {
+        tool_complain(v->tool, "there is nothing to set: give -collection, -rate, -iops or -snapshotPlan");
         return false;
     }
+    if (!plan_option_check(v->tool, v->options))
+        return false;
     if (has_new_name)
         return parse_name(v, tool_skip_scheme(argv[argc - 1], DISK_SCHEME), A_DISK, &v->new_name);
     if (has_size_word)

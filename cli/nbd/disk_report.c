@@ -233,6 +233,7 @@ static void info_as_json(const struct root_read *disk, const struct registers *a
     jsonw_put_str(&w, "Waiting", disk->report.waiting);
     jsonw_put_u64(&w, "WaitingMs", disk->report.waiting_ms);
     jsonw_put_str(&w, "Replication", disk->root.replication);
+    jsonw_put_str(&w, "SnapshotPlan", plan_format(plan_table_find(&disk->root.plans, 0)).text);
     jsonw_put_str(&w, "Parent", disk->root.parent_id != 0 ? label_of_id(all, disk->root.parent_id, "missing").text : "");
     for (enum pin_use use = 0; use < PIN_USES; use++) {
         jsonw_put_array(&w, keys[use]);
@@ -301,6 +302,8 @@ static void info_as_text(const struct root_read *disk, const struct registers *a
     printf("pinned:       %s per replica that only snapshots, clones, backups and the trash keep\n",
            phrase_bytes(usage->pinned_bytes).text);
     print_dead(disk);
+    if (disk->root.plans.summary.count != 0)
+        printf("plan:         %s\n", disk->root.plans.summary.first);
     for (enum pin_use use = 0; use < PIN_USES; use++) {
         for (uint32_t i = 0; i < pins->count; i++) {
             struct label name;

@@ -5,6 +5,7 @@
 #include "cli/nbd/disk_undo.h"
 #include "cli/restore/kinds.h"
 #include "cli/restore/listing.h"
+#include "gateway/journal/plan_change.h"
 #include "needle/check.h"
 #include "needle/err.h"
 
@@ -80,6 +81,16 @@ static int restore_limit(struct journal_admin *admin, const char *name, struct r
     return 0;
 }
 
+static int restore_plan(struct journal_admin *admin, const char *name, const struct snapshot_plan *plan)
+{
+    struct plan_change change = {.plan = *plan};
+
+    snprintf(change.journal, sizeof change.journal, "%s", name);
+    int rc = plan_need(plan) != 0 ? journal_admin_change_plan(admin, &change) : 0;
+
+    return rc == 0 ? 0 : journal_admin_fail(admin, rc, "the disk is restored, but without its snapshot plan: %s", admin->error);
+}
+
 static int restore(struct worker *w)
 {
     const struct tool_options *o = w->run->options;
@@ -95,6 +106,9 @@ static int restore(struct worker *w)
         return rc;
     const char *name = o->restore_to[0] != '\0' ? o->restore_to + strlen(DISK_SCHEME) : source.disk;
     struct rate_limit limit = root->limit;
+    struct snapshot_plan plan = {0};
+
+    (void)plan_parse(root->plans.summary.first, &plan);
 
     worker_set_name(w, DISK_SCHEME "%s", name);
     rc = journal_admin_get(copy.admin, 0, name, &found);
@@ -105,6 +119,8 @@ static int restore(struct worker *w)
             return worker_reject(w, "the disk already exists: use -overwrite or -to");
         copy.replaced_id = found.reg.id;
         limit = found.reg.limit; /* it is newer than the saved one */
+        if (found.reg.plans.count != 0)
+            (void)plan_parse(found.reg.plans.first, &plan);
         rc = check_replaceable(w, found.reg.id, kept_collection);
         if (rc != 0)
             return rc;
@@ -127,6 +143,8 @@ static int restore(struct worker *w)
     progress_clear(&copy.bar);
     if (rc == 0)
         rc = restore_limit(copy.admin, name, limit);
+    if (rc == 0)
+        rc = restore_plan(copy.admin, name, &plan);
     if (rc != 0)
         return worker_call_failed(w);
     worker_count_restored(w, copy.copied_bytes);

@@ -78,6 +78,14 @@ static int print_snapshots(struct worker *w, const struct tree_copy *t, uint64_t
             printf("%s the snapshot '%s@%s', which only the restore of a whole cluster brings back\n", verb_of(w), entry->name,
                    pin->name);
     }
+    for (uint32_t i = 0; rc == 0 && i < saved->plans.summary.count; i++) {
+        const struct snapshot_plan *plan = &saved->plans.v[i];
+        bool applies = subvolume == 0 || plan == plan_table_plan_of(&saved->plans, subvolume);
+
+        if (applies && plan_table_find(&present.root.plans, plan->scope) == NULL)
+            printf("%s the snapshot plan %s of %s'%s', which `dfs fs set -snapshotPlan` sets again\n", verb_of(w),
+                   plan_format(plan).text, plan->scope != 0 ? "a subvolume of " : "", entry->name);
+    }
     root_read_release(&present);
     return rc;
 }

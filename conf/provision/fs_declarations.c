@@ -4,6 +4,7 @@
 #include "conf/owner.h"
 #include "conf/provision/sections.h"
 #include "gateway/fs/base/creation.h"
+#include "gateway/journal/root.h"
 #include "gateway/map/partitions/partitions.h"
 #include "needle/array.h"
 
@@ -55,12 +56,34 @@ static int read_owner(const struct line *l)
     return owner_parse(l->value, &d->uid, &d->gid) ? 0 : mistake(l->where, "write `owner` as two numbers, such as 1000:1000");
 }
 
+static int read_plan(const struct line *l)
+{
+    struct snapshot_plan *plan = &section_of(l)->plans[l->setting->detail];
+    char why[PLAN_WHY_MAX];
+
+    section_of(l)->sets_plan[l->setting->detail] = true;
+    plan->scope = l->setting->detail == DECLARED_WHOLE ? 0 : PLAN_EACH_SCOPE;
+    if (!plan_parse(l->value, plan))
+        return mistake(l->where, PLAN_SYNTAX);
+    if (!plan_fits(&(struct journal_root){.kind = JOURNAL_KIND_FS}, plan, 0, why))
+        return mistake(l->where, "%s", why);
+    return 0;
+}
+
+static int read_confirmation(const struct line *l)
+{
+    return line_read_switch(l, &section_of(l)->may_shorten_plans);
+}
+
 int fs_declarations_read(struct fs_server_options *o)
 {
     static const struct setting settings[] = {
         {"quota", read_quota, 0, SETTING_ONCE},
         {"files", read_files, 0, SETTING_ONCE},
         {"owner", read_owner, 0, SETTING_ONCE},
+        {"snapshotPlan", read_plan, DECLARED_WHOLE, SETTING_ONCE},
+        {"subvolumePlan", read_plan, DECLARED_EACH_SUBVOLUME, SETTING_ONCE},
+        {"shortenPlan", read_confirmation, 0, SETTING_ONCE},
         {0},
     };
     static const struct section_kind kinds[] = {{"fs", "NAME", begin_file_system, NULL, settings}, {0}};

@@ -187,6 +187,7 @@ static int create_loop(struct gateway_core *core, const char *name)
         return rc;
     core->objects = (struct object_client){.loop = core->loop, .timeout_ms = REQUEST_TIMEOUT_MS, .retries = 1};
     core->journals.objects = &core->objects;
+    core->journals.runs_plans = true;
     loop_timer_init(&core->resolve, core->loop, open_client, core);
     loop_timer_set(&core->resolve, 0);
     return 0;

@@ -5,12 +5,19 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "gateway/journal/snapshot_plan.h"
+
+enum declared_plan { DECLARED_WHOLE, DECLARED_EACH_SUBVOLUME, DECLARED_PLANS };
+
 struct fs_declaration {
     char *name;
     char *where;                 /* "file:line" */
     uint32_t uid, gid;           /* of the root of a new one */
     bool sets_quota, sets_files; /* every start restores that limit */
     uint64_t quota_bytes, quota_files;
+    bool sets_plan[DECLARED_PLANS]; /* likewise */
+    struct snapshot_plan plans[DECLARED_PLANS];
+    bool may_shorten_plans;
 };
 
 /* Zeroed, it is empty. */

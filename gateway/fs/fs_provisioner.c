@@ -8,6 +8,7 @@
 #include <stdlib.h>
 
 #include "gateway/fs/base/creation.h"
+#include "gateway/journal/plan_change.h"
 #include "gateway/service/arena.h"
 #include "gateway/service/provision_passes.h"
 #include "needle/check.h"
@@ -20,6 +21,7 @@
 typedef void step(struct fs_provisioner *p, const Fs__Result *result);
 
 struct fs_provisioner {
+    const struct journal_client *client;
     struct partitions *partitions;
     const struct fs_declarations *declared;
     struct provision_passes passes;
@@ -29,6 +31,9 @@ struct fs_provisioner {
     struct arena arena; /* has its calls and their results */
     Fs__Entry *entry;   /* NULL while it has none */
     uint32_t format;
+    uint64_t subvolumes;
+    enum declared_plan next_plan;
+    struct plan_change change;
 
     struct partition_call call;
     int expected; /* the only error that `next` handles itself */
@@ -95,11 +100,49 @@ static bool keep_entry(struct fs_provisioner *p, const Fs__Result *result)
 
 /* ---- one file system ---- */
 
+static void set_next_plan(struct fs_provisioner *p);
+
+/* The other plan is set also if this one is rejected. */
+static void on_plan_set(struct plan_change *change, int rc)
+{
+    struct fs_provisioner *p = change->arg;
+    char why[JOURNAL_ERROR_MAX + 128];
+
+    p->passes.has_changed |= change->has_changed;
+    snprintf(why, sizeof why, "cannot set its snapshot plan: %s%s", change->error,
+             rc == DFS_EDENIED && change->has_shortened ? "; add `shortenPlan = true` to confirm that" : "");
+    if (rc != 0)
+        provision_passes_report(&p->passes, p->item->where, why);
+    set_next_plan(p);
+}
+
+static void set_next_plan(struct fs_provisioner *p)
+{
+    const struct fs_declaration *d = p->item;
+
+    while (p->next_plan < DECLARED_PLANS && !d->sets_plan[p->next_plan])
+        p->next_plan++;
+    if (p->next_plan == DECLARED_PLANS) {
+        provision_passes_finish(&p->passes);
+        return;
+    }
+    p->change = (struct plan_change){.plan = d->plans[p->next_plan++],
+                                     .subvolumes = p->subvolumes,
+                                     .may_shorten = d->may_shorten_plans,
+                                     .arg = p,
+                                     .done = on_plan_set};
+    snprintf(p->change.journal, sizeof p->change.journal, FS_SERVICE "/%u", p->entry->partition);
+    int rc = plan_change_start(p->client, &p->change);
+
+    if (rc != 0)
+        fail(p, dfs_err_text(rc));
+}
+
 static void on_written(struct fs_provisioner *p, const Fs__Result *result)
 {
     (void)result;
     p->passes.has_changed = true;
-    provision_passes_finish(&p->passes);
+    set_next_plan(p);
 }
 
 static void compare_quotas(struct fs_provisioner *p, const Fs__FileSystem *stored)
@@ -112,7 +155,7 @@ static void compare_quotas(struct fs_provisioner *p, const Fs__FileSystem *store
     if (set->sets_bytes || set->sets_files)
         start_call(p, p->entry, FS_CALL(SET_QUOTA, set_quota, set), 0, on_written);
     else
-        provision_passes_finish(&p->passes);
+        set_next_plan(p);
 }
 
 static void start_again(struct fs_provisioner *p, const Fs__Result *result)
@@ -168,6 +211,7 @@ static void create(struct fs_provisioner *p)
 
 static void on_file_system(struct fs_provisioner *p, const Fs__Result *result)
 {
+    p->subvolumes = result->counters != NULL ? result->counters->subvolumes : 0;
     if (result->file_system == NULL)
         fail(p, dfs_err_text(DFS_EPROTO));
     else if (result->file_system->state == FS__STATE__ACTIVE)
@@ -194,23 +238,26 @@ static void apply(struct provision_passes *passes)
 
     arena_release(&p->arena);
     p->entry = NULL;
+    p->subvolumes = 0;
+    p->next_plan = 0;
     p->item = &p->declared->items[passes->position];
     passes->where = p->item->where;
     snprintf(passes->subject, sizeof passes->subject, "the file system '%s'", p->item->name);
     start_call(p, NULL, FS_CALL(GET_ENTRY, get_entry, FS_MESSAGE(GetEntry, get_entry, .name = p->item->name)), ENOENT, on_entry);
 }
 
-int fs_provisioner_new(struct loop *loop, struct partitions *partitions, const struct fs_declarations *declared,
+int fs_provisioner_new(const struct journal_client *client, struct partitions *partitions, const struct fs_declarations *declared,
                        struct fs_provisioner **out)
 {
     struct fs_provisioner *p = calloc(1, sizeof *p);
 
     if (p == NULL)
         return DFS_ENOMEM;
+    p->client = client;
     p->partitions = partitions;
     p->declared = declared;
     p->passes.apply = apply;
-    int rc = provision_passes_init(&p->passes, loop, declared->count);
+    int rc = provision_passes_init(&p->passes, client->objects->loop, declared->count);
 
     if (rc != 0) {
         free(p);
@@ -226,6 +273,7 @@ void fs_provisioner_free(struct fs_provisioner *p)
     if (p == NULL)
         return;
     partition_cancel(&p->call);
+    plan_change_cancel(&p->change);
     provision_passes_release(&p->passes);
     arena_release(&p->arena);
     free(p);

@@ -13,6 +13,7 @@
 #include "gateway/fs/fs_provisioner.h"
 #include "gateway/fs/objects/objects.h"
 #include "gateway/fs/relay/relay.h"
+#include "gateway/fs/store/plan_scopes.h"
 #include "gateway/fs/store/store.h"
 #include "gateway/map/relays/relays.h"
 #include "needle/check.h"
@@ -212,7 +213,7 @@ static int create_partitions(struct fs_server *s, const struct fs_server_options
         .peer_port = o->peer_port,
         .cache_bytes = o->cache_bytes,
         .holder_site = o->core.holder_site,
-        .revision = FS_REVISION_OBJECTS,
+        .revision = FS_REVISION_PLANS,
         .start_task = fs_relay_start_task,
         .expect_data = fs_relay_expect_data,
         .task_arg = s->relay,
@@ -269,7 +270,7 @@ int fs_server_new(const struct fs_server_options *o, struct fs_server **out)
     if (rc == 0)
         rc = fs_drainer_new(s->core.journals.objects, s->partitions, &s->drainer);
     if (rc == 0)
-        rc = fs_provisioner_new(s->core.loop, s->partitions, &o->declared, &s->provisioner);
+        rc = fs_provisioner_new(&s->core.journals, s->partitions, &o->declared, &s->provisioner);
     if (rc != 0) {
         fs_server_free(s);
         return rc;

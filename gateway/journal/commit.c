@@ -16,6 +16,7 @@ static void committed(struct journal *j)
     j->reg.version++;
     j->reg.root = c->call.request.reg.root;
     j->reg.usage = c->call.request.reg.usage;
+    j->reg.plans = c->plans;
     register_set_collections(&j->reg, c->call.request.reg.collection, c->call.request.reg.earlier_collections);
     if (c->has_pins) {
         garbage_review_lists(j, &c->pins);
@@ -99,6 +100,7 @@ static void on_root_stored(struct writer_put *p, int rc)
     call->request.reg.root = p->fid;
     register_set_collections(&call->request.reg, j->root.collection, j->root.earlier_collections);
     call->request.reg.usage = report_usage(j);
+    call->request.reg.plans = j->commit.plans;
     call->is_persistent = true;
     call->done = on_response;
     repeated_call_start(j->client->objects, call, 0);
@@ -120,6 +122,7 @@ static void write_root(struct journal *j)
     if (j->is_ending || !journal_allocated(j, journal_root_encode(&j->root, &c->put.needle)))
         return;
     j->root.version++;
+    c->plans = j->root.plans.summary;
     c->is_wanted = false;
     put(j, on_root_stored);
 }

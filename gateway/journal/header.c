@@ -8,6 +8,7 @@
 #define FORMAT_VERSION 1u
 #define FLAG_FS_ROOT   1u
 #define FLAG_COLLECTION 2u
+#define FLAG_PLANS      4u
 #define CRC_OFFSET 44u
 
 void journal_header_encode(const struct journal_header *h, const struct bytes *pieces, uint32_t count,
@@ -20,7 +21,8 @@ void journal_header_encode(const struct journal_header *h, const struct bytes *p
     be32_put(out, MAGIC);
     out[4] = FORMAT_VERSION;
     out[5] = (char)h->kind;
-    be16_put(out + 6, (h->is_fs_root ? FLAG_FS_ROOT : 0) | (h->has_collection ? FLAG_COLLECTION : 0));
+    be16_put(out + 6,
+             (h->is_fs_root ? FLAG_FS_ROOT : 0) | (h->has_collection ? FLAG_COLLECTION : 0) | (h->has_plans ? FLAG_PLANS : 0));
     be64_put(out + 8, h->journal_id);
     be64_put(out + 16, h->epoch);
     be64_put(out + 24, h->number);
@@ -40,6 +42,9 @@ int journal_header_peek(struct bytes start, struct journal_header *out)
         return DFS_ECORRUPT;
     uint8_t version = (uint8_t)start.p[4], kind = (uint8_t)start.p[5];
     uint16_t flags = be16_get(start.p + 6);
+    bool has_plans = kind == JOURNAL_ROOT && (flags & FLAG_PLANS) != 0;
+    if (has_plans)
+        flags -= FLAG_PLANS;
     bool has_known_flags = flags == 0 || (kind == JOURNAL_ROOT && (flags == FLAG_FS_ROOT || flags == FLAG_COLLECTION));
     if (version != FORMAT_VERSION || kind < JOURNAL_RECORD || kind > JOURNAL_PROBE || !has_known_flags)
         return DFS_EVERSION;
@@ -52,6 +57,7 @@ int journal_header_peek(struct bytes start, struct journal_header *out)
         .payload_bytes = be32_get(start.p + 40),
         .is_fs_root = flags == FLAG_FS_ROOT,
         .has_collection = flags == FLAG_COLLECTION,
+        .has_plans = has_plans,
     };
     return 0;
 }

@@ -30,6 +30,7 @@ struct journal_header {
     uint32_t payload_bytes;
     bool is_fs_root; /* a root of JOURNAL_KIND_FS, which releases without file systems see as the work of a newer release */
     bool has_collection; /* a root that names a derived collection; likewise */
+    bool has_plans;      /* a root with snapshot plans; likewise */
 };
 
 /* Writes the header for a payload that consists of these pieces, and ignores h->payload_bytes. */

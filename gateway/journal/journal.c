@@ -32,6 +32,7 @@ void journal_free(struct journal *j)
     loop_timer_release(&j->timer);
     journal_root_release(&j->root);
     free(j->pin_requests.v);
+    free(j->plans.scopes);
     free(j->scopes.v);
     pin_budget_release(&j->space.budget);
     room_watch_release(&j->space.watch);
@@ -62,8 +63,8 @@ static void run_steps(void *arg)
 {
     /* closing_step() comes last: it concludes from idle parts that their work is done. */
     static void (*const steps[])(struct journal * j) = {
-        lease_step,      replay_step, open_step,   append_step,  space_step,  progress_step, pins_step,
-        checkpoint_step, ranges_step, commit_step, garbage_step, report_step, closing_step,
+        lease_step, replay_step,     open_step,   append_step, space_step,   progress_step, pins_step,
+        plans_step, checkpoint_step, ranges_step, commit_step, garbage_step, report_step,   closing_step,
     };
     struct journal *j = arg;
 

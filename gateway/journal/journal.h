@@ -30,6 +30,7 @@ struct journal_client {
     char address[ADDR_TEXT_MAX]; /* shown as the holder's */
     uint32_t lease_ms;
     struct gateway_name gateway; /* only of an NBD gateway */
+    bool runs_plans;             /* it takes and removes the snapshots of plans; a tool has no guarded clock for that */
 };
 
 /* A record or blob that a checkpoint may use.  The user stores all fields, and passes them to journal_retire() in the end. */

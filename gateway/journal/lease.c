@@ -64,6 +64,10 @@ void journal_apply_request(struct journal *j, const struct journal_request *requ
     case JOURNAL_REQUEST_COLLECTION:
         change_collection(j, request->name);
         break;
+    case JOURNAL_REQUEST_PLAN:
+    case JOURNAL_REQUEST_USE:
+        plans_request(j, request);
+        break;
     }
 }
 

@@ -110,9 +110,25 @@ static bool shows_effect(const struct journal_root *root, const struct journal_r
 {
     const struct journal_pin *pin = journal_pins_find(&root->pins, request->name);
 
+    if (request->kind == JOURNAL_REQUEST_USE)
+        return !plan_snapshot_needs_mark(root, request->name);
+    if (request->kind == JOURNAL_REQUEST_PLAN)
+        return strcmp(plan_format(plan_table_find(&root->plans, request->value)).text, request->name) == 0;
     if (request->kind != JOURNAL_REQUEST_UNPIN)
         return pin != NULL;
     return pin == NULL || (request->value != 0 && pin->tag != request->value);
+}
+
+/* NULL, or a clause that names the limit which the request would exceed. */
+static const char *exceeded_limit(const struct journal_root *root, const struct journal_request *request, char why[PLAN_WHY_MAX])
+{
+    struct snapshot_plan plan = {.scope = request->value};
+
+    if (request->kind == JOURNAL_REQUEST_PLAN)
+        return plan_parse(request->name, &plan) && !plan_fits(root, &plan, 0, why) ? why : NULL;
+    if (request->kind == JOURNAL_REQUEST_UNPIN || request->kind == JOURNAL_REQUEST_USE)
+        return NULL;
+    return journal_pins_limit(&root->pins, root->kind, request->name);
 }
 
 static void on_root(struct root_read *r, int rc)
@@ -122,13 +138,14 @@ static void on_root(struct root_read *r, int rc)
     const struct journal_root *root = &r->root;
     bool is_held = r->lease_left_ms > 0, is_unpin = request->kind == JOURNAL_REQUEST_UNPIN;
     bool is_half_removed = root->is_removed && root->pins.count == 0 && !is_held && !s->has_held;
-    const char *limit = is_unpin ? NULL : journal_pins_limit(&root->pins, root->kind, request->name);
+    char why[PLAN_WHY_MAX];
+    const char *limit = exceeded_limit(root, request, why);
 
     if (rc != 0)
         finish(s, rc == DFS_ENOTFOUND && is_unpin ? 0 : rc, r->error);
     else if (shows_effect(root, request) && !is_half_removed)
         finish(s, 0, "");
-    else if (request->kind == JOURNAL_REQUEST_PIN && root->is_removed)
+    else if ((request->kind == JOURNAL_REQUEST_PIN || request->kind == JOURNAL_REQUEST_PLAN) && root->is_removed)
         finish(s, DFS_ENOTFOUND, "the journal has been removed");
     else if (request->kind == JOURNAL_REQUEST_COPY_PIN && journal_pins_find(&root->pins, request->source) == NULL)
         finish(s, DFS_ENOTFOUND, "the pin to be copied does not exist");

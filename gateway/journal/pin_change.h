@@ -10,7 +10,7 @@
 /* The caller owns it, zeroes it, sets the fields down to done(), and keeps it until done(). */
 struct pin_change {
     uint64_t journal_id;
-    struct journal_request request; /* JOURNAL_REQUEST_PIN, JOURNAL_REQUEST_COPY_PIN or JOURNAL_REQUEST_UNPIN */
+    struct journal_request request; /* about a pin, or for plan_change.h and snapshot_use.h about a plan */
     void *arg;
     /* Once, never inside the start.  It is no error if a pin to be set exists, or a pin to be dropped or its journal does not.
      * DFS_EAGAIN, only for JOURNAL_REQUEST_PIN: the last holder crashed, so the caller must open the journal with its user, and

@@ -50,6 +50,14 @@ static void count_name(struct fs_pin_counts *counts, const char *name)
         counts->snapshots++;
 }
 
+bool pin_is_plain_snapshot(const char *name)
+{
+    struct fs_pin_counts counts = {0};
+
+    count_name(&counts, name);
+    return counts.snapshots != 0;
+}
+
 struct fs_pin_counts journal_pins_count(const struct journal_pins *pins, uint64_t scope)
 {
     struct fs_pin_counts counts = {0};

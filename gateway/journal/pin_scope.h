@@ -21,6 +21,8 @@ const struct journal_pin *journal_pins_find_scoped(const struct journal_pins *pi
 /* Whether a pin named `copy` may be copied from `source`.  It must not cover more, because those needles may be gone. */
 bool pin_may_copy(const char *source, const char *copy);
 
+/* Whether the pin is a snapshot, and neither a claim nor a clone. */
+bool pin_is_plain_snapshot(const char *name);
 /* Counts the users' pins with that scope, or all of them if it is 0. */
 struct fs_pin_counts journal_pins_count(const struct journal_pins *pins, uint64_t scope);
 /* NULL if there is room for a further pin with that name.  Otherwise a constant clause that names the limit. */

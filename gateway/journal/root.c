@@ -16,6 +16,9 @@
 #define RUN_BYTES 49u
 #define LIST_BYTES 32u
 #define PIN_BYTES 68u   /* without the name */
+#define PLAN_BYTES 17u
+#define USE_BYTES  9u
+#define PLANS_BYTES 41u /* without the arrays */
 #define ROOT_BYTES 118u /* without the three names and the arrays */
 
 #define NUMBER_MAX (UINT64_C(1) << 62) /* of records and checkpoints, so that no sum overflows */
@@ -143,6 +146,7 @@ static void end_needle(const struct journal_root *owner, enum journal_needle_kin
 
     h.is_fs_root = kind == JOURNAL_ROOT && owner->kind == JOURNAL_KIND_FS;
     h.has_collection = kind == JOURNAL_ROOT && has_collections(owner);
+    h.has_plans = kind == JOURNAL_ROOT && owner->plans.summary.count != 0;
     out->n = (size_t)(end - out->p);
     struct bytes payload = bytes_of(out->p + JOURNAL_HEADER_BYTES, out->n - JOURNAL_HEADER_BYTES);
     journal_header_encode(&h, &payload, 1, end - out->n);
@@ -406,6 +410,64 @@ static int take_lists(struct reader *r, struct dead_lists *out)
     return 0;
 }
 
+static void put_plans(char **w, const struct plan_table *t)
+{
+    put(w, t->summary.obstacle, 1);
+    put(w, t->summary.due_s, 8);
+    put(w, t->summary.from_s, 8);
+    put(w, t->summary.review_s, 8);
+    put(w, t->aged_hour, 8);
+    put(w, t->summary.count, 4);
+    for (const struct snapshot_plan *plan = t->v; plan < t->v + t->summary.count; plan++) {
+        put(w, plan->scope, 8);
+        for (enum plan_period p = 0; p < PLAN_PERIODS; p++)
+            put(w, plan->keep[p], 2);
+        put(w, plan->drops_when_full, 1);
+    }
+    put(w, t->use_count, 4);
+    for (uint32_t i = 0; i < t->use_count; i++) {
+        put(w, t->uses[i].tag, 8);
+        put(w, t->uses[i].hours_left, 1);
+    }
+}
+
+static int take_uses(struct reader *r, struct plan_table *t)
+{
+    t->use_count = take_count(r, USE_BYTES, JOURNAL_PINS_MAX);
+    t->uses = calloc(t->use_count + 1, sizeof *t->uses);
+    if (t->uses == NULL)
+        return DFS_ENOMEM;
+    for (struct plan_use *use = t->uses; use < t->uses + t->use_count; use++) {
+        use->tag = take(r, 8);
+        use->hours_left = (uint8_t)take_up_to(r, 1, PLAN_USE_HOURS);
+        expect(r, use->hours_left != 0 && (use == t->uses || use[-1].tag < use->tag));
+    }
+    return 0;
+}
+
+static int take_plans(struct reader *r, enum journal_kind kind, struct plan_table *t)
+{
+    t->summary.obstacle = (uint32_t)take_up_to(r, 1, PLAN_OBSTACLES - 1);
+    t->summary.due_s = take_up_to(r, 8, NUMBER_MAX);
+    t->summary.from_s = take_up_to(r, 8, NUMBER_MAX);
+    t->summary.review_s = take_up_to(r, 8, NUMBER_MAX);
+    t->aged_hour = take(r, 8);
+    t->summary.count = take_count(r, PLAN_BYTES, JOURNAL_PINS_MAX);
+    expect(r, t->summary.count != 0);
+    t->v = calloc(t->summary.count + 1, sizeof *t->v);
+    if (t->v == NULL)
+        return DFS_ENOMEM;
+    for (struct snapshot_plan *plan = t->v; plan < t->v + t->summary.count; plan++) {
+        plan->scope = take_up_to(r, 8, kind == JOURNAL_KIND_FS ? PLAN_EACH_SCOPE : 0);
+        for (enum plan_period p = 0; p < PLAN_PERIODS; p++)
+            plan->keep[p] = (uint16_t)take_up_to(r, 2, PLAN_KEEP_MAX);
+        plan->drops_when_full = take_up_to(r, 1, 1) != 0;
+        expect(r, plan_need(plan) != 0 && (plan == t->v || plan[-1].scope < plan->scope));
+    }
+    plan_table_summarize(t);
+    return take_uses(r, t);
+}
+
 static void put_collections(char **w, const struct journal_root *root)
 {
     put_name(w, root->collection);
@@ -480,7 +542,8 @@ int journal_root_encode(const struct journal_root *root, struct bytes *out)
     size_t fields_max = ROOT_BYTES + sizeof root->name + sizeof root->replication + sizeof root->parent_pin + collections_max;
     size_t arrays = (size_t)root->range_count * RANGE_BYTES + (size_t)root->dead.count * RUN_BYTES +
                     (size_t)root->lists.count * LIST_BYTES;
-    char *w = begin_needle(fields_max + arrays, out);
+    size_t plans = PLANS_BYTES + (size_t)root->plans.summary.count * PLAN_BYTES + (size_t)root->plans.use_count * USE_BYTES;
+    char *w = begin_needle(fields_max + arrays + plans, out);
 
     if (w == NULL)
         return DFS_ENOMEM;
@@ -488,6 +551,8 @@ int journal_root_encode(const struct journal_root *root, struct bytes *out)
     put_ranges(&w, root);
     put_runs(&w, root->dead.v, root->dead.count);
     put_lists(&w, &root->lists);
+    if (root->plans.summary.count != 0)
+        put_plans(&w, &root->plans);
     end_needle(root, JOURNAL_ROOT, w, out);
     return 0;
 }
@@ -509,6 +574,8 @@ int journal_root_decode(struct bytes needle, struct journal_root *out)
         rc = take_runs(&r, UINT32_MAX - 1, &root.dead);
     if (rc == 0)
         rc = take_lists(&r, &root.lists);
+    if (rc == 0 && h.has_plans)
+        rc = take_plans(&r, root.kind, &root.plans);
     if (rc == 0)
         rc = verdict(&r);
     if (rc == 0)
@@ -524,6 +591,7 @@ void journal_root_release(struct journal_root *root)
     free(root->dead.v);
     free(root->lists.v);
     free(root->pins.v);
+    plan_table_release(&root->plans);
     *root = (struct journal_root){0};
 }
 

@@ -12,6 +12,7 @@
 
 #include "gateway/journal/header.h"
 #include "gateway/journal/journal.h"
+#include "gateway/journal/plan_table.h"
 
 #define ROOT_RANGES_MAX 4096u
 #define ROOT_RANGE_IDS_MAX 16384u /* also of a run of dead ids */
@@ -105,6 +106,7 @@ struct journal_root {
     uint32_t range_count;
     struct dead_runs dead;
     struct dead_lists lists;
+    struct plan_table plans;
 
     /* The pins are in a needle of their own, which is written only when they change. */
     struct fid pin_table;

@@ -13,6 +13,7 @@
 #include "gateway/journal/fetch.h"
 #include "gateway/journal/pin_change.h"
 #include "gateway/journal/pin_scope.h"
+#include "gateway/journal/plan_review.h"
 #include "gateway/journal/repeated_call.h"
 #include "gateway/journal/room_watch.h"
 #include "gateway/journal/root_ops.h"
@@ -152,6 +153,19 @@ struct pin_requests {
     uint64_t superseded_since_ms; /* since when one of those is older than the checkpoint; 0: none is */
 };
 
+struct plans {
+    bool has_reviewed;         /* since the opening, or the last change of a plan */
+    uint64_t next_review_ms;   /* the earliest time */
+    uint64_t survey;           /* the number of the list of scopes that is wanted or present */
+    bool wants_scopes;
+    struct plan_scope *scopes; /* of a file system, or NULL */
+    uint32_t scope_count;
+    uint64_t scopes_until_ms;
+    uint64_t drop_ms;          /* when snapshots are next given up; 0 unless space is short */
+    uint32_t drop_count;       /* how many each plan gives up then */
+    uint32_t pins_left, unpins_left; /* that the review in progress may still request */
+};
+
 struct commit {
     bool is_running, is_wanted;
     bool has_checkpoint, has_pins; /* what is new in the root on its way */
@@ -160,6 +174,7 @@ struct commit {
     bool has_name;                   /* the root on its way has `new_name` */
     char new_name[JOURNAL_NAME_MAX]; /* until it is committed; otherwise "" */
     struct journal_pins pins;
+    struct plan_summary plans; /* of that root */
     struct writer_put put;
     struct repeated_call call;
 };
@@ -264,6 +279,7 @@ struct journal {
     struct appends appends;
     struct checkpoint checkpoint;
     struct pin_requests pin_requests;
+    struct plans plans;
     struct scope_index scopes; /* of root.pins; its `v` is NULL until it is needed */
     struct commit commit;
     struct garbage garbage;
@@ -402,6 +418,11 @@ bool pins_keep_other_scopes(const struct journal *j);
 void pins_prepare_undo(struct journal *j);
 /* Carries out the requests that j->root permits.  Returns true if the pins have changed; the caller then owns *out. */
 bool pins_apply(struct journal *j, struct journal_pins *out);
+
+/* Carries out a JOURNAL_REQUEST_PLAN or JOURNAL_REQUEST_USE in the next root. */
+void plans_request(struct journal *j, const struct journal_request *request);
+/* Reviews the plans when that is due, and requests and drops their pins. */
+void plans_step(struct journal *j);
 
 /* Whether the next root differs from the committed one in a way that should not wait. */
 bool commit_is_due(const struct journal *j);

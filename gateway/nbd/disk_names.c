@@ -6,6 +6,10 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "gateway/journal/holder_id.h"
+
+#define CLEANER_LEASE_MS 5000u /* the longest that a client waits for the disk */
+
 #define ALPHANUMERIC "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789"
 #define CLONE_PREFIX "clone:"
 #define ID_DIGITS 16u
@@ -46,4 +50,15 @@ bool clone_pin_parse(const char *pin, uint64_t *clone_id)
         return false;
     *clone_id = strtoull(pin + prefix, NULL, 16);
     return true;
+}
+
+struct journal_client cleaner_client(const struct journal_client *gateway)
+{
+    struct journal_client client = *gateway;
+
+    client.holder = holder_id_random();
+    client.lease_ms = (uint32_t)min_u64(client.lease_ms, CLEANER_LEASE_MS);
+    snprintf(client.address, sizeof client.address, CLEANER_ADDRESS_PREFIX "%.*s",
+             (int)(sizeof client.address - sizeof CLEANER_ADDRESS_PREFIX), gateway->address);
+    return client;
 }

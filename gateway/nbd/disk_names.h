@@ -7,7 +7,7 @@
 #include <string.h>
 #include <stdint.h>
 
-#include "net/cluster/journal_register.h"
+#include "gateway/journal/journal.h"
 
 #define DISK_NAME_BYTES_MAX    100u
 #define CLEANER_ADDRESS_PREFIX TOOL_ADDRESS_PREFIX "nbd cleaner at "
@@ -17,6 +17,9 @@ static inline bool holder_is_cleaner(const char *address)
 {
     return strncmp(address, CLEANER_ADDRESS_PREFIX, strlen(CLEANER_ADDRESS_PREFIX)) == 0;
 }
+
+/* The gateway's client as such a holder, with a new id and a short lease.  It draws a random number. */
+struct journal_client cleaner_client(const struct journal_client *gateway);
 
 /* Whether a register is that of an import or a restore that is not complete.  It has the disk's name with this suffix. */
 #define IMPORT_SUFFIX ":import"

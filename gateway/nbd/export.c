@@ -6,6 +6,7 @@
 
 #include "gateway/journal/injected_bugs.h"
 #include "gateway/journal/repeated_call.h"
+#include "gateway/journal/snapshot_use.h"
 #include "gateway/journal/space.h"
 #include "needle/check.h"
 #include "needle/err.h"
@@ -665,6 +666,7 @@ static void free_export(struct export *e)
 
     CHECK(e->disk == NULL && e->user_count == 0 && TAILQ_EMPTY(&e->waiting));
     register_call_cancel(&e->call);
+    snapshot_use_free(e->use);
     loop_timer_release(&e->step);
     LIST_REMOVE(e, entry);
     if (e->is_deposed) {
@@ -728,8 +730,12 @@ int export_open(const struct export_user *u, const struct export_name *name, con
     }
     e->claim.disk_id = is_snapshot(e) ? 0 : e->id;
     disk_loops_claim(x->loops, &e->claim, e->name.text, x->index);
-    int rc = open_disk(e, found->epoch, found->holder != 0 && holder_is_cleaner(found->holder_address));
+    struct journal_client cleaner = cleaner_client(x->client);
+    int rc = snapshot_use_new(&cleaner, e->id, name->parts.snapshot, false, &e->use);
+    if (rc == 0)
+        rc = open_disk(e, found->epoch, found->holder != 0 && holder_is_cleaner(found->holder_address));
     if (rc != 0) {
+        snapshot_use_free(e->use);
         disk_loops_unclaim(x->loops, &e->claim);
         free(e);
         return rc;

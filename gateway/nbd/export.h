@@ -33,6 +33,7 @@ struct export
     LIST_HEAD(, export_user) users;
     uint32_t user_count;
     TAILQ_HEAD(, export_request) waiting;
+    struct snapshot_use *use; /* of a snapshot, or NULL */
     struct loop_timer step;
     struct token_bucket tokens;
     uint64_t unused_ms, active_ms; /* when the last user left; when the last request came, or the disk was opened */

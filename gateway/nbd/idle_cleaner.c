@@ -4,7 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "gateway/journal/holder_id.h"
+#include "gateway/journal/plans.h"
 #include "gateway/journal/space.h"
 #include "gateway/nbd/disk_rooms.h"
 #include "gateway/nbd/vdisk/vdisk.h"
@@ -22,17 +22,18 @@
 #define POLL_MS             100u
 #define PATIENCE_MS         60000u /* for the opening, and for the closing */
 #define VISIT_MS            4000u
-#define LEASE_MS            5000u /* the longest that a client waits for the disk */
 #define WASTE_MIN_BYTES     (2u << 20)
 #define SKIP_AFTER_ERROR_MS 30000u
 #define SKIP_MS             600000u
 #define SHORTAGE_MS         15000u /* before the trash is purged, because the masters' estimate omits a server that restarts */
+#define OVERDUE_S           300u   /* a holder that owes a snapshot for so long may have died */
 
 /* A disk whose last visit found nothing to clean, as when snapshots keep its segments. */
 struct skipped_disk {
     uint64_t id, stored_bytes, until_ms;
     uint64_t room_bytes; /* the least among its collections */
     uint32_t pins;
+    bool has_failed; /* so it is not visited for its plan either */
 };
 
 struct idle_cleaner {
@@ -50,10 +51,12 @@ struct idle_cleaner {
     struct disk_rooms rooms;
     uint64_t least_room_bytes; /* of the collections whose disks this round has passed */
     uint64_t cleaned_ms;       /* the end of the last visit that has copied something */
+    uint64_t next_drop_ms;     /* before then, no plan gives up a snapshot, because freed space shows only later */
 
     struct vdisk *disk;
     bool is_open, is_closing;
     bool is_finished; /* the disk had no more to clean */
+    bool drops;       /* the visit lets the disk's plan give up a snapshot */
     uint64_t deadline_ms;
 
     struct skipped_disk *skipped;
@@ -109,7 +112,18 @@ static bool needs_cleaning(struct idle_cleaner *ic, const struct journal_registe
     return false;
 }
 
-static bool is_skipped(struct idle_cleaner *ic, const struct journal_register *reg)
+static bool is_short(const struct idle_cleaner *ic, struct disk_room room)
+{
+    return room.short_since_ms != 0 && now_ms(ic) >= room.short_since_ms + SHORTAGE_MS;
+}
+
+static bool needs_drop(struct idle_cleaner *ic, const struct journal_register *reg)
+{
+    return reg->plans.drops_when_full && now_ms(ic) >= ic->next_drop_ms && is_short(ic, room_of(ic, reg)) &&
+           journal_kept_bytes(reg->kind, &reg->usage) >= PLAN_KEPT_BYTES_MIN;
+}
+
+static bool is_skipped(struct idle_cleaner *ic, const struct journal_register *reg, bool is_for_plan)
 {
     uint64_t room_bytes = least_room_of(ic, reg);
 
@@ -120,20 +134,36 @@ static bool is_skipped(struct idle_cleaner *ic, const struct journal_register *r
 
         if (now_ms(ic) >= s->until_ms || (s->id == reg->id && (has_changed || has_less_room)))
             *s = ic->skipped[--ic->skipped_count];
-        else if (s->id == reg->id)
+        else if (s->id == reg->id && (s->has_failed || !is_for_plan))
             return true;
     }
     return false;
 }
 
-static void skip(struct idle_cleaner *ic, const struct journal_register *reg, uint32_t ms)
+/* The opening waits for the lease of a silent holder, as that of `dfs nbd snapshot` does, and fails if the holder is alive. */
+static bool needs_visit(struct idle_cleaner *ic, const struct journal_register *reg)
+{
+    uint64_t now_s = loop_wall_s(ic->exports->loop);
+    bool is_due = plan_summary_needs_review(&reg->plans, now_s);
+
+    if (reg->kind != JOURNAL_KIND_DISK || reg->name[0] == '\0')
+        return false;
+    if (is_due && plan_summary_overdue_s(&reg->plans, now_s) >= OVERDUE_S)
+        return !disk_loops_have_disk(ic->exports->loops, reg->id) && !is_skipped(ic, reg, true);
+    if (is_due)
+        return is_unused(ic, reg) && !is_skipped(ic, reg, true);
+    return (needs_cleaning(ic, reg) || needs_drop(ic, reg)) && is_unused(ic, reg) && !is_skipped(ic, reg, needs_drop(ic, reg));
+}
+
+static void skip(struct idle_cleaner *ic, const struct journal_register *reg, uint32_t ms, bool has_failed)
 {
     if (ARRAY_RESERVE(ic->skipped, ic->skipped_cap, ic->skipped_count + 1ull))
         ic->skipped[ic->skipped_count++] = (struct skipped_disk){.id = reg->id,
                                                                  .stored_bytes = reg->usage.stored_bytes,
                                                                  .until_ms = now_ms(ic) + ms,
                                                                  .room_bytes = least_room_of(ic, reg),
-                                                                 .pins = reg->usage.pins};
+                                                                 .pins = reg->usage.pins,
+                                                                 .has_failed = has_failed};
 }
 
 /* The register does not show that a pin was replaced, which in a full store permits a loan from the reserve.  So such a
@@ -167,6 +197,10 @@ static void on_opened(void *arg)
 
     ic->is_open = true;
     ic->deadline_ms = now_ms(ic) + VISIT_MS;
+    if (ic->drops) {
+        journal_plans_assume_shortage(vdisk_journal(ic->disk));
+        ic->next_drop_ms = now_ms(ic) + PIN_BUDGET_LAG_MS;
+    }
 }
 
 static void end_visit(void *arg)
@@ -191,12 +225,14 @@ static void on_closed(void *arg, int rc, const char *error)
     bool is_taken = rc == DFS_EBUSY || rc == DFS_ESTALE;
 
     if (rc != 0 && !is_taken && !ic->is_stopping)
-        log_warning("cannot clean the unused disk '%s': %s", reg->name, error);
+        log_warning("cannot open the unused disk '%s': %s", reg->name, error);
     if (rc == 0 && vdisk_has_cleaned(ic->disk)) {
         ic->has_cleaned = true;
         ic->cleaned_ms = now_ms(ic);
     } else if (!is_taken) {
-        skip(ic, reg, rc == 0 && ic->is_finished ? finished_skip_ms(ic, reg) : SKIP_AFTER_ERROR_MS);
+        skip(ic, reg, rc == 0 && ic->is_finished ? finished_skip_ms(ic, reg) : SKIP_AFTER_ERROR_MS, rc != 0);
+    } else if (!is_unused(ic, reg)) {
+        skip(ic, reg, SKIP_MS, true);
     }
     ic->disk = NULL;
 }
@@ -214,11 +250,20 @@ static void start_visit(struct idle_cleaner *ic, const struct journal_register *
         .closed = on_closed,
     };
 
-    log_info("cleaning the unused disk '%s', because the cluster is low on space", reg->name);
+    if (needs_cleaning(ic, reg))
+        log_info("cleaning the unused disk '%s', because the cluster is low on space", reg->name);
     ic->is_open = ic->is_closing = ic->is_finished = false;
+    ic->drops = needs_drop(ic, reg);
     ic->deadline_ms = now_ms(ic) + PATIENCE_MS + reg->lease_ms;
     if (vdisk_open(&options, &ic->disk) != 0)
-        skip(ic, reg, SKIP_AFTER_ERROR_MS);
+        skip(ic, reg, SKIP_AFTER_ERROR_MS, true);
+}
+
+static bool is_running_plan(const struct idle_cleaner *ic)
+{
+    const struct journal *journal = vdisk_journal(ic->disk);
+
+    return journal != NULL && journal_plans_are_busy(journal);
 }
 
 static void continue_visit(struct idle_cleaner *ic)
@@ -226,7 +271,7 @@ static void continue_visit(struct idle_cleaner *ic)
     bool is_late = now_ms(ic) >= ic->deadline_ms;
 
     if (ic->is_open && !ic->is_closing)
-        ic->is_finished = !vdisk_is_cleaning(ic->disk);
+        ic->is_finished = !vdisk_is_cleaning(ic->disk) && !is_running_plan(ic);
     if (!ic->is_closing && (ic->is_finished || (ic->is_open && is_late) || disk_loops_have_disk(ic->exports->loops, ic->last_id)))
         end_visit(ic);
     else if (is_late)
@@ -239,12 +284,11 @@ static void make_room_for(struct idle_cleaner *ic, const struct journal_register
 {
     DISK_COLLECTIONS_EACH (c, reg, ic->call.collections.data) {
         struct disk_room room = disk_rooms_get(&ic->rooms, c.name, now_ms(ic));
-        bool is_short = room.short_since_ms != 0 && now_ms(ic) >= room.short_since_ms + SHORTAGE_MS;
         bool is_present = c.name == reg->collection;
 
         /* The next round asks for a room that is awaited, and must come soon. */
         ic->least_room_bytes = min_u64(ic->least_room_bytes, room.is_awaited ? 0 : room.state.room_bytes);
-        if (is_short || (is_present && disk_loops_is_full(ic->exports->loops, reg->id)))
+        if (is_short(ic, room) || (is_present && disk_loops_is_full(ic->exports->loops, reg->id)))
             trash_sweeper_make_room(ic->sweeper, c.name);
     }
 }
@@ -290,8 +334,7 @@ static void step(void *arg)
         const struct journal_register *reg = &ic->page[ic->next++];
 
         ic->last_id = reg->id;
-        if (reg->kind == JOURNAL_KIND_DISK && reg->name[0] != '\0' && needs_cleaning(ic, reg) && is_unused(ic, reg) &&
-            !is_skipped(ic, reg))
+        if (needs_visit(ic, reg))
             start_visit(ic, reg);
     }
     if (ic->disk != NULL) {
@@ -317,11 +360,7 @@ int idle_cleaner_new(const struct exports *exports, struct trash_sweeper *sweepe
     ic->exports = exports;
     ic->sweeper = sweeper;
     ic->least_room_bytes = UINT64_MAX;
-    ic->client = *exports->client;
-    ic->client.holder = holder_id_random();
-    ic->client.lease_ms = (uint32_t)min_u64(ic->client.lease_ms, LEASE_MS);
-    snprintf(ic->client.address, sizeof ic->client.address, CLEANER_ADDRESS_PREFIX "%.*s",
-             (int)(sizeof ic->client.address - sizeof CLEANER_ADDRESS_PREFIX), exports->client->address);
+    ic->client = cleaner_client(exports->client);
     loop_timer_init(&ic->timer, exports->loop, step, ic);
     loop_timer_set(&ic->timer, ROUND_MS);
     *out = ic;

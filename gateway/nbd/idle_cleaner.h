@@ -1,4 +1,5 @@
-/* Cleans the disks that no gateway has open, when the cluster runs low on space.  An open disk cleans itself.
+/* Cleans the disks that no gateway has open, when the cluster runs low on space, and opens them when their snapshot plans have
+ * work.  An open disk does both itself.
  *
  * It holds one disk at a time, for a few seconds, and in the way a tool does: under a holder id of its own, so that it never
  * deposes an export, and with an address by which any gateway knows that it may depose the cleaner.  The first loop only. */

@@ -5,7 +5,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "gateway/journal/holder_id.h"
 #include "gateway/journal/pin_change.h"
 #include "gateway/journal/root_ops.h"
 #include "gateway/nbd/disk_names.h"
@@ -23,7 +22,6 @@
 #define PAUSE_MIN_MS   5000u /* by then the masters know of the space that the last sweep has freed */
 #define PAUSE_MAX_MS   3600000u
 #define FIRST_PAUSE_MS 60000u
-#define LEASE_MS       5000u
 #define PATIENCE_MS    3600000u /* for one release */
 #define REGISTERS_MANY 6144u    /* three quarters of what the masters accept; the trash is purged beyond them */
 #define SHORT_MAX      16u      /* collections for which one sweep makes room */
@@ -382,11 +380,7 @@ int trash_sweeper_new(const struct journal_client *client, double undo_days, str
 
     if (s == NULL)
         return DFS_ENOMEM;
-    s->client = *client;
-    s->client.holder = holder_id_random();
-    s->client.lease_ms = (uint32_t)min_u64(client->lease_ms, LEASE_MS);
-    snprintf(s->client.address, sizeof s->client.address, CLEANER_ADDRESS_PREFIX "%.*s",
-             (int)(sizeof s->client.address - sizeof CLEANER_ADDRESS_PREFIX), client->address);
+    s->client = cleaner_client(client);
     s->keep_ms = (uint64_t)(undo_days * DAY_MS);
     loop_timer_init(&s->timer, client->objects->loop, step, s);
     loop_timer_set(&s->timer, min_u64(pause_ms(s), FIRST_PAUSE_MS));

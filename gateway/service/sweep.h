@@ -15,7 +15,7 @@
 /* The longest pause of a job that has failed, or has garbage waiting, so that a full store or a changed clock is noticed. */
 #define SWEEP_POLL_MS    60000u
 #define SWEEP_NEVER      UINT64_MAX
-#define SWEEP_JOBS_MAX   9u
+#define SWEEP_JOBS_MAX   10u
 
 struct sweep;
 struct sweep_step;

@@ -20,6 +20,7 @@
 #include "master/health/node_health.h"
 #include "master/health/offline_servers.h"
 #include "master/health/partition_status.h"
+#include "master/health/plan_health.h"
 #include "master/health/policy_health.h"
 #include "master/health/raft_findings.h"
 #include "master/health/s3_health.h"
@@ -316,6 +317,7 @@ static void check_all(struct health *h, uint64_t now_s, struct write_dry_run *wr
         check_file_systems(&e, &h->shown.fs);
         check_open_ports(&e);
         check_journal_dirs(&e);
+        check_plans(&e);
         check_mirrors(&e, &h->mirrors);
         check_gateway_reports(&e, &h->gateways);
         check_rate_limits(&e, &h->load);

@@ -3,6 +3,7 @@
 #include "master/health/coding_health.h"
 #include "master/health/fs_health.h"
 #include "master/health/health.h"
+#include "master/health/plan_health.h"
 #include "master/health/policy_health.h"
 #include "master/health/replica_status.h"
 #include "master/health/s3_health.h"
@@ -109,6 +110,7 @@ void master_metrics(struct master_server *m, struct text_buffer *out)
     policy_metrics(m, out);
     coding_metrics(m, out);
     vdisk_metrics(m, out);
+    plan_metrics(m, out);
     s3_cluster_metrics(m, out);
     fs_cluster_metrics(m, out);
     gate_metrics(&m->gate, out);

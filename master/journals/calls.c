@@ -229,6 +229,8 @@ static struct journal_change change_of(const struct journal_call *call, enum jou
         change.reg.collection[0] = '\0';
     if (!stores_collections)
         change.reg.earlier_collections[0] = '\0';
+    if (raft_cluster_fsm(call->master->raft)->feature_version < FEATURE_DISK_CLIENTS || change.reg.plans.count == 0)
+        change.reg.plans = (struct plan_summary){0};
     return change;
 }
 
@@ -262,6 +264,8 @@ static const char *feature_text(const struct journal_call *call, enum feature_ve
 {
     if (call->request.op == REGISTER_RENAME)
         return "the renaming of disks";
+    if (call->request.op == REGISTER_PLAN || call->request.reg.plans.count != 0)
+        return "snapshot plans";
     if (feature == FEATURE_DISK_LIMITS)
         return "limits of disks";
     if (feature == FEATURE_DISK_CLIENTS)
@@ -402,10 +406,27 @@ static int run_enable(struct journal_call *call)
     return 0;
 }
 
+/* Returns 0 once the log can store the summary of snapshot plans. */
+static int await_plans(struct journal_call *call)
+{
+    if (raft_cluster_fsm(call->master->raft)->feature_version >= FEATURE_DISK_CLIENTS)
+        return 0;
+    int rc = reject_old_master(call, FEATURE_DISK_CLIENTS);
+
+    if (rc == 0)
+        rc = await_poll(call, "the first snapshot plan of a cluster needs all masters to be up");
+    if (rc == WAITING)
+        raft_cluster_want_disk_clients(call->master->raft, true);
+    return rc;
+}
+
 static int run_rebuild_put(struct journal_call *call)
 {
     struct journal_change change = change_of(call, JOURNAL_REBUILD_PUT);
+    int rc = call->request.reg.plans.count != 0 && registers_of(call->master)->rebuilding ? await_plans(call) : 0;
 
+    if (rc != 0)
+        return rc;
     if (change.reg.kind == JOURNAL_KIND_MAP)
         memcpy(change.s3_collection, call->request.collections.s3, sizeof change.s3_collection);
     if (change.reg.kind != JOURNAL_KIND_FS)
@@ -657,6 +678,25 @@ static int run_limit(struct journal_call *call)
     return rc;
 }
 
+/* A gateway of an earlier release cannot open a journal with a plan.  Those for disks learned of plans together with clients. */
+static int run_plan(struct journal_call *call)
+{
+    const struct gateway_list *gateways = &call->master->journals.gateways;
+    const struct journal_register *reg = register_of(call);
+    struct journal_view view;
+
+    if (reg == NULL)
+        return reject(call, DFS_ENOTFOUND);
+    for (uint32_t i = 0; reg->kind == JOURNAL_KIND_DISK && i < gateways->count; i++)
+        if (!gateways->v[i].knows_clients && listed_gateway_is_running(&gateways->v[i], clock_mono_ms()))
+            return fail(call, DFS_EUNSUPPORTED, "the gateway %s runs a version without snapshot plans: upgrade all gateways first",
+                        gateways->v[i].name.text);
+    registry_view(call->master, reg, &view);
+    if (reg->kind != JOURNAL_KIND_DISK && !view.report.accepts_plans)
+        return fail(call, DFS_EBUSY, "a gateway may run a version without snapshot plans: upgrade all gateways first");
+    return await_plans(call);
+}
+
 static int run_request(struct journal_call *call)
 {
     const struct journal_register *reg = register_of(call);
@@ -800,6 +840,7 @@ static const char *missing_parameter(const struct journal_message *request)
                    ? NULL
                    : "name, and with an id also holder and root";
     case REGISTER_LIMIT:
+    case REGISTER_PLAN:
     case REGISTER_REMOVE:
         return reg->id != 0 ? NULL : "id";
     case REGISTER_ATTACH:
@@ -910,6 +951,8 @@ static int step(struct journal_call *call)
         return change_key(call, ENTRY_REMOVE_DISK_KEY);
     case REGISTER_LIST_KEYS:
         return run_list_keys(call);
+    case REGISTER_PLAN:
+        return run_plan(call);
     }
     return DFS_EINVAL;
 }

@@ -40,7 +40,7 @@ enum feature_version {
     FEATURE_FILE_SYSTEMS, /* the collection of file systems */
     FEATURE_DISK_LIMITS,  /* -rate and -iops of virtual disks */
     FEATURE_PLACEMENT,    /* derived collections, and cold disk types in policies */
-    FEATURE_DISK_CLIENTS, /* clients in the attachments of disks, and the keys of disks */
+    FEATURE_DISK_CLIENTS, /* clients in the attachments of disks, the keys of disks, and snapshot plans */
     FEATURE_LATEST = FEATURE_DISK_CLIENTS,
 };
 

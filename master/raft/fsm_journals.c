@@ -90,17 +90,33 @@ static void code_attachment(struct codec *c, struct attachment *a)
     codec_require(c, a->serial != 0);
 }
 
-/* The names end their entry, and the last one that is stored is not "".  The entries of a cluster without S3, file systems or
- * derived collections thus keep their earlier form. */
-static void code_last_names(struct codec *c, char *const *names, uint32_t count)
+static void code_plans(struct codec *c, struct plan_summary *s)
 {
+    codec_u32(c, &s->count);
+    codec_require(c, s->count != 0);
+    codec_u32(c, &s->obstacle);
+    codec_u64(c, &s->due_s);
+    codec_u64(c, &s->from_s);
+    codec_u64(c, &s->review_s);
+    codec_bool(c, &s->drops_when_full);
+    codec_text(c, s->first, sizeof s->first);
+}
+
+/* The names and the plans, which may be NULL, end their entry, and the last one that is stored is not empty.  The entries of a
+ * cluster without S3, file systems, derived collections or plans thus keep their earlier form. */
+static void code_last_names(struct codec *c, char *const *names, uint32_t count, struct plan_summary *plans)
+{
+    bool writes_plans = !c->reads && plans != NULL && plans->count != 0;
     uint32_t stored = 0;
 
-    while (!c->reads && count > 0 && names[count - 1][0] == '\0')
+    while (!c->reads && !writes_plans && count > 0 && names[count - 1][0] == '\0')
         count--;
     while (stored < count && c->rc == 0 && (!c->reads || c->in.n != 0))
         codec_text(c, names[stored++], JOURNAL_NAME_MAX);
-    codec_require(c, stored == 0 || names[stored - 1][0] != '\0');
+    if (writes_plans || (c->reads && plans != NULL && c->in.n != 0))
+        code_plans(c, plans);
+    else
+        codec_require(c, stored == 0 || names[stored - 1][0] != '\0');
 }
 
 static void code_limit_change(struct codec *c, struct journal_change *change)
@@ -128,7 +144,8 @@ void journal_change_code(struct codec *c, struct journal_change *change)
     else if (action == JOURNAL_LIMIT)
         code_limit_change(c, change);
     else
-        code_last_names(c, (char *[]){change->s3_collection, change->fs_collection, reg->collection, reg->earlier_collections}, 4);
+        code_last_names(c, (char *[]){change->s3_collection, change->fs_collection, reg->collection, reg->earlier_collections}, 4,
+                        &reg->plans);
 }
 
 void fsm_journals_code_header(struct codec *c, struct fsm_journals *j)
@@ -141,17 +158,22 @@ void fsm_journals_code_header(struct codec *c, struct fsm_journals *j)
     codec_bool(c, &j->searched);
     for (uint32_t i = 0; i < FSM_JOURNALS_REMOVED; i++)
         codec_u64(c, &j->removed[i]);
-    code_last_names(c, (char *[]){j->s3_collection, j->fs_collection}, 2);
+    code_last_names(c, (char *[]){j->s3_collection, j->fs_collection}, 2, NULL);
 }
 
-/* The attachment, the limit and the collections end the entry, and the last one that is stored is not empty. */
+static bool has_more_than_attachment(const struct journal_register *r)
+{
+    return rate_limit_is_set(r->limit) || register_has_collections(r) || r->plans.count != 0;
+}
+
+/* The attachment, the limit, the collections and the plans end the entry, and the last one that is stored is not empty. */
 void fsm_journal_code(struct codec *c, struct fsm_journal *journal)
 {
     struct journal_register *r = &journal->reg;
 
     code_register(c, r);
     codec_bool(c, &journal->rebuilt);
-    bool needs_limit = rate_limit_is_set(r->limit) || register_has_collections(r);
+    bool needs_limit = has_more_than_attachment(r);
 
     if (c->reads ? c->in.n == 0 : r->attachment.serial == 0 && !needs_limit)
         return;
@@ -160,8 +182,8 @@ void fsm_journal_code(struct codec *c, struct fsm_journal *journal)
 
     if (has_limit)
         code_limit(c, &r->limit);
-    code_last_names(c, (char *[]){r->collection, r->earlier_collections}, 2);
-    codec_require(c, has_limit ? rate_limit_is_set(r->limit) || register_has_collections(r) : r->attachment.serial != 0);
+    code_last_names(c, (char *[]){r->collection, r->earlier_collections}, 2, &r->plans);
+    codec_require(c, has_limit ? has_more_than_attachment(r) : r->attachment.serial != 0);
 }
 
 /* ---- lookups ---- */
@@ -369,8 +391,10 @@ static void take(struct journal_register *r, const struct journal_register *want
 
 static void commit(struct journal_register *r, const struct journal_change *change)
 {
-    if (!same_root(r, &change->reg)) /* a gateway of release 0.5.0 commits the same root when it cannot read that */
+    if (!same_root(r, &change->reg)) { /* a gateway of an earlier release commits the same root when it cannot read that */
         register_set_collections(r, change->reg.collection, change->reg.earlier_collections);
+        r->plans = change->reg.plans;
+    }
     r->version++;
     r->root = change->reg.root;
     r->usage = change->reg.usage;

@@ -30,6 +30,9 @@ int seed_add_volume(struct fsm *state, uint32_t volume_id, const char *collectio
 static enum feature_version feature_version_of(const struct fsm_journals *j)
 {
     for (uint32_t i = 0; i < j->count; i++)
+        if (j->all[i].reg.plans.count != 0)
+            return FEATURE_DISK_CLIENTS;
+    for (uint32_t i = 0; i < j->count; i++)
         if (register_has_collections(&j->all[i].reg))
             return FEATURE_PLACEMENT;
     for (uint32_t i = 0; i < j->count; i++)

@@ -43,6 +43,18 @@ static const struct field register_fields[] = {
     {0},
 };
 
+/* Only the register of a journal with snapshot plans has these. */
+static const struct field plan_fields[] = {
+    FIELD(plan_summary, count, "count", U32),
+    FIELD(plan_summary, obstacle, "obstacle", U32),
+    FIELD(plan_summary, due_s, "due", U64),
+    FIELD(plan_summary, from_s, "from", U64),
+    FIELD(plan_summary, review_s, "review", U64),
+    FIELD(plan_summary, drops_when_full, "dropsWhenFull", FLAG),
+    FIELD(plan_summary, first, "first", TEXT),
+    {0},
+};
+
 /* Only responses have these two. */
 static const struct field attachment_fields[] = {
     FIELD(attachment, serial, "serial", U64),
@@ -83,6 +95,7 @@ static const struct field report_fields[] = {
     FIELD(journal_report, awaited_volume, "awaitedVolume", U32),
     FIELD(journal_report, knows_collections, "knowsCollections", FLAG),
     FIELD(journal_report, knows_clients, "knowsClients", FLAG),
+    FIELD(journal_report, accepts_plans, "acceptsPlans", FLAG),
     FIELD(journal_report, s3.endpoint, "endpoint", TEXT),
     FIELD(journal_report, common.overdue_ms, "overdueMs", U64),
     FIELD(journal_report, common.unreadable_tables, "unreadableTables", U32),
@@ -268,6 +281,7 @@ static const char *const op_names[] = {
     [REGISTER_ADD_KEY] = "addKey",
     [REGISTER_REMOVE_KEY] = "removeKey",
     [REGISTER_LIST_KEYS] = "listKeys",
+    [REGISTER_PLAN] = "plan",
 };
 
 /* The last row stands for every other code and word. */
@@ -337,6 +351,7 @@ void journal_request_encode(const struct journal_message *m, struct text_buffer 
     text_printf(out, "op=%s", op_names[m->op]);
     put_form(out, "", request_fields, m);
     put_form(out, "", register_fields, &m->reg);
+    put_form(out, "plans.", plan_fields, &m->reg.plans);
     put_form(out, "report.", report_fields, &m->report);
     for (uint32_t i = 0; i < m->report.s3.queues.listed; i++)
         put_form(out, entry_prefix("report.queue", i, prefix), queue_fields, &m->report.s3.queues.list[i]);
@@ -426,6 +441,7 @@ int journal_request_decode(const struct http_params *form, struct journal_messag
     }
     out->op = (enum register_op)op;
     if (!get_form(form, "", request_fields, out, out->error) || !get_form(form, "", register_fields, &out->reg, out->error) ||
+        !get_form(form, "plans.", plan_fields, &out->reg.plans, out->error) ||
         !get_form(form, "report.", report_fields, &out->report, out->error) ||
         !get_queues(form, &out->report.s3.queues, out->error) ||
         !get_named_list(form, &bucket_list, out->report.s3.largest.list, &out->report.s3.largest.listed, out->error) ||
@@ -473,6 +489,8 @@ static void put_register(struct jsonw *w, const struct journal_register *reg)
 
     jsonw_object(w);
     put_members(w, register_fields, reg);
+    if (reg->plans.count != 0)
+        put_object(w, "plans", plan_fields, &reg->plans);
     if (a->serial != 0) {
         put_object(w, "attachment", attachment_fields, a);
         jsonw_put_array(w, "fences");
@@ -560,7 +578,7 @@ static bool get_register(const json_t *object, struct journal_register *out)
     for (uint32_t i = 0; i < ATTACHMENT_FENCES_MAX && i < json_array_size(fences); i++)
         if (!get_members(json_array_get(fences, i), fence_fields, &out->attachment.fences[i]))
             return false;
-    return get_members(object, register_fields, out) &&
+    return get_members(object, register_fields, out) && get_members(json_object_get(object, "plans"), plan_fields, &out->plans) &&
            get_members(json_object_get(object, "attachment"), attachment_fields, &out->attachment);
 }
 

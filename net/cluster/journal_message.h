@@ -62,6 +62,8 @@ enum register_op {
                        * `collection` if that is derived from theirs */
     REGISTER_CHOOSE,  /* reg.kind, collection: whether a user may name that collection for the data of such journals.  Works before
                        * REGISTER_ENABLE.  DFS_ENOTFOUND: the error lists the valid names */
+    REGISTER_PLAN,    /* reg.id: raises the feature version for its snapshot plan.  DFS_EUNSUPPORTED: a running node is too old.
+                       * DFS_EBUSY: the holder of the file system has not confirmed that none is.  DFS_ENOTFOUND */
     /* These three also work before REGISTER_ENABLE, and during a rebuild. */
     REGISTER_ADD_KEY,    /* key.  Raises the feature version.  DFS_ETOOBIG: too many keys */
     REGISTER_REMOVE_KEY, /* key.id.  It is no error if there is no such key */

@@ -9,6 +9,7 @@
 
 #include "needle/fid.h"
 #include "net/addr.h"
+#include "net/cluster/plan_summary.h"
 #include "net/load/rate_limit.h"
 
 #define JOURNAL_NAME_MAX 128u /* of a journal or a pin, with the NUL */
@@ -40,6 +41,14 @@ struct journal_usage {
     uint64_t pinned_bytes; /* needles that only pins keep */
     uint32_t pins;
 };
+
+/* What the pins of a journal keep from being freed.  The dead blocks of a disk count, because its cleaner gains nothing there. */
+static inline uint64_t journal_kept_bytes(enum journal_kind kind, const struct journal_usage *usage)
+{
+    bool has_dead_blocks = kind == JOURNAL_KIND_DISK && usage->pins != 0 && usage->stored_bytes > usage->live_bytes;
+
+    return usage->pinned_bytes + (has_dead_blocks ? usage->stored_bytes - usage->live_bytes : 0);
+}
 
 #define GATEWAY_NAME_MAX      128u
 #define GATEWAY_ANNOUNCE_MS   3000u
@@ -122,6 +131,7 @@ struct journal_register {
     /* The derived collection that the root of a disk names, or "".  Masters below feature version 9 do not store it. */
     char collection[JOURNAL_NAME_MAX];
     char earlier_collections[JOURNAL_NAME_MAX]; /* likewise; see earlier_collections.h */
+    struct plan_summary plans;                  /* as in the root.  Masters below feature version 10 do not store it */
 };
 
 /* Whether its disk names a derived collection, or has data from before a change. */
@@ -147,6 +157,8 @@ enum journal_request_kind {
     JOURNAL_REQUEST_RESIZE,   /* value: bytes.  With a name, the connections that know a smaller size are closed */
     JOURNAL_REQUEST_RELEASE,  /* honoured if the journal has no clients */
     JOURNAL_REQUEST_COLLECTION, /* name: the derived collection of a disk's new data, or "" for the base */
+    JOURNAL_REQUEST_PLAN,       /* name: a snapshot plan as text, or "none"; value: its scope */
+    JOURNAL_REQUEST_USE,        /* name: a plan's snapshot that a client has open, and that the plan must keep for now */
 };
 
 struct journal_request {
@@ -300,6 +312,7 @@ struct journal_report {
     uint32_t awaited_volume;             /* from which its takeover waits for a record, or 0 */
     bool knows_collections;              /* release 0.5.0 ignores JOURNAL_REQUEST_COLLECTION */
     bool knows_clients;                  /* only in an ANNOUNCE; release 0.7.0 serves no client that names itself */
+    bool accepts_plans;                  /* only of a file system: every running gateway can open one with a snapshot plan */
     struct s3_report s3;
     struct fs_report fs;
     struct fullest_subvolumes subvolumes;

@@ -75,6 +75,8 @@ enum severity { SEVERITY_FINE, SEVERITY_AT_RISK, SEVERITY_UNREADABLE };
     X(FS_SWEEP, "fs_sweep", "the sweep of a file system's trash is overdue")                                                       \
     X(FS_QUOTA, "fs_quota", "a file system has nearly used its quota")                                                             \
     X(RATE_LIMIT, "rate_limit", "a tenant waits for its rate limit")                                                               \
+    X(SNAPSHOT_MISSED, "snapshot_missed", "a snapshot plan has missed a snapshot")                                                 \
+    X(SNAPSHOT_SPACE, "snapshot_space", "the snapshots of a plan keep space that is running out")                                  \
     X(FAILING_REQUESTS, "failing_requests", "a server fails most of its requests")                                                 \
     X(SITE_LOSS, "site_loss", "the cluster depends on one data center")                                                            \
     X(VERSIONS, "versions", "the nodes run different versions")                                                                    \

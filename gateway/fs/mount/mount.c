@@ -214,7 +214,7 @@ static void poll_holder(struct mount *m)
         send_poll(m, NULL, 0, 0);
 }
 
-/* Only so that the gateways know which secret the key has, and the mount learns of a rotation. */
+/* So that the gateways know which secret the key has and that the snapshot is in use, and the mount learns of a rotation. */
 static void poll_snapshot(struct mount *m)
 {
     if (m->options.has_key && m->polls == 0 && mount_now_ms(m) - m->polled_ms >= IDLE_POLL_MS)

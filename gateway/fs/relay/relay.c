@@ -659,6 +659,7 @@ static int open_snapshot(struct task *t)
     token_bucket_set(&s->bucket, claim_limit_of(s->name), clock_mono_ms());
     LIST_INSERT_HEAD(&r->snapshots, s, link);
     t->snapshot = s;
+    fs_store_note_snapshot_use(r->store, s->partition, s->name);
     return 0;
 }
 
@@ -1125,6 +1126,7 @@ static void on_tick(void *arg)
     }
     for (struct snapshot *s = LIST_FIRST(&r->snapshots), *next; s != NULL; s = next) {
         next = LIST_NEXT(s, link);
+        fs_store_note_snapshot_use(r->store, s->partition, s->name);
         if (s->calls == 0 && now_ms - s->used_ms >= SNAPSHOT_IDLE_MS)
             free_snapshot(s);
         else

@@ -1,8 +1,11 @@
 /* Sets up the state of a partition's holder, and runs the steps of its sweep. */
 #include "gateway/fs/store/holder.h"
 
+#include <stdlib.h>
+
 #include "gateway/fs/store/clients.h"
 #include "gateway/fs/store/open_uploads.h"
+#include "gateway/fs/store/plan_scopes.h"
 #include "gateway/fs/store/space_sweep.h"
 #include "gateway/fs/store/subvolume_survey.h"
 #include "gateway/fs/store/subvolume_sweep.h"
@@ -30,6 +33,7 @@ void fs_holder_release(struct fs_holder *h)
 {
     h->store->deferred_bytes -= h->deferred_bytes;
     sweep_free(h->sweep);
+    free(h->scopes);
     fs_sizes_drop(h);
     fs_collections_clear(&h->base);
     fs_directory_leases_release(h);
@@ -63,6 +67,8 @@ static int run_job(struct fs_txn *t, enum fs_job job, struct sweep_step *step)
         return fs_clients_sweep(t, step);
     if (job == FS_JOB_SUBVOLUME_SURVEY)
         return fs_subvolume_survey(t, step);
+    if (job == FS_JOB_PLANS)
+        return fs_plan_scopes_sweep(t, step);
     if (job == FS_JOB_UPLOADS)
         return fs_uploads_sweep(t, step);
     t->rows.now_ms = sweep_expiry_time_ms(t->holder->store->undo_days);
@@ -105,6 +111,8 @@ static void on_pass_completed(void *holder, uint32_t job, const struct sweep_ste
         fs_periods_note_commit(&((struct fs_holder *)holder)->periods);
     if (job == FS_JOB_CLIENTS)
         take_report(holder, step->sums);
+    if (job == FS_JOB_PLANS)
+        fs_plan_scopes_publish(holder, step);
     if (job == FS_JOB_SUBVOLUME_SURVEY) {
         ((struct fs_holder *)holder)->subvolumes = *(const struct fullest_subvolumes *)step->sums;
         fs_sizes_publish_subvolumes(holder);
@@ -126,6 +134,7 @@ int fs_holder_start(struct fs_holder *h, struct map *map)
                  [FS_JOB_SUBVOLUME_SURVEY] = "find the fullest subvolumes",
                  [FS_JOB_SUBVOLUME_TRASH] = "sweep the trash of subvolumes",
                  [FS_JOB_UPLOADS] = "abort idle uploads",
+                 [FS_JOB_PLANS] = "list the subvolumes for the snapshot plans",
                  [FS_JOB_SPACE] = "watch the free space"},
         .sums_bytes = max_u64(sizeof(struct fs_report), sizeof(struct fullest_subvolumes)),
         .step = fs_holder_step,

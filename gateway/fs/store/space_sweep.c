@@ -2,6 +2,7 @@
 #include "gateway/fs/store/space_sweep.h"
 
 #include "gateway/fs/store/deferred.h"
+#include "gateway/fs/store/plan_scopes.h"
 #include "gateway/fs/store/trash.h"
 #include "gateway/journal/space.h"
 #include "net/cluster/trash_room.h"
@@ -82,6 +83,7 @@ int fs_space_sweep(struct fs_txn *t, struct sweep_step *step)
         return 0;
     }
     step->wait_ms = PERIOD_MS;
+    fs_plan_scopes_poll(t);
     rc = fs_open_files_load(t);
     if (rc != 0)
         return rc;

@@ -1,6 +1,7 @@
 /* The table of calls: decodes a call, checks who may send it where, and encodes its result. */
 #include "gateway/fs/store/store.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "gateway/fs/store/acls.h"
@@ -22,6 +23,7 @@
 #include "gateway/fs/store/names.h"
 #include "gateway/fs/store/open_uploads.h"
 #include "gateway/fs/store/placement_rows.h"
+#include "gateway/fs/store/plan_scopes.h"
 #include "gateway/fs/store/squash.h"
 #include "gateway/fs/store/stamps.h"
 #include "gateway/fs/store/subvolumes.h"
@@ -465,6 +467,16 @@ void fs_store_cancel_needle(struct fs_store *store, uint32_t partition, const Fs
         fs_tenant_settle_needle(tenant, bytes);
 }
 
+void fs_store_note_snapshot_use(struct fs_store *store, uint32_t partition, const char *pin)
+{
+    const struct fs_holder *h = store->holders[partition];
+    struct journal_request request = {.kind = JOURNAL_REQUEST_USE};
+
+    snprintf(request.name, sizeof request.name, "%s", pin);
+    if (h != NULL && h->map != NULL)
+        journal_apply_request(map_journal(h->map), &request);
+}
+
 static int charge_key(void *holder, struct bytes permit, uint32_t bytes, bool is_refund)
 {
     const struct fs_holder *h = holder;
@@ -514,6 +526,7 @@ static void report(void *holder, struct journal_report *out)
     const struct fs_holder *h = holder;
 
     out->fs = h->report;
+    out->accepts_plans = h->store->partitions != NULL && partitions_common_revision(h->store->partitions) >= FS_REVISION_PLANS;
     if (h->report.subvolumes != 0)
         out->subvolumes = h->subvolumes;
     out->common.overdue_ms = max_u64(out->common.overdue_ms, sweep_overdue_ms(h->sweep, FS_JOB_GARBAGE));

@@ -47,6 +47,8 @@ extern const struct partition_service fs_store_service;
 bool fs_store_admit_needle(struct fs_store *store, uint32_t partition, const Fs__Key *permit, uint32_t bytes);
 /* Takes that back, because the write has failed. */
 void fs_store_cancel_needle(struct fs_store *store, uint32_t partition, const Fs__Key *permit, uint32_t bytes);
+/* Keeps a snapshot plan from removing that pin for the next hours, if this gateway holds the partition. */
+void fs_store_note_snapshot_use(struct fs_store *store, uint32_t partition, const char *pin);
 
 /* Runs a call that reads in a transaction on a checkpoint, and returns what map_call.run() must.  Call.client is ignored, no lock
  * conflicts, and the feed has the id 1 and stays empty.  A change gets the error EROFS.  `key` is a permit, or NULL.  The call is

@@ -39,7 +39,8 @@ enum fs_job {
     FS_JOB_SUBVOLUMES,
     FS_JOB_SUBVOLUME_SURVEY,
     FS_JOB_SUBVOLUME_TRASH,
-    FS_JOB_UPLOADS
+    FS_JOB_UPLOADS,
+    FS_JOB_PLANS
 };
 
 /* When each client was heard last.  The times are those of clock_mono_ms(). */
@@ -66,6 +67,8 @@ struct fs_holder {
     bool is_on_ssd;            /* the small records of the journal are, as of the same time */
     bool has_room_for_rows;    /* the collection of the journal is not short, as of the same time */
     uint64_t trash_search_ms;  /* before then, the sweep does not look beyond the trash of other collections */
+    struct plan_scope *scopes; /* that FS_JOB_PLANS has found so far */
+    uint32_t scope_cap;
     struct fs_open_files open_files;
     struct fs_unnamed_files unnamed;
     struct fs_cleaning_plan cleaning;

@@ -29,7 +29,7 @@ static struct dead_list list = {{4, 44, 400}, DEAD_NEVER, .pinned_bytes = 600};
 static struct journal_pin pin = {"monday", 12, 8, {{6, 66, 600}, 32, 8}, 1600000000, 1000, 950};
 static const struct journal_root root = {
     ID, 7, 13, JOURNAL_KIND_DISK, "vm1", false, "010", 42, "clone:1", "", "", "", 0, {1000, 900, 800, 700, 1}, 9, 77, {{1, 11, 100}, 64, 9},
-    &range, 1, {&run, 1, 1}, {&list, 1, 1}, {2, 22, 200}, {&pin, 1}, {0, 0}};
+    &range, 1, {&run, 1, 1}, {&list, 1, 1}, {0}, {2, 22, 200}, {&pin, 1}, {0, 0}};
 
 static char buffer[512];
 

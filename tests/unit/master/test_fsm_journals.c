@@ -252,6 +252,23 @@ static void restart_from_snapshot(void)
     codec_release(&bytes);
 }
 
+static void the_summary_of_plans_follows_the_root(void **state)
+{
+    const struct plan_summary plans = {.count = 2, .due_s = 3, .review_s = 4, .drops_when_full = true, .first = "daily=7"};
+
+    (void)state;
+    CHANGE(APPLIED, JOURNAL_TAKE, {.id = 7, .holder = 1});
+    CHANGE(APPLIED, JOURNAL_COMMIT, {.id = 7, .epoch = 1, .holder = 1, .root.key = 8, .plans = plans});
+    CHANGE(APPLIED, JOURNAL_COMMIT, {.id = 7, .epoch = 1, .holder = 1, .version = 1, .root.key = 8}); /* a failed opening */
+    restart_from_snapshot();
+    const struct plan_summary *stored = &a.journals.all[0].reg.plans;
+
+    assert_true(stored->count == 2 && stored->due_s == 3 && stored->review_s == 4 && stored->drops_when_full);
+    assert_string_equal(stored->first, "daily=7");
+    CHANGE(APPLIED, JOURNAL_COMMIT, {.id = 7, .epoch = 1, .holder = 1, .version = 2, .root.key = 9});
+    assert_int_equal(stored->count, 0);
+}
+
 static void their_number_is_limited(void **state)
 {
     (void)state;
@@ -419,6 +436,7 @@ int main(void)
         TEST_ENABLED(a_client_is_stored_with_its_connection),
         TEST_ENABLED(a_limit_is_stored_with_or_without_an_attachment),
         TEST_ENABLED(a_removed_journal_stays_removed),
+        TEST_ENABLED(the_summary_of_plans_follows_the_root),
         TEST_ENABLED(their_number_is_limited),
         TEST_ENABLED(many_pins_are_noted),
         TEST_ENABLED(outdated_registers_wait_for_a_rebuild),

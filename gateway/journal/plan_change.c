@@ -1,0 +1,104 @@
+/* Reads the root, asks the masters, and then has the holder store the plan. */
+#include "gateway/journal/plan_change.h"
+
+#include <stdio.h>
+
+#include "needle/check.h"
+#include "needle/err.h"
+
+/* The holder of a file system needs a few seconds after a start to learn which gateways are running. */
+#define GATEWAYS_WAIT_MS 15000u
+#define GATEWAYS_POLL_MS 250u
+
+static void finish(struct plan_change *p, int rc, const char *error)
+{
+    snprintf(p->error, sizeof p->error, "%s", error);
+    plan_change_cancel(p);
+    p->done(p, rc);
+}
+
+static void on_stored(struct pin_change *change, int rc)
+{
+    struct plan_change *p = change->arg;
+
+    p->has_changed = rc == 0;
+    finish(p, rc, change->error);
+}
+
+static void store(struct plan_change *p)
+{
+    p->change = (struct pin_change){.journal_id = p->read.reg.id,
+                                    .request = {.kind = JOURNAL_REQUEST_PLAN, .value = p->plan.scope},
+                                    .arg = p,
+                                    .done = on_stored};
+    snprintf(p->change.request.name, sizeof p->change.request.name, "%s", plan_format(&p->plan).text);
+    int rc = pin_change_start(p->client, &p->change);
+
+    if (rc != 0)
+        finish(p, rc, dfs_err_text(rc));
+}
+
+static void ask_masters(struct plan_change *p, uint32_t delay_ms);
+
+static void on_response(struct repeated_call *call, int rc)
+{
+    struct plan_change *p = CONTAINER_OF(call, struct plan_change, call);
+
+    if (rc == 0)
+        store(p);
+    else if (rc == DFS_EBUSY && loop_now_ms(p->client->objects->loop) < p->started_ms + GATEWAYS_WAIT_MS)
+        ask_masters(p, GATEWAYS_POLL_MS);
+    else if (rc == DFS_EINVAL) /* they do not know the call */
+        finish(p, DFS_EUNSUPPORTED, "the leader runs a version without snapshot plans: upgrade all masters first");
+    else
+        finish(p, rc == DFS_EBUSY ? DFS_EUNSUPPORTED : rc, call->error);
+}
+
+static void ask_masters(struct plan_change *p, uint32_t delay_ms)
+{
+    p->call.request = (struct register_call){.op = REGISTER_PLAN, .reg.id = p->read.reg.id};
+    p->call.patience_ms = p->client->objects->timeout_ms;
+    p->call.done = on_response;
+    repeated_call_start(p->client->objects, &p->call, delay_ms);
+}
+
+static void on_root(struct root_read *r, int rc)
+{
+    struct plan_change *p = r->arg;
+    const struct plan_table *plans = &r->root.plans;
+    const struct snapshot_plan *stored = plan_table_plan_of(plans, p->plan.scope);
+    struct plan_text before = plan_format(plan_table_find(plans, p->plan.scope));
+    char why[PLAN_WHY_MAX];
+
+    p->has_shortened = plan_shortens(stored, &p->plan);
+    if (rc != 0) {
+        finish(p, rc, r->error);
+    } else if (strcmp(before.text, plan_format(&p->plan).text) == 0) {
+        finish(p, 0, "");
+    } else if (p->has_shortened && !p->may_shorten) {
+        snprintf(why, sizeof why, "it would remove snapshots that the stored plan %s keeps", plan_format(stored).text);
+        finish(p, DFS_EDENIED, why);
+    } else if (!plan_fits(&r->root, &p->plan, p->subvolumes, why)) {
+        finish(p, DFS_ETOOBIG, why);
+    } else if (plans->summary.count != 0) {
+        store(p);
+    } else {
+        ask_masters(p, 0);
+    }
+}
+
+int plan_change_start(const struct journal_client *client, struct plan_change *p)
+{
+    p->client = client;
+    p->started_ms = loop_now_ms(client->objects->loop);
+    p->read = (struct root_read){.name = p->journal, .arg = p, .done = on_root};
+    return root_read_start(client->objects, &p->read);
+}
+
+void plan_change_cancel(struct plan_change *p)
+{
+    root_read_cancel(&p->read);
+    root_read_release(&p->read);
+    repeated_call_cancel(&p->call);
+    pin_change_cancel(&p->change);
+}
