@@ -228,6 +228,30 @@ def an_upgrade_from_the_last_release(c, option):
         check_update(c.named('after going back'), SERVERS)
 
 
+def the_csi_driver_is_added_later(c):
+    """The script runs the pod's kubectl in its place, with its rights."""
+    def store_key(secret):
+        pod = k.get(f'/apis/apps/v1/namespaces/{NAMESPACE}/deployments/dfs-csi-controller')['spec']['template']['spec']
+        words = [x for x in pod['initContainers'][1]['command'][1:-1] if not x.startswith('--cache-dir')]
+        manifest = f'{{apiVersion: v1, kind: Secret, metadata: {{name: {secret}, namespace: {NAMESPACE}}}, data: {{key: a2V5}}}}'
+        k.kubectl(f'--as=system:serviceaccount:{NAMESPACE}:{pod["serviceAccountName"]}', *words, '-', text='---\n' + manifest)
+    with cluster():
+        must_helm('install', LEAST, chart=released_chart())
+        start('dfs-0')
+        must_helm('upgrade', {}, '--reuse-values')
+        c.equal('an upgrade does not add it', k.get('/apis/storage.k8s.io/v1/csidrivers')['items'], [])
+        status, text = try_helm('upgrade', {'csi': {'enabled': True}}, '--reuse-values')
+        c.ok('reused values lack its defaults', status != 0 and '--reset-then-reuse-values' in text, text)
+        must_helm('upgrade', {'csi': {'enabled': True}}, '--reset-then-reuse-values')
+        c.equal('both classes', [x['metadata']['name'] for x in k.get('/apis/storage.k8s.io/v1/storageclasses')['items']], ['dfs', 'dfs-block'])
+        store_key('dfs-csi-block')
+        must_helm('upgrade', CHANGE, '--reuse-values')
+        c.equal('an upgrade keeps the key', k.get(f'/api/v1/namespaces/{NAMESPACE}/secrets/dfs-csi-block')['data'], {'key': 'a2V5'})
+        with contextlib.suppress(RuntimeError):
+            store_key('dfs-cluster')
+        c.ok('the pod can change no other secret', 'key' not in k.get(f'/api/v1/namespaces/{NAMESPACE}/secrets/dfs-cluster')['data'])
+
+
 def the_guard_comes_before_the_new_image(c):
     """The tenant has only the rights that the last release needed."""
     values, tenant = {**FIVE, 'image': {'tag': '0.7.0'}}, '--kube-as-user=tenant'
@@ -272,6 +296,6 @@ def two_stores_keep_apart(c):
 k = None
 run_cases(checks, [(an_update_waits_for_every_pod, False), (an_update_waits_for_every_pod, True), (a_pod_fails_during_an_update, 'template'),
                    (a_pod_fails_during_an_update, 'manifests'), two_stores_keep_apart, other_deletions_pass,
-                   the_guard_comes_before_the_new_image, a_store_can_be_shut_down,
+                   the_guard_comes_before_the_new_image, a_store_can_be_shut_down, the_csi_driver_is_added_later,
                    (an_upgrade_from_the_last_release, '--server-side=true'), (an_upgrade_from_the_last_release, '--server-side=false')])
 checks.done()
