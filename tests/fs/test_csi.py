@@ -32,6 +32,7 @@ checks = Checks()
 isolate(checks)
 BLOCK = message({1: b'', 3: message({1: 1})})
 BEFORE_LIMITS = '89539989'  # release 0.5.0
+BEFORE_LIMITS_OF_CLAIMS = '85552a6d8'  # release 0.7.0
 
 
 def check_nothing_is_left(c, what, path, driver):
@@ -109,6 +110,15 @@ def a_claim_with_a_source_has_the_limit_of_its_class(c):
     c.ok('the source has got none', 'MiB/s' not in server.must('info', source))
     server.must('set', source, '-rate=1m')
     c.ok("the source's limit applies too", (took := time_to_read('both', {'rate': '100m'})) > 0.9, took)
+
+
+def a_claim_of_an_earlier_controller_is_found(c):
+    how = {'parameters': {'rate': '1m'}, 'use': READ_ONLY, 'source': from_volume(controller.new_volume('earlier-source'))}
+    earlier = Controller(server)
+    earlier.command[0] = released_program(BEFORE_LIMITS_OF_CLAIMS)
+    with earlier:
+        volume = earlier.new_volume('earlier', **how)
+    c.equal('although it has no limit', controller.new_volume('earlier', **how), volume)
 
 
 def a_gateway_without_limits_still_provisions(c):
@@ -491,6 +501,6 @@ with SecureServer(o.dfs).up() as server:
                            the_fs_group_gets_access, a_full_state_directory_is_reported, calls_are_repeated_after_an_outage,
                            a_running_mount_gets_a_renewed_key, an_ended_mount_does_not_expose_the_node, a_large_log_is_emptied,
                            mounts_propagate_from_the_container_of_the_driver, a_class_limits_its_volumes, a_class_may_write_back,
-                           a_claim_with_a_source_has_the_limit_of_its_class,
+                           a_claim_with_a_source_has_the_limit_of_its_class, a_claim_of_an_earlier_controller_is_found,
                            a_gateway_without_limits_still_provisions, unpublishing_waits_for_the_writes, a_deletion_names_the_bucket])
 checks.done()
