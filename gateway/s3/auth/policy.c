@@ -188,20 +188,21 @@ static bool parse_resources(struct policy_parser *p, json_t *value, struct state
 
 /* ---- actions ---- */
 
-/* Adds the actions that a text names.  It must name one, because a misspelled Deny would protect nothing. */
-static bool find_actions(struct policy_parser *p, const char *text, struct action_set *out)
+/* Adds the actions that a text names.  It must name one, because a misspelled Deny would protect nothing.  Outside MinIO's
+ * dialect, that also holds for s3:DeleteBucketCors, which release 0.7.0 could not even parse. */
+static bool find_actions(struct policy_parser *p, const char *text, bool is_minio, struct action_set *out)
 {
-    const struct action *exact = action_named(text);
-    bool has_service = bytes_has_iprefix(bytes_str(text), BYTES_LIT("s3:")), is_found = exact != NULL;
+    const struct action *exact = action_named(text), *unknown = is_minio ? NULL : action_named("s3:DeleteBucketCors");
+    bool has_service = bytes_has_iprefix(bytes_str(text), BYTES_LIT("s3:")), is_found = exact != NULL && exact != unknown;
 
-    if (exact != NULL) {
+    if (is_found) {
         set_add(out, (size_t)(exact - s3_actions));
     } else if ((has_service || strcmp(text, "*") == 0) && strchr(text, '$') == NULL) {
         char *pattern = arena_text(p->arena, bytes_str(has_service ? text + strlen("s3:") : text));
         if (pattern == NULL || !pattern_compile(p, pattern, true))
             return false;
         for (size_t i = 0; i < s3_action_count; i++) {
-            if (pattern_matches(pattern, bytes_str(s3_actions[i].name), true, NULL)) {
+            if (&s3_actions[i] != unknown && pattern_matches(pattern, bytes_str(s3_actions[i].name), true, NULL)) {
                 set_add(out, i);
                 is_found = true;
             }
@@ -303,7 +304,7 @@ static bool accept_partial_allow(const struct policy_parser *p, struct policy *p
 static bool parse_minio_actions(struct policy_parser *p, const struct strings *names, bool excludes, struct statement *s)
 {
     for (size_t i = 0; i < names->count; i++) {
-        if (!find_actions(p, names->v[i], &s->actions))
+        if (!find_actions(p, names->v[i], true, &s->actions))
             return false;
         if (strcmp(names->v[i], "s3:GetObjectVersion") == 0)
             set_add(&s->actions, index_of("s3:GetObject"));
@@ -324,7 +325,7 @@ static bool parse_actions(struct policy_parser *p, json_t *value, bool excludes,
     if (policy->is_minio)
         return parse_minio_actions(p, &names, excludes, s);
     for (size_t i = 0; i < names.count; i++) {
-        if (!find_actions(p, names.v[i], &set))
+        if (!find_actions(p, names.v[i], false, &set))
             return false;
         if (!excludes) {
             add_actions(p, policy, s, &set, names.v[i]);

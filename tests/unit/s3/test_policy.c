@@ -138,6 +138,8 @@ static void the_table_decides_what_is_valid(void **state)
     for (const struct action *a = s3_actions; a < s3_actions + s3_action_count; a++) {
         bool is_bucket_list = a == action_named("s3:ListAllMyBuckets");
         assert_true(a == s3_actions || strcasecmp(a[-1].name, a->name) < 0);
+        if (a == action_named("s3:DeleteBucketCors")) /* only MinIO's dialect has it */
+            continue;
         snprintf(text, sizeof text, POLICY(STATEMENT("Deny", "'*'", "'s3:%s'", BUCKET, "")), a->name);
         assert_int_equal(parse(text, NULL) == 0, a->resource != RESOURCE_OBJECT && !is_bucket_list);
         snprintf(text, sizeof text, POLICY(STATEMENT("Deny", "'*'", "'s3:%s'", OBJECTS, "")), a->name);
@@ -333,6 +335,8 @@ static void minio_has_spellings_and_actions_of_its_own(void **state)
     policy_free(p);
     ALLOWS(text, LIST(""));
     IS_SILENT(text, .action = "s3:DeleteBucket", .key = "");
+    assert_int_equal(parse("{'Statement': [" STATEMENT("Deny", "'*'", "'s3:DeleteBucketCors'", BUCKET, "") "]}", &p), DFS_EINVAL);
+    assert_int_equal(parse("{'Statement': [" STATEMENT("Deny", "'*'", "'s3:DeleteBucketC*'", BUCKET, "") "]}", &p), DFS_EINVAL);
 }
 
 static void conditions(void **state)
