@@ -139,6 +139,16 @@ def the_examples_attach_a_disk(c):
     host.must('dfs nbd detach first')
 
 
+def a_read_only_key_gives_a_read_only_device(c):
+    device = host.must('dfs nbd key new first -readOnly -keyFile /tmp/reader.key >/dev/null; dfs nbd attach first -keyFile /tmp/reader.key')
+    c.equal('the kernel knows it', host.run(f'cat /sys/block/{os.path.basename(device)}/ro'), (0, '1'))
+    c.ok('a write fails', host.run(f'dd if=/dev/zero of={device} bs=4k count=1 conv=fsync')[0] != 0)
+    c.equal('it can be mounted', host.run(f'mount -t ext4 -o ro {device} /tmp/mnt; cat /tmp/mnt/h; umount /tmp/mnt'), (0, 'hello'))
+    c.equal('and detached', host.run('dfs nbd detach first'), (0, "detached 'first'"))
+    status, text = host.run('mount -t ext4 $(dfs nbd attach first) /tmp/mnt; echo again >/tmp/mnt/h; umount /tmp/mnt; dfs nbd detach first')
+    c.ok('the next device is writable', status == 0, text)
+
+
 def an_attached_disk_only_pauses(c):
     host.must(f'{START_UDEV}; dfs nbd create db -size 64m; mkdir -p /db; echo 0 >/tmp/commits')
     host.start_daemon('second', 'dfs nbd -dir /data/second -listen 127.0.0.1:10810 -stopTimeout 600')
@@ -216,6 +226,6 @@ with guest_network(checks) as network, GuestHost(o.dfs, network, 'node', {'packa
     host.must(f'dfs nbd create -size 32m vm1; {ATTACH_AND_FORMAT}')
     run_cases(checks, [a_stall_is_no_error, the_gateway_restarts_while_the_disk_is_detached, an_unmount_is_not_enough,
                        the_gateway_restarts_under_the_file_system, the_gateway_dies_during_a_request,
-                       luks_keeps_flushed_writes_and_hides_them, the_examples_attach_a_disk, an_attached_disk_only_pauses,
-                       a_fenced_device_fails_and_can_be_detached])
+                       luks_keeps_flushed_writes_and_hides_them, the_examples_attach_a_disk, a_read_only_key_gives_a_read_only_device,
+                       an_attached_disk_only_pauses, a_fenced_device_fails_and_can_be_detached])
 checks.done()
