@@ -8,6 +8,7 @@
 #include "cli/admin/table.h"
 #include "cli/admin/tool_run.h"
 #include "cli/fs/fs_key_file.h"
+#include "cli/journal/journal_admin.h"
 #include "conf/option.h"
 #include "gateway/nbd/disk_names.h"
 #include "needle/check.h"
@@ -29,7 +30,7 @@ struct key_run {
     struct jsonw json;
 };
 
-int disk_key_create(struct journal_admin *a, const char *pattern, bool is_read_only, struct disk_key *out)
+static int call_add(struct journal_admin *a, const char *pattern, bool is_read_only, struct disk_key *out)
 {
     uint8_t secret[DISK_KEY_SECRET_BYTES];
 
@@ -88,7 +89,7 @@ static int create_key(struct key_run *run)
     int rc = path != NULL && o->gateways[0] == '\0' ? find_gateways(run) : 0;
 
     snprintf(usual, sizeof usual, "%.*s.key", (int)min_u64(strcspn(stem, "*"), DISK_NAME_BYTES_MAX), stem);
-    if (rc != 0 || (rc = disk_key_create(&run->admin, run->pattern, o->is_read_only, &key)) != 0)
+    if (rc != 0 || (rc = call_add(&run->admin, run->pattern, o->is_read_only, &key)) != 0)
         return rc;
     if (path != NULL && (rc = disk_key_file_write(path, &key, gateways, why)) != 0) {
         (void)call_remove(run, key.id);
