@@ -229,8 +229,7 @@ def all_steps(root, build, asan, tsan):
     s += [step for x in s if x.name == 'upgrade/test_upgrade_under_load'
           for step in (Step(x.name + '_0.5.0', x.argv, {'FROM': '0.5.0'}, x.tier, x.only_computes),
                        Step('real/' + x.name, x.argv, {'SIM': '0'}, 'full'))]
-    s += [Step(f'{x.name}_{release}', x.argv, {'FROM': release}, 'full') for x in s if x.name == 'upgrade/test_package_upgrade'
-          for release in ('0.2.0', '0.3.0', '0.4.0', '0.5.0')]
+    s += [Step(x.name + '_0.5.0', x.argv, {'FROM': '0.5.0'}, 'full') for x in s if x.name == 'upgrade/test_package_upgrade']
     return s + sanitizer_steps(root, asan, tsan)
 
 

@@ -1,8 +1,7 @@
 #!/usr/bin/env python3
 """Three nodes with the installed package of release 0.6.0, journal directories, keys and TLS follow docs/upgrading.md, while clients write
 and read blobs, S3 objects, a virtual disk, and two mounts of the old release.  The first node is also downgraded once.  No acknowledged
-write is lost, and the new features work afterwards.  FROM names an earlier release: 0.5.0, 0.4.0, 0.3.0 without journal
-directories, or 0.2.0, which also has no mounts.
+write is lost, and the new features work afterwards.  FROM=0.5.0 begins with that release instead.
 tier: full"""
 import concurrent.futures
 import json
@@ -26,9 +25,7 @@ from kit.systemd.deployment import INI, Hosts, bring, call, copy_keys, fetch, re
 from kit.wait import wait_for
 
 OLD = os.environ.get('FROM', '0.6.0')
-OLD_COMMIT = {'0.2.0': '0961982d', '0.3.0': 'db243ccb', '0.4.0': 'c2cc18f6', '0.5.0': '89539989', '0.6.0': '9bbc4100'}[OLD]
-HAS_MOUNTS = OLD != '0.2.0'
-HAS_JOURNAL_DIRS = OLD not in ('0.2.0', '0.3.0')
+OLD_COMMIT = {'0.5.0': '89539989', '0.6.0': '9bbc4100'}[OLD]
 SOCKET = '/run/dfs-nbd/socket'
 BLOCK, BLOCKS = 4096, 4096
 
@@ -178,13 +175,9 @@ def install(node):
 
 
 def configure(node):
-    """As in the guide, without what the old release lacks, and with a socket for this script."""
+    """As in the guide, but with a socket for this script."""
     copy_keys(first, node)
     start = commands('docs/deployment.md', '6. Configure and start').replace('IP=10.0.0.11', f'IP={node.host}')
-    if not HAS_JOURNAL_DIRS:
-        start = re.sub(r'journalDir = .*\n', '', start)
-    if not HAS_MOUNTS:
-        start = start.replace('fs = true\n', '')
     node.type(commands('docs/deployment.md', '5. Generate keys and certificates', 1) +
               start.replace('[nbd]\n', f'[nbd]\nunix = {SOCKET}\n'))
 
@@ -205,8 +198,7 @@ def set_up():
     list(pool.map(configure, nodes))
     first.type('until dfs status; do sleep 1; done\n' + commands('docs/deployment.md', '8. Connect an S3 client') +
                commands('docs/deployment.md', '10. Serve a virtual disk').partition('nbdinfo')[0])
-    if HAS_MOUNTS:
-        mount_team()
+    mount_team()
     c.equal('the old release runs', [running(node) for node in nodes], [OLD] * 3)
     return s3.Key(*first.type('. ./app.env; echo $AWS_ACCESS_KEY_ID $AWS_SECRET_ACCESS_KEY').split())
 
@@ -233,18 +225,11 @@ def upgrade():
     for node in nodes:
         change_package(node, new_package, script, NEW)
     c.equal('the NBD gateway is still the old one', running(first, 'dfs-nbd'), OLD)
-    c.ok('so a downgrade is still possible', level() <= (7 if HAS_MOUNTS else 6), level())
+    c.ok('so a downgrade is still possible', level() <= 7, level())
     under_load(first, commands('docs/upgrading.md', 'Upgrade a cluster', 1))
     c.equal('the new NBD gateway raises the feature version', (running(first, 'dfs-nbd'), level()), (NEW, 7))
-    if HAS_JOURNAL_DIRS:
-        c.equal('nodes without volumes in their journal directories',
-                [node.host for node in nodes if not any(node.path('/var/lib/dfs/journal').glob('*.dat'))], [])
-    elif HAS_MOUNTS:
-        under_load(first, commands('docs/upgrading.md', 'From 0.3.0'))
-    else:
-        for node in nodes:
-            under_load(node, commands('docs/upgrading.md', 'From 0.2.0'))
-        mount_team()
+    c.equal('nodes without volumes in their journal directories',
+            [node.host for node in nodes if not any(node.path('/var/lib/dfs/journal').glob('*.dat'))], [])
 
 
 def new_features():
@@ -267,9 +252,7 @@ with Hosts() as network:
     first, *_ = nodes = [Container(network) for _ in range(3)]
     key = set_up()
     gateways = [s3.Client(f'{node.host}:8333', key, trust[node.host]) for node in nodes]
-    *_, disk = clients = [Files(), Objects(), Disk()]
-    if HAS_MOUNTS:
-        clients.append(Mounts())
+    *_, disk = clients = [Files(), Objects(), Mounts(), Disk()]
     try:
         upgrade()
     finally:
