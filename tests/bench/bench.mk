@@ -51,10 +51,6 @@ bench-disk-speed: deps-reference ## compare disks for databases with the last re
 	@$(SUBMAKE) dfs $(B)/tests/bench/raid10
 	@python3 tests/bench/disk_speed.py --build $(B) $(BASELINE_DFS:%=--baseline %) $(OPTIONS)
 
-bench-placement: ## measure the reads of a subvolume on SSDs while a bucket saturates the HDDs (2 minutes, as root)
-	@$(SUBMAKE) dfs $(B)/tests/bench/raid10
-	@python3 tests/bench/placement.py --build $(B) $(OPTIONS)
-
 bench-regions: ## compare clusters over several data centers, and write bench/REGIONS.md (4 minutes, as root); ROWS=a,b selects
 	@$(SUBMAKE) dfs $(B)/tests/bench/wan
 	@python3 tests/bench/regions.py --build $(B) $(if $(ROWS),--rows $(ROWS),--page bench/REGIONS.md) $(OPTIONS)
@@ -84,9 +80,8 @@ bench-results: deps-reference ## compare dfs with other systems, and write bench
 
 # The first scripts append their sections to the scorecard, and the others only print their figures.
 SCORECARD := build/bench/SCORECARD.md
-BENCH_SECTIONS := writes replicas security masters undelete aging disks s3 disk_reference file_systems s3_large_bucket
-BENCH_PRINTERS := "s3_sessions.py --dfs dfs" "s3_events.py --dfs dfs" "s3_loops.py --build $(B)" "mirror.py --dfs dfs" \
-                  "subvolumes.py --dfs dfs" "deferred.py --dfs dfs" "ranges.py --dfs dfs" "nfs.py --dfs dfs"
+BENCH_SECTIONS := writes masters aging disks s3 disk_reference file_systems s3_large_bucket
+BENCH_PRINTERS := "s3_loops.py --build $(B)" "subvolumes.py --dfs dfs" "deferred.py --dfs dfs" "ranges.py --dfs dfs"
 bench: deps-reference ## do that, then measure all other targets, and write build/bench/SCORECARD.md (hours)
 	@$(SUBMAKE) dfs $(BENCH_BIN) $(FLEET) $(MISTAKEN) $(MOUNT_DRIVER)
 	@rm -f build/bench/TARGETS.md; failed=; $(COMPARE) --whole --minutes 60 || failed=" results"; cp build/bench/TARGETS.md $(SCORECARD); \
@@ -101,7 +96,7 @@ bench-quick: deps-bench ## run one round of the main comparison; BASELINE=COMMIT
 	@python3 tests/bench/bench.py --build $(B) --quick $(BASELINE:%=--baseline %) $(ROUNDS:%=--rounds %)
 
 # A subject may have sections in results.py, a script of its own, or both.
-BENCH_SCRIPTS := $(BENCH_SECTIONS) s3_loops large
+BENCH_SCRIPTS := $(BENCH_SECTIONS) s3_loops
 BENCH_PARTS := $(addprefix bench-,$(BENCH_SCRIPTS) erasure reference)
 bench-disks bench-s3 bench-reference bench-disk_reference bench-file_systems: deps-reference
 bench-disks bench-s3 bench-erasure bench-reference: COMPARED = $*

@@ -19,7 +19,7 @@ import time
 import production_floors
 import report
 from production_page import Page, number
-from production_rows import CONTROLLER, ROWS, SETUPS, SYSTEM_OPENSSL, Setup
+from production_rows import CONTROLLER, ROWS, SETUPS, Setup
 from production_site import MIB, Testbed, command, cpu_s
 from production_systems import SYSTEMS
 from kit.process import Process
@@ -40,7 +40,7 @@ def parse_options():
     parser.add_argument('--systems', help=f'some of floors,{",".join(SYSTEMS)}; by default those that the targets of a row name')
     parser.add_argument('--setups', help='some of ' + ','.join(setup.name for setup in SETUPS))
     parser.add_argument('--openssl', default='build/openssl/lib', type=pathlib.Path,
-                        help="if it exists, all servers and clients load OpenSSL from this directory, except in the setup system-openssl")
+                        help='if it exists, all servers and clients load OpenSSL from this directory')
     parser.add_argument('--slowdown', type=int, default=1, help='multiplies the times of the arrays, so that CPU time matters less')
     parser.add_argument('--rounds', type=int, default=3)
     parser.add_argument('--seconds', type=int, default=5, help='the duration of a load; amounts of data grow with it')
@@ -65,7 +65,7 @@ def parse_options():
         parser.error('the system baseline needs --baseline')
     if min(options.rounds, options.seconds, options.slowdown) < 1:
         parser.error('--rounds, --seconds and --slowdown must be positive')
-    setups = {setup.name: setup for setup in SETUPS if setup is not SYSTEM_OPENSSL or options.openssl.is_dir()}
+    setups = {setup.name: setup for setup in SETUPS}
     try:
         options.setups = [setups[name] for name in (options.setups.split(',') if options.setups else setups)]
     except KeyError as error:
@@ -74,8 +74,6 @@ def parse_options():
 
 
 def rows_of(system_name, setup, options):
-    if setup is SYSTEM_OPENSSL and not SYSTEMS[system_name].has_tls:
-        return []
     if system_name.startswith('baseline') and not options.baseline:
         return []
     if options.rows:
@@ -168,8 +166,7 @@ class Run:
     def select(self, site: Testbed, setup: Setup) -> None:
         self.setup = setup
         site.set_model(setup is CONTROLLER, self.options.slowdown)
-        os.environ.pop('LD_LIBRARY_PATH', None)
-        if setup is not SYSTEM_OPENSSL and self.options.openssl.is_dir():
+        if self.options.openssl.is_dir():
             os.environ['LD_LIBRARY_PATH'] = str(self.options.openssl.resolve())
         self.results['openssl'][setup.name] = command('openssl', 'version').rpartition('OpenSSL ')[2].split()[0]  # the library's
 

@@ -5,7 +5,7 @@ import statistics
 
 import production_floors
 import report
-from production_rows import CONTROLLER, DEPLOYED, PLAIN, ROWS, SETUPS, SYSTEM_OPENSSL, Row, Setup
+from production_rows import CONTROLLER, DEPLOYED, PLAIN, ROWS, SETUPS, Row, Setup
 from production_site import MIB
 from production_systems import SYSTEMS
 
@@ -77,9 +77,7 @@ class Figures:
         self.floors = {name: statistics.median(x[name] for x in rounds) for name in rounds[0]} if rounds else None
 
     def is_affected(self, system: str) -> bool:
-        if self.setup is CONTROLLER:
-            return SYSTEMS[system].uses_arrays
-        return self.setup is not SYSTEM_OPENSSL or SYSTEMS[system].has_tls
+        return self.setup is PLAIN or SYSTEMS[system].uses_arrays
 
     def values(self, row_name, system, figure='rate'):
         setup = self.setup if self.is_affected(system) else PLAIN

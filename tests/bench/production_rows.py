@@ -18,8 +18,7 @@ JOURNAL_ROWS = 's3-put-4k-1', 'mount-tar', 'mount-rm', 'mount-fsync', 'disk-flus
 Setup = collections.namedtuple('Setup', 'name title rows')  # without `rows`, all run by default
 PLAIN = Setup('plain', 'Plain disks', ())
 CONTROLLER = Setup('controller', 'Behind a controller', (*LARGE_ROWS, 'blob-read-new', 'mount-tar', 'mount-read-tree', 'mount-random'))
-SYSTEM_OPENSSL = Setup('system-openssl', "Plain disks, with the system's library", LARGE_ROWS)
-SETUPS = PLAIN, CONTROLLER, SYSTEM_OPENSSL
+SETUPS = PLAIN, CONTROLLER
 
 Target = collections.namedtuple('Target', 'system factor peer')  # without a factor, it is only a comparison
 DEFERRING_PAYS = Target(DEPLOYED, 2, 'dfs-undeferred')

@@ -18,8 +18,7 @@ from kit.wait import wait_for  # noqa: E402
 
 VOLUME_LIMIT_MB = 2048
 IP = '127.0.0.1'
-OPTIONS_OF_DFS = {'dfs': [], 'dfs-none': ['-volume.durability=none'], 'dfs-on': ['-volume.writeCache=on'],
-                  'dfs-off': ['-volume.writeCache=off']}
+OPTIONS_OF_DFS = {'dfs': [], 'dfs-none': ['-volume.durability=none'], 'dfs-off': ['-volume.writeCache=off']}
 
 
 class Setup:

@@ -1,6 +1,5 @@
 #!/usr/bin/env python3
 """Bad clients of all kinds together, in small numbers: an honest one is served, memory is bounded, and all is given back.
-`make bench-security` has the full numbers, and the times.
 scale: asan"""
 import contextlib
 import os
