@@ -15,6 +15,7 @@ import statistics
 import sys
 import tempfile
 
+import headlines
 import report
 from production_site import DISK_MBPS, MIB, at_once
 from production_systems import BUCKET
@@ -45,7 +46,7 @@ ROWS = [Row('controller', 3, 'blobs', 0.92),
 
 HEAD = """# Large writes to arrays of hard disks
 
-`make bench-arrays` wrote this page. **The arrays are an uncalibrated model, and all nodes and clients share one machine:**
+`tests/bench/arrays.py` wrote this page. **The arrays are an uncalibrated model, and all nodes and clients share one machine:**
 {machine}
 
 Each figure is a share of the platters' sequential rate with three replicas: the median of {rounds} run(s), and their range. Bold misses the
@@ -152,8 +153,14 @@ class Page:
             lines += [f'With equal guarantees, dfs writes {lead} times as fast as SeaweedFS. The target is {LEAD}.', '']
         return '\n'.join(lines + [f'{failure} has failed.\n' for failure in self.failures])
 
+    def comparisons(self) -> list[headlines.Comparison]:
+        return [headlines.Comparison(f'{row.nodes} nodes, modelled', f"{LOADS[row.load][1]}, {SETUPS[row.setup]}; share of the platters' rate",
+                                     self.median(row, 'dfs'), {NAMES[PEER]: self.median(row, PEER)}, [NAMES[PEER]])
+                for row in ROWS if self.runs[row, 'dfs'] and self.runs[row, PEER]]
+
     def write(self):
         o = self.options
+        headlines.save(o.page, self.comparisons())
         o.page.write_text('\n'.join([HEAD.format(machine=report.machine_text(self.machine), rounds=o.rounds), self.results(),
                                      METHOD.format(mbps=PAIRS * DISK_MBPS, slowdown=o.slowdown, seconds=o.disk_seconds)]))
 

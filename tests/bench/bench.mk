@@ -22,23 +22,29 @@ $(B)/tests/bench/wan: tests/bench/wan.c
 build/openssl/lib/libssl.so.3:
 	@pkg-config --atleast-version=3.5 openssl || micromamba create -y -q -p $(CURDIR)/build/openssl -c conda-forge openssl=3.5
 
-# With OPTIONS (see production.py -h), the page goes to build/bench/production instead.
-bench-production: deps-bench ## compare three nodes on modelled RAID10 arrays, and write bench/PRODUCTION.md (an hour, as root)
+# For OPTIONS, see figures.py -h.  Only this target changes the published pages.  The others write theirs into build/bench.
+figures: deps-reference ## measure all published figures, and write the pages of bench/ and the README's table (90 minutes, as root); it resumes
+	@$(SUBMAKE) -s build/openssl/lib/libssl.so.3 || echo "continuing with the OpenSSL of this system" >&2
+	@$(SUBMAKE) dfs simulator $(BENCH_BIN) $(FILL_BIN) $(B)/tests/bench/raid10 $(B)/tests/bench/wan
+	@python3 tests/bench/figures.py --build $(B) $(ONLY:%=--only %) $(OPTIONS)
+
+# For OPTIONS, see production.py -h.
+bench-production: deps-bench ## compare three nodes on modelled RAID10 arrays (an hour, as root)
 	@$(SUBMAKE) -s -k build/s3-servers/bin/minio build/moosefs/usr/sbin/mfsmaster || echo "continuing without MinIO or MooseFS" >&2
 	@$(SUBMAKE) -s build/openssl/lib/libssl.so.3 || echo "continuing with the OpenSSL of this system" >&2
 	@$(SUBMAKE) dfs $(B)/tests/bench/raid10
-	@python3 tests/bench/production.py --build $(B) $(or $(OPTIONS),--page bench/PRODUCTION.md --readme README.md)
+	@python3 tests/bench/production.py --build $(B) $(OPTIONS)
 
-# With OPTIONS (see arrays.py -h), the page goes to build/bench/arrays instead.
-bench-arrays: deps-bench ## measure the share of the platters' rate that large writes get, and write bench/ARRAYS.md (40 minutes, as root)
+# For OPTIONS, see arrays.py -h.
+bench-arrays: deps-bench ## measure the share of the platters' rate that large writes get (40 minutes, as root)
 	@$(SUBMAKE) dfs $(B)/tests/bench/raid10
-	@python3 tests/bench/arrays.py --build $(B) $(BASELINE_DFS:%=--baseline %) $(or $(OPTIONS),--page bench/ARRAYS.md)
+	@python3 tests/bench/arrays.py --build $(B) $(BASELINE_DFS:%=--baseline %) $(OPTIONS)
 
-# With OPTIONS (see fairness.py -h), the page goes to build/bench/fairness instead.
-bench-fairness: ## measure a busy tenant's effect on others, overload and repair, and write bench/FAIRNESS.md (9 minutes, as root)
+# For OPTIONS, see fairness.py -h.
+bench-fairness: ## measure a busy tenant's effect on others, overload and repair (9 minutes, as root)
 	@$(SUBMAKE) -s -k build/s3-servers/bin/minio || echo "continuing without MinIO" >&2
 	@$(SUBMAKE) dfs $(B)/tests/bench/raid10
-	@python3 tests/bench/fairness.py --build $(B) $(BASELINE_DFS:%=--baseline %) $(or $(OPTIONS),--page bench/FAIRNESS.md)
+	@python3 tests/bench/fairness.py --build $(B) $(BASELINE_DFS:%=--baseline %) $(OPTIONS)
 
 # For OPTIONS, see file_buckets.py -h.
 bench-file-buckets: deps-bench ## compare file buckets with ordinary ones and SeaweedFS (8 minutes, as root); BASELINE_DFS=PATH adds that program
@@ -51,30 +57,30 @@ bench-disk-speed: deps-reference ## compare disks for databases with the last re
 	@$(SUBMAKE) dfs $(B)/tests/bench/raid10
 	@python3 tests/bench/disk_speed.py --build $(B) $(BASELINE_DFS:%=--baseline %) $(OPTIONS)
 
-bench-regions: ## compare clusters over several data centers, and write bench/REGIONS.md (4 minutes, as root); ROWS=a,b selects
+bench-regions: ## compare clusters over several data centers (4 minutes, as root); ROWS=a,b selects
 	@$(SUBMAKE) dfs $(B)/tests/bench/wan
-	@python3 tests/bench/regions.py --build $(B) $(if $(ROWS),--rows $(ROWS),--page bench/REGIONS.md) $(OPTIONS)
+	@python3 tests/bench/regions.py --build $(B) $(ROWS:%=--rows %) $(OPTIONS)
 
-# With OPTIONS (see small_files.py -h), the page goes to build/bench instead.
-bench-small-files: deps-bench ## compare work with small files on mounts, and write bench/SMALL-FILES.md (30 minutes, as root)
+# For OPTIONS, see small_files.py -h.
+bench-small-files: deps-bench ## compare work with small files on mounts (30 minutes, as root)
 	@$(SUBMAKE) -s build/moosefs/usr/sbin/mfsmaster || echo "continuing without MooseFS" >&2
 	@$(SUBMAKE) dfs $(B)/tests/bench/wan
-	@python3 tests/bench/small_files.py --build $(B) $(or $(OPTIONS),--page bench/SMALL-FILES.md)
+	@python3 tests/bench/small_files.py --build $(B) $(OPTIONS)
 
-# With OPTIONS (see scale.py -h), only scale.py runs, and its page goes to build/bench/scale.
-bench-scale: deps-bench ## measure throughput, rebuilds and balancing against the number of nodes, and write bench/SCALE.md (hours, as root)
+# With OPTIONS (see scale.py -h), only scale.py runs.
+bench-scale: deps-bench ## measure throughput, rebuilds and balancing against the number of nodes (hours, as root)
 	@$(SUBMAKE) -s -k build/s3-servers/bin/minio build/moosefs/usr/sbin/mfsmaster || echo "continuing without MinIO or MooseFS" >&2
 	@$(SUBMAKE) dfs simulator $(B)/tests/bench/raid10
-	@python3 tests/bench/scale.py --build $(B) $(or $(OPTIONS),--page bench/SCALE.md); status=$$?; \
-		$(if $(OPTIONS),,python3 tests/bench/growth.py --build $(B) --page bench/SCALE.md &&) exit $$status
+	@python3 tests/bench/scale.py --build $(B) $(OPTIONS); status=$$?; \
+		$(if $(OPTIONS),,python3 tests/bench/growth.py --build $(B) --page build/bench/scale/SCALE.md &&) exit $$status
 
 # For OPTIONS, see sizes.py -h.
-bench-sizes: ## measure what grows with a store of up to 10^7 names, for bench/SIZES.md (15 minutes, as root)
+bench-sizes: ## measure what grows with a store of up to 10^7 names (15 minutes, as root)
 	@$(SUBMAKE) dfs $(FILL_BIN) $(B)/tests/bench/raid10
 	@python3 tests/bench/sizes.py --build $(B) $(OPTIONS)
 
 COMPARE = python3 tests/bench/results.py --build $(B)
-bench-results: deps-reference ## compare dfs with other systems, and write bench/RESULTS.md (30 minutes; run nothing else meanwhile)
+bench-results: deps-reference ## compare dfs with other systems (30 minutes; run nothing else meanwhile)
 	@$(SUBMAKE) dfs $(B)/tests/bench/small_files
 	@$(COMPARE) $(ONLY:%=--only %)
 

@@ -19,6 +19,7 @@ import tempfile
 import time
 
 import block_devices
+import headlines
 import rados
 import report
 from disk_speed_clusters import OneNode, Replicated, Site
@@ -313,6 +314,15 @@ def tables(records):
             *report.table(['load', 'cluster', *kinds, 'CPU of dfs', 'CPU of the baseline'], rates), '', *report.not_measured(r)]
 
 
+def comparisons(records):
+    """Only one node has peers."""
+    r = report.Records(records)
+    return [headlines.Comparison(headlines.ONE_NODE, f'Virtual disk: {row}; requests/s', r.figure(('one', row), 'dfs', 'rate'),
+                                 {name: rate for name in ('nbdkit', 'Ceph') if (rate := r.figure(('one', row), name.lower(), 'rate'))},
+                                 ['Ceph'])
+            for row in (*LOADS, SCATTERED)]
+
+
 def parse_options():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument('--build', default='build/release', type=os.path.abspath)
@@ -351,6 +361,8 @@ def main():
     method = (f'{report.machine_text(report.machine(tempfile.gettempdir()))} The baseline is {report.dfs_version(o.baseline)}. '
               f'Figures are medians of {o.rounds} round(s), and the details of a ratio are its range.')
     report.publish(o.results, 'Virtual disks for databases', method, tables(bench.records + failures))
+    if o.results:
+        headlines.save(o.results, comparisons(bench.records))
     return int(any('error' in x for x in bench.records + failures))
 
 

@@ -3,6 +3,7 @@ import dataclasses
 from collections.abc import Callable
 
 import report
+from headlines import Comparison
 
 FEW, MANY, SATURATING = 16, 256, 64  # connections
 LIGHT_PER_S, TIMEOUT_S, RECOVERY_S, WARM_UP_S = 8, 5, 10, 2
@@ -78,7 +79,7 @@ ROWS = [
 
 PAGE = """# Fairness and overload
 
-`make bench-fairness` wrote this page. **The arrays are a model, all nodes and clients share one machine, and each figure is from one run:**
+`tests/bench/fairness.py` wrote this page. **The arrays are a model, all nodes and clients share one machine, and each figure is from one run:**
 {machine}{baseline}
 
 The verdicts are for dfs. The rows in italics have no target, and show whether wasted reads or a lack of CPU time cause a miss.
@@ -118,6 +119,14 @@ def table(setup: Setup, systems: dict[str, dict[str, float]]) -> str:
 
 def tables(results: dict) -> str:
     return '\n'.join(table(setup, results['figures'][name]) for name, setup in SETUPS.items() if name in results['figures'])
+
+
+def comparisons(results: dict) -> list[Comparison]:
+    """Those of the rows that have a target."""
+    return [Comparison('three nodes, modelled', f'Under overload: {row.title}', row.of(systems.get('dfs', {})), {'MinIO': theirs}, ['MinIO'],
+                       less=row.at_most is not None)
+            for systems in results['figures'].values() for row in ROWS
+            if row.target() and (theirs := row.of(systems.get('MinIO', {}))) is not None]
 
 
 def text(results: dict) -> str:

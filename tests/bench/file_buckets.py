@@ -197,12 +197,13 @@ def share_row(r, what, target, test, kind, other, peers=()):
 
 def publish_node(o, r):
     rows = [share_row(r, what, target, test, FILES, ORDINARY, [WEED, MINIO]) for test, (what, target) in TARGETS.items()]
-    rows.append(Row("that list, as a share of MinIO's rate", 1, report.quotient(*(r.figure('list', x, 'rate') for x in (FILES, MINIO))),
-                    at_most=False))
+    if o.peers:
+        rows.append(Row("that list, as a share of MinIO's rate", 1, report.quotient(*(r.figure('list', x, 'rate') for x in (FILES, MINIO))),
+                        at_most=False))
     report.publish(o.results, "One node: a file bucket's share of an ordinary bucket's rate",
                    f"""{report.shortened(o.scale)}{report.machine_text(report.machine(tempfile.gettempdir()))} The client is wrk, on the
                    same machine, and each turn has a new server with one replica. A share is the median of {o.rounds} interleaved rounds.
-                   SeaweedFS, which does not flush, and MinIO run once.""", report.table_of(rows))
+                   """ + 'SeaweedFS, which does not flush, and MinIO run once.' * bool(o.peers), report.table_of(rows))
     if o.baseline:
         loads = {**{test: 'S3: ' + what for test, (what, _) in TARGETS.items()}, **{test: 'mount: ' + x for test, x in MOUNT_LOADS.items()}}
         report.publish(o.results, "Ordinary buckets and mounts: the share of the baseline's rate",

@@ -19,7 +19,7 @@ import time
 import production_floors
 import report
 from production_page import Page, number
-from production_rows import CONTROLLER, ROWS, SETUPS, Setup
+from production_rows import CONTROLLER, PLAIN, PUBLISHED_PLAIN, PUBLISHED_ROWS, ROWS, SETUPS, Setup
 from production_site import MIB, Testbed, command, cpu_s
 from production_systems import SYSTEMS
 from kit.process import Process
@@ -37,6 +37,7 @@ def parse_options():
     parser.add_argument('--dfs', type=os.path.abspath, help='the program, if it is not that of the build')
     parser.add_argument('--baseline', type=os.path.abspath, help='another dfs program, which runs the same rows')
     parser.add_argument('--rows', help="names or patterns, with commas, such as 's3-*,mixed'; by default those with a target")
+    parser.add_argument('--published', action='store_true', help='only the rows that `make figures` publishes')
     parser.add_argument('--systems', help=f'some of floors,{",".join(SYSTEMS)}; by default those that the targets of a row name')
     parser.add_argument('--setups', help='some of ' + ','.join(setup.name for setup in SETUPS))
     parser.add_argument('--openssl', default='build/openssl/lib', type=pathlib.Path,
@@ -49,7 +50,6 @@ def parse_options():
     parser.add_argument('--profile', action='store_true', help='runs `perf record` during each load')
     parser.add_argument('--dir', default='build/bench/production', type=pathlib.Path, help='for results.json and the profiles')
     parser.add_argument('--page', type=pathlib.Path, help='by default PRODUCTION.md in that directory')
-    parser.add_argument('--readme', type=pathlib.Path, help='a README whose row for three nodes is replaced, if the main rows were measured')
     parser.add_argument('--render', action='store_true', help='only writes the page again, from results.json')
     options = parser.parse_args()
     options.dfs = options.dfs or os.path.join(options.build, 'dfs')
@@ -78,6 +78,10 @@ def rows_of(system_name, setup, options):
         return []
     if options.rows:
         rows = [row for row in ROWS if any(fnmatch.fnmatch(row.name, pattern) for pattern in options.rows)]
+    elif options.published and setup is PLAIN:
+        return [row for row in ROWS if row.name in PUBLISHED_PLAIN.get(system_name, ())]
+    elif options.published:
+        rows = [row for row in ROWS if row.name in PUBLISHED_ROWS]
     elif setup.rows:
         rows = [row for row in ROWS if row.name in setup.rows]
     else:
@@ -178,10 +182,7 @@ def resident_mib(plan, seconds):
 
 
 def render(options):
-    page = Page(json.loads((options.dir / 'results.json').read_text()))
-    options.page.write_text(page.text())
-    if options.readme:
-        options.readme.write_text(page.with_headlines(options.readme.read_text()))
+    options.page.write_text(Page(json.loads((options.dir / 'results.json').read_text())).text())
 
 
 def main():
@@ -200,7 +201,7 @@ def main():
         run = Run(options)
         for round_number, setup in itertools.product(range(1, options.rounds + 1), options.setups):
             run.select(site, setup)
-            if not options.systems or 'floors' in options.systems:
+            if (not options.systems or 'floors' in options.systems) and not (options.published and setup is PLAIN):
                 run.measure_floors(site, round_number)
             for name in SYSTEMS if round_number % 2 else reversed(SYSTEMS):  # a system is affected by what ran before it
                 if plan[setup, name]:

@@ -1,11 +1,11 @@
 """Turns the results of production.py into a page."""
 import math
-import re
 import statistics
 
 import production_floors
 import report
-from production_rows import CONTROLLER, DEPLOYED, PLAIN, ROWS, SETUPS, Row, Setup
+from headlines import Comparison
+from production_rows import DEPLOYED, PLAIN, ROWS, SETUPS, Row, Setup
 from production_site import MIB
 from production_systems import SYSTEMS
 
@@ -14,7 +14,6 @@ REBUILD_SHARE = 0.5
 MIXED_PARTS = {'put': 'S3 PUT 256 KiB, 8 clients', 'random': 'mount, random read 4 KiB, 4 processes',
                'flush': 'disk, write 4 KiB and flush'}
 BASELINES = {DEPLOYED: 'baseline-journal', 'dfs': 'baseline'}
-MAIN_ROWS = 'blob-write-1m', 'blob-read-1m', 's3-put-4k-64', 's3-put-4m', 'mount-tar'
 FLUSHING_PEERS = 'minio', 'seaweedfs-fsync'  # like dfs, they flush every write before they respond
 DESCRIPTIONS = {  # the name, what it is, and what it flushes before it responds
     'dfs-journal': ('dfs', 'three replicas, keys, TLS and `-volume.journalDir` on an SSD', 'everything'),
@@ -33,7 +32,7 @@ DESCRIPTIONS = {  # the name, what it is, and what it flushes before it responds
 }
 HEAD = """# Three nodes on modelled RAID10 arrays
 
-`make bench-production` wrote this page. **The arrays are an uncalibrated model, and all nodes and clients share one machine:**
+`tests/bench/production.py` wrote this page. **The arrays are an uncalibrated model, and all nodes and clients share one machine:**
 {machine}
 Rates are per second, and are the medians of {rounds} interleaved round(s) with loads of about {seconds} s.
 The floor "SSD only" is dfs itself without arrays, so a rate near it shows only that the arrays are not the limit.
@@ -118,28 +117,11 @@ class Figures:
                  if self.is_affected(target.system) and self.values(row.name, target.system) and self.median(row.name, target.peer)]
         return table(['load', 'rate', 'compared with', 'ratio', 'target', 'floor', 'share of it', 'result'], lines)
 
-    def best_peer(self, row: Row, peers: set[str]) -> tuple[float | None, str | None]:
-        """The rate and the name of the fastest of those peers.  Both are None if none was measured."""
-        rates = [(rate, peer) for peer in peers if (rate := self.median(row.name, peer))]
-        return max(rates, default=(None, None))
-
-    def lead(self, row: Row) -> float | None:
-        """The rate of the deployed dfs divided by that of the best other store, if both were measured."""
-        ours = self.median(row.name, DEPLOYED)
-        theirs, _ = self.best_peer(row, row.peers())
-        return ours / theirs if ours and theirs else None
-
-    def best_of(self, row: Row, peers: set[str]) -> str:
-        """The README's cell for the best of those peers.  Its rate is bold if it beats the deployed dfs."""
-        rate, peer = self.best_peer(row, peers)
-        if peer is None:
-            return 'not measured'
-        return f'{name_of(peer)}: ' + (f'**{number(rate)}**' if rate > self.median(row.name, DEPLOYED) else number(rate))
-
-    def headline_cells(self, row: Row) -> list[str]:
-        """The rate of the deployed dfs, that of the best peer that flushes, and that of the best peer of all."""
-        peers = row.peers()
-        return [number(self.median(row.name, DEPLOYED)), self.best_of(row, peers & set(FLUSHING_PEERS)), self.best_of(row, peers)]
+    def comparison(self, row: Row, system: str) -> Comparison:
+        load = f'{self.setup.title}: {row.title}' + ('' if system == DEPLOYED else f' ({name_of(system)})')
+        peers = {name_of(peer): rate for peer in sorted(row.peers()) if (rate := self.median(row.name, peer))}
+        return Comparison('three nodes, modelled', f'{load}; per second', self.median(row.name, system), peers,
+                          tuple(map(name_of, FLUSHING_PEERS)))
 
     def unflushed_text(self):
         rates = [number(self.median('mount-write', system, 'synced')) for system in (DEPLOYED, 'moosefs')]
@@ -194,14 +176,8 @@ class Page:
         self.systems = [name for name in SYSTEMS if any(x['system'] == name for x in results['measurements'])]
         self.figures = {setup: Figures(results, setup) for setup in SETUPS}
 
-    def with_headlines(self, readme):
-        """The README with the worst result in its row for three nodes.  It is unchanged if one of the MAIN_ROWS is missing."""
-        if not all(self.figures[PLAIN].lead(row) for row in ROWS if row.name in MAIN_ROWS):
-            return readme
-        measured = [(self.figures[setup], row) for setup in (PLAIN, CONTROLLER) for row in ROWS if self.figures[setup].lead(row)]
-        figures, row = min(measured, key=lambda pair: pair[0].lead(pair[1]))
-        cells = ['three nodes, modelled, worst result', f'{figures.setup.title}: {row.title}; per second', *figures.headline_cells(row)]
-        return re.sub(r'(?m)^\| three nodes, modelled.*', lambda _: f"| {' | '.join(cells)} |", readme)
+    def comparisons(self) -> list[Comparison]:
+        return [figures.comparison(row, system) for figures in self.figures.values() for row in ROWS for system in (DEPLOYED, 'dfs-plain')]
 
     def system_table(self):
         lines = []
@@ -217,13 +193,15 @@ class Page:
         return text and f'{AGAINST_BASELINE.format(version=self.results["baseline"])}\n\n{text}'
 
     def sections(self) -> dict[str, str]:
-        plain = self.figures[PLAIN]
+        def first(text_of) -> str:
+            """The text for the first setup that has one."""
+            return next((f'{text}\n\nThe setup is "{x.setup.title}".' for x in self.figures.values() if (text := text_of(x))), '')
         measured = {f'{setup.title} (OpenSSL {self.results["openssl"][setup.name]})': figures for setup, figures in self.figures.items()
                     if setup.name in self.results['openssl']}
         return {'Systems': self.system_table(),
                 **{title: f'{figures.targets()}\n\n{figures.floor_text()}'.strip() for title, figures in measured.items()},
-                'Writes on mounts': plain.unflushed_text(),
-                'A mixed load, and a rebuild': plain.rebuild(),
+                'Writes on mounts': first(Figures.unflushed_text),
+                'A mixed load, and a rebuild': first(Figures.rebuild),
                 'Against the baseline': self.baseline_section(),
                 'All measurements': '\n\n'.join(f'### {figures.setup.title}\n\n{figures.details()}' for figures in measured.values()),
                 'Not measured': '\n'.join(f'- {x}' for x in self.results['failures'])}

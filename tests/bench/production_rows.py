@@ -19,6 +19,9 @@ Setup = collections.namedtuple('Setup', 'name title rows')  # without `rows`, al
 PLAIN = Setup('plain', 'Plain disks', ())
 CONTROLLER = Setup('controller', 'Behind a controller', (*LARGE_ROWS, 'blob-read-new', 'mount-tar', 'mount-read-tree', 'mount-random'))
 SETUPS = PLAIN, CONTROLLER
+# What `make figures` measures.  The rows behind a controller have their usual systems, and plain disks keep only their worst comparison.
+PUBLISHED_ROWS = *CONTROLLER.rows, 's3-put-4k-64', 'mount-fsync', 'mixed', 'rebuild'
+PUBLISHED_PLAIN = {'dfs-plain': ('mount-read-tree',), 'moosefs': ('mount-read-tree',)}
 
 Target = collections.namedtuple('Target', 'system factor peer')  # without a factor, it is only a comparison
 DEFERRING_PAYS = Target(DEPLOYED, 2, 'dfs-undeferred')

@@ -10,6 +10,7 @@ import signal
 import sys
 import time
 
+import headlines
 from regions_loads import PARTS, REGIONS_CLIENTS
 from regions_network import Wan
 from regions_page import Page
@@ -50,6 +51,7 @@ def run_part(part, wan, options, page):
         print(f'{part.__name__} has failed: {error}', file=sys.stderr)
     print(f'== {part.__name__}: {time.monotonic() - began:.0f} s', file=sys.stderr)
     options.page.write_text(page.text())
+    headlines.save(options.page, page.comparisons())
 
 
 def main():

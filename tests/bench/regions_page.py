@@ -7,6 +7,7 @@ import tempfile
 
 import regions_loads as loads
 import report
+from headlines import Comparison
 from regions_network import LINK_MBIT, QUEUE_MS
 from kit.system import WEED_VERSION
 
@@ -25,7 +26,7 @@ TRIPS_MIN = {'blob: assign and write': (1, 1), 'S3: PUT': (1, 2), 'S3: GET': (0,
 
 PAGE = """# One cluster over several data centers
 
-`make bench-regions` wrote this page. **The links are a model, and all nodes and clients share one machine:**
+`tests/bench/regions.py` wrote this page. **The links are a model, and all nodes and clients share one machine:**
 {machine}
 
 {results}
@@ -90,6 +91,18 @@ class Page:
         verdicts = ['met' if least <= value <= most else '**missed**' for value, (least, most) in zip(values, bounds)]
         target = cell(least or most for least, most in bounds)
         return [line, cell(values), cell(self.medians(row, line, WEED)), target, ' / '.join(verdicts)]
+
+    def comparisons(self) -> list[Comparison]:
+        """The crossings of reads are left out while they meet their target, because their ratio is then that of the heartbeats."""
+        found = []
+        for (row, line, system, site), theirs in self.figures.items():
+            if system != WEED or not (values := self.figures.get((row, line, DFS, site))):
+                continue
+            ours, is_rate = statistics.median(values), row == 'streams' or line == 'writes a second'
+            if row != 'reads' or ours > CROSSINGS_MAX[row]:
+                found.append(Comparison('several sites, modelled', f'{line}, from site {site}; {TITLES[row].partition(";")[0]}', ours,
+                                        {WEED: statistics.median(theirs)}, less=not is_rate))
+        return found
 
     def results(self):
         rows = []

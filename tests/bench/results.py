@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Compares dfs with other systems, and writes bench/RESULTS.md, its plot, the README's table and build/bench/TARGETS.md.
+"""Compares dfs with other systems, and writes RESULTS.md, its plot and TARGETS.md into build/bench.  figures.py publishes them.
 
 Each section runs in a process of its own with a time limit, and saves its figures in build/bench/SECTION.json.  The pages are made from
 those files alone.  The exit status says only whether everything could be measured."""
@@ -112,7 +112,7 @@ def main():
     a.add_argument('--build', default=str(ROOT / 'build/release'), type=os.path.abspath)
     a.add_argument('--only', default='', help='measure only some of ' + ','.join(SECTIONS))
     a.add_argument('--render', action='store_true', help='measure nothing, and write the pages again')
-    a.add_argument('--dir', type=pathlib.Path, help='keep the figures and the pages there, change nothing else, and print the targets')
+    a.add_argument('--dir', type=pathlib.Path, help='keep the figures and the pages there, and print the targets')
     a.add_argument('--smoke', action='store_true', help='one round with tiny sizes, to check that it works; implies --dir build/bench/smoke')
     a.add_argument('--whole', action='store_true', help='add the loads and rounds that only the scorecard needs')
     a.add_argument('--rounds', type=int)
@@ -135,14 +135,12 @@ def main():
     if len({(r.head['program'], r.head['scale']) for r in saved.values()}) != 1:
         sys.exit(f'{o.dir} has no figures of one program: ' +
                  ', '.join(f"{name} {r.head['machine']['commit']} ({r.head['program']})" for name, r in saved.items()))
-    pages, readme = (o.dir, o.dir) if is_apart else (ROOT / 'bench', ROOT)
-    (pages / 'RESULTS.md').write_text(results_page.results(saved))
+    (o.dir / 'RESULTS.md').write_text(results_page.results(saved))
     if plot := results_page.slow_disk_plot(saved):
-        (pages / 'cliff.svg').write_text(plot)
+        (o.dir / 'cliff.svg').write_text(plot)
     (o.dir / 'TARGETS.md').write_text(scorecard := results_page.scorecard(saved))
-    (readme / 'README.md').write_text(results_page.with_headlines((ROOT / 'README.md').read_text(), saved))
     print(scorecard if is_apart else '', *(f"{name}: {r.head['seconds']:.0f} s" for name, r in saved.items()), sep='\n')
-    print(f"{pages / 'RESULTS.md'}: {(pages / 'RESULTS.md').stat().st_size:,} bytes")
+    print(f"{o.dir / 'RESULTS.md'}: {(o.dir / 'RESULTS.md').stat().st_size:,} bytes")
     incomplete = [name for name in paths if name not in saved or not is_complete(saved[name])]
     return f"incomplete; repeat with --only {','.join(incomplete)}" if incomplete else 0
 

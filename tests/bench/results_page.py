@@ -1,7 +1,6 @@
-"""Turns the saved records of results.py into bench/RESULTS.md, the README's table, and the targets of the comparisons."""
+"""Turns the saved records of results.py into bench/RESULTS.md, its comparisons for the README, and their targets."""
 import collections
 import contextlib
-import math
 import pathlib
 import re
 import statistics
@@ -14,6 +13,7 @@ import published
 import report
 import s3
 import s3_servers
+from headlines import ONE_NODE, Comparison
 from kit.system import ROOT, WEED_VERSION
 from report import NAMES, Row, text_of
 from shared_mounts import MOOSEFS
@@ -184,13 +184,6 @@ class Result:
     def ratio(self, kind, of='dfs'):
         return report.quotient(self.medians.get(of), self.medians.get(kind))
 
-    def lead(self) -> float:
-        """How many times better dfs is than the best peer.  Infinite if there is no such ratio."""
-        if not self.peers:
-            return math.inf
-        ratio = self.ratio('dfs', of=self.peers[0]) if self.line.less else self.ratio(self.peers[0])
-        return math.inf if ratio is None else ratio
-
     def headline(self) -> str:
         """It omits the publisher, because the row would seem to measure that system."""
         name = self.line.headline or f'{self.table.heading}: {self.line.what}'
@@ -205,14 +198,11 @@ class Result:
     def figure(self, kind):
         return ('**{}**' if self.beats_dfs(kind) else '{}').format(text_of(self.medians.get(kind)))
 
-    def best_of(self, kinds) -> str:
-        """The name and the figure of the best of those peers."""
-        kind = next((kind for kind in self.peers if kind in kinds), None)
-        return 'not measured' if kind is None else f'{name_of(kind)}: {self.figure(kind)}'
-
-    def flushing_peers(self) -> tuple[str, ...]:
-        """CephFS counts only in the loads that call `fsync` for each write."""
-        return (*FLUSHING_PEERS, 'CephFS') if '`fsync`' in self.line.what else FLUSHING_PEERS
+    def comparison(self) -> Comparison:
+        """CephFS counts as flushing only in the loads that call `fsync` for each write."""
+        flushing = (*FLUSHING_PEERS, 'CephFS') if '`fsync`' in self.line.what else FLUSHING_PEERS
+        return Comparison(ONE_NODE, self.headline(), self.medians.get('dfs'), {name_of(kind): self.medians[kind] for kind in self.peers},
+                          tuple(map(name_of, flushing)), self.line.less, bool(self.line.headline))
 
     def ratio_text(self):
         if not self.peers or (ratio := self.ratio(self.peers[0])) is None:
@@ -268,7 +258,7 @@ def origin(saved):
 
 
 def results(saved):
-    return '\n'.join(['# Benchmark results', '', origin(saved), '', report.paragraph('`make bench-results` generated this page. ' + METHOD), '',
+    return '\n'.join(['# Benchmark results', '', origin(saved), '', report.paragraph('`tests/bench/results.py` wrote this page. ' + METHOD), '',
                       '## Where dfs loses', '', 'These are all rows below in which a peer beats dfs.', '', *losses(saved),
                       *(line for table in TABLES for line in section(table, saved)), ''])
 
@@ -298,15 +288,5 @@ def scorecard(saved):
     return '\n'.join([*out, ''])
 
 
-def with_headlines(readme, saved):
-    """Replaces the README's rows for one node with the lines that have a headline, followed by the worst line."""
-    measured = [x for table in TABLES for x in results_of(table, saved)]
-    worst = min(measured, key=Result.lead)
-    shown = [x for x in measured if x.line.headline and x is not worst] + [worst]
-    rows = [['one node, worst result' if x is worst else 'one node', x.headline(), x.figure('dfs'), x.best_of(x.flushing_peers()),
-             x.best_of(x.peers)] for x in shown]
-    text = ''.join(f"| {' | '.join(row)} |\n" for row in rows)
-    readme, count = re.subn(r'^(\| one node.*\n)+', lambda _: text, readme, count=1, flags=re.M)
-    if count == 0:
-        raise SystemExit('README.md has no rows that begin with "one node"')
-    return readme
+def comparisons(saved) -> list[Comparison]:
+    return [x.comparison() for table in TABLES for x in results_of(table, saved)]

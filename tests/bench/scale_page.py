@@ -7,6 +7,7 @@ import textwrap
 import plot
 import report
 import scale_site as site
+from headlines import Comparison
 from scale_loads import GRID, keyed_label
 
 NAMES = {'dfs': 'dfs', 'baseline': 'baseline', 'moosefs-fsync': 'MooseFS, fsync', 'moosefs': 'MooseFS',
@@ -16,11 +17,13 @@ TARGETS = {'8 keyed mounts: read': 0.8, '8 keyed mounts: write': 0.8, '8 keyed m
            '8 mounts: read one file': 0.7, 'one disk: read': 0.7, 'one disk: write': 0.7, 'S3 PUT': 0.8, 'S3 GET': 0.8,
            'S3 multipart upload': 0.7, 'blob write': 0.8, 'blob read': 0.8}
 PLOTTED = '8 keyed mounts: read', '8 keyed mounts: write', 'S3 GET', 'S3 PUT'
+PICTURE = 'scale.svg'
+FLUSHING_PEERS = 'minio', 'seaweedfs-fsync'
 GRID_LOADS = 'read', 'write', 'random read', 'random write'
 
 HEAD = """# Throughput against the number of nodes
 
-`make bench-scale` wrote this page. **The links and the arrays are uncalibrated models, and all nodes and clients share one machine:**
+`tests/bench/scale.py` wrote this page. **The links and the arrays are uncalibrated models, and all nodes and clients share one machine:**
 {machine}
 
 Each cell is a share of what the hardware allows with three replicas, and the median of {rounds}. Bold misses a target; those are for twelve
@@ -32,17 +35,19 @@ Twelve nodes with slow links had the machine to themselves. The other clusters r
 """
 METHOD = f"""## Method
 
-Each host has a network namespace. dfs has keys, TLS, journal directories and both gateways on every node. The cluster 3+6 has stored data on
-three nodes before six more joined. Each part starts a new cluster, and the systems take turns under the same client.
+Each host has a network namespace. dfs has keys, TLS, journal directories and both gateways on every node. A cluster such as 3+6 has stored
+data on three nodes before six more joined. Each part starts a new cluster, and the systems take turns under the same client.
 
 - **Links.** A node has {site.LINK_MBIT} Mbit/s, each of {site.CLIENT_COUNT} clients {site.CLIENT_LINKS} times that, and the fast client \
 {site.FAST_CLIENT_LINKS} times. Random reads run at a tenth of these rates.
   With N nodes, the bound is N links for reads, N/3 for writes and N/(2 - 3/N) for GETs, or the clients' links if they allow less.
+- **Loads.** Blobs and the requests of a virtual disk have 1 MiB, objects 4 MiB, and those of fio on a mount 128 KiB, or 4 KiB if they are
+  random. A rate is taken between 10 % and 90 % of the nodes' work, but that of unflushed writes to arrays until a final `sync`.
+"""
+DISKS_METHOD = f"""\
 - **Disks.** Each node has the array of [PRODUCTION.md](PRODUCTION.md), {site.ARRAY_SLOWDOWN} times as slow, and reads start with empty caches.
   The bound is N times what fio gets from one array: random reads of 1 MiB or 4 KiB, or a third of its sequential writes. The clocks
   of dfs are slowed as much. A load of writes lasts at least {site.ARRAY_WRITE_S} s of real disks.
-- **Loads.** Blobs and the requests of a virtual disk have 1 MiB, objects 4 MiB, and those of fio on a mount 128 KiB, or 4 KiB if they are
-  random. A rate is taken between 10 % and 90 % of the nodes' work, but that of unflushed writes to arrays until a final `sync`.
 """
 BUSY_IDLE_SHARE = 0.05
 
@@ -102,9 +107,11 @@ class Page:
         return ''.join('\n' + textwrap.fill(f'Commit {commit} was measured on {", ".join(names)}.', 140) for commit, names in columns.items())
 
     def grid(self, limit):
+        def has_grid(cluster):
+            return any(load.startswith(tuple(map(keyed_label, GRID[:-1]))) for load in self.values('load', limit=limit, cluster=cluster))
         rows = [[cluster, count, *(self.cell(limit=limit, cluster=cluster, system='dfs', load=f'{keyed_label(count)}: {load}')
                                    for load in GRID_LOADS)]
-                for cluster in self.values('cluster', limit=limit, load=f'{keyed_label(GRID[0])}: read') for count in GRID]
+                for cluster in self.values('cluster', limit=limit) if has_grid(cluster) for count in GRID]
         rows = [row for row in rows if any(row[2:])]
         return ['', *report.table(['nodes', 'keyed mounts', *GRID_LOADS], rows)] if rows else []
 
@@ -128,12 +135,22 @@ class Page:
             return None
         return plot.line_chart(f'dfs on modelled links of {site.LINK_MBIT} Mbit/s', 'nodes', 'MB/s', series, counts)
 
-    def write(self, path):
+    def comparisons(self) -> list[Comparison]:
+        def comparison(**where):
+            peers = {NAMES[x]: self.median('share', system=x, **where) for x in self.values('system', **where) if x not in ('dfs', 'baseline')}
+            return Comparison(f'{where["cluster"]} nodes, modelled', f'{where["load"]}; share of what the {where["limit"]} allow',
+                              self.median('share', system='dfs', **where), peers, [NAMES[x] for x in FLUSHING_PEERS])
+        return [comparison(limit=x['limit'], cluster=x['cluster'], load=x['load'])
+                for x in self.records if x['system'] == 'dfs' and 'load' in x]
+
+    def text(self):
         rounds = f'{self.rounds} run' + 's' * (self.rounds > 1)
         machine = report.machine_text(self.machine) + self.other_commits()
-        parts = [HEAD.format(machine=machine, rounds=rounds, nodes_at_once=self.nodes_at_once)]
+        picture = [f'![Throughput against the number of nodes]({PICTURE})\n'] if self.plot() else []
+        method = METHOD + DISKS_METHOD * ('disks' in self.values('limit'))
+        return '\n'.join([HEAD.format(machine=machine, rounds=rounds, nodes_at_once=self.nodes_at_once), *picture, self.results(), method])
+
+    def write(self, path):
         if svg := self.plot():
-            picture = path.with_name('scale.svg')
-            picture.write_text(svg)
-            parts.append(f'![Throughput against the number of nodes]({picture.name})\n')
-        path.write_text('\n'.join([*parts, self.results(), METHOD]))
+            path.with_name(PICTURE).write_text(svg)
+        path.write_text(self.text())

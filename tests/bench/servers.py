@@ -9,7 +9,7 @@ import time
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 ROOT = os.path.dirname(os.path.dirname(HERE))
-sys.path.insert(0, os.path.join(ROOT, 'tests'))
+sys.path.insert(1, os.path.join(ROOT, 'tests'))
 import commands  # noqa: E402
 from kit.client import get, get_json  # noqa: E402
 from kit.process import Process  # noqa: E402

@@ -318,6 +318,7 @@ def main():
     a.add_argument('--volumes', type=int, default=3000, help='on the array, for the start')
     a.add_argument('--only', default='objects,files,disk,full_disk,freeing,start', help='these parts')
     a.add_argument('--omit', default=[], type=lambda text: text.split(','), help='any of the longest rows: s3-check,fs-check,backup')
+    a.add_argument('--results', default='', help='a page to which the tables are appended')
     o = a.parse_args()
     o.dfs, only = os.path.join(o.build, 'dfs'), o.only.split(',')
     by_power, once, outcomes = {int(power): {} for power in o.names.split(',')}, {}, []
@@ -340,7 +341,7 @@ def main():
                      for title, rows in (('a modelled 4 TiB disk, all written at random', FULL_DISK),
                                          ('on a modelled RAID10 array', ON_ARRAY)))
     method = METHOD.format(machine=report.machine_text(report.machine(temp_dir())), probes=DISK_PROBES)
-    report.publish('', 'Large stores', method, [*first, '', *second, '', *third])
+    report.publish(o.results, 'Large stores', method, [*first, '', *second, '', *third])
     return 0 if all(outcomes) else 1
 
 

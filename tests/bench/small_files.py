@@ -12,6 +12,7 @@ import pathlib
 import sys
 import time
 
+import headlines
 from production_page import number
 from production_site import cpu_s
 from regions_network import Wan
@@ -66,6 +67,7 @@ class Run:
     def save(self, news):
         print(f'{time.monotonic() - self.began:4.0f} s  {news}', file=sys.stderr, flush=True)
         self.options.page.write_text(self.page.text())
+        headlines.save(self.options.page, self.page.comparisons())
 
     @contextlib.contextmanager
     def attempt(self, what):

@@ -5,6 +5,7 @@ import statistics
 import tempfile
 
 import report
+from headlines import SMALL_FILES, Comparison
 from production_page import number, ratio, table
 from results_page import peer_versions
 from small_files_loads import DIRECTORY_FILES, REST_S, SAMPLE_BYTES, START_REST_S
@@ -13,7 +14,7 @@ from small_files_systems import SYSTEMS
 OURS = 'dfs', 'writeback'
 PAGE = """# Many small files
 
-`make bench-small-files` wrote this page. **All nodes and clients share one machine and its disk:**
+`tests/bench/small_files.py` wrote this page. **All nodes and clients share one machine and its disk:**
 {machine}
 
 {sections}
@@ -90,6 +91,11 @@ class Page:
         lines = [[row.title, *(self.rate_cell(row, x) for x in systems), *(self.ratio_cell(row, x) for x in ours)]
                  for row in self.options.rows if row.peer == peer]
         return table(['load', *(SYSTEMS[x].title for x in systems), *(f'{SYSTEMS[x].title} / {SYSTEMS[peer].title}' for x in ours)], lines)
+
+    def comparisons(self) -> list[Comparison]:
+        return [Comparison(SMALL_FILES, f'Mount: {row.title}' + ', with `writeback`' * (system == 'writeback') + '; files/s',
+                           self.median(row, system, 'rate'), {SYSTEMS['moosefs'].title: theirs})
+                for row in self.options.rows if (theirs := self.median(row, 'moosefs', 'rate')) for system in OURS]
 
     def results(self):
         sections = {'Round trips that a program waits for, for each file': self.waits(),

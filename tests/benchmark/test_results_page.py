@@ -8,9 +8,11 @@ import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 sys.path.insert(1, os.path.join(sys.path[1], 'bench'))
+import headlines
+import report
 from kit.checks import Checks, arguments
 from kit.system import ROOT, run, temp_dir
-from results_page import TABLES
+from results_page import TABLES, comparisons
 
 arguments(__doc__)
 c = Checks()
@@ -27,9 +29,11 @@ def save(table, rounds_of, *more, program='one'):
 
 
 def render():
-    """Returns the exit status, the results and the README."""
+    """Returns the exit status, the results, and the README with their comparisons."""
     status, _ = run([sys.executable, f'{ROOT}/tests/bench/results.py', '--render', '--dir', directory])
-    return status, (directory / 'RESULTS.md').read_text(), (directory / 'README.md').read_text()
+    saved = {path.stem: report.Records(json.loads(path.read_text())) for path in directory.glob('*.json')}
+    readme = headlines.with_table(pathlib.Path(ROOT, 'README.md').read_text(), {'RESULTS.md': comparisons(saved)})
+    return status, (directory / 'RESULTS.md').read_text(), readme.replace('[worst result](bench/RESULTS.md)', 'worst result')
 
 
 def without_table(readme):
@@ -56,7 +60,6 @@ c.ok('so is more CPU time', '|  | PUT 4 KiB, CPU ms | 400 | SeaweedFS 200 | 2.00
 c.ok('the README shows the loss',
      '| S3: PUT 4 KiB, 64 clients; requests/s (one run) | 400 | MinIO: **800** | MinIO: **800** |' in readme, readme)
 c.ok('it names the best peer that flushes', 'close; operations/s | 400 | CephFS: 200 | `weed mount`: 200 |' in readme, readme)
-c.ok('and keeps the row of the other comparison', readme.count('\n| three nodes, modelled') == 1, readme)
 
 mounts = next(table for table in TABLES if table.section == 'mounts')
 save(mounts, lambda kind, line: [1] if (kind, line.what) == ('dfs', 'create, 1 process') else [200])
@@ -83,5 +86,5 @@ status, page, readme = render()
 c.equal('rates of 0 are rendered', status, 0)
 
 save(s3, lambda *_: [1], program='another')
-c.equal('figures of two programs are refused', render(), (1, page, readme))
+c.equal('figures of two programs are refused', render()[:2], (1, page))
 c.done()

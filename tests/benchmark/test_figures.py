@@ -1,0 +1,176 @@
+#!/usr/bin/env python3
+"""`make figures` resumes, keeps programs apart, and chooses the README's worst rows from all pages.  A script that copies prepared records
+stands in for the measurements."""
+import contextlib
+import importlib
+import io
+import json
+import os
+import pathlib
+import re
+import signal
+import sys
+
+sys.path.insert(1, os.path.dirname(sys.path[0]))
+sys.path.insert(0, os.path.join(sys.path[1], 'bench'))  # its results.py must hide that of tests/
+import figures
+import headlines
+import production
+import results
+import results_page
+from headlines import Comparison
+from kit.checks import Checks, arguments
+from kit.system import temp_dir
+
+arguments(__doc__)
+c = Checks()
+home = pathlib.Path(temp_dir())
+MACHINE = dict.fromkeys(('model', 'cores', 'memory_gib', 'kernel', 'filesystem', 'nginx', 'date', 'commit'), 'x')
+# A file `action` in the prepared directory is run first, and only once.
+(home / 'stand_in.py').write_text('''import os, sys
+source, target = sys.argv[3:]
+with open(source + '/../log', 'a') as log:
+    print(os.path.basename(source), file=log)
+os.system(f'cp {source}/*.* {target}')
+if os.path.exists(action := source + '/action'):
+    code = open(action).read()
+    os.remove(action)
+    exec(code)
+''')
+(home / 'build').mkdir()
+(home / 'build/main.o').write_text('one')
+sections = []
+
+
+def prepare(name, page, files):
+    (home / name).mkdir(exist_ok=True)
+    for file, content in files.items():
+        (home / name / file).write_text(content if isinstance(content, str) else json.dumps(content))
+    if name not in (x.name for x in sections):
+        sections.append(figures.Section(name, page, 10, f'{home}/stand_in.py {home}/{name} {{dir}}'))
+
+
+def prepare_written(name, page, *comparisons):
+    prepare(name, page, {'page.md': f'# The page of {name}\n'})
+    headlines.save(home / name / 'page.md', comparisons)
+
+
+def prepare_production(ours):
+    rates = {('mount-tar', 'dfs-journal'): ours, ('mount-tar', 'moosefs'): 200,
+             ('mount-write', 'dfs-journal'): 300, ('mount-write', 'moosefs'): 200}
+    used = dict.fromkeys(('seconds', 'nodes_cpu_s', 'clients_cpu_s', 'arrays_cpu_s', 'flushes', 'seeks', 'connections', 'peak_mib',
+                          'synced'), 1)
+    rows = [{'setup': 'controller', 'row': row, 'system': system, 'round': 1, 'rate': rate, **used} for (row, system), rate in rates.items()]
+    prepare('production', 'PRODUCTION.md', {'results.json': {'machine': MACHINE, 'versions': {}, 'seconds': 5, 'slowdown': 1, 'floors': [],
+                                                             'openssl': {'controller': '3'}, 'measurements': rows, 'failures': []}})
+
+
+def scale_run(cluster, shares):
+    records = [{'limit': 'links', 'cluster': cluster, 'system': system, 'load': load, 'share': share, 'rate': 1e6, 'idle': 1}
+               for (system, load), share in shares.items()]
+    return {f'links-{cluster}.json': {'machine': MACHINE, 'settings': {'rounds': 1}, 'nodes_at_once': 14, 'probes': {}, 'records': records}}
+
+
+def prepare_others(minio_share=1, goodput=0.9):
+    prepare('peers', 'SCALE.md', scale_run('5', {('dfs', 'S3 PUT'): 0.8, ('minio', 'S3 PUT'): minio_share}))
+    prepare('fairness', 'FAIRNESS.md', {'results.json': {'machine': MACHINE, 'seconds': 8, 'failures': [],
+                                                         'figures': {'slow-links': {'dfs': {'goodput': goodput}, 'MinIO': {'goodput': 1}}}}})
+
+
+def make_figures(*options):
+    """Returns what it exits with, and the sections that it has measured."""
+    (home / 'log').write_text('')
+    sys.argv = ['figures.py', f'--build={home}/build', f'--dir={home}/saved', f'--top={home}/top', *options]
+    try:
+        with contextlib.redirect_stdout(io.StringIO()), contextlib.redirect_stderr(io.StringIO()):
+            outcome = figures.main(sections)
+    except SystemExit as error:
+        outcome = error.code
+    return outcome, (home / 'log').read_text().split()
+
+
+def published():
+    return {path.name: path.read_text() for path in (home / 'top').rglob('*.*')}
+
+
+def worst_rows():
+    return re.findall(r'(?m)^\| ([^|]*), \[worst result\]\(bench/(\S+)\) \| [^|]* \| (\S+) \|', published()['README.md'])
+
+
+def options_of(section):
+    sys.argv = figures.argv_of(section, 'build', home)
+    return importlib.import_module(pathlib.Path(sys.argv[0]).stem).parse_options()
+
+
+# ---- the real sections ----
+
+c.ok('the plan has at most 90 minutes', sum(x.minutes for x in figures.SECTIONS) <= 90)
+real = {x.name: x for x in figures.SECTIONS}
+c.equal('the names differ', len(real), len(figures.SECTIONS))
+parsed = {name: options_of(x) for name, x in real.items() if name not in (*results.SECTIONS, 'growth', 'sizes')}  # a wrong option exits
+plan = [(system, row.name) for setup in parsed['production'].setups for system in production.SYSTEMS
+        for row in production.rows_of(system, setup, parsed['production'])]
+c.ok('three nodes have at most 40 measurements a round, with the worst one', len(plan) <= 40 and ('dfs-plain', 'mount-read-tree') in plan, plan)
+
+# ---- resuming ----
+
+head = {'machine': MACHINE, 'peers': {}, 'program': 'x', 'scale': 1, 'began': 0, 'seconds': 1}
+prepare('s3', 'RESULTS.md', {'s3.json': [head, *({'test': test, 'kind': kind, 'round': 0, 'figures': {'rate': rate}} for test, kind, rate in (
+    ('put-4k', 'dfs', 900), ('put-4k', 'MinIO', 100), ('get-4k', 'dfs', 70), ('get-4k', 'MinIO', 100)))]})
+prepare_production(120)
+prepare_written('small_files', 'SMALL-FILES.md', Comparison(headlines.SMALL_FILES, 'rm', 655, {'MooseFS': 2591}))
+prepare_written('disk_speed', 'DISK-SPEED.md', Comparison(headlines.ONE_NODE, 'commits', 80, {'nbdkit': 100}))
+prepare('scale', 'SCALE.md', scale_run('12', {('dfs', 'S3 PUT'): 0.9, ('dfs', '4 keyed mounts: random write'): 0.5}))
+prepare('growth', 'SCALE.md', {'page.md': '\n## Rebuilds\n'})
+prepare_others()
+names = [x.name for x in sections]
+
+prepare('small_files', '', {'action': f'import time; os.kill(os.getppid(), {signal.SIGTERM.value}); time.sleep(600)'})
+c.equal('a signal ends the run', make_figures(), (143, names[:3]))
+prepare('scale', '', {'action': 'sys.exit(1)'})
+outcome, measured = make_figures()
+c.equal('the next run begins with the interrupted section, and passes a failed one', measured, names[2:])
+c.ok('it fails, and no page has been written', outcome and not published(), outcome)
+c.equal('a failure is published on request', make_figures('--allow-failures'), (None, []))
+c.equal('its page says so', [name for name, text in published().items() if 'failed.**' in text], ['SCALE.md'])
+c.equal('otherwise only that section is repeated', make_figures(), (None, ['scale']))
+c.equal('then nothing is left to measure', make_figures(), (None, []))
+sections[0] = sections[0]._replace(command=sections[0].command + ' ')
+c.equal('a section with another command is repeated', make_figures(), (None, ['s3']))
+
+# ---- the pages ----
+
+pages = published()
+c.equal('the files', sorted(pages), sorted({'README.md', 'scale.svg', *(x.page for x in sections)}))
+c.ok('one page has the runs of three sections', all(x in pages['SCALE.md'] for x in ('| 0.80 | 0.90 |', '| 0.50 |', '## Rebuilds')),
+     pages['SCALE.md'])
+c.ok('a remark follows its rows to the controller', '## Writes on mounts' in pages['PRODUCTION.md'], pages['PRODUCTION.md'])
+c.ok('the README has its headline',
+     f'| one node | {results_page.TABLES[0].lines[0].headline}; requests/s (one run) | 900 |' in pages['README.md'])
+c.ok('a peer that wins is bold', '| rm | 655 | not measured | MooseFS: **2,591** |' in pages['README.md'], pages['README.md'])
+small = headlines.SMALL_FILES, 'SMALL-FILES.md', '655'
+c.equal('the worst rows', worst_rows(), [('one node', 'RESULTS.md', '70'), ('three nodes, modelled', 'PRODUCTION.md', '120'), small])
+prepare_written('disk_speed', '', Comparison(headlines.ONE_NODE, 'wait', 30, {'nbdkit': 10}, less=True),
+                Comparison(headlines.ONE_NODE, '', 1, {}))
+prepare_others(minio_share=2)
+c.equal('sections are repeated on request', make_figures('--only=disk_speed,peers'), (None, ['disk_speed', 'peers']))
+c.equal('other pages have worse rows', worst_rows(), [('one node', 'DISK-SPEED.md', '30'), ('5 nodes, modelled', 'SCALE.md', '0.8'), small])
+prepare_others(goodput=0.1)
+make_figures('--only=fairness')
+c.equal('and so has that on overload', worst_rows()[1], ('three nodes, modelled', 'FAIRNESS.md', '0.1'))
+
+# ---- programs ----
+
+pages, [saved] = published(), (home / 'saved').iterdir()
+record = json.loads((saved / 'growth.json').read_text())
+(saved / 'growth.json').write_text(json.dumps({**record, 'program': 'another'}))
+c.ok('mixed hashes are rejected', 'growth another' in make_figures('--render')[0] and published() == pages)
+(saved / 'growth.json').write_text('{')
+c.equal('a damaged record is measured again', make_figures(), (None, ['growth']))
+prepare('s3', '', {'action': f'open("{home}/build/main.o", "w").write("two")'})
+before = (saved / 's3.json').read_text()
+c.ok('a section during which the program changes is dropped',
+     'rebuilt' in make_figures('--only=s3')[0] and (saved / 's3.json').read_text() == before)
+c.ok('the new program has no figures', make_figures('--render')[0] and published() == pages)
+c.equal('so all are measured', make_figures(), (None, names))
+c.done()
