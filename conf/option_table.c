@@ -873,7 +873,7 @@ const struct option option_table[] = {
      "File to create for the new key; - is the standard output. If empty, NAME.key or PREFIX.key, or with -psk no file.", NULL},
     {"psk", NULL, IN(NBD_KEY), OPTION_BOOL, TOOL(prints_psk), 0, 0, 0, NULL, "false", NULL,
      "Print the new key as a line for the file keys.psk of QEMU and libnbd.", NULL},
-    {"gateway", NULL, IN(NBD_KEY), OPTION_ADDRESSES, TOOL(gateways), DEFAULT_NBD_PORT, 0, 0, NULL, "", "host[:port][,host]",
+    {"gateway", NULL, IN(NBD_KEY), OPTION_ADDRESSES, TOOL(key_gateways), DEFAULT_NBD_PORT, 0, 0, NULL, "", "host[:port][,host]",
      "The NBD gateways that the new key's file lists. If empty, those that are running.", NULL},
     {"tls", NULL, IN(NBD_ATTACH), OPTION_TEXT, TOOL(tls_dir), 0, 0, 0, NULL, "", "dir",
      "Certificate directory from `dfs cert`, with ca.crt, node.crt and node.key, for gateways that have -tls.", NULL},

@@ -28,7 +28,8 @@ struct tool_options {
     int load_view;           /* top: enum load_view */
     const char *since;       /* undo, ls; -at of nbd restore */
     const char *gateway;     /* nbd migrate: -to, or "" */
-    const char *gateways, *socket_path, *tls_dir; /* nbd attach; each may be "".  The first is a comma list, also of nbd key */
+    const char *gateways, *socket_path, *tls_dir; /* nbd attach; each may be "".  The first is a comma list */
+    const char *key_gateways;                     /* nbd key: a comma list with ports, or "" */
     bool prints_psk;                              /* nbd key new */
     uint32_t attach_wait_ms;
     uint64_t size_bytes;     /* nbd create; 0: not given */

@@ -83,10 +83,10 @@ static int create_key(struct key_run *run)
     const struct tool_options *o = run->options;
     char usual[JOURNAL_NAME_MAX + sizeof ".key"], why[KEY_FILE_WHY_MAX];
     const char *path = o->key_file[0] != '\0' ? o->key_file : o->prints_psk ? NULL : usual;
-    const char *gateways = o->gateways[0] != '\0' ? o->gateways : run->page.nbd_gateways;
+    const char *gateways = o->key_gateways[0] != '\0' ? o->key_gateways : run->page.nbd_gateways;
     const char *stem = run->pattern[0] != '*' ? run->pattern : "disks";
     struct disk_key key;
-    int rc = path != NULL && o->gateways[0] == '\0' ? find_gateways(run) : 0;
+    int rc = path != NULL && o->key_gateways[0] == '\0' ? find_gateways(run) : 0;
 
     snprintf(usual, sizeof usual, "%.*s.key", (int)min_u64(strcspn(stem, "*"), DISK_NAME_BYTES_MAX), stem);
     if (rc != 0 || (rc = call_add(&run->admin, run->pattern, o->is_read_only, &key)) != 0)
@@ -189,11 +189,12 @@ static int reject_invalid_address(struct bytes address, void *arg)
 /* Returns NULL, or why the options do not fit. */
 static const char *check_options(const struct tool_options *o, bool is_new)
 {
-    if (!is_new && (o->is_read_only || o->prints_psk || o->key_file[0] != '\0' || o->gateways[0] != '\0'))
+    if (!is_new && (o->is_read_only || o->prints_psk || o->key_file[0] != '\0' || o->key_gateways[0] != '\0'))
         return "-readOnly, -psk, -keyFile and -gateway apply only to new";
     if (prints_file(o) && (o->json || o->prints_psk))
         return "-json and -psk cannot be combined with -keyFile -";
-    if (strlen(o->gateways) >= REGISTER_GATEWAYS_MAX || addr_list_each(bytes_str(o->gateways), reject_invalid_address, NULL) != 0)
+    if (strlen(o->key_gateways) >= REGISTER_GATEWAYS_MAX ||
+        addr_list_each(bytes_str(o->key_gateways), reject_invalid_address, NULL) != 0)
         return "write -gateway as a list such as node1:10809,node2:10809";
     return NULL;
 }
