@@ -101,9 +101,14 @@ static bool has_wanted_limit(const struct csi_op *op)
     return op->subvolume->rate_bytes == op->spec.rate_bytes && op->subvolume->iops == op->spec.iops;
 }
 
+/* Release 0.7.0 may have completed a clone without its limit, which cannot be told from a clone that was to have none. */
 static enum grpc_status reject_other_limit(struct csi_op *op)
 {
-    return csi_fail(op->call, GRPC_ALREADY_EXISTS, "'%s' exists with another rate or iops", op->spec.id);
+    const struct volume_spec *spec = &op->spec;
+
+    return csi_fail(op->call, GRPC_ALREADY_EXISTS,
+                    "'%s' exists with another rate or iops; to use it, run `dfs fs set %s -rate=%" PRIu64 " -iops=%" PRIu64 "`",
+                    spec->id, spec->id, spec->rate_bytes, spec->iops);
 }
 
 /* A gateway of release 0.5.0 or earlier creates the subvolume without its limit. */

@@ -101,6 +101,10 @@ def a_claim_with_a_source_has_the_limit_of_its_class(c):
             volume = controller.new_volume(name, parameters=first, **how)
             c.equal(f'{kind} with {first}: repeated', controller.new_volume(name, parameters=first, **how), volume)
             c.equal(f'and with {other}', controller.create(name, parameters=other, **how).code(), Code.ALREADY_EXISTS)
+    how = {'parameters': slow, 'source': from_volume(source)}
+    volume = controller.new_volume('late-limit', source=from_volume(source))
+    server.must(*controller.create('late-limit', **how).details().split('`')[1].split()[2:])
+    c.equal('after the command that the rejection names', controller.new_volume('late-limit', **how), volume)
 
     def time_to_read(name, parameters):
         volume = controller.new_volume(name, parameters=parameters, use=READ_ONLY, source=from_volume(source))
