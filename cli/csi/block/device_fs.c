@@ -39,6 +39,8 @@ static const struct attribute {
     unsigned clears, sets;
 } attributes[] = {
     {"defaults", 0, 0},
+    {"_netdev", 0, 0},
+    {"nofail", 0, 0},
     {"ro", 0, MOUNT_ATTR_RDONLY},
     {"rw", MOUNT_ATTR_RDONLY, 0},
     {"nosuid", 0, MOUNT_ATTR_NOSUID},

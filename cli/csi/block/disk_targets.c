@@ -262,18 +262,21 @@ enum grpc_status disk_target_publish(const struct target *t)
 
 /* ---- a published volume ---- */
 
-static enum grpc_status find_published(struct node_disk *d, const struct target *t)
-{
-    if (!node_disk_find(d, t->call->options, t->volume_id) || node_disk_use(d, t) == TARGET_UNUSED || !is_mounted(t))
-        return target_reject_unpublished(t);
-    return GRPC_OK;
-}
-
 static bool is_raw(const struct target *t)
 {
     struct stat st;
 
     return stat(t->path, &st) == 0 && S_ISBLK(st.st_mode);
+}
+
+/* kubelet asks for the usage of a raw volume at a path of its own, to which it has bound the target. */
+static enum grpc_status find_published(struct node_disk *d, const struct target *t)
+{
+    if (!node_disk_find(d, t->call->options, t->volume_id) || !is_mounted(t))
+        return target_reject_unpublished(t);
+    if (node_disk_use(d, t) != TARGET_UNUSED || (node_disk_has_other_targets(d, t) && is_raw(t)))
+        return GRPC_OK;
+    return target_reject_unpublished(t);
 }
 
 static enum grpc_status read_size(const struct node_disk *d, const struct target *t, uint64_t *out)
