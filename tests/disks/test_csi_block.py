@@ -9,6 +9,7 @@ import itertools
 import json
 import os
 import pathlib
+import subprocess
 import sys
 import threading
 
@@ -123,7 +124,7 @@ class Load(threading.Thread):
 
 def pods_of_one_node_share_a_volume(c):
     volume = new_volume('shared')
-    with published(volume, capability(ONE_NODE, ['noatime,commit=7'], group=2000)) as first:
+    with published(volume, capability(ONE_NODE, ['noatime,commit=7', '_netdev'], group=2000)) as first:
         save(first / 'f', bytes(3 * MB))
         mount = table_entry(first)
         c.ok('the default is ext4, with the options', mount['type'] == 'ext4' and {'noatime', 'commit=7'} <= mount['options'], mount)
@@ -147,6 +148,18 @@ def pods_of_one_node_share_a_volume(c):
         c.equal('with its data', (pod / 'g').read_bytes(), b'the disk stays attached')
 
 
+@contextlib.contextmanager
+def bound_elsewhere(device):
+    path = target()
+    path.touch()
+    subprocess.run(['mount', '--bind', device, path], check=True)
+    try:
+        yield path
+    finally:
+        subprocess.run(['umount', path], check=True)
+        path.unlink()
+
+
 def a_raw_volume_is_a_device(c):
     volume = new_volume('raw', RAW, size=MB + 1)
     with published(volume, RAW) as writer, published(volume, RAW, read_only=True) as reader:
@@ -158,6 +171,9 @@ def a_raw_volume_is_a_device(c):
         outcome(lambda: node.expand(volume, writer, 2 * MB)).result()
         c.equal('both grow', (device_size(writer), device_size(reader)), (2 * MB, 2 * MB))
         c.equal('the usage has only the size', node.usage(volume, writer), {'bytes': (0, 0, 2 * MB)})
+        for pod in writer, reader:
+            with bound_elsewhere(pod) as path:
+                c.equal("also at kubelet's own path", node.usage(volume, path), {'bytes': (0, 0, 2 * MB)})
         c.equal('shrinking', controller.expand(volume, MB, limit=MB).code(), Code.OUT_OF_RANGE)
         loop = pathlib.Path(f'/sys/dev/block/7:{os.minor(reader.stat().st_rdev)}/loop/backing_file')
         backing = loop.read_text()
@@ -274,6 +290,23 @@ def copies_are_independent(c):
     c.equal('and no pin kept anything else', store.disks.ls()['Removed'], [])
 
 
+def a_plan_keeps_no_deleted_claim(c):
+    before, volume = store.names(), new_volume('planned', RAW)
+    with published(volume, RAW):
+        store.disks.must('set', disk_of(volume), '-snapshotPlan=monthly=3')
+        c.ok('the plan takes a snapshot', eventually(lambda: controller.snapshots(volume=volume)[0]))
+    planned = controller.snapshots(volume=volume)[0][0]
+    controller.delete(volume).result()
+    c.equal('the disk is in the trash', store.names(), before)
+    c.equal('and returns', store.disks.trash('undo', volume)[0], 0)
+    c.ok('with that snapshot', planned in controller.snapshots(volume=volume)[0])
+    snapshot = controller.new_snapshot('beside-the-plan', volume)
+    controller.delete(volume).result()
+    c.ok("the driver's snapshot keeps it", 'csi-deleted.k8s-planned' in store.names())
+    controller.delete_snapshot(snapshot).result()
+    c.equal('until it is deleted', store.names(), before)
+
+
 def a_class_sets_the_disk(c):
     wanted = {'rate': '10m', 'iops': '500', 'replication': '000'}
     claim = {'csi.storage.k8s.io/pvc/namespace': 'shop', 'csi.storage.k8s.io/pvc/name': 'db'}
@@ -364,5 +397,5 @@ with BlockStore(o.dfs) as store:
         run_cases(checks, [copies_are_independent, pods_of_one_node_share_a_volume, a_raw_volume_is_a_device, a_second_node_is_rejected,
                            the_driver_and_the_relay_are_replaced_under_load, a_node_never_formats, a_class_sets_the_disk,
                            snapshots_of_both_kinds_are_listed, bad_input_changes_nothing, a_killed_node_leaks_nothing,
-                           a_killed_controller_leaks_nothing])
+                           a_killed_controller_leaks_nothing, a_plan_keeps_no_deleted_claim])
 checks.done()

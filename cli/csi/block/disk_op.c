@@ -3,6 +3,7 @@
 
 #include "cli/csi/csi_op.h"
 #include "cli/nbd/disk_undo.h"
+#include "gateway/journal/snapshot_plan.h"
 #include "needle/err.h"
 #include "net/sys/log.h"
 
@@ -58,6 +59,22 @@ int disk_op_find(struct disk_op *op, uint64_t id, const char *name, struct journ
     return rc;
 }
 
+/* Nothing would ever remove the last snapshot of a plan. */
+int disk_op_remove(struct disk_op *op, uint64_t id)
+{
+    struct root_read r = {.id = id};
+    int rc = journal_admin_read(&op->admin, &r);
+
+    for (uint32_t i = 0; rc == 0 && i < r.root.pins.count; i++) {
+        const struct journal_pin *pin = &r.root.pins.v[i];
+
+        if (pin_is_snapshot(pin->name) && plan_snapshot_time_s(pin->name, pin->tag) == 0)
+            rc = journal_admin_fail(&op->admin, DFS_EEXIST, "it has snapshots, such as '%s'", pin->name);
+    }
+    root_read_release(&r);
+    return rc != 0 ? rc : journal_admin_remove(&op->admin, id, true);
+}
+
 /* The deletion of the claim and that of each snapshot all end with this, so the last of them sees what the others have done. */
 int disk_op_end_keeping(struct disk_op *op, uint64_t id)
 {
@@ -66,8 +83,8 @@ int disk_op_end_keeping(struct disk_op *op, uint64_t id)
 
     if (rc != 0 || !disk_is_kept(disk.name))
         return rc == DFS_ENOTFOUND ? 0 : rc;
-    rc = journal_admin_remove(&op->admin, id, false);
+    rc = disk_op_remove(op, id);
     if (rc == 0)
         log_info("removed '" DISK_SCHEME "%s', which has no snapshots left", disk.name);
-    return rc == DFS_EEXIST ? 0 : rc;
+    return rc == DFS_EEXIST || rc == DFS_ENOTFOUND ? 0 : rc;
 }

@@ -18,11 +18,13 @@ enum grpc_status disk_op_run(struct disk_op *op, enum grpc_status (*step)(struct
 /* The status for the result of a function that has used op->admin. */
 enum grpc_status disk_op_status(struct disk_op *op, int rc);
 
-/* These two return 0, or a code with one line in the admin's `error`. */
+/* These return 0, or a code with one line in the admin's `error`. */
 
 /* By the id, or by the name if that is 0.  DFS_ENOTFOUND, also for a disk in the trash. */
 int disk_op_find(struct disk_op *op, uint64_t id, const char *name, struct journal_register *out);
-/* Moves the disk to the trash if it was kept for its snapshots, and has none left.  It is no error if it is gone. */
+/* Moves the disk to the trash, with the snapshots of its plan.  DFS_EEXIST: it has others.  DFS_EBUSY.  DFS_ENOTFOUND. */
+int disk_op_remove(struct disk_op *op, uint64_t id);
+/* Does that if the disk was kept for its snapshots.  It is no error if it still has some, or is gone. */
 int disk_op_end_keeping(struct disk_op *op, uint64_t id);
 
 #endif

@@ -340,7 +340,7 @@ static enum grpc_status remove_or_keep(struct disk_op *op)
     struct journal_register disk;
     int rc = disk_op_find(op, 0, v->name.disk, &disk);
 
-    if (rc == 0 && (rc = journal_admin_remove(&op->admin, disk.id, false)) == 0) {
+    if (rc == 0 && (rc = disk_op_remove(op, disk.id)) == 0) {
         log_info("removed '%s'; `dfs undo %s` restores it", op->id, op->id);
         return GRPC_OK;
     }
