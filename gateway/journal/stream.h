@@ -34,7 +34,10 @@ void write_stream_stop(struct write_stream *s);
 
 /* Small records share one volume, whose primary sends each of them to the peers, so they get half a link.  Spreading them takes
  * more requests, flushes and ranges, which only pays while the links are the limit.  An SSD flushes a record in far less than
- * SMALL_STREAM_SLOW_MS, so the sign of that is a queue of records on SSDs that all take longer. */
+ * SMALL_STREAM_SLOW_MS, so the sign of that is a queue of records on SSDs that all take longer.
+ *
+ * The rule for large needles cannot serve, because bytes alone do not tell slow links from fast ones.  Servers short of CPU
+ * time give the same sign as slow links.  They then get up to four times as many records, until a few are fast again. */
 #define SMALL_STREAM_WIDTH   4u
 #define SMALL_STREAM_SLOW_MS 10u
 #define SMALL_STREAM_SUM_MS  200u        /* slow records must take so long together; any other record halves their sum */

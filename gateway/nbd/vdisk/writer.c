@@ -23,9 +23,10 @@
 
 /* Records are acknowledged in order, and a large one goes to the data directories, so all commits behind it wait for the hard
  * disks.  While a guest commits, its records therefore stay small enough for the SSDs, unless it also streams.  Small records are
- * stored twice, which a purely sequential writer is spared. */
+ * stored twice, which a purely sequential writer is spared.  A database's log is sequential too, so its writes count as commits as
+ * soon as any write goes elsewhere. */
 #define SMALL_RECORD_BLOCKS 62u
-#define COMMIT_BYTES_MAX (64u << 10) /* a write up to this size counts as a commit, unless it continues the previous write */
+#define COMMIT_BYTES_MAX (64u << 10) /* a larger write is no commit */
 #define COMMIT_MS 1000u              /* longer than a commit waits for busy hard disks */
 #define STREAM_BLOCKS ((4u << 20) / VDISK_BLOCK_BYTES) /* so many unacknowledged blocks make a stream */
 #define STREAM_OVERLAYS_BYTES (80u << 20)              /* and so do writes that outrun the checkpoint, which would stall them */
@@ -74,8 +75,10 @@ void vdisk_writer_init(struct vdisk_writer *w, struct vdisk_context *context, st
 void vdisk_writer_submit(struct vdisk_writer *w, struct vdisk_request *r)
 {
     if (r->op == VDISK_WRITE) {
-        if (r->length <= COMMIT_BYTES_MAX && r->offset != w->last_end)
-            w->commits_until_ms = loop_now_ms(w->context->loop) + COMMIT_MS;
+        if (r->length <= COMMIT_BYTES_MAX)
+            w->small_until_ms = loop_now_ms(w->context->loop) + COMMIT_MS;
+        if (r->offset != w->last_end)
+            w->commits_until_ms = w->small_until_ms;
         w->last_end = r->offset + r->length;
     }
     vdisk_queue_move(r, &w->waiting);

@@ -17,6 +17,7 @@ struct vdisk_writer {
     enum write_stall stall;
     uint64_t stalled_since_ms;
     uint64_t last_end;                           /* the offset behind the last write */
+    uint64_t small_until_ms;                     /* the last small write counts as recent until then */
     uint64_t commits_until_ms, streams_until_ms; /* the guest counts as doing that until then */
 };
 

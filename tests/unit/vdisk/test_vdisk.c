@@ -822,6 +822,13 @@ static void on_ssds_a_guest_that_commits_gets_small_records(void **state)
     finish();
 
     d = begin(1, 32 * MIB, 0, 32 * MIB);
+    store.is_on_ssd = true;
+    assert_int_equal(large_records_for(d, 1, 2 * BLOCK, 2 * BLOCK), 0); /* a log, and then the first pages beside it */
+    assert_int_equal(large_records_for(d, 1, 2 * BLOCK, 8 * MIB), 0);
+    assert_int_equal(large_records_for(d, 2, MIB, MIB), 0);
+    finish();
+
+    d = begin(1, 32 * MIB, 0, 32 * MIB);
     assert_int_equal(large_records_for(d, 32, 4 * BLOCK, 5 * BLOCK), 1); /* without SSDs */
     finish();
 }
