@@ -35,9 +35,12 @@ static struct bytes before_token(struct bytes path)
     return path;
 }
 
+enum path_kind { PATH_AS_SENT, PATH_WITH_SECRETS, PATH_DECODED };
+
 /* The path is not parsed, because a malformed file id still contains its cookie. */
-static void format_path(struct bytes path, bool has_secrets, char *out, size_t cap)
+static void format_path(struct bytes path, enum path_kind kind, char *out, size_t cap)
 {
+    bool has_secrets = kind == PATH_WITH_SECRETS;
     size_t n = 0, hex_from = 0, hex_end = 0;
 
     if (has_secrets)
@@ -51,7 +54,7 @@ static void format_path(struct bytes path, bool has_secrets, char *out, size_t c
         }
         if (has_secrets && hex_end - hex_from > COOKIE_DIGITS && hex_end - i <= COOKIE_DIGITS)
             out[n++] = 'x';
-        else if (c <= ' ' || c > '~' || c == '"' || c == '\\')
+        else if (c <= ' ' || c > '~' || c == '"' || c == '\\' || (kind == PATH_DECODED && c == '%'))
             n += (size_t)snprintf(out + n, cap - n, "%%%02X", c);
         else
             out[n++] = (char)c;
@@ -61,7 +64,7 @@ static void format_path(struct bytes path, bool has_secrets, char *out, size_t c
 
 void http_logged_path(struct bytes path, char *out, size_t cap)
 {
-    format_path(path, true, out, cap);
+    format_path(path, PATH_WITH_SECRETS, out, cap);
 }
 
 /* The fields that differ between the line of a request and that of an item. */
@@ -93,7 +96,7 @@ static void write_line(struct http_req *r, bool has_secrets, const char *client,
 {
     char path[PATH_SHOWN];
 
-    format_path(r->head.path, has_secrets, path, sizeof path);
+    format_path(r->head.path, has_secrets ? PATH_WITH_SECRETS : PATH_AS_SENT, path, sizeof path);
     write_summary(r, (struct summary){r->head.method_text, path, http_logged_status(r), r->sent_bytes, r->body_bytes}, client, user,
                   more);
 }
@@ -103,7 +106,7 @@ void http_log_access_item(struct http_req *r, const struct access_item *item, co
 {
     char path[ITEM_PATH_SHOWN];
 
-    format_path(item->path, false, path, sizeof path);
+    format_path(item->path, PATH_DECODED, path, sizeof path);
     write_summary(r, (struct summary){.method = bytes_str(item->method), .path = path, .status = item->status}, client, user, more);
 }
 

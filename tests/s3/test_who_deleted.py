@@ -61,7 +61,7 @@ def the_log_names_the_objects_of_a_batch(c):
     s3.with_key(server.new_key('batcher', logged='write')).delete_many('logged', [ODD, 'kept', long_key], quiet=True).must()
     *items, request = server.wait('the lines', lambda: len(lines()) >= 4 and lines())
     c.equal('each has a line', [(x[2], x[6], x[8], *x[-4:]) for x in items], [
-        ('batcher', '/logged/a%20%22b%22%0A%c', '204', 'BatchDeleteObject', 'logged', '-', '-'),
+        ('batcher', '/logged/a%20%22b%22%0A%25c', '204', 'BatchDeleteObject', 'logged', '-', '-'),
         ('batcher', '/logged/kept', '403', 'BatchDeleteObject', 'logged', 'AccessDenied', '-'),
         ('batcher', '/logged/' + '%C3%A9' * 512, '204', 'BatchDeleteObject', 'logged', '-', '-')])
     c.equal('with the id of the request, whose own line stays', ({x[12] for x in items}, request[-3]), ({request[12]}, 'DeleteObjects'))
