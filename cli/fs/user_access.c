@@ -232,8 +232,11 @@ static int fetch_result(struct user_access *a, struct user_packet *packet)
 static int call_mount(struct user_access *a, struct bytes request, bool changes)
 {
     struct user_packet packet = {.ticket = rand_u64(), .length = (uint32_t)request.n};
+    struct user_packet announcement = {.ticket = packet.ticket, .offset = USER_PACKET_ANNOUNCES};
 
     CHECK(request.n <= sizeof packet.data);
+    if (changes && ioctl(a->fd, USER_REQUEST_IOCTL, &announcement) != 0)
+        return errno;
     memcpy(packet.data, request.p, request.n);
     int rc = changes ? fsetxattr(a->fd, USER_REQUEST_XATTR, &packet, sizeof packet, 0) : ioctl(a->fd, USER_REQUEST_IOCTL, &packet);
 

@@ -52,20 +52,26 @@ static void make_room(struct fuse_channel *c, uint32_t uid)
     }
 }
 
-static bool keep_result(const struct fuse_request *r)
+static bool keep(struct fuse_channel *c, struct addressee to, struct bytes data)
 {
-    struct user_result *result = malloc(sizeof *result + r->core.data.n);
-    struct addressee to;
+    struct user_result *result = malloc(sizeof *result + data.n);
 
     if (result == NULL)
         return false;
-    memcpy(&to, r->buffer, sizeof to);
-    *result = (struct user_result){.ticket = to.ticket, .uid = to.uid, .size = (uint32_t)r->core.data.n};
-    if (result->size != 0)
-        memcpy(result->bytes, r->core.data.p, result->size);
-    make_room(r->channel, to.uid);
-    LIST_INSERT_HEAD(&r->channel->user_results, result, link);
+    *result = (struct user_result){.ticket = to.ticket, .uid = to.uid, .size = (uint32_t)data.n};
+    if (data.n != 0)
+        memcpy(result->bytes, data.p, data.n);
+    make_room(c, to.uid);
+    LIST_INSERT_HEAD(&c->user_results, result, link);
     return true;
+}
+
+static bool keep_result(const struct fuse_request *r)
+{
+    struct addressee to;
+
+    memcpy(&to, r->buffer, sizeof to);
+    return keep(r->channel, to, r->core.data);
 }
 
 static int respond_to_ioctl(struct fuse_request *r)
@@ -90,14 +96,30 @@ static void start(fuse_req_t req, fuse_ino_t node, const struct user_packet *pac
                      bytes_of(packet->data, packet->length), may_change);
 }
 
-static void send_piece(fuse_req_t req, struct user_packet *packet)
+/* An announced ticket has an empty result. */
+static void announce(fuse_req_t req, uint64_t ticket)
+{
+    if (keep(libfuse.req_userdata(req), (struct addressee){.ticket = ticket, .uid = libfuse.req_ctx(req)->uid}, BYTES_NONE))
+        libfuse.reply_ioctl(req, 0, NULL, 0);
+    else
+        libfuse.reply_err(req, ENOMEM);
+}
+
+static struct user_result *find_result(fuse_req_t req, uint64_t ticket)
 {
     struct fuse_channel *c = libfuse.req_userdata(req);
     struct user_result *result;
 
     LIST_FOREACH (result, &c->user_results, link)
-        if (result->ticket == packet->ticket && result->uid == libfuse.req_ctx(req)->uid)
+        if (result->ticket == ticket && result->uid == libfuse.req_ctx(req)->uid)
             break;
+    return result;
+}
+
+static void send_piece(fuse_req_t req, struct user_packet *packet)
+{
+    struct user_result *result = find_result(req, packet->ticket);
+
     if (result == NULL || packet->offset > result->size) {
         libfuse.reply_err(req, ENOMSG);
         return;
@@ -132,6 +154,8 @@ void user_requests_serve_ioctl(fuse_req_t req, fuse_ino_t node, unsigned command
         libfuse.reply_err(req, ENOTTY);
     else if (out_bytes != sizeof packet || !decode(bytes_of(in, in_bytes), &packet))
         libfuse.reply_err(req, EINVAL);
+    else if (packet.length == 0 && packet.offset == USER_PACKET_ANNOUNCES)
+        announce(req, packet.ticket);
     else if (packet.length == 0)
         send_piece(req, &packet);
     else
@@ -142,8 +166,16 @@ void user_requests_serve_setxattr(fuse_req_t req, fuse_ino_t node, struct bytes 
 {
     struct user_packet packet;
 
-    if (decode(value, &packet))
-        start(req, node, &packet, true);
-    else
+    if (!decode(value, &packet)) {
         libfuse.reply_err(req, EINVAL);
+        return;
+    }
+    struct user_result *announcement = find_result(req, packet.ticket);
+
+    if (announcement == NULL) {
+        libfuse.reply_err(req, ENOMSG);
+        return;
+    }
+    drop(announcement);
+    start(req, node, &packet, true);
 }
