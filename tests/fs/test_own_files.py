@@ -1,12 +1,15 @@
 #!/usr/bin/env python3
 """Users restore their own files from the trash and from snapshots, through mounts and with key files, and reach nothing else.
 The cluster has keys and mutual TLS, whose settings the users cannot read."""
+import errno
 import json
 import os
 import pathlib
 import random
 import shutil
 import socket
+import struct
+import subprocess
 import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
@@ -111,6 +114,8 @@ def a_user_restores_through_a_mount(c):
             first, second = (do(ALICE, home, 'dfs undo f; cat f') for _ in range(2))
             c.equal('a second undo says that it reverts the first', [(x.split()[-1], 'reverted that undo' in x) for x in (first, second)],
                     [('good', False), ('bad', True)])
+            c.ok('the last loss counts, even if it is still buffered',
+                 do(ALICE, home, 'echo early >g; rm g; sync .; echo late >g; rm g; dfs undo g; cat g').endswith('\nlate\n'))
             c.ok('files return to a directory that was created again',
                  do(ALICE, home, 'rm -r notes; mkdir notes; cd notes; dfs undo . -since 1h; cat deep/a').endswith('\none\n'))
 
@@ -136,6 +141,31 @@ def permissions_limit_an_undo(c):
         says(c, 'a file that it names', shell(BOB, m, 'dfs undo readable/open'), 1, 'your permissions do not allow')
         do(0, m, 'dfs undo team -since 1h')
         c.ok('root restores the rest', (shared / 'program').exists() and (shared / 'd/f').exists())
+
+
+def what_was_private_stays_so(c):
+    must('fs', 'create', 'earlier')
+    for i, options in enumerate(([], ['-o=writeback'])):
+        with mount('earlier', *options) as m:
+            top = directory(m / str(i), ALICE, 0o777)
+            do(ALICE, top, 'mkdir -m 700 private opened; mkdir -m 755 listed; mkdir -m 777 opened/d')
+            do(ALICE, top, 'for x in opened/f opened/d/f listed/f linked relinked; do echo x >$x; done; ln linked relinked private')
+            do(ALICE, top, 'rm -r opened/* listed/f linked relinked; echo later | tee private/linked private/relinked; rm private/relinked')
+            do(ALICE, top, 'chmod 777 opened listed')
+            c.equal('another user restores only what it could read then', list(trash(do(BOB, top, 'dfs undo . -since 1h -json'))),
+                    [f'{i}/listed/f'])
+            do(ALICE, top, 'dfs undo . -since 1h')
+            c.ok('the owner restores the rest', all((top / x).exists() for x in ('opened/f', 'opened/d/f', 'linked', 'relinked')))
+
+
+def an_xattr_alone_restores_nothing(c):
+    """It may come through overlayfs, which sends it in the name of another user."""
+    must('fs', 'create', 'upper')
+    undo = b'\x0a\x03\x0a\x01f'  # a UserRequest for the file f
+    with mount('upper') as m:
+        do(0, m, 'echo x >f; rm f')
+        error = error_of(os.setxattr, m, 'system.dfs.request', struct.pack('=QIIII8160s', 1, 0, len(undo), 0, 0, undo))
+        c.equal('it is rejected', (error, os.listdir(m)), (errno.ENOMSG, []))
 
 
 def what_is_read_only_restores_nothing(c):
@@ -210,6 +240,22 @@ def a_user_reads_a_snapshot(c):
             says(c, 'a failure leaves no file', shell(ALICE, d, 'dfs get -snapshot open absent || ! ls -A | grep download'), 0, 'has nothing')
 
 
+def an_undo_outlasts_its_gateway(c):
+    """The command has more to print than its pipe holds, so it is in the middle when the server is killed.  It begins while
+    the mount may still buffer removals."""
+    must('fs', 'create', 'killed')
+    names = {f'{i:0250}' for i in range(400)}
+    with mount('killed', '-o=writeback') as m:
+        home = directory(m / 'alice', ALICE, 0o700)
+        do(ALICE, home, f'seq -f %0250.0f 0 {len(names) - 1} | xargs touch; rm ./*')
+        with subprocess.Popen([DFS, 'undo', home, '-since=1h', '-json'], stdout=subprocess.PIPE, text=True, user=ALICE, group=ALICE) as undo:
+            lines = [undo.stdout.readline()]
+            server.kill()
+            server.up()
+            lines += undo.stdout
+        c.equal('it reports and restores each file once', (undo.returncode, len(lines), set(os.listdir(home)) == names), (0, len(names), True))
+
+
 def an_owner_has_a_name(c):
     must('fs', 'create', 'named', '-owner=nobody')
     with mount('named') as m:
@@ -230,6 +276,10 @@ def release_0_7_0_serves_the_trash(c):
         s.up()
         with Mount(s, 'both') as m:
             do(0, m, 'echo x >late; rm late; echo old >f; : >f')
+        s.must('key', 'new', 'both', '-keyFile=' + key + '2')
+        c.equal('a key sees its entries only from its own time',
+                [list(trash(run([o.dfs, 'undo', 'fs://both', '-since=1h', '-dryRun', '-json', '-keyFile=' + x])[1])) for x in (key, key + '2')],
+                [['early', 'late'], ['late']])
         s.end()
         s.dfs = old
         s.up()
@@ -247,7 +297,8 @@ class Server(FsServer):
 
 with Server(o.dfs, [SECURITY]).up() as server:
     run_cases(checks, [the_trash_names_user_and_host, a_user_restores_through_a_mount, permissions_limit_an_undo,
-                       what_is_read_only_restores_nothing, a_key_reaches_its_own_files, a_user_reads_a_snapshot, an_owner_has_a_name])
+                       what_was_private_stays_so, an_xattr_alone_restores_nothing, what_is_read_only_restores_nothing,
+                       a_key_reaches_its_own_files, a_user_reads_a_snapshot, an_owner_has_a_name, an_undo_outlasts_its_gateway])
     checks.equal('the file systems are intact', server.fs('check')[0], 0)
 run_cases(checks, [release_0_7_0_serves_the_trash])
 checks.done()

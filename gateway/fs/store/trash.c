@@ -164,14 +164,23 @@ static int count_content(struct fs_txn *t, uint64_t subvolume, uint64_t bytes, u
     return 0;
 }
 
+/* Adds who has caused the entry, and the permissions that have guarded it: those of a content's file, or of a name's directory. */
 static int add_entry(struct fs_txn *t, uint64_t time_ms, const Fs__Garbage *entry, uint64_t *number)
 {
     char host[REMOVER_HOST_BYTES];
     Fs__Garbage signed_entry = *entry;
-    int rc = fs_trash_charge(t, entry->subvolume, (int64_t)fs_trash_cost(entry));
+    bool is_name = entry->kind == FS__GARBAGE__KIND__INODE && entry->key == NULL;
+    struct fs_node *guard;
+    int rc = fs_node_follow(t, is_name ? entry->directory : entry->inode, &guard);
 
+    if (rc == 0)
+        rc = fs_trash_charge(t, entry->subvolume, (int64_t)fs_trash_cost(entry));
     if (rc != 0)
         return rc;
+    const Fs__Inode *inode = guard->inode;
+
+    signed_entry.permissions = FS_MESSAGE(Inode, inode, .mode = inode->mode, .uid = inode->uid, .gid = inode->gid,
+                                          .has_access_acl = inode->has_access_acl, .acl_version = inode->acl_version);
     label_text(bytes_str(t->client_row != NULL ? t->client_row->host : ""), host, sizeof host);
     signed_entry.remover =
         FS_MESSAGE(Remover, remover, .user = t->call->user, .host = host, .key = t->key != NULL ? t->key->id : 0,
@@ -232,8 +241,6 @@ int fs_trash_content(struct fs_txn *t, struct fs_node *n)
                            .row = FS_MESSAGE(Garbage, garbage, .kind = FS__GARBAGE__KIND__CONTENT, .inode = n->id,
                                              .directory = n->row->directory, .name = n->row->name, .truncated = old,
                                              .subvolume = n->inode->subvolume)};
-    g.row->permissions = FS_MESSAGE(Inode, inode, .mode = n->inode->mode, .uid = n->inode->uid, .gid = n->inode->gid,
-                                    .acl_version = n->inode->acl_version);
     rc = add_entry(t, g.time_ms, g.row, &g.number);
     if (rc != 0)
         return rc;

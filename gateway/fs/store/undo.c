@@ -204,12 +204,18 @@ static int report(struct walk *w, const struct fs_garbage *g, struct bytes path,
     return txn_append(&t->rows, &t->result.changes, &t->result.n_changes, change);
 }
 
+/* Under release 0.7.0, which records no remover, an operator could clear a directory for the next key without a purge. */
+static bool predates_key(const Fs__Key *key, const struct fs_garbage *g)
+{
+    return key != NULL && g->row->remover == NULL && g->time_ms < key->created_ms;
+}
+
 static int visit_if_wanted(struct walk *w, const struct fs_garbage *g)
 {
     struct fs_subvolume *s;
     struct bytes path;
 
-    if (!may_be_wanted(w, fs_bytes(g->row->name)))
+    if (!may_be_wanted(w, fs_bytes(g->row->name)) || predates_key(w->txn->key, g))
         return 0;
     if (fs_confinement(w->txn) != 0 && g->row->subvolume != fs_confinement(w->txn))
         return 0;
@@ -633,6 +639,27 @@ static int restore_key(struct walk *w, const struct fs_garbage *g, struct bytes 
     return fs_trash_take(w->txn, g);
 }
 
+/* For a file that the user neither owns nor has removed.  It must have been within reach then, through the directories that are in
+ * the trash too.  If it has kept another name, it may have been written in a place that is closed to the user.  EACCES. */
+static int check_foreign_file(const struct walk *w, const struct fs_garbage *g, const struct fs_node *n)
+{
+    if (n->inode->links != 0 || n->row->trash_number != g->number)
+        return EACCES;
+    int rc = fs_viewer_check_earlier_access(w->txn, w->viewer, g->row);
+
+    for (size_t i = 0; i < w->ancestry.count && rc == 0; i++) {
+        const struct fs_node *directory = w->ancestry.nodes[i];
+        struct fs_garbage above;
+
+        if (directory->inode->links != 0)
+            continue;
+        rc = load_entry(w->txn, directory->row->trash_ms, directory->row->trash_number, &above);
+        if (rc == 0)
+            rc = fs_viewer_check_earlier_access(w->txn, w->viewer, above.row);
+    }
+    return rc == DFS_ENOTFOUND ? DFS_ECORRUPT : rc;
+}
+
 static int restore_name(struct walk *w, const struct fs_garbage *g, struct bytes path)
 {
     struct fs_txn *t = w->txn;
@@ -645,6 +672,8 @@ static int restore_name(struct walk *w, const struct fs_garbage *g, struct bytes
     if (S_ISDIR(n->inode->mode) && n->row->trash_number != g->number) /* it was restored as an ancestor */
         return 0;
     rc = fs_viewer_check_entry(t, w->viewer, g->row, n);
+    if (rc == 0 && !fs_viewer_has_claim(w->viewer, g->row, n))
+        rc = check_foreign_file(w, g, n);
     if (rc != 0)
         return rc;
     bool overwrites = may_overwrite(w, path);
@@ -818,7 +847,8 @@ static int serve_undo(struct fs_txn *t, const Fs__Undo *undo, const struct fs_vi
                      .overwrites = undo->overwrites};
     int rc = begin(&w, undo->position);
 
-    if (rc == 0 && undo->position == NULL)
+    /* The search for a single file may begin at a time that the command has chosen. */
+    if (rc == 0 && (undo->position == NULL || (w.is_single && undo->position->number == 0)))
         rc = await_backlogs(t, w.top, w.path);
     t->result.retention_ms = fs_trash_retention_ms(t);
     t->client = 0;

@@ -88,6 +88,11 @@ static bool confers_rights(const struct fs_viewer *v, const struct fs_node *n)
     return (mode & S_ISGID) != 0 && n->inode->gid != v->user.gid && !is_in_group(&v->user, n->inode->gid, true);
 }
 
+bool fs_viewer_has_claim(const struct fs_viewer *v, const Fs__Garbage *entry, const struct fs_node *n)
+{
+    return fs_viewer_owns(v, n) || (entry->remover != NULL && entry->remover->user == (uint64_t)v->user.uid + 1);
+}
+
 int fs_viewer_check_entry(struct fs_txn *t, const struct fs_viewer *v, const Fs__Garbage *entry, const struct fs_node *n)
 {
     struct fs_node *directory;
@@ -102,14 +107,32 @@ int fs_viewer_check_entry(struct fs_txn *t, const struct fs_viewer *v, const Fs_
         return rc;
     if (confers_rights(v, n))
         return EACCES;
-    if (fs_viewer_owns(v, n) || (entry->remover != NULL && entry->remover->user == (uint64_t)v->user.uid + 1))
-        return 0;
-    return fs_viewer_check_access(t, v, n, R_OK);
+    return fs_viewer_has_claim(v, entry, n) ? 0 : fs_viewer_check_access(t, v, n, R_OK);
 }
 
 static bool has_same_permissions(const Fs__Inode *a, const Fs__Inode *b)
 {
     return a->mode == b->mode && a->uid == b->uid && a->gid == b->gid && a->acl_version == b->acl_version;
+}
+
+/* An entry does not keep the ACL, so one that has changed since then grants nothing. */
+int fs_viewer_check_earlier_access(struct fs_txn *t, const struct fs_viewer *v, const Fs__Garbage *entry)
+{
+    const Fs__Inode *earlier = entry->permissions;
+    struct fs_node *directory;
+
+    if (earlier == NULL)
+        return EACCES;
+    struct fs_permissions permissions = {.mode = earlier->mode, .uid = earlier->uid, .gid = earlier->gid};
+    int rc = fs_node_follow(t, entry->directory, &directory);
+
+    if (rc != 0)
+        return rc;
+    if (has_same_permissions(earlier, directory->inode))
+        return fs_viewer_check_access(t, v, directory, X_OK);
+    if (earlier->has_access_acl && earlier->uid != v->user.uid)
+        return EACCES;
+    return fs_acl_permits(&permissions, &v->user, R_OK | X_OK) ? 0 : EACCES;
 }
 
 /* A chmod or a chown after the truncation says nothing about who may read the content from before it. */

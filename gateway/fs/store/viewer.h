@@ -23,8 +23,12 @@ bool fs_viewer_owns(const struct fs_viewer *v, const struct fs_node *n);
 int fs_viewer_check_access(struct fs_txn *t, const struct fs_viewer *v, const struct fs_node *n, uint32_t needed);
 /* For giving `n` a name in the directory, or taking one from it. */
 int fs_viewer_check_naming(struct fs_txn *t, const struct fs_viewer *v, const struct fs_node *directory, const struct fs_node *n);
+/* Whether the user owns `n`, or has caused its entry. */
+bool fs_viewer_has_claim(const struct fs_viewer *v, const Fs__Garbage *entry, const struct fs_node *n);
 /* For restoring an entry of the kind INODE, whose inode is `n`, to the directory that has lost it. */
 int fs_viewer_check_entry(struct fs_txn *t, const struct fs_viewer *v, const Fs__Garbage *entry, const struct fs_node *n);
+/* Whether the user could reach such an entry's name when it was removed, as far as its own directory is concerned. */
+int fs_viewer_check_earlier_access(struct fs_txn *t, const struct fs_viewer *v, const Fs__Garbage *entry);
 /* For restoring an entry of the kind CONTENT. */
 int fs_viewer_check_content(struct fs_txn *t, const struct fs_viewer *v, const Fs__Garbage *entry);
 

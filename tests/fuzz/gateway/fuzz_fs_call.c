@@ -74,7 +74,8 @@ static void send_calls(const uint8_t *data, size_t size, enum sender sender)
 
         CHECK(awaits_lease || rc == (call != NULL ? 0 : DFS_EPROTO));
         CHECK(memory_map.writes == 0 || (fs_call_changes(call) && sender != SNAPSHOT_KEY));
-        CHECK(memory_map.writes == 0 || sender == ADMINISTRATOR || op <= FS__CALL__OP_SET_LOCK || op == FS__CALL__OP_BATCH);
+        CHECK(memory_map.writes == 0 || sender == ADMINISTRATOR || op <= FS__CALL__OP_SET_LOCK || op == FS__CALL__OP_BATCH ||
+              op == FS__CALL__OP_USER_UNDO);
         CHECK(memory_map.writes == 0 || sender != READ_ONLY_KEY || op <= FS__CALL__OP_UNREGISTER_CLIENT ||
               op == FS__CALL__OP_SET_LOCK);
         has_own_grants = has_own_grants && op != FS__CALL__OP_OPEN_GRANT && op != FS__CALL__OP_UPDATE_GRANTS;

@@ -810,6 +810,26 @@ static void an_undo_waits_for_the_periods_of_its_own_scope(void **state)
     assert_int_equal(lookup_as(&b, directory, "f"), 0);
 }
 
+/* Also where the command has chosen the time at which the search for a single file begins. */
+static void the_undo_of_a_user_is_told_to_wait(void **state)
+{
+    Fs__Viewpoint *viewpoint = FS_MESSAGE(Viewpoint, viewpoint, .directory = FS_ROOT_ID);
+    Fs__Position *positions[] = {NULL, FS_MESSAGE(Position, position, .time_ms = 1, .until_ms = INT64_MAX)};
+
+    (void)state;
+    assert_true(take(&a, directory));
+    for (size_t i = 0; i < ARRAY_LEN(positions); i++) {
+        Fs__Undo *undo = FS_MESSAGE(Undo, undo, .path = rig_text("d/f"), .viewpoint = viewpoint, .position = positions[i]);
+        Fs__Call *call = FS_CALL(USER_UNDO, user_undo, undo);
+        Fs__Result *result;
+
+        call->file_system = rig.system;
+        call->uses_leases = true;
+        assert_int_equal(rig_send(rig_serve, arena_pack(&rig.arena, &call->base), &result), 0);
+        assert_int_equal(result->error, FS_LEASED);
+    }
+}
+
 /* ---- bounds ---- */
 
 static void a_mount_with_too_many_leases_is_recalled_and_stays_protected(void **state)
@@ -872,6 +892,7 @@ int main(void)
         TEST(a_snapshot_waits_until_a_new_holder_knows_the_periods),
         TEST(a_backup_waits_for_a_second),
         TEST(an_undo_waits_for_the_periods_of_its_own_scope),
+        TEST(the_undo_of_a_user_is_told_to_wait),
         TEST(a_mount_with_too_many_leases_is_recalled_and_stays_protected),
     };
 
