@@ -109,6 +109,17 @@ static bool is_about_a_disk(const struct finding *f)
     return (f->kind == FINDING_DISK_FULL || f->kind == FINDING_SPACE) && f->server[0] != '\0';
 }
 
+/* The server that reports a disk knows no tenants, and its advice ends with a command. */
+static void advise_deleting(struct finding *cause)
+{
+    char advice[FINDING_TEXT_MAX] = "";
+
+    finding_say(advice, "The fastest cure is to delete data of a tenant, and to purge its trash.");
+    finding_say(advice, "%s", cause->advice);
+    if (strstr(advice, cause->advice) != NULL) /* it has fit */
+        memcpy(cause->advice, advice, sizeof advice);
+}
+
 static void reword_cause(const struct cluster_check *e, uint32_t disks, struct finding *cause)
 {
     const struct capacity *c = &e->out->capacity;
@@ -124,6 +135,7 @@ static void reword_cause(const struct cluster_check *e, uint32_t disks, struct f
     if (is_filled_by_tenants(e)) {
         say_tenants(e, what);
         say_freeable(e->out, what);
+        advise_deleting(cause);
     }
     if (strstr(what, cause->what) == NULL)
         finding_say(what, "%s", cause->what);
