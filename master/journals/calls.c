@@ -406,24 +406,37 @@ static int run_enable(struct journal_call *call)
     return 0;
 }
 
-/* Returns 0 once the log can store the summary of snapshot plans. */
-static int await_plans(struct journal_call *call)
+/* Returns 0 once the log can store a client, a key or a snapshot plan.  A gateway would repeat the call for as long as a master is
+ * down.  Any host may be a client, so only the operator's first key or plan ends an upgraded cluster's way back. */
+static int await_disk_clients(struct journal_call *call)
 {
+    const struct raft_view *view = raft_view(call->master->raft);
+    bool is_for_plan = call->request.op == REGISTER_PLAN || call->request.op == REGISTER_REBUILD_PUT;
+    bool is_for_key = call->request.op == REGISTER_ADD_KEY;
+    const char *first = is_for_plan ? "snapshot plan" : is_for_key ? "`dfs nbd key new`" : "`dfs nbd attach`";
+
     if (raft_cluster_fsm(call->master->raft)->feature_version >= FEATURE_DISK_CLIENTS)
         return 0;
+    if (!is_for_key && !is_for_plan && !cluster_postdates_0_7_0(raft_cluster_fsm(call->master->raft)))
+        return fail(call, DFS_EUNSUPPORTED,
+                    "this upgraded cluster has no `dfs nbd attach` until its operator runs `dfs nbd key new`, which ends the way "
+                    "back to release 0.7.0");
+    for (const struct raft_member *m = view->members; m < view->members + view->member_count; m++)
+        if (!m->up)
+            return fail(call, DFS_EUNSUPPORTED, "the first %s of a cluster needs all masters: start %s", first,
+                        master_name(m->address).text);
     int rc = reject_old_master(call, FEATURE_DISK_CLIENTS);
 
     if (rc == 0)
-        rc = await_poll(call, "the first snapshot plan of a cluster needs all masters to be up");
-    if (rc == WAITING)
-        raft_cluster_want_disk_clients(call->master->raft, true);
+        rc = await_poll(call, "the feature version could not be raised in time");
+    raft_cluster_want_disk_clients(call->master->raft, rc == WAITING);
     return rc;
 }
 
 static int run_rebuild_put(struct journal_call *call)
 {
     struct journal_change change = change_of(call, JOURNAL_REBUILD_PUT);
-    int rc = call->request.reg.plans.count != 0 && registers_of(call->master)->rebuilding ? await_plans(call) : 0;
+    int rc = call->request.reg.plans.count != 0 && registers_of(call->master)->rebuilding ? await_disk_clients(call) : 0;
 
     if (rc != 0)
         return rc;
@@ -563,31 +576,6 @@ static int await_attachments(struct journal_call *call)
     return rc;
 }
 
-/* Returns 0 once the log can store a client or a key.  A gateway would repeat the call for as long as a master is down.  Any host
- * may be a client, so only the operator's first key ends an upgraded cluster's way back. */
-static int await_disk_clients(struct journal_call *call)
-{
-    const struct raft_view *view = raft_view(call->master->raft);
-    bool is_for_key = call->request.op == REGISTER_ADD_KEY;
-
-    if (raft_cluster_fsm(call->master->raft)->feature_version >= FEATURE_DISK_CLIENTS)
-        return 0;
-    if (!is_for_key && !cluster_postdates_0_7_0(raft_cluster_fsm(call->master->raft)))
-        return fail(call, DFS_EUNSUPPORTED,
-                    "this upgraded cluster has no `dfs nbd attach` until its operator runs `dfs nbd key new`, which ends the way "
-                    "back to release 0.7.0");
-    for (const struct raft_member *m = view->members; m < view->members + view->member_count; m++)
-        if (!m->up)
-            return fail(call, DFS_EUNSUPPORTED, "the first `dfs nbd %s` of a cluster needs all masters: start %s",
-                        is_for_key ? "key new" : "attach", master_name(m->address).text);
-    int rc = reject_old_master(call, FEATURE_DISK_CLIENTS);
-
-    if (rc == 0)
-        rc = await_poll(call, "the feature version could not be raised in time");
-    raft_cluster_want_disk_clients(call->master->raft, rc == WAITING);
-    return rc;
-}
-
 static int run_take(struct journal_call *call)
 {
     struct journal_change change = change_of(call, JOURNAL_TAKE);
@@ -694,7 +682,7 @@ static int run_plan(struct journal_call *call)
     registry_view(call->master, reg, &view);
     if (reg->kind != JOURNAL_KIND_DISK && !view.report.accepts_plans)
         return fail(call, DFS_EBUSY, "a gateway may run a version without snapshot plans: upgrade all gateways first");
-    return await_plans(call);
+    return await_disk_clients(call);
 }
 
 static int run_request(struct journal_call *call)
