@@ -15,6 +15,11 @@ struct key_comparison {
     uint64_t missing;
 };
 
+struct plan_sets {
+    const struct plan_table *present;
+    struct plan_table active; /* those of them that belong to a subvolume outside the trash */
+};
+
 static const char *verb_of(const struct worker *w)
 {
     return w->run->options->dry_run ? "would leave out" : "left out";
@@ -55,6 +60,36 @@ static int print_keys(struct worker *w, const struct tree_copy *t, uint64_t subv
     return rc;
 }
 
+/* A subvolume that the restore creates has a new id, so the plan of its namesake in the trash does not apply to it. */
+static int note_active(void *arg, const Fs__Subvolume *s)
+{
+    struct plan_sets *sets = arg;
+    const struct snapshot_plan *plan = plan_table_find(sets->present, s->id);
+
+    return plan != NULL && s->state == FS__STATE__ACTIVE ? plan_table_set(&sets->active, plan, 0) : 0;
+}
+
+static int print_plans(struct worker *w, const struct tree_copy *t, uint64_t subvolume, const struct plan_table *saved,
+                       const struct plan_table *present)
+{
+    struct plan_sets sets = {.present = present};
+    int rc = 0;
+
+    if (present->summary.count != 0 && fs_admin_each_subvolume(&w->cluster, &t->target, "", note_active, &sets) != 0)
+        rc = worker_call_failed(w);
+    for (uint32_t i = 0; rc == 0 && i < saved->summary.count; i++) {
+        const struct snapshot_plan *plan = &saved->v[i];
+        bool applies = subvolume == 0 || plan == plan_table_plan_of(saved, subvolume);
+        bool is_own = plan->scope != 0 && plan->scope != PLAN_EACH_SCOPE;
+
+        if (applies && plan_table_find(is_own ? &sets.active : present, plan->scope) == NULL)
+            printf("%s the snapshot plan %s of %s'%s', which `dfs fs set -snapshotPlan` sets again\n", verb_of(w),
+                   plan_format(plan).text, plan->scope != 0 ? "a subvolume of " : "", t->source.system->entry->name);
+    }
+    plan_table_release(&sets.active);
+    return rc;
+}
+
 static int print_snapshots(struct worker *w, const struct tree_copy *t, uint64_t subvolume)
 {
     const Fs__Entry *entry = t->source.system->entry;
@@ -78,14 +113,8 @@ static int print_snapshots(struct worker *w, const struct tree_copy *t, uint64_t
             printf("%s the snapshot '%s@%s', which only the restore of a whole cluster brings back\n", verb_of(w), entry->name,
                    pin->name);
     }
-    for (uint32_t i = 0; rc == 0 && i < saved->plans.summary.count; i++) {
-        const struct snapshot_plan *plan = &saved->plans.v[i];
-        bool applies = subvolume == 0 || plan == plan_table_plan_of(&saved->plans, subvolume);
-
-        if (applies && plan_table_find(&present.root.plans, plan->scope) == NULL)
-            printf("%s the snapshot plan %s of %s'%s', which `dfs fs set -snapshotPlan` sets again\n", verb_of(w),
-                   plan_format(plan).text, plan->scope != 0 ? "a subvolume of " : "", entry->name);
-    }
+    if (rc == 0)
+        rc = print_plans(w, t, subvolume, &saved->plans, &present.root.plans);
     root_read_release(&present);
     return rc;
 }

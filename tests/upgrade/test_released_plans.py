@@ -57,6 +57,11 @@ def the_backup_is_restored(c):
                 fs.must('set', name, '-snapshotPlan=hourly=1')
             g.wait('the shorter plans to take effect', lambda: '' not in stale())
             c.equal('only the snapshot that a mount with a key has used stays', stale(), {'web'})
+            for is_removed in False, True:
+                if is_removed:
+                    fs.must('rm', 'team/web')
+                status, output = g.tool('restore', g.mirror.path, 'fs://team/web')
+                c.equal(f'a subvolume that loses its plan is named: {output}', (status, 'the snapshot plan' in output), (0, is_removed))
         status, output = g.tool('restore', g.mirror.path, 'nbd://vm', '-to=nbd://again')
         c.ok('a single disk gets its plan back', status == 0 and g.disks.info('again')['SnapshotPlan'] == FACTS['DiskPlan'], output)
 
