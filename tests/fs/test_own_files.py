@@ -17,9 +17,11 @@ from kit.checks import Checks, arguments, run_cases, seed_of
 from kit.fs import acls
 from kit.fs.mounts import Mount, covered, error_of, isolate, mount_point
 from kit.fs.servers import FsServer
+from kit.plans import fs_snapshots
 from kit.release import released_program
 from kit.system import run, temp_dir
 from kit.tokens import KEYS, certificates, cluster_key, write_toml
+from kit.vdisk.history import journal_needles
 
 o = arguments(__doc__)
 checks = Checks()
@@ -256,6 +258,21 @@ def an_undo_outlasts_its_gateway(c):
         c.equal('it reports and restores each file once', (undo.returncode, len(lines), set(os.listdir(home)) == names), (0, len(names), True))
 
 
+def a_read_marks_the_snapshot_of_a_plan(c):
+    def is_marked():
+        """A root with plans has the header flag 4, and ends with its marks."""
+        return any(x.data[7] & 4 and x.data[-1] != 0 for x in journal_needles([server], 'root', deleted=True))
+
+    must('fs', 'create', 'planned')
+    with mount('planned') as m:
+        (m / 'f').write_text('old')
+        must('fs', 'set', 'planned', '-snapshotPlan=monthly=2')
+        name = server.wait('a snapshot', lambda: fs_snapshots(server, 'planned'))[''][0].name
+        c.ok('it has no mark at first', not is_marked())
+        c.equal('its file', do(ALICE, m, f'dfs get -snapshot {name} f -o -'), 'old')
+        server.wait('the mark', is_marked)
+
+
 def an_owner_has_a_name(c):
     must('fs', 'create', 'named', '-owner=nobody')
     with mount('named') as m:
@@ -298,7 +315,8 @@ class Server(FsServer):
 with Server(o.dfs, [SECURITY]).up() as server:
     run_cases(checks, [the_trash_names_user_and_host, a_user_restores_through_a_mount, permissions_limit_an_undo,
                        what_was_private_stays_so, an_xattr_alone_restores_nothing, what_is_read_only_restores_nothing,
-                       a_key_reaches_its_own_files, a_user_reads_a_snapshot, an_owner_has_a_name, an_undo_outlasts_its_gateway])
+                       a_key_reaches_its_own_files, a_user_reads_a_snapshot, an_owner_has_a_name, a_read_marks_the_snapshot_of_a_plan,
+                       an_undo_outlasts_its_gateway])
     checks.equal('the file systems are intact', server.fs('check')[0], 0)
 run_cases(checks, [release_0_7_0_serves_the_trash])
 checks.done()

@@ -461,6 +461,7 @@ void mount_free(struct mount *m)
     backlog_release(m);
     needle_writes_release(m);
     destinations_release(m);
+    pin_change_cancel(&m->use_mark);
     recalls_release(m);
     unnamed_reports_release(m);
     vnodes_release(m);

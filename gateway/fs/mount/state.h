@@ -18,6 +18,7 @@
 #include "gateway/fs/mount/mount.h"
 #include "gateway/fs/mount/read_window.h"
 #include "gateway/fs/mount/subvolume_quotas.h"
+#include "gateway/journal/pin_change.h"
 #include "needle/err.h"
 #include "needle/hash_table.h"
 #include "net/load/rate_limit.h"
@@ -361,6 +362,7 @@ struct mount {
     uint64_t last_waiter_id;
     uint32_t abandoned_changes; /* see mount_abandon() */
     uint32_t user_reads;        /* of snapshots, by mount_serve_user() */
+    struct pin_change use_mark; /* tells a plan of such a read, if the mount has no key */
     struct operation_queue abandoned_waiters;
     struct work_pool *searchers; /* for mappings; NULL until a barrier needs it */
 

@@ -232,12 +232,31 @@ static void on_map_response(struct map_call *call, int rc, struct bytes response
     operation_pause(&u->op, 0, leave_map);
 }
 
+static void on_marked(struct pin_change *change, int rc)
+{
+    (void)change;
+    (void)rc;
+}
+
+/* So that a plan does not remove the snapshot in the middle of a copy.  The call does not wait, and the next one repeats a request
+ * that has failed. */
+static void mark_use(struct mount *m, const struct root_read *root)
+{
+    if (m->use_mark.state != NULL || !plan_snapshot_needs_mark(&root->root, root->pin))
+        return;
+    m->use_mark = (struct pin_change){.journal_id = root->reg.id, .request.kind = JOURNAL_REQUEST_USE, .done = on_marked};
+    snprintf(m->use_mark.request.name, sizeof m->use_mark.request.name, "%s", root->pin);
+    (void)pin_change_start(m->options.journals, &m->use_mark);
+}
+
 static void on_manifest_read(struct root_read *root, int rc)
 {
     struct user_call *u = root->arg;
 
     if (rc == 0 && journal_pins_find(&root->root.pins, root->pin)->tag != u->snapshot->tag)
         rc = DFS_ENOTFOUND;
+    if (rc == 0)
+        mark_use(u->op.mount, root);
     if (rc == 0)
         rc = map_cache_new(SNAPSHOT_CACHE_BYTES, &u->cache);
     if (rc == 0)
