@@ -88,6 +88,7 @@ soak-fs: dfs deps-soak
 	@python3 tests/fs/soak_nfs.py
 	@DFS_TEST_WHOLE=1 python3 tests/fs/test_two_mounts.py
 	@DFS_TEST_WHOLE=1 ONLY=two_calls python3 tests/fs/test_export.py
+	@SUBVOLUMES=1200 ONLY=many $(SUBMAKE) test-step STEP=storage/test_plan_space
 
 soak-s3-clients: dfs deps-soak
 	@python3 tests/s3/soak_clients.py

@@ -19,7 +19,13 @@ int plan_option_apply(struct journal_admin *a, const struct tool_options *o, con
 
     if (rc != 0)
         return journal_admin_fail(a, rc, "cannot set the snapshot plan of '%s': %s", subject, a->error);
-    tool_say(o, "the snapshot plan of '%s' is now: %s\n", subject, plan_format(&change->plan).text);
+    bool is_subvolume = change->plan.scope != 0 && change->plan.scope != PLAN_EACH_SCOPE;
+
+    if (is_subvolume && plan_need(&change->plan) == 0 && plan_need(&change->each) != 0)
+        tool_say(o, "'%s' has no plan of its own now, so that for each subvolume applies: %s\n", subject,
+                 plan_format(&change->each).text);
+    else
+        tool_say(o, "the snapshot plan of '%s' is now: %s\n", subject, plan_format(&change->plan).text);
     if (change->has_shortened)
         tool_say(o, "the snapshots that it no longer keeps will be removed permanently\n");
     return 0;

@@ -110,7 +110,7 @@ static void on_plan_set(struct plan_change *change, int rc)
 
     p->passes.has_changed |= change->has_changed;
     snprintf(why, sizeof why, "cannot set its snapshot plan: %s%s", change->error,
-             rc == DFS_EDENIED && change->has_shortened ? "; add `shortenPlan = true` to confirm that" : "");
+             change->needs_confirmation ? "; add `shortenPlan = true` to confirm that" : "");
     if (rc != 0)
         provision_passes_report(&p->passes, p->item->where, why);
     set_next_plan(p);

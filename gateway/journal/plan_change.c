@@ -3,6 +3,7 @@
 
 #include <stdio.h>
 
+#include "gateway/journal/plan_review.h"
 #include "needle/check.h"
 #include "needle/err.h"
 
@@ -62,22 +63,48 @@ static void ask_masters(struct plan_change *p, uint32_t delay_ms)
     repeated_call_start(p->client->objects, &p->call, delay_ms);
 }
 
+/* Sets `has_shortened`.  DFS_EDENIED, with a clause in `why`.  DFS_ENOMEM. */
+static int check_losses(struct plan_change *p, const struct journal_root *root, char why[PLAN_WHY_MAX])
+{
+    const struct snapshot_plan *stored = plan_table_plan_of(&root->plans, p->plan.scope);
+    bool is_end = plan_need(&p->plan) == 0;
+
+    if (is_end && p->plan.scope != 0 && plan_shortens(stored, &p->each)) {
+        snprintf(why, PLAN_WHY_MAX,
+                 "the plan for each subvolume would take over and remove snapshots; to confirm that, set %s first",
+                 plan_format(&p->each).text);
+        return DFS_EDENIED;
+    }
+    if (stored == NULL) {
+        if (plan_review_finds_surplus(root, &p->plan, &p->has_shortened) != 0)
+            return DFS_ENOMEM;
+        snprintf(why, PLAN_WHY_MAX, "it would remove snapshots that an earlier plan has left");
+    } else if (is_end) {
+        snprintf(why, PLAN_WHY_MAX, "it would end the stored plan %s", plan_format(stored).text);
+    } else {
+        p->has_shortened = plan_shortens(stored, &p->plan);
+        snprintf(why, PLAN_WHY_MAX, "it would remove snapshots that the stored plan %s keeps", plan_format(stored).text);
+    }
+    p->needs_confirmation = (p->has_shortened || is_end) && !p->may_shorten;
+    return p->needs_confirmation ? DFS_EDENIED : 0;
+}
+
 static void on_root(struct root_read *r, int rc)
 {
     struct plan_change *p = r->arg;
     const struct plan_table *plans = &r->root.plans;
-    const struct snapshot_plan *stored = plan_table_plan_of(plans, p->plan.scope);
     struct plan_text before = plan_format(plan_table_find(plans, p->plan.scope));
+    const struct snapshot_plan *each = plan_table_find(plans, PLAN_EACH_SCOPE);
     char why[PLAN_WHY_MAX];
 
-    p->has_shortened = plan_shortens(stored, &p->plan);
+    if (each != NULL)
+        p->each = *each;
     if (rc != 0) {
         finish(p, rc, r->error);
     } else if (strcmp(before.text, plan_format(&p->plan).text) == 0) {
         finish(p, 0, "");
-    } else if (p->has_shortened && !p->may_shorten) {
-        snprintf(why, sizeof why, "it would remove snapshots that the stored plan %s keeps", plan_format(stored).text);
-        finish(p, DFS_EDENIED, why);
+    } else if ((rc = check_losses(p, &r->root, why)) != 0) {
+        finish(p, rc, rc == DFS_EDENIED ? why : dfs_err_text(rc));
     } else if (!plan_fits(&r->root, &p->plan, p->subvolumes, why)) {
         finish(p, DFS_ETOOBIG, why);
     } else if (plans->summary.count != 0) {

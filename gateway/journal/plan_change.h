@@ -12,13 +12,15 @@ struct plan_change {
     char journal[JOURNAL_NAME_MAX];
     struct snapshot_plan plan;
     uint64_t subvolumes; /* how many the file system has */
-    bool may_shorten;
+    bool may_shorten;    /* or end the stored plan */
     void *arg;
-    /* Once, never inside the start.  DFS_EDENIED: it would shorten the stored plan.  DFS_ETOOBIG: it does not fit the limits.
-     * DFS_EUNSUPPORTED: a node is too old.  Those of root_read and pin_change. */
+    /* Once, never inside the start.  DFS_EDENIED: it would cost snapshots without a confirmation.  DFS_ETOOBIG: it does not fit
+     * the limits.  DFS_EUNSUPPORTED: a node is too old.  Those of root_read and pin_change. */
     void (*done)(struct plan_change *p, int rc);
 
     bool has_changed, has_shortened;
+    bool needs_confirmation;   /* it has failed only for lack of `may_shorten` */
+    struct snapshot_plan each; /* the stored plan for each subvolume */
     char error[JOURNAL_ERROR_MAX];
 
     /* private */

@@ -287,3 +287,49 @@ int plan_review_run(struct plan_review *in)
     free(r.all);
     return 0;
 }
+
+/* ---- snapshots that have outlasted their plan ---- */
+
+static uint64_t end_of_time_s(void *arg, uint64_t span_s)
+{
+    (void)arg;
+    (void)span_s;
+    return UINT64_MAX;
+}
+
+static bool would_lose_snapshot(struct reviewer *r, struct series s, const struct snapshot_plan *plan)
+{
+    s.plan = plan;
+    s.scope = &(struct plan_scope){.id = s.id};
+    while (s.count < s.others && s.v[s.count].time_s != 0)
+        s.count++;
+    for (enum plan_period p = 0; p < PLAN_PERIODS; p++)
+        if (plan->keep[p] != 0)
+            keep_for_period(r, &s, p);
+    for (uint32_t i = 0; i + 1 < s.count; i++)
+        if (!s.v[i].is_kept)
+            return true;
+    return false;
+}
+
+int plan_review_finds_surplus(const struct journal_root *root, const struct snapshot_plan *plan, bool *out)
+{
+    struct plan_review in = {.root = root, .now_s = UINT32_MAX, .certain_s = end_of_time_s};
+    struct snapshot_plan copy = *plan;
+    const struct plan_table alone = {.v = &copy, .summary.count = 1};
+    struct reviewer r = {.review = &in, .all = calloc(root->pins.count + 1, sizeof *r.all)};
+
+    *out = false;
+    if (r.all == NULL)
+        return DFS_ENOMEM;
+    collect(&r);
+    for (uint32_t at = 0; at < r.count && plan_need(plan) != 0;) {
+        struct series s = series_of(&r, r.all[at].scope);
+
+        if (s.plan == NULL && plan_table_plan_of(&alone, s.id) != NULL)
+            *out |= would_lose_snapshot(&r, s, plan);
+        at += s.count + s.others;
+    }
+    free(r.all);
+    return 0;
+}

@@ -11,11 +11,13 @@ import time
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases
 from kit.clocks import DAY_S, WallClock
+from kit.cluster import ReplicaCluster
 from kit.fs.servers import FsGateway, FsServer
 from kit.manual import commands
-from kit.nbd import Gateway
+from kit.nbd import Disks, Gateway
 from kit.plans import FAST_TIMERS, HOUR_S, PlanStore, findings, fs_plans, fs_snapshots, mounted, next_hour, pass_time, plan_metric, snapshots
 from kit.system import run
+from kit.vdisk.history import journal_command, wait_readable
 
 o = arguments(__doc__)
 
@@ -35,9 +37,11 @@ def the_commands_of_the_guide_work(c):
                                     (2, 'only -snapshotPlan', ['set', 'team/*', '-snapshotPlan=daily=7', '-quota=1g']),
                                     (1, 'may bring it to 230', ['set', 'team/db', '-snapshotPlan=hourly=230']),
                                     (1, 'may bring it to 3600', ['set', 'team', '-snapshotPlan=hourly=3590']),
+                                    (1, 'set daily=7 first', ['set', 'team/web', '-snapshotPlan=none']),
                                     (1, 'has a snapshot plan', ['rm', 'team'])):
             result = s.fs(*words)
             c.ok(f'{words} is rejected', result[0] == status and text in result[1], result)
+        c.ok('none does not hide the plan for each subvolume', 'applies: daily=7' in s.must('set', 'team/db', '-snapshotPlan=none'))
         for name in 'team', 'team/*':
             s.must('set', name, '-snapshotPlan=none')
         c.equal('the snapshots outlast their plans', sorted(fs_snapshots(s, 'team')), ['', 'db', 'web'])
@@ -66,6 +70,26 @@ def a_provisioned_plan_is_shortened_only_when_confirmed(c):
         c.ok('and the log says how to confirm it', 'shortenPlan = true' in s.log_text(), s.log_text())
         provision(shorter + 'shortenPlan = true\n')
         s.wait('the confirmed plan', lambda: fs_plans(s, 'team')[''] == 'hourly=100,daily=6')
+        provision('[fs team]\nsnapshotPlan = none\nsubvolumePlan = daily=9\n')
+        s.wait('the longer plan', lambda: fs_plans(s, 'team')['*'] == 'daily=9')
+        c.equal('the end of a plan needs the confirmation too', fs_plans(s, 'team').get(''), 'hourly=100,daily=6')
+
+
+def a_provisioned_plan_spares_what_an_ended_one_has_left(c):
+    with FsServer(o.dfs) as s:
+        clock = WallClock(s)
+        s.up().create('team')
+        next_hour(clock)
+        s.must('set', 'team', '-snapshotPlan=hourly=5')
+        s.wait('a snapshot', lambda: fs_snapshots(s, 'team'))
+        next_hour(clock)
+        s.wait('another', lambda: len(fs_snapshots(s, 'team')['']) == 2)
+        s.must('set', 'team', '-snapshotPlan=none')
+        s.env['DFS_FS_PROVISION_TEXT'] = '[fs team]\nsnapshotPlan = hourly=1\nsubvolumePlan = daily=1\n'
+        s.restart()
+        s.wait_serving()
+        c.equal('only the harmless line is applied', s.wait('a plan', lambda: fs_plans(s, 'team')), {'*': 'daily=1'})
+        c.ok('the command warns', 'removed permanently' in s.must('set', 'team', '-snapshotPlan=hourly=1'))
 
 
 def snapshots_rotate_through_failovers(c):
@@ -157,6 +181,19 @@ def an_outage_is_reported_and_made_up_for(c):
         c.equal('jumps of the clock displace no recent snapshot', snapshots(disks, 'vm')[-3:-2], good[-1:])
 
 
+def a_plan_goes_on_after_a_rebuild(c):
+    with ReplicaCluster(o.dfs, 1, 1).up(0) as s, Gateway(o.dfs, s.masters) as gateway:
+        disks = Disks(o.dfs, s.masters)
+        disks.create('vm')
+        disks.must('set', 'vm', '-snapshotPlan=daily=2')
+        s[0].wipe()
+        s.start().settled()
+        wait_readable(s.converge())
+        status, said = journal_command(o.dfs, s.masters, 'rebuild', '-now')
+        c.ok('the rebuild', status == 0, said)
+        gateway.start().wait('a snapshot of the idle disk', lambda: snapshots(disks, 'vm'))
+
+
 def the_status_names_a_file_system_without_a_gateway(c):
     with FsServer(o.dfs) as s:
         clock = WallClock(s)
@@ -174,6 +211,7 @@ def the_status_names_a_file_system_without_a_gateway(c):
 
 
 checks = Checks()
-run_cases(checks, [the_commands_of_the_guide_work, a_provisioned_plan_is_shortened_only_when_confirmed, snapshots_rotate_through_failovers,
-                   an_outage_is_reported_and_made_up_for, the_status_names_a_file_system_without_a_gateway])
+run_cases(checks, [the_commands_of_the_guide_work, a_provisioned_plan_is_shortened_only_when_confirmed,
+                   a_provisioned_plan_spares_what_an_ended_one_has_left, snapshots_rotate_through_failovers,
+                   an_outage_is_reported_and_made_up_for, a_plan_goes_on_after_a_rebuild, the_status_names_a_file_system_without_a_gateway])
 checks.done()

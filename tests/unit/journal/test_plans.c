@@ -386,6 +386,29 @@ static void a_removed_subvolume_keeps_its_snapshots_for_their_time(void **state)
     assert_true(root.pins.count == 0 && root.plans.summary.count == 0);
 }
 
+static bool finds_surplus(const char *text, uint64_t scope)
+{
+    struct snapshot_plan plan = parsed(text, scope);
+    bool is_found;
+
+    assert_int_equal(plan_review_finds_surplus(&root, &plan, &is_found), 0);
+    return is_found;
+}
+
+static void a_new_plan_knows_whether_it_removes_what_an_ended_one_has_left(void **state)
+{
+    (void)state;
+    begin(JOURNAL_KIND_FS, 2);
+    add_pin("auto-20270101-000000+1", 1798761600); /* a user's */
+    set_plan("daily=5,monthly=2", 1);
+    set_plan("daily=9", 2);
+    pass(40, DAY_S);
+    set_plan("none", 1);
+    assert_true(finds_surplus("daily=4,monthly=2", 1) && finds_surplus("daily=5", PLAN_EACH_SCOPE));
+    assert_false(finds_surplus("daily=5,monthly=2", PLAN_EACH_SCOPE) || finds_surplus("daily=7", 1));
+    assert_false(finds_surplus("daily=1", 0) || finds_surplus("none", 1));
+}
+
 static void plans_leave_a_tenth_of_each_limit(void **state)
 {
     (void)state;
@@ -489,6 +512,7 @@ int main(void)
         cmocka_unit_test(a_marked_snapshot_outlasts_its_turn_and_an_outage),
         cmocka_unit_test(only_a_plan_that_may_gives_up_snapshots),
         cmocka_unit_test(a_removed_subvolume_keeps_its_snapshots_for_their_time),
+        cmocka_unit_test(a_new_plan_knows_whether_it_removes_what_an_ended_one_has_left),
         cmocka_unit_test(plans_leave_a_tenth_of_each_limit),
         cmocka_unit_test(new_subvolumes_do_not_stop_the_older_ones),
         cmocka_unit_test(the_text_is_strict),
