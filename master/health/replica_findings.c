@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "master/health/node_health.h"
+#include "master/heartbeat/shrunken_volumes.h"
 #include "master/master.h"
 #include "net/health/advice.h"
 #include "net/health/events.h"
@@ -221,6 +222,30 @@ static void check_expected_back(const struct cluster_check *e)
     findings_add(e->out, &f);
 }
 
+static void check_shrunken(const struct cluster_check *e)
+{
+    struct finding f = finding_of(FINDING_BROKEN, SEVERITY_AT_RISK, "");
+    struct shrunken_doubts d;
+
+    shrunken_volumes_count_doubts(e->master, &d);
+    if (d.count == 0)
+        return;
+    const struct data_node *n = topology_node_at(&e->master->topology, bytes_str(d.awaited_server));
+
+    finding_follows_server(&f, FAULT_DOWN | FAULT_REPLICAS | FAULT_NODE, d.awaited_server);
+    finding_say(f.what, "Volume %u on %s has returned without its latest writes, which an offline replica on %s may still have.",
+                d.volume_id, d.server, d.awaited_server);
+    if (d.count > 1)
+        finding_say(f.what, "The same is true of %s.", phrase_count(d.count - 1, "other replica", "other replicas").text);
+    finding_say(f.doing, "Reads miss those writes until that replica is back.");
+    if (n != NULL && n->up)
+        finding_say(f.advice, "Mount or repair its disk. If that is lost, replace it.");
+    else
+        finding_say(f.advice, "Start that server. If it is permanently lost, and no other machine will take its address: %s",
+                    advice_command("dfs volume drain -master %s %s", e->stats->master, d.awaited_server).text);
+    findings_add(e->out, &f);
+}
+
 void check_replicas(const struct cluster_check *e)
 {
     check_under_replicated(e);
@@ -234,4 +259,5 @@ void check_replicas(const struct cluster_check *e)
     check_balance(e);
     check_conversions(e);
     check_expected_back(e);
+    check_shrunken(e);
 }

@@ -23,6 +23,8 @@ struct former_replica {
     uint64_t size_bytes;
     uint64_t changes;                /* puts and deletes since the last vacuum */
     struct progress known, returned; /* the second is valid with has_shrunk */
+    uint64_t awaited;                /* bit_of() each offline replica that may have the rest */
+    uint32_t awaited_location;       /* of one of them */
     uint16_t compact_revision;
     bool has_shrunk;
 };
@@ -100,6 +102,7 @@ static void tell(struct data_node *n, uint32_t volume_id)
 
 struct member {
     struct data_node *node; /* NULL: this master has not met it */
+    uint32_t location;
     bool is_in_sync;
 };
 
@@ -111,13 +114,14 @@ static uint32_t list_members(struct master_server *m, struct data_node *n, struc
     struct set_record set;
 
     if (!fsm_sets_find(&fsm->sets, v->id, &set)) {
-        out[0] = (struct member){n, true};
+        out[0] = (struct member){n, 0, true};
         return replica_placement_copies(topo_volume_replica(v, n)->placement) == 1 || m->topology.node_count == 1;
     }
     for (uint32_t i = 0; i < set.count; i++) {
-        const char *server = fsm->locations[set.members[i].location - 1].server;
+        uint32_t location = set.members[i].location;
+        struct data_node *node = topology_node_at(&m->topology, bytes_str(fsm->locations[location - 1].server));
 
-        out[i] = (struct member){topology_node_at(&m->topology, bytes_str(server)), set.members[i].role == ROLE_FULL};
+        out[i] = (struct member){node, location, set.members[i].role == ROLE_FULL};
     }
     return set.count;
 }
@@ -127,12 +131,30 @@ static bool is_later(struct progress a, struct progress b)
     return a.modified_s != b.modified_s ? a.modified_s > b.modified_s : a.live_files > b.live_files;
 }
 
+/* Whether a replica that is not in sync has at least missed the end.  One sign is not enough: the clocks of servers differ, and a
+ * delete may have followed the last heartbeat. */
+static bool lacks_end(struct progress p, struct progress known)
+{
+    return p.modified_s < known.modified_s && p.live_files < known.live_files;
+}
+
+/* Two locations may share a bit, which at worst hides a loss. */
+static uint64_t bit_of(struct member member)
+{
+    return UINT64_C(1) << member.location % 64;
+}
+
 /* In rising order of precedence. */
 enum prospect { NO_MORE, MAY_HAVE_REST, HAS_REST };
 
-/* A replica leaves its set while it is offline, although it may have more than the one that has returned first. */
-static enum prospect prospect_of(struct member member, struct topo_volume *v, struct progress returned)
+/* A replica leaves its set while it is offline, although it may have more than the one that has returned first.  After the first
+ * judgment only the replicas that were offline count, because any other has got its news from the shrunken one. */
+static enum prospect prospect_of(struct member member, struct topo_volume *v, const struct former_replica *shrunken)
 {
+    bool is_awaited = (shrunken->awaited & bit_of(member)) != 0;
+
+    if (shrunken->awaited != 0 && !is_awaited)
+        return NO_MORE;
     if (member.node == NULL)
         return MAY_HAVE_REST;
     const struct former_replica *was = id_table_find(&member.node->former_replicas, v->id);
@@ -141,55 +163,82 @@ static enum prospect prospect_of(struct member member, struct topo_volume *v, st
     if (was != NULL && was->has_shrunk)
         return NO_MORE;
     if (was != NULL)
-        return member.is_in_sync || is_later(was->known, returned) ? MAY_HAVE_REST : NO_MORE;
+        return member.is_in_sync || is_awaited || is_later(was->known, shrunken->returned) ? MAY_HAVE_REST : NO_MORE;
     if (r == NULL)
-        return member.is_in_sync ? MAY_HAVE_REST : NO_MORE;
-    return member.is_in_sync || is_later(progress_of(r), returned) ? HAS_REST : NO_MORE;
+        return member.is_in_sync || (is_awaited && !(member.node->up && member.node->named_all)) ? MAY_HAVE_REST : NO_MORE;
+    if (lacks_end(progress_of(r), shrunken->known) && (is_awaited || !member.is_in_sync))
+        return NO_MORE;
+    return member.is_in_sync || is_later(progress_of(r), shrunken->returned) ? HAS_REST : NO_MORE;
 }
 
 /* The server's replica has shrunk.  Its row stays while a replica that may have the rest is offline. */
-static void judge(struct master_server *m, struct data_node *n, struct topo_volume *v, struct progress returned)
+static void judge(struct master_server *m, struct data_node *n, struct topo_volume *v, struct former_replica *shrunken)
 {
     struct member members[FSM_MEMBERS_MAX];
     uint32_t count = list_members(m, n, v, members);
     enum prospect best = NO_MORE;
+    uint64_t awaited = 0;
     bool is_member = false;
 
     for (uint32_t i = 0; i < count; i++) {
-        enum prospect prospect = prospect_of(members[i], v, returned);
+        enum prospect prospect = prospect_of(members[i], v, shrunken);
 
         is_member |= members[i].node == n;
         best = prospect > best ? prospect : best;
+        if (prospect == MAY_HAVE_REST) {
+            awaited |= bit_of(members[i]);
+            shrunken->awaited_location = members[i].location;
+        }
     }
-    if (!is_member || best == HAS_REST) {
+    /* An awaited replica may have returned, handed over the rest and retired, before it has reported to a follower. */
+    bool may_have_missed_it = best == NO_MORE && shrunken->awaited != 0 && !master_leads(m);
+
+    shrunken->awaited = awaited;
+    if (!is_member || best == HAS_REST || may_have_missed_it) {
         id_table_remove(&n->former_replicas, v->id);
         return;
     }
     for (uint32_t i = 0; best == NO_MORE && i < count; i++)
-        tell(members[i].node, v->id);
+        if (members[i].node != NULL)
+            tell(members[i].node, v->id);
+}
+
+/* A replica that has returned may be retired before the next sweep. */
+static void judge_waiting_replicas(struct master_server *m, struct topo_volume *v)
+{
+    for (uint32_t i = 0; i < v->replica_count; i++) {
+        struct former_replica *row = id_table_find(&v->replicas[i].node->former_replicas, v->id);
+
+        if (row != NULL && row->has_shrunk)
+            judge(m, v->replicas[i].node, v, row);
+    }
 }
 
 void shrunken_volumes_compare(struct master_server *m, struct data_node *n, uint32_t volume_id)
 {
     struct former_replica *was = id_table_find(&n->former_replicas, volume_id);
-    struct topo_volume *v = was != NULL && !was->has_shrunk ? topology_find(&m->topology, volume_id) : NULL;
+    bool has_returned = was != NULL ? !was->has_shrunk : !n->named_all;
+    struct topo_volume *v = has_returned ? topology_find(&m->topology, volume_id) : NULL;
     const struct replica *r = v != NULL ? topo_volume_replica(v, n) : NULL;
 
     if (r == NULL)
         return;
-    struct former_replica now = describe(v, r);
+    if (was != NULL) {
+        struct former_replica now = describe(v, r);
 
-    was->has_shrunk = is_comparable(v, r) && has_shrunk(was, &now);
-    was->returned = now.known;
-    if (was->has_shrunk)
-        judge(m, n, v, was->returned);
-    else
-        id_table_remove(&n->former_replicas, volume_id);
+        was->has_shrunk = is_comparable(v, r) && has_shrunk(was, &now);
+        was->returned = now.known;
+        if (was->has_shrunk)
+            judge(m, n, v, was);
+        else
+            id_table_remove(&n->former_replicas, volume_id);
+    }
+    judge_waiting_replicas(m, v);
 }
 
 void shrunken_volumes_sweep(struct master_server *m, struct data_node *n)
 {
-    const struct former_replica *was;
+    struct former_replica *was;
 
     for (uint32_t id = 0; n->up && n->named_all && (was = id_table_next(&n->former_replicas, id)) != NULL;) {
         id = was->volume_id;
@@ -197,9 +246,28 @@ void shrunken_volumes_sweep(struct master_server *m, struct data_node *n)
 
         if (v != NULL && topo_volume_replica(v, n) != NULL) {
             if (was->has_shrunk)
-                judge(m, n, v, was->returned);
+                judge(m, n, v, was);
         } else if (!node_health_may_lack_dir(m, n)) {
             id_table_remove(&n->former_replicas, id);
+        }
+    }
+}
+
+void shrunken_volumes_count_doubts(const struct master_server *m, struct shrunken_doubts *out)
+{
+    const struct fsm *fsm = raft_cluster_fsm(m->raft);
+
+    *out = (struct shrunken_doubts){0};
+    TOPOLOGY_FOREACH_NODE (n, &m->topology) {
+        const struct former_replica *was;
+
+        for (uint32_t id = 0; n->up && n->named_all && (was = id_table_next(&n->former_replicas, id)) != NULL;) {
+            id = was->volume_id;
+            if (was->awaited == 0 || was->awaited_location > fsm->location_count || out->count++ > 0)
+                continue;
+            out->volume_id = id;
+            out->server = n->url;
+            out->awaited_server = fsm->locations[was->awaited_location - 1].server;
         }
     }
 }

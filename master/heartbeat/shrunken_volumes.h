@@ -19,4 +19,14 @@ void shrunken_volumes_compare(struct master_server *m, struct data_node *n, uint
 /* Judges the server's replicas that wait for others to return, and forgets those that it no longer has.  Call it periodically. */
 void shrunken_volumes_sweep(struct master_server *m, struct data_node *n);
 
+/* The shrunken replicas that are in use while another one, which may have the rest, is offline. */
+struct shrunken_doubts {
+    uint32_t count;
+    uint32_t volume_id; /* this and the servers are of one of them, and are valid until the loop continues */
+    const char *server, *awaited_server;
+};
+
+/* Counts them on the servers that are up, as of their last judgment. */
+void shrunken_volumes_count_doubts(const struct master_server *m, struct shrunken_doubts *out);
+
 #endif

@@ -111,8 +111,48 @@ def a_stale_replica_hides_no_loss(c):
         write(s, '001')
         put_back()
         shrunk.start()
-        c.ok('the status names the volume', s.wait('the finding', lambda: f'Volume {volume_id} on {shrunk.volume} is in use, but {LOST}' in
-                                                   command(s, 'status')[1]))
+        check_named(c, s, volume_id, shrunk)
+
+
+def check_named(c, s, volume_id, node):
+    wanted = f'Volume {volume_id} on {node.volume} is in use, but {LOST}'
+    c.ok('the status names the volume',
+         s.wait('the finding', lambda: wanted in command(s, 'status')[1], explain=lambda: command(s, 'status')[1]))
+
+
+def a_stale_replica_has_only_a_part(c):
+    with ReplicaCluster(o.dfs, master_options=['-repairDelay=1h', '-minReplicas=1']).up() as s:
+        volume_id = volume_of(write(s, '001')[0])
+        shrunk, stale = s.volume_nodes
+        put_back = snapshot(shrunk)
+        write(s, '001')
+        stale.kill()
+        write(s, '001')
+        put_back()
+        s.start()
+        check_named(c, s, volume_id, shrunk)
+
+
+def a_new_replica_hides_no_loss(c, masters, returns):
+    """The peer with the rest stays offline until a third server has copied the smaller replica."""
+    with ReplicaCluster(o.dfs, masters, 3, master_options=['-repairDelay=20s', '-minReplicas=1']).up(3) as s:
+        volume_id = volume_of(write(s, '001')[0])
+        shrunk, intact = s.listed(volume_id)
+        put_back = snapshot(shrunk)
+        fids = write(s, '001')
+        intact.kill()
+        put_back()
+        shrunk.start()
+        s.wait('a new replica', lambda: len(set(s.listed(volume_id)) - {intact}) == 2)
+        time.sleep(REPORTED_S)
+        status, text = command(s, 'status')
+        c.ok('the status asks for that peer', status == 1 and f'an offline replica on {intact.volume} may still have' in text, text)
+        if returns:
+            check_no_alarm(c, s, 'its return')
+            c.equal('the rest is back', shrunk.read(fids[-1]), b'x' * 5000)
+            return
+        c.equal('the advised drain works', run([o.dfs, *advice_in(text)[0]])[0], 0)
+        check_named(c, s, volume_id, shrunk)
 
 
 def nothing_is_lost(c):
@@ -152,5 +192,7 @@ def nothing_is_lost(c):
 o = arguments(__doc__)
 checks = Checks()
 run_cases(checks, [(every_replica_goes_back, 1, '000'), (every_replica_goes_back, 2, '000'), (every_replica_goes_back, 2, '001'),
-                   a_vacuum_goes_back_with_later_writes, another_replica_has_the_rest, a_stale_replica_hides_no_loss, nothing_is_lost])
+                   a_vacuum_goes_back_with_later_writes, another_replica_has_the_rest, a_stale_replica_hides_no_loss,
+                   a_stale_replica_has_only_a_part, (a_new_replica_hides_no_loss, 1, False),
+                   (a_new_replica_hides_no_loss, 3, True), nothing_is_lost])
 checks.done()
