@@ -43,7 +43,7 @@ static uint64_t wait_ms(const struct top_row *row)
 
 static uint64_t disk_percent(const struct top *top, const struct top_row *row)
 {
-    return row->at_servers.disk_cost / max_u64(top->disk_cost / 100, 1);
+    return (uint64_t)((double)row->at_servers.disk_cost / (double)max_u64(top->disk_cost, 1) * 100);
 }
 
 static uint64_t weight_of(const struct top_row *row)

@@ -105,7 +105,12 @@ def a_disk(c):
         takes(c, 'writes', 4, lambda: disk.write_many(0, bytes(4096), 50))
         s.must('nbd', 'set', 'vm', '-iops=0', '-rate=1m')
         takes(c, 'a deep queue', 10, lambda: disk.write_many(0, bytes(MIB), 12))
-        c.ok('the volume server knows the tenant', top()['disk:vm']['DiskPercent'] > 50, top())
+
+        def is_the_main_load():
+            """Zeros cost the disks almost nothing, and a checkpoint of S3 takes most of them for some seconds."""
+            disk.write_many(0, b'x' * MIB, 2)
+            return 50 < top()['disk:vm']['DiskPercent'] <= 100
+        c.ok('the volume server knows the tenant', any(is_the_main_load() for _ in range(15)), top())
         s.must('nbd', 'set', 'vm', '-rate=256k')
         takes(c, 'reads', 15, lambda: disk.read(0, 64 << 10), 64)
         c.ok('top has its rate', 200 << 10 < top()['disk:vm']['ReadBytesPerSecond'] < 300 << 10, top())
