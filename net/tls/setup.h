@@ -29,8 +29,9 @@ enum tls_fault { TLS_FAULT_OTHER, TLS_FAULT_PLAIN_PEER, TLS_FAULT_UNKNOWN_CA, TL
 /* Why TLS has last failed on this thread, or TLS_FAULT_OTHER if it never has.  A client's handshakes run on
  * the thread of its loop. */
 enum tls_fault tls_last_fault(void);
-/* Whether the last failure on this thread was that `host` has shown an expired certificate. */
-bool tls_has_met_expired(const char *host);
+/* Whether the last failure on this thread was that `host` has shown an expired certificate.  It is told only once, so
+ * that it is not blamed for a later connection that fails before its handshake. */
+bool tls_take_expiry(const char *host);
 
 /* The member "Tls" of a status, and the dfs_tls_* metrics.  Both add nothing without TLS. */
 void tls_status(struct jsonw *w);
