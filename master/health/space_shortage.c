@@ -57,7 +57,7 @@ static void rank_tenants(const struct master_server *m, struct ranking *r)
         if (journals->all[i].reg.kind != JOURNAL_KIND_DISK || journals->all[i].reg.name[0] == '\0')
             continue;
         registry_view(m, &journals->all[i].reg, &p.view);
-        offer(r, "nbd://", p.view.reg.name, p.view.reg.usage.stored_bytes);
+        offer(r, "nbd://", p.view.reg.name, p.view.reg.usage.stored_bytes + p.view.reg.usage.pinned_bytes);
     }
     for (uint32_t i = 0; i < t->collection_count; i++) {
         const struct collection_totals *c = t->collections[i];
@@ -92,11 +92,11 @@ static void say_freeable(const struct findings *all, char *text)
     if (pinned_bytes > 0)
         finding_say(text, "Removing snapshots and the pins of backups would free at least %s for each replica.",
                     phrase_bytes(pinned_bytes).text);
-    if (trash_bytes + pinned_bytes == 0 && all->s3.partitions + all->fs.partitions > 0)
+    if (trash_bytes + pinned_bytes + all->vdisks.total.pins == 0 && all->s3.partitions + all->fs.partitions > 0)
         finding_say(text, "No deleted objects or files, and no snapshots, are known to keep space.");
 }
 
-/* Otherwise other programs have filled the disks, and no tenant is to blame. */
+/* Otherwise other programs have filled the disks, and the tenants matter only once the cluster is full. */
 static bool is_filled_by_tenants(const struct cluster_check *e)
 {
     const struct capacity *c = &e->out->capacity;
@@ -124,19 +124,21 @@ static void reword_cause(const struct cluster_check *e, uint32_t disks, struct f
 {
     const struct capacity *c = &e->out->capacity;
     bool rejects_writes = cause->kind == FINDING_DISK_FULL && findings_find(e->out, FINDING_NO_WRITES, "") != NULL;
+    bool is_full = rejects_writes && c->available_bytes < c->total_bytes / LEFTOVER_PARTS;
     char what[FINDING_TEXT_MAX] = "";
 
-    if (rejects_writes && c->available_bytes < c->total_bytes / LEFTOVER_PARTS)
+    if (is_full)
         finding_say(what, "The cluster is full.");
     else if (disks > 1)
         finding_say(what, "%u disks are %s.", disks, cause->kind == FINDING_DISK_FULL ? "full or filling up" : "filling up");
     if (what[0] == '\0')
         finding_say(what, "%s", cause->what);
-    if (is_filled_by_tenants(e)) {
+    if (is_full || is_filled_by_tenants(e)) {
         say_tenants(e, what);
         say_freeable(e->out, what);
-        advise_deleting(cause);
     }
+    if (is_filled_by_tenants(e))
+        advise_deleting(cause);
     if (strstr(what, cause->what) == NULL)
         finding_say(what, "%s", cause->what);
     memcpy(cause->what, what, sizeof what);

@@ -11,8 +11,11 @@ import shlex
 import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
+from kit import nbd
 from kit.checks import Checks, arguments, run_cases
+from kit.client import ask
 from kit.erasure.cluster import CodedCluster
+from kit.full_store import take_free_space
 from kit.s3.servers import S3Server
 from kit.system import run, small_disk
 
@@ -63,6 +66,8 @@ def a_disk_fills(c):
                     s3.put('photos', str(written := written + 1), data).must()
                 node.wait('new figures', lambda before=before: report(node)['Capacity']['FreeBytes'] < before - MIB // 2)
             doc = said(node, 'is filling up')
+            rows = ask(node.master, '/')[2].decode().partition("id='directories'")[2].partition('</table>')[0]
+            c.ok('the page marks the disk', 'filling up' in rows, rows)
             c.equal('the warning comes while uploads succeed', (doc['Status'], s3.put('photos', 'more', data).status), (1, 200))
             for i in range(1, 5):
                 s3.delete('photos', str(i)).must()
@@ -70,6 +75,9 @@ def a_disk_fills(c):
                 pass
         doc = said(node, 'is full', '0 bytes of 96.0 MiB are available', 'trash of S3 can free 4.0 MiB', 'versions of S3 objects take 2.0 MiB',
                    'vacuum is switched off')
+        c.ok('the cause ranks the tenants, and says what the trash keeps',
+             re.match(r'The cluster is full\. The largest tenants are s3://photos \(.*\), s3://history \(3\.0 MiB\), counting one replica\. '
+                      r'Purging the trash would free 4\.0 MiB', doc['Summary']), doc['Summary'])
         c.equal('advice to vacuum a few dead records', [t for t in texts(doc) if re.search(r'free the [\d.]+ (bytes|KiB)', t)], [])
         c.equal('texts that end in the middle of a sentence', [t for t in texts(doc) if not re.search(r'(\.|\]|: dfs .*)$', t)], [])
         node.wait('figures that agree', lambda: figures_agree(node))
@@ -84,6 +92,20 @@ def a_disk_fills(c):
         c.ok('the suggested command finds the garbage', status == 0 and 'MiB' in output, output)
         if os.environ.get('SHOW'):
             print(node.command('status')[1], node.command('disk', 'ls')[1], node.command('node', 'ls')[1], output, sep='\n')
+
+
+def snapshots_keep_space_beside_other_files(c):
+    with small_disk('96m') as disk, S3Server(o.dfs, ['-volume.minFreeSpace=16MiB']) as node:
+        node.data = disk
+        node.up().must('nbd', 'create', 'vm', '-size=16m')
+        with nbd.Gateway(o.dfs, node.masters).start() as gateway, gateway.attach('vm') as guest:
+            for name in 'first', 'second':
+                guest.write(0, os.urandom(4 * MIB))
+                node.must('nbd', 'snapshot', f'vm@{name}')
+            take_free_space(disk)
+            cause = said(node, 'The cluster is full', 'Removing snapshots')['Summary']
+        sizes = re.search(r'nbd://vm \(([\d.]+) MiB\).* Removing snapshots .*? at least ([\d.]+) MiB.*other files', cause)
+        c.ok('the disk counts with what only its snapshot keeps', sizes and 8 <= float(sizes[1]) < 9 and 4 <= float(sizes[2]) < 5, cause)
 
 
 def other_files_fill_a_disk_with_shards(c):
@@ -101,5 +123,5 @@ def other_files_fill_a_disk_with_shards(c):
 
 
 checks = Checks()
-run_cases(checks, [a_disk_fills, other_files_fill_a_disk_with_shards], at_once=2)
+run_cases(checks, [a_disk_fills, snapshots_keep_space_beside_other_files, other_files_fill_a_disk_with_shards], at_once=2)
 checks.done()
