@@ -137,7 +137,7 @@ static void reword_cause(const struct cluster_check *e, uint32_t disks, struct f
         say_tenants(e, what);
         say_freeable(e->out, what);
     }
-    if (is_filled_by_tenants(e))
+    if (is_full && is_filled_by_tenants(e))
         advise_deleting(cause);
     if (strstr(what, cause->what) == NULL)
         finding_say(what, "%s", cause->what);

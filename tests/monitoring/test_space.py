@@ -73,8 +73,9 @@ def a_disk_fills(c):
                 s3.delete('photos', str(i)).must()
             while s3.put('photos', str(written := written + 1), data).status == 200 and written < 200:
                 pass
-        doc = said(node, 'is full', '0 bytes of 96.0 MiB are available', 'trash of S3 can free 4.0 MiB', 'versions of S3 objects take 2.0 MiB',
-                   'vacuum is switched off')
+        doc = said(node, 'The cluster is full', '0 bytes of 96.0 MiB are available', 'trash of S3 can free 4.0 MiB',
+                   'Purging the trash would free 4.0 MiB', 'versions of S3 objects take 2.0 MiB', 'vacuum is switched off')
+        c.ok('it advises deleting first', any(t.startswith('The fastest cure is to delete') for t in texts(doc)), texts(doc))
         c.ok('the cause ranks the tenants, and says what the trash keeps',
              re.match(r'The cluster is full\. The largest tenants are s3://photos \(.*\), s3://history \(3\.0 MiB\), counting one replica\. '
                       r'Purging the trash would free 4\.0 MiB', doc['Summary']), doc['Summary'])
@@ -103,8 +104,9 @@ def snapshots_keep_space_beside_other_files(c):
                 guest.write(0, os.urandom(4 * MIB))
                 node.must('nbd', 'snapshot', f'vm@{name}')
             take_free_space(disk)
-            cause = said(node, 'The cluster is full', 'Removing snapshots')['Summary']
+            cause = (doc := said(node, 'The cluster is full', 'Removing snapshots'))['Summary']
         sizes = re.search(r'nbd://vm \(([\d.]+) MiB\).* Removing snapshots .*? at least ([\d.]+) MiB.*other files', cause)
+        c.ok('it advises no deletion', 'fastest cure' not in str(doc), doc)
         c.ok('the disk counts with what only its snapshot keeps', sizes and 8 <= float(sizes[1]) < 9 and 4 <= float(sizes[2]) < 5, cause)
 
 

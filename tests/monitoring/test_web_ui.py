@@ -20,6 +20,7 @@ from kit.checks import Checks, arguments, run_cases
 from kit.client import ask
 from kit.cluster import ReplicaCluster
 from kit.system import ROOT, preload, small_disk, temp_dir
+from kit.wait import eventually
 
 o = arguments(__doc__)
 MARKUP = '''<i x='"&amp;>'''
@@ -56,7 +57,8 @@ def healthy_then_a_server_down(c):
         expect(c, '#volumes .risk', 'under-replicated')
         expect(c, '#health', 'for clients', 'consequences')
         c.ok('the focus has stayed on its link', b.has_focus(link))
-        c.ok('the consequences are folded', 'under-replicated' not in b.text('#health article'), b.text('#health article'))
+        c.ok('the consequences are folded', eventually(lambda: 'down' in (x := b.text('#health article')) and 'under-replicated' not in x),
+             b.text('#health article'))
         b.look(c, 'server-down')
         b.value("document.querySelector('summary').click()")
         shown_at = b.text('time')
@@ -102,7 +104,7 @@ def the_page_of_symptoms(c):
         for addr in s[0].master, s.volume_nodes[0].volume:
             visit(addr, False)
             b.tab_to('nav a[href="?symptoms"]').enter()
-            c.equal('each row of the manual names its procedure', len(b.each('td strong')), len(rows))
+            c.equal('each row of the manual names its procedures', len(b.each('td strong')), sum(row.count('](') for row in rows))
             expect(c, 'main', 'A disk has failed.', 'Replace the disk (docs/replication.md#replace-a-disk)')
             c.ok('no Markdown is left', not re.search(r'[`|\[\]]', b.text('main')), b.text('main'))
         b.look(c, 'symptoms')
