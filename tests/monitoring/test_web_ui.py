@@ -57,7 +57,8 @@ def healthy_then_a_server_down(c):
         expect(c, '#volumes .risk', 'under-replicated')
         expect(c, '#health', 'for clients', 'consequences')
         c.ok('the focus has stayed on its link', b.has_focus(link))
-        c.ok('the consequences are folded', eventually(lambda: 'down' in (x := b.text('#health article')) and 'under-replicated' not in x),
+        c.ok('the consequences are folded',
+             eventually(lambda: 'consequences' in (x := b.text('#health article')) and 'under-replicated' not in x),
              b.text('#health article'))
         b.look(c, 'server-down')
         b.value("document.querySelector('summary').click()")
