@@ -6,6 +6,7 @@
 #include "gateway/journal/plan_review.h"
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/sys/clock.h"
 
 /* The holder of a file system needs a few seconds after a start to learn which gateways are running. */
 #define GATEWAYS_WAIT_MS 15000u
@@ -76,9 +77,9 @@ static int check_losses(struct plan_change *p, const struct journal_root *root, 
         return DFS_EDENIED;
     }
     if (stored == NULL) {
-        if (plan_review_finds_surplus(root, &p->plan, &p->has_shortened) != 0)
+        if (plan_review_finds_surplus(root, &p->plan, clock_wall_s(), &p->has_shortened) != 0)
             return DFS_ENOMEM;
-        snprintf(why, PLAN_WHY_MAX, "it would remove snapshots that an earlier plan has left");
+        snprintf(why, PLAN_WHY_MAX, "it may remove snapshots that an earlier plan has left");
     } else if (is_end) {
         snprintf(why, PLAN_WHY_MAX, "it would end the stored plan %s", plan_format(stored).text);
     } else {

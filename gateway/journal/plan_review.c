@@ -290,31 +290,46 @@ int plan_review_run(struct plan_review *in)
 
 /* ---- snapshots that have outlasted their plan ---- */
 
-static uint64_t end_of_time_s(void *arg, uint64_t span_s)
+static uint64_t given_time_s(void *arg, uint64_t span_s)
 {
-    (void)arg;
     (void)span_s;
-    return UINT64_MAX;
+    return *(const uint64_t *)arg;
 }
 
-static bool would_lose_snapshot(struct reviewer *r, struct series s, const struct snapshot_plan *plan)
+/* As the series is judged at that time. */
+static bool has_surplus(const struct series *s, uint64_t now_s)
 {
-    s.plan = plan;
-    s.scope = &(struct plan_scope){.id = s.id};
-    while (s.count < s.others && s.v[s.count].time_s != 0)
-        s.count++;
+    struct plan_review in = {.now_s = now_s, .certain_s = given_time_s, .arg = &now_s};
+    struct reviewer r = {.review = &in};
+
+    for (uint32_t i = 0; i < s->count; i++)
+        s->v[i].is_kept = i == s->count - 1 && s->scope != NULL;
     for (enum plan_period p = 0; p < PLAN_PERIODS; p++)
-        if (plan->keep[p] != 0)
-            keep_for_period(r, &s, p);
-    for (uint32_t i = 0; i + 1 < s.count; i++)
-        if (!s.v[i].is_kept)
+        if (s->plan->keep[p] != 0)
+            keep_for_period(&r, s, p);
+    for (uint32_t i = 0; i < s->count; i++)
+        if (!s->v[i].is_kept)
             return true;
     return false;
 }
 
-int plan_review_finds_surplus(const struct journal_root *root, const struct snapshot_plan *plan, bool *out)
+/* The root does not show whether a subvolume has been purged, in which case only the calendar keeps its snapshots. */
+static bool may_lose_snapshot(struct series s, const struct snapshot_plan *plan, uint64_t now_s)
 {
-    struct plan_review in = {.root = root, .now_s = UINT32_MAX, .certain_s = end_of_time_s};
+    s.plan = plan;
+    while (s.count < s.others && s.v[s.count].time_s != 0)
+        s.count++;
+    if (plan->drops_when_full)
+        return s.count != 0;
+    if (plan->scope == PLAN_EACH_SCOPE && has_surplus(&s, now_s))
+        return true;
+    s.scope = &(struct plan_scope){.id = s.id};
+    return has_surplus(&s, UINT32_MAX);
+}
+
+int plan_review_finds_surplus(const struct journal_root *root, const struct snapshot_plan *plan, uint64_t now_s, bool *out)
+{
+    struct plan_review in = {.root = root};
     struct snapshot_plan copy = *plan;
     const struct plan_table alone = {.v = &copy, .summary.count = 1};
     struct reviewer r = {.review = &in, .all = calloc(root->pins.count + 1, sizeof *r.all)};
@@ -327,7 +342,7 @@ int plan_review_finds_surplus(const struct journal_root *root, const struct snap
         struct series s = series_of(&r, r.all[at].scope);
 
         if (s.plan == NULL && plan_table_plan_of(&alone, s.id) != NULL)
-            *out |= would_lose_snapshot(&r, s, plan);
+            *out |= may_lose_snapshot(s, plan, now_s);
         at += s.count + s.others;
     }
     free(r.all);

@@ -32,7 +32,8 @@ struct plan_review {
 
 /* It takes time in proportion to the pins and scopes.  DFS_ENOMEM, before any request. */
 int plan_review_run(struct plan_review *r);
-/* Sets *out to whether a new plan would remove any of the snapshots that an ended plan has left.  DFS_ENOMEM. */
-int plan_review_finds_surplus(const struct journal_root *root, const struct snapshot_plan *plan, bool *out);
+/* Sets *out to whether a new plan may remove any of the snapshots that an ended plan has left, at once or when space is low.
+ * DFS_ENOMEM. */
+int plan_review_finds_surplus(const struct journal_root *root, const struct snapshot_plan *plan, uint64_t now_s, bool *out);
 
 #endif

@@ -391,7 +391,7 @@ static bool finds_surplus(const char *text, uint64_t scope)
     struct snapshot_plan plan = parsed(text, scope);
     bool is_found;
 
-    assert_int_equal(plan_review_finds_surplus(&root, &plan, &is_found), 0);
+    assert_int_equal(plan_review_finds_surplus(&root, &plan, now_s, &is_found), 0);
     return is_found;
 }
 
@@ -407,6 +407,22 @@ static void a_new_plan_knows_whether_it_removes_what_an_ended_one_has_left(void 
     assert_true(finds_surplus("daily=4,monthly=2", 1) && finds_surplus("daily=5", PLAN_EACH_SCOPE));
     assert_false(finds_surplus("daily=5,monthly=2", PLAN_EACH_SCOPE) || finds_surplus("daily=7", 1));
     assert_false(finds_surplus("daily=1", 0) || finds_surplus("none", 1));
+    assert_true(finds_surplus("daily=5,monthly=2,whenFull=drop", 1));
+    assert_false(finds_surplus("daily=1,whenFull=drop", 0));
+
+    scopes[1] = scopes[2]; /* the first subvolume is purged */
+    scope_count = 2;
+    pass(10, DAY_S);
+    uint32_t before = root.pins.count;
+
+    assert_true(finds_surplus("daily=5,monthly=2", PLAN_EACH_SCOPE));
+    assert_false(finds_surplus("daily=20,monthly=2", PLAN_EACH_SCOPE));
+    set_plan("daily=20,monthly=2", PLAN_EACH_SCOPE);
+    settle();
+    assert_int_equal(root.pins.count, before);
+    set_plan("daily=5,monthly=2", PLAN_EACH_SCOPE);
+    settle();
+    assert_true(root.pins.count < before);
 }
 
 static void plans_leave_a_tenth_of_each_limit(void **state)
