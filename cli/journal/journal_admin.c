@@ -9,9 +9,11 @@
 #include <unistd.h>
 
 #include "cli/admin/survey.h"
+#include "cli/journal/disk_removal.h"
 #include "gateway/journal/holder_id.h"
 #include "gateway/journal/pin_change.h"
 #include "gateway/journal/plan_change.h"
+#include "gateway/journal/snapshot_plan.h"
 #include "gateway/journal/snapshot_use.h"
 #include "gateway/nbd/disk_names.h"
 #include "gateway/nbd/trash_sweeper.h"
@@ -793,30 +795,40 @@ int journal_admin_roll_back(struct journal_admin *a, struct journal_rollback *r)
 
 /* ---- removal ---- */
 
+/* The snapshots that may go with their disk. */
+enum droppable { NO_SNAPSHOTS, PLANNED_SNAPSHOTS, ALL_SNAPSHOTS };
+
+static bool keeps_disk(const struct journal_pin *pin, enum droppable may_drop)
+{
+    if (!pin_is_snapshot(pin->name) || may_drop == ALL_SNAPSHOTS)
+        return false;
+    return may_drop == NO_SNAPSHOTS || plan_snapshot_time_s(pin->name, pin->tag) == 0;
+}
+
 static bool goes_with_disk(const char *pin)
 {
     return pin_is_snapshot(pin) || journal_pin_is_undo(pin);
 }
 
 /* Reads the root into *r, which the caller releases.  DFS_EEXIST if the journal has a snapshot that may not be dropped. */
-static int check_snapshots(struct journal_admin *a, bool may_drop, struct root_read *r)
+static int check_snapshots(struct journal_admin *a, enum droppable may_drop, struct root_read *r)
 {
     int rc = journal_admin_read(a, r);
 
-    for (uint32_t i = 0; rc == 0 && !may_drop && i < r->root.pins.count; i++)
-        if (pin_is_snapshot(r->root.pins.v[i].name))
+    for (uint32_t i = 0; rc == 0 && i < r->root.pins.count; i++)
+        if (keeps_disk(&r->root.pins.v[i], may_drop))
             rc = journal_admin_fail(a, DFS_EEXIST, "it has snapshots, such as '%s'; -snapshots removes them too",
                                     r->root.pins.v[i].name);
     return rc;
 }
 
 /* The first checkpoint is the removal.  It does not copy the tail of a crashed holder, for which a full store may lack room. */
-static int take_and_remove(struct journal_admin *a, const struct journal_open_options *options, bool with_snapshots)
+static int take_and_remove(struct journal_admin *a, const struct journal_open_options *options, enum droppable may_drop)
 {
     struct hold h = {.admin = a, .id = options->id};
     struct vdisk_options disk = {.client = &a->client, .journal = *options, .removes = true, .arg = &h, .closed = on_closed};
     struct root_read r = {.id = options->id};
-    int rc = check_snapshots(a, with_snapshots, &r);
+    int rc = check_snapshots(a, may_drop, &r);
 
     if (rc == 0)
         rc = result(a, vdisk_open(&disk, &h.disk), "");
@@ -847,19 +859,19 @@ bool journal_admin_uses_trash(const struct journal_admin *a, const struct regist
 /* A gateway that still holds the disk is stalled in its last checkpoint, which the removal does not need.  A map that cannot be
  * read now may become readable again, so only the user can give it up.  The trash keeps a checkpoint, so a tail is recovered
  * first; the result is then DFS_ESTALE, and the removal starts over. */
-static int remove_unused_disk(struct journal_admin *a, const struct register_call *now, bool with_snapshots)
+static int remove_unused_disk(struct journal_admin *a, const struct register_call *now, enum droppable may_drop)
 {
     struct journal_open_options options = {.id = now->reg.id, .force = now->lease_left_ms != 0, .accept_loss = a->removes_damaged};
 
     options.attachment = ATTACHMENT_EXCLUDE;
     options.sets_undo_pin = journal_admin_uses_trash(a, now);
-    int rc = take_and_remove(a, &options, with_snapshots);
+    int rc = take_and_remove(a, &options, may_drop);
     if (rc == DFS_EAGAIN && (rc = journal_admin_hold(a, &(struct journal_open_options){.id = options.id}, NULL, 0)) == 0)
         return DFS_ESTALE;
     if (rc != DFS_ECORRUPT && rc != DFS_ETIMEOUT)
         return rc;
     options.skips_manifest = true;
-    return a->removes_damaged ? take_and_remove(a, &options, with_snapshots) : advise_damaged(a, rc);
+    return a->removes_damaged ? take_and_remove(a, &options, may_drop) : advise_damaged(a, rc);
 }
 
 /* Outside the trash, a snapshot that was taken while its disk was being removed has no name by which a user could remove it. */
@@ -895,10 +907,10 @@ static int remove_register(struct journal_admin *a, uint64_t id, bool with_snaps
     }
 }
 
-int journal_admin_remove(struct journal_admin *a, uint64_t id, bool with_snapshots)
+static int remove_disk(struct journal_admin *a, uint64_t id, enum droppable may_drop)
 {
     struct root_read r = {.id = id};
-    int rc = check_snapshots(a, with_snapshots, &r); /* before the holder is disturbed */
+    int rc = check_snapshots(a, may_drop, &r); /* before the holder is disturbed */
     bool lacks_root = r.reg.id != 0 && (rc == DFS_ECORRUPT || rc == DFS_EUNAVAILABLE);
 
     root_read_release(&r);
@@ -909,7 +921,7 @@ int journal_admin_remove(struct journal_admin *a, uint64_t id, bool with_snapsho
                                       "otherwise it needs -damaged if this is permanent: %s",
                                       a->error);
         if ((rc = journal_admin_require_detached(a, id, a->overrides_attachment)) == 0)
-            rc = remove_register(a, id, with_snapshots);
+            rc = remove_register(a, id, may_drop == ALL_SNAPSHOTS);
         return rc == DFS_ENOTFOUND ? 0 : rc;
     }
     if (rc == 0)
@@ -920,7 +932,7 @@ int journal_admin_remove(struct journal_admin *a, uint64_t id, bool with_snapsho
         rc = journal_admin_await_free(a, id, true, &now);
         if (rc != 0)
             break;
-        rc = now.reg.name[0] != '\0' ? remove_unused_disk(a, &now, with_snapshots) : journal_admin_finish_removal(a, id);
+        rc = now.reg.name[0] != '\0' ? remove_unused_disk(a, &now, may_drop) : journal_admin_finish_removal(a, id);
         if (rc == 0)
             rc = drop_late_snapshots(a, id);
         if (!lost_race(rc))
@@ -928,6 +940,26 @@ int journal_admin_remove(struct journal_admin *a, uint64_t id, bool with_snapsho
         rc = 0;
     }
     return rc == DFS_ENOTFOUND ? 0 : rc; /* the register went with the last pin, or another command was faster */
+}
+
+int journal_admin_remove(struct journal_admin *a, uint64_t id, bool with_snapshots)
+{
+    return remove_disk(a, id, with_snapshots ? ALL_SNAPSHOTS : NO_SNAPSHOTS);
+}
+
+int journal_admin_remove_with_plan(struct journal_admin *a, uint64_t id)
+{
+    return remove_disk(a, id, PLANNED_SNAPSHOTS);
+}
+
+int journal_admin_find_in_trash(struct journal_admin *a, uint64_t id, bool *out)
+{
+    struct root_read r = {.id = id};
+    int rc = journal_admin_read(a, &r);
+
+    *out = rc == 0 && journal_removal_pin(&r.root, &r.root.pins) != NULL;
+    root_read_release(&r);
+    return rc == DFS_ENOTFOUND ? 0 : rc;
 }
 
 /* An import that is running keeps its lease, so taking its journal fails.  But it may finish meanwhile, and then has a new name. */

@@ -8,6 +8,7 @@
 #include "cli/admin/collection_choice.h"
 #include "cli/admin/limit_options.h"
 #include "cli/admin/tool_run.h"
+#include "cli/journal/disk_removal.h"
 #include "cli/journal/journal_admin.h"
 #include "cli/journal/plan_option.h"
 #include "cli/nbd/disk_copy.h"
@@ -419,18 +420,16 @@ static const char *permanently(const struct invocation *v)
 static int remove_disk(struct invocation *v)
 {
     struct register_call found;
-    struct root_read r = {0};
+    bool is_in_trash;
     int rc = find_disk(v, &found);
 
     if (rc != 0 || (rc = cannot(v, journal_admin_remove(&v->admin, found.reg.id, v->options->with_snapshots), "remove")) != 0)
         return rc;
-    r.id = found.reg.id;
-    rc = journal_admin_read(&v->admin, &r);
-    if (rc == 0 && journal_removal_pin(&r.root, &r.root.pins) != NULL)
+    rc = journal_admin_find_in_trash(&v->admin, found.reg.id, &is_in_trash);
+    if (is_in_trash)
         printf("removed '%s'; `dfs undo " DISK_SCHEME "%s` restores it for -undoDays\n", v->subject, v->subject);
     else
-        printf("removed '%s'%s\n", v->subject, rc == 0 || rc == DFS_ENOTFOUND ? permanently(v) : "");
-    root_read_release(&r);
+        printf("removed '%s'%s\n", v->subject, rc == 0 ? permanently(v) : "");
     return 0;
 }
 

@@ -307,6 +307,29 @@ def a_plan_keeps_no_deleted_claim(c):
     c.equal('until it is deleted', store.names(), before)
 
 
+def a_snapshot_during_the_deletion_keeps_the_disk(c):
+    volume = new_volume('late', RAW)
+    with published(volume, RAW):
+        deletion = controller.delete(volume)  # It reads the snapshots, and then waits for the node.
+        store.disks.must('snapshot', disk_of(volume) + '@by-hand')
+    deletion.code()
+    outcome(lambda: controller.delete(volume)).result()
+    c.ok('it is kept', 'csi-deleted.k8s-late' in store.names(), store.names())
+
+
+def the_log_says_whether_a_deletion_is_permanent(c):
+    """It leaves the cluster low on space."""
+    early, late = new_volume('roomy', RAW), new_volume('cramped', RAW)
+    controller.delete(early).result()
+    c.ok('with room, it names the undo', f'`dfs undo {early}` restores it' in controller.log_text())
+    store.server.options.append('-volume.minFreeSpace=100')
+    store.server.restart()
+    store.server.wait('the shortage', lambda: 'permanently' in store.disks.run('rm', '-dryRun', disk_of(late))[1])
+    outcome(lambda: controller.delete(late)).result()
+    log = controller.log_text()
+    c.ok('without room, it warns instead', f"'{late}' permanently" in log and f'dfs undo {late}' not in log, log)
+
+
 def a_class_sets_the_disk(c):
     wanted = {'rate': '10m', 'iops': '500', 'replication': '000'}
     claim = {'csi.storage.k8s.io/pvc/namespace': 'shop', 'csi.storage.k8s.io/pvc/name': 'db'}
@@ -397,5 +420,6 @@ with BlockStore(o.dfs) as store:
         run_cases(checks, [copies_are_independent, pods_of_one_node_share_a_volume, a_raw_volume_is_a_device, a_second_node_is_rejected,
                            the_driver_and_the_relay_are_replaced_under_load, a_node_never_formats, a_class_sets_the_disk,
                            snapshots_of_both_kinds_are_listed, bad_input_changes_nothing, a_killed_node_leaks_nothing,
-                           a_killed_controller_leaks_nothing, a_plan_keeps_no_deleted_claim])
+                           a_killed_controller_leaks_nothing, a_plan_keeps_no_deleted_claim,
+                           a_snapshot_during_the_deletion_keeps_the_disk, the_log_says_whether_a_deletion_is_permanent])
 checks.done()

@@ -2,8 +2,8 @@
 #include "cli/csi/block/disk_op.h"
 
 #include "cli/csi/csi_op.h"
+#include "cli/journal/disk_removal.h"
 #include "cli/nbd/disk_undo.h"
-#include "gateway/journal/snapshot_plan.h"
 #include "needle/err.h"
 #include "net/sys/log.h"
 
@@ -60,19 +60,21 @@ int disk_op_find(struct disk_op *op, uint64_t id, const char *name, struct journ
 }
 
 /* Nothing would ever remove the last snapshot of a plan. */
-int disk_op_remove(struct disk_op *op, uint64_t id)
+int disk_op_remove(struct disk_op *op, const struct journal_register *disk)
 {
-    struct root_read r = {.id = id};
-    int rc = journal_admin_read(&op->admin, &r);
+    bool is_in_trash;
+    int rc = journal_admin_remove_with_plan(&op->admin, disk->id);
 
-    for (uint32_t i = 0; rc == 0 && i < r.root.pins.count; i++) {
-        const struct journal_pin *pin = &r.root.pins.v[i];
-
-        if (pin_is_snapshot(pin->name) && plan_snapshot_time_s(pin->name, pin->tag) == 0)
-            rc = journal_admin_fail(&op->admin, DFS_EEXIST, "it has snapshots, such as '%s'", pin->name);
-    }
-    root_read_release(&r);
-    return rc != 0 ? rc : journal_admin_remove(&op->admin, id, true);
+    if (rc != 0)
+        return rc;
+    if (journal_admin_find_in_trash(&op->admin, disk->id, &is_in_trash) != 0)
+        log_info("removed '" DISK_SCHEME "%s'; `dfs nbd ls` shows whether it is in the trash", disk->name);
+    else if (is_in_trash)
+        log_info("removed '" DISK_SCHEME "%s'; `dfs undo " DISK_SCHEME "%s` restores it", disk->name, disk->name);
+    else
+        log_warning("removed '" DISK_SCHEME "%s' permanently, with any snapshots of its plan, because the cluster is low on space",
+                    disk->name);
+    return 0;
 }
 
 /* The deletion of the claim and that of each snapshot all end with this, so the last of them sees what the others have done. */
@@ -83,8 +85,6 @@ int disk_op_end_keeping(struct disk_op *op, uint64_t id)
 
     if (rc != 0 || !disk_is_kept(disk.name))
         return rc == DFS_ENOTFOUND ? 0 : rc;
-    rc = disk_op_remove(op, id);
-    if (rc == 0)
-        log_info("removed '" DISK_SCHEME "%s', which has no snapshots left", disk.name);
+    rc = disk_op_remove(op, &disk);
     return rc == DFS_EEXIST || rc == DFS_ENOTFOUND ? 0 : rc;
 }

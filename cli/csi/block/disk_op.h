@@ -22,8 +22,9 @@ enum grpc_status disk_op_status(struct disk_op *op, int rc);
 
 /* By the id, or by the name if that is 0.  DFS_ENOTFOUND, also for a disk in the trash. */
 int disk_op_find(struct disk_op *op, uint64_t id, const char *name, struct journal_register *out);
-/* Moves the disk to the trash, with the snapshots of its plan.  DFS_EEXIST: it has others.  DFS_EBUSY.  DFS_ENOTFOUND. */
-int disk_op_remove(struct disk_op *op, uint64_t id);
+/* Removes the disk with the snapshots of its plan, and logs whether it is in the trash.  DFS_EEXIST: it has others.  DFS_EBUSY.
+ * DFS_ENOTFOUND. */
+int disk_op_remove(struct disk_op *op, const struct journal_register *disk);
 /* Does that if the disk was kept for its snapshots.  It is no error if it still has some, or is gone. */
 int disk_op_end_keeping(struct disk_op *op, uint64_t id);
 

@@ -340,10 +340,8 @@ static enum grpc_status remove_or_keep(struct disk_op *op)
     struct journal_register disk;
     int rc = disk_op_find(op, 0, v->name.disk, &disk);
 
-    if (rc == 0 && (rc = disk_op_remove(op, disk.id)) == 0) {
-        log_info("removed '%s'; `dfs undo %s` restores it", op->id, op->id);
+    if (rc == 0 && (rc = disk_op_remove(op, &disk)) == 0)
         return GRPC_OK;
-    }
     if (rc == DFS_EEXIST)
         rc = keep_for_snapshots(v, disk.id);
     else if (rc == DFS_ENOTFOUND && disk_kept_name(v->name.disk, kept)) /* an earlier call may have ended after the rename */
