@@ -43,6 +43,8 @@ void check_versions(const struct master_server *m, struct findings *out);
 void check_slots(const struct cluster_check *e);
 /* Reports unavailable, under-replicated, degraded, inconsistent and misplaced volumes.  Does not use e->master. */
 void check_replicas(const struct cluster_check *e);
+/* Reports replicas that have returned smaller, while one that may have the rest is offline.  Only on the leader. */
+void check_shrunken_replicas(const struct cluster_check *e);
 /* Reports volumes whose replication is too low, unless a policy or a request has chosen it.  Only on the leader. */
 void check_weak_replication(const struct cluster_check *e);
 /* While a disk is full or filling up, adds notes on what can be freed and what prevents it.  Call it on the leader, after the

@@ -298,8 +298,10 @@ static void check_all(struct health *h, uint64_t now_s, struct write_dry_run *wr
     findings_clear(e.out, h->files.began_s);
     check_masters(&e);
     check_servers(&e);
-    if (master_leads(m)) /* SeaweedFS's volume servers report only to the leader */
+    if (master_leads(m)) { /* SeaweedFS's volume servers report only to the leader */
         check_replicas(&e);
+        check_shrunken_replicas(&e);
+    }
     certificate_check(m->self, now_s, e.out);
     security_check(m->self, e.out);
     own_name_check(e.out);

@@ -222,7 +222,7 @@ static void check_expected_back(const struct cluster_check *e)
     findings_add(e->out, &f);
 }
 
-static void check_shrunken(const struct cluster_check *e)
+void check_shrunken_replicas(const struct cluster_check *e)
 {
     struct finding f = finding_of(FINDING_BROKEN, SEVERITY_AT_RISK, "");
     struct shrunken_doubts d;
@@ -259,5 +259,4 @@ void check_replicas(const struct cluster_check *e)
     check_balance(e);
     check_conversions(e);
     check_expected_back(e);
-    check_shrunken(e);
 }
