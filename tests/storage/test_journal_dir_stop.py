@@ -49,7 +49,8 @@ def overlapping_with_the_leader_last(site):
 
 
 def one_and_then_a_power_failure(site):
-    site[0].end()
+    """After the leader's stop, a journal that is taken over may use the SSDs again, and then needs them after the power failure."""
+    site.others(site.leader())[0].end()
     site.stop()
 
 
