@@ -242,7 +242,7 @@ void check_shrunken_replicas(const struct cluster_check *e)
         finding_say(f.advice, "Mount or repair its disk. If that is lost, replace it.");
     else
         finding_say(f.advice, "Start that server. If it is permanently lost, and no other machine will take its address: %s",
-                    advice_command("dfs volume drain -master %s %s", e->stats->master, d.awaited_server).text);
+                    advice_command("dfs volume drain -master %s %s", e->master->self, d.awaited_server).text);
     findings_add(e->out, &f);
 }
 

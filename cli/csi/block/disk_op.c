@@ -59,7 +59,7 @@ int disk_op_find(struct disk_op *op, uint64_t id, const char *name, struct journ
     return rc;
 }
 
-/* Nothing would ever remove the last snapshot of a plan. */
+/* A plan's snapshots go with the disk, because nothing else would ever remove the last of them. */
 int disk_op_remove(struct disk_op *op, const struct journal_register *disk)
 {
     bool is_in_trash;
