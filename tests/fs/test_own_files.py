@@ -201,6 +201,12 @@ def a_key_reaches_its_own_files(c):
         for name in ('of-one', 'all'):
             c.equal(f'it copies a file out of {name}', with_key(key, 'get', f'fs://tenants@{name}/one/open', '-o', '-'), (0, 'one\n'))
         c.equal('so does the operator', operator('get', 'fs://tenants@of-two/two/open', '-o', '-'), (0, 'two\n'))
+        target, link = (pathlib.Path(temp_dir(), x) for x in ('target', 'link'))
+        target.write_text('longer than the file')
+        link.symlink_to(target)
+        c.equal('only a file that exists replaces the target of a link',
+                [(operator('get', 'fs://tenants@of-two/two/' + x, '-o', str(link))[0], target.read_text()) for x in ('typo', 'open')],
+                [(1, 'longer than the file'), (0, 'two\n')])
         says(c, 'a key that squashes reads as its user', with_key(squashing, 'get', 'fs://tenants@all/one/d/secret', '-o', '-'), 1, 'denied')
         c.equal('and restores as that', list(trash(with_key(squashing, 'undo', 'fs://tenants/one', '-since=1h', '-json')[1])), ['open'])
         c.equal('the other restores the rest', list(trash(with_key(key, 'undo', 'fs://tenants/one', '-since=1h', '-json')[1])), ['d/secret'])
