@@ -152,13 +152,14 @@ async function findInTrash(bucket, prefix, sinceMs, hasVersions, signal) {
   return found;
 }
 
-// Each step uncovers or restores one object, so a stop leaves none half done.  Older versions are not counted.
-async function restoreSteps(bucket, prefix, sinceMs, tally, signal, report) {
+// A stop takes effect between two keys, so it leaves none half done.  Older versions are not counted.
+async function restoreSteps(bucket, prefix, sinceMs, skippedKeys, tally, signal, report) {
   const {header} = await client.request('HEAD', {bucket, headers: {'x-dfs-usage': 'true'}, signal});
   const hasVersions = Boolean(header('x-dfs-versioning')), uncounted = {done: 0, kept: 0};
   const run = async (items, step) => {
     for (const [i, item] of items.entries()) {
-      signal.throwIfAborted();
+      if (item.key === undefined || item.key !== items[i - 1]?.key)
+        signal.throwIfAborted();
       report(`Restored ${amountText(tally.done, 'object')}`, i / items.length);
       await step(item);
     }
@@ -167,17 +168,18 @@ async function restoreSteps(bucket, prefix, sinceMs, tally, signal, report) {
     for (const {key, versionId} of markers.reverse())
       await tallyRequest(versionId === markers.at(-1).versionId ? tally : uncounted, 'DELETE', {bucket, key, query: {versionId}});
   });
-  await run(await findInTrash(bucket, prefix, sinceMs, hasVersions, signal),
+  await run((await findInTrash(bucket, prefix, sinceMs, hasVersions, signal)).filter(({key}) => !skippedKeys.has(key)),
             ({key, id, isNewest}) => tallyRequest(isNewest ? tally : uncounted, 'POST', restoreOptions(bucket, key, id)));
   tally.kept += uncounted.kept;
   tally.reason ??= uncounted.reason;
 }
 
-async function restoreAll(bucket, prefix, sinceMs) {
+async function restoreAll(bucket, prefix, sinceMs, skippedKeys = new Set()) {
   const tally = {done: 0, kept: 0}, name = () => nameElement(prefix || bucket);
   clearMessages();
   await attempt(['Cannot restore all of ', name()], async () => {
-    await withProgress(['Restoring ', name()], tally, (signal, report) => restoreSteps(bucket, prefix, sinceMs, tally, signal, report));
+    await withProgress(['Restoring ', name()], tally,
+                       (signal, report) => restoreSteps(bucket, prefix, sinceMs, skippedKeys, tally, signal, report));
     if (tally.kept > 0)
       throw new Error(`${amountText(tally.kept, 'version')} could not be restored. ${tally.reason}`);
   });

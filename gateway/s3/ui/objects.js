@@ -71,7 +71,7 @@ async function* pagesOfVersions(bucket, prefix, signal) {
     yield previous;
     previous = Array.from(xml.querySelectorAll('Version, DeleteMarker'), node => ({
       key: keyOf(node), versionId: textOf(node, 'VersionId'), isMarker: node.localName === 'DeleteMarker',
-      timeMs: Date.parse(textOf(node, 'LastModified')),
+      isLatest: textOf(node, 'IsLatest') === 'true', timeMs: Date.parse(textOf(node, 'LastModified')),
     }));
     const key = textOf(xml, 'NextKeyMarker');
     markers = key && {'key-marker': decodeURIComponent(key), 'version-id-marker': textOf(xml, 'NextVersionIdMarker') || undefined};
@@ -81,9 +81,15 @@ async function* pagesOfVersions(bucket, prefix, signal) {
 
 // All versions, and then the delete markers of the keys that have none left.  So no stop and no lock uncovers a deleted object.
 async function* pagesToEmpty(bucket, prefix, signal) {
-  let key, markers = [];
-  for await (const items of pagesOfVersions(bucket, prefix, signal))
+  let key, hiddenKey, markers = [];
+  for await (const items of pagesOfVersions(bucket, prefix, signal)) {
+    for (const item of items) {
+      if (item.isMarker && item.isLatest)
+        hiddenKey = item.key;
+      item.isHidden = item.key === hiddenKey;
+    }
     yield items.filter(item => !item.isMarker);
+  }
   for await (const items of pagesOfVersions(bucket, prefix, signal)) {
     const lone = [];
     for (const item of items) {
@@ -161,6 +167,7 @@ async function withProgress(title, tally, work) {
 // Counts the items first, so that the bar can show a share.  A stop takes effect after the page that is being deleted.
 async function deleteAll({bucket, prefix, files}, pages, noun) {
   const tally = {done: 0, kept: 0}, name = () => nameElement(prefix || bucket);
+  const hidden = new Set(); // the keys that were deleted before, and that an undo must not bring back
   const sinceMs = Math.floor(client.now() / 1000) * 1000, command = undoCommand({bucket, files}, prefix, true);
   await attempt(['Cannot delete all of ', name()], async () => {
     await withProgress(['Deleting ', name()], tally, async (signal, report) => {
@@ -170,6 +177,7 @@ async function deleteAll({bucket, prefix, files}, pages, noun) {
       for await (const items of pages(bucket, prefix, signal)) {
         total = Math.max(total, tally.done + items.length); // the count has left out the markers that hide a version
         report(`Deleted ${countText(tally.done)} of ${amountText(total, noun)}`, (tally.done + tally.kept) / Math.max(total, 1));
+        items.filter(item => item.isHidden).forEach(({key}) => hidden.add(key));
         await deleteItems(bucket, items, tally);
       }
     });
@@ -178,7 +186,7 @@ async function deleteAll({bucket, prefix, files}, pages, noun) {
   });
   await showList();
   const outcome = `${tally.wasStopped ? 'Stopped after deleting' : 'Deleted'} ${amountText(tally.done, noun)} of `;
-  const undo = files ? [] : [' ', element('button', {id: 'undo', onclick: () => restoreAll(bucket, prefix, sinceMs)}, 'Restore them')];
+  const undo = files ? [] : [' ', element('button', {id: 'undo', onclick: () => restoreAll(bucket, prefix, sinceMs, hidden)}, 'Restore them')];
   const remedy = [...undo, ' The command for an operator is ', element('code', {className: 'name'}, command)];
   if (tally.done > 0 || tally.wasStopped || tally.kept === 0 && !$('#error').hasChildNodes())
     $('#done').replaceChildren(outcome, name(), '.', ...tally.done > 0 ? remedy : []);
