@@ -129,7 +129,7 @@ static int copy_through(struct copy *c, const char *path)
         return fail_to_write(path);
     int status = copy_content(c, path);
 
-    if (status == 0 && fstat(c->fd, &st) == 0 && S_ISREG(st.st_mode) && ftruncate(c->fd, (off_t)c->offset) != 0)
+    if ((status == 0 || c->offset != 0) && fstat(c->fd, &st) == 0 && S_ISREG(st.st_mode) && ftruncate(c->fd, (off_t)c->offset) != 0)
         status = fail_to_write(path);
     return close(c->fd) == 0 || status != 0 ? status : fail_to_write(path);
 }

@@ -164,7 +164,8 @@ async function restoreSteps(bucket, prefix, sinceMs, skippedKeys, tally, signal,
       await step(item);
     }
   };
-  await run(hasVersions ? await findMarkers(bucket, prefix, sinceMs, signal) : [], async markers => {
+  const found = hasVersions ? await findMarkers(bucket, prefix, sinceMs, signal) : [];
+  await run(found.filter(([{key}]) => !skippedKeys.has(key)), async markers => {
     for (const {key, versionId} of markers.reverse())
       await tallyRequest(versionId === markers.at(-1).versionId ? tally : uncounted, 'DELETE', {bucket, key, query: {versionId}});
   });
