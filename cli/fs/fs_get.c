@@ -122,14 +122,12 @@ static int copy_into(struct copy *c, int dir_fd, const char *name, const char *p
 /* A link, device or pipe is written to.  A link's file is truncated last, so that a mistyped source leaves it as it is. */
 static int copy_through(struct copy *c, const char *path)
 {
-    struct stat st;
-
     c->fd = open(path, O_WRONLY | O_CLOEXEC);
     if (c->fd == -1)
         return fail_to_write(path);
     int status = copy_content(c, path);
 
-    if ((status == 0 || c->offset != 0) && fstat(c->fd, &st) == 0 && S_ISREG(st.st_mode) && ftruncate(c->fd, (off_t)c->offset) != 0)
+    if ((status == 0 || c->offset != 0) && ftruncate(c->fd, (off_t)c->offset) != 0 && errno != EINVAL) /* which a pipe gives */
         status = fail_to_write(path);
     return close(c->fd) == 0 || status != 0 ? status : fail_to_write(path);
 }
