@@ -252,12 +252,12 @@ class Bench:
             clusters[kind].settle()
 
         def delete_records(kind, number):
-            """Ends when the indexes have most of the tombstones, and have stopped growing."""
+            """Ends when the indexes have most of the tombstones, or a vacuum has removed those, and have stopped growing."""
             def have_ended():
                 before = index_bytes(kind)
                 time.sleep(0.25)
-                return index_bytes(kind) == before > least
-            least = index_bytes(kind) + RECORDS * INDEX_ENTRY_BYTES / 2
+                return index_bytes(kind) == before and abs(before - at_start) > RECORDS * INDEX_ENTRY_BYTES / 2
+            at_start = index_bytes(kind)
             clusters[kind].snapshot(number)
             clusters[kind].wait('the deletes', have_ended)
             return {'requests': RECORDS}
