@@ -268,8 +268,10 @@ static void set_origin(const struct raft_view *v, struct finding *f)
         if (!m->up)
             down = m;
     }
-    if (only_disk_problem(v) != NULL && f->kind != FINDING_NO_LEADER) {
-        finding_follows_host(f, f->follows | FAULT_STATE, only_disk_problem(v)->address);
+    const struct raft_member *with_bad_disk = only_disk_problem(v);
+
+    if (with_bad_disk != NULL && f->kind != FINDING_NO_LEADER) {
+        finding_follows_host(f, f->follows | FAULT_STATE, with_bad_disk->address);
         return;
     }
     if (problems != 1 || f->kind == FINDING_NO_LEADER)

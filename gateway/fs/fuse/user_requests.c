@@ -7,7 +7,7 @@
 
 #define HEAD_BYTES offsetof(struct user_packet, data)
 
-/* A result has about 1 MiB at most, and stays if its command is killed.  The oldest ones give way. */
+/* A result has about 1 MiB at most, and stays if its command is killed.  The oldest ones are evicted. */
 #define RESULTS_MAX          64u
 #define RESULTS_PER_USER_MAX 16u
 

@@ -9,7 +9,7 @@
 
 static bool is_in_group(const struct fs_user *user, uint32_t group, bool would_permit)
 {
-    const struct fs_viewer *v = (const struct fs_viewer *)(const void *)((const char *)user - offsetof(struct fs_viewer, user));
+    const struct fs_viewer *v = CONTAINER_OF(user, const struct fs_viewer, user);
 
     if (v->caller == NULL || (group == 0 && v->lacks_group_0))
         return false;
