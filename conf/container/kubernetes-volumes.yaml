@@ -42,7 +42,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: dfs
-          image: "dfs:0.7.0"
+          image: "dfs:0.8.0"
           imagePullPolicy: IfNotPresent
           args: [server, -master=false, -fs] # the gateway relays the contents that this pod stores
           envFrom:

@@ -205,7 +205,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: dfs
-          image: "dfs:0.7.0"
+          image: "dfs:0.8.0"
           imagePullPolicy: IfNotPresent
           envFrom:
             - secretRef: {name: "dfs"}
