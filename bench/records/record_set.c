@@ -287,12 +287,3 @@ struct record_job_count record_set_job(const struct record_set *s, uint32_t job)
 {
     return s->job[job].count;
 }
-
-bool record_set_fid(const struct record_set *s, uint32_t job, uint64_t needle, struct fid *out)
-{
-    const struct record_needle *n = &s->job[job].needles[needle];
-    if (n->volume_id == 0)
-        return false;
-    *out = fid_of(n);
-    return true;
-}

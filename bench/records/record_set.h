@@ -60,7 +60,4 @@ struct record_job_count {
 };
 struct record_job_count record_set_job(const struct record_set *s, uint32_t job);
 
-/* The id of a needle that is there; false when it is not. */
-bool record_set_fid(const struct record_set *s, uint32_t job, uint64_t needle, struct fid *out);
-
 #endif

@@ -6,7 +6,6 @@
 #include "needle/erasure/code.h"
 
 #include <isa-l/erasure_code.h>
-#include <stdio.h>
 
 #include "needle/check.h"
 #include "needle/err.h"
@@ -20,41 +19,6 @@ int erasure_code_make(uint64_t data, uint64_t parity, struct erasure_code *out)
         return DFS_EINVAL;
     *out = (struct erasure_code){(uint8_t)data, (uint8_t)parity};
     return 0;
-}
-
-/* Returns the value of one or two digits without a leading zero, or else 0. */
-static unsigned parse_count(const char *p, size_t n)
-{
-    unsigned value = 0;
-
-    if (n == 0 || n > 2 || p[0] == '0')
-        return 0;
-    for (size_t i = 0; i < n; i++) {
-        if (p[i] < '0' || p[i] > '9')
-            return 0;
-        value = value * 10 + (unsigned)(p[i] - '0');
-    }
-    return value;
-}
-
-int erasure_code_parse(struct bytes text, struct erasure_code *out)
-{
-    const char *plus = text.n != 0 ? memchr(text.p, '+', text.n) : NULL;
-    size_t left;
-
-    if (plus == NULL)
-        return DFS_EINVAL;
-    left = (size_t)(plus - text.p);
-    return erasure_code_make(parse_count(text.p, left), parse_count(plus + 1, text.n - left - 1), out);
-}
-
-const char *erasure_code_format(struct erasure_code code, char out[ERASURE_CODE_TEXT_MAX])
-{
-    if (erasure_code_is_none(code))
-        snprintf(out, ERASURE_CODE_TEXT_MAX, "none");
-    else
-        snprintf(out, ERASURE_CODE_TEXT_MAX, "%u+%u", code.data, code.parity);
-    return out;
 }
 
 /* Lists the shards of a mask in ascending order, and returns their number. */

@@ -12,9 +12,8 @@
 
 #include "needle/bytes.h"
 
-#define ERASURE_DATA_MIN      2u
-#define ERASURE_SHARDS_MAX    24u
-#define ERASURE_CODE_TEXT_MAX 8u
+#define ERASURE_DATA_MIN   2u
+#define ERASURE_SHARDS_MAX 24u
 
 /* All zero means no code. */
 struct erasure_code {
@@ -24,10 +23,6 @@ struct erasure_code {
 
 /* DFS_EINVAL unless k >= 2, m >= 1 and k + m <= 24.  Use it for numbers from a disk or a socket. */
 int erasure_code_make(uint64_t data, uint64_t parity, struct erasure_code *out);
-/* Parses "4+2".  DFS_EINVAL for any other form, and for numbers that erasure_code_make() refuses. */
-int erasure_code_parse(struct bytes text, struct erasure_code *out);
-/* Writes "4+2", or "none" for no code.  Returns `out`. */
-const char *erasure_code_format(struct erasure_code code, char out[ERASURE_CODE_TEXT_MAX]);
 
 static inline bool erasure_code_is_none(struct erasure_code code)
 {

@@ -167,15 +167,6 @@ void chunk_writer_finish(struct chunk_writer *w)
     end_when_idle(w);
 }
 
-void chunk_writer_cancel(struct chunk_writer *w)
-{
-    if (w->slots == NULL)
-        return;
-    w->rc = 0;
-    fail(w, DFS_ECANCELLED, NULL);
-    on_end(w);
-}
-
 void chunk_writer_release(struct chunk_writer *w)
 {
     CHECK(w->slots == NULL);

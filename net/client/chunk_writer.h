@@ -25,8 +25,8 @@ struct chunk_writer {
     /* A chunk has been stored, so there is room again.  Not called after chunk_writer_finish(). */
     void (*ready)(struct chunk_writer *w);
     /* Called exactly once, last: with 0 when all chunks are stored after chunk_writer_finish(), or with the first failure
-     * when the other writes in flight have ended: a code of object_client.h, DFS_ENOMEM, or DFS_ETOOBIG for too many chunks.  Only
-     * chunk_writer_cancel() calls it directly. */
+     * when the other writes in flight have ended: a code of object_client.h, DFS_ENOMEM, or DFS_ETOOBIG for too many chunks.
+     * It never runs inside a call of the caller. */
     void (*done)(struct chunk_writer *w, int rc);
 
     /* The outcome, valid from done() until chunk_writer_release().  After a failure, the chunks that have a server in `servers` may
@@ -53,9 +53,6 @@ size_t chunk_writer_room(struct chunk_writer *w, char **p);
 void chunk_writer_commit(struct chunk_writer *w, size_t n);
 /* Marks the end of the stream. */
 void chunk_writer_finish(struct chunk_writer *w);
-/* Cancels the writes in flight as object_cancel() does, and calls done() with DFS_ECANCELLED before it returns.  Allowed inside
- * ready().  Does nothing if the writer is not running. */
-void chunk_writer_cancel(struct chunk_writer *w);
 /* Frees the outcome. */
 void chunk_writer_release(struct chunk_writer *w);
 

@@ -6,7 +6,7 @@
 
 /* All zeros if the previous process has left none. */
 struct clock_checkpoint {
-    uint64_t time_ns;        /* cluster_clock_checkpoint_ns() */
+    uint64_t time_ns;        /* cluster_clock_own_ns() without a downtime or a step that is not trusted yet */
     uint64_t before_step_ns; /* the Unix time without the last step ahead; 0 if there was none, like the rest */
     uint64_t step_ns;        /* the size of that step */
     uint64_t step_age_ns;    /* for how long the master has run since */

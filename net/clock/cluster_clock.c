@@ -273,11 +273,6 @@ struct clock_checkpoint cluster_clock_checkpoint(void)
     return c;
 }
 
-uint64_t cluster_clock_checkpoint_ns(void)
-{
-    return cluster_clock_checkpoint().time_ns;
-}
-
 void cluster_clock_vote(const struct clock_ballot *b)
 {
     struct clock_guard *g = enter();

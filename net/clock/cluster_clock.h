@@ -29,7 +29,7 @@ struct clock_reading {
     uint64_t behind_ns, ahead_ns;
 };
 
-/* Restarts the guard.  checkpoint_ns: the last cluster_clock_checkpoint_ns() of the previous process, or 0. */
+/* Restarts the guard.  checkpoint_ns: the time of the previous process's last checkpoint (clock_checkpoint.h), or 0. */
 void cluster_clock_start(enum clock_role role, uint64_t checkpoint_ns);
 enum clock_role cluster_clock_role(void);
 
@@ -54,8 +54,6 @@ uint64_t cluster_clock_proof_s(void);
 
 /* The system clock without the jumps that are not trusted yet.  This is the process's vote, so no majority influences it. */
 uint64_t cluster_clock_own_ns(void);
-/* The same without a downtime or a step that is not trusted yet. */
-uint64_t cluster_clock_checkpoint_ns(void);
 /* What this process would tell a follower. */
 struct clock_reading cluster_clock_reading(void);
 

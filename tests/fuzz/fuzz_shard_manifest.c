@@ -1,4 +1,4 @@
-/* Manifests, the names of shard files, and the text of a code: what decodes encodes back to the same bytes. */
+/* Manifests and the names of shard files: what decodes encodes back to the same bytes. */
 #include <stdlib.h>
 
 #include "needle/check.h"
@@ -45,7 +45,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct bytes input = bytes_of(data, size);
     char text[SHARD_NAME_MAX];
-    struct erasure_code code;
     unsigned shard;
     uint64_t id;
 
@@ -54,7 +53,5 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         try_with_correct_crcs(data, size);
     if (shard_name_parse(input, &id, &shard) == 0)
         CHECK(bytes_eq(input, bytes_str(shard_name_format(id, shard, text))));
-    if (erasure_code_parse(input, &code) == 0)
-        CHECK(bytes_eq(input, bytes_str(erasure_code_format(code, text))));
     return 0;
 }

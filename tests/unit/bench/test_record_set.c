@@ -205,18 +205,16 @@ static void test_delete_then_nothing(void **state)
     struct record_set *s = set_of(RECORD_RANDREAD, 0);
     struct load_source src = record_set_source(s);
     struct load_op op = {0};
-    struct fid fid;
 
     (void)state;
     record_set_begin(s, RECORD_SEQ_READ, JOBS, false);
     assert_int_equal(src.next(src.arg, 0, &op), LOAD_NO_MORE); /* nothing was written */
     fill(s);
-    assert_true(record_set_fid(s, 1, 4, &fid));
+    assert_int_equal(record_set_present(s), JOBS * NEEDLES);
     record_set_begin(s, RECORD_DELETE, JOBS, false);
     for (uint32_t j = 0; j < JOBS; j++)
         assert_int_equal(do_all(s, j, 1000, NULL), NEEDLES);
     assert_int_equal(record_set_present(s), 0);
-    assert_false(record_set_fid(s, 1, 4, &fid));
     record_set_begin(s, RECORD_DELETE, JOBS, false);
     assert_int_equal(src.next(src.arg, 0, &op), LOAD_NO_MORE);
     record_set_free(s);

@@ -76,7 +76,7 @@ static void the_time_follows_a_jump_ahead_long_before_expiry(void **state)
     assert_times(60, 60);
     mono_s++;
     assert_times(90 * DAY_S, 60);
-    assert_int_equal(cluster_clock_checkpoint_ns(), true_ns(60));
+    assert_int_equal(cluster_clock_checkpoint().time_ns, true_ns(60));
     mono_s += DAY_S - 1;
     assert_times(90 * DAY_S, 60);
     mono_s++;
@@ -174,7 +174,7 @@ static void check_wait_of_majority(int64_t second_ahead_s, int64_t wait_s)
     mono_s += wait_s - 1;
     vote(90 * DAY_S, second_ahead_s, true);
     assert_times(90 * DAY_S, 0);
-    assert_int_equal(cluster_clock_checkpoint_ns(), true_ns(0));
+    assert_int_equal(cluster_clock_checkpoint().time_ns, true_ns(0));
     mono_s++;
     vote(90 * DAY_S, second_ahead_s, true);
     assert_times(90 * DAY_S, 90 * DAY_S);
@@ -240,7 +240,7 @@ static void a_downtime_postpones_expiry_across_restarts(void **state)
     start(CLOCK_ALONE, 30 * DAY_S, true_ns(0));
     mono_s += HOUR_S - 1;
     assert_times(30 * DAY_S, 0);
-    start(CLOCK_ALONE, 30 * DAY_S, cluster_clock_checkpoint_ns());
+    start(CLOCK_ALONE, 30 * DAY_S, cluster_clock_checkpoint().time_ns);
     mono_s += HOUR_S - 1;
     assert_times(30 * DAY_S, 0);
     mono_s++;

@@ -109,23 +109,19 @@ static void test_parity_is_that_of_seaweedfs(void **state)
     free((void *)file.p);
 }
 
-static void test_text(void **state)
+static void test_limits(void **state)
 {
-    static const char *const good[] = {"2+1", "4+2", "10+4", "23+1", "2+22"};
-    static const char *const bad[] = {"",     "+",    "4",    "4+",    "+2",   "1+1",   "4+0", "24+1",
-                                      "2+23", "04+2", "4+2 ", "4+2+1", "4+-2", "260+2", "none"};
-    char text[ERASURE_CODE_TEXT_MAX];
+    static const uint64_t good[][2] = {{2, 1}, {4, 2}, {10, 4}, {23, 1}, {2, 22}};
+    static const uint64_t bad[][2] = {{1, 1}, {4, 0}, {24, 1}, {2, 23}, {260, 2}, {4, UINT64_MAX - 1}};
     struct erasure_code code;
 
     (void)state;
     for (size_t i = 0; i < ARRAY_LEN(good); i++) {
-        assert_int_equal(erasure_code_parse(bytes_str(good[i]), &code), 0);
-        assert_string_equal(erasure_code_format(code, text), good[i]);
+        assert_int_equal(erasure_code_make(good[i][0], good[i][1], &code), 0);
+        assert_true(code.data == good[i][0] && code.parity == good[i][1]);
     }
     for (size_t i = 0; i < ARRAY_LEN(bad); i++)
-        assert_int_equal(erasure_code_parse(bytes_str(bad[i]), &code), DFS_EINVAL);
-    assert_int_equal(erasure_code_make(4, UINT64_MAX - 1, &code), DFS_EINVAL);
-    assert_string_equal(erasure_code_format((struct erasure_code){0}, text), "none");
+        assert_int_equal(erasure_code_make(bad[i][0], bad[i][1], &code), DFS_EINVAL);
 }
 
 int main(void)
@@ -135,7 +131,7 @@ int main(void)
         cmocka_unit_test(test_random_losses_of_all_codes),
         cmocka_unit_test(test_only_wanted_shards_are_written),
         cmocka_unit_test(test_parity_is_that_of_seaweedfs),
-        cmocka_unit_test(test_text),
+        cmocka_unit_test(test_limits),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -7,7 +7,8 @@
 
 static void on_done(struct chunk_writer *w, int rc)
 {
-    (void)w, (void)rc;
+    assert_int_equal(rc, 0);
+    loop_stop(w->client->loop);
 }
 
 /* Returns the room that a writer offers after `count` chunks, which are not written. */
@@ -23,7 +24,9 @@ static size_t room_after(uint32_t count, size_t grown_bytes_max)
     w.list.count = count;
     size_t n = chunk_writer_room(&w, &room);
     memset(room, 1, n);
-    chunk_writer_cancel(&w);
+    w.list.count = 0;
+    chunk_writer_finish(&w);
+    loop_run(client.loop);
     chunk_writer_release(&w);
     loop_free(client.loop);
     return n;

@@ -1029,21 +1029,12 @@ static void test_chunk_writer(void **state)
     assert_string_equal(strstr(server.asked[5], "\r\n\r\n"), "\r\n\r\nlo");
 }
 
-/* The list names every chunk that may exist.  A cancel ends the other write in flight; a failure waits for it, so that the caller's
- * delete cannot overtake it. */
+/* The list names every chunk that may exist.  A failure waits for the other write in flight, so that the caller's delete cannot
+ * overtake it. */
 static void test_chunk_writer_ends_early(void **state)
 {
     struct chunk_writer w;
     (void)state;
-    START(0, 5000, {200, "", ID("5")}, {200, "", ID("5")}, {201, "", ""}, {-1, "", ""});
-    write_chunks(&w, "hello, world", 2, chunk_writer_cancel);
-    assert_int_equal(end_rc, DFS_ECANCELLED);
-    assert_true(w.list.count == 2 && (w.servers[0] != NULL || w.servers[1] != NULL));
-    assert_non_null(strstr(w.error, "cancelled"));
-    chunk_writer_release(&w);
-    object_client_close(&client);
-    loop_free(loop);
-    canned_abandon(&server);
     START(1, 5000, {200, "", ID("5")}, {200, "", ID("5")}, {400, "", "no"}, {507, "", ""}, {200, "", ID("6")}, {201, "", ""});
     write_chunks(&w, "hello, world", 2, feed);
     assert_int_equal(end_rc, DFS_EPROTO);
