@@ -68,6 +68,11 @@ static void raise_open_files(void)
         log_warning("cannot raise the limit of open files to %llu", (unsigned long long)lim.rlim_cur);
 }
 
+static void exit_on_quit(int number)
+{
+    _exit(128 + number);
+}
+
 int daemon_prepare(const struct config *c)
 {
     sigset_t set;
@@ -76,6 +81,9 @@ int daemon_prepare(const struct config *c)
     taken_signals(&set);
     pthread_sigmask(SIG_BLOCK, &set, NULL);
     signal(SIGPIPE, SIG_IGN);
+    /* The kernel drops every signal that PID 1 does not handle, even a SIGKILL from its container.  This one works if the loop hangs. */
+    if (getpid() == 1)
+        signal(SIGQUIT, exit_on_quit);
     umask(027);
     log_threshold = (enum log_level)c->common.log_level;
     if (c->common.log_file[0] != '\0') {
