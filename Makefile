@@ -150,7 +150,7 @@ $(B)/gen/%.o: $(B)/gen/%.c
 	$(Q)$(CC) -std=gnu11 -I$(B)/gen $(OPT) -fPIE $(SAN) $(PKG_CFLAGS) -c -o $@ $<
 
 # Tests are compiled and linked in separate steps, so that a change to the program only relinks them.
-$(UNIT_BIN) $(FAULT_BIN): $(B)/tests/%: $(B)/tests/%.o $(B)/tests/support/tsan.o $(LIBSUPPORT) $(LIBDFS)
+$(UNIT_BIN) $(FAULT_BIN): $(B)/tests/%: $(B)/tests/%.o $(B)/tests/support/tsan.o $(B)/tests/support/thread_use.o $(LIBSUPPORT) $(LIBDFS)
 	@echo "  TEST  $@"
 	$(Q)$(CC) $(LDFLAGS_TEST) -o $@ $(filter %.o,$^) $(filter %.a,$^) -lcmocka $(LIBS)
 
@@ -204,8 +204,6 @@ build/sim/simulate build/sim/libsim.so: $(wildcard tests/sim/*.[ch])
 
 tests-build: simulator $(FLEET) $(MISTAKEN) $(MOUNT_DRIVER) $(LOOP_DFS) $(TEST_BIN) $(B)/dfs
 asan-build: $(FLEET) $(UNIT_BIN) $(FAULT_BIN) $(FUZZ_BIN) $(B)/dfs
-# Pure functions over memory have no races to find.
-tsan-build: $(filter-out $(B)/tests/unit/needle/%,$(UNIT_BIN)) $(FAULT_BIN) $(B)/dfs
 
 raft: ## build C-Raft 0.22 from its source into build/, for a system that lacks it; RAFT_GIT=URL names another repository
 	@sh conf/package/build-raft.sh "$(RAFT_PREFIX)"
@@ -275,8 +273,7 @@ test: TIER = quick
 test: ## run the quick tests (ten minutes); the last line is `N passed, N failed, N skipped`
 test-slow: TIER = slow
 test-slow: ## run what the gate leaves out: real-time scripts, earlier releases, sanitized scripts; PART=K/N runs a part, RESUME=1 continues
-test-full: ## run every test, with all repetitions under sanitizers and the nemeses on the real kernel (before a release)
-test test-slow test-full: test-deps
+test test-slow: test-deps
 	@$(MAKE) --no-print-directory test-here TIER=$(TIER)
 
 test-deps: deps build/prometheus/usr/bin/prometheus
@@ -289,15 +286,14 @@ gate: test-deps ## run what every change must pass: lint, `make test`, the simul
 	@$(MAKE) --no-print-directory test-here TIER=gate
 
 RUN_TESTS = python3 tests/run.py --build $(B) --asan build/asan --tsan build/tsan $(if $(DEVELOPER),--no-skips) $(PART:%=--part %) \
-	$(if $(RESUME),--resume) $(if $(RECORD),--record) $(REPEAT:%=--repeat %) $(BUSY:%=--busy %)
+	$(if $(RESUME),--resume) $(if $(RECORD),--record) $(if $(ALL),--all) $(REPEAT:%=--repeat %) $(BUSY:%=--busy %)
 
 # Everything is fetched and built before the first test runs.
 test-here:
 	@$(SUBMAKE) tests-fetch tests-build dfs
-	@$(if $(filter-out quick,$(or $(TIER),all)),$(MAKE) --no-print-directory asan-programs)
+	@$(if $(filter-out quick,$(TIER)),$(MAKE) --no-print-directory asan-programs)
 	+@$(if $(filter slow,$(TIER)),$(TSAN_MAKE) build/tsan/dfs)
-	@$(if $(TIER),,$(MAKE) --no-print-directory tsan-programs clang-check)
-	@$(RUN_TESTS) $(TIER:%=--tier %)
+	@$(RUN_TESTS) --tier $(TIER)
 
 # Builds the targets of its argument, each with the flags of its directory.
 define BUILD_PROGRAMS
@@ -307,6 +303,11 @@ define BUILD_PROGRAMS
 endef
 # ./dfs is the copy that the manual's commands run.
 WITH_COPY = $(1) $(if $(filter $(B)/dfs,$(1)),dfs)
+
+test-full: test-deps ## run what a release needs after the gate and test-slow; it takes PART and RESUME too, and with ALL=1 omits nothing
+	@$(SUBMAKE) tests-fetch TIER=full
+	$(call BUILD_PROGRAMS,$(call WITH_COPY,$(shell $(RUN_TESTS) --tier full --programs)))
+	@$(RUN_TESTS) --tier full
 
 test-step: test-deps ## run the step STEP=NAME; REPEAT=N runs it N times, and BUSY=N beside N busy loops
 	@test -n "$(STEP)" || { echo "name a step with STEP=NAME; \`python3 tests/run.py --list\` shows them" >&2; exit 2; }
@@ -327,9 +328,6 @@ tests-fetch:
 
 asan-programs:
 	+@$(ASAN_MAKE) asan-build
-
-tsan-programs:
-	+@$(TSAN_MAKE) tsan-build
 
 clang-check: ## compile everything with clang, warnings as errors
 	+@$(SUBMAKE) CC=clang B=build/clang OPT=-O0 HARDEN=-fPIE DEVELOPER=1 build/clang/libdfs.a
@@ -352,8 +350,10 @@ tidy: ## run clang-tidy on the files that have changed
 TIDY_PARTS = 1
 TIDY_PART = 0
 # TIDY_SINCE=COMMIT leaves out the files that, like their own headers, are as in that commit.  Without that commit, all are checked.
+# With TIDY_REST=1, exactly the other files are checked.
 TIDY_CHANGED = $(shell git diff --name-only $(TIDY_SINCE) -- 2>/dev/null && git ls-files --others --exclude-standard || echo %)
-TIDY_ALL = $(if $(TIDY_SINCE),$(filter $(TIDY_CHANGED:.h=.c),$(C_SRC)),$(C_SRC))
+TIDY_EDITED = $(if $(TIDY_SINCE),$(filter $(TIDY_CHANGED:.h=.c),$(C_SRC)),$(C_SRC))
+TIDY_ALL = $(if $(TIDY_REST),$(filter-out $(TIDY_EDITED),$(C_SRC)),$(TIDY_EDITED))
 TIDY_SRC = $(shell printf '%s\n' $(TIDY_ALL) | awk 'NR % $(TIDY_PARTS) == $(TIDY_PART)')
 TIDY_QUICK = $(if $(1),$(call TIDY,'--checks=-clang-analyzer-*' $(1)))
 tidy-quick: $(TIDY_SRC:%.c=$(B)/%.o) ## run clang-tidy without its static analyzer, which is much faster; TIDY_SRC=FILES checks only those
@@ -363,8 +363,10 @@ tidy-quick: $(TIDY_SRC:%.c=$(B)/%.o) ## run clang-tidy without its static analyz
 asan: asan-programs ## run the unit, fuzz and integration tests under AddressSanitizer and UBSan
 	@python3 tests/run.py --build build/asan --asan build/asan --only asan/
 
-tsan: tsan-programs ## run the tests under ThreadSanitizer
-	@python3 tests/run.py --build build/tsan --tsan build/tsan --only tsan/
+TSAN_TESTS = python3 tests/run.py --build $(B) --tsan build/tsan --only tsan/ $(if $(ALL),--all)
+tsan: ## run the tests under ThreadSanitizer
+	$(call BUILD_PROGRAMS,$(shell $(TSAN_TESTS) --programs))
+	@$(TSAN_TESTS)
 
 FUZZ_SECONDS ?= 60
 fuzz: ## run libFuzzer on each target for FUZZ_SECONDS
@@ -441,7 +443,7 @@ clean: ## remove everything that was built
 help: ## print this list
 	@awk -F':.*## ' '/^[a-z][a-z-]*:.*## /{printf "  %-15s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
-.PHONY: all raft raft-check soak-damage tests-build asan-build tsan-build deps deps-build deps-bench deps-reference demo figures bench bench-production bench-fairness bench-file-buckets bench-disk-speed bench-regions bench-results bench-quick bench-fleet unit test test-slow test-full test-here tests-fetch clang-check tidy tidy-quick asan tsan fuzz lint man format install uninstall clean help
-.PHONY: FORCE gate test-deps test-step test-changed simulator install-docs manifests screenshot asan-programs tsan-programs deb deps-soak deps-container soak $(SOAKS) $(BENCH_PARTS)
+.PHONY: all raft raft-check soak-damage tests-build asan-build deps deps-build deps-bench deps-reference demo figures bench bench-production bench-fairness bench-file-buckets bench-disk-speed bench-regions bench-results bench-quick bench-fleet unit test test-slow test-full test-here tests-fetch clang-check tidy tidy-quick asan tsan fuzz lint man format install uninstall clean help
+.PHONY: FORCE gate test-deps test-step test-changed simulator install-docs manifests screenshot asan-programs deb deps-soak deps-container soak $(SOAKS) $(BENCH_PARTS)
 .DELETE_ON_ERROR:
 -include $(C_SRC:%.c=$(B)/%.d) $(INJECTED_OBJ:.o=.d)

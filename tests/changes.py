@@ -49,7 +49,7 @@ SUBJECTS_OF = {
     'tests/kit/security/': ('security',),
     'tests/kit/vdisk/': ('disks',),
     'tests/sim/': ('sim',),
-    **dict.fromkeys((f'tests/{name}.py' for name in ('changes', 'durations', 'results', 'run', 'steps')), ('runner',)),
+    **dict.fromkeys((f'tests/{name}.py' for name in ('changes', 'durations', 'omissions', 'results', 'run', 'steps')), ('runner',)),
 }
 
 

@@ -10,6 +10,7 @@ processors at a lower priority.  The longest steps start first (durations.py).  
 retried.  The Makefile builds and fetches everything first.
 """
 import argparse
+import collections
 import concurrent.futures
 import contextlib
 import errno
@@ -27,6 +28,7 @@ ROOT = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 sys.path.insert(0, os.path.join(ROOT, 'tests'))
 import changes  # noqa: E402
 import durations  # noqa: E402
+import omissions  # noqa: E402
 import steps  # noqa: E402
 from kit import simulation  # noqa: E402
 from kit.system import busy_loops  # noqa: E402
@@ -322,6 +324,7 @@ def arguments():
     a.add_argument('--step', metavar='NAME', help='only that step')
     a.add_argument('--changed', metavar='COMMIT', help='only the steps that the edits since then can affect, unless they have passed')
     a.add_argument('--part', type=part, default=(1, 1), metavar='K/N', help='only part K of N parts of about equal duration')
+    a.add_argument('--all', action='store_true', help='also run the steps of the full tier that can find nothing new (omissions.py)')
     a.add_argument('--resume', action='store_true', help='keep the outcome of each step that has already ended on the same sources')
     a.add_argument('--repeat', type=positive, metavar='N', help='run each step N times; simulated scripts get the seeds 1 to N')
     a.add_argument('--busy', type=int, default=0, metavar='N', help='run N busy loops beside the steps')
@@ -352,6 +355,14 @@ def chosen_steps(o, recorded):
     return todo
 
 
+def without_needless(todo, logs):
+    """Says what it omits.  It follows the division into parts, which must be the same in every checkout."""
+    reasons = {step: omissions.reason_to_omit(step, ROOT, logs) for step in todo}
+    for reason, count in collections.Counter(filter(None, reasons.values())).items():
+        print(f'{count} steps are omitted because {reason}; ALL=1 or --all runs them', file=sys.stderr)
+    return [step for step in todo if not reasons[step]]
+
+
 def record(report):
     """Also forgets the steps that no longer exist."""
     recorded = durations.read()
@@ -373,11 +384,13 @@ def main():
         for s in sorted(todo, key=str):
             print(s, f'({s.tier}, {recorded.of(s):g} s)', '-', ' '.join(s.argv))
         return 0
+    logs = os.path.join(ROOT, o.build, 'test-logs')
+    if not o.all and not o.step:
+        todo = without_needless(todo, logs)
     if o.programs:
         print(*sorted({program for step in todo for program in steps.programs_of(step, ROOT, o.build)}))
         return 0
     choose_temp_directory()
-    logs = os.path.join(ROOT, o.build, 'test-logs')
     os.makedirs(logs, exist_ok=True)
     report = Report(o.build)
     results = Results(logs, fingerprint(ROOT), fingerprint(ROOT, FIXTURES), fingerprint(ROOT, of_scripts=True))

@@ -58,6 +58,7 @@ soak-full: dfs
 
 soak-models: $(MODEL_BIN)
 	@for model in $^; do $$model long || exit 1; done
+	@python3 tests/model/relay/check.py
 
 soak-rolling soak-upgrade soak-kills soak-nemesis: soak-%: dfs
 	@python3 tests/nemesis/soak_masters.py $* --seconds $(SOAK_SECONDS)

@@ -8,7 +8,7 @@ import re
 from kit import simulation
 from kit.release import LAST_RELEASE
 
-# `make gate` runs the first three in turn, of which `make test` is the second.  `make test-slow` runs the fourth, and `make test-full` all.
+# `make gate` runs the first three in turn, of which `make test` is the second.  `make test-slow` runs the fourth, and `make test-full` the last.
 GATE_TIERS = ('lint', 'quick', 'gate')
 TIERS = (*GATE_TIERS, 'slow', 'full')
 
@@ -58,10 +58,11 @@ TSAN_ENV = {
     'GLIBC_TUNABLES': f'glibc.pthread.stack_cache_size={1 << 30}',
 }
 
-# Pure functions, the master's tables, and damaged files that are opened one after the other by one thread: no races to find.
-ONE_THREAD = ('unit/needle/', 'test_blob_of_records', 'test_torn_index', 'test_damaged_dat', 'test_side_files', 'test_volume_load',
-              'test_agreed_sets', 'master/test_placement', 'test_set_rules', 'master/test_topology', 'test_jsonw', 'test_multipart',
-              'test_consensus', 'unit/vdisk/', 's3/test_store_')
+# These long C tests work on tables, or open damaged files one after the other.  ThreadSanitizer never runs them, whether or not a library
+# starts a thread.  omissions.py finds the other tests that have no races.
+ONE_THREAD = ('test_blob_of_records', 'test_torn_index', 'test_damaged_dat', 'test_side_files', 'test_volume_load',
+              'test_agreed_sets', 'master/test_placement', 'test_set_rules', 'master/test_topology', 'test_consensus', 'unit/vdisk/',
+              's3/test_store_')
 # The gate runs the quick C tests under AddressSanitizer, and `make test-slow` the long ones and one script of each subject.  Under
 # ThreadSanitizer that runs one script of each subject in which background work runs beside requests.  `make test-full` has the rest.
 SANITIZED_SCRIPTS = (
@@ -74,8 +75,8 @@ SANITIZED_SCRIPTS = (
     'asan/fs/test_relays', 'tsan/fs/test_relays',
     'asan/fs/test_loops', 'tsan/fs/test_loops', 'asan/disks/test_loops', 'tsan/disks/test_loops',
     *('tsan/loops/s3/test_' + x for x in ('objects', 'multipart', 'content_memory', 'sessions', 'events')))
-# The scripts for S3 are repeated with four request loops.  `make test-slow` has those about the memory that the loops share.
-FOUR_LOOPS = {'DFS_S3_LOOPS': '4'}
+# The seed gives a script for S3 one request loop or four (kit/checks.py).  Those about the memory that the loops share run with both.
+ONE_LOOP, FOUR_LOOPS = {'DFS_S3_LOOPS': '1'}, {'DFS_S3_LOOPS': '4'}
 SLOW_WITH_LOOPS = ('loops/s3/test_budgets', 'loops/s3/test_bucket_collections', 'loops/s3/test_content_memory')
 NEMESES = ('masters', 'replicas', 'operator', 'erasure', 'disks', 's3', 'fs')
 # Reads, preallocation and the choice of volumes have code of their own for rotational disks.  These scripts and cases run with it too.
@@ -112,11 +113,11 @@ SUBJECTS = ('runner', 'sim', 'http', 'storage', 'benchmark', 'masters', 'replica
 
 
 def tidy_steps():
-    """The parts run side by side.  The gate checks the files that differ from the last release, and `make test-full` all."""
+    """The parts run side by side.  The gate checks the files that differ from the last release, and `make test-full` the others."""
     def parts(name, tier, *options):
-        make = ['make', '--no-print-directory', '-j1', 'tidy-quick', f'TIDY_PARTS={TIDY_PARTS}', *options]
+        make = ['make', '--no-print-directory', '-j1', 'tidy-quick', f'TIDY_PARTS={TIDY_PARTS}', f'TIDY_SINCE={LAST_RELEASE}', *options]
         return [Step(f'lint/{name}-{part}', [*make, f'TIDY_PART={part}'], {'MAKEFLAGS': ''}, tier, True) for part in range(TIDY_PARTS)]
-    return parts('clang-tidy', 'lint', f'TIDY_SINCE={LAST_RELEASE}') + parts('clang-tidy-all', 'full')
+    return parts('clang-tidy', 'lint') + parts('clang-tidy-rest', 'full', 'TIDY_REST=1')
 
 
 def binary_steps(root, build, prefix, env, folder):
@@ -178,8 +179,16 @@ def split_off_slow_cases(step):
 def steps_with_loops(root, dfs, prefix, env, scale):
     steps = integration_steps(root, dfs, prefix + 'loops/', {**env, **FOUR_LOOPS}, 'full')
     for step in steps:
-        step.argv[-1], step.tier = scale, 'slow' if step.name in SLOW_WITH_LOOPS else 'full'
-    return [x for x in steps if '/s3/' in x.name and not x.name.endswith('/test_loops')]
+        step.argv[-1], step.tier = scale, 'slow'
+    return [x for x in steps if x.name in SLOW_WITH_LOOPS + SANITIZED_SCRIPTS]
+
+
+def give_one_loop_to_twins(steps):
+    """A step that is repeated with four loops must not draw four itself."""
+    twins = {step.name.replace('loops/', '') for step in steps if 'loops/' in step.name}
+    for step in steps:
+        if step.name in twins:
+            step.env = {**step.env, **ONE_LOOP}
 
 
 def sanitizer_steps(root, asan, tsan):
@@ -197,7 +206,7 @@ def sanitizer_steps(root, asan, tsan):
         in_c += binary_steps(root, tsan, 'tsan/', {**TSAN_ENV, **FEWER_CRASHES}, 'fault')
         s += [x for x in in_c if not any(name in x.name for name in ONE_THREAD)]
         s += integration_steps(root, os.path.join(root, tsan, 'dfs'), 'tsan/', TSAN_ENV, 'tsan')
-        s += [x for x in steps_with_loops(root, os.path.join(root, tsan, 'dfs'), 'tsan/', TSAN_ENV, 'tsan') if x.name in always]
+        s += steps_with_loops(root, os.path.join(root, tsan, 'dfs'), 'tsan/', TSAN_ENV, 'tsan')
     if asan and tsan and (missing := always - {step.name for step in s}):
         raise LookupError(f'SANITIZED_SCRIPTS names steps that do not exist: {sorted(missing)}')
     for step in s:
@@ -213,6 +222,7 @@ def all_steps(root, build, asan, tsan):
     s += [Step('lint/probes', ['python3', os.path.join(root, 'tests/lint/probes.py')], tier='lint', only_computes=True)]
     s += [Step('lint/clang-format', ['python3', os.path.join(root, 'tests/lint/formatting.py')], tier='lint', only_computes=True)]
     s += tidy_steps()
+    s += [Step('lint/clang', ['make', '--no-print-directory', '-j1', 'clang-check'], {'MAKEFLAGS': ''}, 'full', True)]
     s += binary_steps(root, build, '', {}, 'unit')
     s += model_steps(root, build)
     s += [Step('model/relay', ['python3', os.path.join(root, 'tests/model/relay/check.py')], {}, 'full', True)]
@@ -230,7 +240,9 @@ def all_steps(root, build, asan, tsan):
           for step in (Step(x.name + '_0.5.0', x.argv, {'FROM': '0.5.0'}, x.tier, x.only_computes),
                        Step('real/' + x.name, x.argv, {'SIM': '0'}, 'full'))]
     s += [Step(x.name + '_0.5.0', x.argv, {'FROM': '0.5.0'}, 'full') for x in s if x.name == 'upgrade/test_package_upgrade']
-    return s + sanitizer_steps(root, asan, tsan)
+    s += sanitizer_steps(root, asan, tsan)
+    give_one_loop_to_twins(s)
+    return s
 
 
 def programs_of(step, root, build):

@@ -11,6 +11,8 @@ import argparse
 import collections
 import concurrent.futures
 import os
+import pathlib
+import random
 import re
 import subprocess
 import sys
@@ -153,6 +155,12 @@ def run_cases(checks, cases, at_once=1):
         list((pool.map if at_once > 1 else map)(run_one, cases))
 
 
+def draws_four_loops(script: pathlib.Path, seed: str, is_sanitized: bool) -> bool:
+    """Half of the scripts for S3 get four request loops, and under a sanitizer the other half."""
+    is_drawn = random.Random(f'{seed} {script.name}').random() < 0.5
+    return script.match('tests/s3/test_*.py') and is_drawn != is_sanitized
+
+
 def arguments(description):
     a = argparse.ArgumentParser(description=description)
     a.add_argument('--dfs', default=os.path.join(ROOT, 'dfs'))
@@ -164,6 +172,10 @@ def arguments(description):
         simulation.enter()
     elif factor := re.search(r'^timers: (\d+)', description, re.M):
         os.environ.setdefault('DFS_TEST_TIMER_FACTOR', factor[1])
+    seed = os.environ.get('SEED', simulation.DEFAULT_SEED)
+    if 'DFS_S3_LOOPS' not in os.environ and draws_four_loops(pathlib.Path(sys.argv[0]).resolve(), seed, o.scale != 'full'):
+        os.environ['DFS_S3_LOOPS'] = '4'
+        print('# the seed gives the S3 gateways four request loops', flush=True)
     return o
 
 

@@ -2,6 +2,7 @@
 """tests/run.py: its tiers, parts, repetitions and time limits, and the resumption of a run.  It cannot be simulated, because the runner
 kills process groups.
 tier: quick"""
+import collections
 import contextlib
 import io
 import os
@@ -12,9 +13,10 @@ import sys
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 import changes
 import durations
+import omissions
 import run as runner
 import steps
-from kit.checks import Checks, arguments, run_cases
+from kit.checks import Checks, arguments, draws_four_loops, run_cases
 from kit.system import ROOT, run, temp_dir
 from results import Results, fingerprint
 from steps import Step
@@ -60,6 +62,62 @@ def a_case_that_the_gate_leaves_out_runs_elsewhere(c):
     c.ok('one with a release', whole and all(step.tier == 'slow' and not step.env for step in whole), [vars(step) for step in whole])
     c.equal('a long one', [(STEPS['long/' + name].tier, STEPS['long/' + name].env) for name in steps.SLOW_CASES],
             [('slow', {'ONLY': STEPS[name].env['EXCEPT']}) for name in steps.SLOW_CASES])
+
+
+def the_full_tier_repeats_no_step(c):
+    commands = collections.Counter(repr((step.argv, sorted(step.env.items()))) for step in STEPS.values())
+    c.equal('commands that run twice', [command for command, count in commands.items() if count > 1], [])
+    parts = [listed('--tier', 'full', '--part', f'{number}/2') for number in (1, 2)]
+    c.equal('its parts', sorted(sum(parts, [])), sorted(name for name, step in STEPS.items() if step.tier == 'full'))
+    programs = run([sys.executable, runner.__file__, '--tier', 'full', '--asan', 'build/asan', '--programs', '--all'])[1].split()
+    c.ok('it builds no C test of an earlier tier', 'build/asan/dfs' in programs and not any('/unit/' in x for x in programs), programs)
+
+
+def the_seed_chooses_the_loops(c):
+    def drawn(script, is_sanitized=False):
+        return [draws_four_loops(pathlib.Path(ROOT, 'tests', script), str(seed), is_sanitized) for seed in range(1, 11)]
+    c.equal('ten seeds give both numbers', set(drawn('s3/test_copy.py')), {False, True})
+    c.equal('a sanitizer gets the other one', drawn('s3/test_copy.py', True), [not x for x in drawn('s3/test_copy.py')])
+    c.equal('another subject is left alone', set(drawn('fs/test_posix.py') + drawn('fs/test_posix.py', True)), {False})
+    c.equal('a script that runs with both', [STEPS[x + 's3/test_budgets'].env['DFS_S3_LOOPS'] for x in ('', 'loops/')], ['1', '4'])
+
+
+def an_unchanged_model_is_omitted(c):
+    tree = pathlib.Path(temp_dir())
+    (tree / 'tests/model/c').mkdir(parents=True)
+
+    def due_after_edit(name, text='\n', release='HEAD'):
+        (tree / 'tests/model' / name).write_text(text)
+        return [x for x in 'abc' if not omissions.reason_to_omit(Step(f'model/{x}', [], tier='full'), str(tree), '', release)]
+    for name, text in ('a.c', '#include "tests/model/shared.h"\n'), ('b.c', ''), ('c/check.py', ''), ('shared.h', ''), ('shared.c', ''):
+        (tree / 'tests/model' / name).write_text(text)
+    for words in ['init'], ['add', '.'], ['-c', 'user.name=a', '-c', 'user.email=a@localhost', 'commit', '-m', 'release']:
+        run(['git', *words], cwd=tree, env={'GIT_CONFIG_GLOBAL': os.devnull})
+    c.equal('after an edit elsewhere', due_after_edit('other.c'), [])
+    c.equal('without the history', due_after_edit('other.c', release='1234567'), ['a', 'b', 'c'])
+    c.equal('after an edit of the code behind a header', due_after_edit('shared.c'), ['a'])
+    c.equal('after a new file in its directory', due_after_edit('c/new.py'), ['a', 'c'])
+
+
+def a_c_test_without_threads_is_omitted_under_tsan(c):
+    tree, logs = pathlib.Path(temp_dir()), temp_dir()
+    (tree / 'tests').mkdir()
+    source, program = tree / 'tests/test_x.c', str(tree / 'test_x')
+
+    def is_omitted():
+        return bool(omissions.reason_to_omit(Step('tsan/test_x', [program], tier='full'), str(tree), logs))
+
+    def is_omitted_after_run(statements):
+        source.write_text('#include <pthread.h>\n#include <unistd.h>\nvoid *f(void *p) { return p; }\nint main(void) { ' + statements + ' }\n')
+        run(['cc', '-pthread', '-o', program, source, os.path.join(ROOT, 'tests/support/thread_use.c')])
+        report_of([Step('test_x', [program], only_computes=True)], logs)
+        return is_omitted()
+    c.ok('not before it has run', not is_omitted())
+    c.ok('not with a thread', not is_omitted_after_run('pthread_t t; pthread_create(&t, NULL, f, NULL); pthread_join(t, NULL);'))
+    c.ok('not with a child', not is_omitted_after_run('fork();'))
+    c.ok('with neither', is_omitted_after_run(''))
+    os.utime(source, (source.stat().st_mtime + 3600,) * 2)
+    c.ok('not after an edit', not is_omitted())
 
 
 def a_resumed_run_repeats_nothing(c):
@@ -211,5 +269,6 @@ run_cases(checks, [the_parts_have_every_step_once, a_case_that_the_gate_leaves_o
                    the_edit_of_a_script_repeats_no_other_script,
                    an_edit_selects_the_scripts_of_its_subject, a_step_needs_only_its_own_programs, repetitions_get_other_seeds,
                    a_step_that_hangs_is_killed, the_exit_of_a_daemon_is_shown, limits_follow_the_durations_and_the_machine,
-                   a_tier_keeps_its_budget, a_lane_has_one_user])
+                   a_tier_keeps_its_budget, a_lane_has_one_user, the_full_tier_repeats_no_step, the_seed_chooses_the_loops,
+                   an_unchanged_model_is_omitted, a_c_test_without_threads_is_omitted_under_tsan])
 checks.done()
