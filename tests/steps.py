@@ -162,11 +162,11 @@ def integration_steps(root, dfs, prefix, env, scale):
 
 
 def split_off_releases(script):
-    """The gate builds no earlier release, so it leaves out the cases that run one.  `make test-slow` then runs the whole script.  In a script
+    """The gate builds no earlier release, so it leaves out the cases that run one.  `make test-slow` then runs only those.  In a script
     of SLOW_CASES they must be among those."""
     if script.tier != 'gate' or script.name in SLOW_CASES or 'released_program' not in pathlib.Path(script.argv[1]).read_text():
         return [script]
-    return [script.variant('', {'DFS_TEST_RELEASES': '0'}, 'gate'), script.variant('releases/', {}, 'slow')]
+    return [script.variant('', {'DFS_TEST_RELEASES': '0'}, 'gate'), script.variant('releases/', {'DFS_TEST_RELEASES': 'only'}, 'slow')]
 
 
 def split_off_slow_cases(step):

@@ -22,6 +22,7 @@ import traceback
 
 from kit import simulation
 from kit.process import crashes
+from kit.release import may_run_release
 from kit.system import ROOT, LeftOut, Unsupported
 
 AT_ONCE_UNDER_TSAN = 3  # more clusters of such slow daemons, in each of several scripts, would miss their heartbeats
@@ -96,6 +97,8 @@ class Checks:
             self.ok(f'{name} has crashed:', False, description)
         if os.environ.get('ONLY') and not self.counts['cases']:
             self.ok('ONLY matches a case', False)
+        if os.environ.get('DFS_TEST_RELEASES') == 'only' and not self.counts['cases']:
+            self.ok('a case runs a release', False)
         if not self.passed + self.failed + self.counts['skipped']:
             self.ok('the script has a check', False)
         if simulation.ACTIVE:
@@ -137,12 +140,16 @@ def run_cases(checks, cases, at_once=1):
             return
         if (unwanted := os.environ.get('EXCEPT')) and unwanted in name:
             return
+        if os.environ.get('DFS_TEST_RELEASES') == 'only' and not may_run_release(case):
+            return
         with checks.lock:
             checks.counts['cases'] += 1
         try:
             function(checks.named(name), *more)
         except LeftOut as why:
             print(f'# {name} is left out: {why}', flush=True)
+            if not may_run_release(case):
+                checks.ok(name, False, 'no step would run this case: call released_program() in it, or in a function that it names')
         except Unsupported as why:
             checks.skip(name, why)
         except Exception:

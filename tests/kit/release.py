@@ -1,7 +1,9 @@
 """The programs of releases, built from the history of this repository."""
 import fcntl
+import functools
 import os
 import subprocess
+import types
 
 from kit import simulation
 from kit.system import ROOT, LeftOut
@@ -9,6 +11,36 @@ from kit.system import ROOT, LeftOut
 COMMIT = 'b64e86f'
 BEFORE_SETS = 'af654dc'  # the last with a group of masters and no replica sets
 LAST_RELEASE = '85552a6d8'
+
+
+def names_in(code: types.CodeType) -> set[str]:
+    return set(code.co_names).union(*(names_in(x) for x in code.co_consts if isinstance(x, types.CodeType)))
+
+
+def referents(x: object) -> list:
+    """What a case may call by way of that object.  Of the global names, only those of the script are followed."""
+    if isinstance(x, (tuple, list)):
+        return list(x)
+    if isinstance(x, functools.partial):
+        return [x.func, *x.args, *x.keywords.values()]
+    if isinstance(x, type) and x.__module__ == '__main__':
+        return [*x.__bases__, *vars(x).values()]
+    if not isinstance(x, types.FunctionType):
+        return []
+    names = names_in(x.__code__) if x.__globals__['__name__'] == '__main__' else ()
+    return [*(x.__globals__.get(name) for name in names), *(cell.cell_contents for cell in x.__closure__ or ())]
+
+
+def may_run_release(case: object) -> bool:
+    """Whether the code of a case of run_cases() leads to a release.  It is decided before the case runs, so it counts every branch."""
+    seen, todo = set(), [case]
+    while todo:
+        if (x := todo.pop()) is released_program or x is released_program_with_mount:
+            return True
+        if id(x) not in seen:
+            seen.add(id(x))
+            todo += referents(x)
+    return False
 
 
 @simulation.paused()

@@ -7,6 +7,7 @@ import contextlib
 import io
 import os
 import pathlib
+import re
 import shlex
 import sys
 
@@ -58,10 +59,34 @@ def the_parts_have_every_step_once(c):
 
 def a_case_that_the_gate_leaves_out_runs_elsewhere(c):
     shortened = [name for name, step in STEPS.items() if step.env.get('DFS_TEST_RELEASES') == '0']
-    whole = [STEPS['releases/' + name] for name in shortened]
-    c.ok('one with a release', whole and all(step.tier == 'slow' and not step.env for step in whole), [vars(step) for step in whole])
+    rest = [STEPS['releases/' + name] for name in shortened]
+    c.equal('one with a release', {(step.tier, step.env['DFS_TEST_RELEASES']) for step in rest}, {('slow', 'only')})
     c.equal('a long one', [(STEPS['long/' + name].tier, STEPS['long/' + name].env) for name in steps.SLOW_CASES],
             [('slow', {'ONLY': STEPS[name].env['EXCEPT']}) for name in steps.SLOW_CASES])
+
+
+def only_the_cases_with_a_release_are_repeated(c):
+    script = pathlib.Path(temp_dir(), 'script.py')
+    script.write_text("""
+import contextlib
+from kit import release
+from kit.checks import Checks, run_cases
+from kit.release import released_program
+@contextlib.contextmanager
+def old_server(): yield released_program()
+def plain(c): c.ok('ran', True)
+def direct(c): c.ok('ran', [released_program() for _ in range(1)])
+def indirect(c): c.ok('ran', old_server().__enter__())
+def hidden(c): c.ok('ran', vars(release)['released_program']())
+run_cases(checks := Checks(), [plain, direct, indirect, hidden])
+checks.done()""")
+
+    def cases(mode, verdict):
+        env = {'PYTHONPATH': os.path.join(ROOT, 'tests'), 'DFS_TEST_RELEASES': mode, 'DFS_RELEASE': sys.executable, 'ONLY': '', 'EXCEPT': ''}
+        return re.findall(rf'^{verdict} (\w+)', run([sys.executable, script], env=env)[1], re.M)
+    c.equal('the gate', cases('0', 'PASS'), ['plain'])
+    c.equal('the slow tier', cases('only', 'PASS'), ['direct', 'indirect'])
+    c.equal('a case that neither would run fails the gate', cases('0', 'FAIL'), ['hidden'])
 
 
 def the_full_tier_repeats_no_step(c):
@@ -270,5 +295,6 @@ run_cases(checks, [the_parts_have_every_step_once, a_case_that_the_gate_leaves_o
                    an_edit_selects_the_scripts_of_its_subject, a_step_needs_only_its_own_programs, repetitions_get_other_seeds,
                    a_step_that_hangs_is_killed, the_exit_of_a_daemon_is_shown, limits_follow_the_durations_and_the_machine,
                    a_tier_keeps_its_budget, a_lane_has_one_user, the_full_tier_repeats_no_step, the_seed_chooses_the_loops,
-                   an_unchanged_model_is_omitted, a_c_test_without_threads_is_omitted_under_tsan])
+                   an_unchanged_model_is_omitted, a_c_test_without_threads_is_omitted_under_tsan,
+                   only_the_cases_with_a_release_are_repeated])
 checks.done()
