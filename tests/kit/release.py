@@ -1,9 +1,15 @@
-"""The programs of releases, built from the history of this repository."""
+"""The programs of releases, built from the history of this repository.  All checkouts of a user share them in cache_directory()."""
+import contextlib
 import fcntl
 import functools
 import os
+import pathlib
+import re
+import shutil
 import subprocess
 import types
+from collections.abc import Iterator
+from typing import IO
 
 from kit import simulation
 from kit.system import ROOT, LeftOut
@@ -43,6 +49,29 @@ def may_run_release(case: object) -> bool:
     return False
 
 
+def cache_directory() -> str:
+    """It has the tree of each release, under the name of its commit.  A tree gets that name only when its program is complete."""
+    home = os.environ.get('XDG_CACHE_HOME') or os.path.join(simulation.USER_HOME, '.cache')
+    return os.environ.get('DFS_TEST_RELEASE_CACHE') or os.path.join(home, 'dfs', 'released')
+
+
+@contextlib.contextmanager
+def locked(path: os.PathLike, mode: str) -> Iterator[IO]:
+    """Cases, scripts and checkouts that run side by side want the same release."""
+    with open(path, mode) as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        try:
+            yield lock
+        finally:
+            fcntl.flock(lock, fcntl.LOCK_UN)  # a compiler's cache may have left a daemon that has the descriptor
+
+
+def make(tree: pathlib.Path, lock: IO, *words: str) -> None:
+    """The build inherits the lock, because it may outlive a script that is killed."""
+    subprocess.run(['make', '-s', f'-j{os.cpu_count()}', *words], cwd=tree, env={**os.environ, 'MAKEFLAGS': '', 'DEVELOPER': ''},
+                   stdout=subprocess.DEVNULL, pass_fds=[lock.fileno()], check=True)
+
+
 @simulation.paused()
 def released_program(commit=COMMIT, measured=False):
     """Its path; a variable of the environment names one that is there already.  A release that is to be measured is optimised as
@@ -52,32 +81,40 @@ def released_program(commit=COMMIT, measured=False):
     if os.environ.get('DFS_TEST_RELEASES') == 'fail':
         raise LookupError(f'the gate builds no release, so SLOW_CASES in tests/steps.py must name this case, which needs {commit}')
     variable = 'DFS_RELEASE' if commit == COMMIT else f'DFS_RELEASE_{commit}'
-    directory = os.path.join(ROOT, 'build', 'released', commit + ('-measured' if measured else ''))
-    program = os.environ.get(variable) or os.path.join(directory, 'dfs')
-    os.makedirs(directory, exist_ok=True)
-    with open(directory + '.lock', 'w') as lock:
-        fcntl.flock(lock, fcntl.LOCK_EX)  # scripts and cases that run side by side want the same release
-        if not os.path.exists(program):
+    if program := os.environ.get(variable):
+        return os.path.abspath(program)
+    if not re.fullmatch('[0-9a-f]{7,}', commit):  # a branch means another commit tomorrow, and in another checkout
+        commit = subprocess.check_output(['git', 'rev-parse', '--verify', commit + '^{commit}'], cwd=ROOT, text=True).strip()
+    tree = pathlib.Path(cache_directory(), commit + ('-measured' if measured else '')).resolve()
+    tree.parent.mkdir(parents=True, exist_ok=True)
+    with locked(f'{tree}.lock', 'w') as lock:
+        if not (tree / 'dfs').exists():
             sources = subprocess.run(['git', 'archive', commit], cwd=ROOT, stdout=subprocess.PIPE)
             if sources.returncode != 0:
                 raise LookupError(f'that release is commit {commit}: fetch the whole history, or name its program in {variable}')
-            subprocess.run(['tar', '-x', '-C', directory], input=sources.stdout, check=True)
-            env = {**os.environ, 'MAKEFLAGS': '', 'DEVELOPER': ''}
-            level = [] if measured else ['OPT=-Og']
-            subprocess.run(['make', '-s', f'-j{os.cpu_count()}', *level, 'dfs'], cwd=directory, env=env,
-                           stdout=subprocess.DEVNULL, check=True)
-    return os.path.abspath(program)
+            partial = pathlib.Path(f'{tree}.partial')
+            for leftover in partial, tree:
+                shutil.rmtree(leftover, ignore_errors=True)
+            partial.mkdir()
+            subprocess.run(['tar', '-x', '-C', partial], input=sources.stdout, check=True)
+            make(partial, lock, *([] if measured else ['OPT=-Og']), 'dfs')
+            partial.rename(tree)
+    return str(tree / 'dfs')
 
 
 @simulation.paused()
 def released_program_with_mount(commit):
     """The program in the release's build directory, from which DrivenMount then takes that release's own mount."""
-    tree, target = os.path.dirname(released_program(commit)), 'build/release/tests/nemesis/mount_driver'
-    if not os.path.exists(makefile := os.path.join(tree, 'Makefile')):
+    tree, target = pathlib.Path(released_program(commit)).parent, 'build/release/tests/nemesis/mount_driver'
+    if not (tree / 'Makefile').exists():
         raise LookupError(f'the program of {commit} must be at the top of the tree in which it was built')
-    with open(makefile) as lock:
-        fcntl.flock(lock, fcntl.LOCK_EX)
-        if not os.path.exists(os.path.join(tree, target)):
-            subprocess.run(['make', '-s', 'OPT=-Og', target], cwd=tree, env={**os.environ, 'MAKEFLAGS': '', 'DEVELOPER': ''},
-                           stdout=subprocess.DEVNULL, check=True)
-    return os.path.join(tree, 'build/release/dfs')
+    with locked(tree / 'Makefile', 'r') as lock:
+        unfinished = tree / 'build/mount_driver.unfinished'
+        if unfinished.exists():  # a compiler that was killed may have left half a file
+            for leftover in 'tests', 'injected':
+                shutil.rmtree(tree / 'build/release' / leftover, ignore_errors=True)
+        if not (tree / target).exists():
+            unfinished.touch()
+            make(tree, lock, 'OPT=-Og', target)
+            unfinished.unlink()
+    return str(tree / 'build/release/dfs')

@@ -3,6 +3,7 @@
 kills process groups.
 tier: quick"""
 import collections
+import concurrent.futures
 import contextlib
 import io
 import os
@@ -43,6 +44,11 @@ def report_of(todo, logs, sources='sources', recorded=None):
         one_run.run_all(one_run.resume(todo))
         report.print_failures()
     return report, output.getvalue()
+
+
+def commit_all(tree):
+    for words in ['init'], ['add', '.'], ['-c', 'user.name=a', '-c', 'user.email=a@localhost', 'commit', '-m', 'release']:
+        run(['git', *words], cwd=tree, env={'GIT_CONFIG_GLOBAL': os.devnull})
 
 
 def the_parts_have_every_step_once(c):
@@ -89,6 +95,25 @@ checks.done()""")
     c.equal('a case that neither would run fails the gate', cases('0', 'FAIL'), ['hidden'])
 
 
+def checkouts_share_the_build_of_a_release(c):
+    repository, cache = pathlib.Path(temp_dir()), pathlib.Path(temp_dir())
+    (repository / 'Makefile').write_text('dfs:\n\techo >>../builds; echo half >dfs; $(END); echo whole >>dfs\n')
+    commit_all(repository)
+    script = f'from kit import release; release.ROOT = {str(repository)!r}; print(release.released_program("HEAD"))'
+
+    def program(end):
+        env = {'PYTHONPATH': os.path.join(ROOT, 'tests'), 'XDG_CACHE_HOME': str(cache), 'DFS_TEST_RELEASE_CACHE': '', 'END': end}
+        return run([sys.executable, '-c', script], env=env)
+    c.ok('a build is killed', program('kill -9 $$PPID $$$$')[0] != 0)
+    with concurrent.futures.ThreadPoolExecutor(2) as pool:
+        outputs = {output.strip() for _, output in pool.map(program, ['sleep 1'] * 2)}
+    commit = run(['git', 'rev-parse', 'HEAD'], cwd=repository)[1].strip()
+    path = cache.resolve() / 'dfs/released' / commit / 'dfs'
+    c.equal('two callers get the program of that commit', outputs, {str(path)})
+    c.equal('it is whole', path.read_text().split(), ['half', 'whole'])
+    c.equal('only one of them has built it', (path.parent.parent / 'builds').read_text().count('\n'), 2)
+
+
 def the_full_tier_repeats_no_step(c):
     commands = collections.Counter(repr((step.argv, sorted(step.env.items()))) for step in STEPS.values())
     c.equal('commands that run twice', [command for command, count in commands.items() if count > 1], [])
@@ -116,8 +141,7 @@ def an_unchanged_model_is_omitted(c):
         return [x for x in 'abc' if not omissions.reason_to_omit(Step(f'model/{x}', [], tier='full'), str(tree), '', release)]
     for name, text in ('a.c', '#include "tests/model/shared.h"\n'), ('b.c', ''), ('c/check.py', ''), ('shared.h', ''), ('shared.c', ''):
         (tree / 'tests/model' / name).write_text(text)
-    for words in ['init'], ['add', '.'], ['-c', 'user.name=a', '-c', 'user.email=a@localhost', 'commit', '-m', 'release']:
-        run(['git', *words], cwd=tree, env={'GIT_CONFIG_GLOBAL': os.devnull})
+    commit_all(tree)
     c.equal('after an edit elsewhere', due_after_edit('other.c'), [])
     c.equal('without the history', due_after_edit('other.c', release='1234567'), ['a', 'b', 'c'])
     c.equal('after an edit of the code behind a header', due_after_edit('shared.c'), ['a'])
@@ -296,5 +320,5 @@ run_cases(checks, [the_parts_have_every_step_once, a_case_that_the_gate_leaves_o
                    a_step_that_hangs_is_killed, the_exit_of_a_daemon_is_shown, limits_follow_the_durations_and_the_machine,
                    a_tier_keeps_its_budget, a_lane_has_one_user, the_full_tier_repeats_no_step, the_seed_chooses_the_loops,
                    an_unchanged_model_is_omitted, a_c_test_without_threads_is_omitted_under_tsan,
-                   only_the_cases_with_a_release_are_repeated])
+                   only_the_cases_with_a_release_are_repeated, checkouts_share_the_build_of_a_release])
 checks.done()

@@ -7,6 +7,7 @@ import socket
 import subprocess
 import sys
 
+from kit.release import cache_directory
 from kit.system import ROOT, Unsupported, require_namespaces, run, temp_dir
 from kit.wait import PATIENCE_S, wait_for
 
@@ -95,6 +96,7 @@ def run_script_inside():
     prefixes = 'DFS_TEST_', 'DFS_RELEASE', 'ONLY', 'KEEP', 'PATIENCE', 'PYTHON'
     environment = {name: value for name, value in os.environ.items() if name.startswith(prefixes)}
     environment |= {HIERARCHIES_VARIABLE: '\n'.join(mounts), 'TMPDIR': temp_dir(), 'HOME': '/run/home', 'PATH': f'{TOOLS}:{os.environ["PATH"]}'}
+    environment['DFS_TEST_RELEASE_CACHE'] = cache_directory()
     with contextlib.ExitStack() as stack:
         groups = [stack.enter_context(new_cgroup(own_cgroup(mount))) for mount in mounts]
 
