@@ -13,6 +13,8 @@ LIMIT_FACTOR = 15
 # A new test is paid for by shortening an old one.  The budgets count CPU time, because the steps wait side by side, and because it
 # depends little on what else the machine does.  Lint is left out, since clang-tidy's share grows until the next release.
 BUDGETS_CPU_S = {'quick': 220, 'gate': 1200, 'slow': 2650}
+# A step that needs more gets fewer rounds or seeds, and its long form goes to a later tier or a soak target.
+STEP_LIMITS_CPU_S = {'quick': 30, 'gate': 30, 'slow': 120}
 
 
 class Duration(typing.NamedTuple):
@@ -31,11 +33,13 @@ def write(recorded, path=PATH):
 
 
 def budget_faults(recorded, steps, budgets=BUDGETS_CPU_S):
-    """Yields a sentence for each tier that exceeds its budget, and for each of its steps that has no recorded CPU time."""
+    """Yields a sentence for each tier that exceeds its budget, and for each of its steps whose CPU time is unrecorded or over the limit."""
     for tier, budget_s in budgets.items():
         used = {step.name: recorded.get(step.name, Duration(0)).cpu_s for step in steps if step.tier == tier}
         for name in (name for name, cpu_s in used.items() if cpu_s is None):
             yield f'{name} has no recorded CPU time; run `make test-step STEP={name} RECORD=1`'
+        for name in (name for name, cpu_s in used.items() if (cpu_s or 0) > STEP_LIMITS_CPU_S[tier]):
+            yield f'{name} takes {used[name]} s of CPU time, and a step of the tier {tier} may take {STEP_LIMITS_CPU_S[tier]} s'
         if (total_s := sum(filter(None, used.values()))) > budget_s:
             yield f'the steps of the tier {tier} take {total_s:.0f} s of CPU time, and its budget is {budget_s} s'
 

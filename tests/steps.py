@@ -8,7 +8,8 @@ import re
 from kit import simulation
 from kit.release import LAST_RELEASE
 
-# `make gate` runs the first three in turn, of which `make test` is the second.  `make test-slow` runs the fourth, and `make test-full` the last.
+# `make gate` runs the first three in turn, of which `make test` is the second.  `make test-slow` runs the fourth, and
+# `make test-full` the last.
 GATE_TIERS = ('lint', 'quick', 'gate')
 TIERS = (*GATE_TIERS, 'slow', 'full')
 
@@ -81,14 +82,19 @@ SLOW_WITH_LOOPS = ('loops/s3/test_budgets', 'loops/s3/test_bucket_collections', 
 NEMESES = ('masters', 'replicas', 'operator', 'erasure', 'disks', 's3', 'fs')
 # Reads, preallocation and the choice of volumes have code of their own for rotational disks.  These scripts and cases run with it too.
 ALSO_ROTATIONAL = {'nemesis/test_replicas': 'nemesis', 'nemesis/test_s3': 'with_keys_and_tls'}
-# The gate leaves out these long cases, and `make test-slow` runs only them.  In the gate, nemesis/test_ssd has
-# file systems with keys and TLS, and disks with three replicas.
+# In the gate, these nemeses inject only a share of their kinds of fault.  `make test-slow` runs them with all.
+FAULT_PERCENTS = {'rotational/nemesis/test_s3': 40}
+# The tier of the script leaves out these long cases, and the next one after the gate runs only them.  In the gate, nemesis/test_ssd has
+# disks with three replicas, and nemesis/test_partial_failures has file systems with keys and TLS.
 SLOW_CASES = {'nemesis/test_fs': 'with_keys_and_tls', 'nemesis/test_disks': 'nemesis 002', 'fs/test_commands': 'the_limit_is_255',
               'disks/test_undo': 'killed_', 'masters/test_bootstrap': 'killed_at_each_flush',
               'masters/test_wrong_clocks': 'a_majority_boots_wrong', 's3/test_backup': 'the_list_of_buckets',
               'mirror/test_offline_tenant': 'ten_minutes', 'storage/test_full_in_outage': 'when_it_stays_away',
               'masters/test_faulty_leader': 'also_', 'fs/test_late_changes': 'all_pairs',
-              'fs/test_umount': 'also_', 'monitoring/test_faulty_node': 'a_node_'}
+              'fs/test_umount': 'also_', 'monitoring/test_faulty_node': 'a_node_',
+              'mirror/test_offline_restore': 'release_0_7_0|an_upgrade|a_long_outage|an_old_state|a_revoked_key',
+              'nemesis/test_partial_failures': 'cannot_be_saved|is_turned_off', 'nemesis/test_all_host_events': 'incident plain',
+              'nemesis/test_ssd': 'buckets|file_systems'}
 TIDY_PARTS = 8
 FEWER_CRASHES = {'DFS_CRASH_RUNS': '30'}  # under a sanitizer it is the program that is watched, not the crash points
 
@@ -173,7 +179,14 @@ def split_off_slow_cases(step):
     if step.name not in SLOW_CASES:
         return [step]
     return [step.variant('', {'EXCEPT': SLOW_CASES[step.name], 'DFS_TEST_RELEASES': 'fail'}, step.tier),
-            step.variant('long/', {'ONLY': SLOW_CASES[step.name]}, 'slow')]
+            step.variant('long/', {'ONLY': SLOW_CASES[step.name]}, 'slow' if step.tier in GATE_TIERS else 'full')]
+
+
+def split_off_all_faults(step):
+    if step.name not in FAULT_PERCENTS:
+        return [step]
+    return [step.variant('', {'FAULT_PERCENT': str(FAULT_PERCENTS[step.name])}, step.tier),
+            step.variant('long/', {}, 'slow')]
 
 
 def steps_with_loops(root, dfs, prefix, env, scale):
@@ -232,6 +245,7 @@ def all_steps(root, build, asan, tsan):
     s += [x.variant('rotational/', {'DFS_TEST_ROTATIONAL': '1', 'ONLY': ALSO_ROTATIONAL[x.name]}, 'gate')
           for x in s if x.name in ALSO_ROTATIONAL]
     s = [part for step in s for part in split_off_slow_cases(step)]
+    s = [part for step in s for part in split_off_all_faults(step)]
     s += steps_with_loops(root, dfs, '', {}, 'full')
     # Without seeds, the search only checks that it can start, and that it knows every injected bug.
     s += [Step('nemesis/soak_sim', ['python3', os.path.join(root, 'tests/nemesis/soak_sim.py'), '--dfs', dfs, '--seeds', '0'])]

@@ -129,16 +129,20 @@ class Failures(Checks):
         return [rule for rule in rules if not any(rule in name for name in self.names)]
 
 
+def has_word(name: str, words: str) -> bool:
+    return any(word in name for word in words.split('|'))
+
+
 def run_cases(checks, cases, at_once=1):
     """Runs each case, which is a function or a tuple (function, arguments ...).  The function receives its own Checks first.  An exception
     counts as a failed check and does not stop the other cases.  With at_once=1 the cases run in order on the calling thread.  ONLY in the
-    environment selects cases by a part of their name, and EXCEPT leaves cases out in the same way."""
+    environment selects cases by a part of their name, or by several with `|` between them.  EXCEPT leaves cases out in the same way."""
     def run_one(case):
         function, *more = case if isinstance(case, tuple) else (case,)
         name, began = ' '.join([function.__name__, *map(str, more)]), time.monotonic()
-        if os.environ.get('ONLY', '') not in name:
+        if not has_word(name, os.environ.get('ONLY', '')):
             return
-        if (unwanted := os.environ.get('EXCEPT')) and unwanted in name:
+        if (unwanted := os.environ.get('EXCEPT')) and has_word(name, unwanted):
             return
         if os.environ.get('DFS_TEST_RELEASES') == 'only' and not may_run_release(case):
             return

@@ -131,6 +131,15 @@ def finds_unknown_words(directory):
     return good
 
 
+def finds_long_steps():
+    tiers = {'at_limit': 'gate', 'long': 'gate', 'later': 'slow', 'longer': 'slow', 'unlimited': 'full'}
+    recorded = {name: lint.durations.Duration(999, cpu_s) for name, cpu_s in zip(tiers, (30, 30.1, 120, 120.1, 999))}
+    found = list(lint.durations.budget_faults(recorded, [lint.steps.Step(name, [], tier=tier) for name, tier in tiers.items()]))
+    good = [line.split()[0] for line in found] == ['long', 'longer']
+    print('ok   long steps' if good else f'FAIL long steps: {found}')
+    return good
+
+
 def main():
     results = []
     with tempfile.TemporaryDirectory() as tmp:
@@ -143,7 +152,7 @@ def main():
                                capture_output=True, text=True)
             results.append(p.returncode == (1 if files else 0) and message in p.stdout and not p.stderr)
             print(f'ok   {what}' if results[-1] else f'FAIL {what}: exit {p.returncode}, wanted {message!r}\n{p.stdout}{p.stderr}')
-        results += [finds_dead_links(tmp), finds_wrong_captions(tmp), finds_unknown_words(tmp)]
+        results += [finds_dead_links(tmp), finds_wrong_captions(tmp), finds_unknown_words(tmp), finds_long_steps()]
         results += [make_judges_raft(tmp, version, version == '0.22.1') for version in ('0.15.0', '0.22.0', '0.22.1', '0.23.0')]
     print(f'{results.count(True)} passed, {results.count(False)} failed')
     return 0 if all(results) else 1

@@ -68,7 +68,9 @@ def a_case_that_the_gate_leaves_out_runs_elsewhere(c):
     rest = [STEPS['releases/' + name] for name in shortened]
     c.equal('one with a release', {(step.tier, step.env['DFS_TEST_RELEASES']) for step in rest}, {('slow', 'only')})
     c.equal('a long one', [(STEPS['long/' + name].tier, STEPS['long/' + name].env) for name in steps.SLOW_CASES],
-            [('slow', {'ONLY': STEPS[name].env['EXCEPT']}) for name in steps.SLOW_CASES])
+            [('full' if STEPS[name].tier == 'slow' else 'slow', {'ONLY': STEPS[name].env['EXCEPT']}) for name in steps.SLOW_CASES])
+    c.equal('a fault', {(STEPS['long/' + name].tier, STEPS['long/' + name].env.get('FAULT_PERCENT')) for name in steps.FAULT_PERCENTS},
+            {('slow', None)})
 
 
 def only_the_cases_with_a_release_are_repeated(c):

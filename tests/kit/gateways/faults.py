@@ -1,5 +1,7 @@
 """What the nemeses of disks, S3 and file systems share: a cluster whose nodes have a master and a volume server each, and their faults."""
 import contextlib
+import math
+import os
 import shutil
 import time
 
@@ -172,6 +174,11 @@ class GatewayNemesis(Nemesis):
             if GatewayNemesis.fill_disks in [first, *second]:
                 self.wait_for_space()
 
+    def share_of(self, faults):
+        """With FAULT_PERCENT in the environment, the seed chooses that share of them."""
+        percent = os.environ.get('FAULT_PERCENT')
+        return self.plan.sample(faults, math.ceil(len(faults) * int(percent) / 100)) if percent else faults
+
     def report(self, c, faults, rounds, evidence):
         """Runs the rounds, and prints the counts of events.  After a failure, the directory `evidence` has the logs, disks and requests."""
         rig, began, passed = self.rig, time.monotonic(), False
@@ -179,7 +186,7 @@ class GatewayNemesis(Nemesis):
         if len(rig.machines.images) < len(self.s.everybody()):
             say('without root and loop devices a power cut is only a kill')
         try:
-            self.run_rounds(faults or self.faults(), rounds)
+            self.run_rounds(self.share_of(faults or self.faults()), rounds)
             if not self.checker.check():
                 self.finish()
             self.checker.verdict(c)
