@@ -228,16 +228,11 @@ static enum grpc_status fail_to_start(const struct target *t, int error)
 static enum grpc_status fail_as_process_did(const struct target *t, int errno_fd)
 {
     char reason[MOUNT_STATE_LINE_MAX];
-    int error;
+    struct failed_start start = {
+        .process = "mount", .reason = reason, .busy_prefix = "its access mode forbids this: ", .errno_fd = errno_fd};
 
     undo_start(t, reason);
-    if (pread(errno_fd, &error, sizeof error, 0) != sizeof error)
-        error = 0;
-    if (reason[0] == '\0')
-        return csi_fail(t->call, GRPC_INTERNAL, "the mount of '%s' has ended without a message", t->volume_id);
-    if (error == EBUSY)
-        return csi_fail(t->call, GRPC_FAILED_PRECONDITION, "its access mode forbids this: %s", reason);
-    return csi_fail(t->call, error == ENOENT ? GRPC_NOT_FOUND : GRPC_INTERNAL, "%s", reason);
+    return target_fail_as_process_did(t, start);
 }
 
 static enum grpc_status start_and_await(const struct publication *p, int errno_fd)

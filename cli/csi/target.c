@@ -3,6 +3,7 @@
 
 #include <errno.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "cli/csi/child_call.h"
 #include "needle/check.h"
@@ -47,6 +48,19 @@ enum grpc_status target_reject_unpublished(const struct target *t)
 bool target_is_overdue(const struct target *t)
 {
     return clock_mono_ms() >= t->deadline_ms || csi_is_abandoned(t->call);
+}
+
+enum grpc_status target_fail_as_process_did(const struct target *t, struct failed_start start)
+{
+    int error;
+
+    if (pread(start.errno_fd, &error, sizeof error, 0) != sizeof error)
+        error = 0;
+    if (start.reason[0] == '\0')
+        return csi_fail(t->call, GRPC_INTERNAL, "the %s of '%s' has ended without a message", start.process, t->volume_id);
+    if (error == EBUSY)
+        return csi_fail(t->call, GRPC_FAILED_PRECONDITION, "%s%s", start.busy_prefix, start.reason);
+    return csi_fail(t->call, error == ENOENT ? GRPC_NOT_FOUND : GRPC_INTERNAL, "%s", start.reason);
 }
 
 static int read_space(const struct child_call *c)

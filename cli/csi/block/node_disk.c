@@ -165,19 +165,13 @@ static int remove_directory(const struct node_disk *d, char last_line[MOUNT_STAT
 static enum grpc_status fail_as_relay_did(struct node_disk *d, const struct target *t, int errno_fd)
 {
     char reason[MOUNT_STATE_LINE_MAX] = "";
-    int error;
+    struct failed_start start = {.process = "relay", .reason = reason, .busy_prefix = "", .errno_fd = errno_fd};
 
     if (node_disk_has_other_targets(d, t))
         mount_state_remove_log(&d->state, reason);
     else
         (void)remove_directory(d, reason);
-    if (pread(errno_fd, &error, sizeof error, 0) != sizeof error)
-        error = 0;
-    if (reason[0] == '\0')
-        return csi_fail(t->call, GRPC_INTERNAL, "the relay of '%s' has ended without a message", t->volume_id);
-    if (error == EBUSY)
-        return csi_fail(t->call, GRPC_FAILED_PRECONDITION, "%s", reason);
-    return csi_fail(t->call, error == ENOENT ? GRPC_NOT_FOUND : GRPC_INTERNAL, "%s", reason);
+    return target_fail_as_process_did(t, start);
 }
 
 static enum grpc_status start_and_await(struct node_disk *d, const struct target *t, const char *key, int errno_fd)
