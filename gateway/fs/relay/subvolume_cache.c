@@ -7,12 +7,13 @@
 
 #define ENTRIES_MAX 65536u
 #define FRESH_MS    1000u
+#define USABLE_MS   1500u /* with the time of a lookup, it stays within the two seconds that the manual promises */
 #define IDLE_MS     60000u
 
 struct entry {
     struct subvolume_id id;
     struct known_subvolume known;
-    uint64_t asked_ms, used_ms;
+    uint64_t learned_ms, asked_ms, used_ms;
     struct hash_link link;
 };
 
@@ -34,7 +35,7 @@ bool subvolume_cache_get(struct subvolume_cache *c, struct subvolume_id id, bool
     if (e == NULL)
         return false;
     e->used_ms = now_ms;
-    if (needs_limit && now_ms - e->asked_ms >= FRESH_MS) {
+    if (needs_limit && (now_ms - e->asked_ms >= FRESH_MS || now_ms - e->learned_ms >= USABLE_MS)) {
         e->asked_ms = now_ms;
         return false;
     }
@@ -54,6 +55,7 @@ void subvolume_cache_put(struct subvolume_cache *c, struct subvolume_id id, cons
         hash_table_insert(&c->by_id, &e->link, fs_inode_number(id.subvolume));
     }
     e->known = *s;
+    e->learned_ms = now_ms;
     e->asked_ms = now_ms;
     e->used_ms = now_ms;
 }

@@ -23,7 +23,8 @@ struct subvolume_cache {
     struct hash_table by_id;
 };
 
-/* False: the caller must look it up.  A name never changes, but one caller in each second that needs the limit gets false too. */
+/* False: the caller must look it up.  A name never changes.  Of the callers that need the limit, one gets false after a second, and
+ * all do half a second later. */
 bool subvolume_cache_get(struct subvolume_cache *c, struct subvolume_id id, bool needs_limit, uint64_t now_ms,
                          struct known_subvolume *out);
 /* It does nothing if the cache is full, or memory is short. */
