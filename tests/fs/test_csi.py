@@ -12,13 +12,14 @@ import pathlib
 import select
 import signal
 import sys
+import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases
 from kit.fs.csi import FILE_SYSTEM, MANY_READERS, MB, READ_ONLY, WRITABLE, Controller, NodeDriver, SecureServer, capability
 from kit.fs.csi import from_volume, target
 from kit.fs.mounts import NOBODY, as_user, error_of, isolate, mount_point, opened, processes_of, table_entry
-from kit.fs.users import User, frozen
+from kit.fs.users import outage_with_write
 from kit.grpc_client import fields_of, message
 from kit.grpcio import Code
 from kit.meters import seconds_of
@@ -33,6 +34,7 @@ isolate(checks)
 BLOCK = message({1: b'', 3: message({1: 1})})
 BEFORE_LIMITS = '89539989'  # release 0.5.0
 BEFORE_LIMITS_OF_CLAIMS = '85552a6d8'  # release 0.7.0
+LIMIT_DELAY_S = 2  # within which a change applies, as docs/rate-limits.md says
 
 
 def check_nothing_is_left(c, what, path, driver):
@@ -113,6 +115,7 @@ def a_claim_with_a_source_has_the_limit_of_its_class(c):
     c.ok('a read-only claim is held to its own limit', (took := time_to_read('own', slow)) > 0.9, took)
     c.ok('the source has got none', 'MiB/s' not in server.must('info', source))
     server.must('set', source, '-rate=1m')
+    time.sleep(LIMIT_DELAY_S)
     c.ok("the source's limit applies too", (took := time_to_read('both', {'rate': '100m'})) > 0.9, took)
 
 
@@ -386,14 +389,11 @@ def unpublishing_waits_for_the_writes(c):
     volume, path = controller.new_volume('unwritten'), target()
     with NodeDriver(o.dfs, key, '-timeout=200ms') as worker:
         wait_for('the mount', lambda: worker.publish(volume, path, use=capability(options=['writeback'])).code() == Code.OK)
-        user = User(path / 'f', 'fd = os.open(path, os.O_WRONLY | os.O_CREAT); os.fsync(fd); stop(); os.write(fd, b"late"); stop()')
-        with frozen(server):
-            user.thaw().wait_stopped()
-            user.kill()
+        with outage_with_write(server, path / 'f', 4):
             c.equal('during the outage', [worker.unpublish(volume, path).code() for _ in range(2)], [Code.ABORTED] * 2)
         c.ok('afterwards', eventually(lambda: worker.unpublish(volume, path).code() == Code.OK))
     with node.published(volume) as path:
-        c.equal('the file', (path / 'f').read_bytes(), b'late')
+        c.equal('the file', (path / 'f').read_bytes(), b'xxxx')
 
 
 def calls_are_repeated_after_an_outage(c):

@@ -2,7 +2,6 @@
 """`dfs umount` and umount.fuse.dfs: containers, outages, lost changes, other users, and mounts without a socket.
 It cannot be simulated, because it mounts.
 tier: gate"""
-import contextlib
 import errno
 import json
 import os
@@ -18,7 +17,7 @@ from kit.checks import Checks, arguments, run_cases
 from kit.fs.mounts import AS_USER, NOBODY, Mount, covered, error_of, isolate, mount_point, opened, own_devices, table_entry
 from kit.fs.servers import FsServer
 from kit.fs.traffic import isolate_network
-from kit.fs.users import User, frozen
+from kit.fs.users import frozen, outage_with_write
 from kit.release import LAST_RELEASE, released_program
 from kit.system import run, temp_dir
 from kit.wait import eventually, wait_for
@@ -72,14 +71,8 @@ def crash(mount):
         server.fs('evict', 'home', client)
 
 
-@contextlib.contextmanager
 def outage_with_writes(mount, name):
-    """The writer is killed, so only the mount can still commit its bytes."""
-    user = User(mount / name, f'fd = os.open(path, os.O_WRONLY | os.O_CREAT); os.fsync(fd); stop(); os.write(fd, bytes({WRITTEN})); stop()')
-    with frozen(server):
-        user.thaw().wait_stopped()
-        user.kill()
-        yield
+    return outage_with_write(server, mount / name, WRITTEN)
 
 
 def containers_leave_their_files(c, runs):
