@@ -419,7 +419,7 @@ def the_trash_cannot_be_written(c):
         pathlib.Path(v.data, 'dfs.attic').touch()  # which stops root, too
         boxed(s.up(0), noise(100))
         c.ok('the vacuum tells what it has cost',
-             'dfs.attic cannot be written' in v.log_text() and metric(v.volume, 'dfs_volume_attic_losses_total'))
+             v.says('dfs.attic cannot be written') and metric(v.volume, 'dfs_volume_attic_losses_total'))
 
 
 def a_move_counts_what_it_cannot_take(c):
@@ -431,7 +431,7 @@ def a_move_counts_what_it_cannot_take(c):
         segment.symlink_to(segment)
         s.wait('the move', lambda: dfs(s, 'volume drain', '-wait=false', source.volume)[0] == 0)
         s.wait('its end', lambda: all(s.full(x) == [target] for x in s.sets()))
-        c.ok('it is told', 'cannot copy the trash' in target.log_text() and metric(target.volume, 'dfs_volume_attic_losses_total'))
+        c.ok('it is told', target.says('cannot copy the trash') and metric(target.volume, 'dfs_volume_attic_losses_total'))
 
 
 def it_ends_with_its_days_and_seaweedfs_opens_the_directory(c):

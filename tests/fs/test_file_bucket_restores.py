@@ -116,14 +116,19 @@ def objects_of(client, bucket, prefix=''):
     return found
 
 
+def files():
+    """By a new mount, because a running one may lag behind S3 and a restore by a second."""
+    with Mount(server, 'team') as new:
+        return trees.describe(new / 'web')
+
+
 def differences(got, want):
     return trees.differences(got, want, ()) + trees.differences(want, got, ())
 
 
 def is_as_saved(c, what):
     c.equal(f'{what}: by S3', differences(objects_of(s3, 'site'), saved_objects), [])
-    eventually(lambda: not trees.differences(web(), saved_files), 5)  # the kernel caches attributes for a second
-    c.equal(f'{what}: on the mount', trees.differences(web(), saved_files), [])
+    c.equal(f'{what}: on a mount', trees.differences(files(), saved_files), [])
 
 
 def settings():
@@ -139,8 +144,8 @@ def delete_bucket():
 # ---- the ways ----
 
 def a_whole_cluster(c):
-    with backup.restored() as r, FsGateway(o.dfs, r.masters).up() as files, S3Gateway(o.dfs, r.masters).up() as gateway:
-        with gateway.client() as client, Mount(files, 'team') as restored:
+    with backup.restored() as r, FsGateway(o.dfs, r.masters).up() as fs, S3Gateway(o.dfs, r.masters).up() as gateway:
+        with gateway.client() as client, Mount(fs, 'team') as restored:
             c.equal('by S3', differences(objects_of(client, 'site'), saved_objects), [])
             c.equal('on the mount', trees.differences(restored / 'web', saved_files), [])
 
@@ -270,7 +275,7 @@ with FileBucketServer(o.dfs).up() as server, PartSource(o.dfs, server.masters, '
         s3.put('site', '', body, **{what: ''}).must()
     with Mount(server, 'team') as mount:
         fill()
-        saved_objects, saved_files, saved_settings = objects_of(s3, 'site'), trees.describe(web()), settings()
+        saved_objects, saved_files, saved_settings = objects_of(s3, 'site'), files(), settings()
         backup.take()
         run_cases(checks, [a_whole_cluster, everything_after_a_recursive_delete, what_differs_with_overwrite, single_keys,
                            a_hard_link_gets_its_saved_acl, a_file_without_a_stamp_is_the_same, another_place,

@@ -33,6 +33,7 @@ isolate(checks)
 rng = random.Random(seed_of('two mounts'))
 # Adds the cases that a stall at the wrong moment can fail, through the gaps that gateway/fs/fuse/DESIGN.md describes.
 WHOLE = os.environ.get('DFS_TEST_WHOLE') == '1'
+CLOSE_STALL_S = 0.25  # a close() that stalls for so long may keep its flock() a little longer (gateway/fs/mount/DESIGN.md)
 APPEND = os.O_WRONLY | os.O_CREAT | os.O_APPEND
 
 
@@ -88,7 +89,7 @@ def a_file_has_shrunk_elsewhere(c):
             os.truncate(a / str(i), new)
         (a / 'last').touch()
         (b / 'last').read_bytes()  # its calls bring the feed
-        time.sleep(1)  # for the invalidations that the feed has caused
+        mounts[1].wait_idle()  # for the invalidations that the feed has caused
         c.equal('no read ends with zeros', [(old, new, len(data)) for fd, (old, new) in zip(fds, sizes)
                                             if (data := os.pread(fd, old, 0)) != b'x' * new], [])
 
@@ -165,7 +166,7 @@ def a_lock_raises_the_size_after_a_commit_or_the_feed(c):
         c.equal('from its own commit', kernels_size(fd), 2)
         append(a / 'f', b'x')
         os.statvfs(b)
-        time.sleep(0.1)  # the invalidation that the feed has caused ends before the lock learns the size
+        mounts[1].wait_idle()  # the invalidation that the feed has caused ends before the lock learns the size
         fcntl.flock(fd, fcntl.LOCK_EX)
         c.equal('after the feed', kernels_size(fd), 3)
 
@@ -447,10 +448,15 @@ def a_close_releases_a_lock(c, kind):
     a, b = directories(c)
     lock = getattr(fcntl, kind)
     with opened(b / 'f') as second:
-        with opened(a / 'f') as first:
-            lock(first, fcntl.LOCK_EX)
-            c.equal('while it is held', error_of(lock, second, fcntl.LOCK_SH | fcntl.LOCK_NB), errno.EAGAIN)
-        c.equal('afterwards', error_of(lock, second, fcntl.LOCK_EX | fcntl.LOCK_NB), 0)
+        for _ in range(5):
+            with opened(a / 'f') as first:
+                lock(first, fcntl.LOCK_EX)
+                c.equal('while it is held', error_of(lock, second, fcntl.LOCK_SH | fcntl.LOCK_NB), errno.EAGAIN)
+                began = time.monotonic()
+            error = error_of(lock, second, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            if error == 0 or time.monotonic() - began < CLOSE_STALL_S:
+                break
+        c.equal('afterwards', error, 0)
 
 
 metrics_address = f'127.0.0.1:{free_port()}'

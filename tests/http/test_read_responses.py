@@ -21,6 +21,7 @@ from kit.client import ask, form, raw, wrong_cookie
 from kit.node import Master, Server, VolumeServer
 from kit.strace import Strace
 from kit.system import free_port, temp_dir
+from kit.wait import eventually
 
 o = arguments(__doc__)
 c = Checks()
@@ -277,12 +278,14 @@ def elsewhere(c, s):
     m = Master(o.dfs, options=['-growth=1', '-volumeSizeLimitMB=64'])
     v = [VolumeServer(o.dfs, m.full, name=f'v{mode}', options=['-max=4', f'-readMode={mode}']) for mode in ('redirect', 'proxy')]
     stored = {}
-    for _ in range(20):
+
+    def each_has_a_file():
         a = m.assign('writableVolumeCount=4')
         if a.get('url') not in stored:
             ask(a['url'], f"/{a['fid']}", 'PUT', b'0123456789')
             stored[a['url']] = a['fid']
-    c.equal('each has a file', set(stored), {x.volume for x in v})
+        return set(stored) == {x.volume for x in v}
+    c.ok('each has a file', eventually(each_has_a_file), stored)
     redirects, fetches = v
     fid = stored.get(fetches.volume, '1,0100000000')
     path = '/' + fid.replace(',', '/') + '/a%20b.png'

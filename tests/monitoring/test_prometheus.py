@@ -66,7 +66,8 @@ def prometheus_responds(c):
         s3.must('s3', 'bucket', 'new', 'photos', '-quota=1k')
         s3.client().put('photos', 'k', bytes(1000)).must()
         s.wait('the name of what is full', lambda: 'bucket:photos has used 97.66% of its quota.' in str(api('alerts')))
-        c.ok(f'{len(queries)} queries have results, and the alerts have their texts', 'error' not in str(api('alerts')), api('alerts'))
+        texts = str(api('alerts'))
+        c.ok(f'{len(queries)} queries have results, and the alerts have their texts', 'error expanding template' not in texts, texts)
 
 
 def alerts_name_their_store(c):

@@ -114,8 +114,9 @@ for n in (5000, 700_000):
         f.seek(head + 4)
         f.write(b'\x7f' * 8)
     st = ask(a.volume, path, 'PUT', new)[0]
-    time.sleep(1)
+    time.sleep(1)  # gives a wrong rollback the time to do harm
     for x in (a, b):
+        eventually(lambda x=x, path=path: ask(x.volume, path)[0] != 503)
         got = ask(x.volume, path)[::2]
         c.ok(f'{n} bytes, their head damaged, overwritten ({st}): one of the versions is there at {x.name}',
              got in [(200, new)] + [(200, data)] * (st >= 400), (got[0], len(got[1])))

@@ -111,16 +111,21 @@ def a_stalled_client_gives_its_buffer_up(c):
         assert get(server, other) == SHORT
         return not is_cached(server)
 
-    with serving('-volume.poolMB=24') as server:  # 9 MiB of buffers
-        target, abandoned, last = (put(server, DATA) for _ in range(3))
-        evict(server)
-        with stalled_get(server, target) as response:
-            c.ok('a read that finds no buffer uses the cache', not bypasses_cache())
-            c.ok('a later one has a buffer', eventually(bypasses_cache))
-            c.ok('the stalled client gets the rest', response.read() == DATA)
+    def finds_no_buffer():
+        """A stalled client keeps its buffer for only a second, which a slow machine may miss."""
+        abandoned, other = put(server, DATA), put(server, SHORT)
         evict(server)
         with stalled_get(server, abandoned):
-            pass
+            assert get(server, other) == SHORT
+            return is_cached(server)
+
+    with serving('-volume.poolMB=24') as server:  # 9 MiB of buffers
+        target, last = (put(server, DATA) for _ in range(2))
+        evict(server)
+        with stalled_get(server, target) as response:
+            c.ok('a later read gets the buffer', eventually(bypasses_cache))
+            c.ok('the stalled client gets the rest', response.read() == DATA)
+        c.ok('a read that finds no buffer uses the cache', any(finds_no_buffer() for _ in range(10)))
         c.ok('a client that leaves frees its buffer', eventually(bypasses_cache))
         with stalled_get(server, last):
             c.equal('the server stops while a client has a buffer', server.end(), 0)

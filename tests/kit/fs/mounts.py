@@ -178,6 +178,12 @@ class Mount(Process):
         """The number of requests that have no response yet."""
         return int((_connections() / table_entry(self.path)['device'].split(':')[1] / 'waiting').read_text())
 
+    def wait_idle(self) -> None:
+        """Waits until all threads sleep, and so have no invalidation left for the kernel."""
+        def states() -> set[str]:
+            return {x.read_text().rpartition(') ')[2][0] for x in pathlib.Path(f'/proc/{self.pid}/task').glob('*/stat')}
+        self.wait(f'{self} to be idle', lambda: states() == states() == {'S'})  # one scan can miss work that passes between threads
+
     def wait_blocked(self, requests=1):
         """Waits until so many requests have no response, and the process has read them unless it is frozen."""
         self.wait(f'a request to {self}', lambda: self.waiting() >= requests)

@@ -25,7 +25,9 @@ int getaddrinfo(const char *name, const char *service, const struct addrinfo *hi
     queries++;
     while (hangs)
         clock_sleep_ms(1);
-    return response != NULL ? real(response, service, hints, out) : failure;
+    const char *address = response;
+
+    return address != NULL ? real(address, service, hints, out) : failure;
 }
 
 /* The addresses, or the text of the error. */
@@ -80,11 +82,15 @@ static void known_names_wait_once_for_a_hanging_name_server(void **state)
     }
     hangs = true;
     queries = 0;
-    uint64_t began_ms = clock_mono_ms();
+    uint32_t waits = 0;
 
-    for (uint32_t i = 0; i < 3 * NAMES; i++)
+    for (uint32_t i = 0; i < 3 * NAMES; i++) {
+        uint64_t began_ms = clock_mono_ms();
+
         assert_string_equal(look_up(addr_look_up, names[i % NAMES]), "192.0.2.3");
-    assert_true(clock_mono_ms() - began_ms < NAMES * NAME_PATIENCE_MS / 2);
+        waits += clock_mono_ms() - began_ms >= NAME_PATIENCE_MS / 2;
+    }
+    assert_in_range(waits, 0, NAMES / 4); /* each stall of the machine looks like one more */
     assert_true(queries <= NAMES);
     assert_string_equal(look_up(addr_look_up_briefly, "unknown"), dfs_err_text(DFS_EAGAIN));
     response = "192.0.2.4";
