@@ -15,7 +15,7 @@
 #define RETRY_FIRST_MS  1000u
 #define RETRY_ASSIGN_MS 8000u
 #define RETRY_WRITE_MS  60000u /* longer, because a write that fails may delay its record by a timeout */
-#define RESUME_MS       5000u  /* a node that stops keeps the journals off the SSDs, but the next leader does not know that */
+#define RESUME_MS       5000u  /* a node that stops keeps the journals off the SSDs, but the next leader may not know that */
 
 /* The reserve of a full store relies on each checkpoint freeing as much as it copies, which a tail on the SSDs does not. */
 bool ssd_is_wanted(const struct journal *j)

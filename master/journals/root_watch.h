@@ -59,7 +59,8 @@ bool root_watch_is_flushing(const struct master_server *m);
 /* Whether a server with volumes in a journal directory has started since the last such request.  That ends the request, because
  * the server will make its own when it stops. */
 bool root_watch_is_stop_over(const struct master_server *m);
-/* Call it when this master becomes the leader.  The former leader may have received a request until now. */
+/* Call it when this master becomes the leader.  The former leader may have received a request until now.  If a master is
+ * stopping, its request stays in force. */
 void root_watch_lead(struct master_server *m);
 
 #endif

@@ -48,13 +48,20 @@ def overlapping_with_the_leader_last(site):
         node.end()
 
 
-def one_and_then_a_power_failure(site):
-    """After the leader's stop, a journal that is taken over may use the SSDs again, and then needs them after the power failure."""
+def a_follower_and_then_a_power_failure(site):
     site.others(site.leader())[0].end()
     site.stop()
 
 
-STOPS = {stop.__name__: stop for stop in (at_once, leader_first, overlapping_with_the_leader_last, one_and_then_a_power_failure)}
+def the_leader_and_then_a_power_failure(site):
+    """Its partitions have time to be taken over."""
+    site.leader().end()
+    time.sleep(1)
+    site.stop()
+
+
+STOPS = {stop.__name__: stop for stop in (at_once, leader_first, overlapping_with_the_leader_last, a_follower_and_then_a_power_failure,
+                                          the_leader_and_then_a_power_failure)}
 
 
 def the_ssds_are_replaced_after_a_stop(c, how):
@@ -72,6 +79,26 @@ def the_ssds_are_replaced_after_a_stop(c, how):
         c.ok('the status becomes healthy without a step', eventually(site.is_healthy), site.status_text())
 
 
+def check_block_without_ssds(c, site):
+    c.equal('no node warns', warned(site.nodes), [])
+    for node in site.nodes:
+        empty_directory(node.ssd)
+    with Gateway(o.dfs, site.up(0).masters).start() as gateway, gateway.attach(DISK) as disk:
+        c.ok('the block is there', disk.read(0, BLOCK) == content_of(0))
+
+
+def a_journal_is_opened_under_the_next_leader(c):
+    """Its holder has not heard the request of the leader that has stopped.  The times are those of the simulation."""
+    with SsdSite(o.dfs).begin() as site:
+        site.wait('the SSDs', lambda: ssd_journals(site).get('active') == 3)
+        site.leader().end()
+        with Gateway(o.dfs, site.masters).start() as gateway, gateway.attach(DISK) as disk:
+            time.sleep(1)
+            disk.write(0, content_of(0))
+            site.stop()
+        check_block_without_ssds(c, site)
+
+
 def with_keys_and_tls(c):
     """A follower forwards the request, and the leader reads the roots."""
     with secured(o.dfs, LOOPBACK), SsdSite(o.dfs).begin() as site:
@@ -80,11 +107,7 @@ def with_keys_and_tls(c):
             disk.write(0, content_of(0))
             site.others(site.leader())[0].end()
             site.stop()
-        c.equal('the follower does not warn', warned(site.nodes), [])
-        for node in site.nodes:
-            empty_directory(node.ssd)
-        with Gateway(o.dfs, site.up(0).masters).start() as gateway, gateway.attach(DISK) as disk:
-            c.ok('the block is there', disk.read(0, BLOCK) == content_of(0))
+        check_block_without_ssds(c, site)
 
 
 def journals_return_after_a_restart(c, role):
@@ -159,7 +182,7 @@ def after_the_crash_of_a_gateway(c):
 
 
 run_cases(checks, [
-    *((the_ssds_are_replaced_after_a_stop, how) for how in STOPS),
+    *((the_ssds_are_replaced_after_a_stop, how) for how in STOPS), a_journal_is_opened_under_the_next_leader,
     with_keys_and_tls, (journals_return_after_a_restart, 'follower'), (journals_return_after_a_restart, 'leader'),
     a_reconnection_does_not_end_the_pause, separate_daemons_with_the_master_first, without_a_majority, after_the_crash_of_a_gateway])
 checks.done()
