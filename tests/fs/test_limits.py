@@ -235,6 +235,24 @@ def keys_of_the_file_system(c):
         c.ok('also at the volume server', 'fs:home' not in rows, rows)
 
 
+def an_undo_with_a_key_is_held_to_the_limit(c):
+    name, key = subvolume('undone')
+    calls = mount(name, key).connect()
+    calls.write_file('f', b'x')
+    calls.unlink('f')
+    limit(name, '-iops=2')
+
+    def undo(key_file):
+        return [run([s.dfs, 'undo', f'fs://{name}', '-since=1h', '-dryRun', f'-keyFile={key_file}']) for _ in range(16)]
+    results = []
+    took = seconds_of(lambda: results.extend(undo(key)))
+    c.ok('each call is one operation', is_near(took, 7), took)
+    c.ok('and succeeds after its wait', all(status == 0 and '1 file' in output for status, output in results), results)
+    c.ok('top has those reads', top()[f'subvolume:{name}']['ReadsPerSecond'] > 1, top())
+    took = seconds_of(lambda: undo(new_key('home')))
+    c.ok('a key of the file system is not', took < 4, took)
+
+
 def with_mounts(case):
     def run_case(c, *more):
         with mounts:
@@ -247,7 +265,7 @@ checks, mounts, METRICS_PORT = Checks(), contextlib.ExitStack(), free_port()
 simulation.control.sim_set_site(SERVER_HOST.encode(), 1)
 simulation.control.sim_set_site(MOUNT_HOST.encode(), 2)
 CASES = [[small_files], [writes_are_committed_within_seconds], [a_mount_has_few_batches_under_iops], [rights_are_checked_after_the_wait],
-         [a_dead_mount_leaves_the_queue], [read_ahead_spares_the_limit], [keys_of_the_file_system],
+         [a_dead_mount_leaves_the_queue], [read_ahead_spares_the_limit], [keys_of_the_file_system], [an_undo_with_a_key_is_held_to_the_limit],
          [old_mounts_back_off], [small_files, OLD], [rights_are_checked_after_the_wait, OLD]]
 with FsServer(o.dfs, [f'-metricsPort={METRICS_PORT}'], {'SIM_HOST': SERVER_HOST}, host=SERVER_HOST).up() as s, \
         concurrent.futures.ThreadPoolExecutor(80) as pool:

@@ -14,6 +14,7 @@ from kit.checks import Checks, arguments, run_cases
 from kit.meters import seconds_of
 from kit.s3.client import MIB, UNSIGNED, read_response
 from kit.s3.servers import S3Server
+from kit.s3.trash import discard, page, restore
 
 o = arguments(__doc__)
 KIB = 1 << 10
@@ -138,6 +139,17 @@ def a_slow_key_does_not_use_up_its_bucket(c):
             c.ok('the other key waits for no request of the slow one', took < 1, took)
 
 
+def the_trash_is_within_the_limits(c, kind):
+    name = s3.create_bucket(f'trash-{kind}')
+    entries = {str(n): discard(s3, name, str(n)) for n in range(8)}
+    with s.client(s.new_key(name, **{name: 'write'})) as app:
+        s.must('s3', *(('bucket',) if kind == 'bucket' else ('key', 'set')), name, '-iops=2')
+        time.sleep(SETTLE_S)
+        took = [seconds_of(lambda: [page(app, name).must() for _ in entries]),
+                seconds_of(lambda: [restore(app, name, key, entry) for key, entry in entries.items()])]
+        c.ok('lists and restores wait', min(took) > 2.5, took)
+
+
 def a_request_that_has_waited_needs_its_right_again(c, method, loss):
     name, keys = f'{method.lower()}-{loss}', [str(n) for n in range(12)]
     s3.create_bucket(name)
@@ -160,6 +172,6 @@ with S3Server(o.dfs, OPTIONS).up() as s, s.client() as s3, concurrent.futures.Th
     run_cases(checks, [(bodies_move_steadily, 'down', 100 * KIB), (bodies_move_steadily, 'upward', 200 * KIB),
                        *((a_copy_is_not_silent, kind) for kind in ('object', 'part', 'version')),
                        a_range_is_charged_for_its_own_bytes, a_hopeless_wait_is_rejected_at_once, waiting_requests_leave_connections_for_others,
-                       a_slow_key_does_not_use_up_its_bucket,
+                       a_slow_key_does_not_use_up_its_bucket, *((the_trash_is_within_the_limits, kind) for kind in ('bucket', 'key')),
                        *((a_request_that_has_waited_needs_its_right_again, *x) for x in (('DELETE', 'key'), ('GET', 'key'), ('GET', 'right')))])
 checks.done()

@@ -130,6 +130,7 @@ static struct bytes pack_call(struct user_call *u, Fs__Call *call)
     call->time_s = u->op.time.tv_sec;
     call->time_ns = (uint32_t)u->op.time.tv_nsec;
     call->uses_leases = true;
+    call->obeys_limit = u->op.mount->options.obeys_limit;
     call->user = operation_user(&u->op);
     return arena_pack(&u->arena, &call->base);
 }

@@ -143,6 +143,18 @@ int fs_limit_admit_write(struct fs_txn *t, uint64_t inode, Fs__Extent *const *ex
     return admit(t, inode, &counts);
 }
 
+/* The call has no client, so its tenant is that of a mount with the same key and root. */
+int fs_limit_admit_undo(struct fs_txn *t, const struct fs_node *directory)
+{
+    const Fs__Undo *undo = t->call->user_undo;
+    bool is_in_subvolume = fs_confinement(t) != 0 || undo->viewpoint->mount_root != FS_ROOT_ID;
+    int rc = fs_limit_enter(t, is_in_subvolume ? directory->inode->subvolume : 0);
+
+    if (rc != 0)
+        return rc;
+    return admit(t, directory->id, &(struct tenant_counts){.reads = undo->is_dry, .writes = !undo->is_dry});
+}
+
 /* Every mount makes these calls, however idle it is. */
 static bool is_upkeep(const Fs__Call *call)
 {

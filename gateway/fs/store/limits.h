@@ -22,6 +22,8 @@ bool fs_limit_is_reached(const struct fs_txn *t);
  * never for a backlog, whose period is recalled instead. */
 int fs_limit_admit_read(struct fs_txn *t, uint64_t inode, const Fs__Layout *layout);
 int fs_limit_admit_write(struct fs_txn *t, uint64_t inode, Fs__Extent *const *extents, size_t count);
+/* The same for a user's undo that begins at that directory.  Each call counts as one operation. */
+int fs_limit_admit_undo(struct fs_txn *t, const struct fs_node *directory);
 /* For a call that has its result, to which it adds the limit.  Counts the call, and charges its contents if it has succeeded. */
 int fs_limit_settle(struct fs_txn *t);
 

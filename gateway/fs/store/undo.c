@@ -8,8 +8,10 @@
 #include "gateway/fs/store/directory_keys.h"
 #include "gateway/fs/store/extents.h"
 #include "gateway/fs/store/lease_checks.h"
+#include "gateway/fs/store/limits.h"
 #include "gateway/fs/store/names.h"
 #include "gateway/fs/store/older_acls.h"
+#include "gateway/fs/store/sealed_position.h"
 #include "gateway/fs/store/subvolume_rows.h"
 #include "gateway/fs/store/trash.h"
 #include "gateway/fs/store/viewer.h"
@@ -873,12 +875,20 @@ int fs_serve_undo(struct fs_txn *t)
 
 int fs_serve_user_undo(struct fs_txn *t)
 {
+    const Fs__Undo *undo = t->call->user_undo;
     struct fs_viewer viewer;
-    int rc = t->holder->is_snapshot ? EROFS : fs_viewer_init(t, t->call->user_undo->viewpoint, &viewer);
+    int rc = t->holder->is_snapshot ? EROFS : fs_viewer_init(t, undo->viewpoint, &viewer);
 
     if (rc != 0)
         return rc;
-    return viewer.directory->inode->links == 0 ? ESTALE : serve_undo(t, t->call->user_undo, &viewer);
+    rc = viewer.directory->inode->links == 0 ? ESTALE : fs_limit_admit_undo(t, viewer.directory);
+    if (rc == 0 && undo->position != NULL)
+        rc = fs_position_unseal(t, undo->position);
+    if (rc == 0)
+        rc = serve_undo(t, undo, &viewer);
+    if (rc != 0 || t->result.position == NULL)
+        return rc;
+    return fs_position_seal(t, t->result.position);
 }
 
 /* ---- purge ---- */

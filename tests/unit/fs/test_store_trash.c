@@ -452,6 +452,39 @@ static void undo_restores_a_deep_tree_in_steps(void **state)
     assert_int_equal(rig_inode(ids[699])->links, 2);
 }
 
+static const Fs__Result *undo_as_user(uint64_t directory, Fs__Position *position)
+{
+    Fs__Viewpoint *viewpoint = FS_MESSAGE(Viewpoint, viewpoint, .directory = directory, .mount_root = directory);
+
+    rig.client = 0;
+    return rig_call(
+        FS_CALL(USER_UNDO, user_undo, FS_MESSAGE(Undo, undo, .since_ms = 1, .position = position, .viewpoint = viewpoint)));
+}
+
+static void the_position_of_a_user_hides_the_entries_of_others(void **state)
+{
+    uint64_t own = rig_make(FS_ROOT_ID, "own", S_IFDIR), other = rig_make(FS_ROOT_ID, "other", S_IFDIR);
+
+    (void)state;
+    for (uint32_t i = 0; i < 4100; i++) {
+        rig_make(other, "f", S_IFREG);
+        remove_name(other, "f", false);
+    }
+    rig_make(own, "f", S_IFREG);
+    remove_name(own, "f", false);
+    const Fs__Result *r = undo_as_user(own, NULL);
+
+    assert_true(r->error == 0 && r->n_changes == 0 && r->position != NULL);
+    Fs__Position position = *r->position, forged = position;
+
+    assert_true(position.time_ms > 2 * rig.now_ms);
+    forged.time_ms ^= 1;
+    assert_int_equal(undo_as_user(own, &forged)->error, EINVAL);
+    r = undo_as_user(own, &position);
+    expect_change(r, 0, "f", 0);
+    assert_null(r->position);
+}
+
 static void a_move_that_has_read_before_an_undo_replaces_nothing(void **state)
 {
     uint64_t id = make_file(FS_ROOT_ID, "f", 5);
@@ -646,6 +679,7 @@ int main(void)
         TEST(a_restored_name_does_not_hide_a_later_truncation),
         TEST(restored_directories_have_their_earlier_mtime),
         TEST(undo_restores_a_deep_tree_in_steps),
+        TEST(the_position_of_a_user_hides_the_entries_of_others),
         TEST(a_move_that_has_read_before_an_undo_replaces_nothing),
         TEST(undo_respects_the_quota),
         TEST(purge_keeps_to_its_path),
