@@ -19,6 +19,7 @@ struct copy {
     struct user_access access;
     int fd;
     bool may_have_holes; /* the descriptor is that of a new regular file */
+    bool has_written;    /* also if only the beginning of the first part has reached the descriptor */
     mode_t mode;
     struct timespec mtime;
     uint64_t offset, tag;
@@ -34,13 +35,15 @@ static int fail_to_write(const char *path)
     return tool_complain(TOOL, "cannot write '%.200s': %s", path, strerror(errno));
 }
 
-static bool write_part(const struct copy *c, struct bytes part)
+static bool write_part(struct copy *c, struct bytes part)
 {
     if (c->may_have_holes && part.p[0] == '\0' && memcmp(part.p, part.p + 1, part.n - 1) == 0)
         return lseek(c->fd, (off_t)part.n, SEEK_CUR) != -1;
-    for (ssize_t n; part.n != 0; part = bytes_of(part.p + n, part.n - (size_t)n))
+    for (ssize_t n; part.n != 0; part = bytes_of(part.p + n, part.n - (size_t)n)) {
         if ((n = write(c->fd, part.p, part.n)) == -1)
             return false;
+        c->has_written = true;
+    }
     return true;
 }
 
@@ -127,7 +130,7 @@ static int copy_through(struct copy *c, const char *path)
         return fail_to_write(path);
     int status = copy_content(c, path);
 
-    if ((status == 0 || c->offset != 0) && ftruncate(c->fd, (off_t)c->offset) != 0 && errno != EINVAL) /* which a pipe gives */
+    if ((status == 0 || c->has_written) && ftruncate(c->fd, (off_t)c->offset) != 0 && errno != EINVAL) /* which a pipe gives */
         status = fail_to_write(path);
     return close(c->fd) == 0 || status != 0 ? status : fail_to_write(path);
 }

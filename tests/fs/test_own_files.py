@@ -207,6 +207,11 @@ def a_key_reaches_its_own_files(c):
         c.equal('only a file that exists replaces the target of a link',
                 [(operator('get', 'fs://tenants@of-two/two/' + x, '-o', str(link))[0], target.read_text()) for x in ('typo', 'open')],
                 [(1, 'longer than the file'), (0, 'two\n')])
+        for room, left in (0, 'longer than the file'), (2, ''):
+            target.write_text('longer than the file')
+            status, _ = run(['env', '--ignore-signal=XFSZ', 'prlimit', f'--fsize={room}', o.dfs, 'get', 'fs://tenants@all/one/open', '-o', link,
+                             '-keyFile=' + key, SECURITY])
+            c.equal(f'a write that fails after {room} bytes leaves no mixture', (status, target.read_text()), (1, left))
         says(c, 'a key that squashes reads as its user', with_key(squashing, 'get', 'fs://tenants@all/one/d/secret', '-o', '-'), 1, 'denied')
         c.equal('and restores as that', list(trash(with_key(squashing, 'undo', 'fs://tenants/one', '-since=1h', '-json')[1])), ['open'])
         c.equal('the other restores the rest', list(trash(with_key(key, 'undo', 'fs://tenants/one', '-since=1h', '-json')[1])), ['d/secret'])
