@@ -147,6 +147,11 @@ def a_new_replica_hides_no_loss(c, masters, returns):
         time.sleep(REPORTED_S)
         status, text = command(s, 'status')
         c.ok('the status asks for that peer', status == 1 and f'an offline replica on {intact.volume} may still have' in text, text)
+        if masters > 1:
+            s.leader().end()
+            c.ok('so does a new leader, which is asked before it has counted the replicas',
+                 s.wait('its finding', lambda: f'an offline replica on {intact.volume}' in command(s, 'status')[1]))
+            c.equal('and keeps running', sum(node.running for node in s.nodes), masters - 1)
         if returns:
             check_no_alarm(c, s, 'its return')
             c.equal('the rest is back', shrunk.read(fids[-1]), b'x' * 5000)
