@@ -19,6 +19,7 @@ from kit.fs.faults import DrivenMount, test_program
 from kit.fs.placement import FAST, IN_SLOW, ON_HDD, ON_SSD, SLOW, TwoTypes, marked
 from kit.fs.relays import LARGE_BUFFER, RelayGateway
 from kit.fs.servers import FsGateway
+from kit.meters import seconds_of
 from kit.release import released_program
 from kit.s3.needles import stored_needles
 from kit.wait import eventually
@@ -171,6 +172,11 @@ def seconds_for_others(s, calls, tag):
     return max(map(timed, range(8)))
 
 
+def drain_one(s, calls, tag):
+    write_deferred(calls, f'web/{tag}', tag)
+    s.wait('the drain', lambda: s.places(tag))
+
+
 def an_offline_collection_stops_only_its_own_writers(c):
     with team() as s, concurrent.futures.ThreadPoolExecutor() as pool:
         process = mount(s, 'team')
@@ -184,6 +190,8 @@ def an_offline_collection_stops_only_its_own_writers(c):
         c.ok('others write at once', seconds_for_others(s, calls, 'web') < PROMPT_S)
         write_deferred(calls, 'web/deferred', 'drained')
         c.equal('their deferred writes are drained', s.wait('the drain', lambda: s.places('drained')), ON_HDD)
+        took_s = max(seconds_of(lambda: drain_one(s, calls, f'later{number}')) for number in range(2))
+        c.ok('the next drains leave the offline collection out', took_s < 2 * PROMPT_S, took_s)
         c.ok('its own wait', not any(future.done() for future in stalled))
         for node in s.ssd_nodes:
             node.thaw()

@@ -193,18 +193,19 @@ static void a_read_in_an_open_period_clears_the_way(void **state)
     assert_int_equal(lookup_as(&b, directory, "f"), FS_LEASED);
 }
 
+/* Each recall ends the period, and the lease of a lookup ends before the next, so only the pause keeps the directory shared. */
 static void a_directory_that_another_host_polls_stays_shared_for_longer_each_time(void **state)
 {
     uint32_t recalls = 0;
 
     (void)state;
-    for (uint32_t ms = 0; ms < 60000; ms += STEP_MS) {
+    for (uint32_t ms = 0; ms < 60000; ms += QUIET_MS) {
         take(&a, directory);
         if (lookup_as(&b, directory, "awaited") == FS_LEASED) {
-            give_back(&a, directory);
+            end_period(&a);
             recalls++;
         }
-        pass(STEP_MS, &a);
+        pass(QUIET_MS, &a);
     }
     assert_in_range(recalls, 2, 6);
 }

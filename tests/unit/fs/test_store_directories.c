@@ -179,6 +179,22 @@ static void an_unanswered_notice_ends_all_leases_of_its_client(void **state)
     assert_true(poll_as(reader)->lease_epoch > epoch);
 }
 
+static void each_unanswered_notice_doubles_the_time_without_leases_for_its_client(void **state)
+{
+    (void)state;
+    assert_true(lease(reader, directory));
+    for (uint32_t pause_ms = QUIET_MS; pause_ms <= 4 * QUIET_MS; pause_ms *= 2) {
+        assert_true(poll_as(reader)->renews_leases);
+        assert_int_equal(touch_as(writer, file), FS_LEASED);
+        rig.now_ms += TERM_MS;
+        assert_int_equal(touch_as(writer, file), 0);
+        rig.now_ms += pause_ms - 1;
+        assert_false(lease(reader, FS_ROOT_ID));
+        rig.now_ms++;
+        assert_true(lease(reader, FS_ROOT_ID) && lease(reader, directory));
+    }
+}
+
 static void a_rename_out_of_a_leased_directory_leaves_a_lease_on_the_inode(void **state)
 {
     (void)state;
@@ -389,6 +405,7 @@ int main(void)
         TEST(the_entries_of_a_subdirectory_recall_no_lease_on_its_parent),
         TEST(each_recall_doubles_the_time_without_leases),
         TEST(an_unanswered_notice_ends_all_leases_of_its_client),
+        TEST(each_unanswered_notice_doubles_the_time_without_leases_for_its_client),
         TEST(a_rename_out_of_a_leased_directory_leaves_a_lease_on_the_inode),
         TEST(a_new_holder_delays_every_change_of_another_client),
         TEST(the_removal_of_a_key_says_how_long_its_leases_last),

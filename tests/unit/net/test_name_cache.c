@@ -9,11 +9,12 @@
 #include "net/name_cache.h"
 #include "net/sys/clock.h"
 
-#define NAMES 20u
+#define NAMES       20u
+#define HANG_MAX_MS 30000u /* so that a lookup which waits makes the test fail, and not hang */
 
 static _Atomic(const char *) response; /* for every name; NULL: `failure` */
 static atomic_int failure;
-static atomic_bool hangs;
+static _Atomic uint64_t hangs_until_ms;
 static atomic_uint queries;
 
 int getaddrinfo(const char *name, const char *service, const struct addrinfo *hints, struct addrinfo **out)
@@ -23,7 +24,7 @@ int getaddrinfo(const char *name, const char *service, const struct addrinfo *hi
     (void)name;
     *(void **)&real = dlsym(RTLD_NEXT, "getaddrinfo");
     queries++;
-    while (hangs)
+    while (clock_mono_ms() < hangs_until_ms)
         clock_sleep_ms(1);
     const char *address = response;
 
@@ -80,7 +81,7 @@ static void known_names_wait_once_for_a_hanging_name_server(void **state)
         snprintf(names[i], sizeof names[i], "node%u", i);
         assert_string_equal(look_up(addr_look_up, names[i]), "192.0.2.3");
     }
-    hangs = true;
+    hangs_until_ms = clock_mono_ms() + HANG_MAX_MS;
     queries = 0;
     uint32_t waits = 0;
 
@@ -94,7 +95,7 @@ static void known_names_wait_once_for_a_hanging_name_server(void **state)
     assert_true(queries <= NAMES);
     assert_string_equal(look_up(addr_look_up_briefly, "unknown"), dfs_err_text(DFS_EAGAIN));
     response = "192.0.2.4";
-    hangs = false;
+    hangs_until_ms = 0;
     await_result("unknown", "192.0.2.4");
     await_result(names[0], "192.0.2.4");
 }
