@@ -12,9 +12,10 @@ sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit import simulation
 from kit.checks import Checks, arguments, run_cases, seed_of
 from kit.fs.faults import DrivenMount
-from kit.s3.client import PART_MIN, etag_of, multipart_etag_of
+from kit.s3.client import PART_MIN, etag_of, multipart_etag_of, tagging
 from kit.s3.file_buckets import FileBucketServer
 from kit.s3.needles import live_chunks
+from kit.s3.sts import allow, deny, set_policy
 
 o = arguments(__doc__)
 checks = Checks()
@@ -224,11 +225,31 @@ def a_completion_copies_nothing_and_can_be_repeated(c):
     c.ok('the content', s3.get(bucket, 'k').body == b''.join(parts))
 
 
+def only_a_signer_for_all_keys_retags_hard_links(c):
+    bucket = filled('links', 'private/a')
+    with mounted() as calls:
+        calls.link('links/private/a', 'links/b')
+    whole, elsewhere = allow('s3:*', 'links/*'), {'StringNotEquals': {'aws:username': 'nobody'}}
+    all_but_private = {'Effect': 'Allow', 'Action': 's3:*', 'NotResource': 'arn:aws:s3:::links/private/*'}
+    for name, statements, may_retag in (
+            ('right', [], True), ('whole', [whole], True), ('other-bucket', [whole, deny('s3:*', 'other/private/*')], True),
+            ('other-action', [whole, deny('s3:DeleteObject', 'links/private/*')], True),
+            ('prefix', [allow('s3:*', 'links/b*')], False), ('all-but', [all_but_private], False),
+            ('denied', [whole, deny('s3:PutObjectTagging', 'links/private/*', Condition=elsewhere)], False),
+            ('denied-but', [whole, {**all_but_private, 'Effect': 'Deny', 'NotResource': 'arn:aws:s3:::links/b*'}], False)):
+        key = server.new_key(name, **({} if statements else {bucket: 'write'}))
+        set_policy(server, name, *statements)
+        outcome = s3.with_key(key).put(bucket, 'b', tagging({'by': name}), tagging='').outcome
+        has_changed = s3.get(bucket, 'private/a', tagging='').must().text('TagSet/Tag/Value') == name
+        c.equal(f'the key {name}', (outcome, has_changed), ((200, None) if may_retag else CONFLICT, may_retag))
+
+
 with FileBucketServer(o.dfs).up() as server, server.client() as s3:
     server.must('fs', 'create', 'team')
     run_cases(checks, [a_directory_is_sorted_with_its_slash, a_marker_may_be_a_directory, a_list_may_start_before_its_prefix,
                        a_prefix_may_have_several_levels, a_folder_outlives_its_last_file, removing_empty_directories_loses_no_object,
                        an_upload_needs_no_directory, a_directory_is_a_key_only_with_its_slash, a_name_is_a_file_or_a_directory,
                        a_directory_takes_the_name_of_an_upload, a_long_name_is_rejected, dots_do_not_leave_the_bucket,
-                       each_file_has_its_own_etag, a_completion_copies_nothing_and_can_be_repeated])
+                       each_file_has_its_own_etag, a_completion_copies_nothing_and_can_be_repeated,
+                       only_a_signer_for_all_keys_retags_hard_links])
 checks.done()

@@ -299,7 +299,7 @@ static int set_tags(struct object_txn *o, struct fs_node *n, const S3__Object *p
         rc = object_write_stamp(o, n, present);
     if (rc != 0)
         return rc;
-    if (!object_has_links(n))
+    if (!object_has_links(n) || values->has_links)
         return object_write_tags(o, n, values);
     return s3_has_tags(present, values->tags, values->n_tags) ? 0 : object_reject(o, S3_KEY_CONFLICT, LINKS_SHARE_METADATA);
 }

@@ -141,6 +141,16 @@ struct attribute_change {
     S3__Object values;
 };
 
+/* The hard links of a file share its tags, and nobody knows their keys.  `present` is NULL unless a policy tests its tags. */
+static void send_change(struct s3_request *r, const S3__Object *present)
+{
+    struct attribute_change *c = r->state;
+
+    if (r->bucket->binding != NULL && c->call.attribute == S3__ATTRIBUTE__OBJECT_TAGS)
+        c->values.has_links = s3_allows_every_key(r, present, &c->values);
+    s3_try_call(r, r->bucket, S3_CALL(SET_OBJECT, set_object, &c->call), on_attribute_set);
+}
+
 /* The holder rejects the change if the version no longer has the tags by which it was authorized. */
 static void set_if_tags_allow(struct s3_request *r, S3__Result *result)
 {
@@ -155,7 +165,7 @@ static void set_if_tags_allow(struct s3_request *r, S3__Result *result)
     c->call.expects_tags = true;
     c->call.expected_tags = result->object->tags;
     c->call.n_expected_tags = result->object->n_tags;
-    s3_try_call(r, r->bucket, S3_CALL(SET_OBJECT, set_object, &c->call), on_attribute_set);
+    send_change(r, result->object);
 }
 
 void s3_set_attribute(struct s3_request *r, S3__Attribute attribute, const S3__Object *values)
@@ -175,7 +185,7 @@ void s3_set_attribute(struct s3_request *r, S3__Attribute attribute, const S3__O
     if (s3_needs_existing_tags(r))
         s3_try_call(r, r->bucket, S3_CALL(GET_OBJECT, get_object, &get), set_if_tags_allow);
     else if (s3_authorize(r, NULL, values))
-        s3_try_call(r, r->bucket, S3_CALL(SET_OBJECT, set_object, &c->call), on_attribute_set);
+        send_change(r, NULL);
 }
 
 /* As in RFC 9110, an ETag takes precedence over a date, and a malformed date is no condition. */

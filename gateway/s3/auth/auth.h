@@ -33,6 +33,7 @@ struct s3_access {
     const char *prefix;        /* s3:prefix in a policy; NULL: that of the query */
     const char *delimiter;     /* the same for s3:delimiter */
     bool is_preliminary;       /* `object` and `written` are not known yet, so conditions on tags and locks favour the sender */
+    bool is_every_object;      /* with key == NULL: the sender must be allowed to choose any object of the bucket */
     bool ignores_public;       /* what an ACL, a policy or -public grants to everybody does not count */
     bool counts_as_list;       /* only inside rights.c: MinIO's dialect takes this list of versions for one of objects */
 };
@@ -64,6 +65,8 @@ bool s3_signer_is_operator(const struct s3_request *r);
 bool s3_preauthorize(struct s3_request *r);
 /* `object` and `written` are as in struct s3_access. */
 bool s3_authorize(struct s3_request *r, const S3__Object *object, const S3__Object *written);
+/* Whether s3_authorize() would also allow the request for every other key of the bucket.  Does not respond. */
+bool s3_allows_every_key(const struct s3_request *r, const S3__Object *object, const S3__Object *written);
 /* For a new object or upload, whose ACL, tags and locks also need their own actions. */
 bool s3_authorize_new_object(struct s3_request *r, const S3__Object *object);
 /* For a new bucket, whose settings need their own actions in the session's policy, and must not be denied by the key's. */

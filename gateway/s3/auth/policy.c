@@ -587,21 +587,21 @@ static bool names_resource(const struct statement *s, const struct policy_reques
 }
 
 /* For an object that is not known yet, so that `resource` ends with the slash.  An Allow applies if it may cover some object, and a
- * Deny if it covers all. */
+ * Deny if it covers all.  With is_every_object it is the other way around. */
 static bool covers_unknown_object(const struct statement *s, const struct policy_request *q, struct bytes resource)
 {
-    bool names_some = false, names_all = false;
+    bool must_cover_all = s->denies != q->is_every_object, names_some = false, names_all = false;
 
     for (size_t i = 0; i < s->resources.count; i++) {
         const char *pattern = s->resources.v[i];
 
-        names_some |= (strchr(pattern, '/') != NULL || pattern_has_star(pattern)) && pattern_can_match(pattern, q) &&
-                      pattern_fits_prefix(pattern, resource);
+        names_some |= (strchr(pattern, '/') != NULL || pattern_has_star(pattern)) &&
+                      (q->is_every_object || pattern_can_match(pattern, q)) && pattern_fits_prefix(pattern, resource);
         names_all |= pattern_ends_with_star(pattern) && matches_resource(s, pattern, q, resource);
     }
     if (s->excludes_resources)
-        return s->denies ? !names_some : !names_all;
-    return s->denies ? names_all : names_some;
+        return must_cover_all ? !names_some : !names_all;
+    return must_cover_all ? names_all : names_some;
 }
 
 static bool applies(const struct statement *s, const struct policy_request *q, const struct action *action, struct bytes resource)

@@ -67,6 +67,7 @@ struct policy_request {
     uint64_t default_keys; /* whose values are defaults, which Null and IfExists also take for absent */
     uint64_t extra_keys;   /* that apply although the action lacks them */
     uint64_t unknown_keys; /* whose values are not known yet */
+    bool is_every_object;  /* with key == NULL: an Allow must cover all objects, and a Deny applies if it may cover one */
     bool must_be_named;    /* an Allow for "*" does not apply */
     bool is_minio;         /* it is described for a policy in MinIO's dialect */
     bool compares_bytes;   /* '?' is one byte, and the names of tags are case-sensitive */

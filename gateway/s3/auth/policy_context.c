@@ -173,7 +173,8 @@ void policy_context_init(struct policy_context *c, const struct s3_request *r, c
         .session = r->session != NULL ? r->session->content->name : NULL,
         .bucket = a->bucket != NULL ? a->bucket->entry->name : r->bucket_name,
         .key = a->key,
-        .unknown_keys = (a->is_preliminary ? HANDLER_KEYS : 0) | (a->key == NULL ? KEY(VERSION_ID) : 0),
+        .unknown_keys = (a->is_preliminary ? HANDLER_KEYS : 0) | (a->key == NULL && !a->is_every_object ? KEY(VERSION_ID) : 0),
+        .is_every_object = a->is_every_object,
     };
     if (r->signer != NULL && r->signer->user_name[0] != '\0') {
         q->user_name = r->signer->user_name;

@@ -324,6 +324,17 @@ bool s3_authorize(struct s3_request *r, const S3__Object *object, const S3__Obje
     return require(r, &access);
 }
 
+bool s3_allows_every_key(const struct s3_request *r, const S3__Object *object, const S3__Object *written)
+{
+    struct s3_access access = access_of(r);
+
+    access.key = NULL;
+    access.is_every_object = true;
+    access.object = object;
+    access.written = written;
+    return s3_allows(r, &access);
+}
+
 bool s3_allows_new_object(const struct s3_request *r, const S3__Object *object)
 {
     const char *const actions[] = {

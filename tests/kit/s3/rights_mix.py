@@ -174,7 +174,8 @@ class RightsMix(contextlib.ExitStack):
         file = self.tree.files()[key]
         bucket, client = self.any_signer(key, f'sets the tag {tag} for')
         response = client.put(bucket.name, key, tagging({'t': tag}), tagging='') if tag else client.delete(bucket.name, key, tagging='')
-        is_rejected = self.tree.has_links(file) and tag != file.tag
+        who = next(name for name, x in self.clients.items() if x is client)
+        is_rejected = self.tree.has_links(file) and tag != file.tag and not all(bucket.may_change(who, top + '/') for top in TOPS)
         self.expect('the response', response.code, 'KeyConflict' if is_rejected else None)
         if not is_rejected:
             file.tag = tag
