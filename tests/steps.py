@@ -108,6 +108,9 @@ SLOW_UNDER_ASAN = {'asan/' + name for name in (
     'unit/master/test_topology', 'unit/master/test_placement', 'fault/test_in_place', 'fault/test_move',
     'fault/test_volume_link', 'fault/test_master_disk', 'fault/test_direct', 'unit/s3/test_store_calls',
     'unit/fs/test_store_subvolumes', 'unit/engine/test_side_files', 'unit/engine/test_vacuum')}
+# These begin with the last release, and in `make test-full` also with earlier ones.
+ALSO_FROM = {'upgrade/test_upgrade_under_load': ('0.6.0', '0.5.0'), 'upgrade/test_package_upgrade': ('0.6.0', '0.5.0'),
+             'upgrade/test_way_back': ('0.6.0',)}
 # `make test` runs the other models.
 LONG_MODELS = {'replicas': 'gate', 'clones': 'full', 'journal': 'full', 'moves': 'full', 'expiry': 'full',
                **{'erasure_' + name: 'full' for name in ('coding', 'holders', 'replicas', 'log', 'trash', 'purge', 'adoption')}}
@@ -250,10 +253,9 @@ def all_steps(root, build, asan, tsan):
     # Without seeds, the search only checks that it can start, and that it knows every injected bug.
     s += [Step('nemesis/soak_sim', ['python3', os.path.join(root, 'tests/nemesis/soak_sim.py'), '--dfs', dfs, '--seeds', '0'])]
     s += [Step('real/' + x.name, x.argv, {'SIM': '0'}, 'full') for x in s if x.name.removeprefix('nemesis/test_') in NEMESES]
-    s += [step for x in s if x.name == 'upgrade/test_upgrade_under_load'
-          for step in (Step(x.name + '_0.5.0', x.argv, {'FROM': '0.5.0'}, x.tier, x.only_computes),
-                       Step('real/' + x.name, x.argv, {'SIM': '0'}, 'full'))]
-    s += [Step(x.name + '_0.5.0', x.argv, {'FROM': '0.5.0'}, 'full') for x in s if x.name == 'upgrade/test_package_upgrade']
+    s += [Step('real/' + x.name, x.argv, {'SIM': '0'}, 'full') for x in s if x.name == 'upgrade/test_upgrade_under_load']
+    s += [Step(f'{x.name}_{release}', x.argv, {'FROM': release}, 'full', x.only_computes)
+          for x in s for release in ALSO_FROM.get(x.name, ())]
     s += sanitizer_steps(root, asan, tsan)
     give_one_loop_to_twins(s)
     return s

@@ -104,12 +104,12 @@ class Record:
 
 
 class RandomRequests(Comparison):
-    """Records the responses to the random requests of a comparison, for two ordinary buckets.  The seed and the responses decide the
-    requests, so two programs that respond alike get the same ones."""
+    """Records the responses to the random requests of a comparison, for an ordinary bucket and one that serves files.  The seed and the
+    responses decide the requests, so two programs that respond alike get the same ones."""
     WEIGHTS = {step: weight for step, weight in Comparison.WEIGHTS.items() if step is not Comparison.put_conflicting}
 
-    def __init__(self, s3, record: Record, seed: int) -> None:
-        super().__init__(s3, s3.create_bucket('first'), s3.create_bucket('other'), seed)
+    def __init__(self, s3, ordinary: str, of_files: str, record: Record, seed: int) -> None:
+        super().__init__(s3, ordinary, of_files, seed)
         self.record = record
 
     def compare(self, what, send):

@@ -3,6 +3,7 @@
 release says (kit/interfaces.py) must still be said, unless CORRECTIONS has it.  SHOW=1 prints the outputs.
 sim: yes
 tier: slow"""
+import contextlib
 import json
 import os
 import pathlib
@@ -18,24 +19,22 @@ from kit.dat import volume_of
 from kit.fs.faults import DrivenMount
 from kit.fs.servers import FsGateway
 from kit.interfaces import RandomRequests, Record, json_facts, usage_facts
-from kit.release import released_program_with_mount
+from kit.release import LAST_RELEASE, released_program_with_mount
 from kit.s3.client import ADMIN, checksum_of, document, tagging
-from kit.s3.differential import ATTRIBUTES
-from kit.s3.servers import ADMIN_ENVIRONMENT, S3Gateway, S3Server
+from kit.s3.differential import ATTRIBUTES, comparable
+from kit.s3.file_buckets import FileBucketServer
+from kit.s3.servers import ADMIN_ENVIRONMENT, S3Gateway
+from kit.s3.trash import discard, page
 from kit.system import free_port, run, temp_dir
 
-LAST_RELEASE = '9bbc4100'
 SETTLE_S = 45  # in which the periodic reports arrive, and the findings of the start end
 S3_STEPS = 300
 
 # What the release said and this program does not, as regular expressions.  An entry that matches nothing fails.
 CORRECTIONS = {
-    # The range has grown.
-    'usage': [r'fs (create|set): -format \[0\.\.2\]'],
-    # A lost rack had one such finding, which named no server.  Now each server has one, and their cause is of the kind domain_down.
-    'cluster': [r'^rack down, .*Findings\[server_down\]\.Consequence = False'],
-    # A copy has one part, so it gets the checksum and the ETag of its whole content, as at AWS.
-    's3': [r'^copy of composite: .*(Checksum|ETag|ObjectParts)'],
+    'usage': [],
+    'cluster': [],
+    's3': [],
 }
 # Whether a report has these depends on its moment.
 TRANSIENT = re.compile(r'\.Tasks\[\w|Rows\[\]\.Name = maintenance')
@@ -53,9 +52,11 @@ fs create team/web -rate 10m +
 fs create shared -acl +
 fs create older -format 1 +
 fs set older -format 2 +
+fs set older -format 3 +
 fs set team -format 2 +
 fs set team -acl +
 fs key new team -keyFile team.key +
+s3 bucket site -fs team/web +
 nbd create vm -size 64m +
 """
 LATER_CHANGES = """
@@ -65,6 +66,33 @@ nbd snapshot vm@monday +
 nbd clone vm@monday copy +
 backup saved -keep 7d +
 backup saved -keep 7d -verify +
+"""
+# The second undo of each kind finds nothing.
+REMOVALS = """
+s3 key set reader -iops 1000 +
+s3 key new gone +
+s3 key remove gone +
+s3 key remove gone +
+s3 bucket gone +
+s3 bucket remove gone +
+undo s3://gone +
+undo s3://media/missing +
+undo s3://media/missing/ -since 1h +
+s3 bucket abort site +
+fs create team/gone +
+s3 bucket bound -fs team/gone +
+fs rm team/gone
+undo fs://team/gone +
+s3 bucket bound -fs none +
+undo fs://team/web/restored +
+undo fs://team/web/restored +
+undo fs://team/missing -since 1h +
+nbd create gone -size 1m +
+nbd rm gone
+undo nbd://gone +
+undo nbd://missing +
+undo {blob} +
+undo -since 1m +
 """
 REPORTS = """
 status *
@@ -86,17 +114,22 @@ ec policy -collection coded *
 ls *
 ls s3:// *
 ls s3://media *
+ls s3://site *
 ls fs://team *
 get {blob} -o -
 undo -since 1h -dryRun *
 undo s3://media/deleted -dryRun *
+undo fs://team/web/deleted -dryRun *
+undo fs://team -since 1h -dryRun *
 purge -all -dryRun
+purge fs://team -dryRun
 s3 key list *
 s3 role list *
 s3 target list *
 s3 policy reader *
 s3 bucket *
 s3 bucket media *
+s3 bucket site *
 s3 check *
 nbd ls *
 nbd info vm *
@@ -114,6 +147,9 @@ backup saved -list *
 restore saved -list *
 restore saved -list s3://media *
 restore saved -list fs://team *
+restore saved -dryRun -newest s3://media
+restore saved -dryRun fs://team/web
+restore saved -dryRun s3://site/file
 """
 # These are run for every server, because the two programs may place the volumes differently.
 SERVER_REPORTS = """
@@ -127,7 +163,7 @@ check {data}
 COMMON_ROUTES = '/healthz /readyz /metrics /stats/counter /stats/memory /stats/health /ui/index.html'
 MASTER_ROUTES = ('/ /cluster/status /cluster/health /cluster/healthz /cluster/top /dir/status /dir/lookup?volumeId=1 /vol/status /vol/sets '
                  '/node/ls /disk/ls /vol/ls /col/ls /ec/status /collection/info?collection=photos')
-SERVER_ROUTES = '/status /health /stats/disk'
+SERVER_ROUTES = '/status /health /servingz /stats/disk'
 S3_ROUTES = '/-/healthy /-/ready /minio/health/live /minio/health/ready /minio/health/cluster'
 
 
@@ -188,14 +224,16 @@ class Site(ReplicaCluster):
         pathlib.Path(self.directory, 'note').write_text('a note')
         self.type('put note +\nec encode {coded} -wait +')
         self.s3 = self.s3_gateway.client()
-        self.s3.put('media', 'deleted', b'an object').must()
-        self.s3.delete('media', 'deleted').must()
+        for bucket, key in ('media', 'deleted'), ('site', 'deleted'), ('site', 'restored'):
+            self.s3.put(bucket, key, b'an object').must()
+            self.s3.delete(bucket, key).must()
         self.disk, mount = self.nbd_gateway.attach('vm'), DrivenMount(self, 'team', {})
         self.extras.append(mount)
         mount.up()
         self.files = mount.connect()
         self.work()
         self.type(LATER_CHANGES)
+        self.type(REMOVALS)
 
     def work(self):
         """Gives `dfs top` its rows."""
@@ -238,6 +276,11 @@ def record_cluster(dfs):
         for node in [*s.volume_nodes[:2], s.followers()[0]]:
             node.kill()
         s.look('rack down, ')
+        s.record.phase = 'no gateways, '
+        for gateway in s.s3_gateway, s.fs_gateway:
+            gateway.end()
+        time.sleep(SETTLE_S)
+        s.type('status *')
         s.record.phase = 'stopped, '
         for server in s.servers():
             server.end()
@@ -290,10 +333,34 @@ def record_copies(s3, record):
         record.s3_response(f'copy of {key}', s3.get('copies', 'copy', ATTRIBUTES, attributes=''), 'copies')
 
 
+def record_trash(s3, record):
+    entry = discard(s3, s3.create_bucket('trash'), 'k')
+    record.add('the trash', {name for name, _ in comparable(page(s3, 'trash').must(), 'trash')}, '')
+    record.s3_response('a restore', s3.post('trash', 'k', headers={'x-amz-dfs-value': entry}, **{'dfs-trash': ''}), 'trash')
+
+
+def record_links(server, s3, record):
+    bucket, mount = server.bind_new('links'), DrivenMount(server, 'team', {})
+    s3.put(bucket, 'a', b'content').must()
+    with contextlib.ExitStack() as stack:
+        stack.callback(mount.abort)
+        mount.up()
+        stack.enter_context(contextlib.closing(mount.connect())).link('links/a', 'links/b')
+    for name, response in {'PUT of tags': s3.put(bucket, 'b', tagging({'team': 'web'}), tagging=''),
+                           'GET of tags': s3.get(bucket, 'b', tagging=''), 'DELETE of tags': s3.delete(bucket, 'b', tagging=''),
+                           'PUT of an ACL': s3.put(bucket, 'b', headers={'x-amz-acl': 'public-read'}, acl=''),
+                           'anonymous GET': s3.with_key(None).get(bucket, 'b'),
+                           'copy': s3.copy(bucket, 'b', bucket, 'b', {'x-amz-metadata-directive': 'REPLACE'})}.items():
+        record.s3_response(f'{name} for a hard link', response, bucket)
+
+
 def record_s3(dfs):
     record = Record()
-    with S3Server(dfs).up() as server, server.client() as s3:
-        RandomRequests(s3, record, seed).run(S3_STEPS)
+    with FileBucketServer(dfs).up() as server, server.client() as s3:
+        server.must('fs', 'create', 'team')
+        RandomRequests(s3, s3.create_bucket('plain'), server.bind_new('files'), record, seed).run(S3_STEPS)
+        record_trash(s3, record)
+        record_links(server, s3, record)
         record_settings(s3, record)
         record_copies(s3, record)
     return record

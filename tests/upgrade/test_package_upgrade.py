@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
-"""Three nodes with the installed package of release 0.6.0, journal directories, keys and TLS follow docs/upgrading.md, while clients write
+"""Three nodes with the installed package of release 0.7.0, journal directories, keys and TLS follow docs/upgrading.md, while clients write
 and read blobs, S3 objects, a virtual disk, and two mounts of the old release.  The first node is also downgraded once.  No acknowledged
-write is lost, and the new features work afterwards.  FROM=0.5.0 begins with that release instead.
+write is lost, and the new features work afterwards.  FROM=0.6.0 and FROM=0.5.0 begin with those releases instead.
 tier: full"""
 import concurrent.futures
 import json
@@ -24,8 +24,8 @@ from kit.systemd.container import Container, output
 from kit.systemd.deployment import INI, Hosts, bring, call, copy_keys, fetch, released_package, trust, write
 from kit.wait import wait_for
 
-OLD = os.environ.get('FROM', '0.6.0')
-OLD_COMMIT = {'0.5.0': '89539989', '0.6.0': '9bbc4100'}[OLD]
+OLD = os.environ.get('FROM', '0.7.0')
+OLD_COMMIT = {'0.5.0': '89539989', '0.6.0': '9bbc4100', '0.7.0': '85552a6d8'}[OLD]
 SOCKET = '/run/dfs-nbd/socket'
 BLOCK, BLOCKS = 4096, 4096
 

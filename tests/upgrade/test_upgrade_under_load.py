@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
-"""Six nodes of release 0.6.0, with keys, TLS and journal directories, follow docs/upgrading.md: they are upgraded and then
+"""Six nodes of release 0.7.0, with keys, TLS and journal directories, follow docs/upgrading.md: they are upgraded and then
 downgraded, in random orders.  Meanwhile clients use blobs, S3, a disk, and two keyed mounts of that release, which stay mounted with an open
-file.  No request fails, and every acknowledged write is read back.  FROM=0.5.0 begins at that release.  With SIM=0 the mounts are the kernel's.
+file.  No request fails, and every acknowledged write is read back.  FROM=0.6.0 and FROM=0.5.0 begin at those releases, which have no bucket
+that serves files.  With SIM=0 the mounts are the kernel's.
 tier: slow
 sim: yes"""
 import contextlib
@@ -22,8 +23,8 @@ from kit.release import released_program_with_mount
 from kit.security.deployment import secured
 from kit.system import run
 
-RELEASE = os.environ.get('FROM', '0.6.0')
-COMMIT, FEATURE_VERSION_OF_OLD = {'0.5.0': ('89539989', 7), '0.6.0': ('9bbc4100', 9)}[RELEASE]
+RELEASE = os.environ.get('FROM', '0.7.0')
+COMMIT, FEATURE_VERSION_OF_OLD = {'0.5.0': ('89539989', 7), '0.6.0': ('9bbc4100', 9), '0.7.0': ('85552a6d8', 9)}[RELEASE]
 THINK_S, STEPS_PER_RESTART = 0.7, 2
 LARGE_BYTES = 400 << 10  # such a file passes through a relay, and such an object gets block checksums; the driver takes 512 KiB
 
@@ -68,6 +69,15 @@ class Objects(clients.Objects):
         return LARGE_BYTES if self.rng.random() < 0.1 else super().size()
 
 
+class FileObjects(Objects):
+    """Its bucket serves the files of a subvolume."""
+    bucket = 'site'
+
+    def restart(self):
+        self.s.must('fs', 'create', f'{clients.FILE_SYSTEM}/web')
+        self.s.must('s3', 'bucket', self.bucket, f'-fs={clients.FILE_SYSTEM}/web')
+
+
 class Mounts(clients.Load):
     """Writes on one of two mounts, and reads on either.  It also appends to a file that it never closes."""
 
@@ -99,7 +109,7 @@ class Mounts(clients.Load):
 
 
 def use_limits_and_collections(s):
-    """They take the cluster to the highest feature version of 0.6.0.  The limits are far above the load."""
+    """They take the cluster to the highest feature version of 0.6.0 and 0.7.0.  The limits are far above the load."""
     for command in ('nbd', 'set', clients.DISK), ('s3', 'bucket', clients.BUCKET):
         s.until(*command, '-rate=100m')
     for base, *command in ('s3', 's3', 'bucket', clients.BUCKET), ('fs', 'fs', 'set', clients.FILE_SYSTEM):
@@ -119,7 +129,7 @@ def new_clients(s, rng):
     s.wait('all gateways', lambda: s.command('status')[1].count('6 gateways') == 2)
     if RELEASE != '0.5.0':
         use_limits_and_collections(s)
-    loads = [kind(s, rng, THINK_S) for kind in (clients.Blobs, Objects, Guest, Mounts)]
+    loads = [kind(s, rng, THINK_S) for kind in (clients.Blobs, Objects, *[FileObjects] * (RELEASE == '0.7.0'), Guest, Mounts)]
     for load in loads:
         load.restart()
     return loads
@@ -149,7 +159,7 @@ def running(s, loads):
 
 def change_release(c, s, loads, backup, program, rng):
     """The nodes come first, then the host of the backup, and then the NBD gateway."""
-    _, _, guest, mounts = loads
+    *_, guest, mounts = loads
     with running(s, loads):
         await_progress(s, loads)
         for node in rng.sample(s.everybody(), 6):

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
-"""Three nodes of release 0.6.0, with keys and TLS, are upgraded and used, and then go back one at a time.  Mounts of this version, with and
+"""Three nodes of release 0.7.0, with keys and TLS, are upgraded and used, and then go back one at a time.  Mounts of this version, with and
 without `-o writeback`, write throughout.  The release then serves every file, also of a file system that this version has created.
+FROM=0.6.0 begins at that release.
 tier: slow
 sim: yes"""
 import json
@@ -20,6 +21,7 @@ from kit.release import released_program_with_mount
 from kit.security.deployment import secured
 from kit.system import temp_dir
 
+COMMIT, FORMAT_OF_OLD = {'0.6.0': ('9bbc4100', 2), '0.7.0': ('85552a6d8', 3)}[os.environ.get('FROM', '0.7.0')]
 THINK_S, STEPS_PER_RESTART = 0.5, 5
 
 
@@ -93,7 +95,7 @@ def there_and_back(c, has_file_systems):
         s.stage = 'the upgrade'
         install(s, o.dfs, writers, rng)
         s.until('fs', 'create', 'fresh')
-        c.equal('a new file system has format 2', json.loads(s.must('fs', 'info', 'fresh', '-json'))['Format'], 2)
+        c.equal('the format of a new file system', json.loads(s.must('fs', 'info', 'fresh', '-json'))['Format'], FORMAT_OF_OLD)
         for source in ['fresh', *['team', 'team/limited'] * has_file_systems]:
             writers += start_writers(s, rng, source)
         await_progress(s, writers)
@@ -126,7 +128,7 @@ checks, seed = Checks(), seed_of('way back')
 if not simulation.ACTIVE:
     checks.skip_all('its hosts and its mounts exist only in the simulation')
 try:
-    OLD = released_program_with_mount('9bbc4100')
+    OLD = released_program_with_mount(COMMIT)
 except LookupError as why:
     checks.skip_all(why)
 run_cases(checks, [with_file_systems, without_a_gateway_before_the_upgrade])

@@ -131,9 +131,11 @@ class Blobs(HttpLoad):
 
 
 class Objects(HttpLoad):
+    bucket = BUCKET
+
     def request(self, method, key, body=b''):
         node = self.any_of(self.s.everybody()[::-1])
-        response = self.connections.setdefault(node, node.client(timeout=ATTEMPT_S)).request(method, BUCKET, key, body)
+        response = self.connections.setdefault(node, node.client(timeout=ATTEMPT_S)).request(method, self.bucket, key, body)
         if response.status in (500, 503):
             raise TryAgain(f'{method} {key} at {node}: {response}')
         return response.must().body
