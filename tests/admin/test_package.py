@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
-"""The Debian package passes lintian, names its release, has no dead link, and replaces that of release 0.1.0 on a running node."""
+"""The Debian package passes lintian, names its release, has no dead link, and replaces that of release 0.1.0 on a running node.
+It serves all four interfaces, and so does an installation under a prefix."""
 import gzip
 import os
 import pathlib
@@ -53,6 +54,53 @@ def backtraces_have_names(c):
     c.ok('the symbol table', ' daemon_started\n' in output('nm', TOP / 'symbols'))
 
 
+def use_all_interfaces(c, node, prefix):
+    """Each stores the file `a`, and a restart comes between that and the reads."""
+    def type(script):
+        return node.type(f'PATH={prefix}/bin:$PATH; {script}')
+
+    def s3(options):
+        return type('. /data/dfs/dfs.s3/admin.env; curl -sSf --aws-sigv4 aws:amz:us-east-1:s3 -u $AWS_ACCESS_KEY_ID:$AWS_SECRET_ACCESS_KEY '
+                    f'-H x-amz-content-sha256:UNSIGNED-PAYLOAD http://127.0.0.1:8333/photos/a {options}')
+
+    def wait_serving():
+        wait_for('S3', lambda: node.attempt('curl -sf http://127.0.0.1:8333/-/ready')[0] == 0)
+
+    type(r"sed -i 's/^\[common\]/&\ns3 = true\nfs = true\nnbd = true/' /etc/dfs/dfs.ini; systemctl enable --now dfs-server")
+    c.equal('the program of the service', node.type(f'readlink /proc/{node.show("MainPID")}/exe'), f'{prefix}/bin/dfs')
+    wait_serving()
+    type('head -c 1M /dev/urandom >a; dfs s3 bucket photos; dfs fs create home; dfs nbd create vm -size 1m; nbdcopy a nbd://127.0.0.1/vm')
+    s3('-T a')
+    fid = re.search(r'"fid": ?"([^"]+)', type('dfs put a'))[1]
+    type('mkdir home; dfs mount home home; cp a home; dfs umount home; systemctl restart dfs-server')
+    wait_serving()
+    s3('-o object')
+    type(f'dfs get {fid} -o blob; nbdcopy nbd://127.0.0.1/vm disk; dfs mount home home; cp home/a file; dfs umount home')
+    c.equal('the copies that differ', [name for name in ('object', 'file', 'disk', 'blob') if node.attempt(f'cmp a {name}')[0] != 0], [])
+
+
+def it_serves_all_interfaces(c):
+    with Namespaces() as network:
+        node = Container(network)
+        shutil.copy(PACKAGE, node.path('/srv/new.deb'))
+        node.type('dpkg -i new.deb')
+        use_all_interfaces(c, node, '/usr')
+
+
+def an_installation_under_a_prefix_does_so_too(c):
+    """The steps are those of docs/operating.md."""
+    with Namespaces() as network:
+        node, prefix = Container(network), '/opt/dfs'
+        output('make', '-s', 'install', f'PROGRAM={os.path.abspath(o.dfs)}', f'DESTDIR={node.path("")}', f'prefix={prefix}', cwd=ROOT,
+               env={**os.environ, 'MAKEFLAGS': ''})
+        node.type(f'''useradd --system --home-dir /data/dfs --shell /usr/sbin/nologin dfs
+                      install -d -o dfs -g dfs -m 0750 /data/dfs
+                      install -D -g dfs -m 0640 {prefix}/share/doc/dfs/dfs.ini /etc/dfs/dfs.ini
+                      install -m 0644 {prefix}/share/doc/dfs/dfs-server.service /etc/systemd/system/
+                      systemctl daemon-reload''')
+        use_all_interfaces(c, node, prefix)
+
+
 def it_upgrades_0_1_0(c):
     old = released_package('184e384', '0.1.0+99991231.235959')
     with Namespaces() as network:
@@ -71,11 +119,12 @@ def it_upgrades_0_1_0(c):
                 (node.path('/etc/dfs/dfs.ini').read_text(), node.type('dpkg --verify dfs')), (options, ''))
 
 
-if os.geteuid() != 0:
-    checks.skip_all('containers with systemd need root')
+if os.geteuid() != 0 or not os.path.exists('/dev/fuse'):
+    checks.skip_all('containers with systemd need root, and the mount needs FUSE')
 try:
     released_program('184e384')
 except LookupError as why:
     checks.skip_all(why)
-run_cases(checks, [lintian_finds_nothing, it_names_its_release, no_link_is_dead, backtraces_have_names, it_upgrades_0_1_0])
+run_cases(checks, [lintian_finds_nothing, it_names_its_release, no_link_is_dead, backtraces_have_names, it_serves_all_interfaces,
+                   an_installation_under_a_prefix_does_so_too, it_upgrades_0_1_0])
 checks.done()
