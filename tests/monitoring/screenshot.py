@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
-"""Writes docs/status-page.png, the README's screenshot: the top of the leader's status page in a healthy cluster of three nodes.
-It needs root, to fill a file system through a mount."""
+"""Writes docs/status-page.png, the README's screenshot: the leader's status page down to the virtual disks, in a healthy cluster of three
+nodes.  It needs root, to fill a file system through a mount."""
 import base64
 import os
 import pathlib
@@ -42,7 +42,7 @@ def is_all_counted(site):
 def capture(address):
     with Browser() as browser:
         browser.screen(WIDTH).open(f'http://{address}/', scripts=False)
-        height = browser.value('document.querySelector("#capacity").getBoundingClientRect().top') - 1
+        height = browser.value('document.querySelector("#directories").getBoundingClientRect().top') - 1
         clip = {'x': 0, 'y': 0, 'width': WIDTH, 'height': height, 'scale': 1}
         return base64.b64decode(browser.call('Page.captureScreenshot', captureBeyondViewport=True, clip=clip)['data'])
 
