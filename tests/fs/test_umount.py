@@ -14,7 +14,8 @@ import types
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases
-from kit.fs.mounts import AS_USER, NOBODY, Mount, covered, error_of, isolate, mount_point, opened, own_devices, table_entry
+from kit.fs import mounts
+from kit.fs.mounts import AS_USER, NOBODY, covered, error_of, isolate, mount_point, opened, own_devices, table_entry
 from kit.fs.servers import FsServer
 from kit.fs.traffic import isolate_network
 from kit.fs.users import frozen, outage_with_write
@@ -33,6 +34,14 @@ WRITEBACK = ['-o', 'writeback']
 FILES = {str(i): str(i) * 100 for i in range(100)}
 WRITTEN = 100_000
 CONTAINER = '"$1" mount -master="$2" -o writeback home "$3" && cp -r "$4" "$3/$5" && exec "$1" umount "$3"'
+
+
+class Mount(mounts.Mount):
+    """It is up when it listens, which is a moment after it has mounted."""
+
+    def up(self):
+        super().up().wait('its socket', lambda: sockets_of(self))
+        return self
 
 
 def dfs_umount(*words, wrap=(), dfs=o.dfs):
@@ -219,7 +228,7 @@ def a_mount_without_a_socket_is_synced(c, why):
     cluster = types.SimpleNamespace(dfs=released_program(LAST_RELEASE), masters=server.masters) if is_old else server
     wrap = [] if is_old else ['unshare', '--net']
     for words in ['-shutdown'], []:
-        with Mount(cluster, 'home', WRITEBACK) as a:
+        with mounts.Mount(cluster, 'home', WRITEBACK) as a:
             with frozen(a):
                 fails(c, 'not while it is stopped', dfs_umount('-timeout=200ms', *words or [a.path], wrap=wrap), 1, 'does not respond')
             fill(a / f'{why} {words}')
