@@ -48,8 +48,10 @@ def capture(address):
 
 
 def main(program):
-    with GatewayCluster(program, 3).up() as site:
-        site[0].wait_serving()
+    with GatewayCluster(program, 3) as site:
+        for node in site.nodes:
+            node.options.append('-volume.max=0')  # otherwise the slots for volumes limit the capacity
+        site.up()[0].wait_serving()
         site.must('fs', 'create', 'team', '-quota=10g')
         site.must('fs', 'create', 'team/web', '-quota=2g')
         site.must('nbd', 'create', 'vm1', '-size=20g')
