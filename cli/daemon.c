@@ -81,7 +81,7 @@ int daemon_prepare(const struct config *c)
     taken_signals(&set);
     pthread_sigmask(SIG_BLOCK, &set, NULL);
     signal(SIGPIPE, SIG_IGN);
-    /* The kernel drops every signal that PID 1 does not handle, even a SIGKILL from its container.  This one works if the loop hangs. */
+    /* PID 1 gets no signal from its container that it does not handle, not even SIGKILL.  This one works if the loop hangs. */
     if (getpid() == 1)
         signal(SIGQUIT, exit_on_quit);
     umask(027);
