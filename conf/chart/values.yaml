@@ -6,10 +6,11 @@ replicas: 1
 raiseReplication: true
 # Further pods that only store data.
 volumeServers: 0
-# With several pods, admission policies keep an upgrade from stopping a ready one while another is not ready.  Kubernetes has them
-# from 1.30 on.  They belong to no namespace, so set this to false if you may not create them.  With auto, a new
-# installation and `helm template` have them, and `helm upgrade` keeps them but does not add them.
-updateGuard: auto
+# With true, `helm upgrade` also begins while some pods are not ready, as it must to fix a pod that cannot start.
+allowUnreadyPods: false
+# An update keeps a pod that it has deleted running for up to a day while another is not ready.  With true, admission policies reject
+# that deletion instead.  They need Kubernetes 1.30, and belong to no namespace.
+updateGuard: false
 
 image:
   repository: dfs # the name under which you have pushed the image

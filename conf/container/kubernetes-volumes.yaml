@@ -6,7 +6,6 @@ metadata:
   name: dfs-volume
   labels:
     app.kubernetes.io/name: dfs
-    dfs/update-guard: "dfs"
 spec:
   serviceName: dfs
   replicas: 1
@@ -24,7 +23,8 @@ spec:
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
-      terminationGracePeriodSeconds: 120
+      # The preStop hook may wait this long for another pod.
+      terminationGracePeriodSeconds: 86400
       affinity:
         podAntiAffinity:
           requiredDuringSchedulingIgnoredDuringExecution:
@@ -66,19 +66,101 @@ spec:
             periodSeconds: 2
             timeoutSeconds: 10
             failureThreshold: 300
+            terminationGracePeriodSeconds: 120
           livenessProbe:
             exec: {command: [dfs, probe]}
             timeoutSeconds: 10
             failureThreshold: 6
+            terminationGracePeriodSeconds: 120
           # The pod serves S3, and its replicas have caught up, so an update or an eviction may stop the next pod.
           readinessProbe:
             httpGet: {path: /servingz, port: volume}
             periodSeconds: 2
             timeoutSeconds: 3
-          # The service goes on sending S3 clients to a terminating pod for a moment.
+          # A terminating pod keeps running until the others are ready.  conf/chart/files/pre-stop.sh has this script with its comments.
           lifecycle:
             preStop:
-              exec: {command: [sleep, "5"]}
+              exec:
+                command:
+                  - sh
+                  - -c
+                  - |
+                    exec </dev/null >/dev/null 2>&1
+                    directory=/dev/shm/dfs.leaving
+                    port=9329
+                    patience=5
+                    announce() {
+                        echo "$1" >$directory/new && mv $directory/new $directory/state
+                    }
+                    log() {
+                        [ "$1" = "$logged" ] || echo "preStop: $1" >>/proc/1/fd/2
+                        logged=$1
+                    }
+                    get() {
+                        timeout 3 wget -q -Y off -O - "http://$1"
+                    }
+                    survey() {
+                        role=$1
+                        shift
+                        for host; do
+                            [ "$host" != "$DFS_IP" ] || continue
+                            state=$(get "$host:$port/state")
+                            if get "$host:8080/servingz" >/dev/null; then
+                                state=${state:-ready}
+                            elif [ -z "$state" ] && get "$host:8080/healthz"; then
+                                state=starting
+                            else
+                                state=down
+                            fi
+                            echo "$role ${host%%.*} $state"
+                        done
+                    }
+                    needed_volume_servers() {
+                        echo "$nodes" | awk -v domain=".${DFS_IP#*.}:8080" '
+                            $2 == "volume" && index($1, domain) && $3 !~ /drained|down.*draining/ { sub(/:8080$/, "", $1); print $1 }' | grep -vxF "$masters"
+                    }
+                    any() {
+                        echo "$others" | grep -Eqx "$1"
+                    }
+                    hold() {
+                        masters=$(echo "${DFS_MASTER_PEERS:-$DFS_MASTER}" | tr , '\n' | sed 's/:9333$//')
+                        own_role=volume
+                        [ -z "$DFS_MASTER_PEERS" ] || own_role=master
+                        doubts=0
+                        while :; do
+                            announce next
+                            nodes=$(dfs node ls)
+                            others=$(survey master $masters; survey volume $(needed_volume_servers))
+                            unready=$(echo "$others" | awk '$3 == "starting" || $3 == "down" { printf " %s", $2 }')
+                            [ -n "$nodes" ] || unready=${unready:-" the response to dfs node ls"}
+                            if [ -z "$unready" ] && ! any '.* next'; then
+                                return
+                            fi
+                            if any "$own_role .* (waiting|next)" && ! any "$own_role .* (ready|starting)"; then
+                                return
+                            fi
+                            if [ $own_role = volume ] && echo "$nodes" | grep -q "^$DFS_IP:8080 .*drained"; then
+                                return
+                            fi
+                            doubts=$((doubts + 1))
+                            if any 'master .* (ready|starting)' && get "$DFS_IP:8080/servingz" && dfs probe; then
+                                doubts=0
+                            elif [ $doubts = $patience ]; then
+                                return
+                            fi
+                            announce waiting
+                            [ -z "$unready" ] || log "this pod keeps running, and waits for$unready"
+                            sleep "$(shuf -i 1-3 -n 1)"
+                        done
+                    }
+                    sleep 5 &
+                    mkdir -p $directory
+                    announce waiting
+                    httpd -p $port -h $directory
+                    sleep 2
+                    hold
+                    wait
+                    (sleep 115 && kill -QUIT 1) &
           resources:
             limits:
               cpu: "2"

@@ -1,127 +1,5 @@
 # Three nodes with three replicas, and S3 at the service dfs-s3.  docs/containers.md creates the secret.
 # Replace the image with the name under which you have pushed it.  "make manifests" renders this file from conf/chart.
-apiVersion: admissionregistration.k8s.io/v1
-kind: ValidatingAdmissionPolicy
-metadata:
-  name: dfs-updates.pods
-  labels:
-    app.kubernetes.io/name: dfs
-  annotations: {argocd.argoproj.io/sync-wave: "-1"}
-spec:
-  paramKind: {apiVersion: v1, kind: Pod}
-  matchConstraints:
-    resourceRules:
-      - {apiGroups: [""], apiVersions: [v1], operations: [DELETE], resources: [pods]}
-    objectSelector:
-      matchLabels:
-        app.kubernetes.io/name: dfs
-      matchExpressions:
-        - {key: app.kubernetes.io/instance, operator: DoesNotExist}
-  matchConditions:
-    - name: is-of-this-store
-      expression: oldObject.metadata.name.matches('^dfs(-volume)?-[0-9]+$')
-    # The controller's user depends on the distribution.  But kubectl, the garbage collector and the deletion of a namespace
-    # give a propagation policy, and the loss of a node and a preemption first mark the pod.
-    - name: is-an-update
-      expression: >-
-        !has(request.options.propagationPolicy) &&
-        !oldObject.status.?conditions.orValue([]).exists(c, c.type == 'DisruptionTarget' && c.status == 'True')
-    - name: stops-a-process
-      expression: >-
-        !has(oldObject.metadata.deletionTimestamp) && oldObject.status.phase == 'Running' &&
-        !oldObject.status.?containerStatuses.orValue([]).exists(c, c.name == 'dfs' && !has(c.state.running))
-  validations:
-    - expression: >-
-        !oldObject.status.?conditions.orValue([]).exists(c, c.type == 'Ready' && c.status == 'True') ||
-        params.metadata.name == oldObject.metadata.name || !params.metadata.name.matches('^dfs(-volume)?-[0-9]+$') ||
-        !has(params.metadata.deletionTimestamp) &&
-        params.status.?conditions.orValue([]).exists(c, c.type == 'Ready' && c.status == 'True')
-      messageExpression: "'the update waits until ' + params.metadata.name + ' is ready'"
----
-apiVersion: admissionregistration.k8s.io/v1
-kind: ValidatingAdmissionPolicy
-metadata:
-  name: dfs-updates.sets
-  labels:
-    app.kubernetes.io/name: dfs
-  annotations: {argocd.argoproj.io/sync-wave: "-1"}
-spec:
-  paramKind: {apiVersion: apps/v1, kind: StatefulSet}
-  matchConstraints:
-    resourceRules:
-      - {apiGroups: [""], apiVersions: [v1], operations: [DELETE], resources: [pods]}
-    objectSelector:
-      matchLabels:
-        app.kubernetes.io/name: dfs
-      matchExpressions:
-        - {key: app.kubernetes.io/instance, operator: DoesNotExist}
-  matchConditions:
-    - name: is-of-this-store
-      expression: oldObject.metadata.name.matches('^dfs(-volume)?-[0-9]+$')
-    # The controller's user depends on the distribution.  But kubectl, the garbage collector and the deletion of a namespace
-    # give a propagation policy, and the loss of a node and a preemption first mark the pod.
-    - name: is-an-update
-      expression: >-
-        !has(request.options.propagationPolicy) &&
-        !oldObject.status.?conditions.orValue([]).exists(c, c.type == 'DisruptionTarget' && c.status == 'True')
-    - name: stops-a-process
-      expression: >-
-        !has(oldObject.metadata.deletionTimestamp) && oldObject.status.phase == 'Running' &&
-        !oldObject.status.?containerStatuses.orValue([]).exists(c, c.name == 'dfs' && !has(c.state.running))
-  variables:
-    - name: isReady
-      expression: oldObject.status.?conditions.orValue([]).exists(c, c.type == 'Ready' && c.status == 'True')
-    - name: isMember
-      expression: oldObject.metadata.name.matches('^' + params.metadata.name + '-[0-9]+$')
-    # Only a pod's own StatefulSet shows that it is being scaled away, so the other one holds back only ready pods.
-    - name: isExempt
-      expression: >-
-        variables.isMember ? int(oldObject.metadata.name.substring(size(params.metadata.name) + 1)) >= params.spec.replicas : !variables.isReady
-  validations:
-    # The policy for pods cannot see one that is missing, or that the controller has only just created.
-    - expression: >-
-        variables.isExempt || params.status.?readyReplicas.orValue(0) + (variables.isReady ? 0 : 1) >= params.spec.replicas
-      messageExpression: "'the update waits until the pods of ' + params.metadata.name + ' are ready'"
-    # Without an order, each of the two StatefulSets could stop a pod in the same moment.
-    - expression: >-
-        params.metadata.name != 'dfs' || variables.isMember || variables.isExempt ||
-        params.status.?observedGeneration.orValue(0) == params.metadata.generation &&
-        params.status.?updatedReplicas.orValue(0) >= params.spec.replicas
-      messageExpression: "'the update waits until the pods of ' + params.metadata.name + ' have been replaced'"
----
-apiVersion: admissionregistration.k8s.io/v1
-kind: ValidatingAdmissionPolicyBinding
-metadata:
-  name: dfs-updates.pods
-  labels:
-    app.kubernetes.io/name: dfs
-  annotations: {argocd.argoproj.io/sync-wave: "-1"}
-spec:
-  policyName: dfs-updates.pods
-  validationActions: [Deny]
-  paramRef:
-    parameterNotFoundAction: Allow
-    selector:
-      matchLabels:
-        app.kubernetes.io/name: dfs
----
-apiVersion: admissionregistration.k8s.io/v1
-kind: ValidatingAdmissionPolicyBinding
-metadata:
-  name: dfs-updates.sets
-  labels:
-    app.kubernetes.io/name: dfs
-  annotations: {argocd.argoproj.io/sync-wave: "-1"}
-spec:
-  policyName: dfs-updates.sets
-  validationActions: [Deny]
-  paramRef:
-    parameterNotFoundAction: Allow
-    selector:
-      matchLabels:
-        app.kubernetes.io/name: dfs
-        dfs/update-guard: "dfs"
----
 apiVersion: v1
 kind: Service
 metadata:
@@ -171,7 +49,6 @@ metadata:
   name: dfs
   labels:
     app.kubernetes.io/name: dfs
-    dfs/update-guard: "dfs"
 spec:
   serviceName: dfs
   replicas: 3
@@ -187,7 +64,8 @@ spec:
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
-      terminationGracePeriodSeconds: 120
+      # The preStop hook may wait this long for another pod.
+      terminationGracePeriodSeconds: 86400
       affinity:
         podAntiAffinity:
           requiredDuringSchedulingIgnoredDuringExecution:
@@ -235,19 +113,101 @@ spec:
             periodSeconds: 2
             timeoutSeconds: 10
             failureThreshold: 300
+            terminationGracePeriodSeconds: 120
           livenessProbe:
             exec: {command: [dfs, probe]}
             timeoutSeconds: 10
             failureThreshold: 6
+            terminationGracePeriodSeconds: 120
           # The pod serves S3, and its replicas have caught up, so an update or an eviction may stop the next pod.
           readinessProbe:
             httpGet: {path: /servingz, port: volume}
             periodSeconds: 2
             timeoutSeconds: 3
-          # The service goes on sending S3 clients to a terminating pod for a moment.
+          # A terminating pod keeps running until the others are ready.  conf/chart/files/pre-stop.sh has this script with its comments.
           lifecycle:
             preStop:
-              exec: {command: [sleep, "5"]}
+              exec:
+                command:
+                  - sh
+                  - -c
+                  - |
+                    exec </dev/null >/dev/null 2>&1
+                    directory=/dev/shm/dfs.leaving
+                    port=9329
+                    patience=5
+                    announce() {
+                        echo "$1" >$directory/new && mv $directory/new $directory/state
+                    }
+                    log() {
+                        [ "$1" = "$logged" ] || echo "preStop: $1" >>/proc/1/fd/2
+                        logged=$1
+                    }
+                    get() {
+                        timeout 3 wget -q -Y off -O - "http://$1"
+                    }
+                    survey() {
+                        role=$1
+                        shift
+                        for host; do
+                            [ "$host" != "$DFS_IP" ] || continue
+                            state=$(get "$host:$port/state")
+                            if get "$host:8080/servingz" >/dev/null; then
+                                state=${state:-ready}
+                            elif [ -z "$state" ] && get "$host:8080/healthz"; then
+                                state=starting
+                            else
+                                state=down
+                            fi
+                            echo "$role ${host%%.*} $state"
+                        done
+                    }
+                    needed_volume_servers() {
+                        echo "$nodes" | awk -v domain=".${DFS_IP#*.}:8080" '
+                            $2 == "volume" && index($1, domain) && $3 !~ /drained|down.*draining/ { sub(/:8080$/, "", $1); print $1 }' | grep -vxF "$masters"
+                    }
+                    any() {
+                        echo "$others" | grep -Eqx "$1"
+                    }
+                    hold() {
+                        masters=$(echo "${DFS_MASTER_PEERS:-$DFS_MASTER}" | tr , '\n' | sed 's/:9333$//')
+                        own_role=volume
+                        [ -z "$DFS_MASTER_PEERS" ] || own_role=master
+                        doubts=0
+                        while :; do
+                            announce next
+                            nodes=$(dfs node ls)
+                            others=$(survey master $masters; survey volume $(needed_volume_servers))
+                            unready=$(echo "$others" | awk '$3 == "starting" || $3 == "down" { printf " %s", $2 }')
+                            [ -n "$nodes" ] || unready=${unready:-" the response to dfs node ls"}
+                            if [ -z "$unready" ] && ! any '.* next'; then
+                                return
+                            fi
+                            if any "$own_role .* (waiting|next)" && ! any "$own_role .* (ready|starting)"; then
+                                return
+                            fi
+                            if [ $own_role = volume ] && echo "$nodes" | grep -q "^$DFS_IP:8080 .*drained"; then
+                                return
+                            fi
+                            doubts=$((doubts + 1))
+                            if any 'master .* (ready|starting)' && get "$DFS_IP:8080/servingz" && dfs probe; then
+                                doubts=0
+                            elif [ $doubts = $patience ]; then
+                                return
+                            fi
+                            announce waiting
+                            [ -z "$unready" ] || log "this pod keeps running, and waits for$unready"
+                            sleep "$(shuf -i 1-3 -n 1)"
+                        done
+                    }
+                    sleep 5 &
+                    mkdir -p $directory
+                    announce waiting
+                    httpd -p $port -h $directory
+                    sleep 2
+                    hold
+                    wait
+                    (sleep 115 && kill -QUIT 1) &
           resources:
             limits:
               cpu: "2"

@@ -17,7 +17,7 @@ render() {
 }
 
 render kubernetes.yaml 'Three nodes with three replicas, and S3 at the service dfs-s3.  docs/containers.md creates the secret.' \
-    --show-only templates/update-guard.yaml --show-only templates/network.yaml --show-only templates/pods.yaml
+    --show-only templates/network.yaml --show-only templates/pods.yaml
 render kubernetes-volumes.yaml 'Further volume servers for the cluster of kubernetes.yaml.  Raise "replicas" to grow.' \
     --show-only templates/volume-servers.yaml
 render csi.yaml 'The CSI driver for kubernetes.yaml in the namespace default.  docs/kubernetes.md creates its secrets.' \

@@ -3,7 +3,7 @@
 
 It is the subchart of fixtures/parent_chart, whose application cannot start without its bucket.  A client uploads all the time, and a
 real Prometheus scrapes the pods.  Each stage builds on the one before.  The image is assembled from --dfs.  Further cases upgrade the
-chart and the program of the last release, and grow from an existing claim."""
+chart and the program of the last release, and grow from an existing claim.  Helm has only the role `edit` in one namespace."""
 import base64
 import collections
 import contextlib
@@ -36,11 +36,14 @@ from kit.system import FIXTURES, PROMETHEUS, free_port, run, temp_dir
 NAMESPACE = RELEASE = 'shop'
 NAME, BUCKET, S3_PORT = 'shop-dfs', 'uploads', 9000
 PODS = [f'{NAME}-{i}' for i in range(3)]
+VOLUME_POD = f'{NAME}-volume-0'
 CORE = f'/api/v1/namespaces/{NAMESPACE}'
+TENANT = 'tenant'
 NEXT_VERSION = '99.0.0'
 SIZES = 100, 20_000, 300_000
 UPLOAD_PAUSE_S, UPLOAD_TIMEOUT_S = 0.3, 30
 UPLOADS_PER_STAGE = 20
+HOLD_S = 30  # longer than the hook waits without a reason
 SERVICE_MONITORS = {
     'apiVersion': 'apiextensions.k8s.io/v1', 'kind': 'CustomResourceDefinition', 'metadata': {'name': 'servicemonitors.monitoring.coreos.com'},
     'spec': {'group': 'monitoring.coreos.com', 'scope': 'Namespaced', 'names': {'kind': 'ServiceMonitor', 'plural': 'servicemonitors'},
@@ -91,7 +94,7 @@ class Release:
     def try_helm(self, command, *options):
         """(exit status, output)."""
         chart = [] if command == 'uninstall' else [self.chart, '--values', write(self.chart.parent / 'values.json', json.dumps(self.values()))]
-        common = f'--namespace={NAMESPACE}', '--wait', f'--timeout={LONG_S}s'
+        common = f'--namespace={NAMESPACE}', f'--kube-as-user={TENANT}', '--wait', f'--timeout={LONG_S}s'
         return run([helm_binary(), command, RELEASE, *chart, *common, *options], 2 * LONG_S)
 
     def helm(self, command, *options):
@@ -377,31 +380,58 @@ def the_life_of_a_release(c):
             stage(c.named(stage.__name__))
 
 
-def check_upgrade_while_a_pod_is_down(c):
-    """The first pod finds no node.  The upgrade goes on by itself when it does."""
-    def has_waited():
-        return any(f'waits until {PODS[0]} is ready' in x['message'] or f'the pods of {NAME} are ready' in x['message']
-                   for x in k.get(f'{CORE}/events?fieldSelector=reason=FailedDelete')['items'])
+def take_down(name):
+    """Its successor finds no node until that is uncordoned."""
+    k.kubectl('cordon', HOST_NAME)
+    k.kubectl('delete', 'pod', name)
+    k.wait('its successor', lambda: name in pod_ids())
 
+
+def stopped_among(names):
+    addresses = {x['metadata']['name']: x['status'].get('podIP') for x in k.get(f'{CORE}/pods')['items']}
+    return [x for x in names if not addresses.get(x) or ask(f'{addresses[x]}:8080', '/healthz', timeout=5)[0] != 200]
+
+
+def wait_until_held(name):
+    k.wait(f'the hold of {name}', lambda: f'waits for {PODS[0]}' in k.kubectl('logs', name))
+
+
+def check_update_while_a_pod_is_down(c):
+    """As Argo CD does it, which cannot see that pod.  The update goes on by itself when the pod is back."""
     def are_replaced():
+        down.append(len(stopped_among(before)))
         now = pod_ids()
-        down.append(sum(not k.is_ready(f'{CORE}/pods/{x}') for x in before) if now == pod_ids() else 0)
         return now.keys() == before.keys() and not set(now.values()) & set(before.values()) and down[-1] == 0
 
-    k.kubectl('cordon', HOST_NAME)
-    k.kubectl('delete', 'pod', PODS[0])
-    k.wait('its successor', lambda: PODS[0] in pod_ids())
-    k.kubectl('delete', 'events', '--all')
-    before, down = pod_ids(), []
+    take_down(PODS[0])
+    before, down, uploader.failures = pod_ids(), [], []
     release.admin = Key('admin', secrets.token_hex(20))
-    release.helm('upgrade', '--wait=hookOnly')
-    k.wait('the rejected deletion', has_waited)
-    check_objects(c)
-    c.equal('while a pod is down, an upgrade stops no other', pod_ids(), before)
+    status, text = release.try_helm('upgrade')
+    c.ok('while a pod is down, Helm rejects an upgrade', status != 0 and 'only 3 of 4 pods are ready' in text, text)
+    k.kubectl(f'--as={TENANT}', 'apply', '-f', '-', text=release.try_helm('template')[1])
+    for name in PODS[2], VOLUME_POD:
+        wait_until_held(name)
+    time.sleep(HOLD_S)
+    c.equal('the rendered chart is applied, and stops no other', stopped_among(before), [PODS[0]])
     k.kubectl('uncordon', HOST_NAME)
     k.wait('the new pods', are_replaced)
     k.wait_for_pods(*before, namespace=NAMESPACE)
     c.equal('then it replaces the pods of both StatefulSets, one at a time', max(down), 1)
+    c.equal('no upload has failed', uploader.failures, [])
+
+
+def check_ends_of_a_hold(c):
+    take_down(PODS[0])
+    k.kubectl('delete', 'pod', VOLUME_POD, '--wait=false')
+    wait_until_held(VOLUME_POD)
+    must('sh', '-c', commands('docs/helm.md', 'Upgrade', 0).replace('dfs-2', VOLUME_POD))
+    c.ok("the manual's command ends a hold", k.wait('its successor', lambda: VOLUME_POD in pod_ids()))
+    k.kubectl('delete', 'pod', PODS[2], '--wait=false')
+    wait_until_held(PODS[2])
+    started = time.monotonic()
+    release.helm('uninstall')
+    c.ok('so does the removal of the release', k.wait('the end of the pods', lambda: not k.get(f'{CORE}/pods')['items']))
+    print(f'# the removal took {time.monotonic() - started:.0f} s', flush=True)
 
 
 def an_upgrade_from_the_last_release(c):
@@ -425,15 +455,17 @@ def an_upgrade_from_the_last_release(c):
         check_objects(c)
         wait_until_healthy()
 
-        release.further_values = {'volumeServers': 1, 'updateGuard': True}
+        before, release.further_values = pod_ids(), {'volumeServers': 1}
         release.helm('upgrade')
-        check_upgrade_while_a_pod_is_down(c)
+        c.ok('a further volume server restarts no pod', before.items() < pod_ids().items())
+        check_update_while_a_pod_is_down(c)
         check_objects(c)
 
         k.kubectl('delete', 'pods', '--selector=app.kubernetes.io/name=dfs')
-        k.wait_for_pods(*PODS, f'{NAME}-volume-0', namespace=NAMESPACE)
+        k.wait_for_pods(*PODS, VOLUME_POD, namespace=NAMESPACE)
         wait_until_healthy()
         check_objects(c.named('after all pods were down'))
+        check_ends_of_a_hold(c)
 
 
 def growth_from_an_existing_claim(c):
@@ -464,6 +496,9 @@ k.apply(SERVICE_MONITORS)
 k.kubectl('wait', '--for=condition=Established', f'--timeout={LONG_S}s', 'crd', SERVICE_MONITORS['metadata']['name'])
 k.kubectl('create', 'namespace', NAMESPACE)
 k.kubectl('config', 'set-context', '--current', f'--namespace={NAMESPACE}')
+k.kubectl('create', 'clusterrole', 'monitors', '--verb=*', '--resource=servicemonitors')
+for role in 'edit', 'monitors':
+    k.kubectl('create', 'rolebinding', role, f'--clusterrole={role}', f'--user={TENANT}')
 release = uploader = prometheus = None
 run_cases(checks, [an_upgrade_from_the_last_release, growth_from_an_existing_claim, the_life_of_a_release])
 checks.done()

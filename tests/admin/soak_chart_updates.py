@@ -13,12 +13,12 @@ from kit.checks import Checks, arguments, run_cases
 from kit.image.chart import CHART, LEAST, NAMESPACE, helm, helm_binary, parent_of, released_chart
 from kit.image.isolation import HOST_NAME, isolate, must
 from kit.image.kubernetes import KUBECONFIG, ControlPlane
-from kit.image.podman import FILES
 from kit.manual import commands
 
 PODS, SETS = f'/api/v1/namespaces/{NAMESPACE}/pods', f'/apis/apps/v1/namespaces/{NAMESPACE}/statefulsets'
 CONTROLLERS = '--controllers=statefulset,disruption,serviceaccount,garbagecollector,namespace'
-THREE = {**LEAST, 'replicas': 3}
+PLAIN = {**LEAST, 'replicas': 3}
+THREE = {**PLAIN, 'updateGuard': True}
 FIVE = {**THREE, 'volumeServers': 2}
 CHANGE = {'podAnnotations': {'changed': 'yes'}}
 SERVERS, VOLUME_SERVERS = ['dfs-2', 'dfs-1', 'dfs-0'], ['dfs-volume-1', 'dfs-volume-0']  # in the order of an update
@@ -124,7 +124,7 @@ def an_update_waits_for_every_pod(c, has_gate):
         must_helm('install', FIVE)
         start(*SERVERS, *VOLUME_SERVERS)
         fail('dfs-0')
-        k.wait('Helm to rely on the new guard', lambda: try_helm('upgrade', {**FIVE, **CHANGE})[0] == 0)
+        must_helm('upgrade', {**FIVE, **CHANGE, 'allowUnreadyPods': True})
         c.equal('it stops no pod while the first is down', [x for x in stopping() if x != 'dfs-0'], [])
         fail('dfs-volume-0')
         k.kubectl('delete', 'pod', 'dfs-0', '--wait=false')
@@ -140,17 +140,11 @@ def an_update_waits_for_every_pod(c, has_gate):
         check_update(c, SERVERS + VOLUME_SERVERS)
 
 
-def a_pod_fails_during_an_update(c, source):
-    def apply(values):
-        if source == 'template':
-            k.apply(must_helm('template', values))
-        else:
-            k.apply((FILES / 'kubernetes.yaml').read_text().replace('memory: 1Gi', 'memory: 2Gi' if values != THREE else 'memory: 1Gi'))
-
+def a_pod_fails_during_an_update(c):
     with cluster():
-        apply(THREE)
+        k.apply(must_helm('template', THREE))
         start(*SERVERS)
-        apply({**THREE, **CHANGE})
+        k.apply(must_helm('template', {**THREE, **CHANGE}))
         c.equal('it begins by itself', k.wait('a stop', stopping), ['dfs-2'])
         finish('dfs-2')
         fail('dfs-0')
@@ -207,24 +201,25 @@ def a_store_can_be_shut_down(c):
 
 def an_upgrade_from_the_last_release(c, option):
     with cluster():
-        must_helm('install', THREE, option, chart=released_chart())
+        must_helm('install', PLAIN, option, chart=released_chart())
         start(*SERVERS)
         report('dfs-0', False)
-        status, text = try_helm('upgrade', {**THREE, **CHANGE})
-        c.ok('it is rejected while a pod is down', status != 0 and 'not ready: dfs-0;' in text, text)
-        must('sh', '-c', commands('docs/helm.md', 'Upgrade without the guard', 0))
+        await_ready_count(2)
+        status, text = try_helm('upgrade', {**PLAIN, **CHANGE})
+        c.ok('it is rejected while a pod is down', status != 0 and 'only 2 of 3 pods are ready' in text, text)
+        must('sh', '-c', commands('docs/helm.md', 'Replace the pods yourself', 0))
         must_helm('upgrade', {**CHANGE, 'updateGuard': True}, '--reuse-values')
         c.equal("with the manual's command it stops no pod", stopping(), [])
         report('dfs-0')
-        must('sh', '-c', commands('docs/helm.md', 'Upgrade without the guard', 1))
+        must('sh', '-c', commands('docs/helm.md', 'Replace the pods yourself', 1))
         check_update(c, SERVERS)
         fail('dfs-0')
 
         # The API server's view of the StatefulSets freezes here, with a pod that is not ready.
-        must_helm('upgrade', {**THREE, **CHANGE}, chart=released_chart())
+        must_helm('upgrade', {**PLAIN, **CHANGE}, chart=released_chart())
         k.wait('the end of the guard', lambda: not is_protected('dfs-1'))
         start(*SERVERS)
-        must_helm('upgrade', {**THREE, 'updateGuard': True})
+        must_helm('upgrade', THREE)
         check_update(c.named('after going back'), SERVERS)
 
 
@@ -252,21 +247,17 @@ def the_csi_driver_is_added_later(c):
         c.ok('the pod can change no other secret', 'key' not in k.get(f'/api/v1/namespaces/{NAMESPACE}/secrets/dfs-cluster')['data'])
 
 
-def the_guard_comes_before_the_new_image(c):
-    """The tenant has only the rights that the last release needed."""
-    values, tenant = {**FIVE, 'image': {'tag': '0.7.0'}}, '--kube-as-user=tenant'
+def a_tenant_needs_no_new_right(c):
+    """It has only the rights that the last release needed."""
+    values, tenant = {**PLAIN, 'volumeServers': 2}, '--kube-as-user=tenant'
     with cluster():
         k.kubectl('create', 'role', 'all', '--verb=*', '--resource=secrets,services,pvc,statefulsets,pdb')
         k.kubectl('create', 'rolebinding', 'all', '--role=all', '--user=tenant')
         must_helm('install', values, tenant, chart=released_chart())
         start(*SERVERS, *VOLUME_SERVERS)
-        for which in 'first', 'second':
-            c.ok(f"a tenant's {which} upgrade passes, with a warning", 'no update guard' in must_helm('upgrade', values, tenant))
-        k.apply(must_helm('template', values))
-        c.equal('the new chart alone stops no pod', stopping(), [])
-        fail('dfs-0')
-        k.apply(must_helm('template', {**values, 'image': {'tag': 'next'}}))
-        c.equal('the new image finds the guard in place', stopping(), [])
+        must_helm('upgrade', {}, tenant, '--reuse-values')
+        k.kubectl('--as=tenant', 'apply', '-f', '-', text=must_helm('template', values))
+        c.ok('the update begins', k.wait('a stop', stopping))
 
 
 def two_stores_keep_apart(c):
@@ -277,10 +268,10 @@ def two_stores_keep_apart(c):
     stores = {'dfs': sorted(SERVERS), 'logs': ['logs-0']}
     values = {'first': {**THREE, 'fullnameOverride': 'dfs'}, 'second': {**LEAST, 'fullnameOverride': 'logs'}}
     with cluster():
-        must_helm('install', {'first': values['first']}, chart=parent_of(released_chart(), aliases=['first']))
+        must_helm('install', {'first': {**PLAIN, 'fullnameOverride': 'dfs'}}, chart=parent_of(released_chart(), aliases=['first']))
         start(*SERVERS)
         both = parent_of(CHART, aliases=values)
-        must_helm('upgrade', values | {'first': {**values['first'], 'updateGuard': True}}, chart=both)
+        must_helm('upgrade', values, chart=both)
         report('logs-0')
         c.ok('the old pods keep their names', set(SERVERS) <= set(selected('dfs-peers')))
         check_update(c, SERVERS)
@@ -294,8 +285,8 @@ def two_stores_keep_apart(c):
 
 
 k = None
-run_cases(checks, [(an_update_waits_for_every_pod, False), (an_update_waits_for_every_pod, True), (a_pod_fails_during_an_update, 'template'),
-                   (a_pod_fails_during_an_update, 'manifests'), two_stores_keep_apart, other_deletions_pass,
-                   the_guard_comes_before_the_new_image, a_store_can_be_shut_down, the_csi_driver_is_added_later,
+run_cases(checks, [(an_update_waits_for_every_pod, False), (an_update_waits_for_every_pod, True), a_pod_fails_during_an_update,
+                   two_stores_keep_apart, other_deletions_pass, a_tenant_needs_no_new_right, a_store_can_be_shut_down,
+                   the_csi_driver_is_added_later,
                    (an_upgrade_from_the_last_release, '--server-side=true'), (an_upgrade_from_the_last_release, '--server-side=false')])
 checks.done()

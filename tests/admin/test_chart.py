@@ -11,7 +11,8 @@ import threading
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases
-from kit.image.chart import CHART, LEAST, NAMESPACE, container_of, documents_in, environment_of, helm, helm_binary, parent_of, rendered
+from kit.image.chart import (CHART, LEAST, NAMESPACE, container_of, documents_in, environment_of, helm, helm_binary, parent_of,
+                             released_chart, rendered)
 from kit.s3.sts import allow, policy
 from kit.system import ROOT, run, schema_tools, temp_dir
 
@@ -21,7 +22,7 @@ USUAL = {**LEAST, 'buckets': [{'name': 'photos', 'quota': '1g', 'versioning': Tr
 MOST = {**USUAL, 'replicas': 5, 'volumeServers': 2, 'domain': 's3.example.org', 'trustedProxies': ['10.0.0.0/8', 'fd00::/8', '::1'],
         'ingress': {'enabled': True, 'host': 's3.example.org', 'tlsSecret': 'web', 'className': 'nginx'}, 'networkPolicy': {'enabled': True},
         'tls': {'existingSecret': 'tls'}, 'persistence': {'storageClass': 'fast'}, 'podLabels': {'team': 'a'},
-        'platformAssignsUser': True, 'extraEnv': [{'name': 'TZ', 'value': 'UTC'}]}
+        'platformAssignsUser': True, 'updateGuard': True, 'extraEnv': [{'name': 'TZ', 'value': 'UTC'}]}
 POLICY = json.loads(policy(allow('s3:GetObject', 'photos/${aws:username}/$(POD)/$$/"ü"/*')))
 RULE = {'name': '1e3', 'prefix': "old logs, #1 'ü'/", 'tags': {'keep': 'no', 'a': ''}, 'expireDays': 1048576, 'noncurrentDays': 7}
 CORS = {'name': 'site', 'origins': ['https://*.example.org', '*'], 'methods': ['GET', 'PUT'], 'exposeHeaders': ['ETag'], 'maxAgeSeconds': 0}
@@ -115,14 +116,30 @@ def growth_changes_no_immutable_field(c):
     c.equal('what differs', {name for name in one if one[name] != five[name]}, {'replicas', 'template'})
 
 
-def the_update_guard_is_only_where_it_works(c):
+def an_upgrade_needs_no_new_right(c):
+    """test_chart_hook.py runs the hook."""
+    values = {**USUAL, 'replicas': 3, 'volumeServers': 1}
+    documents, grown = rendered(values)[1], rendered({**values, 'volumeServers': 2})[1]
+    c.equal('the objects of the last release', sorted(documents), sorted(rendered(values, chart=released_chart())[1]))
+    c.ok('a further volume server restarts no pod',
+         all(x['spec']['template'] == grown[key]['spec']['template'] for key, x in documents.items() if key[0] == 'StatefulSet'))
+    container = container_of(documents, 'dfs-0')
+    c.equal('a failed probe does not wait for the grace period of a hold',
+            [container[x]['terminationGracePeriodSeconds'] for x in ('startupProbe', 'livenessProbe')], [120, 120])
+    c.equal('the only master is never held', container_of(rendered({**values, 'replicas': 1})[1], 'dfs-0')['lifecycle'],
+            {'preStop': {'exec': {'command': ['sleep', '5']}}})
+
+
+def the_update_guard_is_an_option(c):
     """soak_chart_updates.py tries its rules."""
-    for what, values, version, count in (('three pods', {'replicas': 3}, '1.30.2-gke.1', 2), ('one pod', {}, '1.34.0', 0),
-                                         ('a further volume server', {'volumeServers': 1}, '1.34.0', 2),
-                                         ('an old Kubernetes', {'replicas': 3}, '1.29.9', 0),
-                                         ('turned off', {'replicas': 3, 'updateGuard': False}, '1.34.0', 0)):
-        text = helm('template', {**LEAST, **values}, f'--kube-version={version}')[1]
-        c.equal(what, (text.count('kind: ValidatingAdmissionPolicyBinding'), 'kind: StatefulSet' in text), (count, True))
+    def render(version, **values):
+        return helm('template', {**LEAST, 'updateGuard': True, **values}, f'--kube-version={version}')
+
+    for what, values, count in ('three pods', {'replicas': 3}, 2), ('one pod', {}, 0), ('a further volume server', {'volumeServers': 1}, 2):
+        status, text = render('1.30.2-gke.1', **values)
+        c.equal(what, (status, text.count('kind: ValidatingAdmissionPolicyBinding')), (0, count))
+    status, text = render('1.29.9', replicas=3)
+    c.ok('an old Kubernetes is rejected', status != 0 and 'updateGuard needs Kubernetes 1.30' in text, text)
 
 
 def stores_of_one_release_keep_apart(c):
@@ -206,8 +223,7 @@ def a_wrong_value_fails_with_its_name(c):
 
 class KubernetesApi(http.server.BaseHTTPRequestHandler):
     """Serves discovery, and the server's `objects` as rendered() gives them."""
-    GROUPS = {'v1': ['Secret', 'Service', 'PersistentVolumeClaim', 'Pod'], 'apps/v1': ['StatefulSet'], 'policy/v1': ['PodDisruptionBudget'],
-              'admissionregistration.k8s.io/v1': ['ValidatingAdmissionPolicy', 'ValidatingAdmissionPolicyBinding']}
+    GROUPS = {'v1': ['Secret', 'Service', 'PersistentVolumeClaim', 'Pod'], 'apps/v1': ['StatefulSet'], 'policy/v1': ['PodDisruptionBudget']}
 
     def log_message(self, *_):
         pass
@@ -217,11 +233,9 @@ class KubernetesApi(http.server.BaseHTTPRequestHandler):
         found = {'/version': {'major': '1', 'minor': '34', 'gitVersion': 'v1.34.0'}, '/api': {'versions': ['v1']}, '/apis': {'groups': groups}}
         for group, kinds in self.GROUPS.items():
             top = '/api/v1' if group == 'v1' else f'/apis/{group}'
-            is_namespaced = not group.startswith('admission')
-            found[top] = {'groupVersion': group,
-                          'resources': [{'name': f'{x.lower()}s', 'kind': x, 'namespaced': is_namespaced} for x in kinds]}
+            found[top] = {'groupVersion': group, 'resources': [{'name': f'{x.lower()}s', 'kind': x, 'namespaced': True} for x in kinds]}
             for kind in kinds:
-                path = f'{top}/namespaces/{NAMESPACE}/{kind.lower()}s' if is_namespaced else f'{top}/{kind.lower()}s'
+                path = f'{top}/namespaces/{NAMESPACE}/{kind.lower()}s'
                 items = {f'{path}/{name}': x for (of_kind, name), x in self.server.objects.items() if of_kind == kind}
                 found |= {**items, path: {'apiVersion': group, 'kind': f'{kind}List', 'items': list(items.values())}}
         return found
@@ -236,26 +250,27 @@ class KubernetesApi(http.server.BaseHTTPRequestHandler):
         self.wfile.write(body)
 
 
-def installed(replicas, created='2020-01-01T00:00:00Z', **values):
+def installed(replicas, **values):
     """What the API has of such a release."""
     objects = rendered({**LEAST, 'replicas': replicas, **values})[1]
     for x in objects.values():
-        x['metadata']['creationTimestamp'] = created
         x['metadata']['annotations'] = {'meta.helm.sh/release-name': 'dfs', 'meta.helm.sh/release-namespace': NAMESPACE}
         x['data'] = {name: base64.b64encode(text.encode()).decode() for name, text in x.pop('stringData', {}).items()}
     return objects | {('PersistentVolumeClaim', name): {'apiVersion': 'v1', 'kind': 'PersistentVolumeClaim', 'metadata': {'name': name}}
                       for name in (f'data-dfs-{i}' for i in range(replicas))}
 
 
-def pods(*readiness):
-    return {('Pod', f'dfs-{i}'): {'apiVersion': 'v1', 'kind': 'Pod', 'metadata': {'name': f'dfs-{i}'},
+def with_pods(objects, *readiness):
+    """Adds the pods of the StatefulSet dfs.  Those of dfs-volume are not ready."""
+    pods = {('Pod', f'dfs-{i}'): {'apiVersion': 'v1', 'kind': 'Pod', 'metadata': {'name': f'dfs-{i}'},
                                   'status': {'conditions': [{'type': 'Ready', 'status': str(x)}]}} for i, x in enumerate(readiness)}
+    return objects | pods | {('StatefulSet', 'dfs'): {**objects['StatefulSet', 'dfs'], 'status': {'readyReplicas': sum(readiness)}}}
 
 
 def a_change_keeps_the_majority(c):
     one, three, other_secret = installed(1), installed(3), {'cluster': {'secret': 'o' * 32}}
     claims = {key: x for key, x in three.items() if key[0] == 'PersistentVolumeClaim'}
-    unguarded = {key: x for key, x in three.items() if not key[0].startswith('ValidatingAdmissionPolicy')}
+    lacks_a_volume_server = with_pods(installed(3, volumeServers=1), True, True, True)
     with http.server.ThreadingHTTPServer(('127.0.0.1', 0), KubernetesApi) as api:
         threading.Thread(target=api.serve_forever, daemon=True).start()
         kubeconfig = pathlib.Path(temp_dir(), 'kubeconfig')
@@ -274,21 +289,17 @@ def a_change_keeps_the_majority(c):
                 ('another name', three, {'replicas': 3, 'fullnameOverride': 'other'}, 'fullnameOverride: going'),
                 ('another domain', three, {'replicas': 3, 'clusterDomain': 'cluster'}, "clusterDomain: the masters'"),
                 ('another secret during growth', one, {'replicas': 3, **other_secret}, 'cluster.secret: it must not'),
-                ('a pod is down, without the guard', unguarded | pods(False, True, True), {'replicas': 3}, 'not ready: dfs-0;'),
-                ('with the guard', three | pods(False, True, True), {'replicas': 3}, None),
-                ('with one that is too new', installed(3, '2999-01-01T00:00:00Z') | pods(False, True, True), {'replicas': 3}, 'not ready'),
-                ('the pod that comes first is down', unguarded | pods(True, True, False), {'replicas': 3}, None),
-                ('all pods are down', unguarded | pods(False, False, False), {'replicas': 3}, None),
+                ('a pod is down', with_pods(three, False, True, True), {'replicas': 3}, 'only 2 of 3 pods are ready'),
+                ('that is allowed', with_pods(three, False, True, True), {'replicas': 3, 'allowUnreadyPods': True}, None),
+                ('the pod that comes first is down', with_pods(three, True, True, False), {'replicas': 3}, None),
+                ('all pods are down', with_pods(three, False, False, False), {'replicas': 3}, None),
+                ('a volume server is down', lacks_a_volume_server, {'replicas': 3, 'volumeServers': 1}, 'only 3 of 4 pods are ready'),
+                ('it is being removed', lacks_a_volume_server, {'replicas': 3}, None),
                 ('leaving an existing claim', installed(1, persistence={'existingClaim': 'c'}), {}, 'the data is in c;'),
                 ('another secret for one pod', one, other_secret, None), ('growth', one, {'replicas': 3}, None),
                 ('no change', three, {'replicas': 3}, None), ('as many as the kept claims', claims, {'replicas': 3}, None)):
             status, text = upgrade(values)
             c.ok(f'{what}: {"rejected" if error else "accepted"}', status != 0 and error in text if error else status == 0, text[-1000:])
-        for what, api.objects, values, has_guard in (('a plain upgrade adds no guard', installed(3, updateGuard=False), {}, False),
-                                                     ('it does on request', installed(3, updateGuard=False), {'updateGuard': True}, True),
-                                                     ('a plain one keeps it', three, {}, True)):
-            status, text = upgrade({'replicas': 3, **values})
-            c.equal(what, (status, 'kind: ValidatingAdmissionPolicy' in text), (0, has_guard))
         api.shutdown()
     status, notes = helm('install', {**LEAST, 'replicas': 3}, '--dry-run=client')
     c.ok('the notes warn of a rollback', status == 0 and 'helm rollback' in notes.partition('NOTES:')[2], notes[-1000:])
@@ -317,10 +328,8 @@ def the_manifests_come_from_it(c):
     # Kubernetes rejects an update that changes one of these, or clients lose the service.
     label = {'app.kubernetes.io/name': 'dfs'}
     claims = [{'metadata': {'name': 'data'}, 'spec': {'accessModes': ['ReadWriteOnce'], 'resources': {'requests': {'storage': '100Gi'}}}}]
-    guard = [(f'ValidatingAdmissionPolicy{x}', f'dfs-updates.{name}') for x in ('', 'Binding') for name in ('pods', 'sets')]
-    c.equal('the objects of release 0.6.0, and the update guard', sorted(documents),
-            [('PodDisruptionBudget', 'dfs'), ('Service', 'dfs'), ('Service', 'dfs-s3'), ('StatefulSet', 'dfs'), ('StatefulSet', 'dfs-volume'),
-             *guard])
+    c.equal('the objects of release 0.6.0', sorted(documents),
+            [('PodDisruptionBudget', 'dfs'), ('Service', 'dfs'), ('Service', 'dfs-s3'), ('StatefulSet', 'dfs'), ('StatefulSet', 'dfs-volume')])
     for name, selector in ('dfs', label), ('dfs-volume', {**label, 'app.kubernetes.io/component': 'volume'}):
         spec = documents['StatefulSet', name]['spec']
         c.equal(f'the immutable fields of {name}', {field: x for field, x in spec.items() if field not in ('replicas', 'template')},
@@ -336,6 +345,7 @@ def the_manifests_come_from_it(c):
 
 checks = Checks()
 run_cases(checks, [it_renders_valid_manifests, dfs_accepts_the_variables, names_stay_text, growth_changes_no_immutable_field,
-                   the_update_guard_is_only_where_it_works, stores_of_one_release_keep_apart, the_csi_driver_is_an_option,
-                   a_wrong_value_fails_with_its_name, a_change_keeps_the_majority, only_the_pinned_helm_is_used, the_manifests_come_from_it])
+                   an_upgrade_needs_no_new_right, the_update_guard_is_an_option, stores_of_one_release_keep_apart,
+                   the_csi_driver_is_an_option, a_wrong_value_fails_with_its_name, a_change_keeps_the_majority, only_the_pinned_helm_is_used,
+                   the_manifests_come_from_it])
 checks.done()

@@ -264,7 +264,6 @@ def the_stateful_set(c):
         for probe in 'startupProbe', 'livenessProbe':
             c.ok(f'{probe} passes without peers and names',
                  g.wait(probe, lambda p=probe: first.execute(*container[p]['exec']['command'])[0] == 0))
-        c.equal('preStop', first.execute(*container['lifecycle']['preStop']['exec']['command'][:-1], '0')[0], 0)
         c.ok('a pod is not ready alone, so neither its peers nor its name may wait for that',
              not is_ready(first) and SET['podManagementPolicy'] == 'Parallel' and headless['publishNotReadyAddresses'])
         for x in g.all[1:]:

@@ -693,7 +693,7 @@ def check_budgets(_t):
 
 def check_shell(t):
     """shellcheck finds nothing in the scripts"""
-    scripts = glob.glob(os.path.join(ROOT, 'tests/**/*.sh'), recursive=True) + glob.glob(os.path.join(ROOT, 'conf/package/*.sh'))
+    scripts = [path for top in ('tests', 'conf') for path in glob.glob(os.path.join(ROOT, top, '**/*.sh'), recursive=True)]
     p = subprocess.run(['shellcheck', '-f', 'gcc', *scripts], cwd=ROOT, capture_output=True, text=True, check=False)
     if p.returncode != 0:
         yield from (p.stdout + p.stderr).splitlines()

@@ -3,6 +3,8 @@
 {{- $ := .root -}}
 {{- $values := $.Values -}}
 {{- $isServer := eq .component "server" -}}
+{{- /* The store is down while its only master is, so holding that one would only keep it out of the service for longer. */ -}}
+{{- $canBeHeld := or (not $isServer) (gt (int $values.replicas) 1) -}}
 {{- $hasClaims := and $values.persistence.enabled (not $values.persistence.existingClaim) -}}
 serviceName: {{ include "dfs.peerService" $ | toYaml }}
 replicas: {{ int (ternary $values.replicas $values.volumeServers $isServer) }}
@@ -26,7 +28,12 @@ template:
   spec:
     automountServiceAccountToken: false
     enableServiceLinks: false
+    {{- if $canBeHeld }}
+    # The preStop hook may wait this long for another pod.
+    terminationGracePeriodSeconds: 86400
+    {{- else }}
     terminationGracePeriodSeconds: 120
+    {{- end }}
     {{- if $values.affinity }}
     affinity: {{ toJson $values.affinity }}
     {{- else if $values.spreadOverNodes }}
@@ -95,19 +102,37 @@ template:
           periodSeconds: 2
           timeoutSeconds: 10
           failureThreshold: 300
+          {{- if $canBeHeld }}
+          terminationGracePeriodSeconds: 120
+          {{- end }}
         livenessProbe:
           exec: {command: [dfs, probe]}
           timeoutSeconds: 10
           failureThreshold: 6
+          {{- if $canBeHeld }}
+          terminationGracePeriodSeconds: 120
+          {{- end }}
         # The pod serves S3, and its replicas have caught up, so an update or an eviction may stop the next pod.
         readinessProbe:
           httpGet: {path: /servingz, port: volume}
           periodSeconds: 2
           timeoutSeconds: 3
+        {{- if $canBeHeld }}
+        # A terminating pod keeps running until the others are ready.  conf/chart/files/pre-stop.sh has this script with its comments.
+        lifecycle:
+          preStop:
+            exec:
+              command:
+                - sh
+                - -c
+                - |
+                  {{- regexReplaceAll "(?m)^ *(#.*)?\n" ($.Files.Get "files/pre-stop.sh") "" | trim | nindent 18 }}
+        {{- else }}
         # The service goes on sending S3 clients to a terminating pod for a moment.
         lifecycle:
           preStop:
             exec: {command: [sleep, "5"]}
+        {{- end }}
         {{- range $field := list "resources" "securityContext" }}
         {{- with get $values $field }}
         {{ $field }}: {{- toYaml . | nindent 10 }}

@@ -1,23 +1,19 @@
-{{- /* The update guard keeps a rolling update from stopping a pod while another is not ready.
+{{- /* The update guard keeps a rolling update from deleting a pod while another is not ready.
 
 With `podManagementPolicy: Parallel`, the StatefulSet controller waits only for the pods with higher ordinals, unless the feature gate
-MaxUnavailableStatefulSet is on, and never for those of another StatefulSet.  It ignores disruption budgets.  So admission policies
-reject its deletions, which it repeats until they succeed.
+MaxUnavailableStatefulSet is on, and never for those of another StatefulSet.  It ignores disruption budgets.  An installed release
+could not change to the alternatives.  `podManagementPolicy` is immutable, and a server-side apply cannot set `OnDelete`, because it
+leaves the default `rollingUpdate` in place.
 
-An installed release could not change to the alternatives.  `podManagementPolicy` is immutable, and a server-side apply cannot set
-`OnDelete`, because it leaves the default `rollingUpdate` in place. */}}
+So files/pre-stop.sh keeps a deleted pod running.  The guard goes further: its admission policies reject the controller's deletions,
+which that repeats until they succeed.  They belong to no namespace, so the guard is optional. */}}
 
-{{- /* What the names of the policies begin with, or nothing if the store has none.
-
-A template cannot learn whether its user may create them, because a forbidden lookup ends the rendering.  So unless updateGuard is true
-or false, a running store stays as it is, and its upgrade needs no new right.  With --reuse-values, that value may be missing. */}}
+{{- /* What the names of the policies begin with, or nothing if the store has none. */}}
 {{- define "dfs.updateGuard" -}}
-{{- $isWanted := .Values.updateGuard }}
-{{- if not (kindIs "bool" $isWanted) }}
-{{- $running := lookup "apps/v1" "StatefulSet" .Release.Namespace (include "dfs.name" .) }}
-{{- $isWanted = or (not $running) (dig "metadata" "labels" "dfs/update-guard" "" $running) }}
-{{- end }}
-{{- if and $isWanted (include "dfs.hasSeveralPods" .) (semverCompare ">=1.30.0-0" .Capabilities.KubeVersion.Version) -}}
+{{- if and .Values.updateGuard (include "dfs.hasSeveralPods" .) -}}
+{{- if semverCompare "<1.30.0-0" .Capabilities.KubeVersion.Version }}
+{{- fail "updateGuard needs Kubernetes 1.30" }}
+{{- end -}}
 dfs-updates{{ if not .Values.manifestLayout }}.{{ .Release.Namespace }}.{{ include "dfs.name" . }}{{ end }}
 {{- end }}
 {{- end }}

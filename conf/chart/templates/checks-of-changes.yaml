@@ -51,42 +51,26 @@ and Argo CD do not see the cluster, and `helm rollback` renders nothing, so for 
 {{- end }}
 {{- end }}
 
-{{- /* Helm installs the update guard after it has changed the StatefulSets, so the guard comes too late for the upgrade that brings it.
-The API server then takes up to a second to load it.  A single StatefulSet begins with its last pod, which may therefore be down.
-The upgrade of a store whose pods are all ready needs no right to list them. */}}
+{{- /* The pods of release 0.7.0 lack the hook that keeps them running, and any pod leaves the S3 service once it is deleted.  So an
+upgrade does not begin while only some pods are ready.  Pods that it removes do not count, nor does a StatefulSet that it cannot restart. */}}
+{{- if and $running (not $values.allowUnreadyPods) }}
+{{- $volumeServers := lookup "apps/v1" "StatefulSet" .Release.Namespace (print $name "-volume") }}
+{{- $wanted := add $running.spec.replicas (min $values.volumeServers (dig "spec" "replicas" 0 $volumeServers)) }}
+{{- $ready := add (dig "status" "readyReplicas" 0 $running) (min $values.volumeServers (dig "status" "readyReplicas" 0 $volumeServers)) }}
 {{- $isRolling := false }}
-{{- $lacksPods := false }}
-{{- if and $running (include "dfs.hasSeveralPods" .) }}
-{{- range compact (list $running (lookup "apps/v1" "StatefulSet" .Release.Namespace (print $name "-volume"))) }}
+{{- range compact (list $running $volumeServers) }}
 {{- $isRolling = or $isRolling (ne (dig "spec" "updateStrategy" "type" "" .) "OnDelete") }}
-{{- $lacksPods = or $lacksPods (lt (int (dig "status" "readyReplicas" 0 .)) (int .spec.replicas)) }}
+{{- end }}
+{{- if and $isRolling (gt $ready 0) (lt $ready $wanted) }}
+{{- /* A single StatefulSet begins with its last pod, which may therefore be down, as after an upgrade with a wrong value. */}}
+{{- $comesFirst := and (eq $wanted (int64 $running.spec.replicas)) (eq (add1 $ready) $wanted) }}
+{{- if $comesFirst }}
+{{- range lookup "v1" "Pod" .Release.Namespace (printf "%s-%d" $name $ready) | dig "status" "conditions" list }}
+{{- $comesFirst = and $comesFirst (not (and (eq .type "Ready") (eq .status "True"))) }}
 {{- end }}
 {{- end }}
-{{- if and $isRolling $lacksPods }}
-{{- $guard := include "dfs.updateGuard" . }}
-{{- $isGuarded := false }}
-{{- with and $guard (lookup "admissionregistration.k8s.io/v1" "ValidatingAdmissionPolicyBinding" "" (print $guard ".pods")) }}
-{{- $isGuarded = gt (sub now.Unix (toDate "2006-01-02T15:04:05Z07:00" .metadata.creationTimestamp).Unix) 1 }}
-{{- end }}
-{{- if not $isGuarded }}
-{{- $ready := list }}
-{{- $unready := list }}
-{{- range (lookup "v1" "Pod" .Release.Namespace "").items }}
-{{- if regexMatch (printf "^%s$" (include "dfs.podPattern" $)) .metadata.name }}
-{{- $isReady := false }}
-{{- range dig "status" "conditions" list . }}
-{{- $isReady = or $isReady (and (eq .type "Ready") (eq .status "True")) }}
-{{- end }}
-{{- if and $isReady (not .metadata.deletionTimestamp) }}
-{{- $ready = append $ready .metadata.name }}
-{{- else }}
-{{- $unready = append $unready .metadata.name }}
-{{- end }}
-{{- end }}
-{{- end }}
-{{- $comesFirst := and (not $values.volumeServers) (eq (join " " $unready) (printf "%s-%d" $name (sub $running.spec.replicas 1))) }}
-{{- if and $ready $unready (not $comesFirst) }}
-{{- fail (printf "the upgrade would stop a second pod, because these are not ready: %s; wait, or see \"Upgrade without the guard\" in docs/helm.md" (join ", " $unready)) }}
+{{- if not $comesFirst }}
+{{- fail (printf "only %d of %d pods are ready; wait for the others, or set allowUnreadyPods as \"Upgrade\" in docs/helm.md describes" $ready $wanted) }}
 {{- end }}
 {{- end }}
 {{- end }}
