@@ -145,12 +145,12 @@ class Bench:
     def wants(self, row):
         return any(fnmatch.fnmatch(row, pattern) for pattern in self.o.rows)
 
-    def start(self, stack, nodes, disks='plain'):
+    def start(self, stack, nodes, disks='plain', server_options=()):
         """One cluster for each program."""
-        clusters = {}
+        clusters, options = {}, argparse.Namespace(**vars(self.o), server_option=server_options)
         for kind in PROGRAMS:
             site = Site(stack, self.network, nodes, disks, self.o.build)
-            clusters[kind] = stack.enter_context((OneNode if nodes == 1 else Replicated)(site, self.o))
+            clusters[kind] = stack.enter_context((OneNode if nodes == 1 else Replicated)(site, options))
             clusters[kind].dfs = getattr(self.o, kind)
         at_once(lambda cluster: cluster.join(cluster.site.machines), clusters.values())
         return clusters
@@ -252,19 +252,20 @@ class Bench:
             clusters[kind].settle()
 
         def delete_records(kind, number):
-            """Ends when the indexes have most of the tombstones, or a vacuum has removed those, and have stopped growing."""
+            """Ends when the indexes have most of the tombstones, and have stopped growing."""
             def have_ended():
                 before = index_bytes(kind)
                 time.sleep(0.25)
-                return index_bytes(kind) == before and abs(before - at_start) > RECORDS * INDEX_ENTRY_BYTES / 2
-            at_start = index_bytes(kind)
+                return index_bytes(kind) == before > least
+            least = index_bytes(kind) + RECORDS * INDEX_ENTRY_BYTES / 2
             clusters[kind].snapshot(number)
             clusters[kind].wait('the deletes', have_ended)
             return {'requests': RECORDS}
 
         def index_bytes(kind):
             return sum(path.stat().st_size for path in clusters[kind].site.machines[0].data.parent.rglob('dfs-log_*.idx'))
-        clusters = self.start(stack, 3, 'xfs')
+        # A vacuum would shrink the indexes, and add its own CPU time and flushes.
+        clusters = self.start(stack, 3, 'xfs', ['-master.vacuumIntervalSeconds=0'])
         devices = {kind: cluster.serve_disk(cluster.site.machines[0], DISK_MIB * MIB) for kind, cluster in clusters.items()}
         at_once(mount, clusters.values())
         for kind, cluster in clusters.items():
@@ -334,7 +335,7 @@ def parse_options():
     parser.add_argument('--seconds', type=float, default=2, help='of a load on a disk')
     parser.add_argument('--short', action='store_true', help='three rounds of 0.8 s, which take less than ten minutes')
     parser.add_argument('--results', default='', help='a page to which the tables are appended')
-    parser.set_defaults(server_option=[], mount_option=[])
+    parser.set_defaults(mount_option=[])
     options = parser.parse_args()
     if options.short:
         options.rounds, options.seconds = 3, 0.8
@@ -359,7 +360,9 @@ def main():
         bench = Bench(o, network)
         failures = list(report.in_turn(0, o.parts, run_part))
     method = (f'{report.machine_text(report.machine(tempfile.gettempdir()))} The baseline is {report.dfs_version(o.baseline)}. '
-              f'Figures are medians of {o.rounds} round(s), and the details of a ratio are its range.')
+              f'Figures are medians of {o.rounds} interleaved round(s), and the details of a ratio are its range. fio is the client of '
+              'every disk. dfs and Ceph flush every write before they respond, and nbdkit only when fio asks. '
+              '[DESIGN.md](DESIGN.md#disks-for-databases) has the method.')
     report.publish(o.results, 'Virtual disks for databases', method, tables(bench.records + failures))
     if o.results:
         headlines.save(o.results, comparisons(bench.records))
