@@ -40,7 +40,10 @@ class Blobs:
         if address not in self.connections:
             self.connections[address] = Client(address, tls=self.cluster.tls)
             self.cluster.callback(self.connections[address].close)
-        status, received, content = self.connections[address](method, path, body, headers)
+        try:
+            status, received, content = self.connections[address](method, path, body, headers)
+        except NoResponse:  # a server closes a connection that was idle during the turns of the other loads
+            status, received, content = self.connections[address](method, path, body, headers)
         if status >= 300:
             raise RuntimeError(f'{method} {address}{path}: {status} {content[:200]}')
         return content, {name: value for name, value in received.items() if name == 'authorization'}
