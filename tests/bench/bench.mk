@@ -23,9 +23,11 @@ build/openssl/lib/libssl.so.3:
 	@pkg-config --atleast-version=3.5 openssl || micromamba create -y -q -p $(CURDIR)/build/openssl -c conda-forge openssl=3.5
 
 # For OPTIONS, see figures.py -h.  Only this target changes the published pages.  The others write theirs into build/bench.
-figures: deps-reference ## measure all published figures, and write the pages of bench/ and the README's table (90 minutes, as root); it resumes
+# SeaweedFS is fetched and the last release is built beforehand, because each section has a time limit.
+figures: deps-reference ## measure all published figures, and write the pages of bench/ and the README's table (75 minutes, as root); it resumes
 	@$(SUBMAKE) -s build/openssl/lib/libssl.so.3 || echo "continuing with the OpenSSL of this system" >&2
 	@$(SUBMAKE) dfs simulator $(BENCH_BIN) $(FILL_BIN) $(B)/tests/bench/raid10 $(B)/tests/bench/wan
+	@cd tests && python3 -c 'from kit import release, system; system.weed_binary(); release.released_program(release.LAST_RELEASE, True)'
 	@python3 tests/bench/figures.py --build $(B) $(ONLY:%=--only %) $(OPTIONS)
 
 # For OPTIONS, see production.py -h.

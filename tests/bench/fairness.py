@@ -5,6 +5,7 @@ run on the three nodes of production.py, with TLS.  It needs root, FUSE, loop de
 The results and the page are saved after each measurement.  The exit status says only whether everything could be measured."""
 import argparse
 import contextlib
+import itertools
 import json
 import os
 import pathlib
@@ -30,6 +31,8 @@ from kit.system import has_namespaces
 
 SYSTEMS = {'dfs': DfsJournal, 'baseline': BaselineJournal, 'MinIO': Minio}
 LOADS = 'downloads', 'peak', 'repair'
+# What `make figures` measures.  The page's worst comparison is among the downloads from slow disks.
+PUBLISHED = ('downloads', 'slow-disks'), *((load, 'slow-links') for load in LOADS)
 WATCHED_S = 3
 IDLE_BYTES_PER_S, DRAIN_MAX_S = 4 * MIB, 10
 
@@ -44,6 +47,7 @@ def parse_options() -> argparse.Namespace:
     parser.add_argument('--systems', nargs='+', choices=SYSTEMS, default=list(SYSTEMS))
     parser.add_argument('--setups', nargs='+', choices=SETUPS, default=list(SETUPS))
     parser.add_argument('--loads', nargs='+', choices=LOADS, default=LOADS)
+    parser.add_argument('--published', action='store_true', help='only the loads that `make figures` publishes')
     parser.add_argument('--seconds', type=int, default=8, help='of the large download; the peak lasts twice as long, and the rest half')
     parser.add_argument('--objects', type=int, default=640, help='the MiB that the busy tenant stores, and that repair copies')
     parser.add_argument('--server-option', action='append', default=[], help='is added to `dfs server`')
@@ -194,7 +198,9 @@ class Run:
             site.erase()
             system.start()
             measurements = Measurements(system, self.options, {} if name == 'MinIO' else self.dfs_capacities)
-            for load, setup in ((load, setup) for load in loads for setup in self.options.setups):
+            for load, setup in itertools.product(loads, self.options.setups):
+                if self.options.published and (load, setup) not in PUBLISHED:
+                    continue
                 with self.attempt(f'{name}, {setup}, {load}'):
                     measurements.drain()
                     figures = getattr(measurements, load)(SETUPS[setup])

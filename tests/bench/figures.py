@@ -33,23 +33,28 @@ class Section(NamedTuple):
 
 
 PAGE = '{dir}/' + figures_pages.PAGE
-# Each page keeps its worst row, and each load in which a peer has beaten dfs stays in at least one setup.
+RESULTS_MINUTES = {'s3': 3.6, 'blobs': 2.3, 'disks': 2.6, 'mounts': 5.3, 'slow_disk': 1.2, 'erasure': 1.5, 'reference': 1.2,
+                   'disk_reference': 1.3, 'mount_reference': 1.5}
+# Each page keeps its worst row, and each load in which a peer has beaten dfs stays in at least one setup.  Two rounds take the systems
+# once in each order.  The time limit of results.py is raised, so that a slow machine gets about as much patience there as elsewhere.
 SECTIONS = [
-    *(Section(name, 'RESULTS.md', seconds / 60, f'results.py --only {name} --dir {{dir}}') for name, (_, seconds) in results.SECTIONS.items()),
-    Section('production', 'PRODUCTION.md', 15, 'production.py --published --rounds 2 --dir {dir}'),
-    Section('small_files', 'SMALL-FILES.md', 7,
+    *(Section(name, 'RESULTS.md', RESULTS_MINUTES[name], f'results.py --only {name} --rounds 2 --minutes 50 --dir {{dir}}')
+      for name in results.SECTIONS),
+    Section('production', 'PRODUCTION.md', 12, 'production.py --published --rounds 2 --seconds 3 --dir {dir}'),
+    Section('small_files', 'SMALL-FILES.md', 6.5,
             f'small_files.py --rows tar,rsync,pip,rm,epoch-2 --systems moosefs,dfs,writeback --rounds 2 --page {PAGE}'),
-    Section('arrays', 'ARRAYS.md', 8, f"arrays.py --rows '*-3-blobs,plain-5-blobs,plain-3-disk' --rounds 1 --page {PAGE}"),
+    Section('arrays', 'ARRAYS.md', 5.5, f"arrays.py --rows '*-3-blobs,plain-5-blobs,plain-3-disk' --systems dfs --rounds 1 --page {PAGE}"),
     Section('scale', 'SCALE.md', 4, 'scale.py --limits links --clusters 3,5,12 --systems dfs --parts keyed,s3 --rounds 1 --no-page '
             f"--rows '{','.join(PLOTTED)},4 keyed mounts: random write' --dir {{dir}}"),
-    Section('scale_peers', 'SCALE.md', 4, 'scale.py --limits links --clusters 5 --systems dfs,moosefs,seaweedfs,minio --parts mount,s3,blob '
-            "--rounds 1 --no-page --rows '8 mounts: read,8 mounts: write,one fast mount: write,S3*,blob*' --dir {dir}"),
+    Section('scale_peers', 'SCALE.md', 5, 'scale.py --limits links --clusters 5 --systems dfs,moosefs,seaweedfs,minio --parts mount,s3,blob '
+            "--rounds 1 --no-page --rows '8 mounts: write,S3*,blob read' --dir {dir}"),
     Section('growth', 'SCALE.md', 2, f'growth.py --page {PAGE}'),
-    Section('regions', 'REGIONS.md', 4, f'regions.py --page {PAGE}'),
-    Section('fairness', 'FAIRNESS.md', 3, 'fairness.py --setups slow-links --dir {dir}'),
-    Section('sizes', 'SIZES.md', 3, f'sizes.py --names 5,6 --results {PAGE}'),
-    Section('file_buckets', 'FILE-BUCKETS.md', 2, f'file_buckets.py --only node --no-peers --results {PAGE}'),
-    Section('disk_speed', 'DISK-SPEED.md', 9, f'disk_speed.py --short --results {PAGE}'),
+    Section('regions', 'REGIONS.md', 3, f'regions.py --rounds 1 --page {PAGE}'),
+    Section('fairness', 'FAIRNESS.md', 4.5, 'fairness.py --published --dir {dir}'),
+    Section('sizes', 'SIZES.md', 4, f'sizes.py --names 5,6 --results {PAGE}'),
+    Section('file_buckets', 'FILE-BUCKETS.md', 2, f'file_buckets.py --only node --no-peers --rounds 2 --results {PAGE}'),
+    Section('disk_speed', 'DISK-SPEED.md', 7, "disk_speed.py --rows 'read*,random*,write*,commits*,database,one disk*,deleting*,tar x' "
+            f'--rounds 2 --seconds 1 --results {PAGE}'),
 ]
 
 
@@ -108,7 +113,7 @@ def main(sections: list[Section]) -> str | None:
     parser.add_argument('--only', type=lambda text: text.split(','), help='measures these, even if they are saved: ' + ','.join(names))
     parser.add_argument('--render', action='store_true', help='measures nothing')
     parser.add_argument('--allow-failures', action='store_true', help='publishes sections in which a measurement has failed, and says so')
-    parser.add_argument('--top', default=ROOT, type=pathlib.Path, help='writes bench/ and README.md there instead')
+    parser.add_argument('--top', default=ROOT, type=pathlib.Path, help='writes the pages below that directory instead')
     o = parser.parse_args()
     for name in set(o.only or ()) - set(names):
         parser.error(f'there is no section {name}')
@@ -119,10 +124,12 @@ def main(sections: list[Section]) -> str | None:
     records = {x.name: record_of(x, directory, o.allow_failures) for x in sections}
     for name, record in records.items():
         print(f'{name}: ' + (f"{record['seconds'] / 60:.1f} minutes, planned {record['minutes']:.1f}" if record else 'missing or failed'))
+    print(f"together: {sum(x['seconds'] for x in records.values() if x) / 60:.1f} minutes, planned {sum(x.minutes for x in sections):.1f}")
     if not all(records.values()):
-        return f'No page was written. `make figures` measures what {directory} lacks.'
+        return (f'No page was written. `make figures` measures what {directory} lacks. With OPTIONS=--allow-failures, it instead keeps '
+                'a section that has failed in part, for example because a peer is not installed.')
     figures_pages.render(list(records.values()), o.top)
-    print('The pages are written. Check the figures that the text of the README and of the guides quotes from them.')
+    print('The pages are written.')
     return None
 
 

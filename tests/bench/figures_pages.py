@@ -1,4 +1,4 @@
-"""Turns the saved sections of figures.py into the pages of bench/, their plots and the README's table."""
+"""Turns the saved sections of figures.py into the pages of bench/, their plots, the guide's list of them and the README's table."""
 import json
 import pathlib
 
@@ -14,6 +14,17 @@ from kit.system import ROOT
 PAGE, COMPARISONS = 'page.md', 'page.json'  # what a script leaves if it saves no records from which its page can be made again
 # Those scripts write only sections of a page.
 TITLES = {'SIZES.md': 'Costs that grow with the size of a store', 'FILE-BUCKETS.md': 'File buckets', 'DISK-SPEED.md': 'Speed of virtual disks'}
+GUIDE, GUIDE_HEADER = 'docs/benchmarks.md', '| page | what it measures |\n| --- | --- |\n'
+SUBJECTS = {'RESULTS.md': 'one node, compared with other systems',
+            'PRODUCTION.md': 'the recommended deployment, compared with other systems',
+            'SCALE.md': 'clusters of up to twelve nodes',
+            'REGIONS.md': 'a cluster in several data centers',
+            'ARRAYS.md': 'large writes to RAID arrays',
+            'FILE-BUCKETS.md': 'file buckets, compared with ordinary ones',
+            'SMALL-FILES.md': 'everyday work on mounts',
+            'DISK-SPEED.md': 'virtual disks under the loads of a database',
+            'FAIRNESS.md': 'busy tenants and overload',
+            'SIZES.md': 'costs that grow with the size of a store'}
 
 Files = dict[str, str]  # contents by name
 Rendered = tuple[Files, list[Comparison]]
@@ -51,7 +62,7 @@ WRITERS = {'RESULTS.md': results, 'PRODUCTION.md': production, 'FAIRNESS.md': fa
 
 
 def render(records: list[dict], top: pathlib.Path) -> None:
-    """Writes into bench/ and README.md below `top`.  It exits, and writes nothing, unless all records are of one program."""
+    """Writes into bench/, the guide and README.md below `top`.  It exits, and writes nothing, unless all records are of one program."""
     if len({x['program'] for x in records}) != 1:
         raise SystemExit('these figures are not of one program: ' + ', '.join(f"{x['name']} {x['program']}" for x in records))
     texts, compared = {}, {}
@@ -63,6 +74,8 @@ def render(records: list[dict], top: pathlib.Path) -> None:
         files[page] = f'{files[page].rstrip()}\n\n{report.paragraph(origin)}\n'
         texts |= {f'bench/{name}': text for name, text in files.items() if text}
     texts['README.md'] = headlines.with_table(pathlib.Path(ROOT, 'README.md').read_text(), compared)
-    (top / 'bench').mkdir(parents=True, exist_ok=True)
+    listed = ''.join(f'| [bench/{page}](../bench/{page}) | {SUBJECTS[page]} |\n' for page in sorted(compared, key=list(SUBJECTS).index))
+    texts[GUIDE] = headlines.replace_table(pathlib.Path(ROOT, GUIDE).read_text(), GUIDE_HEADER, GUIDE_HEADER + listed)
     for path, text in texts.items():
+        (top / path).parent.mkdir(parents=True, exist_ok=True)
         (top / path).write_text(text)

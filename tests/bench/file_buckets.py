@@ -203,7 +203,8 @@ def publish_node(o, r):
     report.publish(o.results, "One node: a file bucket's share of an ordinary bucket's rate",
                    f"""{report.shortened(o.scale)}{report.machine_text(report.machine(tempfile.gettempdir()))} The client is wrk, on the
                    same machine, and each turn has a new server with one replica. A share is the median of {o.rounds} interleaved rounds.
-                   """ + 'SeaweedFS, which does not flush, and MinIO run once.' * bool(o.peers), report.table_of(rows))
+                   [DESIGN.md](DESIGN.md#file-buckets) has the limits of this method. """ +
+                   'SeaweedFS, which does not flush, and MinIO run once.' * bool(o.peers), report.table_of(rows))
     if o.baseline:
         loads = {**{test: 'S3: ' + what for test, (what, _) in TARGETS.items()}, **{test: 'mount: ' + x for test, x in MOUNT_LOADS.items()}}
         report.publish(o.results, "Ordinary buckets and mounts: the share of the baseline's rate",

@@ -60,8 +60,12 @@ def table(pages: dict[str, list[Comparison]]) -> str:
     return HEADER + ''.join(rows + [x.row(f'{x.setup}, [worst result](bench/{page})') for x, page in worst])
 
 
-def with_table(readme: str, pages: dict[str, list[Comparison]]) -> str:
-    readme, count = re.subn(re.escape(HEADER) + r'(\|.*\n)*', lambda _: table(pages), readme, count=1)
+def replace_table(document: str, header: str, new_table: str) -> str:
+    document, count = re.subn(re.escape(header) + r'(\|.*\n)*', lambda _: new_table, document, count=1)
     if count == 0:
-        raise SystemExit('README.md has no table that begins with\n' + HEADER)
-    return readme
+        raise SystemExit('no table begins with\n' + header)
+    return document
+
+
+def with_table(readme: str, pages: dict[str, list[Comparison]]) -> str:
+    return replace_table(readme, HEADER, table(pages))

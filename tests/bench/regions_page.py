@@ -50,7 +50,7 @@ time. The mirror's time is that of the whole command, and the repair's that of i
 | `regions` | two nodes in site a and one in b, {loads.REGIONS_MS} ms apart, replication 100 | {loads.REGIONS_CLIENTS} clients assign and \
 write {options.mib} blobs. |
 
-Rates are the medians of {options.rounds} rounds.
+Rates are the medians of {options.rounds} round(s).
 """
 LEGEND = """Pairs are for a client in site a and in site b. **dfs flushes every replica before it responds. SeaweedFS flushes nothing**,
 and copies the names of S3 objects to other sites only after it has responded."""

@@ -12,6 +12,7 @@ from small_files_loads import DIRECTORY_FILES, REST_S, SAMPLE_BYTES, START_REST_
 from small_files_systems import SYSTEMS
 
 OURS = 'dfs', 'writeback'
+HEADLINE = 'tar', 'writeback'
 PAGE = """# Many small files
 
 `tests/bench/small_files.py` wrote this page. **All nodes and clients share one machine and its disk:**
@@ -94,7 +95,8 @@ class Page:
 
     def comparisons(self) -> list[Comparison]:
         return [Comparison(SMALL_FILES, f'Mount: {row.title}' + ', with `writeback`' * (system == 'writeback') + '; files/s',
-                           self.median(row, system, 'rate'), {SYSTEMS['moosefs'].title: theirs})
+                           self.median(row, system, 'rate'), {SYSTEMS['moosefs'].title: theirs},
+                           is_headline=(row.name, system) == HEADLINE)
                 for row in self.options.rows if (theirs := self.median(row, 'moosefs', 'rate')) for system in OURS]
 
     def results(self):

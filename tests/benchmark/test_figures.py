@@ -14,6 +14,7 @@ import sys
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 sys.path.insert(0, os.path.join(sys.path[1], 'bench'))  # its results.py must hide that of tests/
 import figures
+import figures_pages
 import headlines
 import production
 import results
@@ -104,9 +105,10 @@ def options_of(section):
 
 # ---- the real sections ----
 
-c.ok('the plan has at most 90 minutes', sum(x.minutes for x in figures.SECTIONS) <= 90)
+c.ok('the plan leaves a reserve within 90 minutes', sum(x.minutes for x in figures.SECTIONS) <= 80)
 real = {x.name: x for x in figures.SECTIONS}
 c.equal('the names differ', len(real), len(figures.SECTIONS))
+c.equal('the guide has a subject for each page', set(figures_pages.SUBJECTS), {x.page for x in figures.SECTIONS})
 parsed = {name: options_of(x) for name, x in real.items() if name not in (*results.SECTIONS, 'growth', 'sizes')}  # a wrong option exits
 plan = [(system, row.name) for setup in parsed['production'].setups for system in production.SYSTEMS
         for row in production.rows_of(system, setup, parsed['production'])]
@@ -141,9 +143,11 @@ c.equal('a section with another command is repeated', make_figures(), (None, ['s
 # ---- the pages ----
 
 pages = published()
-c.equal('the files', sorted(pages), sorted({'README.md', 'scale.svg', *(x.page for x in sections)}))
+c.equal('the files', sorted(pages), sorted({'README.md', 'benchmarks.md', 'scale.svg', *(x.page for x in sections)}))
 c.ok('one page has the runs of three sections', all(x in pages['SCALE.md'] for x in ('| 0.80 | 0.90 |', '| 0.50 |', '## Rebuilds')),
      pages['SCALE.md'])
+c.equal('the guide lists the pages that were written', set(re.findall(r'(?m)^\| \[bench/(\S+)\]', pages['benchmarks.md'])),
+        {x.page for x in sections})
 c.ok('a remark follows its rows to the controller', '## Writes on mounts' in pages['PRODUCTION.md'], pages['PRODUCTION.md'])
 c.ok('the README has its headline',
      f'| one node | {results_page.TABLES[0].lines[0].headline}; requests/s (one run) | 900 |' in pages['README.md'])
