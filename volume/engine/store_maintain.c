@@ -264,6 +264,7 @@ void store_maintain(struct store *s)
     if (atomic_load(&s->shared.stopping))
         return;
     hot_windows_sweep();
+    chunk_pool_trim(s->chunks);
     for (uint32_t i = 0; i < s->location_count; i++)
         (void)disk_location_run(s->locations[i], &job, &(struct disk_location *){s->locations[i]});
     if (epoch_reclaim(s->shared.epoch) > 0)
