@@ -202,7 +202,7 @@ class Report:
     """Adds up what the steps said, and says it."""
 
     def __init__(self, build):
-        self.build, self.outcomes = build, {}
+        self.build, self.outcomes, self.omissions = build, {}, collections.Counter()
 
     def add(self, step, outcome, remark=''):
         self.outcomes[step] = outcome
@@ -218,6 +218,10 @@ class Report:
         print(f'all steps together took {seconds:.0f} s and {cpu_s:.0f} s of CPU; the slowest:')
         for step in sorted(self.outcomes, key=lambda step: -self.outcomes[step].seconds)[:SLOWEST]:
             print(f'{self.outcomes[step].seconds:8.1f} s  {step}')
+
+    def print_omissions(self):
+        for reason, count in self.omissions.items():
+            print(f'{count} steps were omitted because {reason}; ALL=1 or --all runs them')
 
     def print_skips(self):
         for line in sorted({f'{step}: {why}' for step, outcome in self.outcomes.items() for why in outcome.skips}):
@@ -355,11 +359,10 @@ def chosen_steps(o, recorded):
     return todo
 
 
-def without_needless(todo, logs):
-    """Says what it omits.  It follows the division into parts, which must be the same in every checkout."""
+def without_needless(todo, logs, report):
+    """Tells the report what it omits.  It follows the division into parts, which must be the same in every checkout."""
     reasons = {step: omissions.reason_to_omit(step, ROOT, logs) for step in todo}
-    for reason, count in collections.Counter(filter(None, reasons.values())).items():
-        print(f'{count} steps are omitted because {reason}; ALL=1 or --all runs them', file=sys.stderr)
+    report.omissions.update(filter(None, reasons.values()))
     return [step for step in todo if not reasons[step]]
 
 
@@ -385,14 +388,14 @@ def main():
             print(s, f'({s.tier}, {recorded.of(s):g} s)', '-', ' '.join(s.argv))
         return 0
     logs = os.path.join(ROOT, o.build, 'test-logs')
+    report = Report(o.build)
     if not o.all and not o.step:
-        todo = without_needless(todo, logs)
+        todo = without_needless(todo, logs, report)
     if o.programs:
         print(*sorted({program for step in todo for program in steps.programs_of(step, ROOT, o.build)}))
         return 0
     choose_temp_directory()
     os.makedirs(logs, exist_ok=True)
-    report = Report(o.build)
     results = Results(logs, fingerprint(ROOT), fingerprint(ROOT, FIXTURES), fingerprint(ROOT, of_scripts=True))
     runner = Runner(results, recorded, report)
     if o.changed:
@@ -404,6 +407,7 @@ def main():
     if o.record:
         record(report)
     report.print_slowest()
+    report.print_omissions()
     report.print_skips()
     report.print_failures()
     passed, failed, skipped = report.total()

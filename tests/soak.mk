@@ -1,6 +1,6 @@
 # The soak tests.  The Makefile at the top of the tree includes this file.
 SAMPLED = $(basename $(shell grep -l vrig_is_tried $(UNIT_SRC)))
-soak-damage: ## test every damaged volume under AddressSanitizer; `make test-full` samples one in four
+soak-damage: ## test every damaged volume under AddressSanitizer; `make test-slow` samples one in four
 	@$(ASAN_MAKE) $(SAMPLED:%=build/asan/%)
 	@DFS_TEST_WHOLE=1 python3 tests/run.py --build build/asan --asan build/asan --only $$(printf '%s,' $(SAMPLED:tests/%=asan/%))
 

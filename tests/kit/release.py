@@ -17,6 +17,8 @@ from kit.system import ROOT, LeftOut
 COMMIT = 'b64e86f'
 BEFORE_SETS = 'af654dc'  # the last with a group of masters and no replica sets
 LAST_RELEASE = '85552a6d8'
+# make exports the variables of its command line.  These describe the build of one checkout, and must not reach a shared one.
+CHECKOUT_VARIABLES = ('MAKEFLAGS', 'DEVELOPER', 'B', 'OPT', 'SAN')
 
 
 def names_in(code: types.CodeType) -> set[str]:
@@ -50,9 +52,14 @@ def may_run_release(case: object) -> bool:
 
 
 def cache_directory() -> str:
-    """It has the tree of each release, under the name of its commit.  A tree gets that name only when its program is complete."""
-    home = os.environ.get('XDG_CACHE_HOME') or os.path.join(simulation.USER_HOME, '.cache')
-    return os.environ.get('DFS_TEST_RELEASE_CACHE') or os.path.join(home, 'dfs', 'released')
+    """It has the tree of each release, under the name of its commit.  A tree gets that name only when its program is complete.
+    A user who cannot write to a cache directory keeps them in the checkout."""
+    if chosen := os.environ.get('DFS_TEST_RELEASE_CACHE'):
+        return os.path.abspath(chosen)
+    shared = os.path.join(os.environ.get('XDG_CACHE_HOME') or os.path.join(simulation.USER_HOME, '.cache'), 'dfs', 'released')
+    with contextlib.suppress(OSError):
+        os.makedirs(os.path.realpath(shared), exist_ok=True)
+    return shared if os.access(shared, os.W_OK) else os.path.join(ROOT, 'build', 'released')
 
 
 @contextlib.contextmanager
@@ -68,8 +75,9 @@ def locked(path: os.PathLike, mode: str) -> Iterator[IO]:
 
 def make(tree: pathlib.Path, lock: IO, *words: str) -> None:
     """The build inherits the lock, because it may outlive a script that is killed."""
-    subprocess.run(['make', '-s', f'-j{os.cpu_count()}', *words], cwd=tree, env={**os.environ, 'MAKEFLAGS': '', 'DEVELOPER': ''},
-                   stdout=subprocess.DEVNULL, pass_fds=[lock.fileno()], check=True)
+    env = {name: value for name, value in os.environ.items() if name not in CHECKOUT_VARIABLES}
+    subprocess.run(['make', '-s', f'-j{os.cpu_count()}', *words], cwd=tree, env=env, stdout=subprocess.DEVNULL, pass_fds=[lock.fileno()],
+                   check=True)
 
 
 @simulation.paused()

@@ -99,12 +99,12 @@ checks.done()""")
 
 def checkouts_share_the_build_of_a_release(c):
     repository, cache = pathlib.Path(temp_dir()), pathlib.Path(temp_dir())
-    (repository / 'Makefile').write_text('dfs:\n\techo >>../builds; echo half >dfs; $(END); echo whole >>dfs\n')
+    (repository / 'Makefile').write_text('dfs:\n\techo >>../builds; echo half >dfs; $(END); echo whole $(B) >>dfs\n')
     commit_all(repository)
     script = f'from kit import release; release.ROOT = {str(repository)!r}; print(release.released_program("HEAD"))'
 
-    def program(end):
-        env = {'PYTHONPATH': os.path.join(ROOT, 'tests'), 'XDG_CACHE_HOME': str(cache), 'DFS_TEST_RELEASE_CACHE': '', 'END': end}
+    def program(end, home=cache):
+        env = {'PYTHONPATH': os.path.join(ROOT, 'tests'), 'XDG_CACHE_HOME': str(home), 'DFS_TEST_RELEASE_CACHE': '', 'END': end, 'B': 'other'}
         return run([sys.executable, '-c', script], env=env)
     c.ok('a build is killed', program('kill -9 $$PPID $$$$')[0] != 0)
     with concurrent.futures.ThreadPoolExecutor(2) as pool:
@@ -112,8 +112,10 @@ def checkouts_share_the_build_of_a_release(c):
     commit = run(['git', 'rev-parse', 'HEAD'], cwd=repository)[1].strip()
     path = cache.resolve() / 'dfs/released' / commit / 'dfs'
     c.equal('two callers get the program of that commit', outputs, {str(path)})
-    c.equal('it is whole', path.read_text().split(), ['half', 'whole'])
+    c.equal('it is whole, and has no setting of the checkout', path.read_text().split(), ['half', 'whole'])
     c.equal('only one of them has built it', (path.parent.parent / 'builds').read_text().count('\n'), 2)
+    c.equal('without a writable cache it is in the checkout', program('true', os.devnull)[1].strip(),
+            str(repository.resolve() / 'build/released' / commit / 'dfs'))
 
 
 def the_full_tier_repeats_no_step(c):
