@@ -62,6 +62,7 @@ NAMES = {'dfs': 'dfs', 'dfs-off': 'dfs `-writeCache off`', 'dfs-none': 'dfs `-du
          'weed-fsync': 'SeaweedFS `fsync=true`', 'nginx': 'nginx', 'floor': 'minimal server', 'baseline': 'baseline',
          'ceph': 'Ceph', 'nbdkit-fua': 'nbdkit `fuamode=force`'}
 OPERATIONS = ('write', 'read', 'assign', 'lookup')
+ERROR_CHARS_MAX = 100  # on a page; an error may quote a server's log
 
 
 def record(test, kind, number, figures):
@@ -359,8 +360,8 @@ def disturbance(r):
 
 
 def not_measured(r):
-    notes = [f"- {x['test']} {x['kind']}: {'skipped, ' + x['skipped'] if 'skipped' in x else x['error']}" for x in r.rows
-             if 'skipped' in x or 'error' in x]
+    notes = [f"- {x['test']} {x['kind']}: {'skipped, ' + x['skipped'] if 'skipped' in x else x['error'][:ERROR_CHARS_MAX]}"
+             for x in r.rows if 'skipped' in x or 'error' in x]
     return notes and ['Not measured:', '', *dict.fromkeys(notes), '']
 
 
