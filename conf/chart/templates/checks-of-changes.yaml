@@ -52,7 +52,7 @@ and Argo CD do not see the cluster, and `helm rollback` renders nothing, so for 
 {{- end }}
 
 {{- /* The pods of release 0.7.0 lack the hook that keeps them running, and any pod leaves the S3 service once it is deleted.  So an
-upgrade does not begin while only some pods are ready.  Pods that it removes do not count, nor does a StatefulSet that it cannot restart. */}}
+upgrade does not begin while only some pods are ready.  Pods that it removes do not count.  With OnDelete, it deletes none. */}}
 {{- if and $running (not $values.allowUnreadyPods) }}
 {{- $volumeServers := lookup "apps/v1" "StatefulSet" .Release.Namespace (print $name "-volume") }}
 {{- $wanted := add $running.spec.replicas (min $values.volumeServers (dig "spec" "replicas" 0 $volumeServers)) }}
