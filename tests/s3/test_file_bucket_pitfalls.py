@@ -236,6 +236,7 @@ def only_a_signer_for_all_keys_retags_hard_links(c):
             ('other-action', [whole, deny('s3:DeleteObject', 'links/private/*')], True),
             ('prefix', [allow('s3:*', 'links/b*')], False), ('all-but', [all_but_private], False),
             ('denied', [whole, deny('s3:PutObjectTagging', 'links/private/*', Condition=elsewhere)], False),
+            ('denied-without-slash', [whole, deny('s3:*', 'links?private?a')], False),
             ('denied-but', [whole, {**all_but_private, 'Effect': 'Deny', 'NotResource': 'arn:aws:s3:::links/b*'}], False)):
         key = server.new_key(name, **({} if statements else {bucket: 'write'}))
         set_policy(server, name, *statements)

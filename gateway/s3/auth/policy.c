@@ -594,9 +594,11 @@ static bool covers_unknown_object(const struct statement *s, const struct policy
 
     for (size_t i = 0; i < s->resources.count; i++) {
         const char *pattern = s->resources.v[i];
+        bool may_name_objects =
+            strchr(pattern, '/') != NULL || (q->is_every_object ? pattern_has_wildcard(pattern) : pattern_has_star(pattern));
 
-        names_some |= (strchr(pattern, '/') != NULL || pattern_has_star(pattern)) &&
-                      (q->is_every_object || pattern_can_match(pattern, q)) && pattern_fits_prefix(pattern, resource);
+        names_some |= may_name_objects && (q->is_every_object || pattern_can_match(pattern, q)) &&
+                      pattern_fits_prefix(pattern, resource);
         names_all |= pattern_ends_with_star(pattern) && matches_resource(s, pattern, q, resource);
     }
     if (s->excludes_resources)
