@@ -353,10 +353,11 @@ bool root_watch_is_stop_over(const struct master_server *m)
     return false;
 }
 
-/* A master says that it is leaving as soon as its node's flush has ended. */
-static bool has_just_asked_for_flush(const struct master_server *m, const struct raft_member *member)
+/* A master says that it is leaving as soon as its node's flush has ended.  If the clock was set back since its stop, the
+ * difference wraps around, so that later elections do not renew its request. */
+static bool has_just_asked_for_flush(const struct raft_member *member)
 {
-    return member->leaving && (member->up || loop_wall_s(m->loop) <= member->down_since_s + FLUSH_MS / 1000);
+    return member->leaving && (member->up || clock_wall_s() - member->down_since_s <= FLUSH_MS / 1000);
 }
 
 void root_watch_lead(struct master_server *m)
@@ -365,7 +366,7 @@ void root_watch_lead(struct master_server *m)
 
     m->roots->last_request_ms = clock_mono_ms();
     for (uint32_t i = 0; i < v->member_count; i++)
-        if (has_just_asked_for_flush(m, &v->members[i]))
+        if (has_just_asked_for_flush(&v->members[i]))
             master_server_request_flush(m);
 }
 
