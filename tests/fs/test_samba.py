@@ -1,16 +1,16 @@
 #!/usr/bin/env python3
-"""Samba on one mount, with the share of docs/file-system.md, serves what another mount has just changed.  Needs smbd and smbclient.
+"""Samba on one mount, with the share of docs/file-system.md, serves what another mount has just changed.
 tier: full"""
 import fcntl
 import os
 import pathlib
 import random
-import shutil
 import subprocess
 import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases, seed_of
+from kit.fs.ganesha import debian_files
 from kit.fs.mounts import Mount, c_call, isolate
 from kit.fs.servers import FsServer
 from kit.manual import commands
@@ -22,12 +22,13 @@ from kit.wait import PATIENCE_S
 o = arguments(__doc__)
 checks = Checks()
 isolate(checks)
-if not shutil.which('smbd') or not shutil.which('smbclient'):
-    checks.skip_all('the packages samba and smbclient are not installed')
+usr = debian_files('samba', ('samba', 'samba-common-bin', 'samba-libs', 'smbclient')) / 'usr'
+private_libraries, = usr.glob('lib/*-linux-*/samba')
+WITH_SAMBA = ['env', f'PATH={usr}/bin:{usr}/sbin:{os.environ["PATH"]}', f'LD_LIBRARY_PATH={private_libraries}:{private_libraries.parent}']
 rng = random.Random(seed_of('samba'))
 ROUNDS = 10
 work = pathlib.Path(temp_dir())
-CLIENT = ['smbclient', f'--configfile={work}/smb.conf', '--user=root%password', '//127.0.0.1/team']
+CLIENT = [*WITH_SAMBA, 'smbclient', f'--configfile={work}/smb.conf', '--user=root%password', '//127.0.0.1/team']
 
 
 def start_samba(mount):
@@ -38,10 +39,10 @@ def start_samba(mount):
         (work / name.split()[0]).mkdir()
         settings.append(f'{name} = {work / name.split()[0]}')
     (work / 'smb.conf').write_text('\n'.join([*settings, commands('docs/file-system.md', 'Share with Samba')]))
-    sh('smbpasswd', '-c', work / 'smb.conf', '-s', '-a', 'root', script='password\npassword\n')
+    sh(*WITH_SAMBA, 'smbpasswd', '-c', work / 'smb.conf', '-s', '-a', 'root', script='password\npassword\n')
     script = (f'mount -t tmpfs tmpfs /mnt && mkdir /mnt/team && mount --bind {mount.path} /mnt/team && '
               f'exec smbd --foreground --configfile={work}/smb.conf --log-basename={work}')
-    return Process(['unshare', '--pid', '--kill-child', '--mount-proc', 'sh', '-c', script], str(work), 'smbd')
+    return Process([*WITH_SAMBA, 'unshare', '--pid', '--kill-child', '--mount-proc', 'sh', '-c', script], str(work), 'smbd')
 
 
 def smb(script):
