@@ -24,7 +24,7 @@
 #define PROCESSES_MAX  512
 #define THREADS_MAX    4096
 #define HOSTS_MAX      256
-#define DISKS_MAX      256
+#define DISKS_MAX      1024
 #define PATH_BYTES     256
 #define WATCH_BITS     1024
 #define FAILURE_BYTES  1024
