@@ -210,7 +210,7 @@ def follow_advice(site):
         status, text = site.run('status')
         if status == 0:
             break
-        for words in advice_in(text):
+        for words in map(list, dict.fromkeys(map(tuple, advice_in(text)))):  # several findings may give the same command
             words += ['-now'] * ('rebuild' in words)  # all gateways have restarted
             began = time.monotonic()
             status = site.run(*words)[0]
