@@ -50,6 +50,7 @@ soak-room: ## check the promises about free space on a drawn cluster, for each o
 	@$(SUBMAKE) test-step STEP=storage/test_drawn_clusters REPEAT=$(or $(SOAK_SEEDS),200)
 
 soak-million: dfs
+	@OBJECTS=1000000 python3 tests/mirror/test_parts_scale.py
 	@python3 tests/storage/soak_million.py --dfs ./dfs
 
 soak-full: dfs

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""One object and one directory are restored from a backup with a million objects, or OBJECTS of them, reading less than 5 % of it.
+"""One object and one directory are restored from a backup with 100,000 objects, or OBJECTS of them, reading less than 5 % of it.
 The objects are tiny, so that the indexes alone are more than that.
 tier: full"""
 import os
@@ -23,7 +23,7 @@ o = arguments(__doc__)
 checks = Checks()
 isolate(checks)
 rng = random.Random(seed_of('scale'))
-OBJECTS = int(os.environ.get('OBJECTS', '1000000'))
+OBJECTS = int(os.environ.get('OBJECTS', '100000'))
 
 
 def bytes_read_by(argv):
