@@ -7,7 +7,7 @@ soak-damage: ## test every damaged volume under AddressSanitizer; `make test-slo
 SOAKS := soak-damage soak-million soak-models soak-rolling soak-upgrade soak-kills soak-nemesis soak-assertions \
 	soak-restarts soak-degraded soak-copies soak-copies-asan soak-copies-tsan soak-copies-weed soak-shell
 SOAKS += soak-sim soak-erasure soak-full soak-disks soak-fs soak-s3 soak-s3-clients soak-s3-minio soak-s3-port soak-deploy soak-container soak-array
-SOAKS += soak-csi soak-one-file soak-partial soak-room
+SOAKS += soak-attached soak-csi soak-one-file soak-partial soak-room
 SOAK_SECONDS ?= 3600
 soak: deps ## run all soak tests (eight hours); tests/README.md lists the target of each
 	@for part in $(SOAKS); do $(SUBMAKE) $$part || exit 1; done
@@ -33,6 +33,10 @@ soak-container: dfs build/prometheus/usr/bin/prometheus
 soak-csi: dfs $(LOOP_DFS)
 	@python3 tests/fs/soak_csi_sanity.py
 	@python3 tests/fs/soak_csi.py
+
+soak-attached: dfs deps
+	@DFS_TEST_WHOLE=1 python3 tests/disks/test_attached_host.py
+	@DFS_TEST_WHOLE=1 python3 tests/disks/test_attached_node.py
 
 soak-array: deps-soak
 	@python3 tests/admin/soak_array.py

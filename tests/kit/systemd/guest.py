@@ -49,7 +49,7 @@ mount -t proc none proc; mount -t devtmpfs none dev
 modprobe -a virtio_pci virtio_net virtio_blk ext4
 mount -t ext4 /dev/vda root
 echo "address=$address" >root/etc/address
-exec switch_root root /lib/systemd/systemd --show-status=yes
+exec switch_root root /lib/systemd/systemd --show-status=error
 ''',
     'etc/passwd': 'root:x:0:0::/:\ndfs:x:100:100::/:\n',
     'etc/group': 'root:x:0:\ndfs:x:100:\n',
