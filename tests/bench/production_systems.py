@@ -41,6 +41,7 @@ class System(contextlib.ExitStack):
         self.masters = ','.join(f'{host}:9333' for host in self.hosts)
         self.env = {**ENVIRONMENT, 'DFS_MASTER': self.masters, 'AWS_EC2_METADATA_DISABLED': 'true', 'HOME': str(self.home)}
         self.env['XDG_STATE_HOME'] = str(self.home / 'state')  # dfs must not expect the disks of the system before it
+        self.env['OPENSSL_CONF'] = os.devnull  # a system's own choice of curves can make the handshakes several times as expensive
         self.servers = {machine: [] for machine in site.machines}
         self.clients = []  # mounts and NBD gateways
         self.prepared = set()  # the data that loads have stored for each other

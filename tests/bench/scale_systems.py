@@ -1,6 +1,5 @@
 """The systems that scale.py compares.  Each keeps three replicas, except MinIO, and has its masters on the first three nodes.
 join() starts further nodes."""
-import os
 import pathlib
 import time
 
@@ -24,7 +23,6 @@ class Cluster(production.System):
         self.joined = []
         self.masters = ','.join(self.master_address(i) for i in range(MASTER_COUNT))
         self.env['DFS_MASTER'] = self.masters
-        self.env['OPENSSL_CONF'] = os.devnull  # a system's own choice of curves can make the handshakes several times as expensive
 
     def master_address(self, number):
         return f'{self.hosts[number]}:9333'
