@@ -6,10 +6,11 @@ replicas: 1
 raiseReplication: true
 # Further pods that only store data.
 volumeServers: 0
-# With true, `helm upgrade` also begins while some pods are not ready, as it must to fix a pod that cannot start.
+# With true, `helm upgrade` also replaces pods while some are not ready, as it must to fix a pod that cannot start.
 allowUnreadyPods: false
-# An update keeps a pod that it has deleted running for up to a day while another is not ready.  With true, admission policies reject
-# that deletion instead.  They need Kubernetes 1.30, and belong to no namespace.
+# A deleted pod keeps running for up to this long while another is not ready.  It is at least 120, which the pod of a single master has.
+terminationGracePeriodSeconds: 86400
+# With true, admission policies reject an update's deletion of such a pod.  They need Kubernetes 1.30, and belong to no namespace.
 updateGuard: false
 
 image:

@@ -6,6 +6,8 @@ metadata:
   name: dfs-volume
   labels:
     app.kubernetes.io/name: dfs
+  annotations:
+    checksum/pod-template: "f699362a4360a568de9abe62c68f71b3e35bc64c3429fdb22b10b15c12a8c48c"
 spec:
   serviceName: dfs
   replicas: 1
@@ -90,6 +92,7 @@ spec:
                     port=9329
                     patience=5
                     announce() {
+                        own_state=$1
                         echo "$1" >$directory/new && mv $directory/new $directory/state
                     }
                     log() {
@@ -97,67 +100,90 @@ spec:
                         logged=$1
                     }
                     get() {
-                        timeout 3 wget -q -Y off -O - "http://$1"
+                        timeout 10 wget -q -Y off -O - "http://$1"
+                    }
+                    look_at() {
+                        state=$(get "$2:$port/state")
+                        [ $? -le 1 ] || state=silent
+                        get "$2:8080/servingz" >/dev/null || state=down
+                        echo "$1 $2 ${state:-ready}"
                     }
                     survey() {
                         role=$1
                         shift
                         for host; do
-                            [ "$host" != "$DFS_IP" ] || continue
-                            state=$(get "$host:$port/state")
-                            if get "$host:8080/servingz" >/dev/null; then
-                                state=${state:-ready}
-                            elif [ -z "$state" ] && get "$host:8080/healthz"; then
-                                state=starting
-                            else
-                                state=down
-                            fi
-                            echo "$role ${host%%.*} $state"
+                            [ "$host" = "$DFS_IP" ] || look_at "$role" "$host" &
                         done
                     }
                     needed_volume_servers() {
                         echo "$nodes" | awk -v domain=".${DFS_IP#*.}:8080" '
                             $2 == "volume" && index($1, domain) && $3 !~ /drained|down.*draining/ { sub(/:8080$/, "", $1); print $1 }' | grep -vxF "$masters"
                     }
+                    look_up_service() {
+                        nslookup -type=a "$(awk -v own="$DFS_IP" 'index($2, own) == 1 { sub(/^[^.]*./, "", $2); print $2; exit }' /etc/hosts)"
+                    }
                     any() {
                         echo "$others" | grep -Eqx "$1"
                     }
+                    hosts_that_are() {
+                        echo "$others" | sort | awk -v state="$1" '$3 == state { printf " %s", $2 }'
+                    }
+                    is_first_in_line() {
+                        printf '%s\n' "$others" "self $DFS_IP next" | grep ' next$' | sort -k 2 | head -n 1 | grep -q ^self
+                    }
                     hold() {
                         masters=$(echo "${DFS_MASTER_PEERS:-$DFS_MASTER}" | tr , '\n' | sed 's/:9333$//')
-                        own_role=volume
-                        [ -z "$DFS_MASTER_PEERS" ] || own_role=master
                         doubts=0
-                        while :; do
-                            announce next
+                        while [ $doubts -lt $patience ]; do
+                            sleep 2
+                            answer=$(look_up_service)
+                            lookup_status=$?
+                            case $answer in *NXDOMAIN*) return ;; esac
                             nodes=$(dfs node ls)
                             others=$(survey master $masters; survey volume $(needed_volume_servers))
-                            unready=$(echo "$others" | awk '$3 == "starting" || $3 == "down" { printf " %s", $2 }')
-                            [ -n "$nodes" ] || unready=${unready:-" the response to dfs node ls"}
-                            if [ -z "$unready" ] && ! any '.* next'; then
-                                return
+                            if [ $own_state = closing ]; then
+                                any 'master .* (waiting|next)' || return
+                                continue
                             fi
-                            if any "$own_role .* (waiting|next)" && ! any "$own_role .* (ready|starting)"; then
-                                return
-                            fi
-                            if [ $own_role = volume ] && echo "$nodes" | grep -q "^$DFS_IP:8080 .*drained"; then
+                            if [ -z "$DFS_MASTER_PEERS" ] && echo "$nodes" | grep -q "^$DFS_IP:8080 .*drained"; then
                                 return
                             fi
                             doubts=$((doubts + 1))
-                            if any 'master .* (ready|starting)' && get "$DFS_IP:8080/servingz" && dfs probe; then
-                                doubts=0
-                            elif [ $doubts = $patience ]; then
+                            if ! get "$DFS_IP:8080/servingz" || ! dfs probe; then
+                                announce waiting
+                                continue
+                            fi
+                            if [ -z "$DFS_MASTER_PEERS" ]; then
+                                [ $lookup_status != 0 ] || any 'master .* (ready|silent|waiting|next)' || continue
+                            elif any 'master .* closing' || ! any 'master .* (ready|silent|down)'; then
+                                announce closing
+                                continue
+                            fi
+                            if [ -z "$nodes" ] || any '.* down'; then
+                                down=$(hosts_that_are down)
+                                advice=
+                                if any 'volume .* down'; then
+                                    advice='; if a volume server is gone for good, run: dfs volume drain HOST:8080'
+                                fi
+                                log "this pod keeps running, and waits for${down:- the response to dfs node ls}$advice"
+                                announce waiting
+                            elif ! is_first_in_line; then
+                                announce waiting
+                            elif [ $own_state = waiting ] || any '.* next'; then
+                                announce next
+                            elif any '.* silent'; then
+                                log "this pod cannot take turns with the others, because a network policy may block port $port of$(hosts_that_are silent)"
+                                continue
+                            else
                                 return
                             fi
-                            announce waiting
-                            [ -z "$unready" ] || log "this pod keeps running, and waits for$unready"
-                            sleep "$(shuf -i 1-3 -n 1)"
+                            doubts=0
                         done
                     }
                     sleep 5 &
                     mkdir -p $directory
                     announce waiting
                     httpd -p $port -h $directory
-                    sleep 2
                     hold
                     wait
                     (sleep 115 && kill -QUIT 1) &

@@ -405,19 +405,26 @@ def check_update_while_a_pod_is_down(c):
 
     take_down(PODS[0])
     before, down, uploader.failures = pod_ids(), [], []
+    release.helm('upgrade', '--wait=hookOnly')
+    c.equal('an upgrade that changes no pod is accepted', pod_ids(), before)
     release.admin = Key('admin', secrets.token_hex(20))
     status, text = release.try_helm('upgrade')
     c.ok('while a pod is down, Helm rejects an upgrade', status != 0 and 'only 3 of 4 pods are ready' in text, text)
     k.kubectl(f'--as={TENANT}', 'apply', '-f', '-', text=release.try_helm('template')[1])
     for name in PODS[2], VOLUME_POD:
         wait_until_held(name)
+    uploader.wait_for_more()
+    c.equal('no upload has failed', uploader.failures, [])
+    # A second update begins at the last pod again, so it can leave all masters but the missing one terminating.
+    k.kubectl('delete', 'pod', PODS[1], '--wait=false')
+    k.kubectl('rollout', 'restart', 'statefulset', NAME)
+    wait_until_held(PODS[1])
     time.sleep(HOLD_S)
-    c.equal('the rendered chart is applied, and stops no other', stopped_among(before), [PODS[0]])
+    c.equal('the rendered chart and a second update stop no other', stopped_among(before), [PODS[0]])
     k.kubectl('uncordon', HOST_NAME)
     k.wait('the new pods', are_replaced)
     k.wait_for_pods(*before, namespace=NAMESPACE)
     c.equal('then it replaces the pods of both StatefulSets, one at a time', max(down), 1)
-    c.equal('no upload has failed', uploader.failures, [])
 
 
 def check_ends_of_a_hold(c):
@@ -461,7 +468,10 @@ def an_upgrade_from_the_last_release(c):
         check_update_while_a_pod_is_down(c)
         check_objects(c)
 
-        k.kubectl('delete', 'pods', '--selector=app.kubernetes.io/name=dfs')
+        k.kubectl('scale', 'statefulset', NAME, f'{NAME}-volume', '--replicas=0')
+        k.wait('the end of the pods', lambda: not k.get(f'{CORE}/pods?labelSelector=app.kubernetes.io/name=dfs')['items'])
+        k.kubectl('scale', 'statefulset', NAME, '--replicas=3')
+        k.kubectl('scale', 'statefulset', f'{NAME}-volume', '--replicas=1')
         k.wait_for_pods(*PODS, VOLUME_POD, namespace=NAMESPACE)
         wait_until_healthy()
         check_objects(c.named('after all pods were down'))

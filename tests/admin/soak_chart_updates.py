@@ -223,6 +223,25 @@ def an_upgrade_from_the_last_release(c, option):
         check_update(c.named('after going back'), SERVERS)
 
 
+def old_volume_servers_wait_for_the_masters(c):
+    """The steps of docs/upgrading.md."""
+    def patch(index):
+        must('sh', '-c', commands('docs/helm.md', 'Replace the pods yourself', index).replace('statefulset dfs', 'statefulset dfs-volume'))
+
+    with cluster():
+        must_helm('install', {**PLAIN, 'volumeServers': 2}, chart=released_chart())
+        start(*SERVERS, *VOLUME_SERVERS)
+        patch(0)
+        must_helm('upgrade', {}, '--reuse-values')
+        for name in SERVERS:
+            c.equal('the next pod', k.wait(f'the stop of {name}', stopping), [name])
+            finish(name)
+            report(name)
+        c.equal('reused values get the grace period', k.get(f'{PODS}/dfs-0')['spec']['terminationGracePeriodSeconds'], 86400)
+        patch(1)
+        check_update(c, VOLUME_SERVERS)
+
+
 def the_csi_driver_is_added_later(c):
     """The script runs the pod's kubectl in its place, with its rights."""
     def store_key(secret):
@@ -287,6 +306,6 @@ def two_stores_keep_apart(c):
 k = None
 run_cases(checks, [(an_update_waits_for_every_pod, False), (an_update_waits_for_every_pod, True), a_pod_fails_during_an_update,
                    two_stores_keep_apart, other_deletions_pass, a_tenant_needs_no_new_right, a_store_can_be_shut_down,
-                   the_csi_driver_is_added_later,
+                   the_csi_driver_is_added_later, old_volume_servers_wait_for_the_masters,
                    (an_upgrade_from_the_last_release, '--server-side=true'), (an_upgrade_from_the_last_release, '--server-side=false')])
 checks.done()

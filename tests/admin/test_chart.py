@@ -126,6 +126,9 @@ def an_upgrade_needs_no_new_right(c):
     container = container_of(documents, 'dfs-0')
     c.equal('a failed probe does not wait for the grace period of a hold',
             [container[x]['terminationGracePeriodSeconds'] for x in ('startupProbe', 'livenessProbe')], [120, 120])
+    for given, seconds in (None, 86400), (2000000, 2000000):
+        pod = rendered({**values, 'terminationGracePeriodSeconds': given})[1]['StatefulSet', 'dfs']['spec']['template']['spec']
+        c.equal(f'the grace period {given}', pod['terminationGracePeriodSeconds'], seconds)
     c.equal('the only master is never held', container_of(rendered({**values, 'replicas': 1})[1], 'dfs-0')['lifecycle'],
             {'preStop': {'exec': {'command': ['sleep', '5']}}})
 
@@ -250,11 +253,11 @@ class KubernetesApi(http.server.BaseHTTPRequestHandler):
         self.wfile.write(body)
 
 
-def installed(replicas, **values):
+def installed(replicas, chart=CHART, **values):
     """What the API has of such a release."""
-    objects = rendered({**LEAST, 'replicas': replicas, **values})[1]
+    objects = rendered({**LEAST, 'replicas': replicas, **values}, chart=chart)[1]
     for x in objects.values():
-        x['metadata']['annotations'] = {'meta.helm.sh/release-name': 'dfs', 'meta.helm.sh/release-namespace': NAMESPACE}
+        x['metadata'].setdefault('annotations', {}).update({'meta.helm.sh/release-name': 'dfs', 'meta.helm.sh/release-namespace': NAMESPACE})
         x['data'] = {name: base64.b64encode(text.encode()).decode() for name, text in x.pop('stringData', {}).items()}
     return objects | {('PersistentVolumeClaim', name): {'apiVersion': 'v1', 'kind': 'PersistentVolumeClaim', 'metadata': {'name': name}}
                       for name in (f'data-dfs-{i}' for i in range(replicas))}
@@ -270,6 +273,7 @@ def with_pods(objects, *readiness):
 def a_change_keeps_the_majority(c):
     one, three, other_secret = installed(1), installed(3), {'cluster': {'secret': 'o' * 32}}
     claims = {key: x for key, x in three.items() if key[0] == 'PersistentVolumeClaim'}
+    lacks_a_master, changed = with_pods(three, False, True, True), {'replicas': 3, 'buckets': [{'name': 'photos'}]}
     lacks_a_volume_server = with_pods(installed(3, volumeServers=1), True, True, True)
     with http.server.ThreadingHTTPServer(('127.0.0.1', 0), KubernetesApi) as api:
         threading.Thread(target=api.serve_forever, daemon=True).start()
@@ -289,12 +293,15 @@ def a_change_keeps_the_majority(c):
                 ('another name', three, {'replicas': 3, 'fullnameOverride': 'other'}, 'fullnameOverride: going'),
                 ('another domain', three, {'replicas': 3, 'clusterDomain': 'cluster'}, "clusterDomain: the masters'"),
                 ('another secret during growth', one, {'replicas': 3, **other_secret}, 'cluster.secret: it must not'),
-                ('a pod is down', with_pods(three, False, True, True), {'replicas': 3}, 'only 2 of 3 pods are ready'),
-                ('that is allowed', with_pods(three, False, True, True), {'replicas': 3, 'allowUnreadyPods': True}, None),
-                ('the pod that comes first is down', with_pods(three, True, True, False), {'replicas': 3}, None),
-                ('all pods are down', with_pods(three, False, False, False), {'replicas': 3}, None),
-                ('a volume server is down', lacks_a_volume_server, {'replicas': 3, 'volumeServers': 1}, 'only 3 of 4 pods are ready'),
-                ('it is being removed', lacks_a_volume_server, {'replicas': 3}, None),
+                ('a pod is down', lacks_a_master, changed, 'only 2 of 3 pods are ready'),
+                ('that is allowed', lacks_a_master, {**changed, 'allowUnreadyPods': True}, None),
+                ('no pod changes', lacks_a_master, {'replicas': 3, 'service': {'port': 80}, 'volumeServers': 1}, None),
+                ('a pod of the last release is down', with_pods(installed(3, released_chart()), False, True, True), {'replicas': 3}, 'only 2'),
+                ('the pod that comes first is down', with_pods(three, True, True, False), changed, None),
+                ('all pods are down', with_pods(three, False, False, False), changed, None),
+                ('a volume server is down', lacks_a_volume_server, {**changed, 'volumeServers': 1}, 'only 3 of 4 pods are ready'),
+                ('no pod of either kind changes', lacks_a_volume_server, {'replicas': 3, 'volumeServers': 2}, None),
+                ('it is being removed', lacks_a_volume_server, changed, None),
                 ('leaving an existing claim', installed(1, persistence={'existingClaim': 'c'}), {}, 'the data is in c;'),
                 ('another secret for one pod', one, other_secret, None), ('growth', one, {'replicas': 3}, None),
                 ('no change', three, {'replicas': 3}, None), ('as many as the kept claims', claims, {'replicas': 3}, None)):

@@ -2,15 +2,20 @@
 # The preStop hook of a store with several pods.  It *holds* a terminating pod: dfs gets its SIGTERM only when all other pods are ready.
 # It needs only BusyBox and dfs, and no access to the API of Kubernetes.  The chart leaves out the lines with comments.
 #
-# A terminating pod publishes its state on a port of its own, as "waiting" or "next".  It says "next" before it looks at the others, and
-# goes only if none of them says so too.  Of two pods that look at once, at least one therefore sees the other, and tries again later.
+# A terminating pod publishes its state on a port of its own:
+#   waiting   It is held.
+#   next      It goes if it then finds no other that says so.  Of two pods that look at once, at least one sees the other, and the one
+#             that sorts later gives way.
+#   closing   The pods of all masters are terminating, so the store is being shut down.  No master goes before the others know that,
+#             because they could not tell it from one that has failed.
 exec </dev/null >/dev/null 2>&1
 directory=/dev/shm/dfs.leaving
 port=9329
-# A pod goes when it has found no reason to wait this many times in a row, so that a lost request or an election does not end a hold.
+# A pod goes when it has doubted the use of waiting this many times in a row, so that a lost request or an election does not end a hold.
 patience=5
 
 announce() {
+    own_state=$1
     echo "$1" >$directory/new && mv $directory/new $directory/state
 }
 
@@ -20,24 +25,23 @@ log() {
 }
 
 get() {
-    timeout 3 wget -q -Y off -O - "http://$1"
+    timeout 10 wget -q -Y off -O - "http://$1"
 }
 
-# Prints "ROLE POD STATE" for each of the hosts that follow the role, except this one.
+# Prints "ROLE HOST STATE".  A pod that is not terminating refuses the connection to the port, and is "silent" if that times out.
+look_at() {
+    state=$(get "$2:$port/state")
+    [ $? -le 1 ] || state=silent
+    get "$2:8080/servingz" >/dev/null || state=down
+    echo "$1 $2 ${state:-ready}"
+}
+
+# Looks at each of the hosts that follow the role, except this one.
 survey() {
     role=$1
     shift
     for host; do
-        [ "$host" != "$DFS_IP" ] || continue
-        state=$(get "$host:$port/state")
-        if get "$host:8080/servingz" >/dev/null; then
-            state=${state:-ready}
-        elif [ -z "$state" ] && get "$host:8080/healthz"; then
-            state=starting
-        else
-            state=down
-        fi
-        echo "$role ${host%%.*} $state"
+        [ "$host" = "$DFS_IP" ] || look_at "$role" "$host" &
     done
 }
 
@@ -47,42 +51,76 @@ needed_volume_servers() {
         $2 == "volume" && index($1, domain) && $3 !~ /drained|down.*draining/ { sub(/:8080$/, "", $1); print $1 }' | grep -vxF "$masters"
 }
 
+# Asks the name server for the peers' service.  nslookup needs the full name, which Kubernetes writes into /etc/hosts.
+look_up_service() {
+    nslookup -type=a "$(awk -v own="$DFS_IP" 'index($2, own) == 1 { sub(/^[^.]*./, "", $2); print $2; exit }' /etc/hosts)"
+}
+
 any() {
     echo "$others" | grep -Eqx "$1"
+}
+
+hosts_that_are() {
+    echo "$others" | sort | awk -v state="$1" '$3 == state { printf " %s", $2 }'
+}
+
+is_first_in_line() {
+    printf '%s\n' "$others" "self $DFS_IP next" | grep ' next$' | sort -k 2 | head -n 1 | grep -q ^self
 }
 
 # shellcheck disable=SC2046,SC2086 # lists of hosts
 hold() {
     masters=$(echo "${DFS_MASTER_PEERS:-$DFS_MASTER}" | tr , '\n' | sed 's/:9333$//')
-    own_role=volume
-    [ -z "$DFS_MASTER_PEERS" ] || own_role=master
     doubts=0
-    while :; do
-        announce next
+    while [ $doubts -lt $patience ]; do
+        sleep 2
+        # The store has been uninstalled.  A name server that fails or does not respond proves nothing.
+        answer=$(look_up_service)
+        lookup_status=$?
+        case $answer in *NXDOMAIN*) return ;; esac
+
         nodes=$(dfs node ls)
         others=$(survey master $masters; survey volume $(needed_volume_servers))
-        unready=$(echo "$others" | awk '$3 == "starting" || $3 == "down" { printf " %s", $2 }')
-        [ -n "$nodes" ] || unready=${unready:-" the response to dfs node ls"}
-        if [ -z "$unready" ] && ! any '.* next'; then
+        if [ $own_state = closing ]; then
+            any 'master .* (waiting|next)' || return
+            continue
+        fi
+        if [ -z "$DFS_MASTER_PEERS" ] && echo "$nodes" | grep -q "^$DFS_IP:8080 .*drained"; then
             return
         fi
-        # An update stops one pod of a StatefulSet at a time, so this whole StatefulSet is being deleted or scaled to zero.
-        if any "$own_role .* (waiting|next)" && ! any "$own_role .* (ready|starting)"; then
-            return
-        fi
-        if [ $own_role = volume ] && echo "$nodes" | grep -q "^$DFS_IP:8080 .*drained"; then
-            return
-        fi
-        # Waiting helps only while this pod serves, and the store has a master that stays.
+
+        # Waiting is of no use if this pod does not serve, or if it has only a volume server and no master runs.
         doubts=$((doubts + 1))
-        if any 'master .* (ready|starting)' && get "$DFS_IP:8080/servingz" && dfs probe; then
-            doubts=0
-        elif [ $doubts = $patience ]; then
+        if ! get "$DFS_IP:8080/servingz" || ! dfs probe; then
+            announce waiting
+            continue
+        fi
+        if [ -z "$DFS_MASTER_PEERS" ]; then
+            [ $lookup_status != 0 ] || any 'master .* (ready|silent|waiting|next)' || continue
+        elif any 'master .* closing' || ! any 'master .* (ready|silent|down)'; then
+            announce closing
+            continue
+        fi
+
+        if [ -z "$nodes" ] || any '.* down'; then
+            down=$(hosts_that_are down)
+            advice=
+            if any 'volume .* down'; then
+                advice='; if a volume server is gone for good, run: dfs volume drain HOST:8080'
+            fi
+            log "this pod keeps running, and waits for${down:- the response to dfs node ls}$advice"
+            announce waiting
+        elif ! is_first_in_line; then
+            announce waiting
+        elif [ $own_state = waiting ] || any '.* next'; then
+            announce next
+        elif any '.* silent'; then
+            log "this pod cannot take turns with the others, because a network policy may block port $port of$(hosts_that_are silent)"
+            continue
+        else
             return
         fi
-        announce waiting
-        [ -z "$unready" ] || log "this pod keeps running, and waits for$unready"
-        sleep "$(shuf -i 1-3 -n 1)"
+        doubts=0
     done
 }
 
@@ -91,8 +129,6 @@ sleep 5 &
 mkdir -p $directory
 announce waiting
 httpd -p $port -h $directory
-# Pods that were deleted together have all said so by then, and all look before the first of them stops.
-sleep 2
 hold
 wait
 # The grace period is meant for the hold.  This ends a process that hangs, which SIGKILL cannot do from inside its container.

@@ -30,7 +30,8 @@ template:
     enableServiceLinks: false
     {{- if $canBeHeld }}
     # The preStop hook may wait this long for another pod.
-    terminationGracePeriodSeconds: 86400
+    {{- /* The values that an upgrade reuses from an older chart lack this one. */}}
+    terminationGracePeriodSeconds: {{ int ($values.terminationGracePeriodSeconds | default 86400) }}
     {{- else }}
     terminationGracePeriodSeconds: 120
     {{- end }}
@@ -173,6 +174,11 @@ volumeClaimTemplates:
       resources:
         requests: {storage: {{ $values.persistence.size }}}
 {{- end }}
+{{- end }}
+
+{{- /* It tells the next upgrade whether that replaces pods, and takes the same dict. */}}
+{{- define "dfs.templateChecksum" -}}
+{{ (include "dfs.statefulSetSpec" . | fromYaml).template | toJson | sha256sum }}
 {{- end }}
 
 {{- define "dfs.serverEnv" -}}

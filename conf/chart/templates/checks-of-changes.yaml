@@ -52,14 +52,17 @@ and Argo CD do not see the cluster, and `helm rollback` renders nothing, so for 
 {{- end }}
 
 {{- /* The pods of release 0.7.0 lack the hook that keeps them running, and any pod leaves the S3 service once it is deleted.  So an
-upgrade does not begin while only some pods are ready.  Pods that it removes do not count.  With OnDelete, it deletes none. */}}
+upgrade that replaces pods does not begin while only some are ready.  Pods that it removes do not count.  With OnDelete, it replaces none. */}}
 {{- if and $running (not $values.allowUnreadyPods) }}
 {{- $volumeServers := lookup "apps/v1" "StatefulSet" .Release.Namespace (print $name "-volume") }}
 {{- $wanted := add $running.spec.replicas (min $values.volumeServers (dig "spec" "replicas" 0 $volumeServers)) }}
 {{- $ready := add (dig "status" "readyReplicas" 0 $running) (min $values.volumeServers (dig "status" "readyReplicas" 0 $volumeServers)) }}
 {{- $isRolling := false }}
-{{- range compact (list $running $volumeServers) }}
-{{- $isRolling = or $isRolling (ne (dig "spec" "updateStrategy" "type" "" .) "OnDelete") }}
+{{- range $component, $set := dict "server" $running "volume" (ternary $volumeServers dict (gt (int $values.volumeServers) 0)) }}
+{{- if and $set (ne (dig "spec" "updateStrategy" "type" "" $set) "OnDelete") }}
+{{- $checksum := include "dfs.templateChecksum" (dict "root" $ "component" $component) }}
+{{- $isRolling = or $isRolling (ne $checksum (dig "metadata" "annotations" "checksum/pod-template" "" $set)) }}
+{{- end }}
 {{- end }}
 {{- if and $isRolling (gt $ready 0) (lt $ready $wanted) }}
 {{- /* A single StatefulSet begins with its last pod, which may therefore be down, as after an upgrade with a wrong value. */}}

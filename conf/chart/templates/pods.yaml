@@ -3,6 +3,8 @@ kind: StatefulSet
 metadata:
   name: {{ include "dfs.name" . | toYaml }}
   labels: {{- print (include "dfs.labels" .) (include "dfs.guardLabel" .) | nindent 4 }}
+  annotations:
+    checksum/pod-template: {{ include "dfs.templateChecksum" (dict "root" . "component" "server") | quote }}
 spec: {{- include "dfs.statefulSetSpec" (dict "root" . "component" "server") | nindent 2 }}
 ---
 apiVersion: policy/v1
