@@ -7,7 +7,7 @@ metadata:
   labels:
     app.kubernetes.io/name: dfs
   annotations:
-    checksum/pod-template: "f699362a4360a568de9abe62c68f71b3e35bc64c3429fdb22b10b15c12a8c48c"
+    checksum/pod-template: "6d585b9a11f9ae56a16a80ada8387f3c2c44192db2dfe7d382cf3029568d1d4d"
 spec:
   serviceName: dfs
   replicas: 1
@@ -151,6 +151,7 @@ spec:
                             doubts=$((doubts + 1))
                             if ! get "$DFS_IP:8080/servingz" || ! dfs probe; then
                                 announce waiting
+                                sleep 4
                                 continue
                             fi
                             if [ -z "$DFS_MASTER_PEERS" ]; then
@@ -163,7 +164,7 @@ spec:
                                 down=$(hosts_that_are down)
                                 advice=
                                 if any 'volume .* down'; then
-                                    advice='; if a volume server is gone for good, run: dfs volume drain HOST:8080'
+                                    advice='; if a volume server will not return, run: dfs volume drain HOST:8080'
                                 fi
                                 log "this pod keeps running, and waits for${down:- the response to dfs node ls}$advice"
                                 announce waiting

@@ -50,7 +50,7 @@ metadata:
   labels:
     app.kubernetes.io/name: dfs
   annotations:
-    checksum/pod-template: "cd9b2f19078d7597d92b16df912876c3c832eb66c4aa24feba32da9c29b4acdf"
+    checksum/pod-template: "e0f08db24bb43382d7d1e9e5c39b8f7ea300701b20d3d77c12d59cf59dfeaa9a"
 spec:
   serviceName: dfs
   replicas: 3
@@ -198,6 +198,7 @@ spec:
                             doubts=$((doubts + 1))
                             if ! get "$DFS_IP:8080/servingz" || ! dfs probe; then
                                 announce waiting
+                                sleep 4
                                 continue
                             fi
                             if [ -z "$DFS_MASTER_PEERS" ]; then
@@ -210,7 +211,7 @@ spec:
                                 down=$(hosts_that_are down)
                                 advice=
                                 if any 'volume .* down'; then
-                                    advice='; if a volume server is gone for good, run: dfs volume drain HOST:8080'
+                                    advice='; if a volume server will not return, run: dfs volume drain HOST:8080'
                                 fi
                                 log "this pod keeps running, and waits for${down:- the response to dfs node ls}$advice"
                                 announce waiting

@@ -5,7 +5,7 @@
 # A terminating pod publishes its state on a port of its own:
 #   waiting   It is held.
 #   next      It goes if it then finds no other that says so.  Of two pods that look at once, at least one sees the other, and the one
-#             that sorts later gives way.
+#             that sorts later waits.
 #   closing   The pods of all masters are terminating, so the store is being shut down.  No master goes before the others know that,
 #             because they could not tell it from one that has failed.
 exec </dev/null >/dev/null 2>&1
@@ -93,6 +93,8 @@ hold() {
         doubts=$((doubts + 1))
         if ! get "$DFS_IP:8080/servingz" || ! dfs probe; then
             announce waiting
+            # The loss of another pod may make this one unready for 15 s, so these doubts must take longer than that.
+            sleep 4
             continue
         fi
         if [ -z "$DFS_MASTER_PEERS" ]; then
@@ -106,7 +108,7 @@ hold() {
             down=$(hosts_that_are down)
             advice=
             if any 'volume .* down'; then
-                advice='; if a volume server is gone for good, run: dfs volume drain HOST:8080'
+                advice='; if a volume server will not return, run: dfs volume drain HOST:8080'
             fi
             log "this pod keeps running, and waits for${down:- the response to dfs node ls}$advice"
             announce waiting
