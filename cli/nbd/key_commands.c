@@ -4,18 +4,19 @@
 #include <sodium.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <unistd.h>
 
 #include "cli/admin/table.h"
 #include "cli/admin/tool_run.h"
 #include "cli/fs/fs_key_file.h"
 #include "cli/journal/journal_admin.h"
+#include "conf/key_file.h"
 #include "conf/option.h"
 #include "gateway/nbd/disk_names.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "needle/order.h"
 #include "net/sys/clock.h"
+#include "net/sys/disk.h"
 #include "net/sys/rand.h"
 #include "net/text/json_print.h"
 
@@ -31,7 +32,7 @@ struct key_run {
     struct jsonw json;
 };
 
-static void choose_key(const char *pattern, bool is_read_only, struct disk_key *out)
+static int call_add(struct journal_admin *a, const char *pattern, bool is_read_only, struct disk_key *out)
 {
     uint8_t secret[DISK_KEY_SECRET_BYTES];
 
@@ -39,11 +40,7 @@ static void choose_key(const char *pattern, bool is_read_only, struct disk_key *
     snprintf(out->disks, sizeof out->disks, "%s", pattern);
     rand_bytes(secret, sizeof secret);
     sodium_bin2hex(out->secret, sizeof out->secret, secret, sizeof secret);
-}
-
-static int call_add(struct key_run *run, const struct disk_key *key)
-{
-    return journal_admin_call(&run->admin, &(struct register_call){.op = REGISTER_ADD_KEY, .key = *key});
+    return journal_admin_call(a, &(struct register_call){.op = REGISTER_ADD_KEY, .key = *out});
 }
 
 static int call_remove(struct key_run *run, uint64_t id)
@@ -82,36 +79,23 @@ static int find_gateways(struct key_run *run)
     return journal_admin_fail(&run->admin, DFS_EUNAVAILABLE, "%s; start one, or name the key's gateways with -gateway", none);
 }
 
-/* The file comes first, because the first key raises the feature version, which cannot be undone.  So a command that is killed may
- * leave the file of a key that the cluster does not have. */
-static int add_with_file(struct key_run *run, const struct disk_key *key, const char *path, const char *gateways)
+/* The first key raises the feature version, which cannot be undone.  So the command first tries to write an empty file. */
+static int check_writable(struct key_run *run, const char *path)
 {
     char why[KEY_FILE_WHY_MAX];
-    int rc = disk_key_file_write(path, key, gateways, why);
+    int rc = key_file_write(path, "", false, why);
 
     if (rc != 0)
         return journal_admin_fail(&run->admin, rc, "%s; name another file with -keyFile", why);
-    if ((rc = call_add(run, key)) != 0)
-        (void)unlink(path);
-    return rc;
+    (void)disk_unlink(path);
+    return 0;
 }
 
-/* What is printed cannot be taken back, so here the key comes first. */
-static int add_and_print(struct key_run *run, const struct disk_key *key, const char *gateways)
-{
-    char why[KEY_FILE_WHY_MAX];
-    int rc = call_add(run, key);
-
-    if (rc != 0 || (rc = disk_key_file_write(FS_KEY_FILE_STDOUT, key, gateways, why)) == 0)
-        return rc;
-    (void)call_remove(run, key->id);
-    return journal_admin_fail(&run->admin, rc, "%s", why);
-}
-
+/* A command that is killed may leave a key without a file, which nobody can use. */
 static int create_key(struct key_run *run)
 {
     const struct tool_options *o = run->options;
-    char usual[JOURNAL_NAME_MAX + sizeof ".key"];
+    char usual[JOURNAL_NAME_MAX + sizeof ".key"], why[KEY_FILE_WHY_MAX];
     const char *path = o->key_file[0] != '\0' ? o->key_file : o->prints_psk ? NULL : usual;
     const char *gateways = o->key_gateways[0] != '\0' ? o->key_gateways : run->page.nbd_gateways;
     const char *stem = run->pattern[0] != '*' ? run->pattern : "disks";
@@ -119,15 +103,14 @@ static int create_key(struct key_run *run)
     int rc = path != NULL && o->key_gateways[0] == '\0' ? find_gateways(run) : 0;
 
     snprintf(usual, sizeof usual, "%.*s.key", (int)min_u64(strcspn(stem, "*"), DISK_NAME_BYTES_MAX), stem);
-    if (rc != 0)
+    if (rc == 0 && path != NULL && !prints_file(o))
+        rc = check_writable(run, path);
+    if (rc != 0 || (rc = call_add(&run->admin, run->pattern, o->is_read_only, &key)) != 0)
         return rc;
-    choose_key(run->pattern, o->is_read_only, &key);
-    if (path == NULL)
-        rc = call_add(run, &key);
-    else
-        rc = prints_file(o) ? add_and_print(run, &key, gateways) : add_with_file(run, &key, path, gateways);
-    if (rc != 0)
-        return rc;
+    if (path != NULL && (rc = disk_key_file_write(path, &key, gateways, why)) != 0) {
+        (void)call_remove(run, key.id);
+        return journal_admin_fail(&run->admin, rc, "%s; name another file with -keyFile", why);
+    }
     put_key(&run->json, &key);
     if (path != NULL)
         jsonw_put_str(&run->json, "File", path);
