@@ -7,7 +7,7 @@ metadata:
   labels:
     app.kubernetes.io/name: dfs
   annotations:
-    checksum/pod-template: "6d585b9a11f9ae56a16a80ada8387f3c2c44192db2dfe7d382cf3029568d1d4d"
+    checksum/pod-template: "3b88cb7d5b1448e73f51d0146bd42fdae09ec3b6ba29b5b0531ca3c9b8527570"
 spec:
   serviceName: dfs
   replicas: 1
@@ -128,6 +128,9 @@ spec:
                     hosts_that_are() {
                         echo "$others" | sort | awk -v state="$1" '$3 == state { printf " %s", $2 }'
                     }
+                    outlast_failover() {
+                        sleep 4
+                    }
                     is_first_in_line() {
                         printf '%s\n' "$others" "self $DFS_IP next" | grep ' next$' | sort -k 2 | head -n 1 | grep -q ^self
                     }
@@ -151,11 +154,14 @@ spec:
                             doubts=$((doubts + 1))
                             if ! get "$DFS_IP:8080/servingz" || ! dfs probe; then
                                 announce waiting
-                                sleep 4
+                                outlast_failover
                                 continue
                             fi
                             if [ -z "$DFS_MASTER_PEERS" ]; then
-                                [ $lookup_status != 0 ] || any 'master .* (ready|silent|waiting|next)' || continue
+                                if [ $lookup_status = 0 ] && ! any 'master .* (ready|silent|waiting|next)'; then
+                                    outlast_failover
+                                    continue
+                                fi
                             elif any 'master .* closing' || ! any 'master .* (ready|silent|down)'; then
                                 announce closing
                                 continue

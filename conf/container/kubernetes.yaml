@@ -50,7 +50,7 @@ metadata:
   labels:
     app.kubernetes.io/name: dfs
   annotations:
-    checksum/pod-template: "e0f08db24bb43382d7d1e9e5c39b8f7ea300701b20d3d77c12d59cf59dfeaa9a"
+    checksum/pod-template: "49b42fd6273305592431a5a8e4c55d7351f0b5f57f7fcb0e272f956441600ad5"
 spec:
   serviceName: dfs
   replicas: 3
@@ -175,6 +175,9 @@ spec:
                     hosts_that_are() {
                         echo "$others" | sort | awk -v state="$1" '$3 == state { printf " %s", $2 }'
                     }
+                    outlast_failover() {
+                        sleep 4
+                    }
                     is_first_in_line() {
                         printf '%s\n' "$others" "self $DFS_IP next" | grep ' next$' | sort -k 2 | head -n 1 | grep -q ^self
                     }
@@ -198,11 +201,14 @@ spec:
                             doubts=$((doubts + 1))
                             if ! get "$DFS_IP:8080/servingz" || ! dfs probe; then
                                 announce waiting
-                                sleep 4
+                                outlast_failover
                                 continue
                             fi
                             if [ -z "$DFS_MASTER_PEERS" ]; then
-                                [ $lookup_status != 0 ] || any 'master .* (ready|silent|waiting|next)' || continue
+                                if [ $lookup_status = 0 ] && ! any 'master .* (ready|silent|waiting|next)'; then
+                                    outlast_failover
+                                    continue
+                                fi
                             elif any 'master .* closing' || ! any 'master .* (ready|silent|down)'; then
                                 announce closing
                                 continue

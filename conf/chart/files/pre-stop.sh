@@ -64,6 +64,11 @@ hosts_that_are() {
     echo "$others" | sort | awk -v state="$1" '$3 == state { printf " %s", $2 }'
 }
 
+# The loss of a pod may make all the others unready for 15 s, so the doubts that this causes must take longer than that.
+outlast_failover() {
+    sleep 4
+}
+
 is_first_in_line() {
     printf '%s\n' "$others" "self $DFS_IP next" | grep ' next$' | sort -k 2 | head -n 1 | grep -q ^self
 }
@@ -93,12 +98,14 @@ hold() {
         doubts=$((doubts + 1))
         if ! get "$DFS_IP:8080/servingz" || ! dfs probe; then
             announce waiting
-            # The loss of another pod may make this one unready for 15 s, so these doubts must take longer than that.
-            sleep 4
+            outlast_failover
             continue
         fi
         if [ -z "$DFS_MASTER_PEERS" ]; then
-            [ $lookup_status != 0 ] || any 'master .* (ready|silent|waiting|next)' || continue
+            if [ $lookup_status = 0 ] && ! any 'master .* (ready|silent|waiting|next)'; then
+                outlast_failover
+                continue
+            fi
         elif any 'master .* closing' || ! any 'master .* (ready|silent|down)'; then
             announce closing
             continue
