@@ -41,6 +41,7 @@
 #define LONG_BYTES (WINDOW + 1234567u)
 #define MUTATIONS_MAX 900u
 #define SLOW_SYNC_MS 100u
+#define OVERWRITE_CUTS 20u
 #define RECORD_MIN 40u /* bytes on the disk that even a tombstone takes */
 
 /* One acknowledged write or delete. */
@@ -142,8 +143,8 @@ static uint32_t found_version(struct client *c, struct engine *e, uint32_t key, 
 /* Whether the key's state after the cut has the effect of s, or of something newer. */
 static bool is_kept(const struct client *c, const struct step *s, uint32_t found)
 {
-    if (found == UINT32_MAX)
-        return false;
+    if (found == UINT32_MAX) /* a torn put is an error, and does not undo the delete before it */
+        return s->deletes && c->sent[s->key] > s->version;
     if (found > 0)
         return found >= s->version;
     if (s->deletes)
@@ -319,32 +320,79 @@ static void a_window_that_is_never_flushed_is_seen(void **state)
     fail_msg("no window was flushed, and nothing was missed: the test is blind");
 }
 
+/* Writes the next version of one file in each volume. */
+static void put_in_each_volume(struct run *r, size_t n)
+{
+    for (struct client *c = r->clients; c < r->clients + VOLUMES; c++) {
+        struct step s = {.key = 7, .version = ++c->sent[7], .n = n};
+
+        fill(c, s.key, s.version, n, c->data);
+        assert_int_equal(engine_put(&r->e, fid_of(c, s.key), c->data, n), 0);
+        c->steps[c->count++] = s;
+    }
+}
+
+static void wait_until_flushed(struct run *r)
+{
+    uint64_t began_ms = clock_mono_ms();
+    struct location_info info;
+
+    do {
+        clock_sleep_ms(10);
+        store_location_info(r->e.store, 0, &info);
+    } while (info.dirty_bytes > 0 && clock_mono_ms() - began_ms < 120000);
+}
+
 /* However few bytes they are: after a moment without a write everything is on the disk. */
 static void a_moment_later_nothing_is_lost(void **state)
 {
     char *base = tmpdir_new("paced"), *root = tmpdir_path(base, "disk"), *bare = tmpdir_path(base, "bare");
     struct run *r = run_new(1, root, 0);
-    uint64_t began_ms = clock_mono_ms(), most = 0;
-    struct location_info info;
+    uint64_t most = 0;
 
     (void)state;
-    for (uint32_t i = 0; i < VOLUMES; i++) {
-        struct client *c = &r->clients[i];
-        c->sent[7] = 1;
-        fill(c, 7, 1, 1000, c->data);
-        assert_int_equal(engine_put(&r->e, fid_of(c, 7), c->data, 1000), 0);
-        c->steps[c->count++] = (struct step){.key = 7, .version = 1, .n = 1000};
-    }
-    do {
-        clock_sleep_ms(10);
-        store_location_info(r->e.store, 0, &info);
-    } while (info.dirty_bytes > 0 && clock_mono_ms() - began_ms < 120000);
+    put_in_each_volume(r, 1000);
+    wait_until_flushed(r);
     simdisk_crash(r->sim, 1, SIMDISK_DROP_ALL, bare);
     run_stop(r);
     assert_int_equal(judge(r, bare, &most, true), 0);
     assert_int_equal(most, 0);
     free(r);
     free(bare);
+    free(root);
+    tmpdir_free(base);
+}
+
+static void an_overwrite_never_makes_a_flushed_file_unreadable(void **state)
+{
+    char *base = tmpdir_new("paced"), *root = tmpdir_path(base, "disk"), *images[OVERWRITE_CUTS];
+    struct run *r = run_new(1, root, 0);
+
+    (void)state;
+    put_in_each_volume(r, 1000);
+    wait_until_flushed(r);
+    put_in_each_volume(r, SMALL_MAX);
+    for (uint32_t i = 0; i < OVERWRITE_CUTS; i++) {
+        char name[16];
+
+        (void)snprintf(name, sizeof name, "cut%u", i);
+        images[i] = tmpdir_path(base, name);
+        simdisk_crash(r->sim, 1 + i, SIMDISK_RANDOM, images[i]);
+    }
+    run_stop(r);
+    for (uint32_t i = 0; i < OVERWRITE_CUTS; i++) {
+        struct store_options o;
+        struct engine e;
+        bool foreign;
+
+        engine_options(&o, images[i]);
+        engine_open(&e, &o, 1);
+        for (struct client *c = r->clients; c < r->clients + VOLUMES; c++)
+            assert_in_range(found_version(c, &e, 7, &foreign), 1, 2);
+        engine_close(&e);
+        free(images[i]);
+    }
+    free(r);
     free(root);
     tmpdir_free(base);
 }
@@ -391,6 +439,7 @@ int main(void)
         cmocka_unit_test(a_cut_takes_one_window_at_most),
         cmocka_unit_test(a_window_that_is_never_flushed_is_seen),
         cmocka_unit_test(a_moment_later_nothing_is_lost),
+        cmocka_unit_test(an_overwrite_never_makes_a_flushed_file_unreadable),
     };
 
     log_threshold = getenv("DFS_TEST_LOG") != NULL ? LOG_INFO : LOG_ERROR + 1;

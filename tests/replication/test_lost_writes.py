@@ -353,6 +353,8 @@ def a_power_cut_is_no_loss(c):
         for mode in 'paced', 'none':
             v = Volume(s, mode, '000')
             server.restart('-durability=' + mode)
+            for fid in v.files:  # `paced` flushes a write over a live file
+                s.wait('a delete', lambda fid=fid: server.delete(fid) in (202, 404))
             v.overwrite(server)
             c.ok(f'with -durability {mode}, between two runs with group', not is_taken_for_a_loss(v))
 
