@@ -1,6 +1,8 @@
 #include "conf/key_file.h"
 
+#include <errno.h>
 #include <fcntl.h>
+#include <libgen.h>
 #include <limits.h>
 #include <sodium.h>
 #include <stdarg.h>
@@ -140,6 +142,19 @@ int key_file_write(const char *path, const char *text, bool replace, char why[KE
     unlink(temporary);
     close(fd);
     return rc;
+}
+
+int key_file_check_new(const char *path, char why[KEY_FILE_WHY_MAX])
+{
+    char directory[PATH_MAX];
+    struct stat existing;
+
+    snprintf(directory, sizeof directory, "%s", path);
+    if (lstat(path, &existing) == 0)
+        errno = EEXIST;
+    else if (errno == ENOENT && access(dirname(directory), W_OK | X_OK) == 0)
+        return 0;
+    return fail(why, "cannot write '%s': %m", path);
 }
 
 static int write_keys(const char *path, const struct keyring *k, bool replace, char why[KEY_FILE_WHY_MAX])

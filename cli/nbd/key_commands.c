@@ -16,7 +16,6 @@
 #include "needle/err.h"
 #include "needle/order.h"
 #include "net/sys/clock.h"
-#include "net/sys/disk.h"
 #include "net/sys/rand.h"
 #include "net/text/json_print.h"
 
@@ -79,16 +78,9 @@ static int find_gateways(struct key_run *run)
     return journal_admin_fail(&run->admin, DFS_EUNAVAILABLE, "%s; start one, or name the key's gateways with -gateway", none);
 }
 
-/* The first key raises the feature version, which cannot be undone.  So the command first tries to write an empty file. */
-static int check_writable(struct key_run *run, const char *path)
+static int fail_for_file(struct key_run *run, int rc, const char *why)
 {
-    char why[KEY_FILE_WHY_MAX];
-    int rc = key_file_write(path, "", false, why);
-
-    if (rc != 0)
-        return journal_admin_fail(&run->admin, rc, "%s; name another file with -keyFile", why);
-    (void)disk_unlink(path);
-    return 0;
+    return journal_admin_fail(&run->admin, rc, "%s; name another file with -keyFile", why);
 }
 
 /* A command that is killed may leave a key without a file, which nobody can use. */
@@ -103,13 +95,14 @@ static int create_key(struct key_run *run)
     int rc = path != NULL && o->key_gateways[0] == '\0' ? find_gateways(run) : 0;
 
     snprintf(usual, sizeof usual, "%.*s.key", (int)min_u64(strcspn(stem, "*"), DISK_NAME_BYTES_MAX), stem);
-    if (rc == 0 && path != NULL && !prints_file(o))
-        rc = check_writable(run, path);
+    /* The first key raises the feature version, which cannot be undone. */
+    if (rc == 0 && path != NULL && !prints_file(o) && (rc = key_file_check_new(path, why)) != 0)
+        return fail_for_file(run, rc, why);
     if (rc != 0 || (rc = call_add(&run->admin, run->pattern, o->is_read_only, &key)) != 0)
         return rc;
     if (path != NULL && (rc = disk_key_file_write(path, &key, gateways, why)) != 0) {
         (void)call_remove(run, key.id);
-        return journal_admin_fail(&run->admin, rc, "%s; name another file with -keyFile", why);
+        return fail_for_file(run, rc, why);
     }
     put_key(&run->json, &key);
     if (path != NULL)
