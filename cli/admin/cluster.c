@@ -66,7 +66,16 @@ static void print_members(const struct surveyed *best)
            json_integer_value(json_object_get(best->group, "Term")), best->name);
 }
 
-/* Each master knows what happened while it was the leader.  Each line begins with its time. */
+static bool has_line(const json_t *lines, const json_t *line)
+{
+    for (size_t i = 0; i < json_array_size(lines); i++)
+        if (json_equal(json_array_get(lines, i), line))
+            return true;
+    return false;
+}
+
+/* Each master knows what happened while it was the leader.  Each line begins with its time.  The survey may have one master
+ * twice, or under two names. */
 static json_t *merge_histories(const struct survey *s)
 {
     json_t *all = json_array();
@@ -77,6 +86,8 @@ static json_t *merge_histories(const struct survey *s)
         for (size_t i = 0, at = 0; json_is_string(json_array_get(lines, i)); i++) {
             json_t *line = json_array_get(lines, i);
 
+            if (has_line(all, line))
+                continue;
             while (at < json_array_size(all) &&
                    strncmp(json_string_value(json_array_get(all, at)), json_string_value(line), TIME_BYTES) <= 0)
                 at++;

@@ -21,7 +21,7 @@ from kit.cluster import ReplicaCluster
 from kit.dat import records, volume_of
 from kit.grpc_client import MASTER, VOLUME, Code, Peer, message
 from kit.network import preloaded
-from kit.system import preload
+from kit.system import preload, run
 from kit.wait import eventually
 
 o = arguments(__doc__)
@@ -61,6 +61,8 @@ def no_volume_of_a_server_opens(c):
         s.start().converge()
         c.equal('its replica is rebuilt, by a new leader too', len(server.content(volume_of(fid))), 1)
         c.ok('the status says why', 'no superblock' in str(s.replica_status()['History']), s.replica_status())
+        text = run([o.dfs, 'cluster', 'status', f'-master={s[0].master},{s[0].master}'])[1]
+        c.equal('a master that is named twice repeats no event', text.count('could not serve'), 1)
 
 
 def a_dat_loses_its_last_tombstones(c):
