@@ -62,7 +62,7 @@ def program_of(build):
     """Identifies the program by its object files, so that a commit that changes only documents or scripts counts as the same."""
     digest = hashlib.sha256()
     for path in sorted(pathlib.Path(build).rglob('*.o')):
-        if path.name != 'commit.o' and path.relative_to(build).parts[0] != 'tests':
+        if path.name != 'commit.o' and path.relative_to(build).parts[0] not in ('tests', 'injected'):
             digest.update(path.read_bytes())
     return digest.hexdigest()[:12]
 
