@@ -4,7 +4,7 @@
 
 #include "master/api/master_req.h"
 #include "master/assign/assign_error.h"
-#include "master/assign/stranded_room.h"
+#include "master/assign/spread.h"
 #include "master/lookup.h"
 #include "master/master.h"
 #include "needle/check.h"
@@ -86,7 +86,7 @@ static void put_primaries(struct jsonw *w, const struct assign *a)
 
 static void put_max_bytes(struct jsonw *w, const struct topo_volume *v)
 {
-    uint64_t bytes = stranded_room_max_bytes(v);
+    uint64_t bytes = spread_assign_max_bytes(v);
 
     if (bytes != UINT64_MAX)
         jsonw_put_u64(w, MAX_BYTES_MEMBER, bytes);

@@ -10,7 +10,6 @@
 #include "master/assign/default_disk_type.h"
 #include "master/assign/empty_volumes.h"
 #include "master/assign/spread.h"
-#include "master/assign/stranded_room.h"
 #include "master/lookup.h"
 #include "master/master.h"
 #include "master/policy/derived.h"
@@ -361,24 +360,20 @@ static bool wants_more_disks(struct assign *a, uint64_t now_ms, struct placement
     struct volume_layout *l = a->layout;
     bool is_busy = a->wants_plan || volume_layout_busy(l, now_ms);
     bool has_slow_server = a->master->topology.nodes_slow > 0;
-    bool has_choice = l->open.count > replica_placement_copies(l->placement) || stranded_room_is_possible(l);
+    bool has_choice = l->open.count > replica_placement_copies(l->placement) || spread_may_strand_room(l);
     bool is_due = now_ms >= l->spread_until_ms && (is_busy || has_slow_server || has_choice);
 
     if (is_due)
         survey(a, is_busy || has_slow_server, now_ms);
     if (!placement_filter_empty(&a->filter))
         return false;
-    if (is_due && stranded_room_wants_volume(&a->master->grower, l, where))
-        return true;
-    if (l->spread == 0)
-        return false;
-    if (is_busy && l->writable_count < l->spread)
-        return true;
+    bool has_too_few = is_busy && l->writable_count < l->spread;
     bool has_only_slow_volumes = has_slow_server && l->survey.servers == 0;
+    enum spread_load load = SPREAD_IDLE;
 
-    if (!is_due || !(is_busy || has_only_slow_volumes))
-        return false;
-    return spread_wants_volume(&a->master->grower, l, is_heavy(a, now_ms), where);
+    if (l->spread != 0 && !has_too_few && (is_busy || has_only_slow_volumes))
+        load = is_heavy(a, now_ms) ? SPREAD_HEAVY : SPREAD_LIGHT;
+    return (is_due && spread_wants_volume(&a->master->grower, l, load, where)) || has_too_few;
 }
 
 /* Whether a request for a plan now waits for a volume that widens the stripe. */

@@ -1,8 +1,11 @@
 /* Surveys which disks have the open volumes of a layout, and draws the conclusions for growth and for streams. */
 #include "master/assign/spread.h"
 
+#include <math.h>
+
 #include "master/assign/node_fill.h"
 #include "master/topology/disk_report.h"
+#include "master/topology/room.h"
 #include "needle/check.h"
 #include "net/sys/rand.h"
 
@@ -15,6 +18,15 @@
 #define EVEN_DISKS_MAX    64u /* with more disks, an even load is not worth three times the open volumes */
 #define SERVERS_TRIED_MAX 8u
 #define STREAM_MS         (5 * STRIPE_ASK_MS) /* a node has a stream for so long after it has asked for a plan */
+
+#define FEW_DISKS_MAX 32u /* among more servers or open disks, the room of one does not matter */
+/* A new volume takes slots, so its servers must have this multiple of the space of any open volume's servers. */
+#define GAIN_MIN      1.25
+
+/* A writer has several assigns in use, so each gets only this part of the space of the volume's fullest server. */
+#define ASSIGN_SPACE_DIVISOR 16
+#define ASSIGN_BYTES_MIN     (1u << 20)
+#define ASSIGN_BYTES_AMPLE   (1u << 30) /* no gateway writes so much under one assign */
 
 /* ---- one server ---- */
 
@@ -71,6 +83,12 @@ static struct holdings holdings_of(struct volume_layout *l, const struct data_no
 static double room_of(const struct volume_layout *l, const struct data_node *n)
 {
     return node_fill_room_bytes(n, l->disk_type, l->topology->size_limit_bytes) + 1;
+}
+
+/* The bytes that the layout may still write there, whatever the slots. */
+static double space_of(const struct volume_layout *l, const struct data_node *n)
+{
+    return (double)room_of_node(n, l->disk_type, volume_layout_role(l) != COLLECTION_USER).usable_bytes;
 }
 
 /* ---- the survey ---- */
@@ -185,9 +203,9 @@ static bool is_uneven(const struct volume_layout *l)
     return s->has_overlap && s->disks <= EVEN_DISKS_MAX && s->replicas / copies < s->disks + copies;
 }
 
-static bool lacks_volume(struct volume_layout *l, const struct data_node *n, bool is_heavy)
+static bool lacks_volume(struct volume_layout *l, const struct data_node *n, enum spread_load load)
 {
-    if (!can_spare_slot(l, n) || n->loading)
+    if (load == SPREAD_IDLE || !can_spare_slot(l, n) || n->loading)
         return false;
     double weight = weight_of(room_of(l, n), l->survey.greatest_room);
     struct holdings h = holdings_of(l, n);
@@ -196,7 +214,7 @@ static bool lacks_volume(struct volume_layout *l, const struct data_node *n, boo
         return false;
     if (h.volumes == 0)
         return true;
-    if (is_heavy && is_uneven(l) && h.volumes < weight * replica_placement_copies(l->placement))
+    if (load == SPREAD_HEAVY && is_uneven(l) && h.volumes < weight * replica_placement_copies(l->placement))
         return true;
 
     /* The server chooses the disk, and may never choose a small one. */
@@ -207,51 +225,117 @@ static bool lacks_volume(struct volume_layout *l, const struct data_node *n, boo
     return idle > 0 && h.volumes < volumes_max;
 }
 
-static bool would_help(struct grower *g, struct volume_layout *l, bool is_heavy, const struct placement_filter *where)
+bool spread_may_strand_room(const struct volume_layout *l)
 {
+    uint32_t copies = replica_placement_copies(l->placement);
+    uint32_t servers = l->topology->nodes_up;
+
+    if (l->disk_type == DISK_TYPE_JOURNAL || volume_layout_role(l) == COLLECTION_JOURNAL_LOG) /* they stay small */
+        return false;
+    return copies > 1 && servers > copies && servers <= FEW_DISKS_MAX && l->open.count <= FEW_DISKS_MAX;
+}
+
+/* The space that the servers of a new volume must exceed together to keep room from being stranded.  It is infinite unless a
+ * server will be full before one of its open volumes. */
+static double space_to_exceed(const struct volume_layout *l)
+{
+    double greatest = 0;
+    bool strands = false;
+
+    if (!spread_may_strand_room(l) || l->degraded_count > 0)
+        return INFINITY;
+    for (uint32_t i = 0; i < l->open.count; i++) {
+        const struct disk_entry *disk = l->open.sorted[DISKS_BY_URL][i];
+
+        for (uint32_t k = 1; k <= disk->count && k <= LAYOUT_VOLUMES_SEEN; k++) {
+            const struct topo_volume *v = disk->volumes[disk->count - k];
+            double unfilled_bytes = (double)l->topology->size_limit_bytes - (double)topo_volume_size(v);
+            double sum = 0;
+
+            for (uint32_t r = 0; r < topo_volume_named(v); r++)
+                sum += space_of(l, v->replicas[r].node);
+            greatest = fmax(greatest, sum);
+            strands |= disk->node->disk_count > 0 && space_of(l, disk->node) < unfilled_bytes;
+        }
+    }
+    return strands ? GAIN_MIN * greatest : INFINITY;
+}
+
+struct search {
+    struct grower *grower;
+    struct volume_layout *layout;
+    enum spread_load load;
+    double exceeded_bytes;
+};
+
+/* The worth of the volume that growth would place there: the space of its servers if that is enough, or else 1 if one of
+ * them lacks a volume, or else 0. */
+static double worth_of(const struct search *s, const struct placement_filter *where)
+{
+    struct volume_layout *l = s->layout;
     struct data_node *chosen[GROWTH_REPLICAS_MAX];
     uint32_t count;
     char reason[128];
     bool helps = false;
+    double bytes = 0;
 
-    if (volume_growth_place_prompt(g, l->placement, l->disk_type, where, chosen, &count, reason, sizeof reason) != 0)
-        return false;
+    if (volume_growth_place_prompt(s->grower, l->placement, l->disk_type, where, chosen, &count, reason, sizeof reason) != 0)
+        return 0;
     for (uint32_t i = 0; i < count; i++) {
         if (!can_spare_slot(l, chosen[i]))
-            return false;
-        helps |= lacks_volume(l, chosen[i], is_heavy);
+            return 0;
+        helps |= lacks_volume(l, chosen[i], s->load);
+        bytes += space_of(l, chosen[i]);
     }
-    return helps;
+    return bytes > s->exceeded_bytes ? bytes : helps;
 }
 
-bool spread_wants_volume(struct grower *g, struct volume_layout *l, bool is_heavy, struct placement_filter *where)
+bool spread_wants_volume(struct grower *g, struct volume_layout *l, enum spread_load load, struct placement_filter *where)
 {
-    struct data_node *lacking[SERVERS_TRIED_MAX];
+    struct search s = {g, l, load, space_to_exceed(l)};
+    bool seeks_space = isfinite(s.exceeded_bytes);
+    struct data_node *candidates[FEW_DISKS_MAX];
     uint32_t count = 0;
 
     /* A server that is catching up only seems to have no volume. */
     if (l->degraded_count > 0 && l->topology->nodes_away == 0)
         return false;
     TOPOLOGY_FOREACH_NODE (n, l->topology) {
+        bool has_space = seeks_space && n->up && space_of(l, n) * replica_placement_copies(l->placement) > s.exceeded_bytes;
+
         n->load = 0;
-        if (count < ARRAY_LEN(lacking) && lacks_volume(l, n, is_heavy))
-            lacking[count++] = n;
+        if (count < (seeks_space ? FEW_DISKS_MAX : SERVERS_TRIED_MAX) && (has_space || lacks_volume(l, n, load)))
+            candidates[count++] = n;
     }
     if (count == 0)
         return false;
     volume_layout_add_loads(l);
-    if (would_help(g, l, is_heavy, where))
-        return true;
-    for (uint32_t i = 0; i < count; i++) {
-        struct placement_filter there = {
-            .data_node = bytes_str(lacking[i]->url), .role = where->role, .is_derived = where->is_derived};
+    double best = fmin(worth_of(&s, where), 1); /* growth may choose otherwise, so only a named server counts with its space */
 
-        if (would_help(g, l, is_heavy, &there)) {
+    for (uint32_t i = 0; i < count && (best == 0 || seeks_space); i++) {
+        struct placement_filter there = {
+            .data_node = bytes_str(candidates[i]->url), .role = where->role, .is_derived = where->is_derived};
+        double worth = worth_of(&s, &there);
+
+        if (worth > best) {
+            best = worth;
             *where = there;
-            return true;
         }
     }
-    return false;
+    return best > 0;
+}
+
+uint64_t spread_assign_max_bytes(const struct topo_volume *v)
+{
+    const struct volume_layout *l = v->layout;
+    double bytes = INFINITY;
+
+    if (l->topology->nodes_up <= replica_placement_copies(l->placement))
+        return UINT64_MAX;
+    for (uint32_t i = 0; i < topo_volume_named(v); i++)
+        if (v->replicas[i].node->disk_count > 0)
+            bytes = fmin(bytes, space_of(l, v->replicas[i].node) / ASSIGN_SPACE_DIVISOR);
+    return bytes < ASSIGN_BYTES_AMPLE ? (uint64_t)fmax(bytes, ASSIGN_BYTES_MIN) : UINT64_MAX;
 }
 
 /* ---- stripes ---- */

@@ -76,7 +76,7 @@ static void grow(bool is_heavy)
         struct placement_filter where = {0};
 
         spread_survey(layout, NOW_MS);
-        if (!spread_wants_volume(&grower, layout, is_heavy, &where))
+        if (!spread_wants_volume(&grower, layout, is_heavy ? SPREAD_HEAVY : SPREAD_LIGHT, &where))
             return;
         assert_true(layout->volume_count < 2 * node_count);
         create_volume(&where);
