@@ -6,6 +6,7 @@
 
 #include "gateway/journal/journal.h"
 #include "net/http/http_workers.h"
+#include "net/load/grace.h"
 
 struct writer {
     const struct object_client *client;
@@ -25,7 +26,7 @@ struct writer {
 
     /* private */
     uint32_t rejected_for_space; /* writes in a row */
-    uint32_t slowest_ms;         /* the longest silence within the recent writes */
+    struct grace grace;          /* from the silences within its recent writes */
 };
 
 /* Makes later assigns for data name that derived collection, or with "" the base again. */

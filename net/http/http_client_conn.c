@@ -366,7 +366,7 @@ static void note_reached(struct client_conn *conn)
 
     conn->peer->is_unreached = false;
     if (conn->sock.layer != NULL && conn->client->foreign_host == NULL)
-        handshake_grace_note(&conn->peer->grace, now_ms - conn->attempt_ms, now_ms);
+        grace_note(&conn->peer->grace, &grace_for_handshakes, now_ms - conn->attempt_ms, now_ms);
 }
 
 static void conn_connected(struct client_conn *conn)

@@ -18,9 +18,9 @@
 #include <sys/queue.h>
 
 #include "net/ack_watch.h"
-#include "net/http/handshake_grace.h"
 #include "net/http/http_client.h"
 #include "net/load/fair_queue.h"
+#include "net/load/grace.h"
 #include "net/mux.h"
 #include "net/sys/sock.h"
 #include "net/wheel.h"
@@ -168,7 +168,7 @@ struct client_peer {
     uint32_t large_calls; /* that have a slot */
     uint64_t progress_ms; /* of any of its calls */
     uint64_t lost_ms;     /* the last value of ack_watch_lost_ms() that it has acted on */
-    struct handshake_grace grace;
+    struct grace grace; /* from its TLS handshakes */
 };
 
 static inline const struct sockaddr *client_peer_host(const struct client_peer *peer)

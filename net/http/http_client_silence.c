@@ -130,7 +130,7 @@ static void look(struct http_call *call)
 
 static uint64_t allowed_ms(const struct http_call *call)
 {
-    return call->silence.limit_ms + handshake_grace_ms(&call->peer->grace, now_of(call));
+    return call->silence.limit_ms + grace_ms(&call->peer->grace, now_of(call));
 }
 
 static void plan_look(struct http_call *call)
