@@ -1,4 +1,4 @@
-/* Finds the volume servers that are much slower than their peers, from the times of the puts between them.
+/* Gives net/load/peer_speed.h the times of the puts between volume servers, so that it finds the slow ones.
  *
  * A slow put may be the fault of either end.  It counts against the receiver if its sender is quick with another
  * server, and against the sender if its receiver is.  So nobody is blamed while all are busy.  The verdict only steers
@@ -6,12 +6,7 @@
 #ifndef DFS_MASTER_SETS_SLOW_SERVERS_H
 #define DFS_MASTER_SETS_SLOW_SERVERS_H
 
-#include <stdbool.h>
-#include <stdint.h>
-
-#define SLOW_CONFIRM_MS 8000u   /* all its puts must have been slow for so long */
-#define SLOW_AVOID_MS   60000u  /* after its last slow put; it then gets writes again, to show whether it has recovered */
-#define SLOW_FORGET_MS  600000u /* without any large put */
+#include "net/load/peer_speed.h"
 
 /* Of one server.  It begins zeroed, and keeps its address. */
 struct server_speed {
@@ -20,9 +15,8 @@ struct server_speed {
             const struct server_speed *peer;
             uint64_t noted_ms;
             uint32_t took_ms;
-        } latest[2];        /* with two different peers; the later one first */
-        uint32_t slow_puts; /* in a row */
-        uint64_t first_slow_ms, last_slow_ms;
+        } latest[2]; /* with two different peers; the later one first */
+        struct peer_speed speed;
     } sent, received;
 };
 

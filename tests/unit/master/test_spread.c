@@ -311,7 +311,7 @@ static void only_a_lasting_difference_makes_a_server_slow(void **state)
 static void a_slow_server_is_tried_again(void **state)
 {
     struct server_speed s[3] = {0};
-    uint64_t now_ms = exchange(s, 2000, 20, NOW_MS, 12) + SLOW_AVOID_MS;
+    uint64_t now_ms = exchange(s, 2000, 20, NOW_MS, 12) + 60000;
 
     (void)state;
     assert_false(server_speed_is_avoided(&s[0], now_ms));
