@@ -224,6 +224,52 @@ static void bulk_writes_of_a_file_system_go_direct_if_it_is_replicated(void **st
     assert_true(put_goes_direct(f, 5));
 }
 
+/* ---- cold reads ---- */
+
+#define LATER_MS ((uint64_t)WRITE_CACHE_RECENT_MS)
+
+/* Consecutive ids are in consecutive sets. */
+static bool read_bypasses(struct fixture *f, uint64_t id, uint64_t now_ms)
+{
+    uint64_t hash = id % WRITE_CACHE_SETS * (UINT64_MAX / WRITE_CACHE_SETS + 1) + (id / WRITE_CACHE_SETS << 33);
+
+    return !write_cache_takes_read(&f->e.store->shared.write_cache, hash, MB, now_ms);
+}
+
+static void only_the_first_of_many_readers_bypasses_the_cache(void **state)
+{
+    assert_true(read_bypasses(*state, 1, 0));
+    for (uint64_t i = 0; i < 100; i++)
+        assert_false(read_bypasses(*state, 1, 1000 * LATER_MS + i));
+    assert_true(read_bypasses(*state, 1, 1002 * LATER_MS)); /* it has been evicted */
+}
+
+static void a_second_read_earns_a_little_for_a_while(void **state)
+{
+    assert_true(read_bypasses(*state, 1, 0));
+    assert_false(read_bypasses(*state, 1, 0));
+    for (uint64_t i = 0; i < WRITE_CACHE_REREAD_EARNS; i++)
+        assert_false(read_bypasses(*state, 100 + i, 1));
+    assert_true(read_bypasses(*state, 2, 1));
+    assert_false(read_bypasses(*state, 2, 1));
+    assert_true(read_bypasses(*state, 3, 1 + LATER_MS));
+}
+
+static void records_of_one_set_do_not_displace_each_other(void **state)
+{
+    for (uint64_t i = 0; i < WRITE_CACHE_WAYS; i++)
+        assert_true(read_bypasses(*state, 1 + i * WRITE_CACHE_SETS, 0));
+    for (uint64_t i = 0; i < WRITE_CACHE_WAYS; i++)
+        assert_false(read_bypasses(*state, 1 + i * WRITE_CACHE_SETS, i * LATER_MS));
+}
+
+static void a_long_scan_is_never_cached(void **state)
+{
+    for (int round = 0; round < 2; round++)
+        for (uint64_t id = 1; id <= (uint64_t)2 * WRITE_CACHE_SETS * WRITE_CACHE_WAYS; id++)
+            assert_true(read_bypasses(*state, id, 0));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -236,6 +282,10 @@ int main(void)
         cmocka_unit_test_setup_teardown(the_engine_follows_its_readers, setup, fixture_free),
         cmocka_unit_test_setup_teardown(a_peer_caches_the_data_of_gateways_only_for_readers, setup, fixture_free),
         cmocka_unit_test_setup_teardown(bulk_writes_of_a_file_system_go_direct_if_it_is_replicated, setup, fixture_free),
+        cmocka_unit_test_setup_teardown(only_the_first_of_many_readers_bypasses_the_cache, setup, fixture_free),
+        cmocka_unit_test_setup_teardown(a_second_read_earns_a_little_for_a_while, setup, fixture_free),
+        cmocka_unit_test_setup_teardown(records_of_one_set_do_not_displace_each_other, setup, fixture_free),
+        cmocka_unit_test_setup_teardown(a_long_scan_is_never_cached, setup, fixture_free),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

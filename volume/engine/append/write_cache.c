@@ -7,12 +7,13 @@
 #define READ_EARNS 4u
 /* Reads can accumulate this many bursts of credit, for which the cache stays in use after the reads stop. */
 #define READ_BURSTS 8u
+#define REREADS_SAVED_MAX 4u /* cold reads keep the credit of so many second reads */
 /* Writes without credit leave this fraction (1/n) of the available memory free. */
 #define RESERVE_PART 4u
 
 static bool earns_from_time(enum write_cache_kind kind)
 {
-    return kind != CACHE_S3_FROM_PEER && kind != CACHE_FS_FROM_PEER;
+    return kind < CACHE_S3_FROM_PEER;
 }
 
 void write_cache_init(struct write_cache *c, const char *root)
@@ -32,6 +33,15 @@ void write_cache_release(struct write_cache *c)
 static void earn_locked(struct write_cache_account *a, uint64_t bytes, uint64_t up_to)
 {
     a->credit_bytes = max_u64(a->credit_bytes, min_u64(a->credit_bytes + bytes, up_to));
+}
+
+/* Returns whether the credit was enough. */
+static bool spend_locked(struct write_cache_account *a, uint64_t bytes)
+{
+    bool has_credit = a->credit_bytes >= min_u64(bytes, WRITE_CACHE_BURST_BYTES);
+
+    a->credit_bytes -= min_u64(a->credit_bytes, bytes);
+    return has_credit;
 }
 
 static void look_at_memory_locked(struct write_cache *c, uint64_t now_ms)
@@ -59,12 +69,10 @@ bool write_cache_takes(struct write_cache *c, uint64_t bytes, enum write_cache_k
         a->credit_at_ms = now_ms;
     }
     earn_locked(a, READ_EARNS * atomic_exchange(&a->asked_bytes, 0), READ_BURSTS * WRITE_CACHE_BURST_BYTES);
-    bool has_credit = a->credit_bytes >= min_u64(bytes, WRITE_CACHE_BURST_BYTES);
-    bool takes = has_credit || (kind == CACHE_DEFAULT && fits_unused_memory_locked(c, bytes));
+    bool takes = spend_locked(a, bytes) || (kind == CACHE_DEFAULT && fits_unused_memory_locked(c, bytes));
 
     if (takes) /* until the kernel is asked again */
         c->memory.free_bytes -= min_u64(c->memory.free_bytes, bytes);
-    a->credit_bytes -= min_u64(a->credit_bytes, bytes);
     atomic_fetch_add(&c->written_bytes, bytes);
     pthread_mutex_unlock(&c->lock);
     return takes;
@@ -72,45 +80,96 @@ bool write_cache_takes(struct write_cache *c, uint64_t bytes, enum write_cache_k
 
 /* ---- tracking reads of recent records ---- */
 
-/* The lower half of a slot has the kind above so many bits of written_mb(). */
-#define MB_BITS 29u
-#define MB_MASK ((1u << MB_BITS) - 1)
+/* The lower half of a slot has the kind above so many bits of the stamp.  Stamps wrap, so only their differences are used. */
+#define STAMP_BITS 29u
+#define STAMP_MASK ((1u << STAMP_BITS) - 1)
 
-_Static_assert(CACHE_KIND_COUNT <= 1u << (32 - MB_BITS), "a slot has room for the kind");
+_Static_assert(CACHE_KIND_COUNT <= 1u << (32 - STAMP_BITS), "a slot has room for the kind");
 
-/* The upper half of the hash is never 0. */
 static uint64_t hash_of(uint32_t volume_id, uint64_t key)
 {
-    return (key ^ (uint64_t)volume_id << 32) * 0x9e3779b97f4a7c15u | (uint64_t)1 << 32;
+    return (key ^ (uint64_t)volume_id << 32) * 0x9e3779b97f4a7c15u;
 }
 
-static _Atomic uint64_t *slot_of(struct write_cache *c, uint64_t hash)
+/* The upper half of a slot; never 0. */
+static uint64_t tag_of(uint64_t hash)
 {
-    return &c->watched[(hash >> 32) * WRITE_CACHE_WATCHED >> 32];
+    return hash >> 32 | 1;
 }
 
-/* Wraps; only differences are used. */
+static size_t set_of(uint64_t hash)
+{
+    return (size_t)(tag_of(hash) * WRITE_CACHE_SETS >> 32);
+}
+
+/* Empties the slot of that hash, and returns what it had, or 0. */
+static uint64_t take_slot(_Atomic uint64_t *set, uint64_t hash)
+{
+    for (size_t way = 0; way < WRITE_CACHE_WAYS; way++) {
+        uint64_t seen = atomic_load_explicit(&set[way], memory_order_relaxed);
+
+        if (seen >> 32 == tag_of(hash) && atomic_compare_exchange_strong(&set[way], &seen, 0))
+            return seen;
+    }
+    return 0;
+}
+
+/* Replaces an earlier slot of that hash.  The others move down until one was empty, or the oldest drops out. */
+static void add_slot(_Atomic uint64_t *set, uint64_t hash, enum write_cache_kind kind, uint32_t stamp)
+{
+    uint64_t slot = tag_of(hash) << 32 | (uint64_t)kind << STAMP_BITS | (stamp & STAMP_MASK);
+
+    (void)take_slot(set, hash);
+    for (size_t way = 0; way < WRITE_CACHE_WAYS && slot != 0; way++)
+        slot = atomic_exchange(&set[way], slot);
+}
+
+static uint32_t age_of(uint64_t slot, uint32_t stamp)
+{
+    return (stamp - (uint32_t)slot) & STAMP_MASK;
+}
+
+/* The stamp of a written record. */
 static uint32_t written_mb(const struct write_cache *c)
 {
-    return (uint32_t)(atomic_load(&c->written_bytes) >> 20) & MB_MASK;
+    return (uint32_t)(atomic_load(&c->written_bytes) >> 20);
 }
 
 void write_cache_watch(struct write_cache *c, uint32_t volume_id, uint64_t key, enum write_cache_kind kind)
 {
     uint64_t hash = hash_of(volume_id, key);
 
-    atomic_store(slot_of(c, hash), hash >> 32 << 32 | (uint64_t)kind << MB_BITS | written_mb(c));
+    add_slot(c->written[set_of(hash)], hash, kind, written_mb(c));
 }
 
 void write_cache_asked(struct write_cache *c, uint32_t volume_id, uint64_t key, uint64_t bytes)
 {
-    uint64_t hash = hash_of(volume_id, key), seen = atomic_load_explicit(slot_of(c, hash), memory_order_relaxed);
+    uint64_t hash = hash_of(volume_id, key), seen = take_slot(c->written[set_of(hash)], hash);
 
-    if (seen >> 32 != hash >> 32 || !atomic_compare_exchange_strong(slot_of(c, hash), &seen, 0))
-        return;
-    uint64_t later_mb = (written_mb(c) - (uint32_t)seen) & MB_MASK;
-    uint32_t kind = (uint32_t)seen >> MB_BITS;
+    if (seen != 0 && (uint64_t)age_of(seen, written_mb(c)) << 20 <= atomic_load(&c->reach_bytes))
+        atomic_fetch_add(&c->accounts[(uint32_t)seen >> STAMP_BITS].asked_bytes, bytes);
+}
 
-    if (later_mb << 20 <= atomic_load(&c->reach_bytes))
-        atomic_fetch_add(&c->accounts[kind].asked_bytes, bytes);
+/* The stamp of a read is its time, made odd, or 0 if it has bypassed the cache. */
+bool write_cache_takes_read(struct write_cache *c, uint64_t hash, uint64_t bytes, uint64_t now_ms)
+{
+    struct write_cache_account *a = &c->accounts[CACHE_COLD_READ];
+    bool takes = true;
+
+    pthread_mutex_lock(&c->lock);
+    c->read_ms = max_u64(c->read_ms, now_ms); /* another thread may have overtaken this one */
+    uint32_t stamp = (uint32_t)c->read_ms | 1;
+    uint64_t seen = take_slot(c->read[set_of(hash)], hash);
+
+    if (now_ms >= a->credit_at_ms + WRITE_CACHE_RECENT_MS)
+        a->credit_bytes = 0;
+    if (seen != 0 && (seen & STAMP_MASK) == 0) {
+        earn_locked(a, WRITE_CACHE_REREAD_EARNS * bytes, REREADS_SAVED_MAX * (WRITE_CACHE_REREAD_EARNS * bytes));
+        a->credit_at_ms = now_ms;
+    } else if (seen == 0 || age_of(seen, stamp) >= WRITE_CACHE_RECENT_MS) {
+        takes = spend_locked(a, bytes);
+    }
+    add_slot(c->read[set_of(hash)], hash, CACHE_COLD_READ, takes ? stamp : 0);
+    pthread_mutex_unlock(&c->lock);
+    return takes;
 }

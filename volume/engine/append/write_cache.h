@@ -1,11 +1,11 @@
-/* Decides whether large records are written through the page cache: `-writeCache auto`.
+/* Decides whether large records are written and read through the page cache: `-writeCache auto`.
  *
- * They are while memory is unused, because they then evict nothing.  Otherwise the cache needs credit, and each large record spends
- * its length, whichever way it goes.  Credit comes from
- *   time      a light load, and the start of a burst, stay in memory
- *   readers   a record that is read while memory could still hold it earns four times its length, once
- * So a heavy load bypasses the cache when memory is in use, unless a quarter of it is read again soon.  Some records
- * always need credit, or even credit from readers: volume/write/DESIGN.md says which.
+ * Writes use it while memory is unused, because they then evict nothing.  Otherwise the cache needs credit, and each large
+ * record spends its length, whichever way it goes.  Credit comes from
+ *   time      a light load of writes, and the start of a burst, stay in memory
+ *   readers   a record that is read again earns a multiple of its length for its kind, once
+ * So a heavy load bypasses the cache when memory is in use, unless a part of it is read again.  Some records always need credit,
+ * or even credit from readers: volume/write/DESIGN.md says which, and volume/read/DESIGN.md has the figures for reads.
  *
  * One per store, since its directories share the memory.  Any thread; nothing here waits for a disk.  Internal to the engine. */
 #ifndef DFS_VOLUME_ENGINE_APPEND_WRITE_CACHE_H
@@ -20,32 +20,41 @@
 
 #define WRITE_CACHE_BURST_BYTES ((uint64_t)128 << 20) /* maximum credit from time */
 #define WRITE_CACHE_BYTES_PER_S ((uint64_t)16 << 20)
-/* Approximately this many recent records are watched for reads. */
-#define WRITE_CACHE_WATCHED 8192u
+/* The table of written records has this size, and so has that of cold reads.  With one way, two records that are read in turn
+ * could keep each other out of the cache for ever. */
+#define WRITE_CACHE_SETS 4096u
+#define WRITE_CACHE_WAYS 4u
+/* A second read earns this multiple of its length. */
+#define WRITE_CACHE_REREAD_EARNS 8u
+/* For so long that credit lasts, and data counts as being loaded into the cache. */
+#define WRITE_CACHE_RECENT_MS 2000u
 
 /* Each kind of record has its own credit, because reads of one say nothing about the others. */
 enum write_cache_kind {
     CACHE_DEFAULT, /* only these may fill unused memory without credit */
     CACHE_S3,
     CACHE_FS,
-    CACHE_S3_FROM_PEER, /* these two get no credit from time */
+    CACHE_S3_FROM_PEER, /* from here on, they get no credit from time */
     CACHE_FS_FROM_PEER,
+    CACHE_COLD_READ,
     CACHE_KIND_COUNT,
 };
 
 /* All fields are private. */
 struct write_cache {
-    pthread_mutex_t lock; /* taken alone, and by writers only */
+    pthread_mutex_t lock; /* taken alone, and never on a loop */
     const char *root;
     struct memory_room memory;
     uint64_t memory_until_ms;
+    uint64_t read_ms; /* of the latest cold read */
     struct write_cache_account {
         uint64_t credit_bytes, credit_at_ms;
         _Atomic uint64_t asked_bytes;
     } accounts[CACHE_KIND_COUNT];
     _Atomic uint64_t written_bytes;
-    _Atomic uint64_t reach_bytes;                  /* bytes of later writes that a record would survive in memory */
-    _Atomic uint64_t watched[WRITE_CACHE_WATCHED]; /* a hash of the record, its kind, and the MB written before it; 0 = none */
+    _Atomic uint64_t reach_bytes; /* bytes of later writes that a record would survive in memory */
+    /* A slot has a hash of the record, its kind and a stamp, or is 0.  Each set has its latest record first. */
+    _Atomic uint64_t written[WRITE_CACHE_SETS][WRITE_CACHE_WAYS], read[WRITE_CACHE_SETS][WRITE_CACHE_WAYS];
 };
 
 /* c must be zeroed. root is borrowed, and is passed to memory_room(). */
@@ -54,6 +63,9 @@ void write_cache_release(struct write_cache *c);
 
 /* Returns whether `bytes` of large records should go through the cache. now_ms is monotonic. */
 bool write_cache_takes(struct write_cache *c, uint64_t bytes, enum write_cache_kind kind, uint64_t now_ms);
+/* The same for a long read of data that is not cached.  The second read of the data does, and those that follow while it is being
+ * loaded.  Data that is absent again later counts as new.  `hash` is that of the data's place. */
+bool write_cache_takes_read(struct write_cache *c, uint64_t hash, uint64_t bytes, uint64_t now_ms);
 /* Reports that a large record was stored, by either path. */
 void write_cache_watch(struct write_cache *c, uint32_t volume_id, uint64_t key, enum write_cache_kind kind);
 /* Reports a client's read of a large record. Takes no lock, and writes shared memory only for the record's first read. */

@@ -2,19 +2,14 @@
 #include "volume/engine/read/direct_read.h"
 
 #include <fcntl.h>
-#include <pthread.h>
 
 #include "net/sys/clock.h"
 #include "net/sys/memory.h"
 #include "net/sys/rand.h"
 #include "volume/engine/read/direct_buffer.h"
-#include "volume/engine/read/read_history.h"
 
 /* A longer record would leave room for too few others. */
 #define RECORD_BYTES_MAX (9u << 20)
-
-static pthread_mutex_t history_lock = PTHREAD_MUTEX_INITIALIZER; /* no other lock is taken under it */
-static struct read_history history;
 
 /* A direct read holds the inode's lock until the disk has answered.  An append waits for that lock, and with it all writes of the
  * directory. */
@@ -35,13 +30,9 @@ static bool should_bypass_cache(const struct volume_gen *g, uint64_t pos, uint64
         return false;
     if (disk_said_resident(g->residency, pos + n / 2, 1)) /* the pages at the ends may be there for the sake of other records */
         return false;
-    uint64_t id = rand_mix64(rand_mix64(g->volume->id) ^ pos);
+    uint64_t hash = rand_mix64(rand_mix64(g->volume->id) ^ pos);
 
-    pthread_mutex_lock(&history_lock);
-    bool bypasses = read_history_add(&history, id, clock_mono_ms());
-
-    pthread_mutex_unlock(&history_lock);
-    return bypasses;
+    return !write_cache_takes_read(&g->volume->shared->write_cache, hash, n, clock_mono_ms());
 }
 
 static size_t bytes_of_pages(uint64_t pos, size_t n)
