@@ -5,6 +5,7 @@ import os
 import pathlib
 import re
 import shutil
+import socket
 import ssl
 import time
 
@@ -69,6 +70,13 @@ class System(contextlib.ExitStack):
                 process.must_live()
             return test()
         wait_for(what, is_ready, START_S, lambda: self.server_processes()[0].last_log_text()[-2000:])
+
+    def wait_for_socket(self, path):
+        """The file exists a moment before the gateway listens."""
+        def accepts():
+            with socket.socket(socket.AF_UNIX) as probe:
+                return probe.connect_ex(os.fspath(path)) == 0
+        self.wait('the NBD gateway', accepts)
 
     def peak_mib(self):
         """The peak resident memory of the node that has needed most."""

@@ -9,6 +9,7 @@ import pathlib
 import signal
 import sys
 import time
+import traceback
 
 import headlines
 from regions_loads import PARTS, REGIONS_CLIENTS
@@ -46,9 +47,9 @@ def run_part(part, wan, options, page):
     began = time.monotonic()
     try:
         part(wan, options, page.note)
-    except FAILURES as error:
+    except FAILURES:
         page.incomplete.update(row for row in options.rows if PARTS[row] is part)
-        print(f'{part.__name__} has failed: {error}', file=sys.stderr)
+        print(f'{part.__name__} has failed: {traceback.format_exc()}', file=sys.stderr)
     print(f'== {part.__name__}: {time.monotonic() - began:.0f} s', file=sys.stderr)
     options.page.write_text(page.text())
     headlines.save(options.page, page.comparisons())

@@ -177,7 +177,7 @@ class Dfs(Cluster):
         name, path = f'vm{len(self.clients)}', directory / 'socket'
         self.command(self.dfs, 'nbd', 'create', name, '-size=64g')
         self.start_client(site, 'nbd', f'-master={self.masters}', f'-dir={directory}', f'-unix={path}')
-        self.wait('the NBD gateway', path.exists)
+        self.wait_for_socket(path)
         return self.enter_context(nbd.Client(os.fspath(path), name))
 
 

@@ -263,7 +263,7 @@ def disk_part(trial):
     trial.warm_up(lambda name: [system.command(system.dfs, 'nbd', 'import', image, f'{name}{number}') for number in trial.replica_sets()])
     system.command(system.dfs, 'nbd', 'create', 'vm', '-size=4g')
     system.clients.append(system.spawn('nbd', [*fast[0].wrap, system.dfs, 'nbd', '-dir=gateway', f'-unix={socket}']))
-    system.wait('the gateway', socket.exists)
+    system.wait_for_socket(socket)
     trial.measure('one disk: read', 'read', fast, lambda amount: run('--rw=read', f'--size={large_size(amount)}'),
                   prepare=lambda amount: run('--rw=write', f'--size={large_size(amount)}', '--iodepth=4', '--end_fsync=1'))
     trial.measure('one disk: write', 'write', fast, lambda amount: run('--rw=write', f'--size={amount}', '--offset=1g', '--end_fsync=1'))
