@@ -265,8 +265,9 @@ static int encode(struct append_batch *b, struct append_record *r)
 }
 
 /* In `paced`, a window that was closed in the middle of a long record would lose all of the record, which is more than that mode
- * may lose: such a record is flushed before it is answered.  So is an overwrite.  Its index entry could otherwise reach the disk
- * without the record, and recovery never falls back from an entry to the earlier version, however long ago that was flushed. */
+ * may lose: such a record is flushed before it is answered.  So is an overwrite, and the undo of a delete.  Its index entry could
+ * otherwise reach the disk without the record, and recovery never falls back from an entry to the earlier version, however long ago
+ * that was flushed. */
 static void promise(struct append_batch *b, const struct needle_write *w, uint64_t record_bytes)
 {
     switch (durability_of(w)) {
@@ -274,7 +275,7 @@ static void promise(struct append_batch *b, const struct needle_write *w, uint64
         return;
     case DURABILITY_PACED:
         b->paced = true;
-        b->sync |= record_bytes > APPEND_WHOLE_MAX || (w->old.live && !w->is_delete);
+        b->sync |= record_bytes > APPEND_WHOLE_MAX || (!w->is_delete && (w->old.live || w->undo.of_delete));
         return;
     case DURABILITY_GROUP:
         b->sync = true;
