@@ -2,12 +2,12 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <libgen.h>
 #include <limits.h>
 #include <sodium.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -146,15 +146,22 @@ int key_file_write(const char *path, const char *text, bool replace, char why[KE
 
 int key_file_check_new(const char *path, char why[KEY_FILE_WHY_MAX])
 {
-    char directory[PATH_MAX];
+    char temporary[PATH_MAX + 8], linked[PATH_MAX + 16];
     struct stat existing;
 
-    snprintf(directory, sizeof directory, "%s", path);
     if (lstat(path, &existing) == 0)
-        errno = EEXIST;
-    else if (errno == ENOENT && access(dirname(directory), W_OK | X_OK) == 0)
-        return 0;
-    return fail(why, "cannot write '%s': %m", path);
+        return fail(why, "cannot write '%s': %s", path, strerror(EEXIST));
+    snprintf(temporary, sizeof temporary, "%s.XXXXXX", path);
+    int fd = mkostemp(temporary, O_CLOEXEC);
+    if (fd == -1)
+        return fail(why, "cannot write '%s': %m", path);
+    snprintf(linked, sizeof linked, "%s~", temporary);
+    int rc = link(temporary, linked) == 0 ? 0 : fail(why, "cannot write '%s': %m", path);
+    if (rc == 0)
+        unlink(linked);
+    unlink(temporary);
+    close(fd);
+    return rc;
 }
 
 static int write_keys(const char *path, const struct keyring *k, bool replace, char why[KEY_FILE_WHY_MAX])

@@ -20,7 +20,7 @@ bool key_file_is_private(const char *path, char why[KEY_FILE_WHY_MAX]);
 int key_file_load(const char *path, char *text, size_t cap, size_t *bytes, char why[KEY_FILE_WHY_MAX]);
 /* Writes the file atomically, with mode 0600.  A replaced file keeps its owner, which is the daemon's user. */
 int key_file_write(const char *path, const char *text, bool replace, char why[KEY_FILE_WHY_MAX]);
-/* Fails as key_file_write() would if the file exists or its directory cannot be written, and changes nothing. */
+/* Tries the steps of key_file_write() for a new file, but under other names, so that a kill leaves nothing at `path`. */
 int key_file_check_new(const char *path, char why[KEY_FILE_WHY_MAX]);
 
 /* `dfs key new|add|drop`; returns the exit status. */

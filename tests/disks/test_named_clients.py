@@ -186,9 +186,10 @@ def a_guest_keeps_its_disk(c):
         time.sleep(2 * SILENCE_S)
         c.ok('and long after its gateway has died', 'dfs nbd release vm' in str(rejection(b, 2, 1)))
         c.ok('a rejected client is no step of the feature version', feature_version(server) < FEATURE_DISK_CLIENTS)
-        status, text = disks.run('key', 'new', 'vm', '-gateway=node1:10809', f'-keyFile={temp_dir()}/missing/key')
-        c.ok('nor is a key whose file cannot be written',
-             status == 1 and 'cannot write' in text and feature_version(server) < FEATURE_DISK_CLIENTS, text)
+        for path in 'missing/key', 'missing/', '.':
+            status, text = disks.run('key', 'new', 'vm', '-gateway=node1:10809', f'-keyFile={temp_dir()}/{path}')
+            c.ok(f'nor is a key whose file cannot be written ({path})',
+                 status == 1 and 'cannot write' in text and feature_version(server) < FEATURE_DISK_CLIENTS, text)
         disks.must('release', 'vm')
         with connect_as(b, 'vm', 3, 1) as client:
             c.equal('until the operator releases it', (client.read(0, 3), disks.attachment('vm', a=a)), (b'one', ('host1', '', ['a'])))
