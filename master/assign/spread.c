@@ -310,7 +310,8 @@ bool spread_wants_volume(struct grower *g, struct volume_layout *l, enum spread_
     if (count == 0)
         return false;
     volume_layout_add_loads(l);
-    double best = fmin(worth_of(&s, where), 1); /* growth may choose otherwise, so only a named server counts with its space */
+    /* Growth may choose otherwise, so only a named server counts with its space. */
+    double best = worth_of(&(struct search){g, l, load, INFINITY}, where);
 
     for (uint32_t i = 0; i < count && (best == 0 || seeks_space); i++) {
         struct placement_filter there = {
