@@ -75,7 +75,7 @@ static struct collection_room unless_full(const struct journal *j, struct collec
     return room;
 }
 
-struct collection_room journal_collection_room(const struct journal *j)
+static struct collection_room base_room(const struct journal *j)
 {
     return unless_full(j, reported_room(j));
 }
@@ -85,7 +85,7 @@ struct collection_room journal_room_in(struct journal *j, const char *collection
     struct collection_room room;
 
     if (collection == NULL || collection[0] == '\0')
-        return journal_collection_room(j);
+        return base_room(j);
     if (room_watch_get(&j->space.watch, collection, journal_now_ms(j), &room)) {
         j->lease.next_ms = 0;
         journal_wake(j);
@@ -93,9 +93,29 @@ struct collection_room journal_room_in(struct journal *j, const char *collection
     return unless_full(j, room);
 }
 
+bool journal_has_room_to_defragment(const struct journal *j, uint64_t live_bytes, bool is_inherited)
+{
+    struct collection_room room = base_room(j);
+
+    return journal_may_defragment_in(j, &room, live_bytes, is_inherited);
+}
+
+bool journal_may_defragment_in(const struct journal *j, const struct collection_room *room, uint64_t live_bytes, bool is_inherited)
+{
+    struct space_state space = space_state_of_room(*room);
+    uint64_t margin_bytes = space_margin_bytes(room->smallest_disk_bytes);
+    enum space_level level = space_level_of(space);
+
+    if (level == SPACE_SCARCE || space.room_bytes <= margin_bytes + journal_tail_limit_bytes(j))
+        return false;
+    if (!is_inherited && journal_pin_count(j) == 0)
+        return true;
+    return level == SPACE_AMPLE && space.room_bytes > live_bytes;
+}
+
 struct space_state journal_space_state(const struct journal *j)
 {
-    return space_state_of_room(journal_collection_room(j));
+    return space_state_of_room(base_room(j));
 }
 
 struct space_state journal_data_space(const struct journal *j)
@@ -187,7 +207,7 @@ static void observe_room(const struct journal *j, struct collection_room room, s
 static void update_budget(struct journal *j)
 {
     j->space.next_sample_ms = journal_now_ms(j) + SAMPLE_MS;
-    observe_room(j, journal_collection_room(j), &j->space.budget);
+    observe_room(j, base_room(j), &j->space.budget);
     if (!j->space.has_current_pins)
         j->space.has_current_pins = pass_on_pins(j, &j->space.budget);
 }

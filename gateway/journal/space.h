@@ -6,6 +6,11 @@
 #include "gateway/journal/journal.h"
 #include "net/cluster/pin_budget.h"
 
+/* For the token bucket with which a disk or a file system defragments: a tenth of what a rotational disk writes.  Only data that
+ * has just been read is rewritten, so slow scans stay far below it.  The debt that is allowed makes the burst 128 MiB. */
+#define DEFRAG_LIMIT   ((struct rate_limit){.bytes_per_s = 16u << 20})
+#define DEFRAG_DEBT_MS 7000u
+
 /* The report for disks.  Masters of release 0.4.0 leave out the capacity, and their smallest disk then stands for it. */
 static inline struct space_state space_state_of(const struct journal_space *space)
 {
@@ -29,11 +34,15 @@ static inline struct space_state space_state_of_room(struct collection_room room
 bool journal_stays_full(const struct journal *j);
 /* The last report, with the room of journal_room_bytes(). */
 struct space_state journal_space_state(const struct journal *j);
-/* All figures of that report.  The free, room and usable bytes are 0 in a full journal, and UINT64_MAX if unknown. */
-struct collection_room journal_collection_room(const struct journal *j);
-/* The same for a named collection; NULL and "" mean the base.  The journal then keeps asking the masters for it with
- * its renewals, until ROOM_WATCH_MS after the last call.  The room is unknown until their first response. */
+/* All figures of the report for a collection; NULL and "" mean the base.  The free, room and usable bytes are 0 in a full journal,
+ * and UINT64_MAX if unknown.  The journal keeps asking the masters for a named one with its renewals, until ROOM_WATCH_MS after
+ * the last call.  Its room is unknown until their first response. */
 struct collection_room journal_room_in(struct journal *j, const char *collection);
+/* Whether the store has room for rewriting parts of live_bytes of the journal's data.  The old copy keeps its space if the journal
+ * has a pin, or if `is_inherited` from the parent of a clone, and much more must then be free. */
+bool journal_has_room_to_defragment(const struct journal *j, uint64_t live_bytes, bool is_inherited);
+/* The same for a result of journal_room_in(). */
+bool journal_may_defragment_in(const struct journal *j, const struct collection_room *room, uint64_t live_bytes, bool is_inherited);
 /* The last report for the collection of the journal's own blobs, which in a map have the rows. */
 struct space_state journal_data_space(const struct journal *j);
 /* The name of the base collection for the content of a map, and the client that reaches its volumes.  Both are borrowed. */

@@ -3,6 +3,7 @@
 
 #include "gateway/fs/store/extents.h"
 #include "gateway/fs/store/placement_rows.h"
+#include "gateway/journal/space.h"
 #include "net/sys/clock.h"
 
 #define MIB                  (1u << 20)
@@ -67,9 +68,10 @@ static uint32_t next_range(const struct fs_scanned_ranges *s)
 /* The rewriting itself takes room until a pass has emptied the old needles, so the ranges wait while there is none. */
 bool fs_scanned_has_work(const struct fs_txn *t)
 {
-    const struct fs_scanned_ranges *s = &t->holder->cleaning.scanned;
+    struct fs_scanned_ranges *s = &t->holder->cleaning.scanned;
 
-    return next_range(s) < FS_SCANNED_MAX && has_room_anywhere(t) && defrag_budget_allows(&s->budget, clock_mono_ms());
+    return next_range(s) < FS_SCANNED_MAX && has_room_anywhere(t) &&
+           token_bucket_debt_ms(&s->budget, clock_mono_ms()) <= DEFRAG_DEBT_MS;
 }
 
 /* Counts the requests that a mount makes for the extents which begin before layout->end. */
@@ -113,7 +115,7 @@ static uint32_t keep_small_extents(Fs__Layout *layout)
 }
 
 /* DFS_ENOTFOUND: the range has no further step. */
-static int step_in_range(struct fs_txn *t, struct fs_scanned_range *r, struct defrag_budget *budget)
+static int step_in_range(struct fs_txn *t, struct fs_scanned_range *r, struct token_bucket *budget)
 {
     Fs__Layout *layout;
     struct fs_node *n;
@@ -137,7 +139,8 @@ static int step_in_range(struct fs_txn *t, struct fs_scanned_range *r, struct de
     uint64_t mebibytes = (layout->end - r->offset + MIB - 1) / MIB;
 
     if (count_requests(layout) > REQUESTS_PER_MIB_MAX * mebibytes) {
-        defrag_budget_spend(budget, keep_small_extents(layout), clock_mono_ms());
+        token_bucket_set(budget, DEFRAG_LIMIT, clock_mono_ms());
+        token_bucket_claim(budget, &(struct token_claim){.bytes = keep_small_extents(layout)}, clock_mono_ms());
         t->result.layout = layout;
     }
     r->offset = layout->end;

@@ -3,7 +3,7 @@
 #ifndef DFS_GATEWAY_FS_STORE_SCANNED_RANGES_H
 #define DFS_GATEWAY_FS_STORE_SCANNED_RANGES_H
 
-#include "gateway/journal/defrag_budget.h"
+#include "net/load/token_bucket.h"
 
 #define FS_SCANNED_MAX 64u
 
@@ -19,7 +19,7 @@ struct fs_scanned_range {
 struct fs_scanned_ranges {
     struct fs_scanned_range ranges[FS_SCANNED_MAX];
     uint32_t next; /* the ranges take turns */
-    struct defrag_budget budget;
+    struct token_bucket budget;
 };
 
 /* Queues the FS_NEEDLE_BYTES of a regular file from `offset` on, unless the queue is full. */

@@ -4,6 +4,7 @@
 
 #include <stdlib.h>
 
+#include "gateway/journal/space.h"
 #include "gateway/nbd/vdisk/reader.h"
 #include "needle/err.h"
 
@@ -106,8 +107,10 @@ static uint32_t count_complete(const struct defragmenter *d)
 
 static void complete(struct defragmenter *d, struct capture *c)
 {
+    struct token_claim claim = {.bytes = (uint64_t)c->captured * VDISK_BLOCK_BYTES};
+
     c->is_complete = true;
-    defrag_budget_spend(&d->budget, (uint64_t)c->captured * VDISK_BLOCK_BYTES, loop_now_ms(d->context->loop));
+    token_bucket_claim(&d->budget, &claim, loop_now_ms(d->context->loop));
 }
 
 /* Blocks that were overwritten meanwhile are read from memory, so a capture that lacks a few still counts. */
@@ -134,7 +137,8 @@ static void begin_capture(struct defragmenter *d, uint64_t first_block)
 {
     uint64_t now_ms = loop_now_ms(d->context->loop);
 
-    if (find_capture(d, first_block) < d->capture_count || !defrag_budget_allows(&d->budget, now_ms))
+    token_bucket_set(&d->budget, DEFRAG_LIMIT, now_ms);
+    if (find_capture(d, first_block) < d->capture_count || token_bucket_debt_ms(&d->budget, now_ms) > DEFRAG_DEBT_MS)
         return;
     struct window_cost cost = cost_of(&d->context->layers, first_block);
 

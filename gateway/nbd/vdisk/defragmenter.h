@@ -3,8 +3,8 @@
 #ifndef DFS_GATEWAY_NBD_VDISK_DEFRAGMENTER_H
 #define DFS_GATEWAY_NBD_VDISK_DEFRAGMENTER_H
 
-#include "gateway/journal/defrag_budget.h"
 #include "gateway/nbd/vdisk/context.h"
+#include "net/load/token_bucket.h"
 
 #define DEFRAG_STREAMS_MAX  8u
 #define DEFRAG_CAPTURES_MAX 32u /* of 1 MiB each */
@@ -19,7 +19,7 @@ struct defragmenter {
     struct capture *captures[DEFRAG_CAPTURES_MAX];
     uint32_t capture_count;
     uint64_t active_ms; /* when a capture last got a block */
-    struct defrag_budget budget;
+    struct token_bucket budget;
 };
 
 /* A read of `count` blocks, at most those of one segment, is about to be looked up. */

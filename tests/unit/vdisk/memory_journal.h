@@ -8,7 +8,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "gateway/journal/defrag_budget.h"
 #include "gateway/journal/read_cache.h"
 #include "gateway/journal/root_ops.h"
 #include "gateway/journal/space.h"
