@@ -15,7 +15,7 @@
 #include "gateway/s3/data/data.h"
 #include "gateway/s3/dispatch.h"
 #include "gateway/s3/health.h"
-#include "gateway/s3/load/backlog.h"
+#include "gateway/s3/load/turns.h"
 #include "gateway/s3/provision/provisioner.h"
 #include "gateway/s3/s3_metrics.h"
 #include "gateway/s3/store/store.h"
@@ -345,7 +345,7 @@ static int create_loop_parts(struct s3_gateway *g)
     if (rc == 0)
         rc = s3_catalog_new(g, &g->catalog);
     if (rc == 0)
-        rc = s3_backlog_new(g->loop, &g->backlog);
+        rc = s3_cpu_turns_new(g->loop, &g->cpu_turns);
     if (rc == 0)
         rc = s3_auth_new(main != NULL ? main->auth : NULL, &g->auth);
     if (rc == 0)
@@ -356,7 +356,7 @@ static int create_loop_parts(struct s3_gateway *g)
 static void free_loop_parts(struct s3_gateway *g)
 {
     s3_catalog_free(g->catalog);
-    s3_backlog_free(g->backlog);
+    s3_cpu_turns_free(g->cpu_turns);
     s3_auth_free(g->auth);
     s3_issuers_free(g->issuers);
     s3_data_free(g->data);

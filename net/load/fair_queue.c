@@ -117,7 +117,7 @@ static void adjust_window(struct fair_queue *q, const struct fair_ticket *t, uin
 {
     struct fair_baseline *baseline = baseline_of(q, t->cost);
     uint64_t service_ms = now_ms - min_u64(now_ms, t->started_ms);
-    bool may_rise = t->had_no_competition && now_ms >= baseline->expires_ms;
+    bool may_rise = !q->options.has_no_latency && t->had_no_competition && now_ms >= baseline->expires_ms;
 
     if (service_ms <= baseline->service_ms || may_rise)
         *baseline = (struct fair_baseline){service_ms, now_ms + BASELINE_MS};

@@ -53,6 +53,7 @@ struct fair_flow {
 struct fair_queue_options {
     uint64_t window_min, window_max; /* of the cost in service */
     uint32_t delay_ms;
+    bool has_no_latency; /* all the time of service counts as delay, and not only that beyond the recent minimum */
 };
 
 /* It must not move after fair_queue_init(). */

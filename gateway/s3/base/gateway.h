@@ -43,7 +43,7 @@ struct s3_gateway {
     struct s3_auth *auth;       /* gateway/s3/auth/auth.h */
     struct s3_issuers *issuers; /* gateway/s3/auth/issuers.h */
     struct s3_data *data;       /* gateway/s3/data/data.h */
-    struct s3_backlog *backlog; /* gateway/s3/load/backlog.h */
+    struct s3_turns *cpu_turns; /* gateway/s3/load/turns.h */
     struct s3_metrics *metrics; /* gateway/s3/s3_metrics.h; one for all loops */
     struct request_results *results; /* these two are those of gateway/core/gateway_core.h */
     struct client_load *load;

@@ -1,5 +1,8 @@
 /* Gives the buckets turns for the large transfers between one loop and the volume servers.  That also bounds the
- * connections to those, and keeps the backlog here, where dropping a request costs nothing.  The gateway's loop. */
+ * connections to those, and keeps the backlog here, where dropping a request costs nothing.
+ *
+ * New requests take turns too while their loop is short of CPU.  The loop then completes what it has begun, and renews its leases
+ * in time, and a request whose client times out has cost only its authentication.  The gateway's loop. */
 #ifndef DFS_GATEWAY_S3_LOAD_TURNS_H
 #define DFS_GATEWAY_S3_LOAD_TURNS_H
 
@@ -22,6 +25,7 @@ struct s3_turns {
     struct fair_queue queue;
     TAILQ_HEAD(, s3_turn) running; /* the oldest first */
     struct loop_timer timer;
+    bool is_for_cpu;
     bool is_due;                               /* the timer is set to 0 ms, and setting it again would postpone it */
     uint64_t hurried_tenant, hurried_until_ms; /* the last one that had a client time out */
 };
@@ -51,5 +55,13 @@ void s3_turns_grant_all(struct s3_turns *q);
 void s3_turns_note_timeout(struct s3_turns *q, uint64_t tenant);
 /* Ends a turn in any state. */
 void s3_turn_cancel(struct s3_turns *q, struct s3_turn *t);
+
+/* Creates the turns of new requests.  DFS_ENOMEM. */
+int s3_cpu_turns_new(struct loop *loop, struct s3_turns **out);
+/* After all requests have ended.  NULL is allowed. */
+void s3_cpu_turns_free(struct s3_turns *q);
+/* Continues with `next` when the loop has time for the request, which is usually before this returns.  It follows the conventions
+ * of request.h. */
+void s3_await_cpu(struct s3_request *r, s3_step *next);
 
 #endif

@@ -17,7 +17,7 @@ static uint64_t now_ms;
 static int setup(void **state)
 {
     (void)state;
-    fair_queue_init(&queue, (struct fair_queue_options){MIB, 128 * MIB, FAIR_DELAY_MS});
+    fair_queue_init(&queue, (struct fair_queue_options){MIB, 128 * MIB, FAIR_DELAY_MS, false});
     used = 0;
     now_ms = 1000;
     return 0;
@@ -128,6 +128,17 @@ static void test_latency_is_not_taken_for_load(void **state)
     assert_int_equal(queue.window, 128 * MIB);
 }
 
+static void test_without_latency_all_time_is_load(void **state)
+{
+    (void)state;
+    fair_queue_init(&queue, (struct fair_queue_options){MIB, 128 * MIB, FAIR_DELAY_MS, true});
+    add(0, MIB, 256);
+    saturate(0, 0, 1000);
+    assert_int_equal(queue.window, 128 * MIB);
+    saturate(300, 1, 5000);
+    assert_int_equal(queue.window, MIB);
+}
+
 static void test_newest_first_while_clients_give_up(void **state)
 {
     struct fair_ticket *newest = add(0, MIB, 10);
@@ -211,6 +222,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_four_run_whatever_they_cost, setup, teardown),
         cmocka_unit_test_setup_teardown(test_window_follows_the_device, setup, teardown),
         cmocka_unit_test_setup_teardown(test_latency_is_not_taken_for_load, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_without_latency_all_time_is_load, setup, teardown),
         cmocka_unit_test_setup_teardown(test_newest_first_while_clients_give_up, setup, teardown),
         cmocka_unit_test_setup_teardown(test_a_timeout_without_a_ticket_reorders_only_its_tenant, setup, teardown),
         cmocka_unit_test_setup_teardown(test_tenants_beyond_the_limit_share_their_turns, setup, teardown),

@@ -9,10 +9,11 @@
 #define FLUSH_STEPS 4u
 
 /* Sixteen small reads keep an array of twelve disks busy. */
-static const struct fair_queue_options for_reads = {4u << 20, 128u << 20, FAIR_DELAY_MS};
+static const struct fair_queue_options for_reads = {.window_min = 4u << 20, .window_max = 128u << 20, .delay_ms = FAIR_DELAY_MS};
 /* A write waits for the batch before its own and for its replicas, and batches must be large to pay for their flushes.
  * -dirtyMB is the other limit. */
-static const struct fair_queue_options for_uploads = {8u << 20, 512u << 20, 3 * FAIR_DELAY_MS};
+static const struct fair_queue_options for_uploads = {
+    .window_min = 8u << 20, .window_max = 512u << 20, .delay_ms = 3 * FAIR_DELAY_MS};
 
 int location_queues_init(struct disk_location *loc)
 {
