@@ -17,6 +17,7 @@
 #include "needle/order.h"
 #include "net/clock/possible_times.h"
 #include "net/delete_run.h"
+#include "net/load/delay_window.h"
 #include "net/mux.h"
 #include "net/sys/log.h"
 #include "net/tls/tls.h"
@@ -29,6 +30,15 @@
 #define LIST_PATIENCE_MS 30000u
 #define HANDOVER_PATIENCE_MS 500u
 #define CONTRADICTION_LOG_MS 3600000u
+
+/* Deletes that wait for a flush share it, so their rate grows with their number.  Deletes that wait for seeks, as on release 0.5.0
+ * or without a version table, get no faster, and more of them would only delay the clients' reads.  So all the time of a delete
+ * counts as delay for the window.  Each id costs the same, also if it shares a request. */
+#define ID_COST ((uint64_t)WINDOW_GROW_DIVISOR)
+#define WINDOW_MIN (24 * ID_COST)
+#define WINDOW_IDS_MAX 120u /* below the default of -clientConnections; the writes need connections too */
+#define WINDOW_DELAY_MS 80u
+#define IDS_ENOUGH_PER_MS 8u /* no more connections are taken for a higher rate */
 
 /* The journals of a process share their connections, so only this one may exceed the least window. */
 static _Atomic(const struct journal *) widened;
@@ -172,7 +182,9 @@ static uint64_t take_further_keys(struct journal *j, const struct fid *first)
 /* The window counts ids, and the batch counts requests.  The last run may exceed the window, but its needles are neighbors. */
 static void limit_requests(struct garbage *g)
 {
-    g->batch.limit = g->window.size > g->further_in_flight ? g->window.size - g->further_in_flight : 1;
+    uint32_t ids = (uint32_t)(g->window / ID_COST);
+
+    g->batch.limit = ids > g->further_in_flight ? ids - g->further_in_flight : 1;
 }
 
 /* The batch has an index for each id, so those that are left over in the end are skipped. */
@@ -212,13 +224,22 @@ static void apply_window(struct journal *j)
     struct garbage *g = &j->garbage;
     const struct journal *owner = NULL;
 
-    if (g->window.size == DELETE_WINDOW_MIN)
+    g->window = max_u64(g->window, WINDOW_MIN);
+    if (g->window == WINDOW_MIN)
         give_up_wide_window(j);
     else if (!atomic_compare_exchange_strong(&widened, &owner, j) && owner != j)
-        g->window.size = DELETE_WINDOW_MIN;
+        g->window = WINDOW_MIN;
     if (tls_use_towards(ADDR_OF_VOLUME_SERVER) != TLS_NEVER) /* a call that finds no free channel costs a handshake */
-        g->window.size = (uint32_t)min_u64(g->window.size, MUX_CHANNELS_MAX / 2);
+        g->window = min_u64(g->window, MUX_CHANNELS_MAX / 2 * ID_COST);
     limit_requests(g);
+}
+
+static void count_deleted(struct garbage *g, uint32_t ids, uint64_t service_ms)
+{
+    uint64_t useful = min_u64(service_ms * IDS_ENOUGH_PER_MS, WINDOW_IDS_MAX) * ID_COST;
+    const struct window_rule rule = {.min = WINDOW_MIN, .max = max_u64(useful, WINDOW_MIN), .delay_ms = WINDOW_DELAY_MS};
+
+    g->window = window_adjusted(g->window, rule, (struct window_sample){ids * ID_COST, service_ms, g->next_run < g->chosen_count});
 }
 
 static bool on_deleted(struct delete_batch *b, uint32_t index, const struct object_op *op)
@@ -239,7 +260,7 @@ static bool on_deleted(struct delete_batch *b, uint32_t index, const struct obje
         snprintf(g->error, sizeof g->error, "%s", op->error);
     } else {
         g->joining_volume = op->deletes_runs ? first->volume_id : 0;
-        delete_window_count(&g->window, 1 + further_count, journal_now_ms(j));
+        count_deleted(g, 1 + further_count, op->silence_ms);
     }
     do {
         chosen->has_failed |= has_failed;
@@ -296,7 +317,7 @@ static void start_deleting(struct journal *j)
     struct garbage *g = &j->garbage;
 
     if (g->queries == NULL)
-        g->queries = calloc(DELETE_WINDOW_MAX, sizeof *g->queries);
+        g->queries = calloc(WINDOW_IDS_MAX, sizeof *g->queries);
     if (!journal_allocated(j, g->queries != NULL ? 0 : DFS_ENOMEM))
         return;
     g->client = *j->client->objects;
@@ -304,9 +325,8 @@ static void start_deleting(struct journal *j)
     g->client.retries = 1;
     g->next_run = g->next_id = g->failed_count = g->further_in_flight = 0;
     qsort(g->chosen, g->chosen_count, sizeof *g->chosen, order_by_place);
-    delete_window_resume(&g->window, journal_now_ms(j));
     g->batch =
-        (struct delete_batch){.window = DELETE_WINDOW_MAX, .prepare = prepare_delete, .result = on_deleted, .done = on_batch_done};
+        (struct delete_batch){.window = WINDOW_IDS_MAX, .prepare = prepare_delete, .result = on_deleted, .done = on_batch_done};
     apply_window(j);
     for (uint32_t i = 0; i < g->chosen_count; i++)
         g->batch.count += g->chosen[i].count;

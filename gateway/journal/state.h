@@ -8,7 +8,6 @@
 
 #include <sys/queue.h>
 
-#include "gateway/journal/delete_window.h"
 #include "gateway/journal/failure_report.h"
 #include "gateway/journal/fetch.h"
 #include "gateway/journal/pin_change.h"
@@ -200,7 +199,7 @@ struct garbage {
 
     struct object_client client;
     struct delete_batch batch;
-    struct delete_window window;
+    uint64_t window;            /* the cost of the ids that may be in flight; it outlasts the batch */
     uint32_t next_run, next_id; /* of the batch */
     uint32_t further_in_flight; /* the ids that share the request of another */
     uint32_t joining_volume;    /* the last one whose replicas have all said that they delete runs, or 0 */

@@ -9,11 +9,9 @@
 
 #include "needle/bytes.h"
 #include "needle/check.h"
+#include "net/load/delay_window.h"
 
-#define BASELINE_MS    10000u
-/* In the time that a window takes to be served, it shrinks by a half or grows by a quarter. */
-#define SHRINK_DIVISOR 2u
-#define GROW_DIVISOR   4u
+#define BASELINE_MS 10000u
 
 void fair_queue_init(struct fair_queue *q, struct fair_queue_options options)
 {
@@ -121,10 +119,8 @@ static void adjust_window(struct fair_queue *q, const struct fair_ticket *t, uin
 
     if (service_ms <= baseline->service_ms || may_rise)
         *baseline = (struct fair_baseline){service_ms, now_ms + BASELINE_MS};
-    if (service_ms > baseline->service_ms + q->options.delay_ms)
-        q->window -= min_u64(t->cost / SHRINK_DIVISOR, q->window - q->options.window_min);
-    else if (q->waiting > 0)
-        q->window += min_u64(t->cost / GROW_DIVISOR, q->options.window_max - q->window);
+    q->window = window_adjusted(q->window, (struct window_rule){q->options.window_min, q->options.window_max, q->options.delay_ms},
+                                (struct window_sample){t->cost, service_ms - baseline->service_ms, q->waiting > 0});
 }
 
 bool fair_queue_has_room(const struct fair_queue *q, const struct fair_ticket *t)

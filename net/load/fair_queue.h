@@ -1,8 +1,8 @@
 /* The queue in which tenants take turns at a disk or at a gateway (start-time fair queuing).
  *
  * Tenants that wait get equal shares of the cost, however many requests each has.  A window limits the cost in service,
- * so that requests wait here, where their order can be chosen, and not in the device.  The window needs no known
- * capacity: it shrinks while service takes delay_ms longer than the recent minimum for that size, and otherwise grows.
+ * so that requests wait here, where their order can be chosen, and not in the device.  The window follows
+ * delay_window.h, and the delay is what service takes beyond the recent minimum for that size.
  *
  * The queue has no lock, reads no clock and calls nobody.  Its owner serializes the calls, and after each change starts
  * the tickets that fair_queue_next() returns.  An empty queue holds no memory, so it needs no release. */
