@@ -1,5 +1,6 @@
 /* Sizes a window, which limits the cost of the requests in service.  It needs no known capacity: it shrinks while service is
- * delayed, and otherwise grows.  In the time that a window takes to be served, it shrinks by a half or grows by a quarter.  Pure. */
+ * delayed, and otherwise grows.  In the time that a window takes to be served, it shrinks by a half or grows by a quarter.  Pure.
+ */
 #ifndef DFS_NET_LOAD_DELAY_WINDOW_H
 #define DFS_NET_LOAD_DELAY_WINDOW_H
 

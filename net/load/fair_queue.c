@@ -116,11 +116,13 @@ static void adjust_window(struct fair_queue *q, const struct fair_ticket *t, uin
     struct fair_baseline *baseline = baseline_of(q, t->cost);
     uint64_t service_ms = now_ms - min_u64(now_ms, t->started_ms);
     bool may_rise = !q->options.has_no_latency && t->had_no_competition && now_ms >= baseline->expires_ms;
+    /* An owner that starts little at a time has waiters although the window is idle.  If that grew, it would be slow to shrink. */
+    bool is_in_use = !q->options.has_no_latency || 2 * q->running_cost >= q->window;
 
     if (service_ms <= baseline->service_ms || may_rise)
         *baseline = (struct fair_baseline){service_ms, now_ms + BASELINE_MS};
     q->window = window_adjusted(q->window, (struct window_rule){q->options.window_min, q->options.window_max, q->options.delay_ms},
-                                (struct window_sample){t->cost, service_ms - baseline->service_ms, q->waiting > 0});
+                                (struct window_sample){t->cost, service_ms - baseline->service_ms, q->waiting > 0 && is_in_use});
 }
 
 bool fair_queue_has_room(const struct fair_queue *q, const struct fair_ticket *t)

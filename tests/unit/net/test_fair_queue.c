@@ -133,7 +133,10 @@ static void test_without_latency_all_time_is_load(void **state)
     (void)state;
     fair_queue_init(&queue, (struct fair_queue_options){MIB, 128 * MIB, FAIR_DELAY_MS, true});
     add(0, MIB, 256);
-    saturate(0, 0, 1000);
+    for (int i = 0; i < 100; i++)
+        fair_queue_add(&queue, serve_one());
+    assert_in_range(queue.window, MIB, 3 * MIB); /* it has not been the limit */
+    saturate(0, 0, 2000);
     assert_int_equal(queue.window, 128 * MIB);
     saturate(300, 1, 5000);
     assert_int_equal(queue.window, MIB);
