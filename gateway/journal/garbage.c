@@ -39,6 +39,7 @@
 #define WINDOW_IDS_MAX 120u /* below the default of -clientConnections; the writes need connections too */
 #define WINDOW_DELAY_MS 80u
 #define IDS_ENOUGH_PER_MS 8u /* no more connections are taken for a higher rate */
+#define MEAN_IDS 16u /* over which the times are smoothed, because a batch may mix quick and slow volumes */
 
 /* The journals of a process share their connections, so only this one may exceed the least window. */
 static _Atomic(const struct journal *) widened;
@@ -234,8 +235,10 @@ static void apply_window(struct journal *j)
     limit_requests(g);
 }
 
-static void count_deleted(struct garbage *g, uint32_t ids, uint64_t service_ms)
+static void count_deleted(struct garbage *g, uint32_t ids, uint64_t taken_ms)
 {
+    g->mean_delete_ms += ((double)taken_ms - g->mean_delete_ms) * (double)min_u64(ids, MEAN_IDS) / MEAN_IDS;
+    uint64_t service_ms = (uint64_t)g->mean_delete_ms;
     uint64_t useful = min_u64(service_ms * IDS_ENOUGH_PER_MS, WINDOW_IDS_MAX) * ID_COST;
     const struct window_rule rule = {.min = WINDOW_MIN, .max = max_u64(useful, WINDOW_MIN), .delay_ms = WINDOW_DELAY_MS};
 
@@ -260,7 +263,7 @@ static bool on_deleted(struct delete_batch *b, uint32_t index, const struct obje
         snprintf(g->error, sizeof g->error, "%s", op->error);
     } else {
         g->joining_volume = op->deletes_runs ? first->volume_id : 0;
-        count_deleted(g, 1 + further_count, op->silence_ms);
+        count_deleted(g, 1 + further_count, journal_now_ms(j) - op->started_ms);
     }
     do {
         chosen->has_failed |= has_failed;

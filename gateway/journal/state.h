@@ -200,6 +200,7 @@ struct garbage {
     struct object_client client;
     struct delete_batch batch;
     uint64_t window;            /* the cost of the ids that may be in flight; it outlasts the batch */
+    double mean_delete_ms;
     uint32_t next_run, next_id; /* of the batch */
     uint32_t further_in_flight; /* the ids that share the request of another */
     uint32_t joining_volume;    /* the last one whose replicas have all said that they delete runs, or 0 */

@@ -211,6 +211,7 @@ struct object_op {
     uint32_t retries;         /* rounds after the first */
     uint32_t failures;        /* with a retry policy: how often `retries` has begun again since the last progress */
     uint32_t resends;         /* how often a request was sent again, to any server; includes assigns */
+    uint64_t started_ms;      /* by the loop's clock */
     uint64_t moving_ms;       /* the time that slow requests have spent making progress */
     uint32_t silence_ms;      /* the longest wait within the last request */
     uint64_t elsewhere_ms;    /* a write was rejected, and another id may be tried after this time; 0: it was not */
@@ -224,7 +225,7 @@ struct object_op {
     const struct addr *replicas[MASTER_PLACES_MAX]; /* that this round has not tried yet */
     uint32_t replica_count;
     uint32_t timeout_ms, retries_max; /* the client's, or those of the retry policy */
-    uint64_t started_ms, progress_ms, wake_ms;
+    uint64_t progress_ms, wake_ms;
     struct peer_work load;    /* what this attempt adds to the work of its server */
     uint64_t timed_since_ms;  /* the start of this attempt; 0: it is not timed, or the caller has paused it */
     uint64_t outage_ms;       /* when it first met an outage; 0: it has not */
