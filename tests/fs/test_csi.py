@@ -404,8 +404,13 @@ def calls_are_repeated_after_an_outage(c):
             calls = [hasty.create('late'), hasty.delete('kubernetes/later'), hasty.expand(volume, 16 * MB)]
             c.equal('the controller has no final result', [x.code() for x in calls], [Code.UNAVAILABLE] * 3)
             c.equal('nor has the node', [worker.publish(volume, path).code() for _ in range(2)], [Code.ABORTED] * 2)
-            c.equal('it has started one process', len(wait_for('the process', lambda: mounts_of(path))), 1)
-            c.equal('for which it waits', worker.unpublish(volume, path).code(), Code.ABORTED)
+            pid, *others = wait_for('the process', lambda: mounts_of(path))
+            c.equal('it has started one process', others, [])
+            os.kill(pid, signal.SIGSTOP)  # one that has not yet looked at its mount point would exit as soon as that is removed
+            try:
+                c.equal('for which it waits', worker.unpublish(volume, path).code(), Code.ABORTED)
+            finally:
+                os.kill(pid, signal.SIGCONT)
         finally:
             server.thaw()
         c.ok('the node recovers', eventually(lambda: worker.unpublish(volume, path).code() == Code.OK))
