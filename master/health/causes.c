@@ -6,11 +6,12 @@
 #include "master/health/space_shortage.h"
 #include "net/health/events.h"
 
-/* A full disk takes replicas out of service only once they have missed writes. */
+/* A full disk or an expired certificate takes replicas out of service only once they have missed writes. */
 static void claim_stale_replicas(struct findings *all)
 {
     for (struct finding *f = all->list; f < all->list + all->count; f++)
-        if (f->kind == FINDING_DISK_FULL && findings_find(all, FINDING_STALE, f->server) != NULL)
+        if ((f->kind == FINDING_DISK_FULL || (f->faults & FAULT_EXPIRED) != 0) &&
+            findings_find(all, FINDING_STALE, f->server) != NULL)
             f->faults |= FAULT_REPLICAS;
 }
 
@@ -43,8 +44,8 @@ static bool has_competing_advice(const struct finding *cause, const struct findi
 {
     if (cause->kind == FINDING_DISK_FAILED)
         return f->kind == FINDING_MASTERS || f->kind == FINDING_READ_ONLY || f->kind == FINDING_CORRUPT;
-    if (cause->kind == FINDING_CERTIFICATE)
-        return f->kind != FINDING_DEGRADED;
+    if (cause->kind == FINDING_CERTIFICATE) /* a write to that host may also have failed for another reason */
+        return f->kind != FINDING_DEGRADED && !finding_quotes_errors(f);
     return false;
 }
 

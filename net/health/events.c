@@ -81,16 +81,37 @@ bool finding_can_follow(const struct finding *f, unsigned faults)
     return (faults_followed_by(f) & faults) != 0;
 }
 
+bool finding_quotes_errors(const struct finding *f)
+{
+    return f->kind == FINDING_FAILING_REQUESTS || f->kind == FINDING_VDISK_WAITING || f->kind == FINDING_S3_WAITING ||
+           f->kind == FINDING_FS_WAITING;
+}
+
+/* Whether the finding quotes the error of a write, and that blames a replica on the host of `address`, as "[host:port]". */
+static bool blames_replica_on(const struct finding *f, const char *address)
+{
+    const char *colon = strrchr(address, ':');
+    char start[sizeof f->server + 2];
+
+    if (!finding_quotes_errors(f) || colon == NULL)
+        return false;
+    snprintf(start, sizeof start, "[%.*s:", (int)(colon - address), address);
+    return strstr(f->what, start) != NULL;
+}
+
 /* No new connection to any server of that host works, although those that are open do. */
 static bool is_cut_off_by_certificate(const struct finding *cause, const struct finding *f)
 {
-    bool is_outage =
-        f->is_faulty_node || f->kind == FINDING_SERVER_DOWN || f->kind == FINDING_UNREACHABLE || f->kind == FINDING_MASTERS;
+    bool has_missed_writes = f->kind == FINDING_STALE && f->advice[0] == '\0'; /* and has not lost them on its disk */
+    bool is_outage = f->is_faulty_node || f->kind == FINDING_SERVER_DOWN || f->kind == FINDING_UNREACHABLE ||
+                     f->kind == FINDING_MASTERS || has_missed_writes;
     struct addr at;
 
-    if ((cause->faults & FAULT_EXPIRED) == 0 || !is_outage || cause->severity < f->severity || finding_place(f)[0] == '\0')
+    if ((cause->faults & FAULT_EXPIRED) == 0 || cause->severity < f->severity || cause->since_s > f->since_s + EARLIER_S)
         return false;
-    if (cause->since_s > f->since_s + EARLIER_S || addr_parse(bytes_str(cause->server), &at) != 0)
+    if (blames_replica_on(f, cause->server))
+        return true;
+    if (!is_outage || finding_place(f)[0] == '\0' || addr_parse(bytes_str(cause->server), &at) != 0)
         return false;
     return is_within(finding_place(f), at.host);
 }
@@ -187,7 +208,7 @@ static bool is_same_certificate(const struct finding *a, const struct finding *b
 {
     struct addr at;
 
-    if (a->kind != FINDING_CERTIFICATE || b->kind != FINDING_CERTIFICATE || a->faults != b->faults)
+    if (a->kind != FINDING_CERTIFICATE || b->kind != FINDING_CERTIFICATE || ((a->faults ^ b->faults) & FAULT_EXPIRED) != 0)
         return false;
     return addr_parse(bytes_str(a->server), &at) == 0 && is_within(b->server, at.host);
 }

@@ -17,6 +17,8 @@ void finding_follows_host(struct finding *f, unsigned faults, const char *addres
 const char *finding_place(const struct finding *f);
 /* Whether one of those faults at that place would explain it. */
 bool finding_can_follow(const struct finding *f, unsigned faults);
+/* Whether it is of a kind whose text repeats the error of a failed request. */
+bool finding_quotes_errors(const struct finding *f);
 
 /* Puts `f`, with its consequences, into the event of `cause`.  This is for a check that knows them to have one cause. */
 void findings_fold(struct findings *all, const struct finding *cause, const struct finding *f);

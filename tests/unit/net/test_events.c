@@ -169,6 +169,25 @@ static void only_an_expired_certificate_explains_the_outage_of_its_host(void **s
     assert_false(findings_find(&all, FINDING_SERVER_DOWN, "a:1")->is_consequence);
 }
 
+static void add_failed_writes(const char *server, const char *replica)
+{
+    struct finding f = problem(FINDING_FAILING_REQUESTS, server, 0, 0);
+
+    finding_say(f.what, "failed to write to replicas for volume 3: [%s]: unavailable.", replica);
+    add(f);
+}
+
+static void an_expired_certificate_explains_the_failed_writes_to_its_host(void **state)
+{
+    (void)state;
+    add(problem(FINDING_CERTIFICATE, "b:2", FAULT_EXPIRED, 0));
+    add(problem(FINDING_STALE, "b:1", 0, 0));
+    add_failed_writes("a:1", "b:1");
+    add_failed_writes("c:1", "bb:1");
+    assert_int_equal(count_events(), 2);
+    assert_false(findings_find(&all, FINDING_FAILING_REQUESTS, "c:1")->is_consequence);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -181,6 +200,7 @@ int main(void)
         cmocka_unit_test_setup(a_verdict_keeps_its_age_when_its_kind_changes, set_up),
         cmocka_unit_test_setup(folded_causes_explain_what_they_share, set_up),
         cmocka_unit_test_setup(only_an_expired_certificate_explains_the_outage_of_its_host, set_up),
+        cmocka_unit_test_setup(an_expired_certificate_explains_the_failed_writes_to_its_host, set_up),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
