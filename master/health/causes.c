@@ -6,12 +6,19 @@
 #include "master/health/space_shortage.h"
 #include "net/health/events.h"
 
+static bool has_left_replicas_stale(const struct findings *all, const struct finding *cause)
+{
+    for (const struct finding *f = all->list; f < all->list + all->count; f++)
+        if (f->kind == FINDING_STALE && strcmp(f->server, cause->server) == 0 && finding_explains(cause, f))
+            return true;
+    return false;
+}
+
 /* A full disk or an expired certificate takes replicas out of service only once they have missed writes. */
 static void claim_stale_replicas(struct findings *all)
 {
     for (struct finding *f = all->list; f < all->list + all->count; f++)
-        if ((f->kind == FINDING_DISK_FULL || (f->faults & FAULT_EXPIRED) != 0) &&
-            findings_find(all, FINDING_STALE, f->server) != NULL)
+        if ((f->kind == FINDING_DISK_FULL || (f->faults & FAULT_EXPIRED) != 0) && has_left_replicas_stale(all, f))
             f->faults |= FAULT_REPLICAS;
 }
 

@@ -116,7 +116,7 @@ static bool is_cut_off_by_certificate(const struct finding *cause, const struct 
     return is_within(finding_place(f), at.host);
 }
 
-static bool explains(const struct finding *cause, const struct finding *f)
+bool finding_explains(const struct finding *cause, const struct finding *f)
 {
     unsigned faults = (cause->faults | rules[cause->kind].faults) & faults_followed_by(f);
     /* A rack is lost only with its last server, and includes those that went down long before.  Likewise a verdict may come long
@@ -139,7 +139,7 @@ static uint32_t find_root(const struct findings *all, const uint32_t *roots, uin
     uint32_t root = i;
 
     for (uint32_t k = 0; k < all->count; k++) {
-        if (roots[k] == i || !explains(&all->list[k], &all->list[i]))
+        if (roots[k] == i || !finding_explains(&all->list[k], &all->list[i]))
             continue;
         if (root != i && root != roots[k])
             return i;

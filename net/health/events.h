@@ -19,6 +19,8 @@ const char *finding_place(const struct finding *f);
 bool finding_can_follow(const struct finding *f, unsigned faults);
 /* Whether it is of a kind whose text repeats the error of a failed request. */
 bool finding_quotes_errors(const struct finding *f);
+/* Whether `cause` alone would explain `f`.  Call it after findings_date(). */
+bool finding_explains(const struct finding *cause, const struct finding *f);
 
 /* Puts `f`, with its consequences, into the event of `cause`.  This is for a check that knows them to have one cause. */
 void findings_fold(struct findings *all, const struct finding *cause, const struct finding *f);
