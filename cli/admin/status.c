@@ -74,17 +74,6 @@ static void add_own_findings(const struct tool_options *o, const struct surveyed
         memcpy(l->now.summary, l->other.summary, sizeof l->now.summary);
 }
 
-/* Since when the host has been out of service, as far as the findings tell. */
-static uint64_t outage_start_s(const struct findings *all, const char *host, uint64_t now_s)
-{
-    struct addr at;
-
-    for (const struct finding *f = all->list; f < all->list + all->count; f++)
-        if (f->severity != SEVERITY_FINE && addr_parse(bytes_str(f->server), &at) == 0 && strcmp(at.host, host) == 0)
-            now_s = min_u64(now_s, f->since_s);
-    return now_s;
-}
-
 /* Such a master cannot report that itself.  Returns the finding in the list, or NULL. */
 static const struct finding *add_expiry(const struct surveyed *m, enum severity severity, struct findings *all)
 {
@@ -93,7 +82,7 @@ static const struct finding *add_expiry(const struct surveyed *m, enum severity 
     if (!m->is_expired || findings_find(all, f.kind, f.server) != NULL)
         return NULL;
     f.faults = FAULT_EXPIRED;
-    f.since_s = outage_start_s(all, m->at.host, clock_wall_s());
+    f.since_s = min_u64(m->expired_s, clock_wall_s());
     finding_say(f.what, "The certificate of %s has expired: new connections fail.", m->name);
     finding_say(f.advice, CERTIFICATE_ADVICE " If it should still be valid, check the clock of this host.");
     findings_add(all, &f);

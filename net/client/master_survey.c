@@ -63,7 +63,7 @@ static void on_done(void *arg, struct http_call *call, int rc, int status)
         m->status = NULL;
     }
     m->group = json_object_get(m->status, "Group");
-    m->is_expired = rc == DFS_EUNAVAILABLE && tls_take_expiry(m->at.host);
+    m->is_expired = rc == DFS_EUNAVAILABLE && tls_take_expiry(m->at.host, &m->expired_s);
     if (m->is_expired)
         m->error = "its certificate has expired";
     else if (rc == DFS_EUNAVAILABLE)

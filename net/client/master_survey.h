@@ -19,6 +19,7 @@ struct surveyed {
     const json_t *group;      /* the member "Group" of that; NULL for SeaweedFS and for a dfs without Raft */
     const char *error;
     bool is_expired; /* the error is that its certificate has expired */
+    uint64_t expired_s; /* if so, when; see tls_take_expiry() */
     size_t response_bytes;
     char response[SURVEY_RESPONSE_MAX];
 };

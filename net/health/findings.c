@@ -170,8 +170,9 @@ const struct finding *findings_find(const struct findings *all, enum finding_kin
 static bool continues(const struct finding *f, const struct finding *was)
 {
     bool is_same_problem = (was->kind == f->kind && was->severity == f->severity) || (was->is_faulty_node && f->is_faulty_node);
+    bool has_same_expiry = ((was->faults ^ f->faults) & FAULT_EXPIRED) == 0; /* an expiry is younger than the warning of it */
 
-    return is_same_problem && strcmp(was->server, f->server) == 0;
+    return is_same_problem && has_same_expiry && strcmp(was->server, f->server) == 0;
 }
 
 void findings_date(struct findings *all, const struct findings *before, uint64_t now_s)

@@ -164,6 +164,13 @@ static time_t time_to_verify(const X509 *cert)
     return (time_t)now_s;
 }
 
+static _Thread_local int64_t last_expiry_s;
+
+uint64_t tls_last_expiry_s(void)
+{
+    return last_expiry_s > 0 ? (uint64_t)last_expiry_s : 0;
+}
+
 static int verify_peer(X509_STORE_CTX *chain, void *context)
 {
     SSL *ssl = X509_STORE_CTX_get_ex_data(chain, SSL_get_ex_data_X509_STORE_CTX_idx());
@@ -172,8 +179,13 @@ static int verify_peer(X509_STORE_CTX *chain, void *context)
 
     /* By a wrong system clock, a gateway would renew its leases over open connections, and could open none for its data. */
     X509_STORE_CTX_set_time(chain, 0, time_to_verify(cert));
-    if (X509_verify_cert(chain) != 1)
+    if (X509_verify_cert(chain) != 1) {
+        const X509 *culprit = X509_STORE_CTX_get_current_cert(chain);
+
+        if (X509_STORE_CTX_get_error(chain) == X509_V_ERR_CERT_HAS_EXPIRED && culprit != NULL)
+            last_expiry_s = unix_time(X509_get0_notAfter(culprit));
         return 0;
+    }
     if (host != NULL ? accepts_host(context, cert, host) : has_allowed_name(context, cert))
         return 1;
     X509_STORE_CTX_set_error(chain, host != NULL ? X509_V_ERR_HOSTNAME_MISMATCH : X509_V_ERR_APPLICATION_VERIFICATION);

@@ -182,11 +182,12 @@ static void keep_waiting(struct session *s)
 static _Thread_local enum tls_fault last_fault;
 static _Thread_local char last_host[ADDR_TEXT_MAX];
 
-bool tls_take_expiry(const char *host)
+bool tls_take_expiry(const char *host, uint64_t *at_s)
 {
     if (last_fault != TLS_FAULT_EXPIRED || strcmp(last_host, host) != 0)
         return false;
     last_host[0] = '\0';
+    *at_s = tls_last_expiry_s();
     return true;
 }
 

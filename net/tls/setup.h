@@ -30,8 +30,9 @@ enum tls_fault { TLS_FAULT_OTHER, TLS_FAULT_PLAIN_PEER, TLS_FAULT_UNKNOWN_CA, TL
  * the thread of its loop. */
 enum tls_fault tls_last_fault(void);
 /* Whether the last failure on this thread was that `host` has shown an expired certificate.  It is told only once, so
- * that it is not blamed for a later connection that fails before its handshake. */
-bool tls_take_expiry(const char *host);
+ * that it is not blamed for a later connection that fails before its handshake.  If so, *at_s is the time of the expiry in
+ * Unix seconds. */
+bool tls_take_expiry(const char *host, uint64_t *at_s);
 
 /* The member "Tls" of a status, and the dfs_tls_* metrics.  Both add nothing without TLS. */
 void tls_status(struct jsonw *w);

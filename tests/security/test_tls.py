@@ -10,11 +10,13 @@ import random
 import re
 import shutil
 import socket
+import socketserver
 import ssl
 import struct
 import subprocess
 import sys
 import threading
+import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases
@@ -271,6 +273,21 @@ def bad_input(c):
     c.equal('and has made nothing', sorted(os.listdir(other.path('certs'))), ['127.0.0.1', 'ca.crt'])
 
 
+def expired_master(c):
+    """Such a master cannot be asked, so the status takes the date from the handshake.  Older problems are then not blamed on it."""
+    site = TlsDirectory(o.dfs)
+    site.cert('-days=1', '127.0.0.2', days_ago=10)
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    context.load_cert_chain(site.path('certs/127.0.0.2/node.crt'), site.path('certs/127.0.0.2/node.key'))
+    with socketserver.TCPServer(('127.0.0.2', 0), socketserver.BaseRequestHandler) as master:
+        master.socket = context.wrap_socket(master.socket, server_side=True)
+        threading.Thread(target=master.serve_forever, daemon=True).start()
+        text = run([o.dfs, 'status', '-json', f'-server=127.0.0.2:{master.server_address[1]}'], cwd=site.directory)[1]
+        master.shutdown()
+    findings = json.loads(text[text.index('{'):])['Findings']
+    c.equal('the age of the expiry, in days', [round((time.time() - f['SinceSecond']) / 86400) for f in findings if f.get('Expired')], [9])
+
+
 def without_tls(c):
     """openssl.cnf allows only FIPS algorithms, and there is no FIPS provider.  Content-MD5 and tokens must not depend on it."""
     config = os.path.join(temp_dir(), 'openssl.cnf')
@@ -285,5 +302,6 @@ def without_tls(c):
 
 
 WITH_THREADS = (bytes_arrive, third_party_certificates, reload)
-run_cases(c, WITH_THREADS + (() if o.scale == 'tsan' else (strangers, host_names, plain_master, bad_input, without_tls)))
+run_cases(c, WITH_THREADS + (() if o.scale == 'tsan' else (strangers, host_names, plain_master, bad_input, without_tls)) +
+          ((expired_master,) if o.scale == 'full' else ()))  # a sanitizer does not allow the library that shifts the clock
 c.done()

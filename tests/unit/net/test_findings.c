@@ -53,6 +53,20 @@ static void what_lasts_keeps_its_time(void **state)
     assert_int_equal(all.list[1].since_s, 10);
 }
 
+static void an_expiry_is_not_dated_from_its_warning(void **state)
+{
+    (void)state;
+    findings_clear(&before, 10);
+    for (uint64_t now_s = 10; now_s <= 40; now_s += 10) {
+        findings_clear(&all, now_s);
+        add(FINDING_CERTIFICATE, SEVERITY_AT_RISK);
+        all.list[0].faults = now_s < 30 ? 0 : FAULT_EXPIRED;
+        findings_date(&all, &before, now_s);
+        assert_int_equal(all.list[0].since_s, now_s < 30 ? 10 : 30);
+        findings_copy(&before, &all);
+    }
+}
+
 static void a_command_is_whole_and_ends_its_line(void **state)
 {
     char text[FINDING_TEXT_MAX] = "";
@@ -97,6 +111,7 @@ int main(void)
         cmocka_unit_test(the_gravest_is_never_left_out),
         cmocka_unit_test(many_of_one_kind_hide_no_other),
         cmocka_unit_test(what_lasts_keeps_its_time),
+        cmocka_unit_test(an_expiry_is_not_dated_from_its_warning),
         cmocka_unit_test(a_command_is_whole_and_ends_its_line),
         cmocka_unit_test(a_text_that_does_not_fit_ends_at_a_boundary),
     };
