@@ -57,7 +57,7 @@ uint64_t tls_plan_stamp(const struct tls_plan *p);
 void tls_context_free(struct tls_context *c);
 /* A session for the server's side (host NULL) or for a client of host, which must outlive it.  NULL: no memory.  Any thread. */
 SSL *tls_context_session(struct tls_context *c, char *host);
-/* When the certificate expired, be it a peer's or a CA's, for which this thread has last rejected a peer.  In Unix seconds, or 0. */
+/* The expiry of the peer's or CA's certificate for which this thread has last rejected a peer, in Unix seconds, or 0. */
 uint64_t tls_last_expiry_s(void);
 
 /* Records what is wrong with a setting, for tls_error_text() on the same thread, and returns false. */

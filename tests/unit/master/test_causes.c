@@ -11,9 +11,9 @@
 #include "master/master.h"
 #include "net/health/events.h"
 
-#define NOW_S 10000u
+#define NOW_S      10000u
 #define LONG_AGO_S 1000u
-#define SERVER "b:1"
+#define SERVER     "b:1"
 
 static struct master_server master;
 static struct findings all;
