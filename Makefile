@@ -278,11 +278,14 @@ test test-slow: test-deps
 
 test-deps: deps build/prometheus/usr/bin/prometheus
 
-# A stage that fails ends the run.
+# A stage that fails ends the run.  `make test` mostly waits, so the sanitized programs are built beside it; the last stage shows the
+# errors of that build.  The pipe carries nothing, but unlike `&` it lets an interrupt end both commands.  Durations
+# are recorded without that load.
 gate: test-deps ## run what every change must pass: lint, `make test`, the simulation, and the C tests under AddressSanitizer (40 minutes)
 	@$(SUBMAKE) dfs
 	@$(RUN_TESTS) --tier lint
-	@$(MAKE) --no-print-directory test
+	@$(if $(RECORD),,nice -n 19 $(MAKE) asan-programs >/dev/null 2>&1 |) \
+		{ $(MAKE) --no-print-directory test && $(SUBMAKE) tests-fetch TIER=gate; }
 	@$(MAKE) --no-print-directory test-here TIER=gate
 
 RUN_TESTS = python3 tests/run.py --build $(B) --asan build/asan --tsan build/tsan $(if $(DEVELOPER),--no-skips) $(PART:%=--part %) \
