@@ -86,15 +86,36 @@ ALSO_ROTATIONAL = {'nemesis/test_replicas': 'nemesis', 'nemesis/test_s3': 'with_
 FAULT_PERCENTS = {'rotational/nemesis/test_s3': 40}
 # The tier of the script leaves out these long cases, and the next one after the gate runs only them.  In the gate, nemesis/test_ssd has
 # disks with three replicas, and nemesis/test_partial_failures has file systems with keys and TLS.
-SLOW_CASES = {'nemesis/test_fs': 'with_keys_and_tls', 'nemesis/test_disks': 'nemesis 002', 'fs/test_commands': 'the_limit_is_255',
-              'disks/test_undo': 'killed_', 'masters/test_bootstrap': 'killed_at_each_flush',
-              'masters/test_wrong_clocks': 'a_majority_boots_wrong', 's3/test_backup': 'the_list_of_buckets',
-              'mirror/test_offline_tenant': 'ten_minutes', 'storage/test_full_in_outage': 'when_it_stays_away',
-              'masters/test_faulty_leader': 'also_', 'fs/test_late_changes': 'all_pairs',
-              'fs/test_umount': 'also_', 'monitoring/test_faulty_node': 'a_node_',
-              'mirror/test_offline_restore': 'release_0_7_0|an_upgrade|a_long_outage|an_old_state|a_revoked_key',
-              'nemesis/test_partial_failures': 'cannot_be_saved|is_turned_off', 'nemesis/test_all_host_events': 'incident plain',
-              'nemesis/test_ssd': 'buckets|file_systems'}
+SLOW_CASES = {
+    'admin/test_chart': 'a_wrong_value|a_change_keeps',
+    'disks/test_backup': 'previous_state plain|their_directory plain',
+    'disks/test_images': 'a_killed_copy',
+    'disks/test_undo': 'killed_',
+    'fs/test_backup': 'are_restored plain|is_restored plain|a_rebuild_keeps',
+    'fs/test_commands': 'the_limit_is_255',
+    'fs/test_late_changes': 'all_pairs',
+    'fs/test_umount': 'also_',
+    'masters/test_bootstrap': 'killed_at_each_flush',
+    'masters/test_faulty_leader': 'also_',
+    'masters/test_wrong_clocks': 'a_majority_boots_wrong|restarts_follow|accepts_the_certificates',
+    'mirror/test_offline_restore': 'release_0_7_0|an_upgrade|a_long_outage|an_old_state|a_revoked_key|subvolume|settings|a_bucket_does|'
+                                   'a_partition_that_waits|the_rest_of',
+    'mirror/test_offline_tenant': 'ten_minutes|each_tenant_keeps',
+    'monitoring/test_faulty_node': 'a_node_',
+    'nemesis/test_all_host_events': 'incident plain',
+    'nemesis/test_backup_operator': 'episode 0|episode 3|episode 5',
+    'nemesis/test_damage': 'lost_tail|raft_log',
+    'nemesis/test_disks': 'nemesis 002',
+    'nemesis/test_fs': 'with_keys_and_tls',
+    'nemesis/test_injected_fs_bugs': 'no_drain',
+    'nemesis/test_partial_failures': 'cannot_be_saved|is_turned_off|cannot_call|opens_no_connection',
+    'nemesis/test_pauses': 'broken_link follower|broken_link leader to|closed_port|return_before',
+    'nemesis/test_s3_events': 'nemesis',
+    'nemesis/test_ssd': 'buckets|file_systems',
+    'repair/test_reconcile': 'killed_at_each_step',
+    's3/test_backup': 'the_list_of_buckets',
+    'storage/test_full_in_outage': 'when_it_stays_away',
+}
 TIDY_PARTS = 8
 FEWER_CRASHES = {'DFS_CRASH_RUNS': '30'}  # under a sanitizer it is the program that is watched, not the crash points
 
@@ -107,7 +128,8 @@ SLOW_UNDER_ASAN = {'asan/' + name for name in (
     'unit/vdisk/test_vdisk', 'unit/journal/test_journal', 'unit/fs/test_store_quotas', 'unit/master/test_fsm_sets',
     'unit/master/test_topology', 'unit/master/test_placement', 'fault/test_in_place', 'fault/test_move',
     'fault/test_volume_link', 'fault/test_master_disk', 'fault/test_direct', 'unit/s3/test_store_calls',
-    'unit/fs/test_store_subvolumes', 'unit/engine/test_side_files', 'unit/engine/test_vacuum')}
+    'unit/fs/test_store_subvolumes', 'unit/engine/test_side_files', 'unit/engine/test_vacuum',
+    'unit/master/test_sequencer', 'unit/engine/test_zero_tail', 'fault/test_trash', 'fault/test_fault', 'fault/test_paced')}
 # These begin with the last release, and in `make test-full` also with earlier ones.
 ALSO_FROM = {'upgrade/test_upgrade_under_load': ('0.6.0', '0.5.0'), 'upgrade/test_package_upgrade': ('0.6.0', '0.5.0'),
              'upgrade/test_way_back': ('0.6.0',)}

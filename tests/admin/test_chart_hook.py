@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """Runs the chart's preStop hook in its pods, without an engine (kit/image/).  It is a script of BusyBox, so it cannot be simulated.
-tier: gate"""
+tier: slow"""
 import concurrent.futures
 import contextlib
 import os
