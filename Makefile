@@ -281,10 +281,10 @@ test-deps: deps build/prometheus/usr/bin/prometheus
 # A stage that fails ends the run.  `make test` mostly waits, so the sanitized programs are built beside it; the last stage shows the
 # errors of that build.  The pipe carries nothing, but unlike `&` it lets an interrupt end both commands.  Durations
 # are recorded without that load.
-gate: test-deps ## run what every change must pass: lint, `make test`, the simulation, and the C tests under AddressSanitizer (40 minutes)
+gate: test-deps ## run what every change must pass: lint, `make test`, the simulation, and some C tests under AddressSanitizer (40 minutes)
 	@$(SUBMAKE) dfs
 	@$(RUN_TESTS) --tier lint
-	@$(if $(RECORD),,nice -n 19 $(MAKE) asan-programs >/dev/null 2>&1 |) \
+	@$(if $(RECORD),,nice -n 19 $(MAKE) asan-programs TIER=gate >/dev/null 2>&1 |) \
 		{ $(MAKE) --no-print-directory test && $(SUBMAKE) tests-fetch TIER=gate; }
 	@$(MAKE) --no-print-directory test-here TIER=gate
 
@@ -329,8 +329,10 @@ test-changed: test-deps ## run what the edits since the commit SINCE (HEAD) can 
 tests-fetch:
 	@python3 tests/prepare.py $(TIER:%=--tier %) $(STEP:%=--step %)
 
+# The gate builds only the programs that it runs.
+GATE_ASAN_PROGRAMS = $(shell python3 tests/run.py --asan build/asan --tier gate --only asan/ --programs)
 asan-programs:
-	+@$(ASAN_MAKE) asan-build
+	+@$(ASAN_MAKE) $(or $(if $(filter gate,$(TIER)),$(GATE_ASAN_PROGRAMS)),asan-build)
 
 clang-check: ## compile everything with clang, warnings as errors
 	+@$(SUBMAKE) CC=clang B=build/clang OPT=-O0 HARDEN=-fPIE DEVELOPER=1 build/clang/libdfs.a

@@ -64,8 +64,8 @@ TSAN_ENV = {
 ONE_THREAD = ('test_blob_of_records', 'test_torn_index', 'test_damaged_dat', 'test_side_files', 'test_volume_load',
               'test_agreed_sets', 'master/test_placement', 'test_set_rules', 'master/test_topology', 'test_consensus', 'unit/vdisk/',
               's3/test_store_')
-# The gate runs the quick C tests under AddressSanitizer, and `make test-slow` the long ones and one script of each subject.  Under
-# ThreadSanitizer that runs one script of each subject in which background work runs beside requests.  `make test-full` has the rest.
+# Under AddressSanitizer, `make test-slow` runs the C tests that the gate leaves out, and one script of each subject.  Under
+# ThreadSanitizer it runs one script of each subject in which background work runs beside requests.  `make test-full` has the rest.
 SANITIZED_SCRIPTS = (
     'asan/http/test_golden', 'asan/storage/test_disk_types', 'asan/masters/test_followers', 'asan/replication/test_writes',
     'asan/repair/test_scrub', 'asan/erasure/test_six_nodes', 'asan/disks/test_gateway', 'asan/s3/test_objects', 'asan/security/test_tls',
@@ -123,13 +123,9 @@ FEWER_CRASHES = {'DFS_CRASH_RUNS': '30'}  # under a sanitizer it is the program 
 LONG_C_TESTS = {'fault/test_crash': 'gate', 'fault/test_order': 'gate', **dict.fromkeys((
     'fault/test_consensus', 'fault/test_conversion', 'unit/engine/test_damaged_dat', 'unit/engine/test_volume_load',
     'unit/engine/test_blob_of_records', 'unit/engine/test_needle_map', 'unit/engine/test_torn_index'), 'slow')}
-# `make test` runs these too, but under AddressSanitizer they take too long for the gate.
-SLOW_UNDER_ASAN = {'asan/' + name for name in (
-    'unit/vdisk/test_vdisk', 'unit/journal/test_journal', 'unit/fs/test_store_quotas', 'unit/master/test_fsm_sets',
-    'unit/master/test_topology', 'unit/master/test_placement', 'fault/test_in_place', 'fault/test_move',
-    'fault/test_volume_link', 'fault/test_master_disk', 'fault/test_direct', 'unit/s3/test_store_calls',
-    'unit/fs/test_store_subvolumes', 'unit/engine/test_side_files', 'unit/engine/test_vacuum',
-    'unit/master/test_sequencer', 'unit/engine/test_zero_tail', 'fault/test_trash', 'fault/test_fault', 'fault/test_paced')}
+# Under AddressSanitizer, the gate runs the corpora, and the tests of the code that first reads the bytes of disks and sockets.
+# Building and running the other C tests that way takes too long for it.
+ASAN_IN_GATE = ('asan/fuzz/', 'asan/unit/needle/', 'asan/unit/net/', 'asan/unit/sys/')
 # These begin with the last release, and in `make test-full` also with earlier ones.
 ALSO_FROM = {'upgrade/test_upgrade_under_load': ('0.6.0', '0.5.0'), 'upgrade/test_package_upgrade': ('0.6.0', '0.5.0'),
              'upgrade/test_way_back': ('0.6.0',)}
@@ -235,7 +231,7 @@ def sanitizer_steps(root, asan, tsan):
         s += binary_steps(root, asan, 'asan/', ASAN_ENV, 'unit')
         s += binary_steps(root, asan, 'asan/', {**ASAN_ENV, **FEWER_CRASHES}, 'fault')
         s += fuzz_steps(root, asan, 'asan/', ASAN_ENV)
-    in_gate = {step.name for step in s if step.tier == 'quick'} - SLOW_UNDER_ASAN
+    in_gate = {step.name for step in s if step.tier == 'quick' and step.name.startswith(ASAN_IN_GATE)}
     always = {step.name for step in s}.union(SANITIZED_SCRIPTS)
     if asan:
         s += integration_steps(root, os.path.join(root, asan, 'dfs'), 'asan/', ASAN_ENV, 'asan')
