@@ -156,6 +156,14 @@ class Operator(Commands):
                 found += [f'{node}: {path} has {has}, not {policy}'] * any(policy.get(key, value) != value for key, value in has.items())
         return found
 
+    def unseal(self, volume_id):
+        """Returns whether the volume is no longer sealed.  One that a leader has left unfinished is listed and can be sealed, but may
+        then be rolled back, unless one of its ids was assigned."""
+        if self.command('volume unseal', volume_id):
+            return True
+        rollback = f'volume {volume_id} was left unfinished, and is rolled back'
+        return volume_id not in self.caller.collections and any(rollback in n.log_text() for n in self.s.everybody())
+
     def await_conversions(self):
         """Call it between faults, with both steps suspended.  From then on, puts are judged by the replication that each volume has,
         and no volume is sealed."""
@@ -168,7 +176,7 @@ class Operator(Commands):
             ended = [[replicas, min(until, time.monotonic())] for replicas, until in self.caller.eras[name]]
             self.caller.eras[name] = [*ended, [replica_count(replication), math.inf]]
         for volume_id in [volume_id for volume_id, until in self.caller.sealed.items() if until == math.inf]:
-            self.s.wait('the unsealing', functools.partial(self.command, 'volume unseal', volume_id))
+            self.s.wait('the unsealing', functools.partial(self.unseal, volume_id))
             self.caller.sealed[volume_id] = time.monotonic()
         self.counts['(times that all conversions finished)'] += 1
 
