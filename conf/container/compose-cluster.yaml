@@ -2,7 +2,7 @@
 name: dfs-cluster
 
 x-node: &node
-  image: dfs:0.8.0
+  image: dfs:0.9.0
   pull_policy: never
   env_file: dfs.env
   mem_limit: 1g
