@@ -4,9 +4,9 @@
 #include "master/assign/assign.h"
 #include "master/health/health.h"
 #include "master/journals/root_watch.h"
-#include "master/leader_check.h"
 #include "master/repair/repair.h"
 #include "master/sets/controller.h"
+#include "master/sets/leader_check.h"
 
 static void on_lost(struct master_server *m)
 {

@@ -6,21 +6,21 @@
 #include <stdint.h>
 #include <sys/queue.h>
 
-#include "master/admin_lock.h"
 #include "master/adoption/adoption.h"
 #include "master/assign/assign.h"
-#include "master/assign/volume_growth.h"
-#include "master/heartbeat/registration_queue.h"
-#include "master/job.h"
+#include "master/base/admin_lock.h"
+#include "master/base/job.h"
+#include "master/base/registration_queue.h"
+#include "master/base/relay.h"
+#include "master/base/sequencer.h"
+#include "master/growth/volume_growth.h"
 #include "master/journals/calls.h"
 #include "master/journals/registry.h"
+#include "master/lookup/unseen_volumes.h"
 #include "master/master_server.h"
-#include "master/min_replicas_setting.h"
 #include "master/policy/policy.h"
-#include "master/relay.h"
-#include "master/sequencer.h"
+#include "master/sets/min_replicas_setting.h"
 #include "master/topology/topology.h"
-#include "master/unseen_volumes.h"
 #include "master/vacuum/vacuum_tally.h"
 #include "net/auth/gate.h"
 #include "net/chunkq.h"
@@ -183,25 +183,6 @@ void status_dir(struct master_server *m, struct jsonw *w);
 void status_volumes(struct master_server *m, const struct placement_filter *f, struct jsonw *w);
 void status_collection(struct master_server *m, const char *name, bool detail, struct jsonw *w);
 void master_metrics(struct master_server *m, struct text_buffer *out);
-
-/* ---- collection.c ---- */
-/* Returns 0 if collection_delete() would begin, or else its error.  Writes the name as text, unless it returns DFS_EINVAL. */
-int collection_may_delete(struct master_server *m, struct bytes name, char text[COLLECTION_NAME_MAX + 1]);
-/* Deletes every volume of it on every server; w->fn is called when this has returned 0, never inside.  DFS_ENOTFOUND; DFS_EAGAIN:
- * not all servers have told what they have; DFS_EUNAVAILABLE: its only server is down; DFS_EBUSY, DFS_EINVAL, DFS_ENOMEM;
- * DFS_EDENIED: it holds journals. */
-int collection_delete(struct master_server *m, struct bytes name, struct job_waiter *w);
-/* Finds a collection that has volumes, whatever characters its name has, and the name's text.  DFS_EINVAL: no collection can be
- * called so; DFS_ENOTFOUND; DFS_EAGAIN instead while lookup_may_miss(), with the text; DFS_EUNAVAILABLE, also with the text: all
- * its volumes are offline. */
-int collection_find(struct master_server *m, struct bytes name, char text[COLLECTION_NAME_MAX + 1]);
-/* Whether the layout is to be listed: it has volumes, even if their servers are down. */
-bool collection_layout_exists(const struct master_server *m, struct volume_layout *l);
-/* The fsm_collection_hash() of the layout's collection, which is computed once. */
-uint64_t collection_hash_of(const struct volume_layout *l);
-/* The name that the log knows only by this fsm_collection_hash(), valid for the current step of the loop.  NULL: no server has
- * reported it since this master started, and it has no policy. */
-const char *collection_name_of(struct master_server *m, uint64_t hash);
 
 /* ---- master_grpc.c ---- */
 extern const struct grpc_method master_grpc_methods[];

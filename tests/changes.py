@@ -21,6 +21,7 @@ SUBJECTS_OF = {
     'gateway/nbd/': ('disks',),
     'gateway/s3/': ('s3',),
     'master/': ('masters',),
+    'master/admin/': ('monitoring',),
     'master/coding/': ('erasure',),
     'master/health/': ('monitoring',),
     'master/repair/': ('repair',),

@@ -20,7 +20,7 @@
 #include "net/text/reporter.h"
 
 #define TOOL     "restore"
-#define LOG_NAME "dfs-log" /* the data collection has the same suffix (master/journals/collection_names.h) */
+#define LOG_NAME "dfs-log" /* the data collection has the same suffix (master/policy/collection_names.h) */
 
 struct journal_restore {
     const struct saved_hooks *hooks;

@@ -8,7 +8,7 @@
 #include "cli/admin/tool_run.h"
 #include "cli/journal/journal_admin.h"
 #include "master/policy/settings.h"
-#include "master/restore/policy_file.h"
+#include "master/raft/policy_file.h"
 #include "needle/err.h"
 #include "net/health/file_error.h"
 #include "net/text/reporter.h"

@@ -8,7 +8,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 
-#include "master/lookup.h"
+#include "master/lookup/lookup.h"
 #include "master/sets/controller.h"
 #include "needle/check.h"
 #include "needle/needle.h"

@@ -6,7 +6,7 @@
 #include "master/api/relay_http.h"
 #include "master/journals/open_failures.h"
 #include "master/journals/root_watch.h"
-#include "master/lookup.h"
+#include "master/lookup/lookup.h"
 #include "needle/err.h"
 #include "net/clock/cluster_clock.h"
 #include "net/wrong_clocks.h"

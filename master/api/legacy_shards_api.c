@@ -4,7 +4,7 @@
 #include <stdlib.h>
 
 #include "master/api/grpc_serve.h"
-#include "master/lookup.h"
+#include "master/lookup/lookup.h"
 #include "master/repair/planner.h"
 #include "master/topology/legacy_shards.h"
 #include "needle/err.h"

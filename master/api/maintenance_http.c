@@ -2,12 +2,14 @@
  * without apply=true. */
 #include <stdlib.h>
 
+#include "master/admin/collection_delete.h"
+#include "master/admin/volume_mark.h"
 #include "master/api/master_req.h"
-#include "master/lookup.h"
+#include "master/lookup/collections.h"
+#include "master/lookup/lookup.h"
 #include "master/policy/derived.h"
 #include "master/sets/controller.h"
 #include "master/topology/collection_totals.h"
-#include "master/volume_mark.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/health/advice.h"

@@ -3,9 +3,11 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "master/admin/collection_delete.h"
 #include "master/api/master_grpc.h"
 #include "master/assign/assign_error.h"
-#include "master/lookup.h"
+#include "master/lookup/collections.h"
+#include "master/lookup/lookup.h"
 #include "master/topology/legacy_shards.h"
 #include "master/vacuum/vacuum_policy.h"
 #include "needle/array.h"

@@ -2,8 +2,8 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "master/admin_lock.h"
 #include "master/api/master_grpc.h"
+#include "master/base/admin_lock.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"

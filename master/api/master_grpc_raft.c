@@ -2,7 +2,7 @@
 #include <string.h>
 
 #include "master/api/master_grpc.h"
-#include "master/health/raft_findings.h"
+#include "master/raft/members.h"
 #include "needle/err.h"
 
 static void on_list(struct grpc_call *call, struct bytes message)

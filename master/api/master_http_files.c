@@ -5,7 +5,7 @@
 #include "master/api/master_req.h"
 #include "master/assign/assign_error.h"
 #include "master/assign/spread.h"
-#include "master/lookup.h"
+#include "master/lookup/lookup.h"
 #include "master/master.h"
 #include "needle/check.h"
 #include "needle/err.h"

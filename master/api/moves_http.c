@@ -1,8 +1,8 @@
 /* Admin requests that name a data directory or a single replica.  Each responds with {"Story": [sentences]}, changes nothing
  * without `apply`, and may be repeated. */
+#include "master/admin/stop_check.h"
 #include "master/api/master_req.h"
 #include "master/coding/shard_drain.h"
-#include "master/health/stop_check.h"
 #include "master/repair/disk_drain.h"
 #include "master/repair/move.h"
 #include "master/topology/disk_name.h"

@@ -9,8 +9,8 @@
 #include <string.h>
 
 #include "master/api/master_grpc.h"
-#include "master/health/raft_findings.h"
 #include "master/master.h"
+#include "master/raft/members.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"

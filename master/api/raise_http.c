@@ -2,7 +2,7 @@
 #include <stdlib.h>
 
 #include "master/api/master_req.h"
-#include "master/lookup.h"
+#include "master/lookup/lookup.h"
 #include "master/policy/raise.h"
 #include "master/repair/conversion_progress.h"
 

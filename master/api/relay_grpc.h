@@ -3,7 +3,7 @@
 #ifndef DFS_MASTER_API_RELAY_GRPC_H
 #define DFS_MASTER_API_RELAY_GRPC_H
 
-#include "master/relay.h"
+#include "master/base/relay.h"
 #include "net/grpc/grpc.h"
 
 struct relay_message {

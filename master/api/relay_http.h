@@ -2,7 +2,7 @@
 #ifndef DFS_MASTER_API_RELAY_HTTP_H
 #define DFS_MASTER_API_RELAY_HTTP_H
 
-#include "master/relay.h"
+#include "master/base/relay.h"
 #include "net/http/http_server.h"
 
 /* Marks a request that was forwarded.  Its value is gate_client_name(), for the leader's allowlist. */

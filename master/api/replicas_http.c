@@ -1,12 +1,12 @@
 /* Admin requests about replicas.  Each responds with {"Story": [sentences]}, and may be repeated. */
 #include <stdlib.h>
 
+#include "master/admin/stop_check.h"
 #include "master/api/master_req.h"
 #include "master/coding/coding.h"
 #include "master/coding/shard_balance.h"
 #include "master/coding/shard_drain.h"
 #include "master/health/replica_status.h"
-#include "master/health/stop_check.h"
 #include "master/health/unused_servers.h"
 #include "master/repair/accept.h"
 #include "master/repair/balancer.h"

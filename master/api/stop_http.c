@@ -1,13 +1,13 @@
 /* The request of `dfs ok-to-stop`, which may also plan the stop, or end a planned one.  It may be repeated. */
 #include <stdio.h>
 
+#include "master/admin/stop_check.h"
+#include "master/admin/stop_targets.h"
 #include "master/api/master_req.h"
+#include "master/base/planned_stops.h"
 #include "master/coding/coding.h"
-#include "master/health/raft_findings.h"
-#include "master/health/stop_check.h"
-#include "master/health/stop_targets.h"
-#include "master/lookup.h"
-#include "master/planned_stops.h"
+#include "master/lookup/lookup.h"
+#include "master/raft/members.h"
 #include "master/repair/planner.h"
 #include "needle/err.h"
 #include "net/address_forms.h"

@@ -12,7 +12,7 @@
 #include "master/api/master_req.h"
 #include "master/api/relay_http.h"
 #include "master/assign/assign.h"
-#include "master/lookup.h"
+#include "master/lookup/lookup.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/client/delete_batch.h"

@@ -10,7 +10,7 @@
 
 #include <sys/queue.h>
 
-#include "master/assign/volume_growth.h"
+#include "master/growth/volume_growth.h"
 #include "needle/fid.h"
 
 struct master_server;

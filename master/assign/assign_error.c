@@ -4,9 +4,9 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "master/lookup.h"
+#include "master/lookup/lookup.h"
 #include "master/master.h"
-#include "master/missing_servers.h"
+#include "master/policy/missing_servers.h"
 #include "needle/err.h"
 #include "net/health/quota_error.h"
 #include "net/wire_phrases.h"

@@ -2,7 +2,7 @@
  * slot of the cold type.  So a collection first fills the volumes that have moved. */
 #include "master/assign/cold_assign.h"
 
-#include "master/lookup.h"
+#include "master/lookup/lookup.h"
 #include "master/master.h"
 
 uint8_t cold_assign_type(struct master_server *m, const struct collection_policy *p, struct volume_layout *hot,

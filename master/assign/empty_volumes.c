@@ -5,8 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "master/emptied_volumes.h"
-#include "master/lookup.h"
+#include "master/base/emptied_volumes.h"
+#include "master/lookup/lookup.h"
 #include "master/master.h"
 #include "master/sets/controller.h"
 #include "master/topology/disk_report.h"

@@ -3,7 +3,7 @@
 
 #include <math.h>
 
-#include "master/assign/node_fill.h"
+#include "master/growth/node_fill.h"
 #include "master/topology/disk_report.h"
 #include "master/topology/room.h"
 #include "needle/check.h"

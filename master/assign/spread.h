@@ -4,7 +4,7 @@
 #ifndef DFS_MASTER_ASSIGN_SPREAD_H
 #define DFS_MASTER_ASSIGN_SPREAD_H
 
-#include "master/assign/volume_growth.h"
+#include "master/growth/volume_growth.h"
 #include "net/stripe.h"
 
 enum spread_load { SPREAD_IDLE, SPREAD_LIGHT, SPREAD_HEAVY };

@@ -5,8 +5,8 @@
 
 #include <string.h>
 
+#include "master/base/planned_stops.h"
 #include "master/coding/shard_room.h"
-#include "master/planned_stops.h"
 #include "master/repair/step.h"
 #include "needle/check.h"
 

@@ -1,8 +1,8 @@
 /* Words the finding about unlisted directories, and the step that precedes any advice to give up data. */
 #include "master/health/absent_dirs.h"
 
-#include "master/health/node_health.h"
 #include "master/master.h"
+#include "master/sets/node_health.h"
 
 /* A note has another kind, because backups take a missing directory for a sign that volumes are hidden. */
 bool report_unlisted_dirs(const struct cluster_check *e, const char *url, enum severity severity)

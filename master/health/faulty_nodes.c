@@ -4,25 +4,14 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "master/health/node_health.h"
-#include "master/health/raft_findings.h"
-#include "master/health/stop_targets.h"
+#include "master/admin/stop_targets.h"
 #include "master/master.h"
+#include "master/raft/members.h"
+#include "master/sets/node_health.h"
 #include "net/health/events.h"
 
 /* The other nodes recover within seconds of a verdict, so a failure that begins this much later has another cause. */
 #define AFTERMATH_S 60u
-
-bool node_is_faulty(const struct master_server *m, const struct data_node *n, struct verdict *out)
-{
-    struct verdict v;
-
-    if (!verdict_on_server(m, n, &v) || !v.is_running)
-        return false;
-    if (out != NULL)
-        *out = v;
-    return true;
-}
 
 bool node_is_faulty_but_heard(const struct master_server *m, const struct data_node *n)
 {
@@ -291,18 +280,3 @@ void faulty_nodes_reword_findings(const struct cluster_check *e)
 }
 
 /* ---- lists of nodes ---- */
-
-bool finding_is_part_of_verdict(const struct findings *all, const struct finding *f)
-{
-    const struct finding *cause = findings_cause_of(all, f);
-
-    return cause != NULL && (cause->is_faulty_node || f->is_faulty_node);
-}
-
-const char *faulty_nodes_problem_of(const struct findings *all, const struct data_node *n)
-{
-    for (const struct finding *f = all->list; all->faulty_nodes > 0 && f < all->list + all->count; f++)
-        if (strcmp(f->server, n->url) == 0 && f->severity != SEVERITY_FINE && !finding_is_part_of_verdict(all, f))
-            return node_health_words(f);
-    return all->faulty_nodes > 0 && all->left_out == 0 ? NULL : node_health_problem(n);
-}

@@ -7,8 +7,6 @@
 #include "master/health/cluster_findings.h"
 #include "master/sets/verdict.h"
 
-/* Whether the leader finds the server's node faulty, and knows that it runs.  `out` may be NULL. */
-bool node_is_faulty(const struct master_server *m, const struct data_node *n, struct verdict *out);
 /* Whether the leader finds the node faulty, although it hears its volume server. */
 bool node_is_faulty_but_heard(const struct master_server *m, const struct data_node *n);
 /* If the node is faulty, writes the texts of `f` and marks it as the verdict.  Returns whether it has done so. */
@@ -21,11 +19,5 @@ void check_faulty_nodes(const struct cluster_check *e);
 void faulty_nodes_claim_findings(const struct cluster_check *e);
 /* Removes from the consequences of a verdict what would mislead.  Call it after findings_group(). */
 void faulty_nodes_reword_findings(const struct cluster_check *e);
-
-/* Whether the finding is the consequence of a verdict, or a verdict with a known cause.  It then says nothing new of its server. */
-bool finding_is_part_of_verdict(const struct findings *all, const struct finding *f);
-/* The worst problem of a server in a few static words, or NULL.  Its complaints about a faulty node do not count.  `all` is
- * the list of the cluster. */
-const char *faulty_nodes_problem_of(const struct findings *all, const struct data_node *n);
 
 #endif

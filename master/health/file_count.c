@@ -3,10 +3,10 @@
 
 #include <stdio.h>
 
-#include "master/health/node_health.h"
+#include "master/base/registers.h"
 #include "master/health/site_loss.h"
 #include "master/master.h"
-#include "master/registers.h"
+#include "master/sets/node_health.h"
 #include "master/topology/volume_layout.h"
 
 /* The replicas of a volume that a client could read now. */

@@ -3,18 +3,12 @@
 #ifndef DFS_MASTER_HEALTH_FILE_COUNT_H
 #define DFS_MASTER_HEALTH_FILE_COUNT_H
 
+#include "master/sets/node_health.h"
 #include "master/topology/topology.h"
 #include "net/health/findings.h"
 
 struct master_server;
 struct site_survey;
-
-/* A part of the cluster's data.  The masters know its needles, but not which objects, disks or file systems they belong to. */
-struct data_share {
-    uint64_t needles; /* of all collections */
-    uint64_t files;   /* those of users' collections */
-    bool has_s3_content, has_fs_content, has_journals;
-};
 
 /* Zeroed, it is ready to start.  Files without any replica are not counted, because no server reports them. */
 struct file_count {

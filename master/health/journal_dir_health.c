@@ -2,12 +2,12 @@
  * servers report the state of each journal directory themselves. */
 #include "master/health/journal_dir_health.h"
 
+#include "master/base/registers.h"
 #include "master/health/absent_dirs.h"
 #include "master/health/vdisk_health.h"
 #include "master/journals/root_watch.h"
-#include "master/lookup.h"
+#include "master/lookup/lookup.h"
 #include "master/master.h"
-#include "master/registers.h"
 #include "master/repair/accept.h"
 #include "net/health/advice.h"
 
@@ -30,7 +30,7 @@ uint32_t journal_lost_tail_volume(struct master_server *m, const struct journal_
 
     if (view->reg.name[0] == '\0' || journal_view_is_served(view))
         return 0;
-    if (report->awaited_volume != 0 && report->waiting_ms >= VDISK_WAIT_SHOWN_MS && is_absent(m, report->awaited_volume))
+    if (report->awaited_volume != 0 && report->waiting_ms >= JOURNAL_WAIT_SHOWN_MS && is_absent(m, report->awaited_volume))
         return report->awaited_volume;
     for (uint32_t i = 0; i < root.tail_volume_count; i++)
         if (is_absent(m, root.tail_volumes[i]))

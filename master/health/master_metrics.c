@@ -8,6 +8,7 @@
 #include "master/health/replica_status.h"
 #include "master/health/s3_health.h"
 #include "master/health/vdisk_health.h"
+#include "master/lookup/collections.h"
 #include "master/master.h"
 #include "needle/check.h"
 #include "net/health/process_metrics.h"

@@ -4,6 +4,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "master/lookup/collections.h"
 #include "master/master.h"
 #include "master/topology/legacy_shards.h"
 #include "needle/check.h"

@@ -3,8 +3,8 @@
 
 #include <stdio.h>
 
-#include "master/health/raft_findings.h"
 #include "master/master.h"
+#include "master/raft/members.h"
 #include "master/sets/controller.h"
 
 void min_replicas_say(const struct master_server *m, const struct reporter *s)

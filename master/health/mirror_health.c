@@ -3,8 +3,8 @@
 
 #include <string.h>
 
+#include "master/base/registers.h"
 #include "master/master.h"
-#include "master/registers.h"
 #include "needle/err.h"
 #include "needle/label.h"
 #include "net/health/advice.h"

@@ -3,12 +3,12 @@
 
 #include <stdio.h>
 
+#include "master/base/planned_stops.h"
 #include "master/coding/shard_drain.h"
 #include "master/health/faulty_nodes.h"
-#include "master/health/node_health.h"
-#include "master/health/raft_findings.h"
 #include "master/master.h"
-#include "master/planned_stops.h"
+#include "master/raft/members.h"
+#include "master/sets/node_health.h"
 #include "master/topology/rack_census.h"
 #include "net/health/advice.h"
 

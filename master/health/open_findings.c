@@ -5,7 +5,7 @@
 #include "master/health/journal_dir_health.h"
 #include "master/journals/open_failures.h"
 #include "master/journals/root_watch.h"
-#include "master/lookup.h"
+#include "master/lookup/lookup.h"
 #include "master/master.h"
 #include "net/health/advice.h"
 

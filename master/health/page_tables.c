@@ -5,16 +5,17 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "master/health/faulty_nodes.h"
 #include "master/health/health.h"
-#include "master/health/node_health.h"
 #include "master/inventory/inventory.h"
 #include "master/inventory/list_page.h"
+#include "master/inventory/node_state.h"
 #include "master/inventory/volume_severity.h"
+#include "master/lookup/collections.h"
 #include "master/master.h"
 #include "master/policy/settings.h"
 #include "master/raft/raft_cluster.h"
 #include "master/sets/controller.h"
+#include "master/sets/node_health.h"
 #include "master/sets/set_view.h"
 #include "master/topology/disk_report.h"
 #include "master/topology/volume_layout.h"
@@ -23,7 +24,6 @@
 
 #define SETS_PER_STEP 1024u
 #define DISKS_PER_STEP      1024u
-#define STATE_MAX 128u
 #define COLLECTION_CELL_MAX 256u
 
 static const struct table_spec servers_spec = {
@@ -62,50 +62,19 @@ static const struct table_spec collections_spec = {
 
 /* ---- servers ---- */
 
-/* Falls back to the server's own findings, for which the cluster's list may have had no room.  NULL: there is none. */
-static const struct finding *worst_finding(const struct findings *all, const struct data_node *n)
-{
-    const struct node_health *own = n->health;
-
-    for (const struct finding *f = all->list; f < all->list + all->count; f++)
-        if (strcmp(f->server, n->url) == 0 && !finding_is_part_of_verdict(all, f))
-            return f;
-    return all->left_out > 0 && n->up && own != NULL && own->report_up_ms == n->up_ms && own->count > 0 ? own->list : NULL;
-}
-
-static enum severity server_state(const struct master_server *m, const struct data_node *n, char out[STATE_MAX])
-{
-    const struct findings *all = health_findings(m);
-    const struct finding *f = worst_finding(all, n);
-    const char *state = n->draining ? "being drained" : n->maintenance ? "in maintenance" : n->loading ? "starting" : "up";
-
-    if (data_node_is_rejected(n, loop_now_ms(m->loop)))
-        state = "rejected and not in use; see /dir/status";
-    else if (!n->up && (f == NULL || !f->is_faulty_node))
-        state = "down";
-    else if (f != NULL && f->severity != SEVERITY_FINE)
-        state = node_health_words(f);
-    if (n->up && n->rejected.count > 0)
-        snprintf(out, STATE_MAX, "%s; %u volumes accepted and %u rejected; see /dir/status", state, n->volume_count,
-                 n->rejected.count);
-    else
-        snprintf(out, STATE_MAX, "%s", state);
-    return f != NULL ? f->severity : !n->up && all->verdict != SEVERITY_FINE ? SEVERITY_AT_RISK : SEVERITY_FINE;
-}
-
 void page_table_of_servers(struct master_server *m, const struct view *view, struct table *out)
 {
     table_init(out, &servers_spec, view);
     TOPOLOGY_FOREACH_NODE(n, &m->topology) {
         struct node_version_text version = node_version_describe(&n->version);
         struct node_space space = data_node_space(n);
-        char state[STATE_MAX];
+        struct state_row state = state_of_server(m, health_findings(m), n);
         struct table_row row = {
-            .severity = server_state(m, n, state),
-            .unmeasured = !n->up,
-            .cells = {{.text = n->url}, {.text = state}, {.text = n->data_center}, {.text = n->rack}, {.number = n->volume_count},
-                      {.number = data_node_free_slots(n)}, {.number = n->stored_bytes}, {.number = space.available_bytes},
-                      {.number = percent_used(space.free_bytes, space.total_bytes)},
+            .severity = state.severity,
+            .unmeasured = !state.is_measured,
+            .cells = {{.text = n->url}, {.text = state.words}, {.text = n->data_center}, {.text = n->rack},
+                      {.number = n->volume_count}, {.number = data_node_free_slots(n)}, {.number = n->stored_bytes},
+                      {.number = space.available_bytes}, {.number = percent_used(space.free_bytes, space.total_bytes)},
                       {.text = n->up || n->away ? version.text : ""}},
         };
 
@@ -123,26 +92,14 @@ static uint64_t available_as_shown(const struct data_node *n, const struct disk_
     return d->free_bytes - min_u64(d->free_bytes, d->reserve_bytes);
 }
 
-static bool is_filling_up(const struct data_node *n, const struct disk_report *d)
+static void offer_disk(struct master_server *m, const struct data_node *n, const struct disk_report *d, struct table *table)
 {
-    for (uint32_t i = 0; node_health_is_current(n) && i < n->health->count; i++) {
-        const struct finding *f = &n->health->list[i];
-
-        if (f->kind == FINDING_SPACE && f->severity != SEVERITY_FINE && f->disk == d->space + 1)
-            return true;
-    }
-    return false;
-}
-
-static void offer_disk(const struct master_server *m, const struct data_node *n, const struct disk_report *d, struct table *table)
-{
-    bool is_online = n->up && !node_health_is_unresponsive(n);
-    bool works = d->state == DISK_REPORT_OK || d->state == DISK_REPORT_LOADING;
+    struct state_row state = state_of_disk(m, health_findings(m), n, d);
     struct table_row row = {
-        .severity = works ? SEVERITY_FINE : SEVERITY_AT_RISK,
-        .unmeasured = !is_online || d->state == DISK_REPORT_MISSING,
+        .severity = state.severity,
+        .unmeasured = !state.is_measured,
         .cells = {{.text = n->url},
-                  {.text = inventory_disks.states[d->state]},
+                  {.text = state.words},
                   {.text = d->path},
                   {.text = disk_types_shown(&m->topology.disk_types, d->disk_type)},
                   {.number = d->volumes},
@@ -150,17 +107,7 @@ static void offer_disk(const struct master_server *m, const struct data_node *n,
                   {.number = available_as_shown(n, d)},
                   {.number = percent_used(d->free_bytes, d->total_bytes)}},
     };
-    char state[STATE_MAX];
 
-    if (!is_online) {
-        row.severity = server_state(m, n, state);
-        row.cells[1].text = state;
-    } else if (works && (d->draining || n->draining)) {
-        row.cells[1].text = "being drained";
-    } else if (works && is_filling_up(n, d)) {
-        row.severity = SEVERITY_AT_RISK;
-        row.cells[1].text = "filling up";
-    }
     table_offer(table, &row);
 }
 

@@ -1,13 +1,13 @@
-/* Finds the partitions of a service among the registers, and words the problems that all services share. */
+/* Words the problems of partitions that all services share. */
 #include "master/health/partition_status.h"
 
 #include <stdio.h>
 
+#include "master/base/registers.h"
 #include "master/health/holder_wait.h"
-#include "master/health/node_health.h"
 #include "master/health/open_findings.h"
 #include "master/health/vdisk_health.h"
-#include "master/registers.h"
+#include "master/sets/node_health.h"
 #include "net/cluster/index_limits.h"
 #include "net/health/advice.h"
 #include "net/health/events.h"
@@ -18,36 +18,6 @@
 /* A partition is without a holder for a moment whenever it is created, handed over or taken over. */
 #define UNHELD_SHOWN_MS     3000u
 #define NEARLY_FULL_PERCENT 80u
-
-static const char *prefix_of(enum journal_kind kind)
-{
-    return kind == JOURNAL_KIND_FS ? "fs/" : "s3/";
-}
-
-static bool is_partition(const struct journal_register *reg, enum journal_kind kind, uint64_t *index)
-{
-    const char *prefix = prefix_of(kind);
-    size_t n = strlen(prefix);
-
-    return reg->kind == kind && strncmp(reg->name, prefix, n) == 0 && bytes_u64(bytes_str(reg->name + n), index) &&
-           *index < S3_PARTITIONS_LISTED_MAX;
-}
-
-bool partition_status_next(const struct master_server *m, enum journal_kind kind, uint32_t *cursor, struct partition_status *out)
-{
-    const struct fsm_journals *j = registers_of(m);
-    uint64_t index = 0;
-
-    while (*cursor < j->count && !is_partition(&j->all[*cursor].reg, kind, &index))
-        ++*cursor;
-    if (*cursor == j->count)
-        return false;
-    registry_view(m, &j->all[(*cursor)++].reg, &out->view);
-    out->index = (uint32_t)index;
-    out->is_held = out->view.reg.holder != 0 && (out->view.lease_left_ms != 0 || !master_leads(m));
-    out->is_waiting = out->view.report.waiting_ms >= VDISK_WAIT_SHOWN_MS;
-    return true;
-}
 
 void worst_partitions_add(struct worst_partitions *w, const struct partition_status *p)
 {
@@ -85,7 +55,7 @@ void partition_say_others(const struct service_wording *words, uint32_t all, str
 static void check_lost(const struct cluster_check *e, const struct service_wording *words, const struct worst_partitions *w)
 {
     struct finding f = finding_of(words->lost_kind, SEVERITY_UNREADABLE, "");
-    const char *prefix = prefix_of(words->journal_kind);
+    const char *prefix = partition_prefix(words->journal_kind);
     uint32_t index = 0;
 
     while (index < S3_PARTITIONS_LISTED_MAX && (w->exists[index] || (index != 0 && !w->is_reported_lost[index])))

@@ -1,19 +1,13 @@
-/* The partitions of a service, S3 or `fs`, as the masters see them.  Only the leader knows their leases and their holders' reports.
- * Runs on the master's loop. */
+/* Reports on the partitions of a service, S3 or `fs`.  Runs on the master's loop. */
 #ifndef DFS_MASTER_HEALTH_PARTITION_STATUS_H
 #define DFS_MASTER_HEALTH_PARTITION_STATUS_H
 
 #include "master/health/cluster_findings.h"
+#include "master/journals/partitions.h"
 #include "master/master.h"
 #include "net/health/findings.h"
 #include "net/health/own_daemons.h"
 #include "net/page/table.h"
-
-struct partition_status {
-    uint32_t index;
-    bool is_held, is_waiting;
-    struct journal_view view;
-};
 
 /* For each problem, the partition that a finding names.  Zeroed, it has seen none. */
 struct worst_partitions {
@@ -39,8 +33,7 @@ struct service_wording {
     const char *while_unheld, *while_waiting, *while_full; /* what clients see */
 };
 
-/* Sets *out to the next partition of that kind from the register *cursor on.  Returns false after the last. */
-bool partition_status_next(const struct master_server *m, enum journal_kind kind, uint32_t *cursor, struct partition_status *out);
+/* Counts the partition, and keeps it for each problem of which it is the worst. */
 void worst_partitions_add(struct worst_partitions *w, const struct partition_status *p);
 
 /* Adds the findings about partitions that are lost, unheld, unreadable, waiting, nearly full or behind with their sweep.  Returns

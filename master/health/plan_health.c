@@ -3,10 +3,10 @@
 
 #include <stdio.h>
 
+#include "master/base/registers.h"
 #include "master/journals/free_space.h"
 #include "master/master.h"
-#include "master/missing_servers.h"
-#include "master/registers.h"
+#include "master/policy/missing_servers.h"
 #include "net/health/advice.h"
 #include "net/metrics.h"
 #include "net/sys/clock.h"

@@ -1,7 +1,7 @@
 /* Builds the findings and the metrics about policies. */
 #include "master/health/policy_health.h"
 
-#include "master/lookup.h"
+#include "master/lookup/lookup.h"
 #include "master/policy/effect.h"
 #include "master/policy/redundancy.h"
 #include "master/repair/cold.h"

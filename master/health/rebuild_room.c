@@ -7,8 +7,8 @@
 
 #include "master/coding/coded_volume.h"
 #include "master/health/cluster_findings.h"
-#include "master/health/node_health.h"
 #include "master/repair/claims.h"
+#include "master/sets/node_health.h"
 #include "master/topology/volume_layout.h"
 
 #define SAMPLES_MAX    64u

@@ -3,9 +3,9 @@
 
 #include <string.h>
 
-#include "master/health/node_health.h"
 #include "master/heartbeat/shrunken_volumes.h"
 #include "master/master.h"
+#include "master/sets/node_health.h"
 #include "net/health/advice.h"
 #include "net/health/events.h"
 

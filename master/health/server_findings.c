@@ -7,9 +7,9 @@
 #include "master/health/absent_dirs.h"
 #include "master/health/faulty_nodes.h"
 #include "master/health/journal_dir_health.h"
-#include "master/health/node_health.h"
 #include "master/health/offline_servers.h"
 #include "master/master.h"
+#include "master/sets/node_health.h"
 #include "master/sets/session.h"
 #include "master/topology/disk_report.h"
 #include "needle/err.h"
@@ -17,11 +17,6 @@
 #include "net/health/advice.h"
 #include "net/health/events.h"
 #include "net/wrong_clocks.h"
-
-/* A heartbeat that is this late counts as missed. */
-#define LATE_MS             2500u
-/* Whatever -pulseSeconds is here, dfs sends its findings at this interval, and SeaweedFS its heartbeat. */
-#define DEFAULT_HEARTBEAT_S 5u
 
 /* ---- offline servers ---- */
 
@@ -237,14 +232,6 @@ void check_slots(const struct cluster_check *e)
 }
 
 /* ---- all servers ---- */
-
-bool node_health_is_heard(const struct master_server *m, const struct data_node *n)
-{
-    uint64_t pulse_s = m->options.pulse_s > DEFAULT_HEARTBEAT_S ? m->options.pulse_s : DEFAULT_HEARTBEAT_S;
-    uint64_t last_ms = max_u64(n->last_heartbeat_ms, n->health != NULL ? n->health->report_ms : 0);
-
-    return n->up && loop_now_ms(m->loop) < last_ms + 1000 * pulse_s + LATE_MS;
-}
 
 static bool is_responding(const struct master_server *m, const struct data_node *n)
 {

@@ -6,12 +6,12 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "master/health/node_health.h"
-#include "master/health/raft_findings.h"
-#include "master/locations.h"
+#include "master/base/locations.h"
 #include "master/master.h"
 #include "master/policy/loss.h"
 #include "master/policy/redundancy.h"
+#include "master/raft/members.h"
+#include "master/sets/node_health.h"
 #include "master/topology/rack_census.h"
 #include "master/topology/volume_layout.h"
 #include "needle/err.h"

@@ -4,8 +4,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "master/base/registers.h"
 #include "master/health/partition_status.h"
-#include "master/registers.h"
 #include "master/topology/collection_totals.h"
 #include "net/health/events.h"
 

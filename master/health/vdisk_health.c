@@ -3,15 +3,15 @@
 
 #include <stdio.h>
 
+#include "master/base/registers.h"
 #include "master/health/absent_dirs.h"
 #include "master/health/health.h"
 #include "master/health/holder_wait.h"
 #include "master/health/journal_dir_health.h"
-#include "master/health/node_health.h"
 #include "master/health/open_findings.h"
-#include "master/lookup.h"
+#include "master/lookup/lookup.h"
 #include "master/master.h"
-#include "master/registers.h"
+#include "master/sets/node_health.h"
 #include "needle/check.h"
 #include "net/cluster/attachment.h"
 #include "net/health/advice.h"
@@ -37,7 +37,7 @@ static bool next_disk(const struct master_server *m, uint32_t *cursor, struct vd
     out->may_have_clients = out->lease_ended && !view.was_unused;
     out->report = view.report;
     out->report.usage = view.reg.usage;
-    if (out->report.waiting_ms < VDISK_WAIT_SHOWN_MS) {
+    if (out->report.waiting_ms < JOURNAL_WAIT_SHOWN_MS) {
         out->report.waiting_ms = 0;
         out->report.waiting[0] = '\0';
     }

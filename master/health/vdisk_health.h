@@ -6,9 +6,6 @@
 #include "master/health/cluster_findings.h"
 #include "net/page/table.h"
 
-/* A shorter wait, such as one for a silent volume server, is part of normal operation and is not shown. */
-#define VDISK_WAIT_SHOWN_MS 3000u
-
 /* Fills e->out->vdisks, and reports a needed rebuild, waiting disks, ended leases and single replicas.  Only on the leader. */
 void check_vdisks(const struct cluster_check *e);
 /* Appends nothing on a follower. */

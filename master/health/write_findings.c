@@ -5,7 +5,7 @@
 #include <stdio.h>
 
 #include "master/assign/cold_assign.h"
-#include "master/lookup.h"
+#include "master/lookup/lookup.h"
 #include "master/policy/spill_limit.h"
 #include "needle/err.h"
 

@@ -20,8 +20,6 @@ int master_fencing_token(const void *arg, struct fencing_token *out)
     return fencing_token_make(bytes_str(sequencer_cluster_id(m->sequencer)), sequencer_term(m->sequencer), out);
 }
 
-#define LOAD_REQUESTS_PER_S 500u /* to one server */
-
 /* Volume servers keep the names permanently, so they hear none that may yet turn out to be a user's. */
 static const struct fsm_journals *announced_journals(const struct master_server *m)
 {
@@ -82,25 +80,6 @@ bool heartbeat_response_redirect(struct master_server *m, struct grpc_call *call
         return false;
     grpc_call_send(call, &resp.base);
     return true;
-}
-
-void heartbeat_response_request_volume(struct master_server *m, uint32_t volume_id)
-{
-    MasterPb__HeartbeatResponse resp = MASTER_PB__HEARTBEAT_RESPONSE__INIT;
-    uint64_t now_s = loop_now_ms(m->loop) / 1000;
-
-    if (m->topology.nodes_loading == 0)
-        return;
-    resp.requested_volume_id = volume_id;
-    TOPOLOGY_FOREACH_NODE(n, &m->topology) {
-        if (!n->up || !n->loading || n->stream == NULL)
-            continue;
-        if (n->load_requests_s != now_s)
-            n->load_requests = 0;
-        n->load_requests_s = now_s;
-        if (n->load_requests++ < LOAD_REQUESTS_PER_S)
-            grpc_call_send(n->stream, &resp.base);
-    }
 }
 
 static uint32_t add_text(uint32_t crc, const char *s)

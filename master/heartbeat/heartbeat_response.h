@@ -16,8 +16,6 @@ struct master_server;
 void heartbeat_response_send(struct master_server *m, struct data_node *n);
 /* To a server that talks only to the leader: names the leader, if that is another master.  Returns whether it did. */
 bool heartbeat_response_redirect(struct master_server *m, struct grpc_call *call);
-/* Tells the servers that are still opening their volumes that a client waits for this one.  The hint may be dropped. */
-void heartbeat_response_request_volume(struct master_server *m, uint32_t volume_id);
 /* Changes when all servers need a new response. */
 uint32_t heartbeat_response_digest(const struct master_server *m);
 /* A data_node_token_fn; arg is the master. */

@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "master/heartbeat/heartbeat_response.h"
-#include "master/lookup.h"
+#include "master/lookup/lookup.h"
 #include "master/master.h"
 #include "master/raft/raft_cluster.h"
 #include "net/sys/log.h"

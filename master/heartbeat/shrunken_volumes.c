@@ -4,8 +4,8 @@
 #include <inttypes.h>
 #include <string.h>
 
-#include "master/health/node_health.h"
 #include "master/master.h"
+#include "master/sets/node_health.h"
 #include "master/topology/disk_report.h"
 #include "needle/crc.h"
 #include "net/pb/master.pb-c.h"

@@ -6,7 +6,7 @@
 #include "master/inventory/collection_walk.h"
 #include "master/inventory/inventory.h"
 #include "master/inventory/list_page.h"
-#include "master/lookup.h"
+#include "master/lookup/lookup.h"
 #include "master/master.h"
 
 struct collection_page {

@@ -6,6 +6,7 @@
 
 #include "master/coding/coding.h"
 #include "master/inventory/volume_severity.h"
+#include "master/lookup/collections.h"
 #include "master/repair/planner.h"
 #include "master/topology/collection_totals.h"
 #include "master/topology/volume_layout.h"

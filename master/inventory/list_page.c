@@ -4,7 +4,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 
-#include "master/lookup.h"
+#include "master/lookup/lookup.h"
 #include "master/master.h"
 #include "master/repair/planner.h"
 

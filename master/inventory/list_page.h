@@ -2,6 +2,7 @@
 #ifndef DFS_MASTER_INVENTORY_LIST_PAGE_H
 #define DFS_MASTER_INVENTORY_LIST_PAGE_H
 
+#include "master/inventory/node_state.h"
 #include "master/topology/placement_filter.h"
 #include "net/http/http_util.h"
 #include "net/text/jsonw.h"
@@ -41,8 +42,6 @@ struct list_kind {
     /* Frees what the walk holds, even if begin() has failed or was not called; may be NULL. */
     void (*release)(struct list_page *p);
 };
-
-#define STATE_BIT(state) (1u << (state))
 
 /* Reads the shared parameters and calls kind->begin().  The caller has set master, kind, params and walk, and zeroed the rest. */
 void list_page_begin(struct list_page *p);

@@ -3,34 +3,13 @@
 #include <stdlib.h>
 
 #include "master/coding/coding.h"
-#include "master/health/faulty_nodes.h"
 #include "master/health/health.h"
-#include "master/health/node_health.h"
-#include "master/health/raft_findings.h"
 #include "master/inventory/inventory.h"
 #include "master/inventory/list_page.h"
 #include "master/inventory/selection.h"
-#include "master/repair/disk_drain.h"
+#include "master/raft/members.h"
+#include "master/repair/planner.h"
 #include "master/topology/disk_report.h"
-
-enum node_state {
-    NODE_UP, NODE_STARTING, NODE_UNRESPONSIVE, NODE_DOWN, NODE_REJECTED,
-    NODE_LEADER, NODE_STANDBY, NODE_MAINTENANCE, NODE_DRAINING, NODE_DRAINED,
-};
-
-static const char *const node_states[] = {
-    "up", "starting", "unresponsive", "down", "rejected", "leader", "standby", "maintenance", "draining", "drained", NULL,
-};
-
-/* The states of a report come first. */
-enum disk_entry_state { DISK_DOWN = DISK_REPORT_UNKNOWN + 1, DISK_DRAINING, DISK_DRAINED };
-
-static const char *const disk_states[] = {
-    [DISK_REPORT_OK] = "ok",           [DISK_REPORT_LOADING] = "loading", [DISK_REPORT_FULL] = "full",
-    [DISK_REPORT_READ_ONLY] = "read-only", [DISK_REPORT_STALLED] = "stalled", [DISK_REPORT_FAILED] = "failed",
-    [DISK_REPORT_MISSING] = "missing", [DISK_REPORT_UNKNOWN] = "unknown", [DISK_DOWN] = "down",
-    [DISK_DRAINING] = "draining",      [DISK_DRAINED] = "drained",        NULL,
-};
 
 /* ---- the walk over the volume servers ---- */
 
@@ -165,30 +144,6 @@ static void begin_nodes(struct list_page *p)
         put_master(p, v, members[i]);
 }
 
-static uint32_t states_of_server(const struct master_server *m, const struct data_node *n)
-{
-    uint32_t states;
-
-    if (n == NULL)
-        return STATE_BIT(NODE_DOWN);
-    if (!n->up && data_node_is_rejected(n, loop_now_ms(m->loop)))
-        states = STATE_BIT(NODE_REJECTED);
-    else if (!n->up)
-        states = STATE_BIT(node_is_faulty(m, n, NULL) ? NODE_UNRESPONSIVE : NODE_DOWN);
-    else if (n->loading && node_health_is_heard(m, n)) /* the last health check may date from before its start */
-        states = STATE_BIT(NODE_STARTING);
-    else
-        states = STATE_BIT(n->loading || node_health_is_unresponsive(n) ? NODE_UNRESPONSIVE : NODE_UP);
-    if (n->maintenance)
-        states |= STATE_BIT(NODE_MAINTENANCE);
-    if (n->draining) {
-        uint32_t left = n->volume_count + (n->repair_node != NULL ? n->repair_node->last.to_drain + n->repair_node->shards : 0);
-
-        states |= STATE_BIT(left > 0 || n->loading || !planner_knows_shards(m->repair) ? NODE_DRAINING : NODE_DRAINED);
-    }
-    return states;
-}
-
 /* Directories on one device share its space, but the sums of a heartbeat count it for each of them. */
 static void put_shards(struct jsonw *w, struct shard_usage usage)
 {
@@ -211,18 +166,17 @@ static void put_space(struct jsonw *w, const struct data_node *n)
 
 static void put_server(struct list_page *p, const char *url, const struct data_node *n)
 {
-    uint32_t states = states_of_server(p->master, n);
-    const char *problem = n != NULL ? faulty_nodes_problem_of(health_findings(p->master), n) : NULL;
+    struct state_row state = state_of_server(p->master, health_findings(p->master), n);
     struct jsonw *w = &p->w;
 
-    if ((states & p->states) == 0)
+    if ((state.states & p->states) == 0)
         return;
     list_page_add(p);
     jsonw_put_str(w, "Node", url);
     jsonw_put_str(w, "Role", "volume");
-    list_page_put_states(p, states);
-    if (problem != NULL)
-        jsonw_put_str(w, "Problem", problem);
+    list_page_put_states(p, state.states);
+    if (state.problem != NULL)
+        jsonw_put_str(w, "Problem", state.problem);
     if (n != NULL && (n->up || n->away)) { /* a rejected server has never registered */
         put_version(w, &n->version);
         jsonw_put_str(w, "DataCenter", n->data_center);
@@ -248,18 +202,10 @@ static bool step_nodes(struct list_page *p)
 }
 
 const struct list_kind inventory_nodes = {
-    "Nodes", node_states, false, sizeof(struct server_walk), begin_nodes, step_nodes, release_walk,
+    "Nodes", node_state_names, false, sizeof(struct server_walk), begin_nodes, step_nodes, release_walk,
 };
 
 /* ---- disks ---- */
-
-static bool is_draining(struct master_server *m, const struct data_node *n, const char *uuid)
-{
-    uint32_t number = master_leads(m) && uuid[0] != '\0' ? locations_find(&m->grower.plans.locations, uuid, n->url) : 0;
-    const struct fsm_location *location = number != 0 ? &raft_cluster_fsm(m->raft)->locations[number - 1] : NULL;
-
-    return location != NULL && (fsm_location_server_drains(location) || fsm_location_disk_drains(location));
-}
 
 static void put_latency(struct jsonw *w, const char *name, enum disk_latency latency)
 {
@@ -270,21 +216,9 @@ static void put_latency(struct jsonw *w, const char *name, enum disk_latency lat
 /* d->path is NULL for a server that reports only the uuids of its directories. */
 static void put_disk(struct list_page *p, const struct data_node *n, const struct disk_report *d)
 {
-    uint32_t states = STATE_BIT(n->up ? (unsigned)d->state : DISK_DOWN);
+    uint32_t states = state_of_disk(p->master, health_findings(p->master), n, d).states;
     struct jsonw *w = &p->w;
 
-    if (is_draining(p->master, n, d->uuid)) {
-        bool is_empty = d->path != NULL ? d->volumes == 0 && d->state != DISK_REPORT_LOADING : n->volume_count == 0;
-
-        if (d->number < n->uuid_count && n->uuids[d->number].draining && n->repair_node != NULL) {
-            struct stats_server left = disk_drain_left(p->master->repair, n->repair_node, d->number);
-
-            is_empty = stats_server_is_drained(&left);
-        } else if (n->repair_node != NULL && d->number < n->uuid_count) {
-            is_empty &= n->repair_node->dirs[d->number].shards == 0 && planner_knows_shards(p->master->repair);
-        }
-        states |= STATE_BIT(is_empty ? DISK_DRAINED : DISK_DRAINING);
-    }
     if ((states & p->states) == 0 || (p->disk_type != DISK_TYPE_ANY && d->disk_type != p->disk_type))
         return;
     list_page_add(p);
@@ -327,5 +261,5 @@ static bool step_disks(struct list_page *p)
 }
 
 const struct list_kind inventory_disks = {
-    "Disks", disk_states, false, sizeof(struct server_walk), begin_walk, step_disks, release_walk,
+    "Disks", disk_state_names, false, sizeof(struct server_walk), begin_walk, step_disks, release_walk,
 };

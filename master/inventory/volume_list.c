@@ -2,10 +2,11 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "master/health/node_health.h"
 #include "master/inventory/inventory.h"
 #include "master/inventory/list_page.h"
+#include "master/lookup/collections.h"
 #include "master/repair/planner.h"
+#include "master/sets/node_health.h"
 #include "master/topology/disk_report.h"
 #include "master/topology/volume_layout.h"
 #include "needle/fid.h"

@@ -1,7 +1,7 @@
 /* Compares a volume's replicas that respond with its replication. */
 #include "master/inventory/volume_severity.h"
 
-#include "master/health/node_health.h"
+#include "master/sets/node_health.h"
 #include "master/topology/volume_layout.h"
 
 /* Heartbeats report a replica as read-only when its files are missing.  Only its server's findings know better, and they name no

@@ -4,8 +4,8 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "master/base/registers.h"
 #include "master/master.h"
-#include "master/registers.h"
 #include "needle/err.h"
 #include "net/cluster/attachment.h"
 #include "net/sys/clock.h"

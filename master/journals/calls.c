@@ -6,17 +6,17 @@
 #include <stdarg.h>
 #include <stdio.h>
 
+#include "master/base/registers.h"
 #include "master/health/health.h"
-#include "master/health/raft_findings.h"
 #include "master/journals/attachments.h"
-#include "master/journals/collection_names.h"
 #include "master/journals/free_space.h"
 #include "master/journals/lease.h"
-#include "master/lookup.h"
+#include "master/lookup/lookup.h"
 #include "master/master.h"
+#include "master/policy/collection_names.h"
 #include "master/policy/derived.h"
 #include "master/raft/fsm_origin.h"
-#include "master/registers.h"
+#include "master/raft/members.h"
 #include "master/sets/verdict.h"
 #include "needle/check.h"
 #include "needle/err.h"

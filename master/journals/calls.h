@@ -7,7 +7,7 @@
 #include <stdint.h>
 #include <sys/queue.h>
 
-#include "master/sequencer.h"
+#include "master/base/sequencer.h"
 #include "net/cluster/journal_message.h"
 #include "net/sys/loop.h"
 

@@ -3,7 +3,7 @@
 
 #include "master/journals/root_watch.h"
 #include "master/master.h"
-#include "master/missing_servers.h"
+#include "master/policy/missing_servers.h"
 #include "master/topology/disk_report.h"
 #include "master/topology/packing.h"
 #include "master/topology/volume_layout.h"

@@ -1,8 +1,8 @@
 /* Stores the report of a failed opening beside the journal's lease, and decides how long it holds. */
 #include "master/journals/open_failures.h"
 
+#include "master/base/registers.h"
 #include "master/master.h"
-#include "master/registers.h"
 #include "net/sys/clock.h"
 
 /* Longer than an attempt of a gateway, which waits for an unavailable volume. */

@@ -3,10 +3,10 @@
 
 #include <stdio.h>
 
-#include "master/journals/collection_names.h"
+#include "master/base/registers.h"
 #include "master/journals/lease.h"
 #include "master/master.h"
-#include "master/registers.h"
+#include "master/policy/collection_names.h"
 #include "needle/array.h"
 #include "needle/order.h"
 #include "net/sys/clock.h"

@@ -10,6 +10,8 @@
 #include "master/journals/gateways.h"
 
 #define REGISTRY_EVIDENCE_MAX 256u
+/* A shorter wait, such as one for a silent volume server, is part of normal operation and is not shown. */
+#define JOURNAL_WAIT_SHOWN_MS 3000u
 
 struct lease;
 struct master_server;

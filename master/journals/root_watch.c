@@ -4,9 +4,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "master/lookup.h"
+#include "master/base/registers.h"
+#include "master/lookup/lookup.h"
 #include "master/master.h"
-#include "master/registers.h"
 #include "needle/array.h"
 #include "needle/err.h"
 #include "needle/order.h"

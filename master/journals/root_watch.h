@@ -9,7 +9,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "master/journal_roots.h"
+#include "master/journals/journal_roots.h"
 #include "net/cluster/journal_register.h"
 
 struct journal_view;

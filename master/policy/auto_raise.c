@@ -5,7 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "master/lookup.h"
+#include "master/lookup/lookup.h"
 #include "master/policy/raise.h"
 #include "net/sys/log.h"
 

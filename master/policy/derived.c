@@ -3,8 +3,8 @@
 
 #include <stdio.h>
 
-#include "master/journals/collection_names.h"
 #include "master/master.h"
+#include "master/policy/collection_names.h"
 #include "master/raft/fsm_origin.h"
 #include "needle/err.h"
 

@@ -4,8 +4,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "master/emptied_volumes.h"
-#include "master/lookup.h"
+#include "master/base/emptied_volumes.h"
+#include "master/lookup/lookup.h"
 #include "master/master.h"
 #include "master/sets/controller.h"
 #include "needle/err.h"

@@ -4,7 +4,7 @@
 #ifndef DFS_MASTER_POLICY_EXPIRY_H
 #define DFS_MASTER_POLICY_EXPIRY_H
 
-#include "master/job.h"
+#include "master/base/job.h"
 #include "master/raft/fsm_policies.h"
 
 struct master_server;

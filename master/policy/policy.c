@@ -3,9 +3,10 @@
 
 #include <stdio.h>
 
-#include "master/health/raft_findings.h"
+#include "master/lookup/collections.h"
 #include "master/master.h"
 #include "master/policy/settings.h"
+#include "master/raft/members.h"
 #include "master/topology/collection_totals.h"
 #include "needle/array.h"
 #include "needle/err.h"
@@ -16,13 +17,6 @@
 
 /* ---- what a policy says ---- */
 
-uint64_t policy_hash_of(struct collection_totals *totals)
-{
-    if (totals->hash == 0)
-        totals->hash = fsm_collection_hash(totals->name);
-    return totals->hash;
-}
-
 const struct collection_policy *policy_find(const struct master_server *m, const char *collection)
 {
     const struct fsm_policies *all = &raft_cluster_fsm(m->raft)->policies;
@@ -31,7 +25,7 @@ const struct collection_policy *policy_find(const struct master_server *m, const
         return NULL;
     struct collection_totals *totals = collection_totals_find(&m->topology, collection); /* cheaper than hashing */
 
-    return fsm_policies_find(all, totals != NULL ? policy_hash_of(totals) : fsm_collection_hash(collection));
+    return fsm_policies_find(all, totals != NULL ? collection_totals_hash(totals) : fsm_collection_hash(collection));
 }
 
 bool policy_enforces(const struct master_server *m, const struct collection_policy *p, enum policy_field field)

@@ -62,8 +62,6 @@ void policies_stop(struct master_server *m);
 /* Frees its memory. */
 void policies_release(struct policies *p);
 
-/* The fsm_collection_hash() of that collection, which is computed once. */
-uint64_t policy_hash_of(struct collection_totals *totals);
 /* The committed policy, or NULL.  Valid for the current step of the loop. */
 const struct collection_policy *policy_find(const struct master_server *m, const char *collection);
 /* Whether the policy, which may be NULL, sets the field and is enforced.  A ttl or a quota is not enforced if the gateways have

@@ -3,7 +3,7 @@
 
 #include <math.h>
 
-#include "master/lookup.h"
+#include "master/lookup/lookup.h"
 #include "master/master.h"
 #include "master/policy/spill_limit.h"
 #include "master/policy/tiers.h"

@@ -1,7 +1,7 @@
 /* Estimates the usage of the collections that have a quota, and records it for the next leader. */
 #include "master/policy/quota.h"
 
-#include "master/lookup.h"
+#include "master/lookup/lookup.h"
 #include "master/master.h"
 #include "master/topology/collection_totals.h"
 

@@ -5,8 +5,8 @@
 
 #include "master/raft/fsm_origin.h"
 #include "master/raft/link.h"
+#include "master/raft/policy_file.h"
 #include "master/raft/safety_margin.h"
-#include "master/restore/policy_file.h"
 #include "needle/err.h"
 #include "net/health/file_error.h"
 #include "net/keyring.h"

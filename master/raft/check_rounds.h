@@ -1,4 +1,5 @@
-/* Counts the results of the checks that the masters make of each other (master/leader_check.h), and lets the leader ask for them.
+/* Counts the results of the checks that the masters make of each other (master/sets/leader_check.h), and lets the leader ask for
+ * them.
  *
  * The leader names a round in its status by the time at which it asked.  Every voter then checks every other one, and reports the
  * results with that round, so the leader knows that they are newer.  Runs on the Raft thread. */

@@ -128,7 +128,7 @@ struct fsm_superseded {
     uint64_t encoded_ns;
 };
 
-/* A volume that had no live file when it left the cluster (master/emptied_volumes.h). */
+/* A volume that had no live file when it left the cluster (master/base/emptied_volumes.h). */
 struct fsm_emptied {
     uint32_t volume_id;
     uint32_t serial; /* rises with each record */

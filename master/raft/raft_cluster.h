@@ -55,7 +55,7 @@ enum master_role {
     MASTER_HALTED,   /* takes no part: `trouble` says why */
 };
 
-/* What a check finds at one port of another master (master/port_check.h).  The masters exchange these numbers. */
+/* What a check finds at one port of another master (master/sets/port_check.h).  The masters exchange these numbers. */
 enum port_state {
     PORT_WORKS,
     PORT_BREAKS,      /* its connections end without a response */

@@ -3,7 +3,8 @@
 
 #include <string.h>
 
-#include "master/health/node_health.h"
+#include "master/lookup/collections.h"
+#include "master/sets/node_health.h"
 #include "needle/err.h"
 
 static int say_proposed(int rc, uint32_t volume_id, const struct reporter *s)

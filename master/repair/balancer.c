@@ -3,7 +3,7 @@
 
 #include <math.h>
 
-#include "master/planned_stops.h"
+#include "master/base/planned_stops.h"
 #include "net/health/advice.h"
 #include "net/sys/log.h"
 

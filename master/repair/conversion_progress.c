@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "master/lookup/collections.h"
 #include "master/policy/settings.h"
 #include "master/repair/cold.h"
 #include "master/repair/planner.h"

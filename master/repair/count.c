@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "master/lookup/collections.h"
 #include "master/repair/accept.h"
 #include "master/repair/balancer.h"
 #include "master/repair/conversion.h"

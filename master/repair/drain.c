@@ -3,7 +3,7 @@
 
 #include <string.h>
 
-#include "master/health/stop_check.h"
+#include "master/admin/stop_check.h"
 #include "master/journals/dead_bytes.h"
 #include "master/repair/choice.h"
 #include "master/repair/claims.h"

@@ -1,9 +1,9 @@
 /* Recognizes a lost volume of the journal directories, and asks the roots whether it is needed. */
 #include "master/repair/lost_tails.h"
 
-#include "master/health/node_health.h"
-#include "master/journal_roots.h"
+#include "master/journals/journal_roots.h"
 #include "master/repair/accept.h"
+#include "master/sets/node_health.h"
 
 static bool was_in_lost_journal_dir(struct master_server *m, const struct replica_view *c)
 {

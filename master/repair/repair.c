@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "master/lookup.h"
+#include "master/lookup/lookup.h"
 #include "master/repair/balancer.h"
 #include "master/repair/claims.h"
 #include "master/repair/conversion.h"

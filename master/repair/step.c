@@ -4,7 +4,7 @@
  *   no backfill is started that would be the third into a disk, or out of one. */
 #include "master/repair/step.h"
 
-#include "master/planned_stops.h"
+#include "master/base/planned_stops.h"
 #include "master/repair/choice.h"
 #include "master/repair/local_move.h"
 #include "master/repair/pins.h"

@@ -4,10 +4,10 @@
 
 #include <stdlib.h>
 
-#include "master/assign/replica_calls.h"
-#include "master/leader_check.h"
+#include "master/growth/replica_calls.h"
 #include "master/master.h"
 #include "master/sets/changes.h"
+#include "master/sets/leader_check.h"
 #include "master/sets/links.h"
 #include "master/sets/listing.h"
 #include "master/sets/member_history.h"

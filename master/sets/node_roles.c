@@ -38,7 +38,7 @@ bool node_roles_is_running(const struct session *a)
         return true;
     if (h == NULL || h->has_left)
         return false;
-    if (probes_show_running(a->node))
+    if (node_health_passes_probes(a->node))
         return true;
     return h->master_incarnation != 0 && h->master_incarnation == node_roles_master_incarnation(raft_view(k->raft), a->node);
 }

@@ -3,7 +3,7 @@
 #ifndef DFS_MASTER_SETS_NODE_ROLES_H
 #define DFS_MASTER_SETS_NODE_ROLES_H
 
-#include "master/health/node_health.h"
+#include "master/sets/node_health.h"
 #include "master/sets/soft_state.h"
 
 /* The server whose process runs that daemon, or NULL.  An address may have passed to another process, so only a server whose

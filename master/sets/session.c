@@ -3,7 +3,7 @@
 
 #include <string.h>
 
-#include "master/assign/replica_calls.h"
+#include "master/growth/replica_calls.h"
 #include "master/heartbeat/membership.h"
 #include "master/master.h"
 #include "master/sets/changes.h"

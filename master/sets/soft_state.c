@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "master/health/node_health.h"
+#include "master/sets/node_health.h"
 #include "master/sets/shard_notes.h"
 #include "master/sets/updates.h"
 #include "needle/array.h"

@@ -5,7 +5,7 @@
 
 #include <sys/queue.h>
 
-#include "master/locations.h"
+#include "master/base/locations.h"
 #include "master/sets/gateway_links.h"
 #include "master/sets/shard_sets.h"
 #include "master/sets/slow_servers.h"

@@ -107,6 +107,17 @@ bool verdict_on_server(const struct master_server *m, const struct data_node *n,
     return true;
 }
 
+bool node_is_faulty(const struct master_server *m, const struct data_node *n, struct verdict *out)
+{
+    struct verdict v;
+
+    if (!verdict_on_server(m, n, &v) || !v.is_running)
+        return false;
+    if (out != NULL)
+        *out = v;
+    return true;
+}
+
 bool verdict_on_master(const struct master_server *m, const char *address, struct verdict *out)
 {
     const struct session *a = node_roles_find(m->controller, OWN_MASTER, address);

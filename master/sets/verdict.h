@@ -10,7 +10,7 @@
 #include "net/cluster/journal_message.h"
 
 #define VERDICT_TEXT_MAX  512u
-/* How the own fault of a blocked master begins (master/health/probes.h). */
+/* How the own fault of a blocked master begins (master/heartbeat/probes.h). */
 #define OWN_FAULT_BLOCKED "it cannot reach the gRPC ports of most volume servers"
 
 struct data_node;
@@ -42,6 +42,8 @@ struct verdict {
 bool verdict_on_server(const struct master_server *m, const struct data_node *n, struct verdict *out);
 bool verdict_on_master(const struct master_server *m, const char *address, struct verdict *out);
 bool verdict_on_gateway(const struct master_server *m, const char *address, struct verdict *out);
+/* Whether the leader finds the server's node faulty, and knows that it runs.  `out` may be NULL. */
+bool node_is_faulty(const struct master_server *m, const struct data_node *n, struct verdict *out);
 /* Whether the node of that master is held down or loses packets, so that requests to it succeed, but may each take seconds. */
 bool verdict_finds_master_unsteady(const struct master_server *m, const char *address);
 /* Fills in the next faulty gateway that has no volume server beside it.  *cursor starts at 0.  Returns false after the last. */

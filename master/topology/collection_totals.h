@@ -8,7 +8,7 @@
 /* It exists as long as the collection has a layout, so also for a name that was only requested: usage.volumes is then 0. */
 struct collection_totals {
     char name[COLLECTION_NAME_MAX + 1];
-    uint64_t hash; /* a cache for policy_hash_of(); 0 = not computed */
+    uint64_t hash; /* a cache for collection_totals_hash(); 0 = not computed */
     struct topo_usage usage;
     uint32_t layout_count;
 };

@@ -151,7 +151,7 @@ struct data_node {
     struct node_claim claim;
     struct node_contest contest;
     struct node_vacuum vacuum;
-    uint32_t location; /* of its first directory in the log (master/locations.h); 0 = not looked up */
+    uint32_t location; /* of its first directory in the log (master/base/locations.h); 0 = not looked up */
     enum node_membership membership;
     bool told_cluster; /* it was told to store the cluster id, and these two: */
     uint32_t told_volume_id, told_directories;
@@ -170,7 +170,7 @@ struct data_node {
     const void *token_arg;
     char issued_key[CLUSTER_KEY_BYTES + 1]; /* the cluster key last sent to it; calls carry it */
     bool closed;                   /* the master is ending: no new channel */
-    bool ping_fails;               /* the leader cannot call it: master/health/probes.h */
+    bool ping_fails;               /* the leader cannot call it: master/heartbeat/probes.h */
     uint64_t backoff_until_ms;
     uint32_t backoffs;                             /* since an allocation last worked */
     char last_error[ADDR_TEXT_MAX + 128];          /* of the last failed allocation */

@@ -11,7 +11,7 @@ static bool is_valid_part(const char *part, size_t length, size_t length_max)
     return length > 0 && length <= length_max;
 }
 
-/* master/journals/collection_names.h lists the names that the masters choose from. */
+/* master/policy/collection_names.h lists the names that the masters choose from. */
 static bool may_be_base(const char *collection)
 {
     if (strncmp(collection, "dfs-", 4) == 0)

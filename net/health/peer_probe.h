@@ -1,4 +1,5 @@
-/* What the leader (master/health/probes.h) and the volume servers (volume/health/peers.h) agree on for probes between servers. */
+/* What the leader (master/heartbeat/probes.h) and the volume servers (volume/health/peers.h) agree on for probes between
+ * servers. */
 #ifndef DFS_NET_HEALTH_PEER_PROBE_H
 #define DFS_NET_HEALTH_PEER_PROBE_H
 

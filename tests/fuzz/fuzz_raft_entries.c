@@ -1,7 +1,7 @@
 /* Fuzzes Raft log entries. What decodes must encode to the same bytes, and a snapshot must restore the state that the entries
  * produce.  The same bytes are also read as a file of policies and keys. */
 #include "master/raft/fsm.h"
-#include "master/restore/policy_file.h"
+#include "master/raft/policy_file.h"
 #include "needle/check.h"
 #include "needle/crc.h"
 

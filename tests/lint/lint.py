@@ -48,6 +48,20 @@ MAY_INCLUDE = {
 SERVER_ORDER = [*(f'volume/{part}' for part in (
     'base', 'sets', 'http', 'replica', 'shards', 'read', 'write', 'legacy', 'maintenance', 'holder', 'legacy_shards',
     'encoding', 'repair', 'heartbeat', 'disks', 'health', 'grpc', 'undelete')), 'volume']
+# The directories of the master, in the same way.
+MASTER_ORDER = [*(f'master/{part}' for part in (
+    'topology', 'raft/shards', 'raft', 'restore', 'base', 'growth', 'sets', 'lookup', 'policy', 'assign', 'vacuum', 'journals',
+    'repair', 'coding', 'adoption', 'admin', 'heartbeat', 'inventory', 'health', 'api')), 'master']
+# The includes that still go against that order.  To be made fewer, never more.
+MASTER_UPWARD = {
+    'master/sets': {'master/heartbeat/heartbeat_response.h', 'master/heartbeat/membership.h'},
+    'master/lookup': {'master/repair/planner.h'},
+    'master/journals': {'master/health/health.h'},
+    'master/repair': {'master/admin/stop_check.h'},
+    'master/heartbeat': {'master/api/follower_ids.h', 'master/api/grpc_serve.h', 'master/health/health.h',
+                         'master/health/load_sources.h', 'master/health/page.h'},
+    'master/inventory': {'master/health/health.h'},
+}
 # The only files of volume/ that may name struct volume_server.
 SERVER_OWNERS = {'volume/volume_server.c', 'volume/volume_server.h'}
 # The two halves of volume/, and the headers through which the first uses the second.
@@ -118,40 +132,11 @@ DIRECTORY_MAY_INCLUDE = {
     'volume/backup': {*ENGINE, *(f'volume/tools/{name}.h' for name in ('choice', 'console', 'tools'))},
     'volume/tools': {*ENGINE, 'volume/backup/backup_dir.h', 'volume/backup/catalog.h'},
     'volume/engine/map': {'volume/engine/epoch.h', 'volume/engine/needle_value.h'},
-    'master': {'master/adoption/adoption.h', 'master/api/follower_ids.h', 'master/assign', 'master/raft', 'master/health',
-               'master/heartbeat', 'master/journals', 'master/coding/coding.h', 'master/inventory/inventory.h', 'master/policy',
-               'master/repair', 'master/sets', 'master/topology', 'master/vacuum'},
-    'master/api': {'master', 'master/coding', 'master/assign', 'master/raft', 'master/health', 'master/repair', 'master/sets',
-                   'master/vacuum', 'master/inventory/inventory.h', 'master/policy', 'master/topology/collection_totals.h',
-                   'master/topology/disk_name.h', 'master/topology/legacy_shards.h', 'master/journals/open_failures.h',
-                   'master/journals/root_watch.h'},
-    'master/adoption': {'master', 'master/repair/repair.h', 'master/sets/controller.h', 'master/topology'},
-    'master/assign': {'master', 'master/policy/derived.h', 'master/policy/spill_limit.h', 'master/policy/tiers.h',
-                      'master/raft/fsm_origin.h', 'master/sets/controller.h', 'master/topology'},
-    'master/coding': {'master', 'master/policy', 'master/repair', 'master/sets', 'master/topology'},
-    'master/inventory': {'master', 'master/coding', 'master/health', 'master/raft', 'master/repair', 'master/topology'},
-    'master/journals': {'master', 'master/health/health.h', 'master/health/raft_findings.h', 'master/topology/disk_report.h',
-                        'master/topology/packing.h', 'master/topology/volume_layout.h', 'master/topology/collection_totals.h',
-                        'master/policy/derived.h', 'master/raft/fsm_origin.h', 'master/sets/verdict.h'},
-    'master/policy': {'master', 'master/health/raft_findings.h', 'master/raft', 'master/sets/controller.h', 'master/topology',
-                      'master/journals/collection_names.h'},
-    'master/raft': {'master/raft/shards', 'master/restore/policy_file.h'},
+    **{folder: {*MASTER_ORDER[:i]} | MASTER_UPWARD.get(folder, set()) | ({'master/master.h'} if i > 3 else set())
+       for i, folder in enumerate(MASTER_ORDER)},
     'master/raft/shards': {'master/raft/codec.h'},
+    'master/raft': {'master/raft/shards'},
     'master/restore': {'master/raft'},
-    'master/health': {'master', 'master/coding', 'master/inventory', 'master/policy/effect.h', 'master/policy/loss.h',
-                      'master/policy/redundancy.h', 'master/policy/settings.h', 'master/raft',
-                      'master/repair', 'master/sets', 'master/topology', 'master/journals/open_failures.h', 'master/journals/free_space.h',
-                      'master/journals/root_watch.h', 'master/policy/spill_limit.h', 'master/assign/cold_assign.h',
-                      'master/heartbeat/shrunken_volumes.h'},
-    'master/heartbeat': {'master', 'master/api', 'master/assign', 'master/raft', 'master/health', 'master/sets', 'master/topology',
-                         'master/vacuum', 'master/repair/repair_nodes.h'},
-    'master/repair': {'master', 'master/policy/settings.h', 'master/policy/tiers.h',
-                      'master/health/node_health.h', 'master/journals/dead_bytes.h', 'master/sets', 'master/topology',
-                      'master/health/stop_check.h', 'master/raft/fsm_policies.h'},
-    'master/sets': {'master', 'master/assign', 'master/raft', 'master/raft/shards', 'master/heartbeat', 'master/topology',
-                    'master/health/node_health.h'},
-    'master/topology': set(),
-    'master/vacuum': {'master'},
     'bench': {'bench/load', 'bench/report'},
     'bench/load': set(),
     'bench/mix': {'bench', 'bench/load', 'bench/objects', 'bench/report'},

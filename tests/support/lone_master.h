@@ -2,7 +2,7 @@
 #ifndef DFS_TESTS_SUPPORT_LONE_MASTER_H
 #define DFS_TESTS_SUPPORT_LONE_MASTER_H
 
-#include "master/sequencer.h"
+#include "master/base/sequencer.h"
 #include "net/sys/loop.h"
 
 struct lone_master {

@@ -3,7 +3,7 @@
 
 #include <string.h>
 
-#include "master/job.h"
+#include "master/base/job.h"
 #include "master/topology/volume_layout.h"
 #include "net/pb/volume.pb-c.h"
 

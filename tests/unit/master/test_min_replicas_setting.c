@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "master/min_replicas_setting.h"
+#include "master/sets/min_replicas_setting.h"
 #include "needle/check.h"
 
 static void the_value_needs_more_than_half_of_the_masters(void **state)

@@ -9,7 +9,7 @@
 
 #include <cmocka.h>
 
-#include "master/assign/volume_growth.h"
+#include "master/growth/volume_growth.h"
 #include "net/sys/rand.h"
 
 #define TOPOLOGIES 10000u

@@ -10,7 +10,7 @@
 #include "master/policy/quota.h"
 #include "master/policy/settings.h"
 #include "master/raft/fsm.h"
-#include "master/restore/policy_file.h"
+#include "master/raft/policy_file.h"
 #include "needle/crc.h"
 #include "needle/err.h"
 

@@ -1,6 +1,6 @@
 /* Tests when a request is forwarded to the leader, retried and abandoned. Its steps are recorded as letters; no connection is
  * made. */
-#include "master/relay.h"
+#include "master/base/relay.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -11,7 +11,7 @@
 
 #include <cmocka.h>
 
-#include "master/sequencer.h"
+#include "master/base/sequencer.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"

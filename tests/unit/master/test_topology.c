@@ -9,7 +9,7 @@
 
 #include <cmocka.h>
 
-#include "master/assign/volume_growth.h"
+#include "master/growth/volume_growth.h"
 #include "master/topology/disk_report.h"
 #include "needle/check.h"
 #include "needle/err.h"

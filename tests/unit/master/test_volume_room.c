@@ -8,7 +8,7 @@
 
 #include <cmocka.h>
 
-#include "master/assign/volume_growth.h"
+#include "master/growth/volume_growth.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/sys/rand.h"

@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "master/lookup.h"
+#include "master/lookup/lookup.h"
 #include "needle/err.h"
 #include "net/health/placement_error.h"
 #include "net/health/quota_error.h"

@@ -1,0 +1,118 @@
+/* Proposes the records of emptied volumes, and withdraws those that the topology contradicts. */
+#include "master/base/emptied_volumes.h"
+
+#include <string.h>
+
+#include "master/master.h"
+#include "needle/err.h"
+#include "net/text/jsonw.h"
+
+/* For so long a recorded volume may remain in the topology, until its servers have reported the removal. */
+#define REMOVAL_MS            15000u
+#define WITHDRAWALS_PER_SWEEP 64u
+
+/* A row of master_server.removals. */
+struct removal {
+    uint32_t volume_id;
+    uint64_t until_ms;
+};
+
+static int propose_record(struct master_server *m, uint32_t volume_id, raft_done_fn *done, void *arg)
+{
+    uint32_t serial = raft_cluster_fsm(m->raft)->emptied_serial + 1;
+
+    return raft_cluster_propose(m->raft, &ENTRY_EMPTIED(volume_id, serial), done, arg);
+}
+
+int emptied_volumes_record(struct master_server *m, uint32_t volume_id, raft_done_fn *done, void *arg)
+{
+    struct removal *r = id_table_get(&m->removals, volume_id, sizeof *r);
+
+    if (r == NULL)
+        return DFS_ENOMEM;
+    r->until_ms = loop_now_ms(m->loop) + REMOVAL_MS;
+    return propose_record(m, volume_id, done, arg);
+}
+
+void emptied_volumes_end_removal(struct master_server *m, uint32_t volume_id)
+{
+    if (id_table_find(&m->removals, volume_id) != NULL)
+        id_table_remove(&m->removals, volume_id);
+}
+
+/* A replica that is out of sync, or whose files have not been counted yet, may only look empty. */
+static bool is_emptied(const struct topo_volume *v)
+{
+    for (const struct replica *r = v->replicas; r < v->replicas + v->replica_count; r++) {
+        bool has_had_files = r->file_count > 0 || r->compact_revision > 0;
+
+        if (r->outside || r->outdated || !has_had_files || replica_live_files(r) != 0)
+            return false;
+    }
+    return volume_layout_role(v->layout) == COLLECTION_USER;
+}
+
+void emptied_volumes_note_deletion(struct master_server *m, const struct data_node *n, uint32_t volume_id)
+{
+    const struct topo_volume *v = topology_find(&m->topology, volume_id);
+    bool is_last_replica = v != NULL && v->replica_count == 1 && v->replicas[0].node == n;
+
+    if (!is_last_replica || !master_leads(m))
+        return;
+    if (id_table_find(&m->removals, volume_id) == NULL && is_emptied(v))
+        (void)propose_record(m, volume_id, NULL, NULL);
+    emptied_volumes_end_removal(m, volume_id);
+}
+
+void emptied_volumes_note_drop(struct master_server *m, const char *collection)
+{
+    TOPOLOGY_FOREACH_NODE (n, &m->topology) {
+        for (uint32_t i = 0; i < n->volume_count; i++) {
+            const struct topo_volume *v = n->volumes[i];
+
+            if (v->replicas[0].node == n && strcmp(v->layout->collection, collection) == 0 && is_emptied(v))
+                (void)emptied_volumes_record(m, v->id, NULL, NULL);
+        }
+    }
+}
+
+static void end_removals(struct master_server *m)
+{
+    const struct removal *r = id_table_next(&m->removals, 0);
+
+    while (r != NULL) {
+        uint32_t id = r->volume_id;
+
+        if (loop_now_ms(m->loop) >= r->until_ms || topology_find(&m->topology, id) == NULL)
+            id_table_remove(&m->removals, id);
+        r = id_table_next(&m->removals, id);
+    }
+}
+
+void emptied_volumes_sweep(struct master_server *m)
+{
+    const struct id_table *records = &raft_cluster_fsm(m->raft)->emptied;
+    uint32_t withdrawn = 0;
+
+    end_removals(m);
+    if (!master_leads(m))
+        return;
+    for (const struct fsm_emptied *e = id_table_next(records, 0); e != NULL; e = id_table_next(records, e->volume_id)) {
+        if (topology_find(&m->topology, e->volume_id) == NULL || id_table_find(&m->removals, e->volume_id) != NULL)
+            continue;
+        (void)raft_cluster_propose(m->raft, &ENTRY_EMPTIED(e->volume_id, 0), NULL, NULL);
+        if (++withdrawn == WITHDRAWALS_PER_SWEEP)
+            return;
+    }
+}
+
+void emptied_volumes_json(struct master_server *m, struct jsonw *w)
+{
+    const struct id_table *records = &raft_cluster_fsm(m->raft)->emptied;
+
+    jsonw_put_array(w, "Volumes");
+    for (const struct fsm_emptied *e = id_table_next(records, 0); e != NULL; e = id_table_next(records, e->volume_id))
+        if (topology_find(&m->topology, e->volume_id) == NULL)
+            jsonw_u64(w, e->volume_id);
+    jsonw_array_end(w);
+}

@@ -1,0 +1,29 @@
+/* Keeps the Raft log's record of the volumes that had no live file when they left the cluster.  Their tombstones have
+ * left with them, so only this record tells a backup that its copy holds deleted files, and not lost ones.
+ *
+ * Runs on the master's loop, and acts only on the leader. */
+#ifndef DFS_MASTER_BASE_EMPTIED_VOLUMES_H
+#define DFS_MASTER_BASE_EMPTIED_VOLUMES_H
+
+#include "master/raft/raft_cluster.h"
+
+struct data_node;
+struct jsonw;
+struct master_server;
+
+/* Records a volume that is being removed because all its files are deleted or have expired.  The result and `done` are
+ * those of raft_cluster_propose().  The record is withdrawn if the volume stays, or ever returns. */
+int emptied_volumes_record(struct master_server *m, uint32_t volume_id, raft_done_fn *done, void *arg);
+/* The removal has ended or failed, so the next sweep withdraws the record if the volume exists. */
+void emptied_volumes_end_removal(struct master_server *m, uint32_t volume_id);
+/* A server reports that it no longer has its replica.  Call it before the topology forgets that. */
+void emptied_volumes_note_deletion(struct master_server *m, const struct data_node *n, uint32_t volume_id);
+/* The collection is about to be dropped. */
+void emptied_volumes_note_drop(struct master_server *m, const char *collection);
+
+/* Call it every MASTER_SWEEP_MS. */
+void emptied_volumes_sweep(struct master_server *m);
+/* Adds the array "Volumes" with the ids, in ascending order. */
+void emptied_volumes_json(struct master_server *m, struct jsonw *w);
+
+#endif

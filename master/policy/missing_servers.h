@@ -1,0 +1,15 @@
+/* The volume servers that the masters expect back, for up to MASTER_FORGET_SERVERS_MS.  Runs on the master's loop. */
+#ifndef DFS_MASTER_POLICY_MISSING_SERVERS_H
+#define DFS_MASTER_POLICY_MISSING_SERVERS_H
+
+#include <stdbool.h>
+
+struct master_server;
+
+/* Whether servers were lost recently, so that slots and volumes may return. */
+bool missing_servers_were_lost(const struct master_server *m);
+/* Whether volume servers are missing that should soon be back, so that a lack of space or slots may pass.  Only those
+ * count that could store the collection, unless it is NULL. */
+bool missing_servers_are_expected(const struct master_server *m, const char *collection);
+
+#endif

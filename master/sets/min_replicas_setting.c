@@ -1,0 +1,89 @@
+/* Decides the cluster's -minReplicas, and proposes the entries that change it. */
+#include "master/sets/min_replicas_setting.h"
+
+#include "master/master.h"
+#include "master/raft/fsm_origin.h"
+#include "net/sys/log.h"
+
+struct min_replicas_decision min_replicas_decide(const struct raft_view *view, const struct fsm *state)
+{
+    struct min_replicas_decision d = {.wanted = state->min_replicas};
+    uint32_t votes[MIN_REPLICAS_OPTION_LAST + 1] = {0};
+    bool takes_default = state->is_new;
+
+    for (const struct raft_member *m = view->members; m < view->members + view->member_count; m++) {
+        votes[m->min_replicas] += m->up;
+        takes_default &= m->min_replicas == MIN_REPLICAS_AUTO || m->min_replicas == MIN_REPLICAS_OPTION(MIN_REPLICAS_MAJORITY);
+    }
+    if (takes_default)
+        d.wanted = MIN_REPLICAS_MAJORITY;
+    for (enum min_replicas value = MIN_REPLICAS_ALL; value <= MIN_REPLICAS_ONE; value++)
+        if (votes[MIN_REPLICAS_OPTION(value)] > view->member_count / 2)
+            d = (struct min_replicas_decision){.wanted = value, .configured = true};
+    for (const struct raft_member *m = view->members; m < view->members + view->member_count && d.dissenter == NULL; m++)
+        if (m->up && m->min_replicas != MIN_REPLICAS_AUTO && m->min_replicas != MIN_REPLICAS_OPTION(d.wanted))
+            d.dissenter = m;
+    return d;
+}
+
+bool min_replicas_awaits_servers(const struct master_server *m, enum min_replicas wanted)
+{
+    uint32_t missing = wanted == MIN_REPLICAS_MAJORITY ? 3 : 2;
+
+    if (wanted == MIN_REPLICAS_ALL || raft_cluster_fsm(m->raft)->feature_version >= FEATURE_MIN_REPLICAS)
+        return false;
+    if (cluster_is_restored(raft_cluster_fsm(m->raft))) /* it has replicated volumes, however few servers it has */
+        return false;
+    /* A server that is still opening its volumes may yet show that the cluster is not new. */
+    for (const struct data_node *n = m->topology.nodes; n != NULL && missing > 0; n = n->next)
+        missing -= n->named_all || n->away;
+    return missing > 0;
+}
+
+static void on_committed(void *arg, int rc, const char *why)
+{
+    struct master_server *m = arg;
+
+    (void)why; /* the Raft view reports a log that cannot be written */
+    m->min_replicas.proposing = false;
+    if (rc == 0)
+        min_replicas_update(m);
+}
+
+static void on_value_committed(void *arg, int rc, const char *why)
+{
+    struct master_server *m = arg;
+
+    if (rc == 0)
+        log_info("the cluster's -minReplicas is now '%s'", min_replicas_name(raft_cluster_fsm(m->raft)->min_replicas));
+    on_committed(m, rc, why);
+}
+
+static void propose(struct master_server *m, struct entry e, raft_done_fn *done)
+{
+    m->min_replicas.proposing = raft_cluster_propose(m->raft, &e, done, m) == 0;
+}
+
+/* Returns whether the next step needs a higher feature version. */
+static bool step(struct master_server *m)
+{
+    const struct fsm *state = raft_cluster_fsm(m->raft);
+    struct min_replicas_decision d = min_replicas_decide(raft_view(m->raft), state);
+
+    if (state->is_new && m->min_replicas.adopted_volumes && state->balance.mode == BALANCE_MODE_ON)
+        propose(m, ENTRY_BALANCE(BALANCE_FIELD_MODE, BALANCE_MODE_UNSET), on_committed); /* also a new cluster's default */
+    else if (state->is_new && (m->min_replicas.adopted_volumes || (d.configured && d.wanted == MIN_REPLICAS_ALL)))
+        propose(m, ENTRY_CLUSTER_IS_NOT_NEW, on_committed);
+    else if (d.wanted == state->min_replicas || min_replicas_awaits_servers(m, d.wanted))
+        return false;
+    else if (state->feature_version < FEATURE_MIN_REPLICAS)
+        return true;
+    else
+        propose(m, (struct entry){.op = ENTRY_MIN_REPLICAS, .min_replicas = d.wanted}, on_value_committed);
+    return false;
+}
+
+void min_replicas_update(struct master_server *m)
+{
+    raft_cluster_want_min_replicas(m->raft, master_leads(m) && !m->min_replicas.proposing && step(m));
+}
