@@ -10,7 +10,7 @@ import steps
 from kit.fs.data_programs import data_python, mpich_files
 from kit.fs.ganesha import ganesha_files
 from kit.image.chart import helm_binary
-from kit.release import BEFORE_SETS, COMMIT, LAST_RELEASE, released_program, released_program_with_mount
+from kit.release import released_program_with_mount
 from kit.s3.programs import boto3_directory, duckdb_directory
 from kit.system import FIXTURES, ROOT, Unsupported, built_preload, ruff_binary, schema_tools, weed_binary
 from kit.vdisk.guest import IS_POSSIBLE, guest_files
@@ -35,10 +35,7 @@ if tier != 'quick':
     with contextlib.suppress(Unsupported):  # the tests of the chart then say what is missing
         helm_binary()
 if tier not in steps.GATE_TIERS:
-    for commit in COMMIT, BEFORE_SETS, '184e384', '0961982d', 'db243ccb', 'c2cc18f6':
-        released_program(commit)
-    for commit in '89539989', '9bbc4100', LAST_RELEASE:
-        released_program_with_mount(commit)
+    released_program_with_mount()
     boto3_directory()
     duckdb_directory()
     data_python()

@@ -4,7 +4,7 @@ soak-damage: ## test every damaged volume under AddressSanitizer; `make test-slo
 	@$(ASAN_MAKE) $(SAMPLED:%=build/asan/%)
 	@DFS_TEST_WHOLE=1 python3 tests/run.py --build build/asan --asan build/asan --only $$(printf '%s,' $(SAMPLED:tests/%=asan/%))
 
-SOAKS := soak-damage soak-million soak-models soak-rolling soak-upgrade soak-kills soak-nemesis soak-assertions \
+SOAKS := soak-damage soak-million soak-models soak-rolling soak-kills soak-nemesis soak-assertions \
 	soak-restarts soak-degraded soak-copies soak-copies-asan soak-copies-tsan soak-copies-weed soak-shell
 SOAKS += soak-sim soak-erasure soak-full soak-disks soak-fs soak-s3 soak-s3-clients soak-s3-minio soak-s3-port soak-deploy soak-container soak-array
 SOAKS += soak-attached soak-csi soak-one-file soak-partial soak-room
@@ -65,7 +65,7 @@ soak-models: $(MODEL_BIN)
 	@for model in $^; do $$model long || exit 1; done
 	@python3 tests/model/relay/check.py
 
-soak-rolling soak-upgrade soak-kills soak-nemesis: soak-%: dfs
+soak-rolling soak-kills soak-nemesis: soak-%: dfs
 	@python3 tests/nemesis/soak_masters.py $* --seconds $(SOAK_SECONDS)
 
 soak-restarts: dfs

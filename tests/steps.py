@@ -94,7 +94,6 @@ SLOW_CASES = {
     'fs/test_backup': 'are_restored plain|is_restored plain|a_rebuild_keeps',
     'fs/test_commands': 'the_limit_is_255',
     'fs/test_late_changes': 'all_pairs',
-    'fs/test_umount': 'also_',
     'masters/test_bootstrap': 'killed_at_each_flush',
     'masters/test_faulty_leader': 'also_',
     'masters/test_wrong_clocks': 'a_majority_boots_wrong|restarts_follow|accepts_the_certificates',
@@ -126,9 +125,6 @@ LONG_C_TESTS = {'fault/test_crash': 'gate', 'fault/test_order': 'gate', **dict.f
 # Under AddressSanitizer, the gate runs the corpora, and the tests of the code that first reads the bytes of disks and sockets.
 # Building and running the other C tests that way takes too long for it.
 ASAN_IN_GATE = ('asan/fuzz/', 'asan/unit/needle/', 'asan/unit/net/', 'asan/unit/sys/')
-# These begin with the last release, and in `make test-full` also with earlier ones.
-ALSO_FROM = {'upgrade/test_upgrade_under_load': ('0.6.0', '0.5.0'), 'upgrade/test_package_upgrade': ('0.6.0', '0.5.0'),
-             'upgrade/test_way_back': ('0.6.0',)}
 # `make test` runs the other models.
 LONG_MODELS = {'replicas': 'gate', 'clones': 'full', 'journal': 'full', 'moves': 'full', 'expiry': 'full',
                **{'erasure_' + name: 'full' for name in ('coding', 'holders', 'replicas', 'log', 'trash', 'purge', 'adoption')}}
@@ -272,8 +268,6 @@ def all_steps(root, build, asan, tsan):
     s += [Step('nemesis/soak_sim', ['python3', os.path.join(root, 'tests/nemesis/soak_sim.py'), '--dfs', dfs, '--seeds', '0'])]
     s += [Step('real/' + x.name, x.argv, {'SIM': '0'}, 'full') for x in s if x.name.removeprefix('nemesis/test_') in NEMESES]
     s += [Step('real/' + x.name, x.argv, {'SIM': '0'}, 'full') for x in s if x.name == 'upgrade/test_upgrade_under_load']
-    s += [Step(f'{x.name}_{release}', x.argv, {'FROM': release}, 'full', x.only_computes)
-          for x in s for release in ALSO_FROM.get(x.name, ())]
     s += sanitizer_steps(root, asan, tsan)
     give_one_loop_to_twins(s)
     return s

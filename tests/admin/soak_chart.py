@@ -29,7 +29,7 @@ from kit.image.kubernetes import Kubernetes
 from kit.image.podman import IMAGE, image_from_program, podman
 from kit.manual import commands
 from kit.process import Process
-from kit.release import LAST_RELEASE, released_program
+from kit.release import released_program
 from kit.s3.client import Client, Key
 from kit.system import FIXTURES, PROMETHEUS, free_port, run, temp_dir
 
@@ -52,7 +52,7 @@ SERVICE_MONITORS = {
 
 o = arguments(__doc__)
 checks = Checks()
-isolate(checks, lambda: (helm_binary(), released_program(LAST_RELEASE)))
+isolate(checks, lambda: (helm_binary(), released_program()))
 
 
 def content_of(name):
@@ -443,7 +443,7 @@ def check_ends_of_a_hold(c):
 
 def an_upgrade_from_the_last_release(c):
     repository = IMAGE.rpartition(':')[0]
-    image_from_program(released_program(LAST_RELEASE), f'{repository}:released')
+    image_from_program(released_program(), f'{repository}:released')
     k.load_image(f'{repository}:released')
     with new_release(released_chart()):
         release.replicas, release.further_values = 3, {'image': {'tag': 'released'}}

@@ -22,6 +22,7 @@ THREE = {**PLAIN, 'updateGuard': True}
 FIVE = {**THREE, 'volumeServers': 2}
 CHANGE = {'podAnnotations': {'changed': 'yes'}}
 SERVERS, VOLUME_SERVERS = ['dfs-2', 'dfs-1', 'dfs-0'], ['dfs-volume-1', 'dfs-volume-0']  # in the order of an update
+EARLY_RELEASE = '85552a6d8'  # 0.7.0, whose chart has no hook, no CSI driver and no label for the store
 
 arguments(__doc__)
 checks = Checks()
@@ -199,9 +200,9 @@ def a_store_can_be_shut_down(c):
         c.ok('the namespace is deleted', k.wait('the stop of all pods', lambda: all('deletionTimestamp' in x for x in pods().values())))
 
 
-def an_upgrade_from_the_last_release(c, option):
+def an_upgrade_from_an_early_chart(c, option):
     with cluster():
-        must_helm('install', PLAIN, option, chart=released_chart())
+        must_helm('install', PLAIN, option, chart=released_chart(EARLY_RELEASE))
         start(*SERVERS)
         report('dfs-0', False)
         await_ready_count(2)
@@ -216,30 +217,11 @@ def an_upgrade_from_the_last_release(c, option):
         fail('dfs-0')
 
         # The API server's view of the StatefulSets freezes here, with a pod that is not ready.
-        must_helm('upgrade', {**PLAIN, **CHANGE}, chart=released_chart())
+        must_helm('upgrade', {**PLAIN, **CHANGE}, chart=released_chart(EARLY_RELEASE))
         k.wait('the end of the guard', lambda: not is_protected('dfs-1'))
         start(*SERVERS)
         must_helm('upgrade', THREE)
         check_update(c.named('after going back'), SERVERS)
-
-
-def old_volume_servers_wait_for_the_masters(c):
-    """The steps of docs/upgrading.md."""
-    def patch(index):
-        must('sh', '-c', commands('docs/helm.md', 'Replace the pods yourself', index).replace('statefulset dfs', 'statefulset dfs-volume'))
-
-    with cluster():
-        must_helm('install', {**PLAIN, 'volumeServers': 2}, chart=released_chart())
-        start(*SERVERS, *VOLUME_SERVERS)
-        patch(0)
-        must_helm('upgrade', {}, '--reuse-values')
-        for name in SERVERS:
-            c.equal('the next pod', k.wait(f'the stop of {name}', stopping), [name])
-            finish(name)
-            report(name)
-        c.equal('reused values get the grace period', k.get(f'{PODS}/dfs-0')['spec']['terminationGracePeriodSeconds'], 86400)
-        patch(1)
-        check_update(c, VOLUME_SERVERS)
 
 
 def the_csi_driver_is_added_later(c):
@@ -250,7 +232,7 @@ def the_csi_driver_is_added_later(c):
         manifest = f'{{apiVersion: v1, kind: Secret, metadata: {{name: {secret}, namespace: {NAMESPACE}}}, data: {{key: a2V5}}}}'
         k.kubectl(f'--as=system:serviceaccount:{NAMESPACE}:{pod["serviceAccountName"]}', *words, '-', text='---\n' + manifest)
     with cluster():
-        must_helm('install', LEAST, chart=released_chart())
+        must_helm('install', LEAST, chart=released_chart(EARLY_RELEASE))
         start('dfs-0')
         must_helm('upgrade', {}, '--reuse-values')
         c.equal('an upgrade does not add it', k.get('/apis/storage.k8s.io/v1/csidrivers')['items'], [])
@@ -267,12 +249,12 @@ def the_csi_driver_is_added_later(c):
 
 
 def a_tenant_needs_no_new_right(c):
-    """It has only the rights that the last release needed."""
+    """It has only the rights that the early chart needed."""
     values, tenant = {**PLAIN, 'volumeServers': 2}, '--kube-as-user=tenant'
     with cluster():
         k.kubectl('create', 'role', 'all', '--verb=*', '--resource=secrets,services,pvc,statefulsets,pdb')
         k.kubectl('create', 'rolebinding', 'all', '--role=all', '--user=tenant')
-        must_helm('install', values, tenant, chart=released_chart())
+        must_helm('install', values, tenant, chart=released_chart(EARLY_RELEASE))
         start(*SERVERS, *VOLUME_SERVERS)
         must_helm('upgrade', {}, tenant, '--reuse-values')
         k.kubectl('--as=tenant', 'apply', '-f', '-', text=must_helm('template', values))
@@ -287,7 +269,7 @@ def two_stores_keep_apart(c):
     stores = {'dfs': sorted(SERVERS), 'logs': ['logs-0']}
     values = {'first': {**THREE, 'fullnameOverride': 'dfs'}, 'second': {**LEAST, 'fullnameOverride': 'logs'}}
     with cluster():
-        must_helm('install', {'first': {**PLAIN, 'fullnameOverride': 'dfs'}}, chart=parent_of(released_chart(), aliases=['first']))
+        must_helm('install', {'first': {**PLAIN, 'fullnameOverride': 'dfs'}}, chart=parent_of(released_chart(EARLY_RELEASE), aliases=['first']))
         start(*SERVERS)
         both = parent_of(CHART, aliases=values)
         must_helm('upgrade', values, chart=both)
@@ -306,6 +288,6 @@ def two_stores_keep_apart(c):
 k = None
 run_cases(checks, [(an_update_waits_for_every_pod, False), (an_update_waits_for_every_pod, True), a_pod_fails_during_an_update,
                    two_stores_keep_apart, other_deletions_pass, a_tenant_needs_no_new_right, a_store_can_be_shut_down,
-                   the_csi_driver_is_added_later, old_volume_servers_wait_for_the_masters,
-                   (an_upgrade_from_the_last_release, '--server-side=true'), (an_upgrade_from_the_last_release, '--server-side=false')])
+                   the_csi_driver_is_added_later,
+                   (an_upgrade_from_an_early_chart, '--server-side=true'), (an_upgrade_from_an_early_chart, '--server-side=false')])
 checks.done()

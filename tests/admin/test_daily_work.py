@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """An operator's daily work on three nodes under load, with `dfs` commands only, and with a kill of the leader in the middle of each change.
-The cluster starts on release 0.1.0.  Each step builds on the one before.
+The cluster starts on the last release.  Each step builds on the one before.
 tier: slow
 sim: yes"""
 import json
@@ -16,7 +16,7 @@ from kit.checks import Checks, arguments, seed_of
 from kit.cluster import Cluster
 from kit.dat import volume_of
 from kit.node import Node
-from kit.release import released_program
+from kit.release import released_program, version_of
 from kit.system import preload, temp_dir
 from kit.wait import PATIENCE_S
 from kit.workload import Caller, Mix, Workers
@@ -25,7 +25,7 @@ o = arguments(__doc__)
 c = Checks()
 SEED = seed_of('daily work')
 try:
-    OLD = released_program('184e384')
+    OLD = released_program()
 except LookupError as why:
     c.skip_all(why)
 OPTIONS = ['-master.volumeSizeLimitMB=2', '-pulseSeconds=1', '-volume.max=100', '-zeroAheadMB=0', '-minFreeSpace=0', '-loops=1',
@@ -127,7 +127,7 @@ def is_healthy_and_serving():
 
 
 def upgrade_node_by_node():
-    release = subprocess.check_output([o.dfs, 'version'], text=True).split()[1]
+    old, release = version_of(OLD), version_of(o.dfs)
     for i, node in enumerate(s.nodes):
         node.end()
         node.dfs = o.dfs
@@ -136,11 +136,9 @@ def upgrade_node_by_node():
             kill_leader()
         is_healthy_and_serving()
         if i == 0:
-            s.wait('a note about the versions', lambda: '0.1.0' in (text := dfs('status')[1]) and release in text)
-            status, _, errors = dfs('collection', 'set', 'photos', '-quota', '1t')
-            c.ok('a policy needs all masters upgraded', status == 1 and errors.count('\n') == 1 and 'pgrade' in errors, errors)
+            s.wait('a note about the versions', lambda: old in (text := dfs('status')[1]) and release in text)
     s.wait('one release', lambda: [n.get('Release') for n in listed('node')] == [release] * 6, explain=lambda: listed('node'))
-    s.wait('the end of the note', lambda: '0.1.0' not in dfs('status')[1])
+    s.wait('the end of the note', lambda: old not in dfs('status')[1])
 
 
 def find_the_largest_collection():

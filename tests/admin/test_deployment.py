@@ -17,7 +17,6 @@ sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases, seed_of
 from kit.client import ask, json_of
 from kit.manual import commands
-from kit.release import BEFORE_SETS, released_program
 from kit.s3 import programs
 from kit.system import ROOT, run, temp_dir, weed_binary
 from kit.systemd.container import Container, output
@@ -30,7 +29,8 @@ if os.geteuid() != 0 or not os.path.exists('/dev/fuse'):
     c.skip_all('containers with systemd need root, and the mount needs FUSE')
 seed = seed_of('deploy')
 WHOLE = bool(os.environ.get('DFS_TEST_WHOLE'))
-WEED, RELEASE = (weed_binary(), released_program(BEFORE_SETS)) if WHOLE else (None, None)
+WEED = weed_binary() if WHOLE else None
+EARLY_UNITS = 'af654dc'  # its units override dfs.ini
 INSTALL = commands('docs/deployment.md', '4. Install the package')
 AWS, home = programs.boto3_directory(), temp_dir()
 KEYS = commands('docs/deployment.md', '5. Generate keys and certificates', 1)
@@ -323,11 +323,11 @@ def from_released_units(units, ignored):
     node = Container(network)
 
     def released(name):
-        return output('git', 'show', f'{BEFORE_SETS}:conf/{name}', cwd=ROOT) + '\n'
+        return output('git', 'show', f'{EARLY_UNITS}:conf/{name}', cwd=ROOT) + '\n'
 
     def places():
         return node.type('ss -Hltn | awk "{print \\$4}" | sort; find / -xdev -name state -o -name dfs.cluster | sort')
-    shutil.copy(RELEASE, node.path('/usr/local/bin/dfs'))
+    shutil.copy(o.dfs, node.path('/usr/local/bin/dfs'))
     node.type('id dfs || useradd --system dfs; install -d -o dfs -g dfs /data/dfs /other; mkdir /etc/dfs')
     options = released('dfs.ini') + f'ip = {node.host}\nmaster = {node.host}:9333\nport = 8099\nmax = 5\n'
     node.path(INI).write_text(options + ignored)
@@ -340,7 +340,7 @@ def from_released_units(units, ignored):
     c.ok('the package names what overrides it', 'overrides the unit' in node.type(INSTALL))
     node.type(f'cp --remove-destination /usr/bin/dfs /usr/local/bin; systemctl restart {units}')
     wait_for('the file under the old units', lambda: read(node, fid, b'old'))
-    c.equal('old units, new program: the same directories and ports', places(), before)
+    c.equal('old units, the packaged program: the same directories and ports', places(), before)
     switch = commands('docs/upgrading.md', 'From units that were installed by hand').replace('dfs-server', units)
     c.ok('a line that had no effect is rejected', "holds this node's data" in node.attempt(switch.replace(units, units.split()[0]))[1])
     node.path(INI).write_text(options)

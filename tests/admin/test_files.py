@@ -16,7 +16,6 @@ from kit.cluster import ReplicaCluster
 from kit.grpc_client import Code, Peer
 from kit.manual import commands
 from kit.node import Server
-from kit.release import released_program
 from kit.s3.servers import S3Server
 from kit.system import temp_dir
 from kit.wait import PATIENCE_S, wait_for
@@ -292,15 +291,7 @@ def permission(c):
     s.end()
 
 
-def an_older_server(c):
-    with ReplicaCluster(DFS, servers=1) as s:
-        s.volume_nodes[0].dfs = released_program('184e384')
-        s.up(feature_version=0)
-        fid = s.put(b'x', '000')
-        rejected(c, Shell(s.masters)('ls'), 1, f'cannot list volume {volume_of(fid)}: {s.volume_nodes[0].volume} runs an older version')
-
-
 checks = Checks()
 run_cases(checks, [filters, streams, an_interrupted_put_leaves_no_chunks, a_filter_does_not_separate_chunks_from_their_manifest, lists,
-                   the_manual, failures, gateways, permission, an_older_server])
+                   the_manual, failures, gateways, permission])
 checks.done()

@@ -17,8 +17,7 @@ from kit.client import ask
 from kit.cluster import ReplicaCluster
 from kit.manual import commands
 from kit.mixed import MixedCluster
-from kit.node import Master, Server
-from kit.release import released_program
+from kit.node import Server
 from kit.system import run, small_disk, temp_dir
 from kit.wait import PATIENCE_S
 
@@ -293,27 +292,14 @@ def many_collections(c):
                     list(range(1, len(names) + 1)))
 
 
-def older_servers(c):
-    try:
-        old = released_program('184e384')
-    except LookupError as why:
-        print(f'skipped: {why}')
-        return
-    master = Master(old)
-    for what in 'node', 'disk', 'volume', 'collection':
-        status, out, errors = dfs(master.master, what)
-        c.ok(f'{what} ls against an older master', (status, out) == (1, '') and 'older version' in errors, errors)
-    master.end()
-    with MixedCluster(o.dfs, 'dfs', ['dfs', 'weed']) as s:
-        s.volume_nodes[0].dfs = old
-        s.up()
-        c.equal('their versions', sorted(r['VERSION'] for r in rows(s.masters, 'node') if r['ROLE'] == 'volume'), ['0.1.0', 'SeaweedFS'])
-        c.equal('their disks', [(r['PATH'], r['STATE']) for r in rows(s.masters, 'disk')], [('-', 'unknown')] * 2)
-        s.wait('the advice', lambda: 'upgrade it' in dfs(s.masters, 'disk')[2])
+def a_server_of_seaweedfs(c):
+    with MixedCluster(o.dfs, 'dfs', ['dfs', 'weed']).up() as s:
+        c.equal('the versions', sorted(r['VERSION'] for r in rows(s.masters, 'node') if r['ROLE'] == 'volume')[1:], ['SeaweedFS'])
+        c.equal('its disk', [r['STATE'] for r in rows(s.masters, 'disk') if r['PATH'] == '-'], ['unknown'])
         volume = volume_of(s.put(b'x', '001'))
-        becomes(c, s, 'their volume', lambda: states(entries(s.masters, 'volume', str(volume)), 'Id'), {volume: 'writable'})
+        becomes(c, s, 'a volume of both', lambda: states(entries(s.masters, 'volume', str(volume)), 'Id'), {volume: 'writable'})
 
 
 run_cases(checks, [a_healthy_cluster, servers_and_masters_that_are_down, hostile_names_stay_text, one_node_with_a_virtual_disk,
-                   policies, a_full_volume, ids_with_large_gaps, many_collections, older_servers], 2)
+                   policies, a_full_volume, ids_with_large_gaps, many_collections, a_server_of_seaweedfs], 2)
 checks.done()

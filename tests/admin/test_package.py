@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The Debian package passes lintian, names its release, has no dead link, and replaces that of release 0.1.0 on a running node.
+"""The Debian package passes lintian, names its release, has no dead link, and replaces that of the last release on a running node.
 It serves all four interfaces, and so does an installation under a prefix."""
 import gzip
 import os
@@ -11,7 +11,7 @@ import sys
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases
 from kit.network import Namespaces
-from kit.release import released_program
+from kit.release import released_program, version_of
 from kit.system import ROOT, run, temp_dir
 from kit.systemd.container import Container, output
 from kit.systemd.deployment import released_package
@@ -101,8 +101,8 @@ def an_installation_under_a_prefix_does_so_too(c):
         use_all_interfaces(c, node, prefix)
 
 
-def it_upgrades_0_1_0(c):
-    old = released_package('184e384', '0.1.0+99991231.235959')
+def it_upgrades_the_last_release(c):
+    old = released_package()
     with Namespaces() as network:
         node = Container(network)
         shutil.copy(old, node.path('/srv/old.deb'))
@@ -110,7 +110,7 @@ def it_upgrades_0_1_0(c):
         node.type('dpkg -i old.deb; echo "; a change" >>/etc/dfs/dfs.ini; systemctl start dfs-server; echo hello >a.txt')
         fid = wait_for('an upload', lambda: re.search(r'"fid": ?"([^"]+)', node.attempt('dfs upload a.txt')[1]))[1]
         options = node.path('/etc/dfs/dfs.ini').read_text()
-        c.equal('before', node.type('dfs version').split()[1], '0.1.0')
+        c.equal('before', node.type('dfs version').split()[1], version_of(released_program()))
         node.type('rm a.txt; dpkg --refuse-downgrade -i new.deb')
         c.equal('the service runs the new program', node.type(f'/proc/{node.show("MainPID")}/exe version'), output(o.dfs, 'version'))
         wait_for('dfs status', lambda: node.attempt('dfs status')[0] == 0)
@@ -122,9 +122,9 @@ def it_upgrades_0_1_0(c):
 if os.geteuid() != 0 or not os.path.exists('/dev/fuse'):
     checks.skip_all('containers with systemd need root, and the mount needs FUSE')
 try:
-    released_program('184e384')
+    released_program()
 except LookupError as why:
     checks.skip_all(why)
 run_cases(checks, [lintian_finds_nothing, it_names_its_release, no_link_is_dead, backtraces_have_names, it_serves_all_interfaces,
-                   an_installation_under_a_prefix_does_so_too, it_upgrades_0_1_0])
+                   an_installation_under_a_prefix_does_so_too, it_upgrades_the_last_release])
 checks.done()

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Derived collections: their names, earlier releases, and tenants whose bytes stay on the disk type that they name.
+"""Derived collections: their names, and tenants whose bytes stay on the disk type that they name.
 sim: yes
 tier: slow"""
 import contextlib
@@ -20,7 +20,6 @@ from kit.manual import commands
 from kit.nbd import Disks, Gateway, Registers
 from kit.node import empty_directory
 from kit.placement import MixedDisks, files_with, mark_of, marked, types_with
-from kit.release import released_program
 from kit.room.layout import Shape, ShapedCluster
 from kit.s3.servers import S3Gateway
 from kit.system import run, temp_dir
@@ -28,7 +27,7 @@ from kit.vdisk.history import wait_readable
 from kit.wait import PATIENCE_S, eventually
 
 KIB, MIB = 1 << 10, 1 << 20
-FAST, WITHOUT_DERIVED = 'dfs-data@fast', '89539989'
+FAST = 'dfs-data@fast'
 
 
 def rejects(c, s, text, *words):
@@ -360,73 +359,6 @@ def journals_must_cover_the_strongest_collection(c):
         c.equal('policies', policies, {'dfs-log': '002', 'dfs-data': '002', 'dfs-data@safe': '002', 'dfs-data@scratch': '000'})
 
 
-def older_nodes_are_kept_away(c):
-    old = released_program(WITHOUT_DERIVED)
-    with MixedDisks(o.dfs, servers=3) as s:
-        s[0].dfs = s.volume_nodes[0].dfs = old
-        s.up()
-        disks = Disks(o.dfs, s.masters)
-        disks.create('vm')
-        rejects(c, s, 'upgrade all masters', 'nbd', 'set', 'vm', '-collection=' + FAST)
-        rejects(c, s, 'upgrade all masters', 'collection', 'set', 'photos', '-disk=ssd', '-coldDisk=hdd')
-        s[0].dfs = o.dfs
-        s[0].restart()
-        s.converge()
-        rejects(c, s, 'upgrade all volume servers', 'collection', 'set', FAST, '-disk=ssd')
-        s.volume_nodes[0].kill()
-        s.set_policy(FAST, '-disk=ssd')
-        s.volume_nodes[0].start()
-        s.converge()
-        s.wait('the volumes', lambda: s.ask_leader(f'/vol/grow?count=6&collection={FAST}').get('count'))
-        c.equal('volumes on the older server', [p.name for p in s.volume_nodes[0].dats().values() if '@' in p.name], [])
-        with Gateway(old, s.masters).start() as gateway:
-            with gateway.connect('vm') as guest:
-                guest.write(0, b'x')
-                rejects(c, s, 'upgrade it first', 'nbd', 'set', 'vm', '-collection=' + FAST)
-                guest.disconnect()
-            disks.must('release', 'vm')
-            disks.must('set', 'vm', '-collection=' + FAST)
-            c.ok('an older gateway rejects the disk', gateway.rejection('vm'))
-        c.equal('which keeps its collection', disks.ls()['Disks'][0]['Collection'], FAST)
-
-
-def a_downgrade_works_until_the_first_use(c):
-    old = released_program(WITHOUT_DERIVED)
-    with MixedDisks(o.dfs, servers=2).up() as s:
-        with Tenants(s) as t:
-            t.fs.create('team', '-collection=none', '-format=2')  # as in an upgraded cluster
-            for name in t.TYPES:
-                t.s3.must('s3', 'bucket', name, '-collection=s3')
-                t.s3.must('s3', 'bucket', name, '-collection=none', '-storageClass=STANDARD_IA')
-                t.fs.create(f'team/{name}', '-collection=none')
-                t.disks.must('create', name, '-size=64m', '-collection=dfs-data')
-            t.write(0)
-            for words in ['s3', 'bucket', 'fast'], ['fs', 'set', 'team/fast'], ['nbd', 'set', 'fast']:
-                s.must(*words, '-collection=none')
-                rejects(c, s, 'valid names', *words, f'-collection={FAST}')
-            s.set_policy('s3', '-disk=hdd', '-coldDisk=none')
-            contents = t.contents()
-        c.equal('exit statuses', s.end(), {})
-        for node in *s.nodes, *s.volume_nodes:
-            node.dfs = old
-        with Tenants(s.up(), old) as t:
-            c.ok('release 0.5.0 reads everything', t.contents() == contents)
-            t.write(1)
-        c.ok('and is healthy', eventually(lambda: run([old, 'status', f'-master={s.masters}'])[0] == 0))
-
-
-def an_older_backup_copies_everything_and_fails(c):
-    backup = pathlib.Path(temp_dir())
-    with MixedDisks(o.dfs, servers=2).up() as s, Tenants(s) as t:
-        t.create()
-        t.write(0)
-        status, said = run([released_program(WITHOUT_DERIVED), 'backup', f'-master={s.masters}', backup], PATIENCE_S)
-        c.ok('it does not report success', status == 1, said)
-        c.equal('the collections', {p.stem.rpartition('_')[0] for p in backup.glob('*@*.dat')}, derived_volumes(s.volume_nodes[0]))
-        c.ok('this version completes that backup', (result := s.tool('backup', str(backup)))[0] == 0, result)
-        c.ok('no pin stays', eventually(lambda: not t.disks.info('fast')['Snapshots']), t.disks.info('fast'))
-
-
 def an_imported_collection_keeps_its_blobs(c):
     with MixedDisks(o.dfs, servers=1, master_options=['-defaultReplication=000']).up(0) as s:
         fid = s.put(b'a blob', '000', 'collection=photos')
@@ -464,7 +396,6 @@ o = arguments(__doc__)
 checks = Checks()
 run_cases(checks, [names_and_settings_are_checked, disks_stay_on_their_disk_type, another_collection_gets_only_new_data,
                    a_full_collection_frees_only_its_own_space, a_disk_also_frees_the_collection_that_it_has_left,
-                   all_tenants_stay_on_their_disks, journals_must_cover_the_strongest_collection, older_nodes_are_kept_away,
-                   a_downgrade_works_until_the_first_use, an_older_backup_copies_everything_and_fails,
+                   all_tenants_stay_on_their_disks, journals_must_cover_the_strongest_collection,
                    an_imported_collection_keeps_its_blobs, the_guide_works])
 checks.done()

@@ -13,7 +13,6 @@ from kit.cluster import ReplicaCluster
 from kit.manual import commands
 from kit.nbd import Disks, Gateway
 from kit.node import Master, Server
-from kit.release import released_program
 from kit.s3.servers import S3Gateway, S3Server
 from kit.system import ROOT, run, temp_dir
 
@@ -165,11 +164,8 @@ def a_backup_carries_the_policies(c):
     status, said = run([o.dfs, 'restore', '-dir=' + temp_dir(), backup])
     c.ok('a damaged file stops the restore', status == 1 and 'dfs.policies' in said, said)
     damaged.write_bytes(intact)
-
-    def restores_only_files(name, program, *words):
-        status, said = run([program, 'restore', '-dir=' + temp_dir(), *words, backup])
-        c.ok(f'{name} restores the files without the policies', status == 0 and '1 file' in said and 'policies' not in said, said)
-    restores_only_files('-volumes', o.dfs, '-volumes=1')
+    status, said = run([o.dfs, 'restore', '-dir=' + temp_dir(), '-volumes=1', backup])
+    c.ok('-volumes restores the files without the policies', status == 0 and '1 file' in said and 'policies' not in said, said)
     server.data = temp_dir()
     status, said = run([o.dfs, 'restore', '-dir=' + server.data, backup])
     c.ok('the restore', status == 0 and '2 collections' in said, said)
@@ -180,7 +176,6 @@ def a_backup_carries_the_policies(c):
                 {'': {'QuotaBytes': 5 << 30}, 'photos': {'Replication': '000', 'Disk': 'hdd', 'Ttl': '2y', 'QuotaBytes': 1 << 40}})
         server.wait('a write', lambda: server.put(b'y', assign='collection=photos'))
         server.abort()
-    restores_only_files('an older version', released_program('184e384'))
 
 
 def the_manual_works(c):
@@ -227,21 +222,6 @@ def a_quota_from_before_s3_does_not_stop_it(c):
         c.equal('the policy is not enforced', policy_of(s, 's3'), {})
 
 
-def an_old_master_is_named(c):
-    with ReplicaCluster(o.dfs, masters=3, servers=1) as s:
-        old = s[2]
-        old.dfs = released_program('184e384')
-        s.up(0)
-
-        def rejection():
-            if s.leader() is old:
-                s.command('transfer', s[0].master)
-            status, said = dfs(s, 'collection', 'set', 'photos', '-quota=1g')
-            return status == 1 and 'without policies' in said and said
-        c.ok('in one line', old.master in (said := s.wait('the rejection', rejection)) and said.count('\n') == 1, said)
-        c.ok('the feature version stays', s.ask_leader('/vol/sets').get('Level', 0) < 5)
-
-
 def a_huge_quota_does_not_stop_backups(c):
     with ReplicaCluster(o.dfs, servers=1).up(0) as s:
         s.put(b'x', '000', 'collection=photos')
@@ -268,6 +248,6 @@ checks = Checks()
 run_cases(checks, [wrong_changes_are_rejected_in_one_line, the_policy_governs_every_path, a_quota_holds_through_failures,
                    a_quota_stops_every_upload_and_nothing_else, a_backup_carries_the_policies, the_manual_works,
                    disks_and_buckets_follow_a_replication,
-                   the_gateway_collections_take_no_limits, a_quota_from_before_s3_does_not_stop_it, an_old_master_is_named,
+                   the_gateway_collections_take_no_limits, a_quota_from_before_s3_does_not_stop_it,
                    the_first_format_is_opened, a_huge_quota_does_not_stop_backups], at_once=4)
 checks.done()

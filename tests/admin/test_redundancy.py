@@ -18,7 +18,6 @@ from kit.fs.servers import FsGateway
 from kit.manual import blocks
 from kit.nbd import Disks
 from kit.placement import MixedDisks, marked, types_with
-from kit.release import released_program
 from kit.room.layout import Shape, ShapedCluster
 from kit.s3.servers import S3Gateway
 from kit.system import run, temp_dir
@@ -160,11 +159,10 @@ def content_does_not_spill_onto_a_named_type(c):
         c.ok('which goes there', 'ssd' in types_with(s, 'later'))
 
 
-def a_tenant_on_ssds_outlasts_full_hdds(c, release=None):
-    program = released_program(release) if release else o.dfs
+def a_tenant_on_ssds_outlasts_full_hdds(c):
     s = ShapedCluster(o.dfs, Shape([('r1', 48)], '000', 'hdd'))
     s.volume_nodes[0].use_disks({s.volume_nodes[0].data: 'hdd', temp_dir(): 'ssd'})
-    with s.up(), S3Gateway(program, s.masters, ['-partitions=1']).up() as gateway:
+    with s.up(), S3Gateway(o.dfs, s.masters, ['-partitions=1']).up() as gateway:
         def upload(bucket, name, size):
             with gateway.client() as s3:
                 return s3.put(bucket, str(name), bytes(size)).status == 200
@@ -176,7 +174,7 @@ def a_tenant_on_ssds_outlasts_full_hdds(c, release=None):
         time.sleep(5)  # an idle partition probes a store that has no room
         c.ok('the other takes enough names for new tables', all(upload('fast', i, 4 * KIB) for i in range(300)))
         c.ok('and content', upload('fast', 'large', 1024 * KIB))
-        wishes = 'dfs-data&tables=false', 's3', 'dfs-data&tables=true', 'dfs-data'  # release 0.6.0 does not send `tables`
+        wishes = 'dfs-data&tables=false', 's3', 'dfs-data&tables=true', 'dfs-data'
         c.equal('which assigns of gateways get ids', [x for x in wishes if 'fid' in s[0].assign(f'primaries=true&collection={x}')],
                 ['dfs-data&tables=true', 'dfs-data'])
         image = pathlib.Path(temp_dir(), 'image')
@@ -207,5 +205,5 @@ run_cases(checks, [a_derived_collection_takes_the_replication_of_its_base,
                    the_status_advises_only_a_replication_that_fits_and_lowers_nothing, a_weaker_policy_gets_a_warning,
                    a_move_to_a_weaker_collection_gets_a_warning, journals_are_compared_with_codes, the_manual_leaves_tenants_alone,
                    content_does_not_spill_onto_a_named_type, a_tenant_on_ssds_outlasts_full_hdds,
-                   (a_tenant_on_ssds_outlasts_full_hdds, '9bbc4100'), content_falls_back_during_an_outage, a_degraded_volume_may_mix_types])
+                   content_falls_back_during_an_outage, a_degraded_volume_may_mix_types])
 checks.done()

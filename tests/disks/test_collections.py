@@ -14,7 +14,6 @@ from kit.client import ask, json_of, volumes_of, wrong_cookie
 from kit.cluster import ReplicaCluster
 from kit.dat import key_of, volume_of
 from kit.grpc_client import MASTER, VOLUME, Peer, message
-from kit.release import released_program
 from kit.system import large_output, run, small_disk, temp_dir
 
 o = arguments(__doc__)
@@ -150,18 +149,6 @@ def a_users_collection_of_the_same_name_is_unchanged(c):
         delete(s, fid)
         c.ok('readDeleted finds the file', server.read(fid + '?readDeleted=true') == SEGMENT)
         c.equal('/col/delete', ask(s[0].master, f'/col/delete?{DATA}')[0], 204)
-
-
-def volumes_avoid_a_server_of_an_earlier_release(c):
-    s = ReplicaCluster(o.dfs, servers=2)
-    new, old = s.volume_nodes
-    old.dfs = released_program('184e384')
-    with s.up():
-        enable(s)
-        s.wait('four volumes', lambda: len(new.dats()) + len(old.dats()) >= 4 or not ask(s[0].master, f'/vol/grow?{DATA}&count=4'))
-        c.equal('none is on the old server', old.dats(), {})
-        body = ask(s[0].master, f'/dir/assign?{DATA}&replication=001')[2]
-        c.ok('the error says why two replicas cannot be placed', b'1 had a version that is too old for this collection' in body, body)
 
 
 def holes_survive_backfill_check_and_export(c):
@@ -311,7 +298,7 @@ def the_reserve_lets_a_full_store_free_space(c):
 run_cases(checks, [unverified_reads_return_only_their_range, pages_of_a_database_are_written_over_zeros,
                    a_corrupt_cookie_is_not_absence, a_damaged_volume_reports_no_absence,
                    journals_cannot_be_deleted_expired_or_undone, a_users_collection_of_the_same_name_is_unchanged,
-                   volumes_avoid_a_server_of_an_earlier_release, holes_survive_backfill_check_and_export,
+                   holes_survive_backfill_check_and_export,
                    holes_survive_backup_and_restore, a_backup_drops_the_records_that_were_punched_later, a_failed_delete_is_completed_by_repair,
                    the_log_is_vacuumed_without_waiting_for_the_interval, the_reserve_lets_a_full_store_free_space,
                    a_full_store_does_not_vacuum_for_each_root], 3)

@@ -18,7 +18,6 @@ from kit.keys import Keys, proof
 from kit.nbd import BLOCK, READ, Disks, Gateway
 from kit.node import Server
 from kit.page_cache import drop_pages
-from kit.release import LAST_RELEASE, released_program
 from kit.system import run, temp_dir
 
 o = arguments(__doc__)
@@ -42,10 +41,6 @@ def is_offered(address, fid, query='', headers=None):
 
 def listed(server, result='served'):
     return metric(server.volume, 'dfs_volume_listed_ranges_total', {'result': result}) or 0
-
-
-def responses(server, status):
-    return metric(server.volume, 'SeaweedFS_volumeServer_request_total', {'type': 'GET', 'code': status}) or 0
 
 
 def flip(server, find):
@@ -271,36 +266,7 @@ def a_server_that_fails_costs_one_timeout(c):
         guest.read_until_listed(s, others[1:])
 
 
-def the_last_release_works_beside_this_one(c):
-    s = ReplicaCluster(o.dfs, servers=2, server_options=FAST)
-    new, old = s.volume_nodes
-    old.dfs = s[0].dfs = released_program(LAST_RELEASE)
-    with s.up():
-        with guest_on(s, '001') as guest:
-            guest.read_until_listed(s, [new])
-            before = responses(old, 200)
-            for _ in range(20):
-                guest.read()
-            c.ok('its server gets no lists, to which it would respond with whole needles', responses(old, 200) - before < 10)
-        with Gateway(old.dfs, s.masters).start() as gateway, gateway.attach('vm@checkpoint') as disk:
-            c.ok('its gateway reads', all(disk.read(at, BLOCK) == DATA[at:at + BLOCK] for at in range(0, len(DATA), 16 * BLOCK)))
-
-
-def a_server_may_go_back_after_its_offer(c):
-    with ReplicaCluster(o.dfs, servers=1, server_options=FAST).up(0) as s, guest_on(s, '000') as guest:
-        server, = s.volume_nodes
-        guest.read_until_listed(s, [server])
-        server.end()
-        server.dfs = released_program(LAST_RELEASE)
-        server.start().wait_loaded()
-        guest.read()
-        before = responses(server, 206)
-        guest.read()
-        c.ok('the gateway reads singly again', s.wait('the counter', lambda: responses(server, 206) - before >= DEPTH))
-
-
 run_cases(checks, [each_range_has_its_own_result, a_disk_that_seeks_takes_no_lists, only_the_cluster_key_admits_a_list, a_token_admits_no_list,
                    a_list_spans_directories, the_list_of_a_client_that_has_left_is_dropped,
-                   a_damaged_range_fails_alone, a_server_that_fails_costs_one_timeout, ranges_count_for_their_tenant,
-                   the_last_release_works_beside_this_one, a_server_may_go_back_after_its_offer])
+                   a_damaged_range_fails_alone, a_server_that_fails_costs_one_timeout, ranges_count_for_their_tenant])
 checks.done()

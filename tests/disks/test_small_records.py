@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Where the small records of a disk go with -journalDir, what they cost there, and how they are deleted.  Also beside release 0.7.0.
+"""Where the small records of a disk go with -journalDir, what they cost there, and how they are deleted.  The last release replays them.
 sim: yes"""
 import contextlib
 import glob
@@ -20,7 +20,6 @@ from kit.security.deployment import secured
 from kit.vdisk.faults import DISK, JOINED_DELETES, Rig
 
 DISK_BYTES, MIB, PAGE = 32 << 20, 1 << 20, 4 * BLOCK
-RELEASE = '85552a6d8'
 HOLD_S = 10  # for which the ranges of a stream are kept
 ZEROS, LONE_FLUSHES = 'dfs_volume_zeroed_bytes_total', 'dfs_volume_lone_flushes_total'
 
@@ -126,7 +125,7 @@ def one_guest(c):
 
 
 def the_release_replays_spread_records(c):
-    old = released_program(RELEASE)
+    old = released_program()
     with guest() as g:
         g.spread()
         g.write([10 * MIB], MIB, 1)
@@ -134,22 +133,6 @@ def the_release_replays_spread_records(c):
         g.collect_garbage('old')
 
 
-def beside_a_server_of_the_release(c):
-    old = released_program(RELEASE)
-    with guest() as g:
-        g.scatter(200, BLOCK, 1)
-        g.collect_garbage('new')
-        for number, node in enumerate(g.s.volume_nodes):
-            node.end()
-            node.dfs = old
-            g.s.up().converge()
-            g.s.wait('the SSDs', lambda: g.scatter(1, BLOCK, 1) or all(g.records_on_ssds()))
-            g.spread()
-            g.scatter(200, BLOCK, 1)
-            g.collect_garbage(f'mixed{number}')
-        c.ok('all garbage is deleted with one, two and three of them, and nothing else', g.survives_takeover(o.dfs))
-
-
 with make_network() as network:
-    run_cases(checks, [one_guest, the_release_replays_spread_records, beside_a_server_of_the_release])
+    run_cases(checks, [one_guest, the_release_replays_spread_records])
 checks.done()

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The code of a policy together with backups, disk types, a ttl and an earlier release.
+"""The code of a policy together with backups, disk types and a ttl.
 sim: yes"""
 import os
 import pathlib
@@ -13,10 +13,8 @@ from kit.dat import volume_of
 from kit.erasure.cluster import COLLECTION, CodedCluster
 from kit.erasure.files import is_coded
 from kit.node import Server
-from kit.release import released_program
 from kit.system import preload, run, temp_dir
 
-BEFORE_CODES = '184e384'
 
 
 def a_backup_carries_the_code(c):
@@ -80,61 +78,6 @@ def expired_volumes_take_their_shards(c):
         s.wait_no_shards()
 
 
-def an_earlier_release_is_named(c):
-    with CodedCluster(o.dfs, masters=3) as s:
-        old_master, old_server = s[2], s.volume_nodes[2]
-        old_master.dfs = old_server.dfs = released_program(BEFORE_CODES)
-        s.up()
-
-        def wait_refused(phrase):
-            def test():
-                if old_master.dfs != o.dfs and s.leader() is old_master:
-                    s.command('transfer', s[0].master)
-                    return False
-                status, said = s.tool('ec', 'policy', f'-collection={COLLECTION}', '-code=2+1', '-apply')
-                return status == 1 and phrase in said
-            s.wait(f'a refusal with {phrase}', test, explain=lambda: s.tool('ec', 'policy', '-collection=x', '-code=2+1')[1])
-        wait_refused('without erasure coding: upgrade all masters')
-        old_master.dfs = o.dfs
-        old_master.restart()
-        wait_refused('1 server runs SeaweedFS or an older dfs')
-        c.ok('the feature version stays', s.wait('the level', lambda: s.leader().group().get('Level')) < 5)
-
-        volume_id, files = s.fill(random.Random(1), replication='002')
-        s.add_server().start()
-        s.set_code('2+1')
-
-        def status_after_request():  # an election loses a request that has not begun
-            s.encode(volume_id)
-            return s.tool('ec', 'status', volume_id)[1]
-        s.wait('the reason', lambda: f'a replica on {old_server.volume}, which runs' in status_after_request())
-        old_server.dfs = o.dfs
-        old_server.restart()
-        s.wait('a shard set', lambda: 'Shard set' in status_after_request())
-        s.wait_coded(volume_id)
-        c.equal('files', s.wrong_files(files), {})
-
-
-def a_server_that_returns_to_an_earlier_release_is_replaced(c):
-    with CodedCluster(o.dfs, servers=4, master_options=['-repairDelay=1s']).up() as s:
-        volume_id, files = s.coded_volume(random.Random(1), '2+1')
-        [(set_id, shards)] = s.wait_shards('2+1').items()
-        old = next(x.server for x in shards if x.server in s.full(volume_id))
-        others = [v for v in s.volume_nodes if v is not old]
-        old.dfs = released_program(BEFORE_CODES)
-        old.restart()
-        s.delete(gone := next(iter(files)))
-        files[gone] = 404
-        s.wait('a new replica', lambda: len(set(s.full(volume_id)) - {old}) == 2, explain=s.describe_coding)
-        c.equal('files', s.wrong_files(files, s.full(volume_id)), {})
-        s.must('volume', 'drain', '-wait=false', old.volume)
-        s.wait('a new shard', lambda: len(s.shards(others)) == 3, explain=s.describe_coding)
-        old.dfs = o.dfs
-        old.restart()
-        c.equal('the surplus shard is removed after an upgrade', list(s.wait_shards('2+1')), [set_id])
-        c.equal('files after the upgrade', s.wrong_files(files), {})
-
-
 def a_coded_volume_is_restored_and_coded_again(c):
     with CodedCluster(o.dfs).up() as s:
         volume_id, files = s.coded_volume(random.Random(1), '2+1')
@@ -149,6 +92,6 @@ def a_coded_volume_is_restored_and_coded_again(c):
 
 o = arguments(__doc__)
 checks = Checks()
-run_cases(checks, [a_backup_carries_the_code, shards_follow_the_disk_type, expired_volumes_take_their_shards, an_earlier_release_is_named,
-                   a_server_that_returns_to_an_earlier_release_is_replaced, a_coded_volume_is_restored_and_coded_again])
+run_cases(checks, [a_backup_carries_the_code, shards_follow_the_disk_type, expired_volumes_take_their_shards,
+                   a_coded_volume_is_restored_and_coded_again])
 checks.done()

@@ -14,10 +14,8 @@ from kit.checks import Checks, arguments, run_cases, seed_of
 from kit.client import metric
 from kit.fs.faults import DrivenMount
 from kit.fs.mounts import error_of
-from kit.fs.servers import FsGateway, FsServer
-from kit.release import released_program
+from kit.fs.servers import FsServer
 from kit.system import free_port, temp_dir
-from kit.wait import eventually
 
 o = arguments(__doc__)
 checks = Checks()
@@ -178,23 +176,9 @@ def a_removed_key_opens_nothing(c):
         c.equal('once the command has returned', error_of(a.read_file, name), errno.EACCES)
 
 
-def an_older_gateway_stops_the_leases(c):
-    def is_leased():
-        error_of(a.read_file, 'mixed/absent')
-        return cost(lambda name: error_of(a.read_file, name), names_in('mixed', 10))[0] == 0
-
-    with mounted() as a:
-        a.mkdir('mixed')
-        c.ok('before it starts', is_leased())
-        with FsGateway(released_program('9bbc4100'), server.masters).up():
-            c.ok('while it runs', eventually(lambda: not is_leased()))
-        c.ok('after it has gone', eventually(is_leased))
-
-
 metrics_address = f'127.0.0.1:{free_port()}'
 with FsServer(o.dfs, ['-fs.metricsPort=' + metrics_address.split(':')[1], '-dataCenter=a', '-fs.holderDataCenter=a']).up() as server:
     server.create('home', '-format=2')  # which the older gateway can hold
     run_cases(checks, [attributes_join_the_close, unchanged_files_need_no_call, a_lease_hides_no_change,
-                       a_removal_recalls_each_directory_once, an_old_kernel_delays_one_removal, a_removed_key_opens_nothing,
-                       an_older_gateway_stops_the_leases])
+                       a_removal_recalls_each_directory_once, an_old_kernel_delays_one_removal, a_removed_key_opens_nothing])
 checks.done()

@@ -21,7 +21,6 @@ from kit.fs.mounts import Mount, isolate, mount_point
 from kit.fs.servers import FsServer
 from kit.grpcio import Code
 from kit.nbd import ask_registers
-from kit.release import released_program
 from kit.strace import Strace
 from kit.system import run, small_disk, temp_dir
 from kit.tokens import write_toml
@@ -344,28 +343,11 @@ def a_claim_has_at_most_256_snapshots(c):
         c.equal('it can still be cloned', outcome(lambda: s.controller.create('clone', source=from_volume(volume))).code(), Code.OK)
 
 
-def a_holder_of_0_4_0_serves_a_clone(c):
-    s = CsiDeployment(o.dfs)
-    s.server.dfs = released_program('c2cc18f6')
-    with s:
-        volume, tree = s.filled('source', rng)
-        s.server.dfs = s.controller.command[0] = o.dfs  # the controller of 0.4.0 makes no clones
-        s.controller.abort()
-        s.controller.up()
-        s.server.must('set', FILE_SYSTEM, '-quota=600k')
-        c.ok('a quota stops the copy', 'quota leaves' in (output := s.server.fs('clone', volume, 'kubernetes/clone')[1]), output)
-        s.server.must('set', FILE_SYSTEM, '-quota=0')
-        leave_unfinished(s, 'clone', source=from_volume(volume))
-        s.server.must('clone', volume, 'kubernetes/clone')
-        c.equal('it is resumed', (trees.differences(s.root / 'clone', tree), s.pins()), ([], []))
-        c.equal('another subvolume is no target', s.server.fs('clone', 'kubernetes/clone', volume)[0], 1)
-
-
 run_cases(checks, [a_killed_command_is_resumed_or_removed, a_killed_controller_leaks_nothing, copies_run_in_the_background,
                    a_clone_leaves_room_for_other_tenants, a_copy_that_loses_its_room_is_removed,
                    an_unfinished_clone_keeps_its_claim_and_its_source,
                    (a_clone_has_garbage_released_but_no_trash, 0), (a_clone_has_garbage_released_but_no_trash, 7),
                    a_corrupt_source_is_never_published, a_restored_cluster_resumes_its_clones,
-                   a_claim_has_at_most_256_snapshots, a_holder_of_0_4_0_serves_a_clone, a_lone_pin_makes_no_clone,
+                   a_claim_has_at_most_256_snapshots, a_lone_pin_makes_no_clone,
                    a_removal_follows_earlier_requests])
 checks.done()

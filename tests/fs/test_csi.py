@@ -32,8 +32,6 @@ o = arguments(__doc__)
 checks = Checks()
 isolate(checks)
 BLOCK = message({1: b'', 3: message({1: 1})})
-BEFORE_LIMITS = '89539989'  # release 0.5.0
-BEFORE_LIMITS_OF_CLAIMS = '85552a6d8'  # release 0.7.0
 LIMIT_DELAY_S = 2  # within which a change applies, as docs/rate-limits.md says
 
 
@@ -122,18 +120,10 @@ def a_claim_with_a_source_has_the_limit_of_its_class(c):
 def a_claim_of_an_earlier_controller_is_found(c):
     how = {'parameters': {'rate': '1m'}, 'use': READ_ONLY, 'source': from_volume(controller.new_volume('earlier-source'))}
     earlier = Controller(server)
-    earlier.command[0] = released_program(BEFORE_LIMITS_OF_CLAIMS)
+    earlier.command[0] = released_program()
     with earlier:
         volume = earlier.new_volume('earlier', **how)
-    c.equal('although it has no limit', controller.new_volume('earlier', **how), volume)
-
-
-def a_gateway_without_limits_still_provisions(c):
-    with SecureServer(released_program(BEFORE_LIMITS)).up() as old:
-        old.create(FILE_SYSTEM)
-        old.dfs = o.dfs
-        with Controller(old) as upgraded:
-            c.ok('a class with a limit', eventually(lambda: upgraded.create('old', parameters={'iops': '10'}).code() == Code.OK))
+    c.equal('the same request gets the same volume', controller.new_volume('earlier', **how), volume)
 
 
 def a_class_may_write_back(c):
@@ -511,5 +501,5 @@ with SecureServer(o.dfs).up() as server:
                            a_running_mount_gets_a_renewed_key, an_ended_mount_does_not_expose_the_node, a_large_log_is_emptied,
                            mounts_propagate_from_the_container_of_the_driver, a_class_limits_its_volumes, a_class_may_write_back,
                            a_claim_with_a_source_has_the_limit_of_its_class, a_claim_of_an_earlier_controller_is_found,
-                           a_gateway_without_limits_still_provisions, unpublishing_waits_for_the_writes, a_deletion_names_the_bucket])
+                           unpublishing_waits_for_the_writes, a_deletion_names_the_bucket])
 checks.done()

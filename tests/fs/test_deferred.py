@@ -4,7 +4,6 @@ import json
 import os
 import random
 import sys
-import types
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.backup.parts import MODES, PartSource
@@ -12,7 +11,6 @@ from kit.checks import Checks, arguments, run_cases, seed_of
 from kit.fs.deferred import BATCH_MAX, KIB, MIB, QUEUE_MAX, append_in_batches, differing, site, write_samples
 from kit.fs.mounts import Mount, isolate, opened
 from kit.fs.servers import FsServer
-from kit.release import released_program
 from kit.system import run
 from kit.wait import PATIENCE_S
 
@@ -24,11 +22,9 @@ rng = random.Random(seed_of('deferred'))
 
 def every_reader_sees_them(c):
     with site(c, o.dfs) as (gateway, mount):
-        old_release = types.SimpleNamespace(dfs=released_program('db243ccb'), masters=gateway.masters)
         files, deferred = write_samples(gateway, mount, rng)
         gateway.check_rows(c)
         c.equal('another mount', differing(gateway, 'home', files), [])
-        c.equal('a mount of 0.3.0', differing(old_release, 'home', files), [])
         gateway.must('snapshot', 'home@before')
         backups = [PartSource(o.dfs, gateway.masters, mode).take() for mode in MODES]
         gateway.allow_drain()

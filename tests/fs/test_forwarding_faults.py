@@ -15,20 +15,17 @@ sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit import simulation
 from kit.checks import Checks, arguments, run_cases, seed_of
 from kit.fs.faults import DrivenMount
-from kit.fs.forwarding import (LIMIT_S, RETURN_S, Forwarded, block, drop_large_packets, exchange, new_mount, pass_broken_links, seconds_of,
+from kit.fs.forwarding import (LIMIT_S, Forwarded, block, drop_large_packets, exchange, new_mount, pass_broken_links, seconds_of,
                                start, three_nodes, within)
 from kit.fs.relay_nodes import SETTLE_S, random_files, write_all
-from kit.fs.relays import LARGE_BUFFER, RelayClient
+from kit.fs.relays import LARGE_BUFFER
 from kit.network import Simulated
-from kit.release import released_program
 from kit.security.deployment import secured
-from kit.system import run, temp_dir
-from kit.wait import PATIENCE_S, eventually
+from kit.wait import PATIENCE_S
 
 o = arguments(__doc__)
 rng = random.Random(seed_of('forwarding'))
 MIB = 1 << 20
-RELEASE_0_7_0 = '85552a6d8'
 
 
 def a_mount_passes_broken_links(c, has_key):
@@ -157,37 +154,6 @@ def a_limit_applies_through_a_forwarder(c):
         c.ok('3 MiB at 256 KiB/s', 10 < took_s < 14, took_s)
 
 
-def gateways_of_release_0_7_0(c):
-    released = released_program(RELEASE_0_7_0)
-    for old in 'the holder', 'the others':
-        with three_nodes(o.dfs) as s:
-            holder = s.holder()
-            for gateway in s.gateways:
-                if (gateway is holder) == (old == 'the holder'):
-                    gateway.kill()
-                    gateway.dfs = released
-                    gateway.up()
-            time.sleep(SETTLE_S)
-            assert s.holder() is holder
-            keyed, trusted, other = (start(new_mount(s, x)) for x in (True, False, True))
-            for mount in keyed, trusted:
-                block(s, mount, holder)
-            c.ok(f'a mount without a key works if it is {old}', within(LIMIT_S, exchange, trusted, other))
-            with concurrent.futures.ThreadPoolExecutor() as pool:
-                working = pool.submit(exchange, keyed, other)
-                time.sleep(LIMIT_S)
-                c.equal('one with a key needs a new forwarder', working.done(), old == 'the holder')
-                s.network.heal()
-                c.ok('or the direct way', (took_s := seconds_of(working.result, PATIENCE_S)) < RETURN_S, took_s)
-            if old == 'the others':
-                simulation.impair_link(host := s.new_host('a'), holder.host, holder.peer_port)
-                status, text = run([o.dfs, 'mount', '-foreground', f'-keyFile={s.key}', 'home', temp_dir()], 40, env={'SIM_HOST': host})
-                c.ok('without one, its start fails with the cause', status == 1 and 'no gateway forwards its calls' in text, text)
-            relay = s.relay()
-            block(s, relay, holder)
-            c.ok('gateways forward for each other', eventually(lambda r=relay: RelayClient(s.key, r).write()[0] == 0, LIMIT_S))
-
-
 checks = Checks()
 if not simulation.ACTIVE:
     checks.skip_all('it needs the hosts of the simulation')
@@ -195,5 +161,5 @@ with secured(o.dfs, Simulated()):
     run_cases(checks, [(a_mount_passes_broken_links, True), a_mount_leaves_a_forwarder_that_fails, locks_and_leases_are_forwarded,
                        (a_mount_finds_the_next_holder, True), a_relay_that_loses_large_packets_is_avoided, a_slow_holder_is_not_bypassed])
 run_cases(checks, [(a_mount_passes_broken_links, False), (a_mount_finds_the_next_holder, False), a_forwarder_bounds_its_memory,
-                   a_slow_link_is_not_left, a_limit_applies_through_a_forwarder, gateways_of_release_0_7_0])
+                   a_slow_link_is_not_left, a_limit_applies_through_a_forwarder])
 checks.done()

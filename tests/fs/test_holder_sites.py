@@ -9,7 +9,6 @@ sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases
 from kit.fs.servers import FsGateway
 from kit.nbd import Registers
-from kit.release import released_program
 from kit.sites import Sites
 from kit.system import temp_dir
 
@@ -89,25 +88,5 @@ def the_operator_prefers_a_site(c):
         c.ok('the holder returns', s.wait('the return', lambda: holder(s, gateways) == 'b', 45))
 
 
-def a_released_gateway_works_beside_new_ones(c):
-    released = released_program('c2cc18f6')
-    with Sites(o.dfs, 'a b', '100').up() as s:
-        old = s.adopt(FsGateway(released, s.masters, name='old', host=s.new_host('a'))).up()
-        old.create('home')
-        gateways = {'old': old, 'a': s.gateway(FsGateway, 'a').up()}
-        s.wait('the old gateway to hand over', lambda: holder(s, gateways) == 'a')
-        gateways['a'].kill()
-        in_b = s.mount('home', 'b').connect()
-        use([in_b], 2)
-        c.equal('it serves a mount that has a site', holder(s, gateways), 'old')
-        gateways['a'].up()
-        old.kill()
-        use([in_b], 5)
-        gateways['b'] = s.gateway(FsGateway, 'b').up()
-        old.up()
-        use([in_b], 15)
-        c.equal('it does not keep a holder from moving', holder(s, gateways), 'b')
-
-
-run_cases(checks, [the_holder_follows_the_use, the_operator_prefers_a_site, a_released_gateway_works_beside_new_ones])
+run_cases(checks, [the_holder_follows_the_use, the_operator_prefers_a_site])
 checks.done()

@@ -322,9 +322,9 @@ def mounts_follow_a_new_secret(c):
             os.write(fd, data)
             os.fsync(fd)
             c.ok('an open and locked file is still written', (b / 'log').read_bytes() == data)
-        with Mount(types.SimpleNamespace(dfs=released_program('db243ccb'), masters=s.masters), 'home', ['-keyFile=' + key]) as old:
+        with Mount(types.SimpleNamespace(dfs=released_program(), masters=s.masters), 'home', ['-keyFile=' + key]) as old:
             (old / 'copy').write_bytes((old / 'log').read_bytes())
-            c.ok('a mount of release 0.3.0 works with the renewed key', (old / 'copy').read_bytes() == data)
+            c.ok('a mount of the last release works with the renewed key', (old / 'copy').read_bytes() == data)
 
 
 def redirected(key, s):

@@ -20,7 +20,7 @@ from kit.fs.relays import RelayGateway
 from kit.fs.servers import FsServer
 from kit.fs.users import frozen, has_ended
 from kit.network import Simulated
-from kit.release import LAST_RELEASE, released_program_with_mount
+from kit.release import released_program_with_mount
 from kit.s3.servers import S3Gateway
 from kit.security.deployment import secured
 from kit.system import temp_dir
@@ -45,7 +45,7 @@ def mounted(source, release=None, **env):
     """The calls of one thread of a mount with a key.  Their `mount` is the process."""
     mount = DrivenMount(gateway, source, {**env, 'MOUNT_KEY_FILE': gateway.new_key(source)})
     if release:
-        mount.program = test_program(released_program_with_mount(release), 'mount_driver')
+        mount.program = test_program(released_program_with_mount(), 'mount_driver')
     mount.up()
     try:
         with contextlib.closing(mount.connect()) as calls:
@@ -250,7 +250,7 @@ def a_new_tree_takes_few_recalls(c, reader, release=None):
 
 # ---- upgrades ----
 
-def backlogs_survive_an_upgrade_and_its_reversal(c):
+def backlogs_survive_an_upgrade(c):
     def mount(stack, program):
         process = DrivenMount(server, 'home', {'MOUNT_WRITEBACK': '1', 'MOUNT_KEY_FILE': key_file})
         process.program = test_program(program, 'mount_driver')
@@ -258,28 +258,27 @@ def backlogs_survive_an_upgrade_and_its_reversal(c):
         process.up()
         return stack.enter_context(contextlib.closing(process.connect()))
 
-    released = released_program_with_mount(LAST_RELEASE)
+    released = released_program_with_mount()
     with FsServer(released).up() as server, contextlib.ExitStack() as stack:
         server.must('key', 'new', server.create('home'), '-keyFile=' + (key_file := os.path.join(temp_dir(), 'key')))
         writers = [mount(stack, released), mount(stack, o.dfs)]
-        for step, program in ('the upgrade', o.dfs), ('its reversal', released):
-            tops, files = [f'top{next(_numbers)}/new' for _ in writers], {f'f{i}': rng.randbytes(100) for i in range(20)}
-            for writer, top in zip(writers, tops):  # they wait for each other only here
-                writer.mkdir(os.path.dirname(top))
-            time.sleep(3)  # their periods end, so that both begin new ones together
-            for writer, top in zip(writers, tops):
-                writer.mkdir(top)
-                error_of(writer.read_file, 'absent')
-            time.sleep(0.6)  # a poll renews the leases
-            server.kill()
-            server.dfs, start = program, threading.Timer(2, server.up)
-            start.start()
-            for (writer, top), (name, content) in itertools.product(zip(writers, tops), files.items()):
-                writer.write_file(f'{top}/{name}', content)
-            c.ok(f'{step}: the changes were buffered', server.p.poll() is not None)
-            start.join()
-            c.ok(f'{step}: each mount finds the files of the other', all(contents(x, top) == files for x, top in zip(writers, tops[::-1])))
-            c.equal(f'{step}: no error', [sync(x, top) for x, top in zip(writers, tops)], [0, 0])
+        tops, files = [f'top{next(_numbers)}/new' for _ in writers], {f'f{i}': rng.randbytes(100) for i in range(20)}
+        for writer, top in zip(writers, tops):  # they wait for each other only here
+            writer.mkdir(os.path.dirname(top))
+        time.sleep(3)  # their periods end, so that both begin new ones together
+        for writer, top in zip(writers, tops):
+            writer.mkdir(top)
+            error_of(writer.read_file, 'absent')
+        time.sleep(0.6)  # a poll renews the leases
+        server.kill()
+        server.dfs, start = o.dfs, threading.Timer(2, server.up)
+        start.start()
+        for (writer, top), (name, content) in itertools.product(zip(writers, tops), files.items()):
+            writer.write_file(f'{top}/{name}', content)
+        c.ok('the changes were buffered', server.p.poll() is not None)
+        start.join()
+        c.ok('each mount finds the files of the other', all(contents(x, top) == files for x, top in zip(writers, tops[::-1])))
+        c.equal('no error', [sync(x, top) for x, top in zip(writers, tops)], [0, 0])
 
 
 def with_an_ssd():
@@ -289,8 +288,7 @@ def with_an_ssd():
     return s
 
 
-def cases(release=None):
-    more = [release] * bool(release)
+def cases(*more):
     return [(a_lowered_quota_drops_nothing, '-quota=100k', True, *more), (a_lowered_quota_drops_nothing, '-files=5', False, *more),
             *((an_outage_lets_no_period_lapse, x, *more) for x in ('create', 'rename')),
             *((a_new_tree_takes_few_recalls, x, *more) for x in ('S3', 'find'))]
@@ -301,6 +299,6 @@ with (secured(o.dfs, Simulated()), with_an_ssd().up(0) as cluster,
       S3Gateway(o.dfs, cluster.masters).up() as s3):
     gateway.create('team')
     run_cases(checks, [the_counters_explain_each_pause, an_early_return_trips_its_check, a_backlog_beyond_its_limit_trips_its_check,
-                       *cases(), *cases(LAST_RELEASE), a_needle_without_room_is_sent_in_pieces,
-                       backlogs_survive_an_upgrade_and_its_reversal])
+                       *cases(), *cases('beside the last release'), a_needle_without_room_is_sent_in_pieces,
+                       backlogs_survive_an_upgrade])
 checks.done()

@@ -15,17 +15,15 @@ from kit import simulation
 from kit.checks import Checks, arguments, run_cases
 from kit.client import metric
 from kit.fs.calls import DIRECT_READ_BYTES
-from kit.fs.faults import DrivenMount, test_program
+from kit.fs.faults import DrivenMount
 from kit.fs.servers import FsServer
 from kit.meters import Meter, seconds_of
-from kit.release import released_program_with_mount
 from kit.system import free_port, run, temp_dir
 
 o = arguments(__doc__)
 KIB, MIB = 1 << 10, 1 << 20
 SETTLE_S = 2
 MOUNT_HOST, SERVER_HOST = '192.0.2.2', '192.0.2.1'
-OLD = '9bbc4100'
 
 
 def new_key(source):
@@ -44,13 +42,11 @@ def limit(name, *options):
     time.sleep(SETTLE_S)
 
 
-def mount(source, key_file=None, release=None, **env):
+def mount(source, key_file=None, **env):
     """It is killed at the end of the case."""
     if key_file:
         env['MOUNT_KEY_FILE'] = key_file
     m = DrivenMount(s, source, {'SIM_HOST': MOUNT_HOST, 'MOUNT_BUFFER_BYTES': str(64 * MIB), **env})
-    if release:
-        m.program = test_program(released_program_with_mount(release), 'mount_driver')
     mounts.callback(m.abort)
     m.up()
     return m
@@ -93,9 +89,9 @@ def is_near(value, wanted):
     return 0.8 * wanted <= value <= 1.2 * wanted
 
 
-def small_files(c, release=None):
-    name, key = subvolume(f'small{release or ""}')
-    writer, reader = mount(name, key, release).connect(), mount(name, key, release).connect()
+def small_files(c):
+    name, key = subvolume('small')
+    writer, reader = mount(name, key).connect(), mount(name, key).connect()
     for option, seconds in ('-rate=20k', 14), ('-iops=4', 9):
         limit(name, '-rate=0', '-iops=0')
         limit(name, option)
@@ -106,9 +102,8 @@ def small_files(c, release=None):
         took = seconds_of(lambda files=files: [reader.read_file(x) for x in files])
         c.ok(f'{option}: reads', is_near(took, seconds), took)
     c.ok('top has the reads', top()[f'subvolume:{name}']['ReadBytesPerSecond'] > 8000, top())
-    if release is None:
-        took = seconds_of(lambda: [(reader.read_file(x), reader.mkdir(f'{x}.d')) for x in files])
-        c.ok('cache hits and metadata are free', took < 3, took)
+    took = seconds_of(lambda: [(reader.read_file(x), reader.mkdir(f'{x}.d')) for x in files])
+    c.ok('cache hits and metadata are free', took < 3, took)
 
 
 def writes_are_committed_within_seconds(c):
@@ -140,22 +135,7 @@ def a_mount_has_few_batches_under_iops(c):
     c.ok('the files that have stayed open are committed soon', took < 9, took)
 
 
-def old_mounts_back_off(c):
-    name, key = subvolume('old')
-    old, new = [mount(name, key, OLD, MOUNT_BUFFER_BYTES=str(32 * MIB)) for _ in range(4)], mount(name, key)
-    limit(name, '-rate=2m')
-    with Meter([stream(opened(m, f'f{i}', os.O_CREAT | os.O_WRONLY), 512 * KIB) for i, m in enumerate(old)]):
-        time.sleep(5)
-        before, sent = relayed_bytes('write'), sent_per_s(24)
-        c.ok('they get their limit', is_near((relayed_bytes('write') - before) / 24, 2 * MIB), relayed_bytes('write') - before)
-        c.ok('and send each byte at most twice', sent < 2.4 * 2 * MIB, sent)
-        for m in old:
-            m.kill()
-    took = seconds_of(lambda: fill(new, 'after', 256 * KIB))
-    c.ok('their writes leave the queue with them', took < 5, took)
-
-
-def reads_that_wait(name, key, release):
+def reads_that_wait(name, key):
     """Starts reads that take the limit of 64 KiB/s half a minute.  Each gives its errno and the time of its end."""
     def read(calls, offset):
         try:
@@ -165,15 +145,15 @@ def reads_that_wait(name, key, release):
         return 0, time.monotonic()
     fill(mount(name, key), 'f', 4 * MIB)
     limit(name, '-rate=64k')
-    m = mount(name, key, release)
+    m = mount(name, key)
     reads = [pool.submit(read, opened(m, 'f', os.O_RDONLY), (2 * i + 1) * DIRECT_READ_BYTES) for i in range(15)]
     time.sleep(1)
     return m, reads
 
 
-def rights_are_checked_after_the_wait(c, release=None):
-    name, key = subvolume(f'revoked{release or ""}')
-    _, reads = reads_that_wait(name, key, release)
+def rights_are_checked_after_the_wait(c):
+    name, key = subvolume('revoked')
+    _, reads = reads_that_wait(name, key)
     s.must('key', 'rm', name, json.loads(s.must('key', 'ls', name, '-json'))['Keys'][0]['Id'])
     removed = time.monotonic()
     ends = [x.result() for x in reads]
@@ -265,8 +245,7 @@ checks, mounts, METRICS_PORT = Checks(), contextlib.ExitStack(), free_port()
 simulation.control.sim_set_site(SERVER_HOST.encode(), 1)
 simulation.control.sim_set_site(MOUNT_HOST.encode(), 2)
 CASES = [[small_files], [writes_are_committed_within_seconds], [a_mount_has_few_batches_under_iops], [rights_are_checked_after_the_wait],
-         [a_dead_mount_leaves_the_queue], [read_ahead_spares_the_limit], [keys_of_the_file_system], [an_undo_with_a_key_is_held_to_the_limit],
-         [old_mounts_back_off], [small_files, OLD], [rights_are_checked_after_the_wait, OLD]]
+         [a_dead_mount_leaves_the_queue], [read_ahead_spares_the_limit], [keys_of_the_file_system], [an_undo_with_a_key_is_held_to_the_limit]]
 with FsServer(o.dfs, [f'-metricsPort={METRICS_PORT}'], {'SIM_HOST': SERVER_HOST}, host=SERVER_HOST).up() as s, \
         concurrent.futures.ThreadPoolExecutor(80) as pool:
     s.create('home')

@@ -18,7 +18,6 @@ from kit.fs import acls
 from kit.fs.mounts import Mount, covered, error_of, isolate, mount_point
 from kit.fs.servers import FsServer
 from kit.plans import fs_snapshots
-from kit.release import released_program
 from kit.system import run, temp_dir
 from kit.tokens import KEYS, certificates, cluster_key, write_toml
 from kit.vdisk.history import journal_needles
@@ -290,34 +289,6 @@ def an_owner_has_a_name(c):
         c.equal('on this host', m.path.owner(), 'nobody')
 
 
-def release_0_7_0_serves_the_trash(c):
-    old, key = released_program('85552a6d8'), temp_dir() + '/key'
-    with FsServer(old).up() as s:
-        s.must('key', 'new', s.create('both'), '-keyFile=' + key)
-        s.dfs = o.dfs
-        with Mount(s, 'both') as m:
-            do(0, m, 'echo x >early; rm early')
-            says(c, 'its gateway does not run the undo of a user', shell(BOB, m, 'dfs undo . -since 1h'), 1, 'too old')
-            says(c, 'nor list snapshots for a key', run([o.dfs, 'ls', '-snapshots', 'fs://both', '-keyFile=' + key]), 1, 'too old')
-            c.equal('and xattrs still work', error_of(os.setxattr, m, 'user.a', b'x'), 0)
-        s.end()
-        s.up()
-        with Mount(s, 'both') as m:
-            do(0, m, 'echo x >late; rm late; echo old >f; : >f')
-        s.must('key', 'new', 'both', '-keyFile=' + key + '2')
-        c.equal('a key sees its entries only from its own time',
-                [list(trash(run([o.dfs, 'undo', 'fs://both', '-since=1h', '-dryRun', '-json', '-keyFile=' + x])[1])) for x in (key, key + '2')],
-                [['early', 'late'], ['late']])
-        s.end()
-        s.dfs = old
-        s.up()
-        says(c, 'it restores what this one has recorded', run([old, 'undo', 'fs://both', '-since=1h', '-overwrite', '-master=' + s.masters]),
-             0, '3 files')
-        c.equal('and its check passes', s.fs('check')[0], 0)
-        with Mount(s, 'both') as m:
-            says(c, 'its mount is named as the cause', shell(0, m, 'dfs undo f'), 1, 'earlier release')
-
-
 class Server(FsServer):
     def fs(self, *words):
         return super().fs(*words, SECURITY)
@@ -329,5 +300,4 @@ with Server(o.dfs, [SECURITY]).up() as server:
                        a_key_reaches_its_own_files, a_user_reads_a_snapshot, an_owner_has_a_name, a_read_marks_the_snapshot_of_a_plan,
                        an_undo_outlasts_its_gateway])
     checks.equal('the file systems are intact', server.fs('check')[0], 0)
-run_cases(checks, [release_0_7_0_serves_the_trash])
 checks.done()

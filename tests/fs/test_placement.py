@@ -1,7 +1,6 @@
 #!/usr/bin/env python3
 """On six nodes with SSDs or HDDs, the contents of a subvolume lie only in the collection that it names, whoever has
-written them.  A collection that is full or offline stops only its own writers.  test_placement_mounts.py has `df` and
-the mounts of earlier releases.
+written them.  A collection that is full or offline stops only its own writers.  test_placement_mounts.py has `df`.
 sim: yes
 tier: slow"""
 import concurrent.futures
@@ -20,7 +19,6 @@ from kit.fs.placement import FAST, IN_SLOW, ON_HDD, ON_SSD, SLOW, TwoTypes, mark
 from kit.fs.relays import LARGE_BUFFER, RelayGateway
 from kit.fs.servers import FsGateway
 from kit.meters import seconds_of
-from kit.release import released_program
 from kit.s3.needles import stored_needles
 from kit.wait import eventually
 
@@ -312,24 +310,6 @@ def commands_check_and_show_the_collection(c):
         c.ok('the status', eventually(lambda: f'collection {SLOW}' in s.must('status')))
 
 
-def an_older_gateway_prevents_the_first_use(c):
-    old = FsGateway(released_program('89539989'), '', name='old')
-    with team('-format=2', ssds=2, hdds=2) as s:
-        calls = mount(s, 'team').connect()
-        write(calls, 'db/before', 'before')
-        old.masters = s.masters
-        s.extras.append(old.up())
-        c.ok('it is rejected', eventually(lambda: 'older release' in s.gateway.fs('set', 'team/web', f'-collection={FAST}')[1]))
-        s.gateway.end()
-        write(calls, 'db/meanwhile', 'meanwhile')
-        old.must('set', 'team/db', '-quota=1g')
-        c.equal('as the holder it has files written to the base', s.places('meanwhile'), ON_HDD)
-        old.end()
-        s.gateway.up()
-        write(calls, 'db/after', 'after')
-        c.equal('and keeps the setting', [s.places('after'), calls.read_file('db/before')], [ON_SSD, marked('before', FILE_BYTES)])
-
-
 if not simulation.ACTIVE:
     checks.skip_all('its mounts and its waits need the simulation')
 run_cases(checks, [every_mount_writes_to_the_collection_of_the_subvolume, the_gateway_rewrites_into_the_same_collection,
@@ -337,5 +317,5 @@ run_cases(checks, [every_mount_writes_to_the_collection_of_the_subvolume, the_ga
                    an_offline_collection_stops_only_its_own_writers, stalled_mounts_leave_the_gateway_its_memory,
                    without_the_stall_watch_they_use_it_up,
                    a_quota_does_not_wait_for_another_collection, a_full_collection_stops_only_its_own_writers,
-                   commands_check_and_show_the_collection, an_older_gateway_prevents_the_first_use])
+                   commands_check_and_show_the_collection])
 checks.done()

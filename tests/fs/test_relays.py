@@ -22,7 +22,6 @@ from kit.fs.calls import DIRECT_READ_BYTES
 from kit.fs.relay_nodes import DEFAULT_GROWTH, FILE_BYTES, PATIENCE_OF_MOUNT_S, SETTLE_S, RelayNodes, random_files, read_all, write_all
 from kit.fs.relays import ATTACH, ROUTE, RelayClient, RelayGateway
 from kit.machines import make_machines
-from kit.release import released_program
 from kit.wait import PATIENCE_S, eventually
 
 o = arguments(__doc__)
@@ -317,26 +316,6 @@ def bad_input_is_rejected(c):
             c.equal('a silent one does not hinder a stop', relay.end(), 0)
 
 
-def gateways_of_an_earlier_release_do_not_relay(c):
-    released = released_program('89539989')
-    with Nodes('a a a', '002').up('-format=2') as s:
-        writer, reader = s.keyed_mount(), s.keyed_mount()
-        for gateway in s.relay(), *s.gateways:
-            gateway.end()
-            gateway.dfs, gateway.options = released, [x for x in gateway.options if '-loops' not in x]
-            gateway.up()
-            exchange(writer, reader)
-        time.sleep(SETTLE_S)
-        c.ok('mounts use an old holder without delay', (took_s := exchange(writer, reader)) < 1, took_s)
-        for gateway in s.gateways:
-            gateway.end()
-            gateway.dfs = o.dfs
-            gateway.up()
-            exchange(writer, reader)
-        s.await_relays(writer, 3)
-        c.equal('and the relays after the upgrade', s.shares('write', lambda: exchange(writer, reader, 3)), [1] * 3)
-
-
 checks = Checks()
 if not simulation.ACTIVE:
     checks.skip_all('it needs the hosts of the simulation')
@@ -346,5 +325,5 @@ run_cases(checks, [contents_take_the_nodes_that_store_them, small_reads_stay_wit
                    saturated_writers_send_everything_once, tasks_leave_a_relay_that_fails, a_slow_relay_gets_fewer_writes,
                    nothing_begins_after_a_removal, a_slow_read_is_cut_after_a_removal, a_permit_is_not_extended,
                    the_holder_counts_the_uncommitted_needles_of_all_relays, a_relay_that_misses_a_rotation_stops,
-                   bad_input_is_rejected, gateways_of_an_earlier_release_do_not_relay])
+                   bad_input_is_rejected])
 checks.done()

@@ -22,7 +22,6 @@ from kit.fs import peer
 from kit.fs.faults import DrivenMount
 from kit.fs.servers import FsGateway
 from kit.nbd import Registers
-from kit.release import released_program
 from kit.s3.needles import stored_needles
 from kit.system import run, temp_dir
 from kit.wait import eventually
@@ -276,25 +275,7 @@ def a_backup_has_the_snapshot(c, mode):
         c.ok('which its removal frees', eventually(lambda: not needles(r)))
 
 
-def a_holder_of_0_4_0_keeps_the_snapshot(c):
-    old = released_program('c2cc18f6')
-    with team('-format=2') as (s, gateway), mounted(gateway, 'team') as calls:
-        files, key = fill(s, calls, 'web')[0], new_key(gateway, 'team')
-        with mounted(gateway, 'team', key):  # it leaves a session with an owner
-            gateway.must('snapshot', 'team/web@monday')
-        gateway.end()
-        gateway.dfs = old
-        gateway.up()
-        gateway.dfs = o.dfs
-        destroy(calls, 'web')
-        purge(s)
-        gateway.must('snapshot', 'team/web@tuesday')
-        c.equal('the check is clean', gateway.fs('check')[0], 0)
-        c.ok('the snapshot is intact', has_files(gateway, 'team@monday/web', files))
-        c.ok('but is not mounted through a relay that cannot confine it', 'too old' in rejection(gateway, 'team@' + names(gateway)[0], key))
-
-
 run_cases(checks, [a_snapshot_keeps_only_its_own_data, a_mount_prefers_the_snapshot_of_its_subvolume, mistakes_get_one_line,
                    the_holder_enforces_the_limits, many_snapshots_share_their_commits, *in_both_modes(a_backup_has_the_snapshot),
-                   an_undo_keeps_the_scope, a_holder_of_0_4_0_keeps_the_snapshot])
+                   an_undo_keeps_the_scope])
 checks.done()

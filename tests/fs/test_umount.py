@@ -10,7 +10,6 @@ import shutil
 import socket
 import subprocess
 import sys
-import types
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases
@@ -19,7 +18,6 @@ from kit.fs.mounts import AS_USER, NOBODY, covered, error_of, isolate, mount_poi
 from kit.fs.servers import FsServer
 from kit.fs.traffic import isolate_network
 from kit.fs.users import frozen, outage_with_write
-from kit.release import LAST_RELEASE, released_program
 from kit.system import run, temp_dir
 from kit.wait import eventually, wait_for
 
@@ -223,18 +221,17 @@ def the_socket_rejects_bad_messages(c):
             c.equal(f'{len(message)} bytes', (s.recv(100), (other / 'alive').write_text('x')), (b'', 1))
 
 
-def a_mount_without_a_socket_is_synced(c, why):
-    is_old = why == 'an earlier release'
-    cluster = types.SimpleNamespace(dfs=released_program(LAST_RELEASE), masters=server.masters) if is_old else server
-    wrap = [] if is_old else ['unshare', '--net']
+def a_mount_without_a_socket_is_synced(c):
+    """The command runs in another network namespace."""
+    wrap = ['unshare', '--net']
     for words in ['-shutdown'], []:
-        with mounts.Mount(cluster, 'home', WRITEBACK) as a:
+        with mounts.Mount(server, 'home', WRITEBACK) as a:
             with frozen(a):
                 fails(c, 'not while it is stopped', dfs_umount('-timeout=200ms', *words or [a.path], wrap=wrap), 1, 'does not respond')
-            fill(a / f'{why} {words}')
+            fill(a / f'without a socket {words}')
             c.equal('the command', dfs_umount(*words or [a.path], wrap=wrap), (0, ''))
             crash(a)
-        c.ok('its files outlive a kill', is_filled(f'{why} {words}'))
+        c.ok('its files outlive a kill', is_filled(f'without a socket {words}'))
 
 
 def a_users_socket_does_not_speak_for_a_mount(c):
@@ -297,17 +294,13 @@ def also_fifty_containers(c):
     containers_leave_their_files(c, 50)
 
 
-def also_a_mount_of_the_last_release(c):
-    a_mount_without_a_socket_is_synced(c, 'an earlier release')
-
-
 with FsServer(o.dfs).up() as server, Mount(server, server.create('home')) as other:
     run_cases(checks, [(containers_leave_their_files, 3), also_fifty_containers, bad_requests_change_nothing,
                        a_link_or_a_slash_names_the_mount, it_fails_in_an_outage_and_can_be_repeated, an_outage_without_changes_is_no_error,
                        it_reports_lost_changes, it_reports_a_rejected_change,
                        *((an_earlier_failure_is_reported, when) for when in ('before any attempt', 'between two attempts')),
                        a_bind_mount_keeps_the_process, only_root_and_the_owner_unmount, the_socket_rejects_bad_messages,
-                       (a_mount_without_a_socket_is_synced, 'another network namespace'), also_a_mount_of_the_last_release,
+                       a_mount_without_a_socket_is_synced,
                        a_users_socket_does_not_speak_for_a_mount, a_bound_file_is_synced,
                        a_shutdown_commits_and_ends_the_buffering, the_helper_waits_but_does_not_hang])
 checks.done()

@@ -21,7 +21,6 @@ from kit.fs.faults import SHORT_INTERVALS, DrivenMount
 from kit.fs.mounts import error_of
 from kit.fs.servers import FsServer
 from kit.fs.users import frozen
-from kit.release import released_program
 from kit.system import free_port, temp_dir
 from kit.wait import eventually
 
@@ -469,16 +468,6 @@ def an_older_format_buffers_nothing(c):
         c.ok('until the format is raised', calls_for_each() <= 0.1)
 
 
-def an_older_gateway_buffers_nothing(c):
-    with FsServer(released_program('9bbc4100'), name='older').up() as older:
-        older.create('home')
-        with buffering(holder=older) as a, mounted(holder=older) as b:
-            top = new_directory(a)
-            a.write_file(f'{top}/f', b'f')
-            a.mount.kill()
-            c.equal('a change is durable when it returns', contents(b, top), {'f': b'f'})
-
-
 metrics_address = f'127.0.0.1:{free_port()}'
 with FsServer(o.dfs, ['-fs.metricsPort=' + metrics_address.split(':')[1]]).up() as server:
     server.create('home')
@@ -487,6 +476,6 @@ with FsServer(o.dfs, ['-fs.metricsPort=' + metrics_address.split(':')[1]]).up() 
                        a_default_acl_is_left_to_the_holder, a_late_conflict_destroys_nothing, an_eviction_drops_the_backlog,
                        a_quota_never_fails_late, a_removed_key_drops_the_backlog, a_new_holder_gets_the_backlog,
                        a_needle_is_stored_again_if_its_grant_closes, a_snapshot_has_the_backlog, a_late_directory_has_no_lease,
-                       an_older_format_buffers_nothing, an_older_gateway_buffers_nothing, a_steady_stream_fills_its_batches,
+                       an_older_format_buffers_nothing, a_steady_stream_fills_its_batches,
                        another_fsync_hides_no_late_failure, each_waiting_fsync_learns_of_a_drop])
 checks.done()

@@ -14,6 +14,7 @@ from kit.tokens import write_toml
 
 OPTIONS = ['-master.volumeSizeLimitMB=64', '-master.growth=1', '-volume.max=50', '-volume.zeroAheadMB=0', '-volume.minFreeSpace=0']
 MASTER_PORT, VOLUME_PORT, GRPC_OFFSET = 7333, 7080, 100
+NET, PORTS = '127.184.0.', [MASTER_PORT, VOLUME_PORT, MASTER_PORT + GRPC_OFFSET, VOLUME_PORT + GRPC_OFFSET]
 
 
 def copy_of_fixture(fixture):
@@ -35,8 +36,8 @@ class FixedCluster(Cluster):
         os.chmod(root / 'cluster.key', 0o600)  # git does not keep the mode
         security = {'cluster': {'key_file': str(root / 'cluster.key')}, 'guard': {'white_list': '127.0.0.0/8'}}
         for i in (1, 2, 3):
-            node = self.add(f'127.184.0.{i}')
-            node.use_ports([MASTER_PORT, VOLUME_PORT, MASTER_PORT + GRPC_OFFSET, VOLUME_PORT + GRPC_OFFSET])
+            node = self.add(f'{NET}{i}')
+            node.use_ports(PORTS)
             self.security = '-security=' + write_toml(node.directory, security)
             node.options.append(self.security)
             node.mdir, node.data = str(root / node.name / 'm'), str(root / node.name / 'data')

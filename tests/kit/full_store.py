@@ -81,7 +81,7 @@ class SmallStore(Cluster):
     def __init__(self, dfs, file_system, size, nodes=1, load=None, options=()):
         self.mounts, self.file_system, self.size, self.has_s3 = contextlib.ExitStack(), file_system, size, load is Objects
         super().__init__(dfs, nodes, 'server', [*['-master.defaultReplication=002'] * (nodes > 1), *options])
-        self.offered_bytes, self.empty_bytes = self.free_bytes(), shutil.disk_usage(self[0].disk).used
+        self.offered_bytes = self.free_bytes()
         self.nbd_socket = os.path.join(temp_dir('/tmp/dfs-'), 'nbd')
         if load is Disk:
             self[0].options += ['-nbd', f'-nbd.unix={self.nbd_socket}']
@@ -113,10 +113,6 @@ class SmallStore(Cluster):
     def room_bytes(self):
         """The free space above the default reserve."""
         return self.free_bytes() - (self.offered_bytes - self.usable_bytes())
-
-    def excess_bytes(self):
-        """How much of the default reserve, and of the blocks for root, the first node uses."""
-        return max(0, shutil.disk_usage(self[0].disk).used - self.empty_bytes - self.usable_bytes())
 
     def is_low(self):
         """Whether a server rejects writes for lack of space."""

@@ -12,11 +12,9 @@ from collections.abc import Iterator
 from typing import IO
 
 from kit import simulation
-from kit.system import ROOT, LeftOut
+from kit.system import ROOT, LeftOut, run
 
-COMMIT = 'b64e86f'
-BEFORE_SETS = 'af654dc'  # the last with a group of masters and no replica sets
-LAST_RELEASE = '85552a6d8'
+LAST_RELEASE = 'b7796552c'
 # make exports the variables of its command line.  These describe the build of one checkout, and must not reach a shared one.
 CHECKOUT_VARIABLES = ('MAKEFLAGS', 'DEVELOPER', 'B', 'OPT', 'SAN')
 
@@ -81,14 +79,15 @@ def make(tree: pathlib.Path, lock: IO, *words: str) -> None:
 
 
 @simulation.paused()
-def released_program(commit=COMMIT, measured=False):
-    """Its path; a variable of the environment names one that is there already.  A release that is to be measured is optimised as
-    this program is; any other is built quickly.  The gate builds no releases, so there this call ends the case."""
+def released_program(commit=LAST_RELEASE, measured=False):
+    """Its path; a variable of the environment names one that is there already.  Only benchmarks choose another commit.  A release that is
+    to be measured is optimised as this program is; any other is built quickly.  The gate builds no releases, so there this call ends the
+    case."""
     if os.environ.get('DFS_TEST_RELEASES') == '0':
         raise LeftOut(f'it needs the release {commit}, so `make test-slow` runs it')
     if os.environ.get('DFS_TEST_RELEASES') == 'fail':
         raise LookupError(f'the gate builds no release, so SLOW_CASES in tests/steps.py must name this case, which needs {commit}')
-    variable = 'DFS_RELEASE' if commit == COMMIT else f'DFS_RELEASE_{commit}'
+    variable = 'DFS_RELEASE' if commit == LAST_RELEASE else f'DFS_RELEASE_{commit}'
     if program := os.environ.get(variable):
         return os.path.abspath(program)
     if not re.fullmatch('[0-9a-f]{7,}', commit):  # a branch means another commit tomorrow, and in another checkout
@@ -111,11 +110,11 @@ def released_program(commit=COMMIT, measured=False):
 
 
 @simulation.paused()
-def released_program_with_mount(commit):
+def released_program_with_mount():
     """The program in the release's build directory, from which DrivenMount then takes that release's own mount."""
-    tree, target = pathlib.Path(released_program(commit)).parent, 'build/release/tests/nemesis/mount_driver'
+    tree, target = pathlib.Path(released_program()).parent, 'build/release/tests/nemesis/mount_driver'
     if not (tree / 'Makefile').exists():
-        raise LookupError(f'the program of {commit} must be at the top of the tree in which it was built')
+        raise LookupError('the program of the last release must be at the top of the tree in which it was built')
     with locked(tree / 'Makefile', 'r') as lock:
         unfinished = tree / 'build/mount_driver.unfinished'
         if unfinished.exists():  # a compiler that was killed may have left half a file
@@ -126,3 +125,8 @@ def released_program_with_mount(commit):
             make(tree, lock, 'OPT=-Og', target)
             unfinished.unlink()
     return str(tree / 'build/release/dfs')
+
+
+def version_of(program: str) -> str:
+    """Such as 0.1.0."""
+    return run([program, 'version'])[1].split()[1]

@@ -29,7 +29,6 @@ REPAIR_DELAY_S = 4
 MASTER_OPTIONS = ['-volumeSizeLimitMB=1', '-vacuumIntervalSeconds=10', '-garbageThreshold=0.3', f'-repairDelay={REPAIR_DELAY_S}s']
 SERVER_OPTIONS = ['-max=100', '-scrubDays=0.0001', '-asideHours=0.001']
 DEFAULT_RESERVE = '-minFreeSpace=auto'  # ReplicaCluster sets 0, with which the ballast would hide a full disk from the puts
-NEW_OPTIONS = ('-repairDelay', '-scrubDays', '-asideHours', '-writeCache', '-minReplicas')  # the release does not know them
 PLACEMENTS = ('000', '001', '010', '002')
 # Five servers cannot leave room to move every placement: each layout does for some.
 LAYOUTS = ((('r1', 'r1', 'r1', 'r2', 'dc2/r1'), PLACEMENTS), (('r1', 'r1', 'r1', 'r1', 'r2'), PLACEMENTS),
@@ -454,34 +453,18 @@ class ReplicaNemesis(Nemesis):
         self.counts['(servers drained)'] += 1
 
     def upgrade(self):
-        """Upgrades one process at a time, in random order.  No replica is replaced meanwhile, because the release has no leases."""
+        """Upgrades one process at a time, in random order."""
         old = [n for n in self.s.everybody() if n.dfs != self.s.dfs]
         for node in self.plan.sample(old, len(old)):
             time.sleep(self.plan.uniform(1, 3))
             say(f'upgrade {node}')
             with self.caller.fault():
                 stop(node)
-                node.dfs, node.options = self.s.dfs, self.s.options if node in self.s.nodes else self.s.server_options
-                node.start(*['-repairDelay=5m'] * (node in self.s.nodes))
-                self.s.settled()
-        self.s.up().converge()
-        with self.caller.fault():
-            for node in self.s.nodes:
-                node.restart()
-            self.s.settled()
-        self.counts['upgrade'] += 1
-
-    def allow_degraded_writes(self):
-        """Changes -minReplicas as an operator does after an upgrade."""
-        self.caller.min_replicas = 'majority'
-        with self.caller.fault():
-            for node in self.s.nodes:
-                node.options = [*node.options, '-minReplicas=majority']
-                stop(node)
+                node.dfs = self.s.dfs
                 node.start()
                 self.s.settled()
-        self.s.requires('majority')
-        self.counts['allow_degraded_writes'] += 1
+        self.s.up().converge()
+        self.counts['upgrade'] += 1
 
     # ---- rounds ----
 
@@ -575,12 +558,11 @@ def keep_evidence(s, history, directory):
 
 def run_replica_nemesis(c, dfs, network, seed, seconds=0, faults=None, layout=0, stretches=True, evidence=None, *, min_replicas='majority',
                         weed=None, release=None, mixed=False):
-    """weed: a program to run as one of the servers.  release: a program that all nodes begin with; the upgraded cluster must keep requiring
-    all replicas, until the setting is changed after the faults.  With `mixed`, only one volume server runs the release, and it is upgraded
-    after the faults.  Returns the counts of events."""
+    """weed: a program to run as one of the servers.  release: a program that all nodes begin with, and from which they are upgraded
+    before the faults.  With `mixed`, only one volume server runs it, and is upgraded after the faults.  Returns the counts of events."""
     places, placements = LAYOUTS[layout]
     faults, upgraded = ReplicaNemesis.faults() if faults is None else faults, release and not mixed
-    options = MASTER_OPTIONS if upgraded else [*MASTER_OPTIONS, f'-minReplicas={min_replicas}']
+    options = [*MASTER_OPTIONS, f'-minReplicas={min_replicas}']
     with make_machines(network) as machines, ReplicaCluster(dfs, 0, 0, options, SERVER_OPTIONS) as s, contextlib.ExitStack() as at_the_end:
         machines.populate(s, 3, places)
         say(', '.join(f'{n} is {n.host}' for n in s.everybody()))
@@ -588,7 +570,7 @@ def run_replica_nemesis(c, dfs, network, seed, seconds=0, faults=None, layout=0,
             say('without root and loop devices a power cut is only a kill')
         for node in s.volume_nodes[::2]:
             node.options = [*node.options, '-writeCache=off']
-        for node in s.volume_nodes:  # about DEFAULT_RESERVE, which the releases do not accept
+        for node in s.volume_nodes:  # about DEFAULT_RESERVE
             node.options = [*node.options, '-minFreeSpace=10']
         if weed:
             s.volume_nodes[2].become_weed(weed).env = None
@@ -597,19 +579,18 @@ def run_replica_nemesis(c, dfs, network, seed, seconds=0, faults=None, layout=0,
                 node.options += ['-pulseSeconds=5',
                                  '-repairDelay=70s']  # as it sends heartbeats; one of its replicas that was replaced needs an operator
         for node in s.everybody() if upgraded else ():
-            node.dfs, node.options = release, [x for x in node.options if not x.startswith(NEW_OPTIONS)]
+            node.dfs = release
         if mixed:
             s.volume_nodes[2].dfs = release
-        caller = Caller(s, TIMEOUT_S, 'all' if upgraded else min_replicas)
+        caller = Caller(s, TIMEOUT_S, min_replicas)
         workers = Workers(mix := Mix(caller, placements), CLIENTS, PAUSE_S, seed)
         monitor = Workers(StatusCheck(caller, placements), 1, STATUS_PAUSE_S, f'status {seed}')
         nemesis, h = ReplicaNemesis(machines, caller, workers, monitor, seed), caller.history
         if evidence:
             at_the_end.callback(keep_evidence, s, h, evidence)
         with caller.fault():  # a start is the end of one
-            s.up(0 if upgraded else 2)
-        if not upgraded:
-            s.requires(min_replicas)
+            s.up()
+        s.requires(min_replicas)
         with watch_machine(h, stretches):
             try:
                 with workers, monitor:
@@ -618,8 +599,8 @@ def run_replica_nemesis(c, dfs, network, seed, seconds=0, faults=None, layout=0,
                         nemesis.upgrade()
                     nemesis.back_up()
                     nemesis.run(faults, seconds)
-                    if release:
-                        (nemesis.upgrade if mixed else nemesis.allow_degraded_writes)()
+                    if mixed:
+                        nemesis.upgrade()
                         nemesis.strike([ReplicaNemesis.lose_second_server])
                     nemesis.outlast_detection()
             except RuntimeError as e:  # what the checker says may tell why

@@ -12,7 +12,6 @@ from kit import pace, simulation
 from kit.checks import Checks, arguments, run_cases
 from kit.cluster import Cluster
 from kit.network import make_network
-from kit.release import released_program
 from kit.security.deployment import secured
 
 HAND_OVER_S, SITE_WAIT_S, PATROL_CHECK_S, TIMEOUT_S = 8, 30, 180, 1
@@ -164,16 +163,6 @@ def also_with_a_fault_that_follows_the_leader(c):
             c.ok('and is short again after a calm time', seconds_until_replaced(s, victim) < HAND_OVER_S)
 
 
-def also_beside_release_0_7_0(c):
-    with cluster(last_program=released_program('85552a6d8')) as s:
-        hand_to(s, s[0])
-        await_health(s)
-        with fault(s, s[0], 'grpc'):
-            seconds = seconds_until_replaced(s, s[0])
-            c.ok(f'a leader that is cut off is replaced after {seconds:.1f} s', seconds < 2 * HAND_OVER_S)
-        await_health(s)
-
-
 def a_leader_without_its_raft_thread_says_so(c):
     with cluster() as s:
         victim = s.leader()
@@ -302,5 +291,5 @@ run_cases(checks, [(a_faulty_leader_is_replaced, 3, 'master', 'large responses',
                    a_follower_with_a_closed_port_is_found, also_with_a_small_mtu_in_an_idle_cluster,
                    the_leader_stays, also_with_an_unsteady_leader, also_with_tls, also_with_five_masters, also_with_a_verdict_on_the_leader,
                    *((closed_ports_of_most_servers_blame_no_leader, count) for count in (2, 3)),
-                   also_with_a_fault_that_follows_the_leader, also_with_a_preferred_master_that_fails, also_beside_release_0_7_0])
+                   also_with_a_fault_that_follows_the_leader, also_with_a_preferred_master_that_fails])
 checks.done()

@@ -9,13 +9,11 @@ from kit.backup.modes import PLAIN, POINTS, in_both_modes
 from kit.backup.stores import BackedUpStore, Bucket, Disk, FileSystem
 from kit.checks import Checks, arguments, run_cases
 from kit.client import metric, vacuum
-from kit.release import released_program
 from kit.s3.needles import stored_needles
 from kit.system import run
 
 o = arguments(__doc__)
 OBJECTS = 400
-RELEASE_0_5_0 = '89539989'
 
 
 def routine_changes_cause_no_full_check(c, mode):
@@ -112,36 +110,23 @@ def only_a_snapshot_has_lost_data(c, mode, kind):
         c.equal('it is complete without the snapshot', s.run()[0], 0)
 
 
-def another_program_copies_the_loss(c, mode, commit):
-    """Without a commit, this program runs and the cache from before its run is put back."""
-    dfs = commit and released_program(commit)
+def another_program_copies_the_loss(c, mode):
+    """This program plays the other one, so the cache from before its run is put back."""
     with BackedUpStore(o.dfs, mode, Bucket) as s:
         s.store.write([0, 1])
         s.must()
         cache = s.cache.read_bytes()
         s.lose(0)
-        c.equal('it notices', s.run(dfs=dfs)[0], 1)
+        c.equal('it notices', s.run()[0], 1)
         s.cache.write_bytes(cache)
-        s.reports_loss(c, 'and so does the next run')
-
-
-def an_earlier_release_finds_what_the_cache_hides(c):
-    """The first key of an index in the backup changes.  The partition is idle, so it keeps the pin that the cache names."""
-    dfs = released_program(RELEASE_0_5_0)
-    with BackedUpStore(o.dfs, POINTS, Bucket) as s:
-        s.store.write([0])
-        s.must()
-        index, = (x for x in s.mirror.path.glob('s3_*.idx') if x.stat().st_size > 0)
-        index.write_bytes(b'\x40' + index.read_bytes()[1:])
-        c.equal('it notices', s.run(dfs=dfs)[0], 1)
         s.reports_loss(c, 'and so does the next run')
 
 
 checks = Checks()
 run_cases(checks, [*in_both_modes(routine_changes_cause_no_full_check, (an_old_needle_is_lost, Bucket, True),
-                                  (another_program_copies_the_loss, None), (another_program_copies_the_loss, RELEASE_0_5_0)),
+                                  another_program_copies_the_loss),
                    (an_old_needle_is_lost, PLAIN, FileSystem, False), (an_old_needle_is_lost, POINTS, Disk, False),
                    *((a_new_needle_is_lost, kind) for kind in (Bucket, FileSystem, Disk)),
                    (only_a_snapshot_has_lost_data, PLAIN, Disk), (only_a_snapshot_has_lost_data, POINTS, FileSystem),
-                   a_rollback_revives_a_lost_needle, an_earlier_release_finds_what_the_cache_hides])
+                   a_rollback_revives_a_lost_needle])
 checks.done()

@@ -500,20 +500,6 @@ def a_point_joins_no_files_with_later_settings(c):
              'dfs s3 bucket site -fs team/web' in text, text)
 
 
-def release_0_7_0_finds_the_first_point_of_an_outage_whole(c):
-    older = released_program('85552a6d8')
-    with Site() as s:
-        s.begin().add_tenant('good', False)
-        s.add_tenant('offline', True)
-        s.change('good', 'offline')
-        s.backup.must(KEEP)
-        whole = s.state_of('offline')[0]
-        s.change('good', 'offline')
-        s.back_up_during_outage(KEEP)
-        with s.backup.restored(dfs=older) as r, S3Gateway(older, r.masters).up() as gateway, gateway.client() as s3:
-            c.ok('the objects', {key: s3.get('offline', key).body for key in s3.keys('offline')} == whole)
-
-
 def a_partition_that_waits_keeps_its_unchanged_bindings(c):
     for has_changed in False, True:
         with Site() as s:
@@ -698,7 +684,7 @@ run_cases(checks, [offline_tenants_get_their_last_whole_state, the_rest_of_a_fil
                    earlier_settings_do_not_publish_newer_files, acls_of_release_0_7_0_outlast_the_suspension,
                    an_unchanged_bucket_stays_bound, a_point_joins_no_files_with_later_settings,
                    a_long_outage_takes_its_states_from_an_earlier_point, keys_are_the_newest_and_get_only_what_they_could_read,
-                   a_removed_subvolume_keeps_its_last_whole_state, release_0_7_0_finds_the_first_point_of_an_outage_whole,
+                   a_removed_subvolume_keeps_its_last_whole_state,
                    a_partition_that_waits_keeps_its_unchanged_bindings, a_subvolume_keeps_the_name_of_an_earlier_directory,
                    new_keys_do_not_make_a_loss_need_consent, an_upgrade_dates_the_bindings, restored_names_get_no_acls_of_release_0_7_0,
                    newer_files_are_not_served_to_a_revoked_key])

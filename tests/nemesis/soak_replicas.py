@@ -17,14 +17,13 @@ from kit.checks import Checks, seed_of
 from kit.erasure import faults as erasure
 from kit.network import make_network
 from kit.operator_faults import OperatorNemesis, run_operator_nemesis
-from kit.release import BEFORE_SETS, released_program
+from kit.release import released_program
 from kit.replica_faults import LAYOUTS, ReplicaNemesis, run_replica_nemesis
 from kit.system import ROOT, temp_dir, weed_binary
 from steps import ASAN_ENV, TSAN_ENV
 
 # The clusters of the rounds, in turn.  Their number has no common factor with that of the layouts.
-CLUSTERS = ('majority', 'upgraded-184e384', 'majority', 'mixed-184e384', 'all', 'majority', f'upgraded-{BEFORE_SETS}',
-            'operator', 'operator')
+CLUSTERS = ('majority', 'upgraded', 'majority', 'mixed', 'all', 'majority', 'all', 'operator', 'operator')
 CODED_CLUSTERS = [f'coded-{code}' for code in erasure.LAYOUTS]
 
 
@@ -41,8 +40,6 @@ def one_round(directory):
     faults = [f for f in faults if any(word in f.__name__ for word in o.faults.split(','))]
     if weed:  # a replica in a set with SeaweedFS responds before it is compared, and SeaweedFS is not kept away for long
         faults = [f for f in faults if f.__name__ not in ('restore_backup', 'stop_all_and_one_stays_away', 'lose_second_server')]
-    if kind == 'mixed':  # beside that release, a replica that stops becomes stale at once
-        faults = [f for f in faults if f is not ReplicaNemesis.stop_all_and_one_stays_away]
     with make_network() as network:
         common = checks, o.dfs, network, SEED, min(o.seconds, o.round), faults
         if kind == 'operator':
@@ -52,7 +49,7 @@ def one_round(directory):
         else:
             counts = run_replica_nemesis(*common, SEED % len(LAYOUTS), o.stretch, directory, weed=weed,
                                          min_replicas='all' if kind == 'all' else 'majority',
-                                         release=variant and released_program(variant), mixed=kind == 'mixed')
+                                         release=kind in ('upgraded', 'mixed') and released_program(), mixed=kind == 'mixed')
     (directory / 'counts').write_text(json.dumps({**counts, f'(rounds: {cluster})': 1}))
 
 

@@ -15,7 +15,6 @@ from kit.client import ask
 from kit.dat import volume_of
 from kit.erasure.cluster import CodedCluster
 from kit.grpc_client import VOLUME, Peer, message
-from kit.release import released_program
 from kit.repair.growth import KIB, MIB, GrowingCluster
 from kit.repair.planner import NEVER, told
 from kit.system import small_disk
@@ -24,7 +23,6 @@ o = arguments(__doc__)
 SLOW = ['-backgroundMBps=1']
 SMALL = ['-volumeSizeLimitMB=2', '-balanceDelay=3s']
 REVIEWS_S = 12  # an automatic balance would have begun by then
-RELEASE_0_5_0 = '89539989'
 
 
 def backfilling(s):
@@ -188,27 +186,8 @@ def an_operator_has_the_last_word(c):
         c.equal('wrong requests', [ask(s[0].master, '/vol/balance?' + x, 'POST')[0] for x in ('auto=1', 'auto=on&cancel=true')], [406] * 2)
 
 
-def an_upgraded_cluster_gets_a_note(c):
-    old = released_program(RELEASE_0_5_0)
-    with GrowingCluster(old, master_options=['-volumeSizeLimitMB=2']) as s:
-        s.grow(3)
-        files = s.fill([MIB] * 24)
-        s.dfs = s[0].dfs = o.dfs
-        s[0].restart('-balanceDelay=3s')
-        s.grow(3)
-        said = s.wait('the note', lambda: 'dfs balance -auto on' in (r := s.tool('status'))[1] and r)
-        c.ok('it is only a note', said[0] == 0 and rests(s), said)
-        level = s.ask_leader('/vol/sets')['Level']
-        c.equal('-auto on', s.tool('balance', '-auto=on')[0], 0)
-        s.wait('the balance, with old sources', lambda: time.sleep(1) or s.fullest_over_mean() < 1.1)
-        c.equal('the feature version', s.converge().ask_leader('/vol/sets')['Level'], level)
-        s[0].dfs = old
-        s[0].restart()
-        check_reads(c, s, files)
-
-
 checks = Checks()
 run_cases(checks, [a_rebuild_uses_every_disk, a_drain_reads_from_the_other_replicas, shards_are_rebuilt_on_every_disk,
                    a_new_cluster_balances_by_itself, a_small_gain_starts_no_balance, a_requested_balance_outlives_its_leader,
-                   an_operator_has_the_last_word, an_upgraded_cluster_gets_a_note])
+                   an_operator_has_the_last_word])
 checks.done()

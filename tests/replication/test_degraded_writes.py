@@ -19,14 +19,12 @@ from kit.client import vacuum
 from kit.cluster import ReplicaCluster
 from kit.majority import put, put_until_acknowledged, stored, three_nodes
 from kit.observer import RETRY_AFTER_S
-from kit.release import released_program
 from kit.system import run
 from kit.workload import Caller, Workers
 
 o = arguments(__doc__)
 checks = Checks()
 SEED = seed_of('degraded')
-RELEASE = '184e384'
 AWAY_S = int(os.environ.get('AWAY_SECONDS', '600')) if os.environ.get('DFS_TEST_WHOLE') else 0
 CLIENTS, PAUSE_S, SOAK_PAUSE_S = 6, 0.06, 0.6
 REJECTED = (500, 'replicas')
@@ -203,23 +201,7 @@ def two_nodes_and_a_third_master(c, min_replicas):
         ends_everywhere(c, s, fid, b'new')
 
 
-def a_set_with_an_older_member_needs_all_replicas(c, who_stops):
-    with ReplicaCluster(o.dfs, 1, 3, [NO_REPAIR, '-minReplicas=majority']) as s:
-        old, new, last = s.volume_nodes
-        old.dfs = released_program(RELEASE)
-        fid = s.up().requires('majority').put(b'old', '002')
-        s.converge()
-        away = {'old': old, 'new': new}[who_stops].kill()
-        c.ok('the other replicas reject writes', all(rejects(s, v, fid) for v in s.servers()))
-        old.kill().dfs = o.dfs
-        s.start().converge()
-        away.kill()
-        c.equal('after its upgrade two replicas take a write', put_until_acknowledged(s, last, fid, b'new'), 2)
-        ends_everywhere(c, s, fid, b'new')
-
-
 run_cases(checks, [*((under_load, 'kill', [turn], AWAY_S) for turn in range(3) if AWAY_S),
                    *((under_load, how, [0, 1, 2]) for how in ('end', 'kill')), two_of_three_down, all_replicas_are_required,
-                   *((two_nodes_and_a_third_master, setting) for setting in ('1', 'majority')),
-                   *((a_set_with_an_older_member_needs_all_replicas, who) for who in ('old', 'new'))])
+                   *((two_nodes_and_a_third_master, setting) for setting in ('1', 'majority'))])
 checks.done()

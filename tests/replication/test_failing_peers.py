@@ -14,14 +14,12 @@ from kit.dat import volume_of
 from kit.keys import write_private
 from kit.machines import make_machines
 from kit.network import make_network
-from kit.release import released_program
 from kit.system import preload, run, temp_dir
 
 o = arguments(__doc__)
 checks = Checks()
 if not simulation.ACTIVE:
     checks.skip_all('its faults exist only in the simulation')
-OLD_RELEASE = '85552a6d8'
 KEY, WRONG_KEY = 'ab' * 32, 'ab' * 31 + 'aa'
 RECOVERY_S, HOLD_S, RETURN_S = 12, 12, 4
 
@@ -159,18 +157,9 @@ def a_node_lacks(c, what):
         t.s.wait('the end of the exclusion', lambda: not t.is_excluded(), RETURN_S)
 
 
-def an_old_release_has(c, fault):
-    with trial(released_program(OLD_RELEASE)) as t:
-        if fault == 'a stopped writer':
-            check_exclusion(c, t, stopped('dfs-writer-0'), 'writes', return_s=15)
-        else:
-            check_exclusion(c, t, *{'a wrong key': (wrong_key, 'key'), 'small packets': (small_packets, 'packets')}[fault])
-
-
 with make_network() as network:
     run_cases(checks, [a_wrong_key, a_wrong_key_is_found_without_writes, large_packets_are_lost, a_restart_does_not_hide_lost_packets,
                        *((a_thread_stops, x) for x in ('dfs-writer-0', 'syncer')), the_main_thread_stops,
                        a_hanging_disk_is_no_stopped_thread, a_pause_blames_no_thread,
-                       *((a_node_lacks, x) for x in ('memory', 'file descriptors')),
-                       *((an_old_release_has, x) for x in ('a wrong key', 'small packets', 'a stopped writer'))])
+                       *((a_node_lacks, x) for x in ('memory', 'file descriptors'))])
 checks.done()

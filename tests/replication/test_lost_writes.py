@@ -13,7 +13,6 @@ from kit.checks import Checks, arguments, run_cases
 from kit.client import ask
 from kit.cluster import ReplicaCluster
 from kit.damage.layouts import entries_in
-from kit.release import released_program
 from kit.system import run
 
 o = arguments(__doc__)
@@ -214,23 +213,6 @@ def the_peer_of_an_unusable_replica_is_named(c):
         c.ok('beside a missing one', f'was last on {intact.volume}, which is offline. Start that server' in text, text)
 
 
-def the_leader_is_of_release_0_6_0(c):
-    """It does not know the loss mark, but it waits for an offline member when the online one steps down."""
-    with cluster(3, master=released_program('9bbc4100')).requires('majority') as s:
-        damaged, intact, stale = s.volume_nodes
-        v = lose_writes_that_one_peer_has(s, {'zeros': FAULTS['zeros']}, kill_all)['zeros']
-        c.ok('no read gets a 404 or old bytes', s.holds(lambda: not v.misleads_at(damaged) and not v.misleads_at(stale), 10))
-        intact.start()
-        becomes_healthy(s.converge())
-        c.ok('then every server returns every write', all(map(v.is_whole_at, s.volume_nodes)))
-
-
-def a_loss_is_closed_without_the_leader_of_0_6_0(c):
-    """The first replica that closes it reports it, and the other is backfilled from that one."""
-    with cluster(2, master=released_program('9bbc4100')) as s:
-        is_served_and_reported(c, s, '001', 1)
-
-
 def an_operator_accepts_the_loss(c):
     with cluster(3).requires('majority') as s:
         damaged, intact, stale = s.volume_nodes
@@ -403,8 +385,8 @@ def torn_metadata_is_no_loss(c):
 
 run_cases(checks, [index_entries_prove_a_loss, a_checkpoint_proves_a_loss, a_stale_replica_does_not_replace_destroyed_records,
                    a_destroyed_tombstone_still_deletes, a_record_beyond_the_index_has_another_key,
-                   the_peer_of_an_unusable_replica_is_named, the_leader_is_of_release_0_6_0,
-                   a_loss_is_closed_without_the_leader_of_0_6_0, an_operator_accepts_the_loss,
+                   the_peer_of_an_unusable_replica_is_named,
+                   an_operator_accepts_the_loss,
                    a_stale_replica_supplies_what_the_last_member_has_lost, the_only_replica_has_lost_writes,
                    (the_last_member_is_truncated, False), (the_last_member_is_truncated, True),
                    all_replicas_have_lost_the_same_writes, a_power_cut_is_no_loss, torn_metadata_is_no_loss])

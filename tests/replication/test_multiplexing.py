@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """Tests the multiplexed connection that carries small replicated writes: a batch in which some writes fail or wait, access control and limits
-for each channel, shutdown, a peer that is killed under load, and a peer that changes between this program and release 184e384.
+for each channel, shutdown, a peer that is killed under load, and a peer that changes between this program and the last release.
 scale: asan"""
 import concurrent.futures
 import itertools
@@ -20,7 +20,7 @@ from kit.release import released_program
 from kit.wait import PATIENCE_S, eventually
 
 o = arguments(__doc__)
-OLD = released_program('184e384')
+OLD = released_program()
 OPEN, DATA, CLOSE, RESET, DECLINE = range(1, 6)
 OFFER = b'keep-alive, dfs-mux'
 WRITERS = 12

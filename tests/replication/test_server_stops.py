@@ -20,12 +20,10 @@ from kit.dat import records, volume_of
 from kit.grpc_client import VOLUME, Peer, message
 from kit.network import preloaded
 from kit.node import empty_directory
-from kit.release import released_program
 from kit.system import preload
 
 o = arguments(__doc__)
 checks = Checks()
-RELEASE = '184e384'
 SHIFT_CLOCK = preload('shift_clock')
 NO_REPAIR = ['-repairDelay=1h']
 
@@ -65,23 +63,19 @@ def only_the_first_to_stop_returns(c, replicas, how):
         c.equal('the others catch up', [read(s, v, fid) for v in s.volume_nodes], [404] * replicas)
 
 
-def a_replica_that_missed_a_delete_does_not_count(c, how, old):
-    """`old`: the process that is still of the previous release."""
+def a_replica_that_missed_a_delete_does_not_count(c, how):
     with ReplicaCluster(o.dfs, 1, 3, NO_REPAIR) as s:
         first, second, last = s.volume_nodes
-        if old:
-            {'master': s[0], 'first': first, 'last': last}[old].dfs = released_program(RELEASE)
         fid = s.up().put(b'x', '002')
         stop(s.converge(), first, fid, how)
         s.wait('the delete', lambda: last.delete(fid) in (202, 404))
         stop(s, second, fid, how)
-        eager = old in ('master', 'last')
-        c.equal('who counts', in_sync(s, fid), {last} if eager else {second, last})
+        c.equal('who counts', in_sync(s, fid), {second, last})
         getattr(last, how)()
         first.start()
         s.settled()
         c.ok('alone it has no current response', s.holds(lambda: not current(first.volume, fid) and not s.listed(volume_of(fid)), 4))
-        back = (last if eager else second).start()
+        back = second.start()
         c.equal('the delete holds', [read(s, v, fid) for v in (back, first)], [404, 404])
 
 
@@ -326,8 +320,7 @@ def a_lease_ends_during_a_suspend(c):
 
 run_cases(checks, [
     *((only_the_first_to_stop_returns, replicas, how) for replicas in (2, 3) for how in ('end', 'kill')),
-    (a_replica_that_missed_a_delete_does_not_count, 'kill', ''),
-    *((a_replica_that_missed_a_delete_does_not_count, 'end', old) for old in ('', 'master', 'first', 'last')),
+    *((a_replica_that_missed_a_delete_does_not_count, how) for how in ('kill', 'end')),
     no_delete_passes_a_stopped_replica_without_the_masters, a_deleted_volume_does_not_return_with_a_stopped_replica,
     *((a_replica_that_missed_an_admin_request_does_not_count, method, how)
       for method, how in (('WriteNeedleBlob', 'end'), ('VolumeConfigure', 'end'), ('VolumeMarkReadonly', 'kill'))),

@@ -12,7 +12,6 @@ from kit.checks import Checks, arguments, run_cases
 from kit.client import BINARY, ask
 from kit.dat import volume_of
 from kit.fs.servers import FsGateway
-from kit.release import released_program
 from kit.s3.servers import S3Gateway
 from kit.sites import Sites
 from kit.system import temp_dir
@@ -207,18 +206,7 @@ def a_failure_behind_a_head_costs_one_timeout(c):
             c.ok(f'{what}: the error names it', any(node.volume.encode() in error for node in nodes), error)
 
 
-def a_released_server_works_beside_a_head(c):
-    released = released_program('c2cc18f6')
-    with Sites(o.dfs, 'b a a', '101') as s:
-        primary, s.volume_nodes[1].dfs = s.volume_nodes[0], released
-        fids = s.up().put_together([b'x'] * COUNT, '101')
-        s.converge()
-        c.equal('the first write, for which it is the head, succeeds', primary.write(fids[0], DATA), 201)
-        at_most(c, s, 'further writes', 1.1, lambda: [must_be(primary.write(fid, DATA), 201) for fid in fids[1:]])
-        c.equal('the replicas are equal', s.differences(volume_of(fids[0])), {})
-
-
 run_cases(checks, [gateways_and_mounts_use_their_site, a_faulty_near_replica_is_avoided_until_it_recovers,
                    tools_and_servers_choose_near_sources, a_single_replica_is_written_in_the_site, a_large_write_crosses_a_link_once,
-                   a_failure_behind_a_head_costs_one_timeout, a_released_server_works_beside_a_head, writes_return_to_the_site_after_a_timeout])
+                   a_failure_behind_a_head_costs_one_timeout, writes_return_to_the_site_after_a_timeout])
 checks.done()

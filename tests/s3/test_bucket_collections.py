@@ -15,7 +15,6 @@ sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 from kit.backup.modes import PLAIN, POINTS
 from kit.checks import Checks, arguments, run_cases
 from kit.cluster import ReplicaCluster
-from kit.release import released_program
 from kit.s3.client import MIB, UNSIGNED, document
 from kit.s3.needles import check, write_orphan
 from kit.s3.servers import S3Gateway
@@ -399,28 +398,9 @@ def a_hanging_collection_gives_its_buffers_up(c):
         c.ok('later ones hardly wait', later < 1, later)
 
 
-def an_older_gateway_prevents_the_first_use(c):
-    program = released_program('89539989')
-    with one_node() as s, serving(s) as gateway, S3Gateway(program, s.masters).up() as old:
-        status, text = gateway.command('s3', 'bucket', 'fast', '-collection=s3@fast')
-        c.ok('the command is rejected', status == 1 and 'upgrade all gateways' in text, text)
-        old.end()
-        s.wait('the command', lambda: gateway.command('s3', 'bucket', 'fast', '-collection=s3@fast')[0] == 0)
-        gateway.client().put('fast', 'new', marked('new')).must()
-        gateway.end()
-        s3 = old.up().client()
-        s3.put('fast', 'old', marked('old')).must()
-        s3.set_versioning('fast')
-        c.equal('one that returns reads everything, and writes to the base',
-                (s3.get('fast', 'new').body, {x[0] for x in places_of(s, 'old')}), (marked('new'), {'s3'}))
-        old.end()
-        c.equal('the bucket keeps its collection', named(gateway.up(), 'fast'), ('s3@fast', {}))
-        c.equal('and the check reports those bytes', check(gateway)['MisplacedBytes'], 2000)
-
-
 checks = Checks()
 run_cases(checks, [(bytes_lie_on_the_named_disks, PLAIN), (bytes_lie_on_the_named_disks, POINTS),
                    copies_share_only_within_a_collection, only_the_operator_names_a_valid_collection, collections_are_provisioned,
                    a_full_collection_stops_only_its_own_writers, an_offline_collection_delays_no_other,
-                   a_hanging_collection_gives_its_buffers_up, an_older_gateway_prevents_the_first_use])
+                   a_hanging_collection_gives_its_buffers_up])
 checks.done()

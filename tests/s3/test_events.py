@@ -1,6 +1,5 @@
 #!/usr/bin/env python3
-"""Targets, notification rules and their events: the format, bad input, webhooks that misbehave, full queues and stores, a restore, and
-gateways of release 0961982d.
+"""Targets, notification rules and their events: the format, bad input, webhooks that misbehave, full queues and stores, and a restore.
 tier: slow
 sim: yes"""
 import contextlib
@@ -21,7 +20,6 @@ from kit.checks import Checks, arguments, run_cases
 from kit.client import ask, metric
 from kit.cluster import ReplicaCluster
 from kit.full_store import Objects, SmallStore, use_private_mounts
-from kit.release import released_program
 from kit.s3.client import MIB, UNSIGNED, document, etag_of, tagging
 from kit.s3.events import LOST, Webhook, arn, key_of, put_rules, queues, rule
 from kit.s3.servers import S3Gateway, S3Server
@@ -516,34 +514,6 @@ def the_first_format_is_read(c):
         c.equal('both events arrive', list(map(key_of, webhook.wait('saved', 2))), ['queued', 'later'])
 
 
-def an_old_gateway(c):
-    with ReplicaCluster(o.dfs, servers=1).up(0) as s, S3Gateway(released_program('0961982d'), s.masters, ['-partitions=1']).up() as old, \
-            S3Gateway(o.dfs, s.masters).up() as new:
-        def is_refused():
-            status, text = target(new, 'new', 'early', '-webhook=' + Webhook().url, '-buckets=*')
-            response = put_rules(new.client(), 'early', rule('early'))
-            return (status, response.outcome) == (1, NOT_IMPLEMENTED) and \
-                all('Upgrade all gateways' in x for x in (text, response.text('Message')))
-        new.client().create_bucket('early')
-        c.ok('while it holds the partition, targets and rules are refused', is_refused())
-        old.end()
-        webhook, s3 = feed(new.wait_serving(), 'mixed')
-        old.up().client().put('mixed', 'through').must()
-        c.equal('one that starts later causes events through a new holder',
-                summary(webhook.wait('mixed', 1)), [('ObjectCreated:Put', 'through')])
-        c.ok('and nothing more is accepted', is_refused())
-        new.end()
-        old.wait_serving().client().put('mixed', 'unseen').must()
-        old.client().put('mixed', '', tagging({'a': 'b'}), tagging='').must()
-        old.end()
-        new.up().client().put('mixed', 'after').must()
-        c.equal('its time as the holder is reported', losses(webhook.wait('mixed', 3)), [{'count': 0, 'isExact': False}])
-        new.kill().up().client().put('mixed', 'last').must()
-        webhook.wait('mixed', 4)
-        time.sleep(3)
-        c.equal('once', len(losses(webhook.records('mixed'))), 1)
-
-
 checks = Checks()
 if not simulation.ACTIVE and not use_private_mounts():
     checks.skip_all('file systems on loop devices need root')
@@ -557,7 +527,7 @@ with S3Server(o.dfs, ['-s3.partitions=2', '-s3.undoDays=3650'], ENVIRONMENT).up(
                        the_target_is_checked_when_sending, a_deleted_bucket_keeps_its_events,
                        the_queues_of_two_buckets_with_one_name_are_one_series, the_queues_of_a_target_share_its_memory])
 run_cases(checks, [https_and_the_secrets_of_the_cluster, a_full_store_counts_its_losses, a_restore_has_targets_rules_and_queues,
-                   the_first_format_is_read, an_old_gateway, the_sequencers_grow_after_an_undo,
+                   the_first_format_is_read, the_sequencers_grow_after_an_undo,
                    (a_correction_resends_rejected_events, 'settings'), (a_correction_resends_rejected_events, 'resume'),
                    (the_sequencers_of_a_name_only_grow, 'request'), (the_sequencers_of_a_name_only_grow, 'command')])
 checks.done()

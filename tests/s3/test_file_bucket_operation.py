@@ -13,7 +13,6 @@ from kit.checks import Checks, arguments, run_cases, seed_of
 from kit.client import ask
 from kit.cluster import ReplicaCluster
 from kit.fs.servers import FsGateway
-from kit.release import released_program
 from kit.s3.client import MIB, etag_of
 from kit.s3.file_buckets import FileBucketServer
 from kit.s3.needles import stored_needles
@@ -257,36 +256,10 @@ def a_backup_has_the_objects(c):
             c.equal(what + ': the checks', [gateway.command(x, 'check')[0] for x in ('s3', 'fs')], [0, 0])
 
 
-def a_cluster_without_a_binding_goes_back(c):
-    def install(program):
-        c.equal('the stop', s.end(), 0)
-        s.dfs = program
-        s.up()
-
-    older = released_program('9bbc4100')
-    with FileBucketServer(older).up() as s:
-        s.must('fs', 'create', 'team')
-        with s.client() as client:
-            client.put(client.create_bucket('old'), 'before', CONTENT).must()
-        install(o.dfs)
-        with s.client() as client:
-            client.put_multipart('old', 'after', [CONTENT])
-        fails_with(c, 'a binding that is rejected', 'only an empty one', s, 's3', 'bucket', 'old', '-fs=team')
-        s.must('s3', 'bucket', 'old', '-fs=none')
-        with declaring(s.masters, '[bucket ruled]\nfs = team\n[lifecycle ruled r]\nexpireDays = 1\n').up() as gateway:
-            c.ok('a declared one that is rejected', gateway.says('cannot have lifecycle rules'), gateway.log_text())
-            gateway.end()
-        install(older)
-        with s.client() as client:
-            c.ok('the release reads the objects', all(client.get('old', x).body == CONTENT for x in ('before', 'after')))
-        s.must('fs', 'create', 'team/new')
-        c.equal('its checks', [s.command(x, 'check')[0] for x in ('s3', 'fs')], [0, 0])
-
-
 with FileBucketServer(o.dfs).up() as server, server.client() as s3:
     server.must('fs', 'create', 'team')
     run_cases(checks, [a_first_start_binds, a_declaration_is_checked, the_missing_gateway_is_named, the_usage_is_that_of_the_files,
                        the_check_reports_removed_files, open_uploads_are_aborted, uploads_end_with_their_binding, a_deletion_is_undone,
                        a_recursive_removal_is_undone, the_limit_is_that_of_the_bucket, the_placement_is_that_of_the_subvolume,
-                       a_backup_has_the_objects, a_cluster_without_a_binding_goes_back])
+                       a_backup_has_the_objects])
 checks.done()

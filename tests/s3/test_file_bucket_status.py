@@ -12,7 +12,6 @@ sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases
 from kit.cluster import ReplicaCluster
 from kit.fs.servers import FsGateway
-from kit.release import released_program
 from kit.s3.file_buckets import FileBucketServer
 from kit.s3.servers import S3Gateway
 from kit.system import run
@@ -170,17 +169,7 @@ def a_bucket_without_files_is_reported(c):
         c.equal('it is an ordinary bucket', client.keys('shop'), [])
 
 
-def an_older_holder_fails_no_command(c):
-    older = released_program('85552a6d8')
-    with FileBucketServer(older).up() as s:
-        s.must('fs', 'create', 'team')
-        s.bind_new('site')
-        for words in ('fs', 'info', 'team/site'), ('fs', 'rm', 'team/site'):
-            status, output = run([o.dfs, *words, '-master=' + s.masters])
-            c.ok(f'{words}', status == 0 and 'earlier release' in output, output)
-
-
 with FileBucketServer(o.dfs).up() as server, server.client() as s3:
     run_cases(checks, [the_buckets_are_named, open_uploads_are_shown, an_outage_of_s3_fails_no_command, a_bucket_without_files_is_reported,
-                       an_older_holder_fails_no_command, a_purge_counts_the_files_of_a_subvolume])
+                       a_purge_counts_the_files_of_a_subvolume])
 checks.done()

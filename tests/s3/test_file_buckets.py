@@ -16,14 +16,12 @@ from kit.checks import Checks, arguments, run_cases, seed_of
 from kit.fs.calls import OPEN
 from kit.fs.faults import DrivenMount
 from kit.fs.servers import FsGateway
-from kit.release import released_program
 from kit.s3.client import MIB, document, etag_of, tagging
 from kit.s3.file_bucket_model import parent_of
 from kit.s3.file_buckets import FileBucketServer
-from kit.s3.servers import S3Gateway, S3Server
+from kit.s3.servers import S3Server
 from kit.system import temp_dir
 from kit.tokens import write_private
-from kit.wait import eventually
 
 o = arguments(__doc__)
 checks = Checks()
@@ -287,15 +285,6 @@ def a_directory_that_s3_has_changed_stays_a_key(c):
     c.equal('after its last entry is deleted', s3.keys('marked'), ['copied/', 'public/', 'tagged/'])
 
 
-def an_older_holder_ignores_the_setting(c):
-    with S3Server(o.dfs, name='mixed').up() as mixed, mixed.client() as client, \
-            FsGateway(released_program('85552a6d8'), mixed.masters).up() as holder:
-        holder.create('home')
-        mixed.must('s3', 'bucket', 'home', '-fs=home', '-implicitDirs')
-        client.put('home', 'd/f', b'f').must()
-        c.equal('the bucket works', (client.keys('home'), client.get('home', 'd/f').body), (['d/f'], b'f'))
-
-
 def a_list_passes_hidden_names(c):
     with bound('hidden', MOUNT_WRITEBACK='1') as m:
         m.mkdir('d')
@@ -530,25 +519,14 @@ def an_outage_is_no_absence(c):
             restart.join()
 
 
-def a_binding_needs_upgraded_gateways(c):
-    older = released_program('9bbc4100')
-    server.must('fs', 'create', 'team/mixed')
-    for gateway in (S3Gateway(older, server.masters), FsGateway(older, server.masters)):
-        with gateway.up():
-            time.sleep(3)  # it sends a heartbeat
-            fails_with(c, type(gateway).__name__, 'upgrade all gateways', 's3', 'bucket', 'mixed', '-fs=team/mixed')
-            gateway.end()
-    c.ok('once they have stopped', eventually(lambda: server.command('s3', 'bucket', 'mixed', '-fs=team/mixed')[0] == 0))
-
-
 with FileBucketServer(o.dfs, ['-s3.loops=2']).up() as server, server.client() as s3:
     server.must('fs', 'create', 'team')
     run_cases(checks, [every_layout_is_read, a_damaged_needle_is_an_error, an_etag_follows_the_content, no_key_leaves_the_subvolume,
                        *((lists_equal_those_of_an_ordinary_bucket, x) for x in (False, True)), directories_follow_the_setting,
                        a_directory_that_s3_has_changed_stays_a_key,
-                       an_older_holder_ignores_the_setting, a_list_passes_hidden_names, buffered_changes_are_seen,
+                       a_list_passes_hidden_names, buffered_changes_are_seen,
                        a_change_that_waits_ends_with_its_binding,
                        a_download_has_one_version, a_missing_needle_mixes_no_versions, a_download_follows_the_cleaner, a_download_begins_again,
                        other_features_are_rejected, a_binding_is_checked, a_removed_subvolume_is_no_empty_bucket,
-                       an_outage_is_no_absence, a_binding_needs_upgraded_gateways])
+                       an_outage_is_no_absence])
 checks.done()

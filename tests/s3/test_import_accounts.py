@@ -9,10 +9,9 @@ import time
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 from kit.checks import Checks, arguments, run_cases
-from kit.release import LAST_RELEASE, released_program
 from kit.s3.client import ADMIN
 from kit.s3.minio_rights import key_of, replay
-from kit.s3.servers import S3Gateway, S3Server
+from kit.s3.servers import S3Server
 from kit.s3.sts import allow, assume, deny, file_with, policy, set_policy, sts
 from kit.s3.trash import discard, reach
 from kit.system import FIXTURES, run, temp_dir
@@ -293,35 +292,11 @@ def a_restore(c):
         c.equal('with its service accounts', working(s.up()), ['user', 'child'])
 
 
-def going_back(c):
-    older = released_program(LAST_RELEASE)
-    with S3Server(older).up() as s:
-        status, output = run([o.dfs, 's3', 'import', '-master=' + s.masters, export({'user': []})])
-        c.ok('the import waits for the upgrade', status == 1 and 'upgrade all gateways' in output and list(keys(s)) == ['admin'], output)
-        s.end()
-        s.dfs = o.dfs
-        working = family(s.up())
-        for s.dfs, expected in (older, []), (o.dfs, ['user', 'child']):
-            s.end()
-            c.equal(f'the keys that work with {s.dfs}', working(s.up()), expected)
-
-
-def an_earlier_holder(c):
-    with S3Server(released_program(LAST_RELEASE)).up() as s:
-        older, s.dfs = s.dfs, o.dfs
-        s.end()
-        imported(export({'maker': [allow('s3:CreateBucket')]}), into=s.up())
-        s.end()
-        s.dfs = older
-        with S3Gateway(o.dfs, s.up().masters).up() as newer:
-            c.equal('it would make the key an owner', newer.client(key_of('maker')).put('made').code, 'NotImplemented')
-
-
 checks = Checks()
 with S3Server(o.dfs).up() as server, server.client() as s3:
     run_cases(checks, [an_account_follows_its_parent, an_account_has_its_parents_limit, states_are_kept, names_and_strangers,
                        sessions_gain_nothing, values_that_dfs_compares_otherwise, keys_that_exist, large_policies,
                        what_the_recorded_release_cannot_export, bad_exports_change_nothing])
-run_cases(checks, [a_restore, going_back, an_earlier_holder,
+run_cases(checks, [a_restore,
                    *((recorded_decisions, x) for x in sorted(pathlib.Path(FIXTURES, 'minio').glob('rights-*.zip')))])
 checks.done()

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""A key that is disabled or has expired cannot sign in any way, and release 0.7.0 rejects a key whose terms it would ignore.
+"""A key that is disabled or has expired cannot sign in any way.
 sim: yes"""
 import json
 import os
@@ -8,7 +8,6 @@ import time
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 from kit.checks import Checks, arguments, run_cases
-from kit.release import LAST_RELEASE, released_program
 from kit.s3.client import Key
 from kit.s3.servers import S3Server
 from kit.s3.sts import allow, arn, assume, file_with, policy, set_policy, sts
@@ -128,31 +127,8 @@ def a_restore(c):
         c.equal('with the terms of its keys', working(s.up(), keys), ['ends', 'minio', 'again@example.org'])
 
 
-def going_back(c):
-    older = released_program(LAST_RELEASE)
-
-    def switch(program):
-        s.end()
-        s.dfs = program
-        s.up()
-    with S3Server(older).up() as s:
-        switch(o.dfs)
-        keys = restricted_keys(s)
-        switch(older)
-        c.equal('the release rejects each key whose terms it would ignore', working(s, keys), ['again@example.org'])
-        set_policy(s, 'both')
-        set_policy(s, 'off', allow('s3:*'))
-        s.must('s3', 'key', 'set', 'ends', '-iops=1000')
-        c.equal('also after it has changed them', working(s, keys), ['again@example.org'])
-        switch(o.dfs)
-        c.equal('it has kept their terms', working(s, keys), ['ends', 'minio', 'again@example.org'])
-        for name in 'off', 'both':
-            s.must('s3', 'key', 'set', name, '-disabled=false')
-        c.equal('and their secrets', working(s, keys), list(keys))
-
-
 checks = Checks()
 with S3Server(o.dfs).up() as server, server.client() as s3:
     run_cases(checks, [a_disabled_key, an_expiry, mistakes, the_dialect_gives_no_further_right])
-run_cases(checks, [a_restore, going_back])
+run_cases(checks, [a_restore])
 checks.done()

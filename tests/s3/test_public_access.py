@@ -1,19 +1,15 @@
-"""Ownership controls, the public access block and the blocking of SSE-C hold on every path, and are refused while a gateway of
-release 0.2.0 would ignore them.
+"""Ownership controls, the public access block and the blocking of SSE-C hold on every path.
 sim: yes"""
 import base64
 import hashlib
 import json
 import os
 import sys
-from concurrent.futures import ThreadPoolExecutor
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 from kit.checks import Checks, arguments, run_cases
-from kit.release import released_program
 from kit.s3.client import document
-from kit.s3.servers import S3Gateway, S3Server
-from kit.wait import eventually
+from kit.s3.servers import S3Server
 
 o = arguments(__doc__)
 OK, DENIED, NO_ACLS = (200, None), (403, 'AccessDenied'), (400, 'AccessControlListNotSupported')
@@ -158,28 +154,10 @@ def customer_keys(c):
                                                admin.post(b, 'begun', parts, headers, uploadId=upload).outcome], [DENIED] * 2)
 
 
-def an_old_gateway_is_running(c, old_is_first):
-    """The gateway that starts first holds the first partition."""
-    programs = [released_program('0961982d'), o.dfs][::1 if old_is_first else -1]
-    with S3Server(programs[0]).up() as first, S3Gateway(programs[1], first.masters).up() as second:
-        old, new = (first, second) if old_is_first else (second, first)
-        b = new.client().create_bucket('mixed', {'x-amz-object-ownership': 'ObjectWriter'})
-        requests = [lambda s3: put_block(s3, b, *SWITCHES), lambda s3: put_ownership(s3, b, 'BucketOwnerEnforced'),
-                    lambda s3: put_blocked_type(s3, b, 'SSE-C'), lambda s3: s3.put('born', headers=ENFORCED)]
-        with ThreadPoolExecutor(len(requests)) as pool:
-            c.equal('no restriction is accepted', [*pool.map(lambda request: request(new.client()).status, requests)], [501] * 4)
-        if not old_is_first:
-            old.end()
-            old.dfs = o.dfs
-            old.up()
-            c.ok('until it is upgraded', eventually(lambda: all(request(new.client()).status == 200 for request in requests)))
-
-
 checks = Checks()
 with S3Server(o.dfs).up() as server:
     admin, anybody = server.client(), server.client(None)
     stranger, friend = server.client(server.new_key('stranger', '-create')), server.client(server.new_key('friend'))
     stranger.create_bucket('own')
     run_cases(checks, [each_switch_does_only_its_job, private_settings_pass_the_block, ownership, customer_keys])
-run_cases(checks, [(an_old_gateway_is_running, True), (an_old_gateway_is_running, False)], 2)
 checks.done()

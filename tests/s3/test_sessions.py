@@ -18,7 +18,6 @@ from kit.client import NoResponse
 from kit.clocks import WallClock
 from kit.cluster import ReplicaCluster
 from kit.erasure.steps import LINE_BYTES
-from kit.release import released_program
 from kit.s3.client import Key, Session, encode_query, read_response, tagging
 from kit.s3.servers import S3Gateway
 from kit.s3.sts import (FORM, Issuer, allow, arn, assume, deny, file_with, policy, session_of, set_policy, signer_for_sts, sts,
@@ -279,48 +278,6 @@ def a_restore(c):
             c.equal('the check finds nothing', gateway.command('s3', 'check')[0], 0)
 
 
-def a_rolling_upgrade(c):
-    def refused(when):
-        for words in (('role', 'new', 'role', '-trust=app'), ('policy', 'app', file_with(READ))):
-            status, output = new.command('s3', *words)
-            c.ok(f'{when}, `{words[0]}` is refused', status == 1 and 'Upgrade all gateways' in output, output)
-        response = sts(new.client(app), 'AssumeRole')
-        c.ok('and so is a session', response.status == 501 and b'Upgrade all gateways' in response.body, response)
-
-    with ReplicaCluster(o.dfs, servers=1).up(0) as s, S3Gateway(released_program('0961982d'), s.masters, ['-partitions=1']).up() as old, \
-            S3Gateway(o.dfs, s.masters).up() as new:
-        old.client().put(old.client().create_bucket(B), 'k', b'data').must()
-        app, plain = (old.new_key(x, photos='write') for x in ('app', 'plain'))
-        refused('while the old gateway holds the keys')
-        old.end()
-        new.wait_serving()
-        old.up()
-        refused('while it only serves')
-        old.end()
-        new.must('s3', 'role', 'new', 'role', '-trust=app')
-        new.must('s3', 'allow', 'role', B, 'read')
-        set_policy(new, 'app', deny('s3:DeleteObject'))
-        key = assume(new.client(app), 'role').key
-        c.equal('without it, both work', (new.client(key).get(B, 'k').status, new.client(app).delete(B, 'k').status), (200, 403))
-
-        new.end()
-        old.up()
-        c.equal('after a downgrade, neither a key with a policy nor a session can sign',
-                [old.client(x).delete(B, 'k').code for x in (app, key)], ['SignatureDoesNotMatch', 'InvalidAccessKeyId'])
-        c.equal('another key can', old.client(plain).get(B, 'k').status, 200)
-        old.must('s3', 'allow', 'role', B, 'write')
-        c.equal('the old check finds nothing', old.command('s3', 'check')[0], 0)
-        new.up()
-        c.equal('a new gateway enforces the policy through an old holder',
-                [x.status for x in (new.client(app).get(B, 'k'), new.client(app).delete(B, 'k'), new.client(key).put(B, 'new'))],
-                [200, 403, 200])
-        old.end()
-        new.wait_serving()
-        old.up()
-        set_policy(new, 'app')
-        c.equal('a policy can be removed beside an old gateway, which restores the key', old.client(app).delete(B, 'k').status, 204)
-
-
 checks, ACCESS_LOG = Checks(), pathlib.Path(temp_dir(), 'access.log')
 cluster = ReplicaCluster(o.dfs, servers=1)
 cluster_clock = WallClock(*cluster.everybody())
@@ -331,5 +288,5 @@ with cluster.up(0), \
     admin.put(admin.create_bucket(B), 'k', b'data').must()
     run_cases(checks, [identities, links_and_forms, bad_tokens, bad_requests, the_role_command, sessions_end_with_their_parent, a_restore,
                        sessions_expire])
-run_cases(checks, [the_holder_is_killed_during_a_command, the_first_format_opens, a_rolling_upgrade])
+run_cases(checks, [the_holder_is_killed_during_a_command, the_first_format_opens])
 checks.done()

@@ -11,8 +11,6 @@ sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.backup.modes import PLAIN
 from kit.backup.stores import BackedUpStore, Bucket, content_of
 from kit.checks import Checks, arguments, run_cases, seed_of
-from kit.client import ask
-from kit.release import released_program
 from kit.s3.needles import stored_needles
 from kit.system import run
 from kit.wait import eventually
@@ -67,19 +65,7 @@ def it_cannot_be_written(s):
         path.mkdir()
 
 
-def release_0_5_0_writes_and_vacuums(s):
-    s.server.end()
-    start(s, released_program('89539989'))
-    s.store.write(range(100, 120))
-    assert free(s, range(100, 115))
-    before = sum(path.stat().st_size for path in s.server.dats().values())
-    s.cluster.wait('the vacuum', lambda: ask(s.cluster[0].master, '/vol/vacuum?garbageThreshold=0.01') and
-                   sum(path.stat().st_size for path in s.server.dats().values()) < before)
-    s.server.end()
-
-
-EVENTS = {event.__name__: event for event in (power_is_cut, a_write_is_torn, its_first_half_is_garbage, it_cannot_be_written,
-                                              release_0_5_0_writes_and_vacuums)}
+EVENTS = {event.__name__: event for event in (power_is_cut, a_write_is_torn, its_first_half_is_garbage, it_cannot_be_written)}
 
 
 def everything_works_after(c, event):

@@ -8,9 +8,7 @@ import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases
-from kit.release import released_program
 from kit.s3.file_buckets import FileBucketServer
-from kit.s3.servers import S3Server
 from kit.s3.trash import page
 from kit.system import temp_dir
 
@@ -83,29 +81,8 @@ def an_undo_explains_itself(c):
             c.equal('only the second undo reverts one', ('reverted that undo' in text, s3.get(bucket, 'Reports/a').body), (reverts, content))
 
 
-def release_0_7_0_serves_the_trash(c):
-    with S3Server(released_program('85552a6d8'), ['-s3.partitions=1']).up() as old, old.client() as client:
-        program = old.dfs
-        client.create_bucket('plain')
-        client.set_versioning(client.create_bucket('versioned'))
-        old.end()
-        old.dfs = o.dfs
-        old.up()
-        for bucket in ('plain', 'versioned'):
-            old.client().put(bucket, 'k', b'x').must()
-            old.client().delete(bucket, 'k').must()
-        old.end()
-        old.dfs = program
-        old.up()
-        for bucket in ('plain', 'versioned'):
-            old.must('undo', f's3://{bucket}/k')
-            c.equal(f'in {bucket}', old.client().get(bucket, 'k').body, b'x')
-        c.equal('and its check passes', old.command('s3', 'check')[0], 0)
-
-
 checks, log = Checks(), pathlib.Path(temp_dir(), 'access.log')
 with FileBucketServer(o.dfs, ['-s3.partitions=1', f'-accessLog={log}', '-s3.logBatches']).up() as server, server.client() as s3:
     run_cases(checks, [the_trash_names_the_key, the_trash_of_files_names_the_key, the_log_names_the_objects_of_a_batch,
                        an_undo_explains_itself])
-run_cases(checks, [release_0_7_0_serves_the_trash])
 checks.done()

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""What SeaweedFS and the releases of dfs start with, this program starts with: every option that their help lists, the command
+"""What SeaweedFS and the last release of dfs start with, this program starts with: every option that their help lists, the command
 lines of common deployments, variables and master.toml.  Also what -disableHttp, -dir.idx and -publicUrl then do.
 tier: full"""
 import glob
@@ -101,8 +101,8 @@ def released_values(name, kind, description):
     return values + (kind.split('|') if '|' in kind else ['on', 'F'] if not kind else ['', 'a.b', '"7"'])
 
 
-def every_option_of_a_release(c, commit, command):
-    old = released_program(commit)
+def every_option_of_the_last_release(c, command):
+    old = released_program()
     tries = [[f'-{name}={value}'] for name, *rest in listed(old, *command.split()) for value in released_values(name, *rest)]
     c.ok('the release lists its options', len(tries) > 5 and rejection(old, command, []) is None, tries)
     if command in DIRECTORY:  # its help leaves out those that it ignores
@@ -358,6 +358,5 @@ run_cases(checks, [indexes_in_their_own_directory, an_index_that_cannot_be_moved
                    *((an_interrupted_move, state) for state in ('copying', 'renamed', 'vacuum', 'vacuum and a failed move')),
                    variables_and_files, every_global_option, command_lines_of_deployments,
                    *((every_option_of_seaweedfs, command) for command in DIRECTORY),
-                   *((every_option_of_a_release, 'b64e86f', command) for command in [*DIRECTORY, *TOOLS]),
-                   (every_option_of_a_release, '184e384', 'server')], 4)
+                   *((every_option_of_the_last_release, command) for command in [*DIRECTORY, *TOOLS])], 4)
 checks.done()

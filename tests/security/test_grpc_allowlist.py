@@ -1,22 +1,17 @@
 #!/usr/bin/env python3
 """Without a key file, the allowlist guards the same gRPC calls as in SeaweedFS, and the cluster's own servers pass it.
 sim: yes"""
-import contextlib
-import http.client
 import os
-import pathlib
 import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases
-from kit.client import ask, json_of
+from kit.client import ask
 from kit.cluster import Cluster
 from kit.grpc_client import MASTER, VOLUME, Code, Peer, message
 from kit.keys import proof
 from kit.node import Server
-from kit.release import released_program
-from kit.system import run
-from kit.wait import PATIENCE_S, eventually, wait_for
+from kit.wait import eventually, wait_for
 
 o = arguments(__doc__)
 c = Checks()
@@ -29,14 +24,6 @@ AT_VOLUME = [VOLUME + x for x in '''
     ReceiveFile WriteNeedleBlob'''.split()] + ['/dfs_pb.Attic/Purge', '/dfs_pb.Attic/Restore', '/dfs_pb.Sister/Take',
                                                '/dfs_pb.Files/List', '/dfs_pb.Attic/Expire', '/dfs_pb.Attic/RemoveEmpty']
 AT_MASTER = [MASTER + x for x in ('RaftAddServer', 'RaftRemoveServer', 'RaftLeadershipTransfer')]
-
-
-def as_client(addr, target, method='GET', body=None):
-    with contextlib.suppress(OSError), contextlib.closing(http.client.HTTPConnection(addr, None, PATIENCE_S, (CLIENT, 0))) as conn:
-        conn.request(method, target, body)
-        r = conn.getresponse()
-        return r.status, r.read()
-    return 0, b''
 
 
 def denied(port, paths, **more):
@@ -55,45 +42,6 @@ def strangers(c):
         c.equal('what SeaweedFS leaves open stays so', denied(s.vgrpc, [VOLUME + 'CopyFile', VOLUME + 'Ping']) +
                 denied(s.grpc, [MASTER + 'Assign', MASTER + 'VolumeList', MASTER + 'CollectionDelete']), [])
         c.equal('it ends', s.end(), 0)
-
-
-def store(g, collection):
-    """Writes a file into new volumes on all three servers, and returns its path."""
-    def attempt():
-        a = json_of(as_client(g.leader().master, f'/dir/assign?replication=002&collection={collection}')[1])
-        return 'fid' in a and as_client(a['url'], '/' + a['fid'], 'PUT', b'kept')[0] == 201 and '/' + a['fid']
-    return g.wait(f'a file in {collection}', attempt)
-
-
-def rebuild(g, node, path):
-    """The node loses the replica, and its peers restore it."""
-    def files():
-        return list(pathlib.Path(node.data).glob(f'*_{path[1:].split(",")[0]}.*'))
-
-    node.end()
-    for file in files():
-        file.unlink()
-    node.start()
-    g.wait(f'the replica on {node}', lambda: any(x.suffix == '.dat' and b'kept' in x.read_bytes() for x in files()))
-
-
-def rolling_upgrade(c):
-    with Cluster(released_program('184e384'), 3, 'server', ['-whiteList=' + CLIENT, '-volume.max=100']) as g:
-        g.start().leader()
-        for i, n in enumerate(g.nodes):
-            n.end()
-            n.dfs = o.dfs
-            n.start()
-            g.leader()
-            path = store(g, f'step{i}')
-            if i != 1:
-                rebuild(g, n, path)
-            c.equal(f'{i + 1} upgraded: a stranger is rejected', denied(n.vgrpc, AT_VOLUME), AT_VOLUME)
-        c.equal('a collection is dropped', as_client(g.leader().master, '/col/delete?collection=step2')[0], 204)
-        c.ok('on every server', eventually(lambda: not any('step2' in x for n in g.nodes for x in os.listdir(n.data))))
-        c.ok('an older tool is no server any more', eventually(lambda: all('-whiteList' in run(
-            [released_program('184e384'), 'cluster', 'transfer', '-master=' + n.full])[1] for n in g.nodes)))
-        c.equal('all end', g.end(), {})
 
 
 def forwarded_by_a_follower(c):
@@ -123,5 +71,5 @@ def the_key_counts_through_a_follower(c):
             c.equal(f'{n} admits nobody who only claims to watch', ask(n.master, '/', headers={'X-Dfs-Passed-For': 'watcher'})[0], 401)
 
 
-run_cases(c, [strangers, rolling_upgrade, forwarded_by_a_follower, the_key_counts_through_a_follower])
+run_cases(c, [strangers, forwarded_by_a_follower, the_key_counts_through_a_follower])
 c.done()

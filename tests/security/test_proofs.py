@@ -1,6 +1,5 @@
 #!/usr/bin/env python3
-"""A proof of the cluster key is valid for one host and one request.  The legacy form works while the cluster has a node of release 184e384,
-in a rolling upgrade under load, and not afterwards.
+"""A proof of the cluster key is valid for one host and one request.
 scale: every
 sim: yes"""
 import http.server
@@ -11,26 +10,17 @@ import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases
-from kit.client import ask, form, json_of, nodes_of
-from kit.cluster import Cluster
+from kit.client import ask
 from kit.grpc_client import MASTER, Code, Peer, message
 from kit.keys import Keys, legacy_proof, proof
-from kit.node import Server, VolumeServer
-from kit.release import released_program
+from kit.node import Server
 from kit.system import run
-from kit.security.traffic import Traffic
-from kit.wait import wait_for
 
 o = arguments(__doc__)
 c = Checks()
 k = Keys(o.dfs)
-RELEASE = '184e384'
 FORM = {'Content-Type': 'application/x-www-form-urlencoded'}
 GUARDED = {'master': '/vol/repair', 'volume': '/ui/index.html'}  # with keys and no allowlist, for the key alone
-
-
-def takes_legacy(n):
-    return [ask(getattr(n, kind), path, headers=legacy_proof(k.key, 'GET', path))[0] != 401 for kind, path in GUARDED.items()]
 
 
 class Recorder(http.server.BaseHTTPRequestHandler):
@@ -91,44 +81,5 @@ def one_request(c):
     c.equal('b is still there', (ask(s.master, '/collection/info?collection=b')[0], s.end()), (200, 0))
 
 
-def older_volume_server_joins(c):
-    s = Server(o.dfs, options=[k.option], env=k.env)
-    c.equal('alone, a server takes no legacy proof', takes_legacy(s), [False, False])
-    old = VolumeServer(released_program(RELEASE), f'{s.master}.{s.grpc}', options=[k.option], env=k.env)
-    c.equal('beside an older volume server it does', takes_legacy(s), [True, True])
-    c.ok('and they replicate', wait_for('a file', lambda: ask(s.master, '/submit?replication=001', 'POST', *form(b'x'))[0] == 201))
-    c.equal('both end', (old.end(), s.end()), (0, 0))
-    s = Server(o.dfs, options=[k.option], env=k.env | {'WEED_CLUSTER_LEGACY_PROOFS': 'true'})
-    c.equal('cluster.legacy_proofs', (takes_legacy(s), s.end()), ([True, True], 0))
-    s = Server(released_program(RELEASE), options=[k.option], env=k.env)
-    new = VolumeServer(o.dfs, f'{s.master}.{s.grpc}', options=[k.option], env=k.env)
-    c.ok('a volume server joins an older master', new.volume in nodes_of(s.master) and
-         wait_for('a file', lambda: ask(s.master, '/submit?replication=001', 'POST', *form(b'x'))[0] == 201))
-    c.equal('both end', (new.end(), s.end()), (0, 0))
-
-
-def rolling_upgrade(c):
-    old = released_program(RELEASE)
-    with Cluster(old, 3, 'server', [k.option, '-volume.readMode=proxy', '-volume.max=100', '-master.growth=2', '-pulseSeconds=2'], k.env) as g:
-        g.start().settled()
-        with Traffic(g) as load:
-            for n in g.nodes:
-                load.goes_on()
-                c.equal(f'before {n} is upgraded, all take the legacy form', [takes_legacy(x) for x in g.nodes], 3 * [[True, True]])
-                c.equal(f'{n} ends', n.end(), 0)
-                n.dfs = o.dfs
-                n.start()
-                g.settled()
-            g.wait('the end of the legacy form', lambda: not any(any(takes_legacy(n)) for n in g.nodes), 120)
-            load.goes_on()
-        c.equal('nobody was rejected, and the files are there', (load.denied(), load.lost()), ([], []))
-        for n in g.followers():
-            body = b'count=1&collection=by-form'
-            shown = proof(k.key, n.master, 'POST', '/vol/grow', body=body, covered=True) | FORM
-            c.ok(f'{n} relays a form', g.wait('a growth', lambda n=n, body=body, shown=shown: json_of(
-                ask(n.master, '/vol/grow', 'POST', body, shown)[2]).get('count')))
-        c.equal('all end', g.end(), {})
-
-
-run_cases(c, [one_host, one_request, older_volume_server_joins, rolling_upgrade])
+run_cases(c, [one_host, one_request])
 c.done()

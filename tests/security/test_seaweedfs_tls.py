@@ -191,12 +191,11 @@ def https_without_its_client_section(c):
 
 
 def rolling_upgrades(c):
-    """Release 184e384 starts several masters with certificates only if they have a secret, too."""
     site, keys = TlsDirectory(o.dfs), Keys(o.dfs)
     write_private(site.path('security.toml'), without_https(site))
     for options, env in ((['-master.key=' + keys.key], {}), ([], {'WEED_CLUSTER_KEY_FILE': keys.file})):
         common = ['-security=' + site.path('security.toml'), '-volume.max=100']
-        with Cluster(released_program('184e384'), 3, 'server', common + options, env) as g:
+        with Cluster(released_program(), 3, 'server', common + options, env) as g:
             g.start().settled()
             for i, n in enumerate(g.nodes):
                 n.end()

@@ -22,7 +22,6 @@ from kit.fs.faults import DrivenMount
 from kit.fs.servers import FsGateway
 from kit.nbd import Registers
 from kit.process import Process
-from kit.release import released_program
 from kit.s3.servers import S3Gateway
 from kit.s3.sts import assume
 from kit.system import preload, run, temp_dir
@@ -197,24 +196,6 @@ def a_lost_label_brings_back_no_secret(c):
         c.ok('the old secret stays rejected', old_secrets and not accepts(gateway.up(), old_secrets))
 
 
-def beside_the_last_release(c):
-    with RotatingCluster(o.dfs, servers=1).up(0) as s:
-        old, new = s.s3_gateway(released_program('db243ccb')), s.s3_gateway()
-        create_buckets(new)
-        for role in ('holds the label', 'only serves'):
-            status, text = s.dfs_run('secret', 'add', 's3', '-timeout=10s')
-            c.ok(f'it is refused while an old gateway {role}', status == 1 and 'upgraded first' in text, text)
-            c.ok('and changes nothing', 'never' in s.must('secret', 'status', 's3'))
-            old.end()
-            new.wait_serving()
-            old.up()
-        old.end()
-        with load(c, [writer_of_objects(new.client())]):
-            s.must('secret', 'add', 's3')
-            old.start()
-            c.ok('one that starts later does not join', old.says('cannot read the label'))
-
-
 def mounts_under_load(c):
     with RotatingCluster(o.dfs, 3, 3, master_options=['-defaultReplication=002']).up() as s:
         gateways = [s.launch(FsGateway(o.dfs, s.masters, name=f'g{i}')) for i in range(2)]
@@ -266,6 +247,6 @@ def mounts_under_load(c):
 
 
 checks = Checks()
-run_cases(checks, [s3_under_load, kills_at_every_step, a_lost_label_brings_back_no_secret, beside_the_last_release, mounts_under_load,
+run_cases(checks, [s3_under_load, kills_at_every_step, a_lost_label_brings_back_no_secret, mounts_under_load,
                    drop_needs_no_force_after_the_longest_session])
 checks.done()

@@ -13,12 +13,11 @@ from kit.checks import Checks, arguments, run_cases
 from kit.client import ask, form, get_json, metric, volumes_of
 from kit.grpc_client import MASTER, VOLUME, Code, Peer, message
 from kit.node import Master, VolumeServer
-from kit.release import released_program
 from kit.system import run, temp_dir, weed_binary
 from kit.wait import PATIENCE_S, wait_for
 
 o = arguments(__doc__)
-WEED, RELEASE = weed_binary(), released_program('184e384')
+WEED = weed_binary()
 WEED_PULSE = '-pulseSeconds=5'
 
 
@@ -147,15 +146,14 @@ def balance_keeps_the_type(c):
         c.equal(disk, set().union(*(holders(x, empty, other) for x in volumes[disk])), {d})
 
 
-def plain_assigns_survive_the_upgrade(c, disks):
-    """The last release ignored -disk, so one volume may span types."""
-    m = master('-defaultReplication=001', program=RELEASE)
-    servers = [server(m, disk, program=RELEASE) for disk in disks.split()]
+def plain_assigns_survive_the_naming_of_types(c, disks):
+    """A volume from before -disk was set may span types."""
+    m = master('-defaultReplication=001')
+    servers = [server(m, ',' * disk.count(',')) for disk in disks.split()]
     old = put(m)
     for i, disk in enumerate(disks.split()):
         servers[i].end()
         servers[i] = server(m, disk, directory=servers[i].directory, ports=servers[i].ports)
-        c.equal('growth under the old master', len(holders(put(m, f'collection=c{i}'), *servers)), 2)
     m.end()
     m = master('-defaultReplication=001', directory=m.directory, ports=m.ports)
     wait_for('the old volume', lambda: len(locations(m, old)) == 2)
@@ -226,7 +224,7 @@ checks = Checks()
 run_cases(checks, [every_way_to_ask_for_a_type, repair_keeps_the_type, balance_keeps_the_type, the_status_with_only_ssd,
                    (repair_leaves_a_type_that_nobody_asked_for, 'ssd', 'hdd'),
                    (repair_leaves_a_type_that_nobody_asked_for, 'hdd', 'ssd'), the_status_follows_the_fallback,
-                   (plain_assigns_survive_the_upgrade, 'ssd ssd'), (plain_assigns_survive_the_upgrade, 'ssd hdd'),
+                   (plain_assigns_survive_the_naming_of_types, 'ssd ssd'), (plain_assigns_survive_the_naming_of_types, 'ssd hdd'),
                    (beside_seaweedfs, 'dfs'), (beside_seaweedfs, 'weed'), the_shell_moves_a_volume_to_another_type,
                    (rack_names_stay_distinct, 'dfs'), (rack_names_stay_distinct, 'weed')], 4)
 checks.done()

@@ -11,9 +11,7 @@ import time
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 from kit.checks import Checks, arguments, run_cases
-from kit.client import nodes_of, starting_nodes
 from kit.full_store import MIB, Blobs, CodedBlobs, Disk, Objects, SmallStore, TinyBlobs, take_free_space, use_private_mounts
-from kit.release import released_program
 
 WHOLE = bool(os.environ.get('DFS_TEST_WHOLE'))
 LOADS = {'blobs': Blobs, 'objects': Objects, 'disk': Disk, 'coded': CodedBlobs}
@@ -21,8 +19,7 @@ ORDERS = ['restart,undo,purge,rm,drop', 'rm,purge,restart,drop,undo', 'drop,undo
 LIMIT_S = 60
 
 
-def recover(c, load, excess=0):
-    """The first `excess` bytes that are freed restore the reserve."""
+def recover(c, load):
     deleted = load.delete_every_fourth()
     began = time.monotonic()
     with concurrent.futures.ThreadPoolExecutor() as pool:  # writes resume before the purge has rewritten every volume
@@ -34,7 +31,7 @@ def recover(c, load, excess=0):
           f'{time.monotonic() - began:.1f} s', flush=True)
     if WHOLE:
         c.ok(f'writes resume within {LIMIT_S} s', resumed_s <= LIMIT_S, resumed_s)
-    load.write_again((deleted - excess) * 8 // 10 - load.ITEM_BYTES)
+    load.write_again(deleted * 8 // 10 - load.ITEM_BYTES)
     print(f'# {c.name}: 80 % of that was written again after {time.monotonic() - began:.1f} s', flush=True)
     c.ok('everything that was not deleted is read back', not (wrong := load.wrong_items()), wrong)
 
@@ -70,19 +67,6 @@ def overwrite(c, file_system, size, nodes):
                 [(0, disk_bytes)] * 4)
         if WHOLE:
             c.ok('no write takes as long as the 30 s after which a Linux guest gives up', longest_s < 30, longest_s)
-
-
-def upgrade(c, kind, file_system, size):
-    """Release 0961982d checked the free space for blobs only every 5 s.  The option lets a writer of any speed reach the last block."""
-    with SmallStore(released_program('0961982d'), file_system, size, 1, LOADS[kind], ['-volume.minFreeSpace=0']).up() as s:
-        load = LOADS[kind](s)
-        load.fill()
-        print(f'# {c.name}: the release left {s.free_bytes() // 1024} KiB free', flush=True)
-        s.end()
-        s.dfs = s[0].dfs = o.dfs
-        s[0].options.remove('-volume.minFreeSpace=0')
-        s.start().wait('the volumes', lambda: nodes_of(s[0].master) and not starting_nodes(s[0].master))  # the master cannot write yet
-        recover(c, load, s.excess_bytes())
 
 
 def no_free_bytes(c, file_system, size, order):
@@ -152,7 +136,6 @@ def matrix(size):
         for nodes in (1, 3):
             yield from ((refill, kind, file_system, size, nodes) for kind in LOADS if kind != 'coded' or nodes == 3)
             yield overwrite, file_system, size, nodes
-        yield from ((upgrade, kind, file_system, size) for kind in ('blobs', 'objects'))
         yield from ((no_free_bytes, file_system, size, order) for order in ORDERS)
         yield no_room_for_the_index, file_system, size
 

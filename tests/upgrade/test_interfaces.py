@@ -19,7 +19,7 @@ from kit.dat import volume_of
 from kit.fs.faults import DrivenMount
 from kit.fs.servers import FsGateway
 from kit.interfaces import RandomRequests, Record, json_facts, usage_facts
-from kit.release import LAST_RELEASE, released_program_with_mount
+from kit.release import released_program_with_mount
 from kit.s3.client import ADMIN, checksum_of, document, tagging
 from kit.s3.differential import ATTRIBUTES, comparable
 from kit.s3.file_buckets import FileBucketServer
@@ -375,7 +375,7 @@ checks, seed = Checks(), seed_of('requests')
 if not simulation.ACTIVE:
     checks.skip_all('its mounts exist only in the simulation')
 try:
-    OLD = released_program_with_mount(LAST_RELEASE)
+    OLD = released_program_with_mount()
 except LookupError as why:
     checks.skip_all(why)
 run_cases(checks, [commands_and_options_remain, reports_routes_and_metrics_remain, s3_responses_remain])

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""A mount of release 0.5.0 or 0.6.0 works on a new file system beside two of this program, of which one has `-o writeback`.  They keep the
+"""A mount of the last release works on a new file system beside two of this program, of which one has `-o writeback`.  They keep the
 rules of the nemesis for file systems (kit/fs/faults.py) under the faults of mounts and holders.
 tier: slow
 sim: yes"""
@@ -8,15 +8,12 @@ import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases, seed_of
-from kit.fs.checker import JUDGES
 from kit.fs.faults import BufferingNemesis, FsRig, test_program
-from kit.fs.load import Actor
 from kit.network import make_network
 from kit.release import released_program_with_mount
 
 o = arguments(__doc__)
 checks = Checks()
-COMMITS = {'0.5.0': '89539989', '0.6.0': '9bbc4100'}
 
 
 class MixedNemesis(BufferingNemesis):
@@ -25,23 +22,14 @@ class MixedNemesis(BufferingNemesis):
     def opponents(self):
         return [self.pick([self.rig.mounts[i]]) for i in (0, -1)]
 
-    def read_all(self, mount, group):
-        """The driver of those releases cannot list a directory."""
-        if mount is not self.rig.mounts[-1]:
-            super().read_all(mount, group)
-            return
-        with Actor(mount, self.checker, group) as actor:
-            for kind in JUDGES:
-                actor.read(kind, is_last=True)
-
 
 FAULTS = [MixedNemesis.kill_mount, MixedNemesis.freeze_mount, MixedNemesis.cut_off_mount, MixedNemesis.kill_gateways,
           MixedNemesis.take_lock_from_mount, MixedNemesis.change_what_a_mount_has_leased, MixedNemesis.kill_mount_with_backlog,
           MixedNemesis.kill_holder_of_backlog, MixedNemesis.outwait_backlog]
 
 
-def beside_release(c, version):
-    driver = test_program(released_program_with_mount(COMMITS[version]), 'mount_driver')
+def beside_the_last_release(c):
+    driver = test_program(released_program_with_mount(), 'mount_driver')
     with make_network() as network, FsRig(o.dfs, network, '002', buffering=[1]) as rig:
         older = rig.mounts[-1].kill()
         older.program = driver
@@ -49,5 +37,5 @@ def beside_release(c, version):
         MixedNemesis(rig, seed_of('nemesis')).report(c, FAULTS, 0, None)
 
 
-run_cases(checks, [(beside_release, version) for version in COMMITS])
+run_cases(checks, [beside_the_last_release])
 checks.done()

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
-"""Three nodes with the installed package of release 0.7.0, journal directories, keys and TLS follow docs/upgrading.md, while clients write
-and read blobs, S3 objects, a virtual disk, and two mounts of the old release.  The first node is also downgraded once.  No acknowledged
-write is lost, and the new features work afterwards.  FROM=0.6.0 and FROM=0.5.0 begin with those releases instead.
+"""Three nodes with the installed package of the last release, journal directories, keys and TLS follow docs/upgrading.md, while clients
+write and read blobs, S3 objects, a virtual disk, and two mounts of the old release.  The upgrade is abandoned once, after the
+first node.  No acknowledged write is lost, and the cluster is administered afterwards.
 tier: full"""
 import concurrent.futures
 import json
@@ -17,15 +17,13 @@ from kit import nbd
 from kit.checks import Checks, arguments, seed_of
 from kit.client import NoResponse, json_of
 from kit.manual import commands
-from kit.release import released_program
+from kit.release import released_program, version_of
 from kit.s3 import client as s3
 from kit.system import ROOT, temp_dir
 from kit.systemd.container import Container, output
 from kit.systemd.deployment import INI, Hosts, bring, call, copy_keys, fetch, released_package, trust, write
 from kit.wait import wait_for
 
-OLD = os.environ.get('FROM', '0.7.0')
-OLD_COMMIT = {'0.5.0': '89539989', '0.6.0': '9bbc4100', '0.7.0': '85552a6d8'}[OLD]
 SOCKET = '/run/dfs-nbd/socket'
 BLOCK, BLOCKS = 4096, 4096
 
@@ -34,11 +32,11 @@ c = Checks()
 if os.geteuid() != 0 or not os.path.exists('/dev/fuse'):
     c.skip_all('containers with systemd need root, and the mount needs FUSE')
 try:
-    released_program(OLD_COMMIT)
+    OLD = version_of(released_program())
 except LookupError as why:
     c.skip_all(why)
 seed = seed_of('package upgrade')
-NEW = output(o.dfs, 'version').split()[1]
+NEW = version_of(o.dfs)
 
 
 class Client:
@@ -221,24 +219,23 @@ def upgrade():
     script = commands('docs/upgrading.md', 'Upgrade a cluster')
     under_load(first, 'true')
     change_package(first, new_package, script, NEW)
-    change_package(first, old_package, commands('docs/upgrading.md', 'Downgrade'), OLD)
+    change_package(first, old_package, commands('docs/upgrading.md', 'Abandon an upgrade'), OLD)
     for node in nodes:
         change_package(node, new_package, script, NEW)
     c.equal('the NBD gateway is still the old one', running(first, 'dfs-nbd'), OLD)
-    c.ok('so a downgrade is still possible', level() <= 7, level())
     under_load(first, commands('docs/upgrading.md', 'Upgrade a cluster', 1))
-    c.equal('the new NBD gateway raises the feature version', (running(first, 'dfs-nbd'), level()), (NEW, 7))
+    c.equal('the new NBD gateway, and the feature version', (running(first, 'dfs-nbd'), level()), (NEW, 10))
     c.equal('nodes without volumes in their journal directories',
             [node.host for node in nodes if not any(node.path('/var/lib/dfs/journal').glob('*.dat'))], [])
 
 
-def new_features():
+def administer():
     c.equal('one release', re.findall(r'"Release": ?"(.*?)"', first.type('dfs node ls -json')), [NEW] * 6)
     status = json.loads(first.type('until dfs status >/dev/null; do sleep 1; done; dfs status -json'))
     c.equal('no note about versions', [f for f in status['Findings'] if f['Kind'] == 'versions'], [])
     first.type('dfs fs create team/project -quota 1g; dfs fs snapshot team/project@first; dfs fs check team')
     c.equal('a mount with a key', first.type('umount /mnt/team; mount /mnt/team; cat /mnt/team/h.txt'), 'hello')
-    first.type('dfs fs set team -format 3; dfs s3 bucket site -fs team/project')
+    first.type('dfs s3 bucket site -fs team/project')
     first.type('dfs s3 role new tables -trust app; dfs backup backup -keep 1d; dfs s3 check')
     disk.connection.disconnect()
     first.type('dfs nbd release vm1; dfs nbd rename vm1 web1; dfs nbd rm web1; dfs undo nbd://web1')
@@ -247,7 +244,7 @@ def new_features():
 
 with Hosts() as network:
     pool = concurrent.futures.ThreadPoolExecutor(5)
-    old_package = pool.submit(released_package, OLD_COMMIT, OLD + '+99991231.235959')
+    old_package = pool.submit(released_package)
     new_package = pool.submit(output, 'conf/package/build-deb.sh', o.dfs, temp_dir(), cwd=ROOT)
     first, *_ = nodes = [Container(network) for _ in range(3)]
     key = set_up()
@@ -259,7 +256,7 @@ with Hosts() as network:
         for client in clients:
             client.over.set()
     concurrent.futures.wait([client.running for client in clients])
-    new_features()
+    administer()
     for client in clients:
         client.verify()
     for node in nodes[:2]:

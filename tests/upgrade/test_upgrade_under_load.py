@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
-"""Six nodes of release 0.7.0, with keys, TLS and journal directories, follow docs/upgrading.md: they are upgraded and then
-downgraded, in random orders.  Meanwhile clients use blobs, S3, a disk, and two keyed mounts of that release, which stay mounted with an open
-file.  No request fails, and every acknowledged write is read back.  FROM=0.6.0 and FROM=0.5.0 begin at those releases, which have no bucket
-that serves files.  With SIM=0 the mounts are the kernel's.
+"""Three nodes of the last release, with keys, TLS and journal directories, follow docs/upgrading.md in a random order.  Meanwhile clients
+use blobs, S3, a disk, and two keyed mounts of that release, which stay mounted with an open file.  No request fails, and every acknowledged
+write is read back.  That also holds if the upgrade is abandoned after one node and after two, and if the last release has taken over the
+directories of 0.7.0 and still has their formats.  With SIM=0 the mounts are the kernel's.
 tier: slow
 sim: yes"""
 import contextlib
@@ -13,33 +13,44 @@ import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit import pace, simulation
+from kit.backup.killed_site import KilledSite
 from kit.backup.mirror import Mirror
 from kit.checks import Checks, arguments, run_cases, seed_of
+from kit.fixed_cluster import NET, PORTS
 from kit.fs.mounts import isolate
 from kit.life import clients
 from kit.life.cluster import LifeCluster
-from kit.network import make_network
-from kit.release import released_program_with_mount
+from kit.network import Simulated, make_network
+from kit.release import released_program_with_mount, version_of
 from kit.security.deployment import secured
-from kit.system import run
 
-RELEASE = os.environ.get('FROM', '0.7.0')
-COMMIT, FEATURE_VERSION_OF_OLD = {'0.5.0': ('89539989', 7), '0.6.0': ('9bbc4100', 9), '0.7.0': ('85552a6d8', 9)}[RELEASE]
+LATEST_FEATURE_VERSION, LATEST_FORMAT = 10, 3
 THINK_S, STEPS_PER_RESTART = 0.7, 2
 LARGE_BYTES = 400 << 10  # such a file passes through a relay, and such an object gets block checksums; the driver takes 512 KiB
 
 
-class SixNodes(LifeCluster):
+class Nodes(LifeCluster):
     """`dfs` is the program of the operator's commands."""
 
     def new_node(self, rack):
         node = super().new_node(rack)
-        if RELEASE == '0.5.0':
-            node.options.remove('-fs.loops=1')
         node.options.append(f'-volume.journalDir={node.directory}/journal')
         return node
 
+    def prepare(self):
+        """Limits and derived collections are in use.  The limits are far above the load."""
+        self.until('fs', 'create', clients.FILE_SYSTEM)
+        self.must('fs', 'create', f'{clients.FILE_SYSTEM}/web')
+        self.must('s3', 'bucket', FileObjects.bucket, f'-fs={clients.FILE_SYSTEM}/web')
+        self.must('nbd', 'create', '-size=1g', clients.DISK)
+        for command in ('nbd', 'set', clients.DISK), ('s3', 'bucket', clients.BUCKET):
+            self.until(*command, '-rate=100m')
+        for base, *command in ('s3', 's3', 'bucket', clients.BUCKET), ('fs', 'fs', 'set', clients.FILE_SYSTEM):
+            self.until('collection', 'set', f'{base}@team', '-replication=002')
+            self.until(*command, f'-collection={base}@team')
+
     def install(self, node, program):
+        self.until('ok-to-stop', node.host)
         if (status := node.end()) != 0:
             raise RuntimeError(f'{node} has exited with {status}')
         self.dfs = node.dfs = program
@@ -51,6 +62,32 @@ class SixNodes(LifeCluster):
 
     def feature_version(self):
         return self.wait('the feature version', lambda: self.leader().group().get('Level'))
+
+    def file_system_format(self):
+        return json.loads(self.must('fs', 'info', clients.FILE_SYSTEM, '-json'))['Format']
+
+
+class FixtureNetwork(Simulated):
+    NET, hosts = NET, 0
+
+
+class NodesOfFixture(Nodes):
+    """They have the directories of a KilledSite, which has the file system, the file bucket and the disk of the clients."""
+
+    def __init__(self, dfs, network, root):
+        self.root = root
+        super().__init__(dfs, network)
+
+    def new_node(self, rack):
+        node = super().new_node(rack)
+        top = self.root / node.name
+        node.use_ports(PORTS)
+        node.data, node.mdir = str(top / 'data'), str(top / 'm') if (top / 'm').exists() else None
+        node.options += [f'-dir={top}/data,{top}/data2', f'-volume.journalDir={top}/journal']
+        return node
+
+    def prepare(self):
+        self.until('nbd', 'resize', clients.DISK, '1g')
 
 
 class Guest(clients.Guest):
@@ -72,10 +109,6 @@ class Objects(clients.Objects):
 class FileObjects(Objects):
     """Its bucket serves the files of a subvolume."""
     bucket = 'site'
-
-    def restart(self):
-        self.s.must('fs', 'create', f'{clients.FILE_SYSTEM}/web')
-        self.s.must('s3', 'bucket', self.bucket, f'-fs={clients.FILE_SYSTEM}/web')
 
 
 class Mounts(clients.Load):
@@ -108,28 +141,11 @@ class Mounts(clients.Load):
         self.check('log', self.logged)
 
 
-def use_limits_and_collections(s):
-    """They take the cluster to the highest feature version of 0.6.0 and 0.7.0.  The limits are far above the load."""
-    for command in ('nbd', 'set', clients.DISK), ('s3', 'bucket', clients.BUCKET):
-        s.until(*command, '-rate=100m')
-    for base, *command in ('s3', 's3', 'bucket', clients.BUCKET), ('fs', 'fs', 'set', clients.FILE_SYSTEM):
-        s.until('collection', 'set', f'{base}@team', '-replication=002')
-        s.until(*command, f'-collection={base}@team')
-
-
-def release_of(program):
-    return run([program, 'version'])[1].split()[1]
-
-
 def new_clients(s, rng):
-    s.up(0).add_nodes([None] * 3)
-    s[0].wait_serving().client().create_bucket(clients.BUCKET)
-    s.until('fs', 'create', clients.FILE_SYSTEM)
-    s.must('nbd', 'create', '-size=1g', clients.DISK)
-    s.wait('all gateways', lambda: s.command('status')[1].count('6 gateways') == 2)
-    if RELEASE != '0.5.0':
-        use_limits_and_collections(s)
-    loads = [kind(s, rng, THINK_S) for kind in (clients.Blobs, Objects, *[FileObjects] * (RELEASE == '0.7.0'), Guest, Mounts)]
+    s.up(0)[0].wait_serving().client().create_bucket(clients.BUCKET)
+    s.wait('all gateways', lambda: s.command('status')[1].count('3 gateways') == 2)
+    s.prepare()
+    loads = [kind(s, rng, THINK_S) for kind in (clients.Blobs, Objects, FileObjects, Guest, Mounts)]
     for load in loads:
         load.restart()
     return loads
@@ -157,20 +173,43 @@ def running(s, loads):
     s.wait('the last requests', lambda: all(load.has_stopped for load in loads))
 
 
-def change_release(c, s, loads, backup, program, rng):
-    """The nodes come first, then the host of the backup, and then the NBD gateway."""
-    *_, guest, mounts = loads
+def install(s, loads, nodes, program):
+    for node in nodes:
+        s.install(node, program)
+        await_progress(s, loads)
+
+
+def abandon(c, s, loads, backup, upgraded):
+    """Before they return, the upgraded nodes lead the masters and hold the partitions, because the others restart."""
+    with running(s, loads):
+        install(s, loads, upgraded, o.dfs)
+        install(s, loads, [node for node in s.nodes if node not in upgraded], OLD)
+        s.wait('an upgraded leader', lambda: s.leader() in upgraded or not s.command('cluster', 'transfer', upgraded[0].master))
+        await_progress(s, loads)
+        install(s, loads, upgraded, OLD)
+        backup.add_point('1h', '-verify')
+    check(c, s, loads, OLD)
+
+
+def upgrade(c, s, loads, backup, rng):
+    """The host of the backup comes first, then the nodes, and then the NBD gateway."""
+    *_, guest, _ = loads
     with running(s, loads):
         await_progress(s, loads)
-        for node in rng.sample(s.everybody(), 6):
-            s.install(node, program)
-            await_progress(s, loads)
-        backup.dfs = guest.program = program
+        backup.dfs = o.dfs
+        backup.add_point('1h')
+        install(s, loads, rng.sample(s.nodes, 3), o.dfs)
+        guest.program = o.dfs
         backup.add_point('1h', '-verify')
         await_progress(s, loads)
-    c.equal('the releases of the nodes', s.releases(), {release_of(program)})
+    c.equal('the formats', (s.feature_version(), s.file_system_format()), (LATEST_FEATURE_VERSION, LATEST_FORMAT))
+    check(c, s, loads, o.dfs)
+
+
+def check(c, s, loads, program):
+    *_, guest, mounts = loads
+    c.equal('the releases of the nodes', s.releases(), {version_of(program)})
     c.equal('the NBD gateway', guest.gateway.dfs, program)
-    c.equal('the feature version', s.feature_version(), FEATURE_VERSION_OF_OLD)
     c.equal('failed requests', failures_of(loads), [])
     for load in loads:
         load.attempt(load.check_all)
@@ -193,28 +232,53 @@ def read_on_new_mount(c, s, old, rng):
     c.equal('a new mount reads what the old ones wrote', new.failures, [])
 
 
-def there_and_back(c):
-    rng = random.Random(seed)
-    pace.economize()
-    with make_network() as network, secured(OLD, network), SixNodes(OLD, network) as s, Mirror(OLD, s.masters) as backup:
-        loads = new_clients(s, rng)
+@contextlib.contextmanager
+def new_nodes(_):
+    with make_network() as network, secured(OLD, network), Nodes(OLD, network) as s:
+        yield s, new_clients(s, random.Random(seed))
+
+
+@contextlib.contextmanager
+def nodes_from_0_7_0(c):
+    root = fixture.copy().root
+    with FixtureNetwork() as network, secured(OLD, network, root / 'cluster.key'), NodesOfFixture(OLD, network, root) as s:
+        loads = new_clients(s, random.Random(seed))
+        c.equal('the formats before the upgrade', (s.feature_version(), s.file_system_format()), (7, 2))
+        yield s, loads
+
+
+def upgrade_of(c, nodes, abandoned_after):
+    rng = random.Random(f'{seed} {c.name}')
+    with nodes(c) as (s, loads), Mirror(OLD, s.masters) as backup:
         backup.add_point()
+        for count in abandoned_after:
+            s.stage = f'the return of {count}'
+            abandon(c.named(s.stage), s, loads, backup, rng.sample(s.nodes, count))
         s.stage = 'the upgrade'
-        change_release(c.named(s.stage), s, loads, backup, o.dfs, rng)
-        if RELEASE == '0.5.0':
-            s.must('balance', '-auto=on')
+        upgrade(c.named(s.stage), s, loads, backup, rng)
         read_on_new_mount(c, s, loads[-1], rng)
-        s.stage = 'the downgrade'
-        change_release(c.named(s.stage), s, loads, backup, OLD, rng)
+
+
+def a_new_cluster(c, *abandoned_after):
+    upgrade_of(c, new_nodes, abandoned_after)
+
+
+def a_cluster_from_0_7_0(c, *abandoned_after):
+    upgrade_of(c, nodes_from_0_7_0, abandoned_after)
 
 
 o = arguments(__doc__)
-checks, seed = Checks(), seed_of('upgrade of six nodes')
-if not simulation.ACTIVE:
+checks, seed = Checks(), seed_of('upgrade under load')
+fixture, cases = KilledSite(o.dfs, '0.7.0'), [a_new_cluster, (a_new_cluster, 1, 2)]
+if simulation.ACTIVE:
+    fixture.advance_clock(checks)
+    cases += [a_cluster_from_0_7_0, (a_cluster_from_0_7_0, 1, 2), (a_cluster_from_0_7_0, 2)]
+else:
     isolate(checks)
 try:
-    OLD = released_program_with_mount(COMMIT)
+    OLD = released_program_with_mount()
 except LookupError as why:
     checks.skip_all(why)
-run_cases(checks, [there_and_back])
+pace.economize()
+run_cases(checks, cases)
 checks.done()

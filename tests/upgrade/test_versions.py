@@ -19,17 +19,17 @@ from kit.system import ROOT, run, temp_dir
 o = arguments(__doc__)
 checks = Checks()
 try:
-    OLD = released_program('184e384')
+    OLD = released_program()
 except LookupError as why:
     checks.skip_all(why)
 WORDS = run([o.dfs, 'version'])[1].split()
-OWN = f'dfs {WORDS[1]} ({WORDS[-1]})'
+OLD_WORDS = run([OLD, 'version'])[1].split()
+OWN, RELEASED = (f'dfs {x[1]} ({x[-1]})' for x in (WORDS, OLD_WORDS))
 
 
 def the_words_keep_their_positions(c):
-    old = run([OLD, 'version'])[1].split()
-    c.equal('the words of 0.1.0', [WORDS[0], *WORDS[2:len(old)]], [old[0], *old[2:]])
-    c.ok('the release and the commit', re.fullmatch(r'\d+\.\d+\.\d+ commit \S+', ' '.join([WORDS[1], *WORDS[len(old):]])), WORDS)
+    c.equal('the words of the last release', [WORDS[0], *WORDS[2:-1]], [OLD_WORDS[0], *OLD_WORDS[2:-1]])
+    c.ok('the release and the commit', re.fullmatch(r'\d+\.\d+\.\d+ commit \S+', ' '.join([WORDS[1], *WORDS[-2:]])), WORDS)
 
 
 def the_commit_is_true(c):
@@ -94,13 +94,13 @@ def a_rolling_upgrade_is_a_note(c):
         upgrade(s, s[0], s.volume_nodes[0])
         for leader in s[1], s[0]:
             lead(s, leader)
-            is_noted(c, s, f'1 master and 1 volume server run {OWN}.', '2 masters and 1 volume server run dfs 0.1.0.')
+            is_noted(c, s, f'1 master and 1 volume server run {OWN}.', f'2 masters and 1 volume server run {RELEASED}.')
             status, text = run([o.dfs, 'node', 'ls', '-master=' + s.masters])
             c.equal('`dfs node ls`, which the note suggests, lists the masters in order',
-                    (status, re.findall(r'^(\S+) +master ', text, re.M), 'the leader runs an older version' in text),
-                    (0, sorted((n.master for n in s.nodes), key=lambda a: list(map(int, re.findall(r'\d+', a)))), leader is s[1]))
+                    (status, re.findall(r'^(\S+) +master ', text, re.M)),
+                    (0, sorted((n.master for n in s.nodes), key=lambda a: list(map(int, re.findall(r'\d+', a))))))
         c.equal('the members', {m['Address']: (m['Release'], m['Commit']) for m in s[0].group()['Members']},
-                {n.full: (WORDS[1], WORDS[-1]) if n is s[0] else ('0.1.0', '') for n in s.nodes})
+                {n.full: (WORDS[1], WORDS[-1]) if n is s[0] else (OLD_WORDS[1], OLD_WORDS[-1]) for n in s.nodes})
         upgrade(s, s[1], s[2], s.volume_nodes[1])
         is_noted(c, s)
 

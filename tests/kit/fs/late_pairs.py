@@ -253,7 +253,7 @@ class MountedHost:
         self.on(path, self.calls.set_acl, acls.encode(f'u::7 u:{GUEST}:5 g::0 m::5 o::5'), True)
 
     def read(self, path):
-        self.on(path, self.calls.stat if self.mount.can_stat else lambda: None)
+        self.on(path, self.calls.stat)
 
     def lock(self, path):
         self.keep_open(path, os.O_RDONLY, self.lockers).lock(True)

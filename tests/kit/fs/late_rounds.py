@@ -29,13 +29,6 @@ FILES_MAX = 5000  # of a writer that a quota should stop
 SHOWN = 3  # violations of each rule
 
 
-class OlderHost(MountedHost):
-    """The driver of release 0.7.0 sets a mode only together with the times and the owner."""
-
-    def chmod(self, path, mode):
-        self.on(path, self.calls.set_attributes, mode)
-
-
 def all_pairs(rng):
     """In a drawn order."""
     pairs = [Pair(late, other, rng) for late in LATE_CHANGES for other in OTHER_CHANGES]
@@ -83,8 +76,8 @@ class LateRig(contextlib.ExitStack):
     def mounted(self, source, is_late, buffers):
         """The calls of one thread.  Their `mount` is the process."""
         mount = DrivenMount(self.s, source, {'MOUNT_KEY_FILE': self.key_file, **({'MOUNT_WRITEBACK': '1'} if buffers else {})})
-        mount.host, mount.can_stat = self.hosts[is_late], not (is_late and self.late)
-        if not mount.can_stat:
+        mount.host = self.hosts[is_late]
+        if is_late and self.late:
             mount.program = test_program(self.late, 'mount_driver')
         self.network.connect(mount)
         mount.up()
@@ -196,8 +189,7 @@ class Round:
         """Inside, the mount is cut off, unless `interrupt` keeps it from committing in another way."""
         rig = self.rig
         with rig.mounted(self.source, True, True) as self.a, rig.mounted(self.source, False, self.rng.random() < 0.5) as self.b:
-            kind = MountedHost if self.a.mount.can_stat else OlderHost
-            self.late_hosts = [kind(self.a, top, i) for i, top in enumerate(self.tops)]
+            self.late_hosts = [MountedHost(self.a, top, i) for i, top in enumerate(self.tops)]
             self.other_hosts = [MountedHost(self.b, top, i) for i, top in enumerate(self.tops)]
             begin_buffering(self.a)
             for path in 'unrelated/aside', 'purged', 'kept', *self.tops:

@@ -54,10 +54,10 @@ def helm(command, values, *options, release='dfs', chart=CHART, kubeconfig=os.de
 
 
 @functools.cache
-def released_chart():
-    """The directory with the chart of the last release."""
+def released_chart(commit=LAST_RELEASE):
+    """The directory with the chart of a release."""
     directory = temp_dir()
-    archive = subprocess.run(['git', 'archive', f'{LAST_RELEASE}:conf/chart'], cwd=ROOT, stdout=subprocess.PIPE, check=True).stdout
+    archive = subprocess.run(['git', 'archive', f'{commit}:conf/chart'], cwd=ROOT, stdout=subprocess.PIPE, check=True).stdout
     subprocess.run(['tar', '-x', '-C', directory], input=archive, check=True)
     return pathlib.Path(directory)
 

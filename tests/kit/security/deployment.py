@@ -1,6 +1,7 @@
 """Gives all processes of a script the keys and the TLS of docs/deployment.md."""
 import contextlib
 import os
+import shutil
 import unittest.mock
 
 from kit import client
@@ -13,12 +14,15 @@ HOSTS_MAX = 14
 
 
 @contextlib.contextmanager
-def secured(dfs, network):
-    """Applies to the processes that start inside, and to the script's requests.  One certificate names the next hosts of the network."""
+def secured(dfs, network, key_file=None):
+    """Applies to the processes that start inside, and to the script's requests.  One certificate names the next hosts of the network.
+    `key_file` has the key of an existing cluster."""
     site = TlsDirectory(dfs, ','.join(f'{network.NET}{network.hosts + 1 + i}' for i in range(HOSTS_MAX)))
     os.rename(site.path('security.toml'), site.path('tls.toml'))
     status, output = run([dfs, 'key', 'new'], cwd=site.directory)
     assert status == 0, output
+    if key_file:
+        shutil.copyfile(key_file, site.path('cluster.key'))
     with open(site.path('security.toml'), 'a') as settings, open(site.path('tls.toml')) as sections:
         settings.write(sections.read())
     environment = {'WEED_CONFIG_DIR': site.directory, 'DFS_WHITELIST': f'{network.NET}0/24,127.0.0.1',

@@ -5,7 +5,7 @@ import subprocess
 
 from kit.client import ask, json_of
 from kit.network import Namespaces
-from kit.release import released_program
+from kit.release import LAST_RELEASE, released_program, version_of
 from kit.system import ROOT, temp_dir
 from kit.systemd.container import output
 
@@ -17,12 +17,12 @@ class Hosts(Namespaces):
     NET, hosts = '10.0.0.', 10
 
 
-def released_package(commit, version):
-    """The path of a release's package, built by that release's own script."""
+def released_package():
+    """The path of the last release's package, built by its own script.  No build of that release has a later version."""
     tree = temp_dir()
-    sources = subprocess.check_output(['git', 'archive', commit], cwd=ROOT)
+    sources = subprocess.check_output(['git', 'archive', LAST_RELEASE], cwd=ROOT)
     subprocess.run(['tar', '-x', '-C', tree], input=sources, check=True)
-    return output('conf/package/build-deb.sh', released_program(commit), temp_dir(), version, cwd=tree)
+    return output('conf/package/build-deb.sh', released_program(), temp_dir(), version_of(released_program()) + '+99991231.235959', cwd=tree)
 
 
 def bring(node, package):
