@@ -39,9 +39,14 @@ class Strace:
         raise RuntimeError('strace did not attach: ' + (self.p.stderr.read() if self.p.poll() is not None else 'no answer'))
 
     def stop(self):
-        """[(thread, time, call, rest of the line)], a call that was interrupted by others' lines joined again."""
+        """Ends the trace now, which may be between two steps of a background task.  Returns what until_exit() does."""
         self.p.terminate()
-        self.p.wait(20)
+        return self.until_exit()
+
+    def until_exit(self):
+        """[(thread, start, call, rest of the line, end)] once the process has exited.  A call that others' lines have interrupted
+        is joined again."""
+        self.p.wait(PATIENCE_S)
         out, open_calls = [], {}
         with open(self.path, errors='replace') as f:
             for line in f:

@@ -279,8 +279,8 @@ def new_names_are_flushed():
     for p in paths[:5]:
         ask(s.volume, p, 'DELETE')
     vacuum(s.master)
-    calls = trace.stop()
     c.equal('traced server ends', s.end(), 0)
+    calls = trace.until_exit()  # a heartbeat may replace dfs.cluster at any time
     names = [(i, re.findall(r'"([^"]+)"', x[3])[-1]) for i, x in enumerate(calls) if x[2].startswith('rename') and '= 0' in x[3]]
     lost = []
     for i, name in names:
