@@ -98,7 +98,7 @@ static int no_command(const char *of, const char *name)
     else if (near != NULL)
         config_error(NULL, NULL, "unknown command '%.100s'; did you mean %s?", name, near);
     else
-        config_error(NULL, NULL, "unknown command '%.100s'; `dfs help` lists the commands", name);
+        config_error(NULL, NULL, "unknown command '%.100s'; `dfs help -all` lists the commands", name);
     return EXIT_USAGE;
 }
 
@@ -146,7 +146,11 @@ static int help_main(int argc, char **argv)
     /* `help` and `version` have no page of their own: the overview says all there is. */
     if (argc == 0 || strcmp(argv[0], "help") == 0 || strcmp(argv[0], "version") == 0 || strcmp(argv[0], "-h") == 0 ||
         strcmp(argv[0], "--help") == 0) {
-        help_overview(stdout);
+        help_overview(stdout, false);
+        return 0;
+    }
+    if (argc == 1 && (strcmp(argv[0], "-all") == 0 || strcmp(argv[0], "--all") == 0)) {
+        help_overview(stdout, true);
         return 0;
     }
     if (strcmp(argv[0], "-complete") == 0) {
@@ -200,7 +204,7 @@ static int run(int argc, char **argv)
     settings_file_set_directory(global.config_dir);
     advice_set_config_dir(global.config_dir);
     if (i >= argc) {
-        help_overview(stderr);
+        help_overview(stderr, false);
         return EXIT_USAGE;
     }
     if (strcmp(argv[i], "help") == 0 || strcmp(argv[i], "-h") == 0 || strcmp(argv[i], "--help") == 0)

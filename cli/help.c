@@ -6,6 +6,7 @@
 
 #include "cli/version.h"
 #include "needle/check.h"
+#include "net/text/ascii.h"
 
 const char *version_text(void)
 {
@@ -33,25 +34,67 @@ static const char *const headings[] = {
     [GROUP_SETUP] = "setup and help",
 };
 
+/* What `dfs help` lists without -all. */
+static const bool is_everyday[CMD_COUNT] = {
+    [CMD_SERVER] = true,     [CMD_STATUS] = true,     [CMD_TOP] = true,          [CMD_NODE_LS] = true,   [CMD_LS] = true,
+    [CMD_PUT] = true,        [CMD_GET] = true,        [CMD_RM] = true,           [CMD_UNDO] = true,      [CMD_OK_TO_STOP] = true,
+    [CMD_S3_KEY] = true,     [CMD_S3_ALLOW] = true,   [CMD_S3_BUCKET] = true,    [CMD_NBD_CREATE] = true, [CMD_NBD_LS] = true,
+    [CMD_NBD_ATTACH] = true, [CMD_NBD_DETACH] = true, [CMD_FS_CREATE] = true, [CMD_FS_LS] = true,
+    [CMD_MOUNT] = true,      [CMD_UMOUNT] = true,     [CMD_BACKUP] = true,       [CMD_RESTORE] = true,   [CMD_BENCHMARK] = true,
+};
+
+/* The options that the help of a command shows first, if it has many.  Any other command begins with all but the general ones. */
+static const char *const usual_options[CMD_COUNT] = {
+    [CMD_SERVER] = "dir ip whiteList conf nbd s3 fs master.port master.peers master.volumeSizeLimitMB master.volumePreallocate "
+                   "master.defaultReplication volume.port volume.journalDir",
+    [CMD_MASTER] = "ip whiteList conf port dir peers volumeSizeLimitMB volumePreallocate defaultReplication",
+    [CMD_VOLUME] = "dir ip dataCenter rack whiteList conf port master max disk journalDir",
+    [CMD_NBD] = "conf master listen unix dir keysOnly",
+    [CMD_S3] = "ip conf master port dir domain cert.file key.file provision",
+    [CMD_FS] = "ip conf master dir provision",
+    [CMD_BENCHMARK] = "server c n size write read collection replication",
+    [CMD_OBJECTS] = "master t b no-cleanup run-name replication",
+    [CMD_MIX] = "master t sizes mix rate runtime",
+    [CMD_RECORDS] = "master rw bs numjobs size runtime",
+    [CMD_BENCHMARK_S3] = "t endpoint bucket size n runtime",
+    [CMD_BACKUP] = "master verify keep every list",
+    [CMD_RESTORE] = "master dryRun at list to dir mdir",
+};
+static const char general_options[] = "security strictSecurity options master timeout";
+
 static void print_summary(FILE *out, const char *name, const char *summary)
 {
     fprintf(out, "  %-18s %s\n", name, summary);
 }
 
-void help_overview(FILE *out)
+static void print_commands(FILE *out, enum command_group group, bool all)
+{
+    bool has_heading = false;
+
+    for (int i = 0; i < CMD_COUNT; i++) {
+        if (command_table[i].group != group || !(all || is_everyday[i]))
+            continue;
+        if (!has_heading)
+            fprintf(out, "\n%s:\n", headings[group]);
+        has_heading = true;
+        print_summary(out, command_table[i].name, command_table[i].summary);
+    }
+}
+
+void help_overview(FILE *out, bool all)
 {
     fprintf(out, "dfs %s: a distributed store for objects, file systems and disks\n\n", DFS_VERSION);
     fputs("usage: dfs COMMAND [OPTION ...] [ARGUMENT ...]\n", out);
-    for (size_t h = 0; h < ARRAY_LEN(headings); h++) {
-        fprintf(out, "\n%s:\n", headings[h]);
-        for (int i = 0; i < CMD_COUNT; i++)
-            if (command_table[i].group == h)
-                print_summary(out, command_table[i].name, command_table[i].summary);
+    for (size_t group = 0; group < ARRAY_LEN(headings); group++)
+        print_commands(out, (enum command_group)group, all);
+    if (all) {
+        print_summary(out, "version", "print the version");
+        print_summary(out, "help", "list the everyday commands, or all with -all");
     }
-    print_summary(out, "version", "print the version");
-    print_summary(out, "help", "print this list; `dfs help COMMAND` describes one command");
-    fprintf(out, "\nto run a cluster on this machine and benchmark it:\n  dfs server -dir ./data\n"
-                 "  dfs benchmark -server 127.0.0.1:9333 -n 10000\n");
+    fputs("\nto run a cluster on this machine and benchmark it:\n  dfs server -dir ./data\n"
+          "  dfs benchmark -server 127.0.0.1:9333 -n 10000\n\n",
+          out);
+    fprintf(out, "`dfs help COMMAND` describes one command%s.\n", all ? "" : ", and `dfs help -all` lists them all");
 }
 
 static void print_subcommands(FILE *out, const char *word)
@@ -81,6 +124,44 @@ static void print_default(FILE *out, const struct option *o)
         fprintf(out, " [%.15g..%.15g]", o->min, o->max);
 }
 
+static bool has_word(const char *words, const char *word)
+{
+    for (struct bytes rest = bytes_str(words), one; bytes_split(&rest, ' ', &one);)
+        if (bytes_eq(one, bytes_str(word)))
+            return true;
+    return false;
+}
+
+static bool is_usual(enum command_id cmd, const char *name)
+{
+    return usual_options[cmd] != NULL ? has_word(usual_options[cmd], name) : !has_word(general_options, name);
+}
+
+/* Prints the usual options, or the others.  Returns whether there were any. */
+static bool print_options(FILE *out, enum command_id cmd, const char *heading, bool usual)
+{
+    bool has_heading = false;
+
+    for (size_t i = 0; i < option_count; i++) {
+        const struct option *o = &option_table[i];
+        char name[96], type[96];
+
+        if (!option_is_shown(o, cmd))
+            continue;
+        option_spelling(o, cmd, name, sizeof name);
+        if (is_usual(cmd, name) != usual)
+            continue;
+        if (!has_heading)
+            fprintf(out, "\n%s:\n", heading);
+        has_heading = true;
+        option_type_text(o, type, sizeof type);
+        fprintf(out, "  -%s%s%s\n        %s", name, type[0] != '\0' ? " " : "", type, o->help);
+        print_default(out, o);
+        fputc('\n', out);
+    }
+    return has_heading;
+}
+
 void help_command(FILE *out, enum command_id cmd)
 {
     const struct command *c = &command_table[cmd];
@@ -89,19 +170,9 @@ void help_command(FILE *out, enum command_id cmd)
             c->args != NULL ? " " : "", c->args != NULL ? c->args : "", c->summary, c->example);
     if (command_is_group(c->name))
         print_subcommands(out, c->name);
-    fputs("\noptions:\n", out);
-    for (size_t i = 0; i < option_count; i++) {
-        const struct option *o = &option_table[i];
-        char name[96], type[96];
+    bool has_usual = print_options(out, cmd, "options", true);
 
-        if (!option_is_shown(o, cmd))
-            continue;
-        option_spelling(o, cmd, name, sizeof name);
-        option_type_text(o, type, sizeof type);
-        fprintf(out, "  -%s%s%s\n        %s", name, type[0] != '\0' ? " " : "", type, o->help);
-        print_default(out, o);
-        fputc('\n', out);
-    }
+    print_options(out, cmd, has_usual ? "further options" : "options", false);
 }
 
 /* A text for mdoc: what begins a line with '.' or '\'' would be a request. */
@@ -231,6 +302,8 @@ void help_complete(FILE *out, int argc, char **argv)
     int words, cmd;
 
     if (argc > 1 && strcmp(argv[0], "help") == 0) {
+        if (argc == 2 && argv[1][0] == '-')
+            offer(out, argv[1], "-all", strlen("-all"));
         argc--;
         argv++;
     }

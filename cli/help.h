@@ -6,11 +6,11 @@
 
 #include "conf/option.h"
 
-/* What the program is and its commands. */
-void help_overview(FILE *out);
+/* What the program is, and its everyday commands or all of them. */
+void help_overview(FILE *out, bool all);
 /* Lists the commands of two words that begin with `word`.  Returns false, and prints nothing, if there are none. */
 bool help_group(FILE *out, const char *word);
-/* One command: usage, an example, its options with default and range. */
+/* One command: usage, an example, its options with default and range, the usual ones first. */
 void help_command(FILE *out, enum command_id cmd);
 /* mdoc(7) list of a command's options. */
 void help_man(FILE *out, enum command_id cmd);

@@ -126,7 +126,7 @@ for words in (['server', '-h'], ['server', '-help'], ['help', 'server'], ['help'
     c.ok(' '.join(words) + ' is exit 0', status == 0 and len(text) > 10, f'{status} {text[:200]}')
 c.ok('server -h names both port options', all(w in run([o.dfs, 'server', '-h'])[1] for w in ('-master.port', '-volume.port')))
 ends('an unknown command', 2, ['serve'], 'did you mean server')
-ends('an unknown command like none', 2, ['xyzzyxyzzy'], '`dfs help` lists the commands')
+ends('an unknown command like none', 2, ['xyzzyxyzzy'], '`dfs help -all` lists the commands')
 for words in ('s3 key import', 's3 role new', 'fs key create'):
     ends(f'help for {words}', 0, ['help', *words.split()], 'usage: dfs ' + words.rpartition(' ')[0])
 ends('help for an unknown command', 2, ['help', 'downlaod'], 'did you mean download')

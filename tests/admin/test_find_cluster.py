@@ -71,7 +71,7 @@ def typos_of(name):
 
 def typos_are_not_pointed_to_destructive_commands(c):
     directory = temp_dir()
-    known = re.findall(r'^  (\S+(?: \S+)?)  ', dfs(directory, 'help')[1], re.M)
+    known = re.findall(r'^  (\S+(?: \S+)?)  ', dfs(directory, 'help', '-all')[1], re.M)
     c.ok('the commands exist', set(DESTRUCTIVE) <= set(known), known)
     for typo in sorted(set().union(*map(typos_of, DESTRUCTIVE)) - set(known)):
         status, text = dfs(directory, *typo.split())

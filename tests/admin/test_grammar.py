@@ -45,8 +45,19 @@ def verbs_are_interchangeable(c):
             c.ok(f'{subject} {remove}', must(f'{subject} {show}') != listed)
 
 
+def help_begins_with_what_people_use(c):
+    everyday, every = (re.findall(r'^  (\S+(?: \S+)?)  ', run([o.dfs, 'help', *words])[1], re.M) for words in ([], ['-all']))
+    c.ok('the overview is short, and -all has the rest', 20 <= len(everyday) <= 30 and set(everyday) < set(every), everyday)
+    c.equal('completion offers all', set(run([o.dfs, 'help', '-complete', ''])[1].split()), {name.split()[0] for name in every})
+    for command, usual, further in (('server', {'dir', 'master.peers', 's3'}, {'volume.loops'}), ('benchmark', {'server', 'n'}, {'seed'}),
+                                    ('nbd create', {'size'}, {'security', 'timeout'})):
+        text = run([o.dfs, 'help', *command.split()])[1]
+        first, rest = (set(re.findall(r'^  -(\S+)', part, re.M)) for part in text.split('\nfurther options:\n'))
+        c.ok(f'{command} shows its usual options first, and each once', usual <= first and further <= rest and not first & rest, first)
+
+
 def help_lists_every_subcommand(c):
-    for group, verb in re.findall(r'^  (\S+) (\S+)  ', run([o.dfs, 'help'])[1], re.M):
+    for group, verb in re.findall(r'^  (\S+) (\S+)  ', run([o.dfs, 'help', '-all'])[1], re.M):
         c.ok(f'{group} {verb}', f'\n  {group} {verb} ' in run([o.dfs, group, '-h'])[1])
 
 
@@ -97,6 +108,7 @@ def a_command_says_what_it_waits_for(c):
 
 checks = Checks()
 with FsServer(o.dfs, options=['-s3', f'-s3.port={free_port()}', f'-s3.port.peer={free_port()}']).up() as server:
-    run_cases(checks, [verbs_are_interchangeable, help_lists_every_subcommand, a_dry_run_keeps_the_bucket, files_may_be_pipes,
-                       a_dash_never_becomes_a_file, put_checks_all_words_first, a_command_says_what_it_waits_for])
+    run_cases(checks, [verbs_are_interchangeable, help_begins_with_what_people_use, help_lists_every_subcommand,
+                       a_dry_run_keeps_the_bucket, files_may_be_pipes, a_dash_never_becomes_a_file, put_checks_all_words_first,
+                       a_command_says_what_it_waits_for])
 checks.done()

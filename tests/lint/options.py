@@ -38,8 +38,8 @@ def said(dfs, *args):
 
 
 def commands(dfs):
-    """The commands that have options, as `dfs help` lists them."""
-    return [c for c in re.findall(r'^  (\S+(?: \S+)?)  ', said(dfs), re.M) if c not in ('help', 'version')]
+    """The commands that have options, as `dfs help -all` lists them."""
+    return [c for c in re.findall(r'^  (\S+(?: \S+)?)  ', said(dfs, '-all'), re.M) if c not in ('help', 'version')]
 
 
 def read(path):
