@@ -952,12 +952,9 @@ const struct option option_table[] = {
     {"collection", NULL, IN(FS_CREATE) | IN(FS_SET) | IN(FS_CLONE), OPTION_TEXT, TOOL(collection), 0, 0, 0, NULL, "", "name",
      "Collection for new data, such as fs@fast. With none, a subvolume follows its file system. A clone inherits it.", NULL},
     {"format", NULL, IN(FS_CREATE) | IN(FS_SET), OPTION_U32, TOOL(fs_format), 0, 0, 3, NULL, "0", NULL,
-     "Format 1, which release 0.3.0 can serve, 2, which 0.6.0 can, or 3, which the mount option writeback needs. "
-     "It is never lowered. With 0, a new file system gets the highest that all gateways know, "
-     "but at most 2 in an upgraded cluster.",
-     NULL},
+     "Has no effect, because every file system gets the newest format.", NULL},
     {"acl", NULL, IN(FS_CREATE) | IN(FS_SET), OPTION_BOOL, TOOL(enables_acls), 0, 0, 0, NULL, "false", NULL,
-     "Use format 2, and permanently admit only mounts that enforce POSIX ACLs.", NULL},
+     "Has no effect, because the first POSIX ACL that is set enables them.", NULL},
     {"owner", NULL, IN(FS_CREATE), OPTION_TEXT, TOOL(owner), 0, 0, 0, NULL, "", "uid:gid",
      "Owner of the root directory, by numbers or by names. If empty, the caller.", NULL},
     {"owner", NULL, IN(FS_SET), OPTION_TEXT, TOOL(owner), 0, 0, 0, NULL, "", "uid:gid",

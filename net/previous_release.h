@@ -12,4 +12,7 @@
 
 /* ---- gateways and mounts ---- */
 
+/* Each `all_*` in the result of CheckGateways, a call that only the previous release makes. */
+#define PREVIOUS_ALL_GATEWAYS_CAN true
+
 #endif

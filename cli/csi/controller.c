@@ -111,26 +111,9 @@ static enum grpc_status reject_other_limit(struct csi_op *op)
                     spec->id, spec->id, spec->rate_bytes, spec->iops);
 }
 
-/* A gateway of release 0.5.0 or earlier creates the subvolume without its limit. */
-static bool may_have_ignored_limit(struct csi_op *op)
-{
-    Fs__Call *check = FS_CALL(CHECK_GATEWAYS, check_gateways, FS_MESSAGE(CheckGateways, check_gateways));
-    Fs__Result *result;
-
-    if (has_limit(op) || fs_admin_call(&op->admin, NULL, check, &result) != 0)
-        return false;
-    return !result->has_more && !result->all_enforce_limits;
-}
-
 static enum grpc_status check_limit(struct csi_op *op)
 {
-    if (has_wanted_limit(op))
-        return GRPC_OK;
-    if (!may_have_ignored_limit(op))
-        return reject_other_limit(op);
-    log_warning("'%s' has no limit, because a gateway is too old for one; after the upgrade, `dfs fs set` gives it one",
-                op->spec.id);
-    return GRPC_OK;
+    return has_wanted_limit(op) ? GRPC_OK : reject_other_limit(op);
 }
 
 /* A clone gets its limit before its copy begins, so one that is complete without a limit was created so. */

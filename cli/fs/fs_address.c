@@ -5,7 +5,7 @@
 
 #include "cli/admin/tool_run.h"
 #include "cli/fs/fs_admin.h"
-#include "gateway/fs/base/creation.h"
+#include "gateway/fs/base/call.h"
 #include "net/text/ascii.h"
 
 const char *fs_address_parse(const char *url, struct fs_address *out)

@@ -8,9 +8,6 @@
 #include "needle/err.h"
 #include "net/sys/clock.h"
 
-#define POLL_MS          100u
-#define GATEWAYS_WAIT_MS 30000u
-
 #define NO_FS_GATEWAY_YET "no file system gateway has started yet; `dfs server -fs` runs one"
 
 int fs_admin_open(struct fs_admin *a, const char *tool, const struct tool_options *o)
@@ -123,8 +120,8 @@ int fs_admin_call(struct fs_admin *a, const Fs__Entry *entry, Fs__Call *call, Fs
     if (rc == FS_REMOVED && entry != NULL)
         return fs_admin_fail(a, rc, "the file system '%s' is removed, or its creation was interrupted; see `dfs fs ls`",
                              entry->name);
-    if ((rc == FS_OLD_FORMAT || rc == ENOSYS) && entry != NULL)
-        return fs_admin_fail(a, rc, FS_OLD_FORMAT_ADVICE, entry->name);
+    if (rc == FS_OLD_FORMAT && entry != NULL)
+        return fs_admin_fail(a, rc, "the gateway that holds '%s' has not raised its format: upgrade all gateways", entry->name);
     return fs_admin_fail(a, rc, "%s", rc == ENOSPC ? "the cluster is full; see `dfs status`" : strerror(rc));
 }
 
@@ -207,7 +204,7 @@ int fs_admin_each_subvolume(struct fs_admin *a, const Fs__Entry *entry, const ch
         arena_release(&a->arena);
     }
     a->arena = kept;
-    return rc == ENOSYS ? 0 : rc;
+    return rc;
 }
 
 static int collect(struct fs_admin *a, void *array, size_t *count, void *message)
@@ -250,24 +247,6 @@ int fs_admin_list_keys(struct fs_admin *a, const Fs__Entry *entry, uint64_t subv
         }
     } while (rc == 0 && page->has_more);
     return rc;
-}
-
-int fs_admin_check_gateways(struct fs_admin *a, Fs__Result **out)
-{
-    Fs__Call *call = FS_CALL(CHECK_GATEWAYS, check_gateways, FS_MESSAGE(CheckGateways, check_gateways));
-
-    for (uint32_t waited_ms = 0; waited_ms < GATEWAYS_WAIT_MS; waited_ms += POLL_MS) {
-        int rc = fs_admin_call(a, NULL, call, out);
-
-        if (rc == ENOSYS) {
-            (*out)->format = FS_FORMAT_1;
-            return 0;
-        }
-        if (rc != 0 || !(*out)->has_more)
-            return rc;
-        clock_sleep_ms(POLL_MS);
-    }
-    return fs_admin_fail(a, DFS_ETIMEOUT, "cannot tell which gateways are running; see `dfs status`");
 }
 
 int fs_admin_set_owner(struct fs_admin *a, const Fs__Entry *entry, uint64_t inode, uint32_t uid, uint32_t gid)

@@ -8,8 +8,6 @@
 #include "gateway/fs/base/call.h"
 #include "gateway/service/arena.h"
 
-#define FS_OLD_FORMAT_ADVICE "this needs format 2: upgrade all gateways, and run `dfs fs set %s -format 2`"
-
 struct fs_admin {
     struct partition_client client;
     struct arena arena;  /* has the results; the caller may release it between calls */
@@ -43,8 +41,6 @@ int fs_admin_each_subvolume(struct fs_admin *a, const Fs__Entry *entry, const ch
 /* Both collect all pages in `out`: its `clients` or its `keys`.  With a subvolume other than 0, only its own. */
 int fs_admin_list_clients(struct fs_admin *a, const Fs__Entry *entry, uint64_t subvolume, Fs__Result *out);
 int fs_admin_list_keys(struct fs_admin *a, const Fs__Entry *entry, uint64_t subvolume, Fs__Result *out);
-/* What all running gateways can do, as the result of CheckGateways.  It takes a few seconds after a takeover of the list. */
-int fs_admin_check_gateways(struct fs_admin *a, Fs__Result **out);
 /* Changes the owner of one inode. */
 int fs_admin_set_owner(struct fs_admin *a, const Fs__Entry *entry, uint64_t inode, uint32_t uid, uint32_t gid);
 /* Frees the entry's name, after its partition has reported the file system as removed. */

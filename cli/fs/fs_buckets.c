@@ -71,9 +71,7 @@ static void find_buckets(struct served_files files, struct found_buckets *found)
             rc = search_partition(&client, i, files, found);
         partition_client_close(&client);
     }
-    if (rc == S3_NOT_IMPLEMENTED)
-        found->unknown = "an S3 gateway is of an earlier release";
-    else if (rc != 0 && rc != DFS_ENOTFOUND)
+    if (rc != 0 && rc != DFS_ENOTFOUND)
         found->unknown = "an S3 gateway does not respond";
     if (found->count > 1)
         qsort(found->list, found->count, sizeof(S3__BoundBucket *), by_name);
@@ -199,8 +197,7 @@ void fs_buckets_describe(struct served_files files, const Fs__FileSystem *fs, st
     if (!files.options->json) {
         print_buckets(files, &found);
         if (rc != 0)
-            printf("  %-10s unknown: %s\n", "uploads",
-                   rc == ENOSYS ? "the gateway is of an earlier release" : files.admin->client.admin.error);
+            printf("  %-10s unknown: %s\n", "uploads", files.admin->client.admin.error);
         else if (sum.uploads != 0)
             print_uploads(files, &found, &sum);
     }

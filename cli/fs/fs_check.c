@@ -11,7 +11,7 @@
 #include "cli/fs/fs_admin.h"
 #include "cli/fs/fs_audit.h"
 #include "cli/journal/content_check.h"
-#include "gateway/fs/base/creation.h"
+#include "gateway/fs/base/call.h"
 #include "gateway/fs/base/format.h"
 #include "gateway/fs/store/rows.h"
 #include "needle/check.h"

@@ -20,7 +20,7 @@
 #include "cli/journal/needles.h"
 #include "cli/journal/plan_option.h"
 #include "conf/owner.h"
-#include "gateway/fs/base/creation.h"
+#include "gateway/fs/base/call.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "needle/order.h"
@@ -58,13 +58,6 @@ static struct fs_usage usage_of(const Fs__Entry *entry, const Fs__FileSystem *fs
                              .quota_files = fs->quota_files,
                              .placement = fs->placement,
                              .counters = c};
-}
-
-static const char *acl_state(const Fs__FileSystem *fs)
-{
-    if (fs->has_acls)
-        return "enabled";
-    return fs->format >= FS_FORMAT_2 ? "enabled by the first one that is set" : "disabled";
 }
 
 static void put_file_system(struct jsonw *w, const Fs__Entry *entry, const Fs__FileSystem *fs, const Fs__Counters *c)
@@ -110,7 +103,7 @@ static int describe(struct command_run *run, const Fs__Entry *entry)
     printf("  %-10s %s\n", "created", phrase_time(fs->created_ms / 1000).text);
     printf("  %-10s " FS_SERVICE "/%" PRIu32 "\n", "partition", entry->partition);
     printf("  %-10s %" PRIu64 "\n", "format", max_u64(fs->format, FS_FORMAT_1));
-    printf("  %-10s %s\n", "ACLs", acl_state(fs));
+    printf("  %-10s %s\n", "ACLs", fs->has_acls ? "enabled" : "enabled by the first one that is set");
     fs_usage_print(usage_of(entry, fs, c));
     fs_buckets_describe(files_of(run, entry), fs, &run->json);
     if (partition.reg.usage.pins != 0)
@@ -171,68 +164,32 @@ static int try_to_create(struct fs_admin *a, const char *name, Fs__CreateFileSys
     return rc;
 }
 
-/* Checks that all gateways can hold the format, and replaces 0 by the default. */
-static int choose_format(struct fs_admin *a, uint32_t *format)
-{
-    Fs__Result *gateways;
-    int rc = fs_admin_check_gateways(a, &gateways);
-
-    if (rc != 0)
-        return rc;
-    uint32_t highest = (uint32_t)min_u64(gateways->format, FS_FORMAT_3);
-
-    if (*format > highest)
-        return fs_admin_fail(a, ENOSYS,
-                             "a gateway of an older release is running: upgrade all of them before using format %" PRIu32, *format);
-    if (*format == 0)
-        *format = fs_default_format(gateways);
-    return 0;
-}
-
 int fs_create(struct fs_admin *a, const char *name, Fs__CreateFileSystem *create)
 {
     uint32_t attempts = 0;
     int rc = free_partitions(a);
 
-    if (rc == 0)
-        rc = choose_format(a, &create->format);
     if (rc != 0)
         return rc;
+    create->format = FS_FORMAT_3;
     do
         rc = try_to_create(a, name, create);
     while ((rc == FS_REMOVED || rc == FS_OCCUPIED) && ++attempts < CREATE_ATTEMPTS + PARTITIONS_MAX * (rc == FS_OCCUPIED));
     return rc;
 }
 
-static int enable_acls(struct command_run *run)
-{
-    int rc = call_named(run, FS_CALL(ENABLE_ACLS, enable_acls, FS_MESSAGE(EnableAcls, enable_acls)), NULL);
-
-    if (rc == EOPNOTSUPP)
-        return fs_admin_fail(&run->admin, rc,
-                             "a mount of an older release would not enforce ACLs: unmount it, or evict it if its host is down; "
-                             "see EnforcesAcls in `dfs fs clients %s -json`",
-                             run->name);
-    return rc;
-}
-
 static int create_file_system(struct command_run *run)
 {
-    Fs__CreateFileSystem *create =
-        FS_MESSAGE(CreateFileSystem, create_file_system, .uid = run->uid, .gid = run->gid, .quota_bytes = run->options->quota_bytes,
-                   .quota_files = run->options->quota_files, .format = run->options->fs_format);
+    Fs__CreateFileSystem *create = FS_MESSAGE(CreateFileSystem, create_file_system, .uid = run->uid, .gid = run->gid,
+                                              .quota_bytes = run->options->quota_bytes, .quota_files = run->options->quota_files);
 
     run->admin.client.admin.first_contact_ms = run->options->timeout_ms; /* the cluster may have been started just now */
     run->admin.awaits_gateway = true;
     create->collection = fs_collection_for_call(run->options->collection);
     int rc = fs_placement_check(&run->admin, create->collection);
 
-    if (rc == 0 && run->options->enables_acls)
-        rc = choose_format(&run->admin, &(uint32_t){FS_FORMAT_2});
     if (rc == 0)
         rc = fs_create(&run->admin, run->name, create);
-    if (rc == 0 && run->options->enables_acls)
-        rc = enable_acls(run);
     if (rc != 0)
         return rc;
     if (run->options->json)
@@ -320,20 +277,6 @@ static int list_file_systems(struct command_run *run)
 
 /* ---- dfs fs set and rm ---- */
 
-/* Without -format, it is the one that ACLs need. */
-static int set_format(struct command_run *run)
-{
-    uint32_t given = run->options->fs_format;
-    Fs__SetFormat *set = FS_MESSAGE(SetFormat, set_format, .format = given != 0 ? given : FS_FORMAT_2);
-    int rc = choose_format(&run->admin, &set->format);
-
-    if (rc == 0)
-        rc = call_named(run, FS_CALL(SET_FORMAT, set_format, set), NULL);
-    if (rc == EINVAL)
-        return fs_admin_fail(&run->admin, rc, "the format of '%s' cannot be lowered", run->name);
-    return rc;
-}
-
 static int set_owner(struct command_run *run)
 {
     Fs__Entry *entry;
@@ -359,10 +302,6 @@ static int change_file_system(struct command_run *run)
                                    .sets_files = o->sets_files, .files = o->quota_files);
     int rc = fs_placement_check(&run->admin, o->collection);
 
-    if (rc == 0 && (o->fs_format != 0 || o->enables_acls))
-        rc = set_format(run);
-    if (rc == 0 && o->enables_acls)
-        rc = enable_acls(run);
     if (rc == 0)
         rc = call_named(run, FS_CALL(SET_QUOTA, set_quota, set), NULL);
     if (rc == 0 && o->owner[0] != '\0')
@@ -591,6 +530,7 @@ static const char *parse_root(struct command_run *run)
     return NULL;
 }
 
+/* These two options have no effect. */
 static bool sets_format(const struct tool_options *o)
 {
     return o->fs_format != 0 || o->enables_acls;
@@ -643,10 +583,7 @@ int fs_command(enum command_id cmd, const struct tool_options *o, int argc, char
     if (limit_is_given(o) && run.subvolume[0] == '\0')
         return tool_usage(tool, "-rate and -iops apply only to a subvolume, such as home/alice");
     if (cmd == CMD_FS_SET && !sets_more_than_plan(o) && o->snapshot_plan[0] == '\0')
-        return tool_usage(tool, "there is nothing to set: give -quota, -files, -rate, -iops, -owner, -collection, -snapshotPlan, "
-                                "-format or -acl");
-    if (o->enables_acls && o->fs_format == FS_FORMAT_1)
-        return tool_usage(tool, "-acl needs format 2");
+        return tool_usage(tool, "there is nothing to set: give -quota, -files, -rate, -iops, -owner, -collection or -snapshotPlan");
     if (run.subvolume[0] == '\0' && argc == sub->words)
         return run_step(tool, &run, sub->step);
     if (sub->subvolume_step == NULL || sets_format(o))

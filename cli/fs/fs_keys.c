@@ -91,18 +91,14 @@ static int add_key(struct key_run *run, Fs__Key **out)
     int rc = fs_admin_call(&run->admin, run->entry, FS_CALL(ADD_KEY, add_key, add), &result);
 
     if (rc == EMFILE)
-        return fs_admin_fail(&run->admin, rc,
-                             "'%s' has too many keys: the limit is %u for a subvolume or in format 1, and %u in all", run->target,
+        return fs_admin_fail(&run->admin, rc, "'%s' has too many keys: the limit is %u for a subvolume, and %u in all", run->target,
                              FS_KEYS_MAX, FS_FORMAT_2_KEYS_MAX);
     if (rc != 0)
         return rc;
     if (result->n_keys != 1)
         return fs_admin_fail(&run->admin, DFS_EPROTO, "cannot decode the gateway's response");
     *out = result->keys[0];
-    if ((*out)->squash == add->squash)
-        return 0;
-    (void)call_remove(run, (*out)->id); /* a holder of release 0.3.0 has ignored the field */
-    return fs_admin_fail(&run->admin, FS_OLD_FORMAT, FS_OLD_FORMAT_ADVICE, run->entry->name);
+    return 0;
 }
 
 /* An ACL may admit anybody.  A key that squashes only root also serves the other users and groups. */

@@ -131,7 +131,7 @@ int fs_pins_await(struct fs_admin *a, const Fs__Entry *entry, const struct fs_pi
         int rc = fs_admin_call(a, entry, FS_CALL(AWAIT_PINS, await_pins, barrier), &result);
 
         if (rc != 0 || !result->has_more)
-            return rc == ENOSYS ? 0 : rc;
+            return rc;
         barrier = result->await_pins;
         polls++;
         uint32_t pause_ms = backoff_ms(AWAIT_BACKOFF, polls);

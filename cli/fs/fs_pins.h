@@ -45,7 +45,7 @@ int fs_pins_list(struct fs_admin *a, const Fs__Entry *entry, struct fs_pin_list 
 /* Fills in the results.  ENOENT. */
 int fs_pin_get(struct fs_admin *a, const Fs__Entry *entry, struct fs_pin *pin);
 /* Waits until no earlier request, such as that of a killed command, can still add a pin of that kind whose name begins with that of
- * `stem`.  It writes nothing.  A holder of release 0.4.0 cannot tell, and is not waited for.  DFS_ETIMEOUT. */
+ * `stem`.  It writes nothing.  DFS_ETIMEOUT. */
 int fs_pins_await(struct fs_admin *a, const Fs__Entry *entry, const struct fs_pin *stem);
 /* Like fs_pin_get(), but it waits in that way before it reports ENOENT.  Removals use it. */
 int fs_pin_get_settled(struct fs_admin *a, const Fs__Entry *entry, struct fs_pin *pin);

@@ -14,14 +14,11 @@ static inline char *fs_collection_for_call(const char *value)
     return (char *)(collection_is_none(value) ? "" : value);
 }
 
-/* Checks a value of -collection with the masters and the gateways, unless it is "" or `none`.  EINVAL: the error lists
- * the valid names.  FS_OLD_FORMAT: a master or a gateway is too old. */
+/* Checks a value of -collection with the masters, unless it is "" or `none`.  EINVAL: the error lists
+ * the valid names. */
 int fs_placement_check(struct fs_admin *a, const char *value);
 /* Gives the file system, or that subvolume of it unless that is NULL, the collection of o->collection, which has been
  * checked.  It reports on stderr what that does not affect, and if the replication is weaker there. */
 int fs_placement_set(struct fs_admin *a, const Fs__Entry *entry, const Fs__Subvolume *subvolume, const struct tool_options *o);
-/* Names on stderr the mounts of older releases that would write the files of a subvolume, or for NULL any files, to
- * another collection than the named one.  It says nothing if it cannot list them. */
-void fs_placement_warn_of_mounts(struct fs_admin *a, const Fs__Entry *entry, const Fs__Subvolume *subvolume);
 
 #endif

@@ -68,21 +68,11 @@ int subvolume_show(struct command_run *run)
     return fs_snapshots_describe(&run->admin, entry, s, &run->json, !run->options->json);
 }
 
-/* Takes the outcome of a call that may have had a limit, and says who would ignore that. */
-static int explain_limit(struct command_run *run, int rc)
+static void explain_limit(const struct command_run *run)
 {
-    Fs__Call *check = FS_CALL(CHECK_GATEWAYS, check_gateways, FS_MESSAGE(CheckGateways, check_gateways));
-    Fs__Result *result;
-
-    if (rc == ENOSYS && limit_is_given(run->options))
-        return fs_admin_fail(&run->admin, rc, "the gateway of '%s' is too old for -rate and -iops: upgrade it", run->name);
-    if (rc != 0 || (run->options->rate_bytes == 0 && run->options->iops == 0))
-        return rc;
-    tool_complain("fs", "note: the limit applies only to mounts with a key of '%s/%s', or with -o limited, as in Kubernetes",
-                  run->name, run->subvolume);
-    if (fs_admin_call(&run->admin, NULL, check, &result) == 0 && !result->has_more && !result->all_enforce_limits)
-        tool_complain("fs", "warning: a gateway of an earlier release is running, and would ignore the limit");
-    return 0;
+    if (run->options->rate_bytes != 0 || run->options->iops != 0)
+        tool_complain("fs", "note: the limit applies only to mounts with a key of '%s/%s', or with -o limited, as in Kubernetes",
+                      run->name, run->subvolume);
 }
 
 int subvolume_create(struct command_run *run)
@@ -101,7 +91,8 @@ int subvolume_create(struct command_run *run)
     if (rc != 0)
         return rc;
     rc = fs_admin_call(&run->admin, entry, FS_CALL(CREATE_SUBVOLUME, create_subvolume, create), &result);
-    rc = explain_limit(run, rc);
+    if (rc == 0)
+        explain_limit(run);
     if (rc == EEXIST)
         return fs_admin_fail(&run->admin, rc,
                              "'%s/%s' exists, and a subvolume begins empty: rename it, and copy its files afterwards", run->name,
@@ -110,8 +101,6 @@ int subvolume_create(struct command_run *run)
         return rc;
     if (result->existed)
         return fs_admin_fail(&run->admin, EEXIST, "the subvolume '%s/%s' already exists", run->name, run->subvolume);
-    if (create->collection[0] != '\0')
-        fs_placement_warn_of_mounts(&run->admin, entry, result->subvolumes[0]);
     fs_usage_put(&run->json, usage_of(result->subvolumes[0]));
     if (!run->options->json)
         printf("created the subvolume '%s/%s'; `dfs fs key new %s/%s` makes a key for it alone\n", run->name, run->subvolume,
@@ -170,7 +159,8 @@ int subvolume_change(struct command_run *run)
                                    .sets_files = o->sets_files, .files = o->quota_files, .sets_rate = o->sets_rate,
                                    .rate_bytes = o->rate_bytes, .sets_iops = o->sets_iops, .iops = o->iops);
     rc = fs_admin_call(&run->admin, entry, FS_CALL(SET_QUOTA, set_quota, set), NULL);
-    rc = explain_limit(run, rc);
+    if (rc == 0)
+        explain_limit(run);
     if (rc == 0 && o->owner[0] != '\0')
         rc = fs_admin_set_owner(&run->admin, entry, s->id, run->uid, run->gid);
     if (rc == 0 && o->collection[0] != '\0')

@@ -391,9 +391,7 @@ static void warn_of_no_writeback(const struct mount_command *c)
     if ((c->flags & MOUNT_NO_NAME_CACHE) != 0)
         tool_complain(TOOL, "warning: the mount option writeback has no effect with lookupcache=none");
     else
-        tool_complain(TOOL,
-                      "warning: the mount option writeback has no effect until all gateways are upgraded and the file system "
-                      "has format 3; see `dfs fs set %s -format 3`",
+        tool_complain(TOOL, "warning: the mount option writeback has no effect until the gateway that holds '%s' is upgraded",
                       c->source.name);
 }
 

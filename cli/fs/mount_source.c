@@ -145,8 +145,6 @@ static int attach(struct mount_source *s, struct mount_options *o)
     if (strcmp(key->name, s->name) != 0)
         return fs_admin_fail(&s->fs, DFS_EDENIED, "the key is for the file system '%s', not for '%s'", key->name, s->name);
     uint64_t scope = pin_scope(s->snapshot);
-    if (scope != 0 && key->subvolume != scope) /* release 0.4.0 would serve the other subvolumes too */
-        return fs_admin_fail(&s->fs, DFS_EUNSUPPORTED, "the gateway is too old for the snapshot of a subvolume: upgrade it");
     if (key->subvolume != 0 && !skip_subvolume(s, key->subvolume_name))
         return fs_admin_fail(&s->fs, DFS_EDENIED, "the %s is only for the subvolume '%s/%s'", scope != 0 ? "snapshot" : "key",
                              key->name, key->subvolume_name);

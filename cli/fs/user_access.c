@@ -269,8 +269,6 @@ static const char *explain(const struct user_access *a, int error)
     case EROFS:
         return a->fd != -1 ? "the mount or its key is read-only, and so restores nothing"
                            : "the key is read-only, and so restores nothing";
-    case EPROTONOSUPPORT:
-        return "the gateway is too old for this: upgrade it";
     case ENOTTY:
     case EOPNOTSUPP:
         return "this mount cannot do that: it is of an earlier release, of a snapshot, or has the option idmap. Use an fs:// "

@@ -31,8 +31,6 @@ static int change(struct worker *w, const struct bucket_copy *b, S3__Call *call,
 
     if (rc == 0 || rc == S3_PRECONDITION_FAILED)
         return rc;
-    if (rc == S3_NOT_IMPLEMENTED)
-        return worker_fail(w, "the gateway that holds the bucket is of an earlier release: upgrade all gateways");
     if (outcome_is_failure(rc) || rc == S3_INSUFFICIENT_STORAGE || rc == S3_QUOTA_EXCEEDED || rc == S3_NO_SUCH_BUCKET)
         return worker_call_failed(w);
     return worker_reject(w, "%s", w->cluster.client.admin.error);

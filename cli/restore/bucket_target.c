@@ -46,13 +46,6 @@ static S3__Bucket settings_of(const struct bucket_copy *b)
 
 /* ---- collections ---- */
 
-static int require_collections(const struct creation *c)
-{
-    if (holder_require_collections(&c->worker->cluster.client, &c->worker->arena) != 0)
-        return worker_call_failed(c->worker);
-    return 0;
-}
-
 static int add_pair(const struct creation *c, const char *name, const char *collection)
 {
     S3__Pair *pair = arena_message(&c->worker->arena, &s3__pair__descriptor);
@@ -85,7 +78,7 @@ static int choose_collections(const struct creation *c)
         if (rc == 0)
             rc = add_pair(c, saved->collections[i]->name, collection);
     }
-    return rc == 0 && c->settings->n_collections != 0 ? require_collections(c) : rc;
+    return rc;
 }
 
 /* A bucket that exists keeps its collections, but its trash is then also judged by that of -collection. */
@@ -111,9 +104,7 @@ static int take_collection_option(const struct creation *c)
 {
     if (c->worker->run->options->collection[0] == '\0')
         return 0;
-    int rc = restore_choose_collection(c->worker, JOURNAL_KIND_MAP, "", &c->copy->collection);
-
-    return rc == 0 && c->copy->collection[0] != '\0' ? require_collections(c) : rc;
+    return restore_choose_collection(c->worker, JOURNAL_KIND_MAP, "", &c->copy->collection);
 }
 
 /* ---- keys, rights and the bucket ---- */

@@ -76,8 +76,6 @@ int file_bucket_restore(struct worker *w, struct bucket_copy *b)
         return worker_reject(w, "this bucket served the files of '%s', so it takes no -collection", saved->name);
     int rc = find_files(w, saved, &files_exist);
 
-    if (rc == 0 && files_exist && holder_require_files(&w->cluster.client, &w->arena) != 0)
-        rc = worker_call_failed(w);
     if (rc == 0)
         rc = bucket_copy_open_target(w, b);
     if (rc != 0)

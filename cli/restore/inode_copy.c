@@ -46,11 +46,7 @@ int tree_call(struct worker *w, const struct tree_copy *t, Fs__Call *call, int e
     if (rc == 0 || rc == expected)
         return rc;
     w->lacks_space = rc == EDQUOT || rc == ENOSPC;
-    if (rc == EDQUOT)
-        return worker_fail(
-            w, "%s; with a gateway of release 0.4.0, a copy needs room beside the file that it replaces, so raise the quota",
-            strerror(rc));
-    if (outcome_is_failure(rc) || rc == ENOSPC || rc == FS_REMOVED)
+    if (outcome_is_failure(rc) || w->lacks_space || rc == FS_REMOVED)
         return worker_call_failed(w);
     return worker_reject(w, "%s", w->cluster.client.admin.error);
 }

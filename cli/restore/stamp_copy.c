@@ -21,23 +21,6 @@ static Fs__GetXattr call_to_read(uint64_t id)
 
 /* ---- the target ---- */
 
-/* Another file system than the saved one keeps its format, which may be what lets the cluster return to an earlier release. */
-static int enable_buckets(struct worker *w, struct tree_copy *t)
-{
-    Fs__Result *result;
-
-    if (fs_admin_get_file_system(&w->cluster, &t->target, &result) != 0)
-        return worker_call_failed(w);
-    if (result->file_system->format < FS_FORMAT_3 && strcmp(t->target.name, t->source.system->entry->name) != 0)
-        return 0;
-    if (fs_admin_check_gateways(&w->cluster, &result) != 0)
-        return worker_call_failed(w);
-    t->keeps_stamps = result->all_serve_objects;
-    if (!t->keeps_stamps)
-        return 0;
-    return tree_call(w, t, FS_CALL(ENABLE_BUCKETS, enable_buckets, FS_MESSAGE(EnableBuckets, enable_buckets)), 0, NULL);
-}
-
 static int prepare_target(struct worker *w, struct tree_copy *t)
 {
     Fs__GetXattr get = call_to_read(FS_ROOT_ID);
@@ -46,13 +29,13 @@ static int prepare_target(struct worker *w, struct tree_copy *t)
         return 0;
     int rc = fs_admin_call(&w->cluster, &t->target, FS_CALL(GET_XATTR, get_xattr, &get), NULL);
 
-    t->keeps_stamps = rc == 0;
+    if (rc == EOPNOTSUPP && w->run->options->dry_run)
+        return 0;
     if (rc == EOPNOTSUPP)
-        return w->run->options->dry_run ? 0 : enable_buckets(w, t);
-    if (rc == EINVAL)
-        printf("the gateway is of an earlier release, so restored files lose their S3 ACLs, ETags and checksums, and their "
-               "directories become keys; upgrade it, and use -overwrite\n");
-    return rc == 0 || rc == EINVAL ? 0 : worker_call_failed(w);
+        rc = fs_admin_call(&w->cluster, &t->target,
+                           FS_CALL(ENABLE_BUCKETS, enable_buckets, FS_MESSAGE(EnableBuckets, enable_buckets)), NULL);
+    t->keeps_stamps = rc == 0;
+    return rc == 0 ? 0 : worker_call_failed(w);
 }
 
 /* Damage to the rows of S3 must not keep the files from being restored. */

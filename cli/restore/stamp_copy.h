@@ -17,8 +17,7 @@ struct copied_name {
     uint64_t directory;
 };
 
-/* Sets t->keeps_stamps and t->bindings for a target that exists, and lets that have buckets if the source has had some.  It says if
- * a gateway of an earlier release prevents that. */
+/* Sets t->keeps_stamps and t->bindings for a target that exists, and lets that have buckets if the source has had some. */
 int stamp_copy_prepare(struct worker *w, struct tree_copy *t);
 /* What the copy of the saved inode is to have, in the worker's arena.  It has ACLs only for `names`, which are those that the copy
  * gets in their saved places. */

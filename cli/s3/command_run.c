@@ -12,14 +12,8 @@
 #include "net/sys/clock.h"
 #include "net/text/json_print.h"
 
-#define CREATE_ATTEMPTS  3u
-#define NOT_UPGRADED_YET "not all S3 gateways are known to be upgraded yet"
-
-/* A holder that has just taken over cannot tell for a few seconds that all gateways are upgraded. */
-static bool is_temporary(const struct command_run *run, int rc)
-{
-    return rc == DFS_ENOTFOUND || (rc == S3_NOT_IMPLEMENTED && run->is_upgraded);
-}
+#define CREATE_ATTEMPTS 3u
+#define NO_HOLDER_YET   "the S3 gateway has just taken over"
 
 int command_call(struct command_run *run, const S3__BucketEntry *bucket, S3__Call *request, S3__Result **out)
 {
@@ -27,8 +21,8 @@ int command_call(struct command_run *run, const S3__BucketEntry *bucket, S3__Cal
 
     do
         rc = holder_call(&run->client, &run->arena, bucket, request, out);
-    while (is_temporary(run, rc) &&
-           journal_admin_wait_for_gateway(&run->client.admin, rc == DFS_ENOTFOUND ? NO_GATEWAY_YET : NOT_UPGRADED_YET));
+    while ((rc == DFS_ENOTFOUND || s3_call_is_premature(request->op_case, rc)) &&
+           journal_admin_wait_for_gateway(&run->client.admin, rc == DFS_ENOTFOUND ? NO_GATEWAY_YET : NO_HOLDER_YET));
     if (rc <= 0)
         return rc == DFS_ENOTFOUND ? DFS_EUNAVAILABLE : rc;
     if (rc == S3_INVALID_ACCESS_KEY_ID)

@@ -20,7 +20,6 @@ struct command_run {
     struct arena arena; /* has the results */
     struct jsonw json;
     bool has_changed;   /* something that gateways may have cached */
-    bool is_upgraded;   /* every gateway was, earlier in this run */
     bool may_lack_name; /* bucket_name is also a subcommand */
     bool is_creation;   /* the command says `new` */
     bool is_usage_error;

@@ -1,10 +1,8 @@
 #include "cli/s3/holder_call.h"
 
-#include "gateway/s3/base/binding_search.h"
 #include "gateway/s3/base/bucket_call.h"
 #include "needle/check.h"
 #include "needle/err.h"
-#include "net/sys/clock.h"
 
 static int decode_result(struct partition_client *c, struct arena *arena, struct bytes response, S3__Result **out)
 {
@@ -58,71 +56,6 @@ int holder_get_entry(struct partition_client *c, struct arena *arena, const char
 int holder_probe_bucket(struct partition_client *c, struct arena *arena, const S3__BucketEntry *bucket)
 {
     return holder_call(c, arena, bucket, S3_CALL(GET_BUCKET, get_bucket, &(S3__Empty)S3__EMPTY__INIT), NULL);
-}
-
-int holder_require_upgraded_gateways(struct partition_client *c, struct arena *arena)
-{
-    for (uint32_t attempts = 1;; attempts++) {
-        int rc = holder_call(c, arena, NULL, S3_CALL(CHECK_GATEWAYS, check_gateways, &(S3__Empty)S3__EMPTY__INIT), NULL);
-
-        if (rc != S3_NOT_IMPLEMENTED)
-            return rc;
-        if (attempts == S3_UPGRADE_CHECKS)
-            return journal_admin_fail(&c->admin, rc, S3_NOT_UPGRADED);
-        clock_sleep_ms(S3_UPGRADE_PAUSE_MS);
-    }
-}
-
-static int require_revision(struct partition_client *c, struct arena *arena, bool (*is_reached)(const S3__Result *gateways),
-                            const char *otherwise)
-{
-    for (uint32_t attempts = 1;; attempts++) {
-        S3__Result *result = NULL;
-        int rc = holder_call(c, arena, NULL, S3_CALL(CHECK_GATEWAYS, check_gateways, &(S3__Empty)S3__EMPTY__INIT), &result);
-
-        if (rc != 0 && rc != S3_NOT_IMPLEMENTED)
-            return rc;
-        if (rc == 0 && is_reached(result))
-            return 0;
-        if (attempts == S3_UPGRADE_CHECKS)
-            return journal_admin_fail(&c->admin, S3_NOT_IMPLEMENTED, "%s", otherwise);
-        clock_sleep_ms(S3_UPGRADE_PAUSE_MS);
-    }
-}
-
-static bool all_know_collections(const S3__Result *gateways)
-{
-    return gateways->all_know_collections;
-}
-
-int holder_require_collections(struct partition_client *c, struct arena *arena)
-{
-    return require_revision(c, arena, all_know_collections, S3_IGNORES_COLLECTIONS);
-}
-
-static bool all_limit_trash(const S3__Result *gateways)
-{
-    return gateways->all_limit_trash;
-}
-
-int holder_require_trash_setting(struct partition_client *c, struct arena *arena)
-{
-    return require_revision(c, arena, all_limit_trash, S3_IGNORES_TRASH_SETTING);
-}
-
-int holder_require_key_terms(struct partition_client *c, struct arena *arena)
-{
-    return require_revision(c, arena, all_limit_trash, S3_REJECTS_IMPORTED_KEYS);
-}
-
-static bool all_serve_files(const S3__Result *gateways)
-{
-    return gateways->all_serve_files;
-}
-
-int holder_require_files(struct partition_client *c, struct arena *arena)
-{
-    return require_revision(c, arena, all_serve_files, BINDING_NEEDS_UPGRADE);
 }
 
 /* ---- buckets that may have a binding ---- */

@@ -16,16 +16,6 @@ int holder_call_for_entry(struct partition_client *c, struct arena *arena, S3__C
 int holder_get_entry(struct partition_client *c, struct arena *arena, const char *name, S3__BucketEntry **out);
 /* Asks the entry's partition whether it has the bucket.  S3_NO_SUCH_BUCKET. */
 int holder_probe_bucket(struct partition_client *c, struct arena *arena, const S3__BucketEntry *bucket);
-/* S3_NOT_IMPLEMENTED unless all running gateways have S3_REVISION_RESTRICTIONS.  That error takes five seconds. */
-int holder_require_upgraded_gateways(struct partition_client *c, struct arena *arena);
-/* The same for S3_REVISION_COLLECTIONS. */
-int holder_require_collections(struct partition_client *c, struct arena *arena);
-/* The same for S3_REVISION_TRASH. */
-int holder_require_trash_setting(struct partition_client *c, struct arena *arena);
-/* The same, with the message for keys that have terms or a policy in MinIO's dialect. */
-int holder_require_key_terms(struct partition_client *c, struct arena *arena);
-/* The same for S3_REVISION_FILES. */
-int holder_require_files(struct partition_client *c, struct arena *arena);
 
 /* Calls about the objects of one bucket, which follow its binding. */
 struct bucket_client {

@@ -164,8 +164,6 @@ static int tie_all(struct search *s)
     int rc = s->bucket.bucket->binding != NULL ? search(s, UINT64_MAX) : 0;
 
     jsonw_array_end(&run->json);
-    if (rc == S3_NOT_IMPLEMENTED)
-        return command_fail(run, DFS_EUNAVAILABLE, "the gateway that holds the file system is of an earlier release: upgrade it");
     if (rc != 0)
         return rc;
     if (s->rejected != 0)

@@ -1,5 +1,4 @@
-/* Binds a bucket in two steps, one in each service.  The bucket comes first: it is the more likely to reject the binding, and
- * neither step can be taken back for a downgrade. */
+/* Binds a bucket in two steps, one in each service.  The bucket comes first: it is the more likely to reject the binding. */
 #include "cli/s3/s3_bindings.h"
 
 #include "cli/admin/tool_run.h"
@@ -70,12 +69,8 @@ static int find_files(struct fs_admin *a, const char *name, S3__Binding *out)
     binding_search_begin(&s, name);
     while (s.step != BINDING_FOUND) {
         Fs__Result *result;
-        int rc;
+        int rc = call_files(a, &s.binding, binding_search_call(&s), &result);
 
-        if (s.step == BINDING_CHECK_GATEWAYS) /* it waits while a new holder cannot tell */
-            rc = fs_admin_check_gateways(a, &result);
-        else
-            rc = call_files(a, &s.binding, binding_search_call(&s), &result);
         if (rc == DFS_ENOTFOUND)
             return fs_admin_fail(a, rc, BINDING_NEEDS_GATEWAY);
         if (rc < 0 || rc == FS_OCCUPIED)
@@ -115,10 +110,8 @@ int s3_binding_find(struct command_run *run, S3__Binding **out)
     if (binding == NULL)
         return command_fail(run, DFS_ENOMEM, "out of memory");
     *out = binding;
-    int rc = holder_require_files(&run->client, &run->arena);
+    int rc = open_admin(run, &a);
 
-    if (rc == 0)
-        rc = open_admin(run, &a);
     if (rc != 0)
         return rc;
     rc = find_files(&a, fs_address_skip_scheme(name), binding);

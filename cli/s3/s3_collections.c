@@ -42,9 +42,7 @@ int s3_collections_check(struct command_run *run)
 
     if (collection_is_none(collection))
         return 0;
-    int rc = journal_admin_check_collection(&run->client.admin, JOURNAL_KIND_MAP, collection);
-
-    return rc == 0 ? holder_require_collections(&run->client, &run->arena) : rc;
+    return journal_admin_check_collection(&run->client.admin, JOURNAL_KIND_MAP, collection);
 }
 
 /* ---- output ---- */

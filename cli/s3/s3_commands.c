@@ -200,10 +200,8 @@ static int store_validity(struct command_run *run, S3__Result **out)
     set.is_disabled = o->is_disabled;
     set.sets_expiry = o->expires[0] != '\0';
     set.expires_s = run->until_s;
-    /* An earlier release rejects a key at once that is to expire later. */
-    int rc = set.expires_s != 0 ? holder_require_key_terms(&run->client, &run->arena) : 0;
-    if (rc == 0)
-        rc = command_call(run, NULL, S3_CALL(SET_KEY_VALIDITY, set_key_validity, &set), out);
+    int rc = command_call(run, NULL, S3_CALL(SET_KEY_VALIDITY, set_key_validity, &set), out);
+
     run->has_changed |= rc == 0;
     return rc;
 }
@@ -711,8 +709,6 @@ static int apply_to_bucket(struct command_run *run)
         return command_fail(run, rc, "there is no bucket '%s'; `new BUCKET` creates one with a limit", run->bucket_name);
     if (rc == 0 || is_new)
         rc = s3_collections_check(run);
-    if (rc == 0 && !run->options->trash_requests)
-        rc = holder_require_trash_setting(&run->client, &run->arena);
     if (rc == 0)
         rc = s3_binding_find(run, &binding);
     if (rc == 0 && binding == NULL && run->options->has_implicit_dirs)

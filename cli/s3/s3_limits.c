@@ -1,22 +1,7 @@
 /* The holder keeps the limit whose option is not given. */
 #include "cli/s3/s3_limits.h"
 
-#include "cli/admin/tool_run.h"
 #include "gateway/s3/base/call.h"
-#include "net/sys/clock.h"
-
-static bool all_gateways_enforce_limits(struct command_run *run)
-{
-    for (uint32_t attempt = 0; attempt < S3_UPGRADE_CHECKS; attempt++) {
-        S3__Call *check = S3_CALL(CHECK_GATEWAYS, check_gateways, &(S3__Empty)S3__EMPTY__INIT);
-        S3__Result *result;
-
-        if (command_call(run, NULL, check, &result) == 0)
-            return result->all_enforce_limits;
-        clock_sleep_ms(S3_UPGRADE_PAUSE_MS);
-    }
-    return false;
-}
 
 int s3_limits_store(struct command_run *run, const S3__BucketEntry *bucket, S3__Result **out)
 {
@@ -37,7 +22,5 @@ int s3_limits_store(struct command_run *run, const S3__BucketEntry *bucket, S3__
     if (rc != 0)
         return rc;
     run->has_changed = true;
-    if ((o->rate_bytes != 0 || o->iops != 0) && !all_gateways_enforce_limits(run))
-        tool_complain("s3", "warning: a gateway of an earlier release is running, and ignores the limit");
     return 0;
 }

@@ -16,18 +16,6 @@
 #include "needle/err.h"
 #include "net/http/http_foreign.h"
 
-static int require_upgrade(struct command_run *run)
-{
-    S3__Result *unused;
-
-    run->client.admin.first_contact_ms = run->options->timeout_ms; /* the cluster may have been started just now */
-    int rc = command_call(run, NULL, S3_CALL(LIST_KEYS, list_keys, &(S3__Empty)S3__EMPTY__INIT), &unused);
-    if (rc == 0)
-        rc = holder_require_upgraded_gateways(&run->client, &run->arena);
-    run->is_upgraded = rc == 0;
-    return rc;
-}
-
 static int get_key(struct command_run *run, const S3__AccessKey **out)
 {
     S3__Name name = S3__NAME__INIT;
@@ -90,8 +78,9 @@ static int set_policy(struct command_run *run)
     S3__Result *result;
     int rc;
 
-    if (strcmp(run->file, "none") != 0 && ((rc = read_policy(run, &text)) != 0 || (rc = require_upgrade(run)) != 0))
+    if (strcmp(run->file, "none") != 0 && (rc = read_policy(run, &text)) != 0)
         return rc;
+    run->client.admin.first_contact_ms = run->options->timeout_ms; /* the cluster may have been started just now */
     set.key_name = (char *)run->key_name;
     set.policy = (char *)text.p;
     if ((rc = command_call(run, NULL, S3_CALL(SET_KEY_POLICY, set_key_policy, &set), &result)) != 0)
@@ -174,8 +163,9 @@ static int put_role(struct command_run *run, bool replaces)
     S3__Result *result;
     int rc = read_trust(run, &trust);
 
-    if (rc != 0 || (rc = require_upgrade(run)) != 0)
+    if (rc != 0)
         return rc;
+    run->client.admin.first_contact_ms = run->options->timeout_ms; /* the cluster may have been started just now */
     s3_credentials_generate(&generated);
     role.name = (char *)run->key_name;
     role.id = generated.id;

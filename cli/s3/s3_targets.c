@@ -59,13 +59,11 @@ static int store_target(struct command_run *run)
     int rc;
 
     run->client.admin.first_contact_ms = run->options->timeout_ms; /* the cluster may have been started just now */
-    do
-        rc = holder_require_upgraded_gateways(&run->client, &run->arena);
-    while (rc == DFS_ENOTFOUND && journal_admin_wait_for_gateway(&run->client.admin, NO_GATEWAY_YET));
     put.target = &t->target;
     put.replaces = run->options->force;
-    if (rc == 0)
+    do
         rc = holder_call(&run->client, &run->arena, NULL, S3_CALL(PUT_TARGET, put_target, &put), &result);
+    while (rc == DFS_ENOTFOUND && journal_admin_wait_for_gateway(&run->client.admin, NO_GATEWAY_YET));
     if (rc == S3_ENTITY_ALREADY_EXISTS)
         return command_fail(run, DFS_EEXIST, "the target '%s' already exists with other settings; -force replaces them",
                             t->target.name);

@@ -3,7 +3,7 @@
 
 #include "conf/owner.h"
 #include "conf/provision/sections.h"
-#include "gateway/fs/base/creation.h"
+#include "gateway/fs/base/call.h"
 #include "gateway/journal/root.h"
 #include "gateway/map/partitions/partitions.h"
 #include "needle/array.h"

@@ -7,7 +7,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "gateway/fs/base/creation.h"
+#include "gateway/fs/base/call.h"
 #include "gateway/journal/plan_change.h"
 #include "gateway/service/arena.h"
 #include "gateway/service/provision_passes.h"
@@ -15,8 +15,7 @@
 #include "needle/err.h"
 #include "net/sys/clock.h"
 
-#define CALL_TIMEOUT_MS  30000u
-#define GATEWAYS_POLL_MS 250u
+#define CALL_TIMEOUT_MS 30000u
 
 typedef void step(struct fs_provisioner *p, const Fs__Result *result);
 
@@ -30,7 +29,6 @@ struct fs_provisioner {
     const struct fs_declaration *item;
     struct arena arena; /* has its calls and their results */
     Fs__Entry *entry;   /* NULL while it has none */
-    uint32_t format;
     uint64_t subvolumes;
     enum declared_plan next_plan;
     struct plan_change change;
@@ -185,28 +183,16 @@ static void on_entry_added(struct fs_provisioner *p, const Fs__Result *result)
     if (!keep_entry(p, result))
         return;
     Fs__CreateFileSystem *create = FS_MESSAGE(CreateFileSystem, create_file_system, .entry = p->entry, .uid = d->uid, .gid = d->gid,
-                                              .quota_bytes = d->quota_bytes, .quota_files = d->quota_files, .format = p->format);
+                                              .quota_bytes = d->quota_bytes, .quota_files = d->quota_files, .format = FS_FORMAT_3);
 
     start_call(p, p->entry, FS_CALL(CREATE_FILE_SYSTEM, create_file_system, create), FS_REMOVED, on_created);
 }
 
-/* ENOSYS: the holder is of a release that knows only the first format. */
-static void on_gateways_checked(struct fs_provisioner *p, const Fs__Result *result)
+static void create(struct fs_provisioner *p)
 {
     Fs__AddEntry *add = FS_MESSAGE(AddEntry, add_entry, .name = p->item->name);
 
-    if (result->has_more) {
-        provision_passes_repeat(&p->passes, GATEWAYS_POLL_MS);
-        return;
-    }
-    p->format = result->error == ENOSYS ? FS_FORMAT_1 : fs_default_format(result);
     start_call(p, NULL, FS_CALL(ADD_ENTRY, add_entry, add), EEXIST, on_entry_added);
-}
-
-static void create(struct fs_provisioner *p)
-{
-    start_call(p, NULL, FS_CALL(CHECK_GATEWAYS, check_gateways, FS_MESSAGE(CheckGateways, check_gateways)), ENOSYS,
-               on_gateways_checked);
 }
 
 static void on_file_system(struct fs_provisioner *p, const Fs__Result *result)

@@ -239,7 +239,7 @@ static int create_partitions(struct s3_server *s)
         .peer_port = o->peer_port,
         .cache_bytes = o->cache_bytes,
         .holder_site = o->core.holder_site,
-        .revision = S3_REVISION_TRASH,
+        .revision = S3_REVISION,
     };
 
     addr_join(bytes_str(o->ip), o->peer_port, s->core.journals.address);

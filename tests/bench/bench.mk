@@ -89,7 +89,7 @@ bench-results: deps-reference ## compare dfs with other systems (30 minutes; run
 # The first scripts append their sections to the scorecard, and the others only print their figures.
 SCORECARD := build/bench/SCORECARD.md
 BENCH_SECTIONS := writes masters aging disks s3 disk_reference file_systems s3_large_bucket
-BENCH_PRINTERS := "s3_loops.py --build $(B)" "subvolumes.py --dfs dfs" "deferred.py --dfs dfs" "ranges.py --dfs dfs"
+BENCH_PRINTERS := "s3_loops.py --build $(B)" "subvolumes.py --dfs dfs" "ranges.py --dfs dfs"
 bench: deps-reference ## do that, then measure all other targets, and write build/bench/SCORECARD.md (hours)
 	@$(SUBMAKE) dfs $(BENCH_BIN) $(FLEET) $(MISTAKEN) $(MOUNT_DRIVER)
 	@rm -f build/bench/TARGETS.md; failed=; $(COMPARE) --whole --minutes 60 || failed=" results"; cp build/bench/TARGETS.md $(SCORECARD); \

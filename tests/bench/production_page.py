@@ -20,7 +20,6 @@ DESCRIPTIONS = {  # the name, what it is, and what it flushes before it responds
     'dfs': ('dfs, no SSD', 'dfs without `-volume.journalDir`', 'everything'),
     'baseline-journal': ('baseline', 'another build of dfs', 'everything'),
     'baseline': ('baseline, no SSD', 'that build without `-volume.journalDir`', 'everything'),
-    'dfs-undeferred': ('dfs, format 1', 'dfs without deferred writes', 'everything'),
     'dfs-fast': ('dfs, SSD only', "dfs with all nodes on the machine's own disk", 'everything'),
     'dfs-plain': ('dfs, no TLS', 'dfs without keys and TLS', 'everything'),
     'minio': ('MinIO', 'TLS and a 2+1 code, so it writes half as many bytes', 'objects'),

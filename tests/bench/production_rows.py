@@ -7,7 +7,7 @@ from production_site import KIB, MIB
 
 MB = 1000000
 WRITE_HOPS = 3  # from the client, and to two peers
-DFS = 'dfs', 'baseline', 'dfs-journal', 'baseline-journal', 'dfs-fast', 'dfs-plain', 'dfs-undeferred'
+DFS = 'dfs', 'baseline', 'dfs-journal', 'baseline-journal', 'dfs-fast', 'dfs-plain'
 PEERS = {'blob': ('seaweedfs-fsync', 'seaweedfs'), 's3': ('minio', 'seaweedfs'), 'mount': ('moosefs-fsync', 'moosefs')}
 
 DEPLOYED = 'dfs-journal'  # what docs/deployment.md builds
@@ -24,7 +24,6 @@ PUBLISHED_ROWS = *CONTROLLER.rows, 's3-put-4k-64', 'mount-fsync', 'mixed', 'rebu
 PUBLISHED_PLAIN = {'dfs-plain': ('mount-read-tree',), 'moosefs': ('mount-read-tree',)}
 
 Target = collections.namedtuple('Target', 'system factor peer')  # without a factor, it is only a comparison
-DEFERRING_PAYS = Target(DEPLOYED, 2, 'dfs-undeferred')
 
 
 @dataclasses.dataclass
@@ -99,8 +98,8 @@ ROWS = [
         limit='read', size=MIB, hops=1),
     Row('mount-random', 'mount, random read 4 KiB, 16 processes, from disk', loads.file_read_random,
         targets=against('moosefs', 2), limit='random', size=4 * KIB, hops=1),
-    Row('mount-32k', 'mount, create a file of 32 KiB', loads.create_files, (32 * KIB,), [DEFERRING_PAYS], is_optional=True),
-    Row('mount-fsync', 'mount, write 4 KiB and `fsync`', loads.file_fsync, targets=[*against('moosefs', 3), DEFERRING_PAYS]),
+    Row('mount-32k', 'mount, create a file of 32 KiB', loads.create_files, (32 * KIB,), is_optional=True),
+    Row('mount-fsync', 'mount, write 4 KiB and `fsync`', loads.file_fsync, targets=against('moosefs', 3)),
     Row('disk-write', 'disk, write 1 MiB', loads.disk_write, is_optional=True),
     Row('disk-read', 'disk, read 1 MiB, from disk', loads.disk_read, is_optional=True),
     Row('disk-flush', 'disk, write 4 KiB and flush', loads.disk_flush, targets=[Target(DEPLOYED, 0.8, 'dfs-fast')]),

@@ -119,7 +119,6 @@ class System(contextlib.ExitStack):
 class Dfs(System):
     """As docs/deployment.md sets it up, but without -volume.journalDir."""
     has_tls = True
-    file_system_options = ()
 
     def node_options(self, _machine):
         return self.options.server_option
@@ -157,7 +156,7 @@ class Dfs(System):
 
     def mount_command(self):
         argv = [self.dfs, 'mount', '-foreground', *self.options.mount_option]
-        self.command(self.dfs, 'fs', 'create', 'team', *self.file_system_options)
+        self.command(self.dfs, 'fs', 'create', 'team')
         if self.has_tls:
             self.command(self.dfs, 'fs', 'key', 'new', 'team')
             argv.append('-keyFile=team.key')
@@ -185,10 +184,6 @@ class DfsJournal(Dfs):
 
 class DfsPlain(DfsJournal):
     has_tls = False
-
-
-class DfsUndeferred(DfsJournal):
-    file_system_options = ('-format=1',)
 
 
 class Baseline(Dfs):
@@ -309,4 +304,4 @@ class MoosefsFsync(Moosefs):
 
 SYSTEMS = {'dfs-journal': DfsJournal, 'baseline-journal': BaselineJournal, 'minio': Minio,
            'moosefs-fsync': MoosefsFsync, 'moosefs': Moosefs, 'seaweedfs-fsync': SeaweedfsFsync, 'seaweedfs': Seaweedfs,
-           'dfs': Dfs, 'baseline': Baseline, 'dfs-fast': DfsFast, 'dfs-plain': DfsPlain, 'dfs-undeferred': DfsUndeferred}
+           'dfs': Dfs, 'baseline': Baseline, 'dfs-fast': DfsFast, 'dfs-plain': DfsPlain}

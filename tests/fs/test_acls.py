@@ -138,15 +138,14 @@ def checking_costs_no_calls(c):
         c.ok(f'one lookup for each file in a directory {what}', calls < 320 + 40 * seconds, (calls, seconds))
 
 
-def format_1_needs_a_command(c):
-    def has_acls(name):
-        return json.loads(server.must('info', name, '-json'))['Acls']
-    with Mount(server, server.create('old', '-format=1')) as m:
-        c.equal('before it', (error_of(set_acl, m.path, GRANTS), has_acls('old')), (errno.EOPNOTSUPP, False))
-        server.must('set', 'old', '-acl')
-        c.equal('after it, on the same mount', (has_acls('old'), error_of(set_acl, m.path, GRANTS)), (True, 0))
-    c.ok('at the creation', has_acls(server.create('strict', '-acl')))
-    c.equal('not with format 1', server.fs('create', 'wrong', '-acl', '-format=1')[0], 2)
+def the_first_one_enables_them(c):
+    def state(name):
+        info = json.loads(server.must('info', name, '-json'))
+        return info['Format'], info['Acls']
+    with Mount(server, server.create('first', '-format=1', '-acl')) as m:
+        server.must('set', 'first', '-format=2', '-acl')
+        c.equal('-format and -acl have no effect', state('first'), (3, False))
+        c.equal('an ACL does', (error_of(set_acl, m.path, GRANTS), state('first')), (0, (3, True)))
 
 
 def they_return_with_their_files(c):
@@ -164,8 +163,6 @@ def they_return_with_their_files(c):
     for source in ('copy', 'kept@monday'):
         with Mount(server, source) as m:
             c.equal(f'in {source}', describe(m / 'top'), before)
-    status, text = backup.restore('fs://kept/top', f'-to=fs://{server.create("plain", "-format=1")}/top')
-    c.ok('a restore does not drop them silently', status != 0 and 'format 2' in text, text)
     status, text = server.fs('check')
     c.ok('the check is clean', status == 0, text)
 
@@ -176,6 +173,6 @@ with FsServer(o.dfs, ['-fs.metricsPort=' + metrics_address.split(':')[1]]).up() 
     server.must('key', 'new', server.create('home'), key_option)
     with Mount(server, 'home') as first, Mount(server, 'home', [key_option]) as second:
         run_cases(checks, [checking_costs_no_calls, inheritance_and_modes_are_as_on_a_local_disk, a_change_is_in_force_at_once,
-                           a_new_name_brings_the_new_acl, only_the_present_owner_sets_one, the_size_is_limited, format_1_needs_a_command,
+                           a_new_name_brings_the_new_acl, only_the_present_owner_sets_one, the_size_is_limited, the_first_one_enables_them,
                            they_return_with_their_files])
 checks.done()

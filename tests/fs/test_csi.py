@@ -277,9 +277,8 @@ def bad_input_changes_nothing(c):
     for name, value in ('filesystem', 'a'), ('fileSystem', 'a' * 64), ('files', '-1'), ('mode', '888'):
         invalid(name, controller.create('x', parameters={name: value}))
     fails(Code.FAILED_PRECONDITION, "no file system 'none'", controller.create('x', parameters={'fileSystem': 'none'}))
-    fails(Code.FAILED_PRECONDITION, '-format 2', controller.create('x', parameters={'fileSystem': server.create('old', '-format=1')}))
     fails(Code.ALREADY_EXISTS, 'not a subvolume', controller.create('plain'))
-    for other in FILE_SYSTEM, 'kubernetes/', 'kubernetes/plain', volume + '/dir', 'none/x', 'old/x', '/', 'x' * 5000 + '/x':
+    for other in FILE_SYSTEM, 'kubernetes/', 'kubernetes/plain', volume + '/dir', 'none/x', '/', 'x' * 5000 + '/x':
         c.equal(f'deleting {other[:30]}', controller.delete(other).code(), Code.OK)
     for use, field in (WRITABLE, 1), (BLOCK, 2):
         c.equal('validation', list(fields_of(controller.call('ValidateVolumeCapabilities', {1: volume, 3: use}).result())), [field])

@@ -221,14 +221,12 @@ def all_users_are_one(c):
 def bad_commands_change_nothing(c):
     s.create('bad')
     s.create('bad/a')
-    s.create('old', '-format=1')
     for line, status, words in (('create bad/a', 1, 'already exists'), ('create bad/a/b', 2, 'directly below'), ('create bad/', 2, '1 to 128'),
                                 ('create bad/' + 'x' * 129, 2, '1 to 128'), ('create none/a', 1, 'no file system'),
                                 ('create bad/b -owner=me', 2, 'two numbers'), ('create bad/b -mode=8', 2, 'octal'),
                                 ('set bad/a -format=2', 2, 'whole'), ('rm bad/b', 1, 'no subvolume'), ('rm bad/', 2, '1 to 128'),
                                 ('key new bad/b', 1, 'no subvolume'), ('key new bad -owner=1:1', 2, 'needs -squash'),
-                                ('key new bad -squash=all -owner=0:0', 2, 'other than 0'), ('create old/a', 1, '-format 2'),
-                                ('key new old -squash=root', 1, '-format 2')):
+                                ('key new bad -squash=all -owner=0:0', 2, 'other than 0')):
         result = s.fs(*line.split())
         c.ok(line[:40], result[0] == status and words in result[1], result)
     c.equal('the list', listed('bad', 'Name'), [('a',)])

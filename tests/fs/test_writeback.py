@@ -455,19 +455,6 @@ def a_late_directory_has_no_lease(c):
         c.equal("the mount finds another host's file in it", error_of(a.read_file, f'{late}/f'), 0)
 
 
-def an_older_format_buffers_nothing(c):
-    def calls_for_each():
-        top = new_directory(a)
-        return changing_calls(lambda: [a.mkdir(f'{top}/{i}') for i in range(FILES)]) / FILES
-
-    server.create('old', '-format=2')
-    with buffering('old') as a:
-        c.ok('each change has its call', calls_for_each() >= 1)
-        server.must('set', 'old', '-format=3')
-        time.sleep(1)
-        c.ok('until the format is raised', calls_for_each() <= 0.1)
-
-
 metrics_address = f'127.0.0.1:{free_port()}'
 with FsServer(o.dfs, ['-fs.metricsPort=' + metrics_address.split(':')[1]]).up() as server:
     server.create('home')
@@ -475,7 +462,6 @@ with FsServer(o.dfs, ['-fs.metricsPort=' + metrics_address.split(':')[1]]).up() 
                        the_backlog_is_bounded, buffering_stops_without_contact, a_limit_bounds_the_backlog,
                        a_default_acl_is_left_to_the_holder, a_late_conflict_destroys_nothing, an_eviction_drops_the_backlog,
                        a_quota_never_fails_late, a_removed_key_drops_the_backlog, a_new_holder_gets_the_backlog,
-                       a_needle_is_stored_again_if_its_grant_closes, a_snapshot_has_the_backlog, a_late_directory_has_no_lease,
-                       an_older_format_buffers_nothing, a_steady_stream_fills_its_batches,
+                       a_needle_is_stored_again_if_its_grant_closes, a_snapshot_has_the_backlog, a_late_directory_has_no_lease, a_steady_stream_fills_its_batches,
                        another_fsync_hides_no_late_failure, each_waiting_fsync_learns_of_a_drop])
 checks.done()

@@ -53,10 +53,8 @@ def it_excludes_what_promises_durability(c):
 
 
 def it_says_when_it_has_no_effect(c):
-    server.create('old', '-format=2')
-    for source, options, reason in ('old', [], 'dfs fs set old -format 3'), ('home', ['-o', 'lookupcache=none'], 'lookupcache=none'):
-        with Mount(server, source, WRITEBACK + options) as a:
-            c.ok(reason, a.says('writeback has no effect') and a.says(reason))
+    with Mount(server, 'home', WRITEBACK + ['-o', 'lookupcache=none']) as a:
+        c.ok('without a cache of names', a.says('writeback has no effect with lookupcache=none'))
     with Mount(server, 'home', WRITEBACK) as a:
         c.ok('and only then', 'no effect' not in a.log_text(), a.log_text())
 

@@ -39,7 +39,7 @@ def identities(c):
     c.equal("a session has the role's rights, and its caller has not", [x.get(B, 'k').status for x in (s3, app)], [200, 403])
     c.equal('at another gateway too', second.client(s3.key).get(B, 'k').body, b'data')
     own = assume(app).key
-    c.equal('the secret is derived as earlier gateways do', own.secret,
+    c.ok('the token and the secret of its key do not give the secret of the session', own.secret !=
             hmac.digest(app.key.secret.encode(), own.token.encode(), 'sha256')[:20].hex())
     c.equal('GetCallerIdentity', [sts(x, 'GetCallerIdentity').text('*/Arn') for x in (app, s3)],
             ['arn:aws:iam::000000000000:user/app', 'arn:aws:sts::000000000000:assumed-role/reader/test'])

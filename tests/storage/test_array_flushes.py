@@ -72,26 +72,24 @@ def write_and_fsync(clients, _name, content):
         clients.files.fsync()
 
 
-# (with the option, the format of the file system).  Format 2 defers small writes.
-COLUMNS = [(False, 1), (False, 2), (True, 1), (True, 2)]
-# (operation, bytes, flushes in each column).  Rows of one size share their files.
+# (operation, bytes, flushes without and with the option).  Rows of one size share their files.
 ROWS = [
-    (write_blob, 4 * KIB, (1, 1, 1, 1)),
-    (put_object, 4 * KIB, (2, 2, 1, 1)),
-    (put_object, 100 * KIB, (2, 2, 1, 1)),
-    (put_object, MIB, (2, 2, 1, 1)),
-    (write_block, MIB, (1, 1, 1, 1)),  # before any small write
-    (write_block, 4 * KIB, (1, 1, 0, 0)),
-    (commit_and_write_block, MIB // 2, (2, 2, 0, 0)),
-    (create, 0, (1, 1, 0, 0)),
-    (unlink, 0, (1, 1, 0, 0)),
-    (write_file, 8 * KIB, (2, 2, 0, 0)),
-    (write_file, 32 * KIB, (3, 3, 1, 0)),
-    (write_file, 100 * KIB, (3, 3, 1, 1)),
-    (read_file, 100 * KIB, (0, 0, 0, 0)),
-    (extract_file, 0, (2, 2, 0, 0)),
-    (extract_file, 32 * KIB, (3, 3, 1, 0)),
-    (write_and_fsync, 4 * KIB, (2, 1, 1, 0)),
+    (write_blob, 4 * KIB, (1, 1)),
+    (put_object, 4 * KIB, (2, 1)),
+    (put_object, 100 * KIB, (2, 1)),
+    (put_object, MIB, (2, 1)),
+    (write_block, MIB, (1, 1)),  # before any small write
+    (write_block, 4 * KIB, (1, 0)),
+    (commit_and_write_block, MIB // 2, (2, 0)),
+    (create, 0, (1, 0)),
+    (unlink, 0, (1, 0)),
+    (write_file, 8 * KIB, (2, 0)),
+    (write_file, 32 * KIB, (3, 0)),
+    (write_file, 100 * KIB, (3, 1)),
+    (read_file, 100 * KIB, (0, 0)),
+    (extract_file, 0, (2, 0)),
+    (extract_file, 32 * KIB, (3, 0)),
+    (write_and_fsync, 4 * KIB, (1, 0)),
 ]
 
 
@@ -104,16 +102,15 @@ def count_flushes(clients, operation, size):
     return int(statistics.median(durations) / SPINNING_FLUSH_S)
 
 
-def flushes(c, with_option, fs_format):
-    column = COLUMNS.index((with_option, fs_format))
-    with SsdSite(o.dfs, with_option=with_option).begin(f'-format={fs_format}') as site, Clients(site) as clients:
+def flushes(c, with_option):
+    with SsdSite(o.dfs, with_option=with_option).begin() as site, Clients(site) as clients:
         if with_option:
             site.wait_on_ssd()
         clients.write()
         with disk_fault([node.data for node in site.nodes], 'spinning'):
             for operation, size, expected in ROWS:
-                c.equal(f'{operation.__name__}, {size} bytes', count_flushes(clients, operation, size), expected[column])
+                c.equal(f'{operation.__name__}, {size} bytes', count_flushes(clients, operation, size), expected[with_option])
 
 
-run_cases(checks, [(flushes, *column) for column in COLUMNS])
+run_cases(checks, [(flushes, False), (flushes, True)])
 checks.done()

@@ -133,10 +133,6 @@ static int plan_all(struct plan *p, struct imported_accounts *all)
     if (rc == 0 && p->stored->n_access_keys + p->created > S3_KEYS_MAX)
         return command_fail(run, DFS_ETOOBIG, "the cluster has %zu keys and would get %zu more, but it can have at most %u",
                             p->stored->n_access_keys, p->created, S3_KEYS_MAX);
-    if (rc != 0 || p->created + p->changed == 0)
-        return rc;
-    rc = holder_require_key_terms(&run->client, &run->arena);
-    run->is_upgraded = rc == 0;
     return rc;
 }
 

@@ -12,6 +12,7 @@
 #define FS_SERVICE            "fs" /* partitions_options.name */
 #define FS_SYSTEM_NAME_MAX    63u
 #define FS_SUBVOLUME_NAME_MAX 128u
+#define FS_SYSTEM_NAME_RULE   "1 to 63 letters, digits, '.', '_' and '-', and begins with neither '.' nor '-'"
 
 #define FS_WATCH_MS 300u /* see WatchLeases; after half a second, a sender would look for another holder */
 

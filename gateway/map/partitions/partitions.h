@@ -160,7 +160,6 @@ struct partitions_keys {
     uint8_t current[PARTITIONS_KEY_BYTES]; /* seals */
     uint8_t other[PARTITIONS_KEY_BYTES];   /* also opens; it differs only during a rotation */
     uint32_t version;
-    bool is_rotated; /* no gateway of release 0.3.0 has `current` */
 };
 /* Derives keys from the secrets that all gateways of the service share, and that a restore keeps.  Each purpose gives other keys.
  * False: the secrets are not known until a call has succeeded. */

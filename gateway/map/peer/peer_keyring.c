@@ -60,7 +60,6 @@ bool partitions_keys_for(struct partitions *p, const char *purpose, struct parti
     crypto_generichash(out->current, sizeof out->current, text, strlen(purpose), k->secrets.current, PEER_SECRET_BYTES);
     crypto_generichash(out->other, sizeof out->other, text, strlen(purpose), k->secrets.other, PEER_SECRET_BYTES);
     out->version = k->version;
-    out->is_rotated = k->secrets.step >= SECRET_SWITCHED;
     pthread_mutex_unlock(&k->lock);
     return true;
 }

@@ -7,60 +7,6 @@
 #include "needle/check.h"
 #include "net/text/ascii.h"
 
-/* ---- rolling upgrades ----
- * A gateway of release 0.2.0 keeps these settings but ignores them, so a client must not be told that they are in effect. */
-
-struct upgrade_check {
-    s3_step *next;
-    void *handler_state;
-    uint32_t attempts;
-    bool needs_key_terms;
-};
-
-static void check_gateways(struct s3_request *r);
-
-static void on_gateways_checked(struct s3_request *r, S3__Result *result)
-{
-    struct upgrade_check *c = r->state;
-
-    if (result->error == S3_OK && (result->all_limit_trash || !c->needs_key_terms)) {
-        r->state = c->handler_state;
-        c->next(r);
-    } else if (result->error != S3_OK && result->error != S3_NOT_IMPLEMENTED) {
-        s3_fail_with(r, result);
-    } else if (++c->attempts < S3_UPGRADE_CHECKS) {
-        s3_wait(r, S3_UPGRADE_PAUSE_MS, check_gateways);
-    } else {
-        s3_failf(r, S3_NOT_IMPLEMENTED, S3_NOT_UPGRADED);
-    }
-}
-
-static void check_gateways(struct s3_request *r)
-{
-    s3_try_call(r, NULL, S3_CALL(CHECK_GATEWAYS, check_gateways, &(S3__Empty)S3__EMPTY__INIT), on_gateways_checked);
-}
-
-static void require_upgrade(struct s3_request *r, bool needs_key_terms, s3_step *next)
-{
-    struct upgrade_check *c = s3_alloc(r, sizeof *c);
-
-    if (c == NULL)
-        return;
-    *c = (struct upgrade_check){.next = next, .handler_state = r->state, .needs_key_terms = needs_key_terms};
-    r->state = c;
-    check_gateways(r);
-}
-
-void s3_require_upgraded_gateways(struct s3_request *r, s3_step *next)
-{
-    require_upgrade(r, false, next);
-}
-
-void s3_require_key_terms(struct s3_request *r, s3_step *next)
-{
-    require_upgrade(r, true, next);
-}
-
 /* ---- ownership controls ---- */
 
 static const char *const ownership_names[] = {
@@ -97,7 +43,7 @@ void s3_get_ownership(struct s3_request *r)
     xml_send(r, &w);
 }
 
-static void store_ownership(struct s3_request *r)
+void s3_put_ownership(struct s3_request *r)
 {
     const struct xml_node *root = xml_document(r, "OwnershipControls"), *rule = xml_child(root, "Rule");
     S3__Bucket values = S3__BUCKET__INIT;
@@ -108,11 +54,6 @@ static void store_ownership(struct s3_request *r)
         s3_change_setting(r, S3__SETTING__OWNERSHIP, &values);
     else
         s3_failf(r, S3_MALFORMED_XML, "ObjectOwnership is ObjectWriter, BucketOwnerPreferred or BucketOwnerEnforced.");
-}
-
-void s3_put_ownership(struct s3_request *r)
-{
-    s3_require_upgraded_gateways(r, store_ownership);
 }
 
 void s3_delete_ownership(struct s3_request *r)
@@ -150,7 +91,7 @@ static bool read_switch(struct s3_request *r, const struct xml_node *root, const
 }
 
 /* A misspelled switch or value is an error, because it would leave the bucket open. */
-static void store_public_block(struct s3_request *r)
+void s3_put_public_block(struct s3_request *r)
 {
     const struct xml_node *root = xml_document(r, "PublicAccessBlockConfiguration");
     S3__PublicAccessBlock block = S3__PUBLIC_ACCESS_BLOCK__INIT;
@@ -164,11 +105,6 @@ static void store_public_block(struct s3_request *r)
         read_switch(r, root, "BlockPublicPolicy", &block.blocks_policy) &&
         read_switch(r, root, "RestrictPublicBuckets", &block.restricts_policy))
         s3_change_setting(r, S3__SETTING__PUBLIC_BLOCK, &values);
-}
-
-void s3_put_public_block(struct s3_request *r)
-{
-    s3_require_upgraded_gateways(r, store_public_block);
 }
 
 void s3_delete_public_block(struct s3_request *r)

@@ -24,10 +24,6 @@ void s3_put_transition_size(struct s3_request *r);
 
 /* Stores one setting of the request's bucket from `values`, or resets it if that is NULL, and responds. */
 void s3_change_setting(struct s3_request *r, S3__Setting setting, S3__Bucket *values);
-/* Continues with `next` if all gateways have S3_REVISION_RESTRICTIONS, and responds with NotImplemented if one does not. */
-void s3_require_upgraded_gateways(struct s3_request *r, s3_step *next);
-/* The same for S3_REVISION_TRASH, from which on they know imported keys. */
-void s3_require_key_terms(struct s3_request *r, s3_step *next);
 /* Parses a value of ObjectOwnership.  Does not respond. */
 bool s3_ownership_named(struct bytes name, S3__Ownership *out);
 

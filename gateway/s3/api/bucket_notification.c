@@ -141,11 +141,6 @@ static void on_targets(struct s3_request *r, S3__Result *result)
     s3_change_setting(r, S3__SETTING__NOTIFICATIONS, &c->values);
 }
 
-static void find_targets(struct s3_request *r)
-{
-    s3_call(r, NULL, S3_CALL(LIST_TARGETS, list_targets, &(S3__Empty)S3__EMPTY__INIT), on_targets);
-}
-
 void s3_put_notification(struct s3_request *r)
 {
     const struct xml_node *root = xml_document(r, "NotificationConfiguration");
@@ -167,7 +162,7 @@ void s3_put_notification(struct s3_request *r)
         c->rules[c->values.n_notifications++] = rule;
     }
     if (root->child != NULL)
-        s3_require_upgraded_gateways(r, find_targets);
+        s3_call(r, NULL, S3_CALL(LIST_TARGETS, list_targets, &(S3__Empty)S3__EMPTY__INIT), on_targets);
     else
         s3_change_setting(r, S3__SETTING__NOTIFICATIONS, NULL);
 }

@@ -292,16 +292,11 @@ static bool read_blocked_types(struct s3_request *r, const struct xml_node *bloc
     return xml_has_only(r, blocked, NAMES("EncryptionType"));
 }
 
-static void store_encryption(struct s3_request *r)
-{
-    s3_change_setting(r, S3__SETTING__ENCRYPTION, r->state);
-}
-
 void s3_put_encryption(struct s3_request *r)
 {
     const struct xml_node *root = xml_document(r, "ServerSideEncryptionConfiguration"), *rule = xml_child(root, "Rule");
     const struct xml_node *by_default = xml_child(rule, "ApplyServerSideEncryptionByDefault");
-    S3__Bucket *values = r->state = root != NULL ? s3_new_message(r, &s3__bucket__descriptor) : NULL;
+    S3__Bucket *values = root != NULL ? s3_new_message(r, &s3__bucket__descriptor) : NULL;
 
     if (values == NULL || !read_blocked_types(r, xml_child(rule, "BlockedEncryptionTypes"), &values->customer_keys) ||
         (by_default != NULL && !read_default_encryption(r, by_default)))
@@ -310,10 +305,8 @@ void s3_put_encryption(struct s3_request *r)
     values->has_bucket_key = bytes_ieq(bytes_str(xml_child_text(rule, "BucketKeyEnabled")), BYTES_LIT("true"));
     if (xml_count(root, "Rule") != 1 || (!values->encrypts && values->customer_keys == S3__CUSTOMER_KEYS__CUSTOMER_KEYS_UNSET))
         s3_fail(r, S3_MALFORMED_XML);
-    else if (values->customer_keys == S3__CUSTOMER_KEYS__BLOCKED)
-        s3_require_upgraded_gateways(r, store_encryption);
     else
-        store_encryption(r);
+        s3_change_setting(r, S3__SETTING__ENCRYPTION, values);
 }
 
 void s3_delete_encryption(struct s3_request *r)

@@ -347,23 +347,14 @@ static bool read_creation(struct s3_request *r, S3__Bucket *wanted)
     return read_configuration(r, wanted);
 }
 
-static void begin_creation(struct s3_request *r)
-{
-    add_entry(r, NULL);
-}
-
 void s3_create_bucket(struct s3_request *r)
 {
     struct bucket_change *c = begin_change(r);
 
     if (c == NULL || !read_creation(r, &c->wanted) || !s3_authorize_new_bucket(r, &c->wanted))
         return;
-    if (r->bucket == NULL && s3_follows_minio(r)) /* a holder of release 0.7.0 would make the key the bucket's owner */
-        s3_require_key_terms(r, begin_creation);
-    else if (r->bucket == NULL && s3_acls_are_disabled(&c->wanted))
-        s3_require_upgraded_gateways(r, begin_creation);
-    else if (r->bucket == NULL)
-        begin_creation(r);
+    if (r->bucket == NULL)
+        add_entry(r, NULL);
     else if (check_created(r, r->bucket))
         respond_created(r);
 }

@@ -239,8 +239,7 @@ static void create_session(struct s3_request *r)
     session.generation = partitions_generation(r->gateway->partitions);
     if (partitions_keys_for(r->gateway->partitions, SESSION_KEY_PURPOSE, &keys)) {
         rand_bytes(salt, sizeof salt);
-        if (keys.is_rotated) /* release 0.3.0 rejects a token with a salt */
-            session.salt = (ProtobufCBinaryData){.len = sizeof salt, .data = salt};
+        session.salt = (ProtobufCBinaryData){.len = sizeof salt, .data = salt};
         token = session_seal(&r->arena, keys.current, &session);
     }
     sodium_memzero(&keys, sizeof keys);
@@ -252,15 +251,14 @@ static void create_session(struct s3_request *r)
     send_session(r, &session, token);
 }
 
-/* The policy is parsed only now, because its patterns take time, and anybody can send one.  A gateway of release 0.2.0 would reject
- * the session's requests. */
+/* The policy is parsed only now, because its patterns take time, and anybody can send one. */
 static void grant(struct s3_request *r)
 {
     const struct sts_request *q = r->state;
 
     r->http->is_authorized = q->parent->trust != NULL || s3_key_has_rights(q->parent);
     if (q->values[POLICY] == NULL || check_policy(r))
-        s3_require_upgraded_gateways(r, create_session);
+        create_session(r);
 }
 
 /* ---- the actions ---- */
@@ -289,9 +287,7 @@ static void on_role(struct s3_request *r, S3__Result *result)
     bool is_web = q->token.issuer != NULL;
 
     q->parent = result->access_key;
-    if (result->error == S3_NOT_IMPLEMENTED)
-        s3_failf(r, S3_NOT_IMPLEMENTED, S3_NOT_UPGRADED);
-    else if (result->error != S3_OK && result->error != S3_INVALID_ACCESS_KEY_ID)
+    if (result->error != S3_OK && result->error != S3_INVALID_ACCESS_KEY_ID)
         s3_fail_with(r, result);
     else if (trust == NULL || (is_web ? trust->issuer[0] == '\0' : trust->key_name[0] == '\0' || trust->key != r->signer->number))
         s3_failf(r, S3_ACCESS_DENIED, NOT_TRUSTED);

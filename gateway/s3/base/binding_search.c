@@ -9,7 +9,7 @@ void binding_search_begin(struct binding_search *s, const char *name)
 {
     const char *slash = strchr(name, '/');
 
-    *s = (struct binding_search){.step = BINDING_CHECK_GATEWAYS, .binding = S3__BINDING__INIT};
+    *s = (struct binding_search){.step = BINDING_GET_ENTRY, .binding = S3__BINDING__INIT};
     s->binding.name = (char *)name;
     s->subvolume = slash != NULL ? slash + 1 : NULL;
     snprintf(s->file_system, sizeof s->file_system, "%.*s", (int)strcspn(name, "/"), name);
@@ -18,10 +18,6 @@ void binding_search_begin(struct binding_search *s, const char *name)
 Fs__Call *binding_search_call(struct binding_search *s)
 {
     switch (s->step) {
-    case BINDING_CHECK_GATEWAYS:
-        s->check_gateways = *FS_MESSAGE(CheckGateways, check_gateways);
-        s->call = *FS_CALL(CHECK_GATEWAYS, check_gateways, &s->check_gateways);
-        break;
     case BINDING_GET_ENTRY:
         s->get_entry = *FS_MESSAGE(GetEntry, get_entry, .name = s->file_system);
         s->call = *FS_CALL(GET_ENTRY, get_entry, &s->get_entry);
@@ -60,11 +56,6 @@ bool binding_search_take(struct binding_search *s, const Fs__Result *result)
     bool has_succeeded = result->error == 0;
 
     switch (s->step) {
-    case BINDING_CHECK_GATEWAYS:
-        if (!result->all_serve_objects)
-            return reject(s, "a file system gateway of an earlier release cannot serve a bucket: upgrade all gateways");
-        s->step = BINDING_GET_ENTRY;
-        return true;
     case BINDING_GET_ENTRY:
         if (!has_succeeded || result->entry == NULL)
             return reject(s, "there is no file system '%s'; `dfs fs create` or -fs.provision creates one", s->file_system);

@@ -6,22 +6,14 @@
 #include "gateway/fs/base/call.h"
 #include "net/pb/s3.pb-c.h"
 
-/* What to tell the user if an S3 gateway lacks S3_REVISION_FILES, and if a call fails with DFS_ENOTFOUND. */
-#define BINDING_NEEDS_UPGRADE "an S3 gateway of an earlier release cannot serve files: upgrade all gateways"
+/* What to tell the user if a call fails with DFS_ENOTFOUND. */
 #define BINDING_NEEDS_GATEWAY                                                                                                      \
     "a bucket needs a gateway for file systems to serve files, and this cluster has none: add -fs to the options of "              \
     "`dfs server`, or start `dfs fs`; then create the file system with `dfs fs create`"
 
 #define BINDING_OBJECTION_MAX 320u
 
-enum binding_step {
-    BINDING_CHECK_GATEWAYS,
-    BINDING_GET_ENTRY,
-    BINDING_GET_FILE_SYSTEM,
-    BINDING_GET_SUBVOLUME,
-    BINDING_GET_CLONE_MARK,
-    BINDING_FOUND
-};
+enum binding_step { BINDING_GET_ENTRY, BINDING_GET_FILE_SYSTEM, BINDING_GET_SUBVOLUME, BINDING_GET_CLONE_MARK, BINDING_FOUND };
 
 struct binding_search {
     enum binding_step step;
@@ -34,7 +26,6 @@ struct binding_search {
     const char *subvolume; /* or NULL */
     Fs__Call call;
     union {
-        Fs__CheckGateways check_gateways;
         Fs__GetEntry get_entry;
         Fs__GetFileSystem get_file_system;
         Fs__GetSubvolume get_subvolume;

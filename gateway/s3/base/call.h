@@ -4,27 +4,12 @@
 
 #include <stdbool.h>
 
+#include "gateway/s3/base/error.h"
 #include "net/pb/s3.pb-c.h"
 
-/* A gateway's partitions_options.revision.  From this one on, it enforces ownership controls, the public access block, the blocking
- * of SSE-C, and the policies of keys, and it knows roles, sessions and notifications.  Release 0.2.0 has revision 0. */
-#define S3_REVISION_RESTRICTIONS 1u
-/* From this one on, it enforces -rate and -iops. */
-#define S3_REVISION_LIMITS 2u
-/* From this one on, it writes to the collections that a bucket names. */
-#define S3_REVISION_COLLECTIONS 3u
-/* From this one on, it serves the files to which a bucket is bound. */
-#define S3_REVISION_FILES 4u
-/* From this one on, it shows a key only the trash of its own time, and enforces -trashRequests.  It also knows disabled and
- * expiring keys, service accounts, and MinIO's dialect of policies. */
-#define S3_REVISION_TRASH 5u
-/* The call check_gateways may fail for this long in a cluster that is upgraded: see partitions_all_have_revision(). */
-#define S3_UPGRADE_CHECKS        11u
-#define S3_UPGRADE_PAUSE_MS      500u
-#define S3_NOT_UPGRADED          "A gateway of an earlier release would not enforce this setting. Upgrade all gateways."
-#define S3_IGNORES_COLLECTIONS   "an S3 gateway of an earlier release would ignore the collection: upgrade all gateways"
-#define S3_IGNORES_TRASH_SETTING "an S3 gateway of an earlier release would still serve the trash: upgrade all gateways"
-#define S3_REJECTS_IMPORTED_KEYS "an S3 gateway of an earlier release would reject such keys: upgrade all gateways"
+/* A gateway's partitions_options.revision. */
+#define S3_REVISION 5u
+
 #define S3_TRASH_REQUESTS_DENIED "The requests for the trash are turned off in this bucket. An operator can run `dfs undo`."
 #define S3_FILES_EXCEED_QUOTA    "The quota of the file system or subvolume that this bucket serves would be exceeded."
 
@@ -89,6 +74,14 @@ static inline bool s3_call_follows_binding(const S3__Call *call)
     default:
         return false;
     }
+}
+
+/* Whether the call is worth repeating after this error.  A holder of release 0.8.0 rejects roles and the policies of keys for up to
+ * five seconds after a takeover.  The release after 0.9.0 deletes this. */
+static inline bool s3_call_is_premature(S3__Call__OpCase op, int error)
+{
+    return error == S3_NOT_IMPLEMENTED &&
+           (op == S3__CALL__OP_PUT_KEY || op == S3__CALL__OP_PUT_ROLE || op == S3__CALL__OP_SET_KEY_POLICY);
 }
 
 #endif

@@ -75,14 +75,6 @@ static void on_search_result(struct provisioner *p, const Fs__Result *result)
     }
 }
 
-static void on_s3_gateways(struct provisioner *p, const S3__Result *result)
-{
-    if (result->all_serve_files)
-        call_files(p, binding_search_call(&p->progress.search), on_search_result);
-    else
-        wait_or_fail(p, BINDING_NEEDS_UPGRADE);
-}
-
 /* ---- the bucket ---- */
 
 static bool names_files(const struct s3_declaration *d)
@@ -161,8 +153,7 @@ bool provision_prepare_binding(struct provisioner *p, const S3__Bucket *stored, 
         provision_fail(p, NOT_EMPTY);
     } else {
         binding_search_begin(&p->progress.search, p->item->files);
-        provision_call(p, NULL, S3_CALL(CHECK_GATEWAYS, check_gateways, &(S3__Empty)S3__EMPTY__INIT), S3_NOT_IMPLEMENTED,
-                       on_s3_gateways);
+        call_files(p, binding_search_call(&p->progress.search), on_search_result);
     }
     return true;
 }
@@ -175,7 +166,7 @@ static void on_enabled(struct provisioner *p, const Fs__Result *result)
         provision_fail(p, strerror((int)result->error));
 }
 
-/* The new format of the file system ends downgrades, so it is not set for a bucket whose holder would reject the binding. */
+/* EnableBuckets is permanent, so it is not sent for a bucket whose holder would reject the binding. */
 static void on_final_settings(struct provisioner *p, const S3__Result *result)
 {
     const char *why = result->bucket != NULL ? s3_objection_to_binding(result->bucket) : dfs_err_text(DFS_EPROTO);

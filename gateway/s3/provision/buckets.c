@@ -66,16 +66,6 @@ static void find_exposing_rules(struct provisioner *p, const S3__Bucket *stored,
 
 /* ---- writing ---- */
 
-static void on_gateways_checked_for_trash(struct provisioner *p, const S3__Result *result)
-{
-    p->progress.may_deny_trash = result->all_limit_trash;
-    if (!p->progress.may_deny_trash && provision_await_gateways(p))
-        return;
-    if (!p->progress.may_deny_trash)
-        reject_setting(p, S3__SETTING__TRASH_REQUESTS, p->item->settings[S3__SETTING__TRASH_REQUESTS], S3_IGNORES_TRASH_SETTING);
-    write_next_setting(p, NULL);
-}
-
 static void write_next_setting(struct provisioner *p, const S3__Result *unused)
 {
     S3__SetBucket set = S3__SET_BUCKET__INIT;
@@ -88,11 +78,6 @@ static void write_next_setting(struct provisioner *p, const S3__Result *unused)
     set.setting = (S3__Setting)__builtin_ctz(p->differing);
     if (set.setting == S3__SETTING__LIFECYCLE && next_exposing_rule(p) < p->item->values->n_lifecycle) {
         list_exposed_objects(p, next_exposing_rule(p));
-        return;
-    }
-    if (set.setting == S3__SETTING__TRASH_REQUESTS && p->item->values->denies_trash_requests && !p->progress.may_deny_trash) {
-        provision_call(p, NULL, S3_CALL(CHECK_GATEWAYS, check_gateways, &(S3__Empty)S3__EMPTY__INIT), S3_NOT_IMPLEMENTED,
-                       on_gateways_checked_for_trash);
         return;
     }
     set.values = p->item->values;
@@ -108,15 +93,6 @@ static void reject_collections(struct provisioner *p, const char *why)
 {
     reject_setting(p, S3__SETTING__COLLECTIONS, p->item->settings[S3__SETTING__COLLECTIONS], why);
     write_next_setting(p, NULL);
-}
-
-static void on_gateways_checked(struct provisioner *p, const S3__Result *result)
-{
-    p->progress.may_name_collections = result->all_know_collections;
-    if (p->progress.may_name_collections)
-        provision_again(p, NULL);
-    else if (!provision_await_gateways(p))
-        reject_collections(p, S3_IGNORES_COLLECTIONS);
 }
 
 static void on_collection_checked(struct register_call *call, int rc)
@@ -135,13 +111,13 @@ static void on_collection_checked(struct register_call *call, int rc)
 static void check_collections(struct provisioner *p)
 {
     const S3__Bucket *wanted = p->item->values;
-    S3__Empty empty = S3__EMPTY__INIT;
 
     while (p->progress.valid_collections < wanted->n_collections &&
            collection_is_none(wanted->collections[p->progress.valid_collections]->value))
         p->progress.valid_collections++;
     if (p->progress.valid_collections == wanted->n_collections) {
-        provision_call(p, NULL, S3_CALL(CHECK_GATEWAYS, check_gateways, &empty), S3_NOT_IMPLEMENTED, on_gateways_checked);
+        p->progress.may_name_collections = true;
+        provision_again(p, NULL);
         return;
     }
     register_call_choose(&p->choice, JOURNAL_KIND_MAP, wanted->collections[p->progress.valid_collections]->value);
@@ -221,7 +197,6 @@ static void on_bucket(struct provisioner *p, const S3__Result *result)
     if (provision_prepare_binding(p, result->bucket, result->usage))
         return;
     bucket.entry = p->entry;
-    bucket.denies_trash_requests = false; /* that follows at once, with a check of the gateways */
     if (bucket.versioning == S3__VERSIONING__SUSPENDED)
         bucket.versioning = S3__VERSIONING__OFF;
     if (!changes_collections(p, NULL))

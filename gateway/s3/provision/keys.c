@@ -1,8 +1,7 @@
 /* Applies the declaration of a key, of a role, or of a right.
  *
  * Between two calls, an old secret has at most its old rights, and a new secret at most the declared ones.  So rights are lowered
- * first, the secret or the trust changes together with the policy, and rights are raised last.  A holder of release 0.6.0 or
- * earlier ignores the policy in that call, and gets it in the next. */
+ * first, the secret or the trust changes together with the policy, and rights are raised last. */
 #include <string.h>
 
 #include "gateway/s3/base/credentials.h"
@@ -51,68 +50,49 @@ static void compare_policy(struct provisioner *p, const S3__AccessKey *stored)
     p->where = d->where;
 }
 
-/* `written`: the result of the call that has written the key or the role, or NULL. */
-static void write_policy(struct provisioner *p, const S3__Result *written, provision_step *next)
+/* Ends the declaration of a key or a role of which at most the policy differs. */
+static void write_policy(struct provisioner *p)
 {
     S3__SetKeyPolicy set = S3__SET_KEY_POLICY__INIT;
 
-    if (!p->sets_policy || (written != NULL && written->access_key != NULL && !policy_differs(p->item, written->access_key))) {
-        next(p, NULL);
+    if (!p->sets_policy) {
+        provision_finish(p, NULL);
         return;
     }
     set.key_name = p->item->key->name;
     set.policy = p->item->key->policy;
     p->where = p->item->settings[S3__SETTING__POLICY];
-    provision_call(p, NULL, S3_CALL(SET_KEY_POLICY, set_key_policy, &set), S3_OK, next);
+    provision_call(p, NULL, S3_CALL(SET_KEY_POLICY, set_key_policy, &set), S3_OK, provision_finish);
 }
 
 /* ---- a key ---- */
 
-static void write_key(struct provisioner *p, S3__AccessKey *key, provision_step *next)
+static void write_key(struct provisioner *p, S3__AccessKey key)
 {
     S3__PutKey put = S3__PUT_KEY__INIT;
 
-    put.key = key;
+    key.has_policy = p->sets_policy;
+    put.key = &key;
     put.replaces = true; /* the key keeps its rights */
     p->where = p->item->where;
-    provision_call(p, NULL, S3_CALL(PUT_KEY, put_key, &put), S3_OK, next);
-}
-
-static void on_policy_of_key(struct provisioner *p, const S3__Result *result)
-{
-    if (p->is_restricted)
-        write_key(p, p->item->key, provision_finish);
-    else
-        provision_finish(p, result);
-}
-
-static void on_key_written(struct provisioner *p, const S3__Result *result)
-{
-    write_policy(p, result, on_policy_of_key);
+    provision_call(p, NULL, S3_CALL(PUT_KEY, put_key, &put), S3_OK, provision_finish);
 }
 
 static void on_key(struct provisioner *p, const S3__Result *result)
 {
     const S3__AccessKey *stored = result->access_key;
-    S3__AccessKey key = *p->item->key;
-    bool is_same = stored != NULL && s3_is_same_key(stored, &key);
+    bool is_same = stored != NULL && s3_is_same_key(stored, p->item->key);
 
     if ((!is_same || policy_differs(p->item, stored)) && provision_lower_rights(p))
         return;
     compare_policy(p, stored);
-    key.has_policy = p->sets_policy;
-    if (p->sets_policy) {
-        key.admin = key.admin && stored != NULL && stored->admin;
-        key.may_create = key.may_create && stored != NULL && stored->may_create;
-    }
-    p->is_restricted = !s3_is_same_key(&key, p->item->key);
-    if (stored != NULL && s3_is_same_key(stored, &key))
-        on_key_written(p, NULL);
+    if (is_same)
+        write_policy(p);
     else
-        write_key(p, &key, on_key_written);
+        write_key(p, *p->item->key);
 }
 
-/* A key whose id changes keeps its policy, so that is found by the name.  Release 0.2.0 has neither that call nor policies. */
+/* A key whose id changes keeps its policy, so that is found by the name. */
 void provision_key(struct provisioner *p)
 {
     if (p->item->settings[S3__SETTING__POLICY] != NULL)
@@ -126,10 +106,10 @@ void provision_key(struct provisioner *p)
 /* EntityAlreadyExists: another gateway has just created it. */
 static void on_role_written(struct provisioner *p, const S3__Result *result)
 {
-    if (result != NULL && result->error == S3_ENTITY_ALREADY_EXISTS)
+    if (result->error == S3_ENTITY_ALREADY_EXISTS)
         provision_again(p, NULL);
     else
-        write_policy(p, result, provision_finish);
+        provision_finish(p, NULL);
 }
 
 static void write_role(struct provisioner *p, bool replaces)
@@ -163,7 +143,7 @@ static void on_role(struct provisioner *p, const S3__Result *result)
         return;
     compare_policy(p, stored);
     if (is_same)
-        on_role_written(p, NULL);
+        write_policy(p);
     else
         write_role(p, stored != NULL);
 }

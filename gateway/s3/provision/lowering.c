@@ -80,7 +80,6 @@ bool provision_lower_rights(struct provisioner *p)
 {
     if (find_right(p) == NULL)
         return false;
-    p->is_call_optional = true; /* release 0.2.0 does not have it */
     provision_get_named_key(p, p->item->key->name, on_named_key);
     return true;
 }

@@ -12,6 +12,9 @@
 #include "needle/check.h"
 #include "needle/err.h"
 
+#define PAUSES_MAX 10u
+#define PAUSE_MS   500u
+
 static void let_serve(struct provisioner *p)
 {
     void (*may_serve)(void *arg) = p->may_serve;
@@ -54,10 +57,10 @@ void provision_again(struct provisioner *p, const S3__Result *result)
 
 bool provision_await_gateways(struct provisioner *p)
 {
-    if (p->upgrade_checks + 1 >= S3_UPGRADE_CHECKS)
+    if (p->pauses >= PAUSES_MAX)
         return false;
-    p->upgrade_checks++;
-    provision_passes_repeat(&p->passes, S3_UPGRADE_PAUSE_MS);
+    p->pauses++;
+    provision_passes_repeat(&p->passes, PAUSE_MS);
     return true;
 }
 
@@ -67,20 +70,17 @@ static void on_response(struct background_call *call, struct background_outcome 
 {
     struct provisioner *p = CONTAINER_OF(call, struct provisioner, call);
     const S3__Result *result = outcome->result;
-    bool is_optional = p->is_call_optional;
 
-    p->is_call_optional = false;
     if (outcome->rc != 0) {
         let_serve(p); /* the outage of one partition must not keep clients from the others */
         provision_fail(p, outcome->error);
         return;
     }
-    if (result->error == S3_OK || result->error == p->expected || (is_optional && result->error == S3_NOT_IMPLEMENTED)) {
+    if (result->error == S3_OK || result->error == p->expected) {
         p->next(p, result);
         return;
     }
-    /* A holder that has just started accepts a role or a key's policy only when it has heard of all gateways. */
-    if (result->error == S3_NOT_IMPLEMENTED && p->item->key != NULL && provision_await_gateways(p))
+    if (s3_call_is_premature(p->op, (int)result->error) && provision_await_gateways(p))
         return;
     provision_report(p, result->message[0] != '\0' ? result->message : s3_error_info(result->error)->text);
     if (p->differing != 0) /* a rejected setting must not block the others */
@@ -94,6 +94,7 @@ void provision_call(struct provisioner *p, const S3__BucketEntry *bucket, S3__Ca
 {
     call->bucket = bucket != NULL ? bucket->id : 0;
     p->passes.has_changed |= s3_call_changes(call);
+    p->op = call->op_case;
     p->expected = expected;
     p->next = next;
     int rc = background_call_start(&p->call, p->gateway, bucket != NULL ? bucket->partition : 0, call, S3_OUTAGE_MS);
@@ -155,7 +156,6 @@ static void apply(struct provision_passes *passes)
     describe(p->item, passes->subject);
     p->where = p->item->where;
     p->differing = 0;
-    p->is_call_optional = false;
     arena_release(&p->arena);
     first_steps[p->item->kind](p);
 }
@@ -165,7 +165,7 @@ static void on_pass_ended(struct provision_passes *passes)
     struct provisioner *p = CONTAINER_OF(passes, struct provisioner, passes);
 
     let_serve(p);
-    p->upgrade_checks = 0;
+    p->pauses = 0;
     if (passes->pending == 0)
         p->gateway->unprovisioned[0] = '\0';
 }

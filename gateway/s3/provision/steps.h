@@ -17,8 +17,7 @@ typedef void provision_file_step(struct provisioner *p, const Fs__Result *result
 /* The state of one declaration.  It is zeroed for the next one, but not by provision_again(). */
 struct provision_progress {
     uint32_t valid_collections;   /* how many of a bucket's pairs the masters have accepted */
-    bool may_name_collections;    /* all of them, and the gateways know collections */
-    bool may_deny_trash;          /* all gateways would enforce that */
+    bool may_name_collections;    /* all of them */
     uint32_t right_index;         /* of a key or a role: its rights among the earlier declarations have been lowered */
     struct binding_search search; /* for the files that a bucket is to serve */
     bool has_found_files;         /* so the binding of that is complete, and is still to be stored */
@@ -31,7 +30,7 @@ struct provisioner {
     void (*may_serve)(void *arg); /* NULL once it has been called */
     void *arg;
     struct provision_passes passes;
-    uint32_t upgrade_checks; /* of this pass, so that an old gateway delays the start only once */
+    uint32_t pauses; /* of this pass, so that a missing gateway delays the start only once */
 
     /* The declaration at passes.position. */
     const struct s3_declaration *item;
@@ -41,14 +40,14 @@ struct provisioner {
     S3__BucketEntry *entry;                 /* of its bucket, in `arena` */
     uint32_t differing;                     /* a bit for each S3__Setting of that bucket that is still to be written */
     uint8_t exposed[S3_DECLARED_RULES_MAX]; /* for each lifecycle rule, the enum s3_exposure that is still to be ruled out */
-    bool sets_policy, is_restricted;        /* of a key; the second: it is stored without `admin` or `create` until then */
+    bool sets_policy;                       /* of a key or a role */
     const S3__AccessKey *stored_key;        /* while its rights are lowered, in `arena` */
     uint64_t trusted_key;                   /* of a role: the number that its key has now */
     struct register_call choice;
 
     struct background_call call;
     enum s3_error expected; /* the only error that `next` handles itself */
-    bool is_call_optional;  /* `next` also handles a holder that does not know the call */
+    S3__Call__OpCase op;
     provision_step *next;
     struct partition_call file_call; /* to the service of file systems, instead of `call` */
     provision_file_step *next_for_files;
@@ -68,7 +67,7 @@ void *provision_keep(struct provisioner *p, const ProtobufCMessage *message);
 bool provision_keep_entry(struct provisioner *p, const S3__Result *result);
 /* The first goes on to the next declaration, and the second begins this one again.  They ignore the result. */
 provision_step provision_finish, provision_again;
-/* Begins the declaration again after a pause.  False: this pass has waited long enough for the gateways to be known as upgraded. */
+/* Begins the declaration again after a pause.  False: this pass has waited long enough for gateways that are starting. */
 bool provision_await_gateways(struct provisioner *p);
 /* Reports a failure at p->where, so that the next pass repeats the declaration. */
 void provision_report(struct provisioner *p, const char *why);

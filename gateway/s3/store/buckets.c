@@ -9,6 +9,7 @@
 #include "gateway/s3/store/collections.h"
 #include "gateway/s3/store/events.h"
 #include "gateway/s3/store/rights_history.h"
+#include "net/previous_release.h"
 
 /* Of an encoded Bucket without its earlier policies.  A transaction writes all of it twice: as a row and as its response. */
 #define SETTINGS_MAX (448u << 10)
@@ -219,14 +220,10 @@ int s3_serve_set_bucket_limit(struct s3_txn *t, const S3__Call *call)
 
 int s3_serve_check_gateways(struct s3_txn *t, const S3__Call *call)
 {
-    const struct partitions *partitions = t->holder->gateway->partitions;
-
     (void)call;
-    t->result.all_enforce_limits = partitions != NULL && partitions_all_have_revision(partitions, S3_REVISION_LIMITS);
-    t->result.all_know_collections = partitions != NULL && partitions_all_have_revision(partitions, S3_REVISION_COLLECTIONS);
-    t->result.all_serve_files = partitions != NULL && partitions_all_have_revision(partitions, S3_REVISION_FILES);
-    t->result.all_limit_trash = partitions != NULL && partitions_all_have_revision(partitions, S3_REVISION_TRASH);
-    return partitions != NULL && partitions_all_have_revision(partitions, S3_REVISION_RESTRICTIONS) ? 0 : S3_NOT_IMPLEMENTED;
+    t->result.all_enforce_limits = t->result.all_know_collections = PREVIOUS_ALL_GATEWAYS_CAN;
+    t->result.all_serve_files = t->result.all_limit_trash = PREVIOUS_ALL_GATEWAYS_CAN;
+    return 0;
 }
 
 static int require_no_rows(struct s3_txn *t, enum row_type type)

@@ -352,16 +352,9 @@ static int put_key(struct s3_txn *t, const S3__PutKey *put)
     return save_key(t, key, bytes_str(wanted->secret));
 }
 
-static int require_upgrade(struct s3_txn *t, const S3__Call *call)
+static int check_policy(const char *policy)
 {
-    return s3_serve_check_gateways(t, call) == 0 ? 0 : s3_txn_reject(t, S3_NOT_IMPLEMENTED, S3_NOT_UPGRADED);
-}
-
-static int check_policy(struct s3_txn *t, const S3__Call *call, const char *policy)
-{
-    if (strlen(policy) > POLICY_TEXT_MAX)
-        return S3_MALFORMED_POLICY;
-    return policy[0] != '\0' ? require_upgrade(t, call) : 0;
+    return strlen(policy) > POLICY_TEXT_MAX ? S3_MALFORMED_POLICY : 0;
 }
 
 int s3_serve_put_key(struct s3_txn *t, const S3__Call *call)
@@ -370,7 +363,7 @@ int s3_serve_put_key(struct s3_txn *t, const S3__Call *call)
 
     if (wanted == NULL || wanted->trust != NULL)
         return S3_INVALID_ARGUMENT;
-    int rc = wanted->has_policy ? check_policy(t, call, wanted->policy) : 0;
+    int rc = wanted->has_policy ? check_policy(wanted->policy) : 0;
     return rc == 0 ? put_key(t, call->put_key) : rc;
 }
 
@@ -401,9 +394,7 @@ int s3_serve_put_role(struct s3_txn *t, const S3__Call *call)
 
     if (wanted == NULL || wanted->trust == NULL || wanted->admin || strcmp(wanted->name, S3_ADMIN_NAME) == 0)
         return S3_INVALID_ARGUMENT;
-    int rc = require_upgrade(t, call);
-    if (rc == 0 && wanted->has_policy)
-        rc = check_policy(t, call, wanted->policy);
+    int rc = wanted->has_policy ? check_policy(wanted->policy) : 0;
     if (rc != 0 || (rc = resolve_trust(t, wanted->trust)) != 0)
         return rc;
     if (!call->put_role->replaces)
@@ -427,7 +418,7 @@ int s3_serve_set_key_policy(struct s3_txn *t, const S3__Call *call)
 {
     char *policy = call->set_key_policy->policy;
     S3__AccessKey *key = NULL;
-    int rc = check_policy(t, call, policy);
+    int rc = check_policy(policy);
 
     if (rc != 0 || (rc = find_named(t, call->set_key_policy->key_name, &key)) != 0)
         return rc;

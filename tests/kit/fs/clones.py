@@ -20,7 +20,7 @@ class CsiDeployment(contextlib.ExitStack):
     def __enter__(self):
         server = self.enter_context(self.server.up())
         if server.fs('info', FILE_SYSTEM)[0] != 0:
-            server.create(FILE_SYSTEM, '-acl')
+            server.create(FILE_SYSTEM)
         self.controller = self.enter_context(Controller(server))
         self.node = self.enter_context(NodeDriver(self.dfs, server.new_key(FILE_SYSTEM)))
         self.root = self.enter_context(Mount(server, FILE_SYSTEM, [server.security]))

@@ -65,7 +65,7 @@ class LateRig(contextlib.ExitStack):
 
     def new_source(self):
         """A file system, or a subvolume of one."""
-        source = self.gateway.create(f'fs{next(self.numbers)}', '-format=3')
+        source = self.gateway.create(f'fs{next(self.numbers)}')
         if self.rng.random() < 0.5:
             source = self.gateway.create(source + '/tenant')
         self.key_file = os.path.join(temp_dir(), 'key')

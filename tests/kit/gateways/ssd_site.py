@@ -45,10 +45,10 @@ class SsdSite(GatewayCluster):
         """For its next start or reload."""
         pathlib.Path(node.directory, 'ssd.ini').write_text(f'[volume]\njournalDir = {node.journal_dir}\n' if with_option else '')
 
-    def begin(self, *file_system_options):
+    def begin(self):
         super().begin()
         self.must('nbd', 'create', '-size=64m', DISK)
-        self.must('fs', 'create', FILE_SYSTEM, *file_system_options)
+        self.must('fs', 'create', FILE_SYSTEM)
         return self
 
     def wait_on_ssd(self):
