@@ -188,11 +188,6 @@ static int supervise(struct journal_admin *a, struct sync_wait *o, uint64_t id)
 
 /* ---- registers and roots ---- */
 
-static void on_called(struct register_call *call, int rc)
-{
-    sync_finish(call->arg, rc);
-}
-
 /* Without a cluster key, masters that have an admin port serve the registers only there.  Returns false if none is reachable. */
 static bool use_admin_port(struct journal_admin *a)
 {
@@ -223,14 +218,9 @@ int journal_admin_call(struct journal_admin *a, struct register_call *call)
     const uint64_t began_ms = clock_mono_ms();
 
     for (;; pause_briefly(a)) {
-        struct sync_wait o = {0};
-        int rc;
-
         *call = request;
-        call->arg = &o;
-        call->done = on_called;
-        rc = sync_await(a->sync, &o, register_call_start(a->client.objects, call));
-        call->arg = NULL;
+        int rc = register_call_await(a->client.objects, call);
+
         if (call->status == 401 && !a->has_contact && use_admin_port(a)) {
             a->has_contact = true;
             continue;
@@ -308,20 +298,10 @@ int journal_admin_list(struct journal_admin *a, struct journal_register **out, u
     return rc;
 }
 
-static void on_read(struct root_read *r, int rc)
-{
-    sync_finish(r->arg, rc);
-}
-
 int journal_admin_read(struct journal_admin *a, struct root_read *r)
 {
-    struct sync_wait o = {0};
-    int rc;
+    int rc = root_read_await(a->client.objects, r);
 
-    r->arg = &o;
-    r->done = on_read;
-    rc = sync_await(a->sync, &o, root_read_start(a->client.objects, r));
-    r->arg = NULL;
     return result(a, rc, r->error);
 }
 
@@ -613,21 +593,10 @@ int journal_admin_apply(struct journal_admin *a, uint64_t id, const struct journ
     return rc;
 }
 
-static void on_plan_changed(struct plan_change *p, int rc)
-{
-    sync_finish(p->arg, rc);
-}
-
 int journal_admin_change_plan(struct journal_admin *a, struct plan_change *change)
 {
-    struct sync_wait o = {0};
+    int rc = plan_change_await(&a->client, change);
 
-    change->arg = &o;
-    change->done = on_plan_changed;
-    int rc = sync_await(a->sync, &o, plan_change_start(&a->client, change));
-
-    plan_change_cancel(change);
-    change->arg = NULL;
     return result(a, rc, change->error);
 }
 

@@ -6,6 +6,7 @@
 #include "gateway/journal/plan_review.h"
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/sys/await.h"
 #include "net/sys/clock.h"
 
 /* The holder of a file system needs a few seconds after a start to learn which gateways are running. */
@@ -129,4 +130,22 @@ void plan_change_cancel(struct plan_change *p)
     root_read_release(&p->read);
     repeated_call_cancel(&p->call);
     pin_change_cancel(&p->change);
+}
+
+static void on_awaited(struct plan_change *p, int rc)
+{
+    sync_finish(p->arg, rc);
+}
+
+int plan_change_await(const struct journal_client *client, struct plan_change *p)
+{
+    struct sync_wait outcome = {0};
+
+    p->arg = &outcome;
+    p->done = on_awaited;
+    int rc = AWAIT(client->objects->loop, &outcome, plan_change_start(client, p));
+
+    plan_change_cancel(p);
+    p->arg = NULL;
+    return rc;
 }

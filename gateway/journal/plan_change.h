@@ -35,5 +35,7 @@ struct plan_change {
 int plan_change_start(const struct journal_client *client, struct plan_change *p);
 /* Ends the change without done(); it may still take effect.  Does nothing if it is not running. */
 void plan_change_cancel(struct plan_change *p);
+/* The waiting form (net/sys/await.h).  It sets `arg` and done(). */
+int plan_change_await(const struct journal_client *client, struct plan_change *p);
 
 #endif

@@ -9,6 +9,7 @@
 #include "needle/err.h"
 #include "net/client/excluded_servers.h"
 #include "net/clock/cluster_clock.h"
+#include "net/sys/await.h"
 #include "net/sys/clock.h"
 #include "net/wrong_clocks.h"
 
@@ -210,4 +211,22 @@ void register_call_cancel(struct register_call *call)
         return;
     master_call_cancel(&call->exchange->master_call);
     exchange_free(call->exchange);
+}
+
+static void on_awaited(struct register_call *call, int rc)
+{
+    sync_finish(call->arg, rc);
+}
+
+int register_call_await(const struct object_client *c, struct register_call *call)
+{
+    struct sync_wait outcome = {0};
+
+    call->arg = &outcome;
+    call->done = on_awaited;
+    int rc = AWAIT(c->loop, &outcome, register_call_start(c, call));
+
+    register_call_cancel(call);
+    call->arg = NULL;
+    return rc;
 }

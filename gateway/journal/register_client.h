@@ -64,5 +64,7 @@ void register_call_list_keys(struct register_call *call, const struct disk_keys 
 int register_call_take_keys(const struct register_call *call, struct disk_keys *copy);
 /* Ends a call without done(); it may still take effect.  Does nothing if the call is not running. */
 void register_call_cancel(struct register_call *call);
+/* The waiting form (net/sys/await.h).  It sets `arg` and done(). */
+int register_call_await(const struct object_client *c, struct register_call *call);
 
 #endif

@@ -38,6 +38,8 @@ struct root_read {
 int root_read_start(const struct object_client *c, struct root_read *r);
 /* Ends it without done().  Does nothing if it is not running. */
 void root_read_cancel(struct root_read *r);
+/* The waiting form (net/sys/await.h).  It sets `arg` and done(). */
+int root_read_await(const struct object_client *c, struct root_read *r);
 /* Frees `root` and `manifest`, after any outcome.  The read may then be started again. */
 void root_read_release(struct root_read *r);
 

@@ -10,6 +10,7 @@
 #include "gateway/journal/repeated_call.h"
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/sys/await.h"
 
 struct root_reader {
     struct root_read *read;
@@ -221,4 +222,22 @@ void root_read_release(struct root_read *r)
     journal_root_release(&r->root);
     free((void *)(uintptr_t)r->manifest.p);
     r->manifest = BYTES_NONE;
+}
+
+static void on_awaited(struct root_read *r, int rc)
+{
+    sync_finish(r->arg, rc);
+}
+
+int root_read_await(const struct object_client *c, struct root_read *r)
+{
+    struct sync_wait outcome = {0};
+
+    r->arg = &outcome;
+    r->done = on_awaited;
+    int rc = AWAIT(c->loop, &outcome, root_read_start(c, r));
+
+    root_read_cancel(r);
+    r->arg = NULL;
+    return rc;
 }

@@ -51,36 +51,14 @@ void sync_client_free(struct sync_client *c)
 
 /* ---- waiting ---- */
 
-void sync_finish(struct sync_wait *w, int rc)
-{
-    *w = (struct sync_wait){.is_done = true, .rc = rc};
-    if (loop_current() != NULL)
-        loop_stop(loop_current());
-}
-
 int sync_await(struct sync_client *c, struct sync_wait *w, int start_rc)
 {
-    while (start_rc == 0 && !w->is_done)
-        loop_run(c->objects.loop);
-    return start_rc != 0 ? start_rc : w->rc;
-}
-
-static void on_expired(void *expiry)
-{
-    sync_finish(expiry, DFS_ETIMEOUT);
+    return await_result(c->objects.loop, w, start_rc);
 }
 
 bool sync_wait_for(struct sync_client *c, struct sync_wait *w, uint64_t ms)
 {
-    struct sync_wait expiry = {0};
-    struct loop_timer timer;
-
-    loop_timer_init(&timer, c->objects.loop, on_expired, &expiry);
-    loop_timer_set(&timer, ms);
-    while (!w->is_done && !expiry.is_done)
-        loop_run(c->objects.loop);
-    loop_timer_release(&timer);
-    return w->is_done;
+    return await_for(c->objects.loop, w, ms);
 }
 
 /* ---- masters ---- */

@@ -20,6 +20,7 @@
 #include "net/client/delete_batch.h"
 #include "net/client/object_client.h"
 #include "net/http/http_parse.h"
+#include "net/sys/await.h"
 
 #define SYNC_RETRIES 1u            /* of an object's operation */
 #define SYNC_ANSWER_MAX (1u << 20) /* bodies that are kept */
@@ -32,17 +33,8 @@ int sync_client_new(const char *masters, uint32_t timeout_ms, bool use_public_ur
                     char error[SYNC_ERROR_MAX]);
 void sync_client_free(struct sync_client *c);
 
-/* The outcome of any operation on the client's loop.  Zero it before the start, and call sync_finish() in the callback. */
-struct sync_wait {
-    bool is_done;
-    int rc;
-};
-
-/* May also be called while the loop is not running, as by an operation that completes within its start. */
-void sync_finish(struct sync_wait *w, int rc);
-/* Runs the loop until the operation is done, and returns its result.  If start_rc is not 0, returns that at once. */
+/* await_result() and await_for() on the client's loop. */
 int sync_await(struct sync_client *c, struct sync_wait *w, int start_rc);
-/* Runs the loop for at most `ms`.  Returns false if the operation is still running. */
 bool sync_wait_for(struct sync_client *c, struct sync_wait *w, uint64_t ms);
 
 /* As object_start(), and returns what came of it.  op->req.done is set here. */

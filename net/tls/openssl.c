@@ -5,19 +5,14 @@
 #include <stdbool.h>
 #include <string.h>
 
+#include "net/sys/sanitizers.h"
+
 /* Memory excluded from core dumps, for private keys: those of the certificates, and one of 32 bytes for each connection. */
 #define SECURE_HEAP_BYTES ((size_t)16 << 20)
 #define SECURE_HEAP_UNIT 32
 
 /* LeakSanitizer does not scan the secure heap, and would report everything referenced from it as leaked. */
-#ifndef __has_feature
-#define __has_feature(x) 0
-#endif
-#if defined(__SANITIZE_ADDRESS__) || __has_feature(address_sanitizer)
-#define HAS_SECURE_HEAP false
-#else
-#define HAS_SECURE_HEAP true
-#endif
+#define HAS_SECURE_HEAP (!HAS_ASAN)
 
 /* OpenSSL's decoders free their copies of a key without wiping them. */
 static _Thread_local bool wiping;

@@ -7,11 +7,11 @@ DEPS_ARM64 := gcc-aarch64-linux-gnu libc6-dev-arm64-cross qemu-user
 ARM64_MAKE = $(SUBMAKE) B=$(ARM64) CC="aarch64-linux-gnu-gcc --sysroot=$(CURDIR)/$(ARM64_SYSROOT)" AR=aarch64-linux-gnu-ar \
 	PKG_CFLAGS= HAVE_RAFT=true RAFT_LIBS=-l:libraft.a LDFLAGS_TEST='$$(LDFLAGS_ALL)' \
 	LDFLAGS=-Wl,-rpath-link,$(ARM64_SYSROOT)/usr/lib/aarch64-linux-gnu
-# The tests of stored formats, checksums, ciphers and parsers.
+# The tests of stored formats, checksums, ciphers, parsers and the switch of stacks.
 ARM64_TESTS := $(basename $(wildcard tests/unit/needle/test_*.c)) $(addprefix tests/unit/, \
 	encoding/test_encoder engine/test_block_sums fs/test_key_file journal/test_root map/test_formats peer/test_peer_message \
 	net/test_grpc_wire net/test_gzip net/test_http_parse net/test_http_util net/test_md5 net/test_multipart \
-	net/test_tokens s3/test_checksum s3/test_cipher s3/test_signature)
+	net/test_tokens s3/test_checksum s3/test_cipher s3/test_signature sys/test_fiber)
 ARM64_BIN := $(ARM64_TESTS:%=$(ARM64)/%)
 
 deps-arm64: deps-build

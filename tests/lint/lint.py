@@ -260,6 +260,7 @@ DOORS = {
                        'sockets, files that sendfile() cannot take, and the file of a Unix socket'),
     'net/sys/log.c': (['open', 'write', 'writev', 'close'], 'log lines'),
     'net/sys/loop.c': (['read', 'write', 'close', 'mmap', 'munmap'], 'the eventfd of a mailbox; scratch memory'),
+    'net/sys/fiber.c': (['mmap', 'munmap'], 'stacks'),
     'net/chunk_pool.c': (['mmap', 'munmap'], 'memory without a file'),
     'gateway/buffer_pool.c': (['mmap', 'munmap'], 'memory without a file'),
     'volume/engine/map/needle_map_mem.c': (['mmap', 'munmap'], 'memory without a file'),
