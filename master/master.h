@@ -128,7 +128,6 @@ struct master_server {
     uint64_t start_s, start_ms;
     uint32_t servers_before; /* up when the master last ran */
     uint32_t told_volume_id; /* the greatest volume id that servers were told to keep */
-    bool has_legacy_nodes;   /* one of them knows only legacy proofs (net/auth/proof.h) */
     uint32_t greeted;        /* heartbeat_response_digest() of what they were told */
     uint64_t led_ms;         /* when the sweep last found this master leading */
     uint64_t swept_ms;       /* when the sweep last ran */

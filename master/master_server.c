@@ -245,7 +245,6 @@ static int parse_options(struct master_server *m)
         .has_admin_port = o->port_admin != 0,
         .identity = {.host = o->ip, .port = o->port, .grpc_port = o->port_grpc},
     };
-    proof_legacy_decided(); /* a master finds out by itself, from heartbeats and Raft links */
     return gate_init(&m->gate, &gate);
 }
 
@@ -321,8 +320,7 @@ static int start_http(struct master_server *m)
 static bool admits(struct grpc_call *call)
 {
     struct master_server *m = grpc_call_server_arg(call);
-    bool from_server = cluster_key_equals(raft_cluster_fsm(m->raft)->ids.cluster_key, grpc_call_issued_key(call)) ||
-                       (grpc_call_is_legacy(call) && proof_legacy_in_use());
+    bool from_server = cluster_key_equals(raft_cluster_fsm(m->raft)->ids.cluster_key, grpc_call_issued_key(call));
 
     return gate_admits_call(&m->gate, call, from_server);
 }

@@ -1,5 +1,5 @@
 /* The parts of a DELETE with which a journal deletes a run of its garbage: the id in the path, and some of the 64 keys after it,
- * under the same volume and cookie (volume/replica/DESIGN.md).  Servers up to release 0.7.0 delete only the id in the path.  Pure;
+ * under the same volume and cookie (volume/replica/DESIGN.md).  Pure;
  * any thread. */
 #ifndef DFS_NET_DELETE_RUN_H
 #define DFS_NET_DELETE_RUN_H

@@ -21,7 +21,7 @@
 
 #define MUX_CHANNELS_MAX 64u
 #define MUX_MESSAGE_MAX  (32u * 1024u)
-#define MUX_REQUEST_MAX  65535u /* a server of release 0.6.0 takes only MUX_MESSAGE_MAX */
+#define MUX_REQUEST_MAX  65535u
 #define MUX_HEADER_BYTES 8u
 
 /* The HTTP response that accepts an offer names the server's limit for requests. */

@@ -1,5 +1,5 @@
 /* The parts of /dir/assign with which a gateway or mount spreads one stream over the cluster.  A stripe is the list of
- * volumes that such a writer uses in turn (master/assign/DESIGN.md).  Masters up to release 0.5.0 ignore all this. */
+ * volumes that such a writer uses in turn (master/assign/DESIGN.md). */
 #ifndef DFS_NET_STRIPE_H
 #define DFS_NET_STRIPE_H
 

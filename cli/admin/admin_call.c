@@ -12,6 +12,7 @@
 #include "net/sys/backoff.h"
 #include "net/sys/clock.h"
 #include "net/text/ascii.h"
+#include "net/version.h"
 #include "net/wire_phrases.h"
 
 #define RETRY_EVERY_MS 250u
@@ -128,7 +129,13 @@ static void send_request(struct attempt *t, const struct addr *to, const char *n
 {
     const struct admin_request *q = t->request;
     struct sync_request request = {
-        .addr = to, .method = q->method, .target = q->target->text, .sink = q->sink != NULL ? on_body : NULL, .arg = t};
+        .addr = to,
+        .method = q->method,
+        .target = q->target->text,
+        .headers = BYTES_LIT(DFS_USER_AGENT_LINE),
+        .sink = q->sink != NULL ? on_body : NULL,
+        .arg = t,
+    };
     struct sync_answer answer;
     int rc = sync_call(t->admin->client, &request, &answer);
 

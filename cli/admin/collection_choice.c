@@ -1,4 +1,4 @@
-/* Compares two collections through /col/policy.  A leader of release 0.6.0 ignores the question. */
+/* Compares two collections through /col/policy. */
 #include "cli/admin/collection_choice.h"
 
 #include <stdio.h>

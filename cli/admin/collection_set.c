@@ -53,22 +53,6 @@ static int follow(struct admin *a, const char *path, const char *collection)
     return admin_follow(a, &(struct admin_request){.method = HTTP_GET, .target = &progress}, admin_judge_done);
 }
 
-/* A leader of release 0.5.0 would apply the other settings alone, and so move the cold volumes to -disk.  Unlike a newer one, it
- * accepts this invalid value. */
-static bool ignores_cold(struct admin *a)
-{
-    struct admin_target probe = admin_target("/col/policy");
-
-    admin_target_text(&probe, "coldAfter", "invalid");
-    a->is_quiet = true;
-    json_t *response = admin_get(a, &probe);
-    bool is_accepted = response != NULL;
-
-    a->is_quiet = false;
-    json_decref(response);
-    return is_accepted;
-}
-
 static int set_policy(const char *tool, const struct tool_options *o, const char *collection, bool applies, bool waits)
 {
     struct admin_target change = admin_target("/col/policy");
@@ -85,20 +69,12 @@ static int set_policy(const char *tool, const struct tool_options *o, const char
 
     if (status != 0)
         return status;
-    if ((is_set(o->cold_disk) || is_set(o->cold_after)) && ignores_cold(&a)) {
-        admin_close(&a);
-        return tool_complain(tool, "the leader runs a version without cold disks: upgrade all masters first");
-    }
     json_t *response = admin_post(&a, &change);
     bool names_cold = o->cold_disk[0] != '\0' || o->cold_after[0] != '\0';
     bool converts =
         (is_set(o->replication) || is_set(o->disk) || names_cold) && json_is_false(json_object_get(response, "Done"));
-    bool ignores_code =
-        response != NULL && o->code[0] != '\0' && json_object_get(json_object_get(response, "Effect"), "Coding") == NULL;
 
     status = admin_print(&a, response);
-    if (ignores_code)
-        status = tool_complain(tool, "the leader runs a version without erasure coding, and has ignored -code");
     if (status == 0 && applies && waits && converts)
         status = follow(&a, "/col/policy", collection);
     if (status == 0 && applies && waits && o->code[0] != '\0')

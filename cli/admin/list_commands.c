@@ -56,7 +56,7 @@ static void take_disk(void *reader, struct bytes entry)
         struct bytes server = list_value_inside(list_entry_get(&e, "Node"));
 
         snprintf(r->warning, sizeof r->warning,
-                 "%.*s runs an older version of dfs, or SeaweedFS: upgrade it to see the details of its disks",
+                 "%.*s runs SeaweedFS: upgrade it to see the details of its disks",
                  BYTES_SHOWN(server, 100));
     }
     list_reader_print(r, entry);

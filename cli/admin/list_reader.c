@@ -67,9 +67,9 @@ static int on_body(void *body, struct bytes in)
 }
 
 /* master is NULL for the leader. */
-static json_t *request_page(struct admin *a, const char *master, const struct admin_target *target, struct text_buffer *body)
+static json_t *request_page(struct admin *a, const struct admin_target *target, struct text_buffer *body)
 {
-    struct admin_request request = {.server = master, .method = HTTP_GET, .target = target, .sink = on_body, .arg = body};
+    struct admin_request request = {.method = HTTP_GET, .target = target, .sink = on_body, .arg = body};
     json_t *response;
     uint32_t broken = 0;
 
@@ -80,35 +80,11 @@ static json_t *request_page(struct admin *a, const char *master, const struct ad
     return response;
 }
 
-/* In a rolling upgrade, each restart passes the leadership on, so the leader is often the last master that has no lists.  If no
- * follower has them either, the leader's error stands. */
-static json_t *request_page_of_follower(struct list_reader *r, const struct admin_target *target, struct text_buffer *body)
-{
-    const json_t *members = json_object_get(survey_best(r->admin.survey)->group, "Members");
-    struct admin_target local = *target;
-
-    admin_target_flag(&local, "local", !r->is_local);
-    for (size_t i = 0; i < json_array_size(members); i++) {
-        const char *master = survey_text(json_array_get(members, i), "Address");
-        struct admin attempt = r->admin;
-        json_t *response = request_page(&attempt, master, &local, body);
-
-        if (response != NULL) {
-            snprintf(r->warning, sizeof r->warning, "the leader runs an older version, so the list shows only what %.100s knows",
-                     master);
-            return response;
-        }
-    }
-    return NULL;
-}
-
 static int fetch_page(struct list_reader *r, const struct admin_target *target, struct text_buffer *body)
 {
     struct admin *a = &r->admin;
-    json_t *response = request_page(a, NULL, target, body);
+    json_t *response = request_page(a, target, body);
 
-    if (response == NULL && a->is_too_old)
-        response = request_page_of_follower(r, target, body);
     if (response == NULL)
         return a->http_status == 400 ? tool_usagef(a->tool, "%s", a->error) : tool_complain(a->tool, "%s", a->error);
     json_decref(response);

@@ -9,8 +9,6 @@ struct operation {
     const char *tool;
     struct admin_target start, follow;
     bool follows;
-    const char *new_field; /* without it the response is from an older master, which has ignored a parameter; or NULL */
-    const char *new_option; /* that needs new_field, unless it is -wait or -dryRun */
     enum admin_progress (*judge)(const json_t *response);
 };
 
@@ -18,16 +16,6 @@ static int start_and_follow(struct admin *a, const struct operation *op)
 {
     json_t *response = admin_post(a, &op->start);
     bool is_over = response == NULL || !op->follows || op->judge(response) == ADMIN_DONE;
-
-    if (response != NULL && op->new_field != NULL && json_object_get(response, op->new_field) == NULL) {
-        const char *option = op->follows ? "-wait" : "-dryRun";
-
-        if (op->follows)
-            admin_print(a, json_incref(response));
-        json_decref(response);
-        return tool_complain(op->tool, "the leader runs an older version of dfs: upgrade it to use %s",
-                             op->new_option != NULL ? op->new_option : option);
-    }
     int status = admin_print(a, response);
 
     return is_over ? status : admin_follow(a, &(struct admin_request){.method = HTTP_POST, .target = &op->follow}, op->judge);
@@ -47,11 +35,10 @@ static int run(const struct tool_options *o, const struct operation *op)
 
 static int configure_balance(const struct tool_options *o)
 {
-    struct operation op = {.tool = "balance", .start = admin_target("/vol/balance"), .new_field = "Automatic"};
+    struct operation op = {.tool = "balance", .start = admin_target("/vol/balance")};
 
-    op.new_option = o->unpin ? "-unpin" : "-auto";
     if ((o->auto_balance != AUTO_BALANCE_KEEP) + o->unpin + o->apply + o->cancel + o->dry_run + o->waits_for_balance > 1)
-        return tool_usagef(op.tool, "%s cannot be combined with -apply, -cancel, -dryRun, -wait or %s", op.new_option,
+        return tool_usagef(op.tool, "%s cannot be combined with -apply, -cancel, -dryRun, -wait or %s", o->unpin ? "-unpin" : "-auto",
                            o->unpin ? "-auto" : "-unpin");
     if (o->unpin)
         admin_target_flag(&op.start, "unpin", true);
@@ -75,7 +62,6 @@ int tool_balance(const struct tool_options *o)
     op.follow = op.start;
     admin_target_flag(&op.follow, "follow", true);
     op.follows = o->waits_for_balance;
-    op.new_field = op.follows ? "Done" : NULL;
     return run(o, &op);
 }
 
@@ -101,7 +87,6 @@ int tool_drain(const struct tool_options *o, int argc, char **argv)
     op.start = op.follow;
     admin_target_flag(&op.start, o->dry_run ? "check" : o->cancel ? "cancel" : "apply", true);
     op.follows = o->wait && !o->cancel && !o->dry_run;
-    op.new_field = o->dry_run ? "Checked" : NULL;
     return run(o, &op);
 }
 

@@ -52,23 +52,16 @@ static int fetch(const struct surveyed *m, uint32_t timeout_ms, struct findings 
     return fetch_from(&m->at, "/cluster/health", timeout_ms, out);
 }
 
-/* Release 0.1.0 does not. */
-static bool reports_versions(const struct surveyed *m)
+/* Adds what `best` cannot know: only m itself knows when its certificate expires. */
+static void add_own_findings(const struct tool_options *o, const struct surveyed *m, struct report *l)
 {
-    return json_object_get(json_array_get(json_object_get(m->group, "Members"), 0), "Release") != NULL;
-}
-
-/* Adds what `best` cannot know: only m itself knows when its certificate expires, and an older master compares no versions. */
-static void add_own_findings(const struct tool_options *o, const struct surveyed *m, const struct surveyed *best, struct report *l)
-{
-    bool was_fine = l->now.verdict == SEVERITY_FINE, is_newer = reports_versions(m) && !reports_versions(best);
+    bool was_fine = l->now.verdict == SEVERITY_FINE;
     uint32_t timeout_ms = was_fine ? o->status_timeout_ms : (uint32_t)min_u64(o->status_timeout_ms, ADDITION_MS);
 
-    if ((json_object_get(m->status, "Tls") == NULL && !is_newer) || fetch(m, timeout_ms, &l->other) != 0)
+    if (json_object_get(m->status, "Tls") == NULL || fetch(m, timeout_ms, &l->other) != 0)
         return;
     for (const struct finding *f = l->other.list; f < l->other.list + l->other.count; f++)
-        if ((f->kind == FINDING_CERTIFICATE || (f->kind == FINDING_VERSIONS && is_newer)) &&
-            findings_find(&l->now, f->kind, f->server) == NULL)
+        if (f->kind == FINDING_CERTIFICATE && findings_find(&l->now, f->kind, f->server) == NULL)
             findings_add(&l->now, f);
     if (was_fine && l->now.verdict != SEVERITY_FINE)
         memcpy(l->now.summary, l->other.summary, sizeof l->now.summary);
@@ -96,7 +89,7 @@ static void add_other_masters(const struct tool_options *o, const struct survey 
 
     for (const struct surveyed *m = s->masters; m < s->masters + s->count; m++) {
         if (m != best)
-            add_own_findings(o, m, best, l);
+            add_own_findings(o, m, l);
         has_expiry |= add_expiry(m, SEVERITY_AT_RISK, &l->now) != NULL;
     }
     if (l->now.of_kind[FINDING_CERTIFICATE] > 0)
@@ -158,7 +151,7 @@ static void report_no_response(const struct tool_options *o, const struct survey
     } else {
         f = finding_of(FINDING_UNKNOWN, SEVERITY_AT_RISK, best->name);
         finding_say(f.what, "%s does not report the health of the cluster: %s.", best->name,
-                    rc == DFS_EINVAL ? "it is a master of SeaweedFS, or of an older dfs" : dfs_err_text(rc));
+                    rc == DFS_EINVAL ? "it is a master of SeaweedFS" : dfs_err_text(rc));
     }
     findings_clear(&l->now, now_s);
     findings_add(&l->now, &f);

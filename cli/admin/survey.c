@@ -117,7 +117,7 @@ int survey_group(const char *tool, const struct tool_options *o, bool awaits_sta
     if (best == NULL)
         report_no_master(tool, o, s);
     else
-        tool_complain(tool, "%s reports no Raft cluster: it is a master of SeaweedFS, or of an older dfs", best->name);
+        tool_complain(tool, "%s reports no Raft cluster: it is a master of SeaweedFS", best->name);
     survey_free(s);
     return 1;
 }

@@ -130,7 +130,7 @@ static int print_table(const json_t *top)
     if (write_rows(stdout, rows, extent_that_fits(rows, json_array_size(missing))) != 0 || fflush(stdout) != 0)
         return tool_complain("top", "cannot print the table");
     for (size_t i = 0; i < json_array_size(missing); i++)
-        tool_complain("top", "no report from %s: it is down, or runs an older release", text_of(json_array_get(missing, i)));
+        tool_complain("top", "no report from %s: it is down, or runs SeaweedFS", text_of(json_array_get(missing, i)));
     return 0;
 }
 

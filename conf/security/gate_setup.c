@@ -107,7 +107,6 @@ int gate_setup(struct security_settings *s, const struct config *c, enum command
         gate_configure(&at_start);
     }
     keyring_set_optional(o->cluster_optional.number != 0);
-    proof_legacy_force(o->legacy_proofs.number != 0);
     warn_of_change(&o->access_ui, at_start.ui);
     warn_of_change(&o->replicate_by_token, at_start.replicate_by_token);
     return is_set(key_source(o)) ? read_keys(s, true) : check_without_key(s, master ? &c->master : NULL, volume);

@@ -196,19 +196,12 @@ int collection_delete(struct master_server *m, struct bytes name, struct job_wai
     }
     log_info("collection '%s' is being deleted", d->name);
     emptied_volumes_note_drop(m, d->name);
-    if (raft_cluster_fsm(m->raft)->feature_version < FEATURE_SETS) {
-        call_servers(d);
-        check_directories(d);
-    } else {
-        d->rc =
-            raft_cluster_propose(m->raft, &(struct entry){.op = ENTRY_DROP, .collection = fsm_collection_hash(text)}, on_logged, d);
-        d->pending = d->rc == 0;
+    rc = raft_cluster_propose(m->raft, &(struct entry){.op = ENTRY_DROP, .collection = fsm_collection_hash(text)}, on_logged, d);
+    if (rc != 0) {
+        job_end(&d->job, rc, "");
+        return rc;
     }
-    if (d->pending > 0) {
-        job_wait(&d->job, w);
-        return 0;
-    }
-    rc = d->rc != 0 ? d->rc : DFS_ENOTFOUND;
-    job_end(&d->job, rc, "");
-    return rc;
+    d->pending = 1;
+    job_wait(&d->job, w);
+    return 0;
 }

@@ -503,7 +503,7 @@ static bool leaves_gateway_for_clients(const struct check *c)
     const struct gateway_list *l = &c->master->journals.gateways;
 
     for (const struct listed_gateway *g = l->v; g < l->v + l->count; g++)
-        if (g->knows_clients && listed_gateway_is_running(g, clock_mono_ms()) && !stops_gateway(&c->absent, &g->name) &&
+        if (listed_gateway_is_running(g, clock_mono_ms()) && !stops_gateway(&c->absent, &g->name) &&
             !stop_targets_have_address(&c->absent, g->name.text))
             return true;
     return false;

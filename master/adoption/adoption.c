@@ -267,10 +267,6 @@ static bool advance(struct round *r, const struct adoption_volume *v)
     struct adoption_task *task = id_table_get(&m->adoption.tasks, v->id, sizeof *task);
     if (task == NULL || must_wait(r, task, &s))
         return true;
-    if (s.kind == ADOPTION_COMMITS && raft_cluster_fsm(m->raft)->feature_version < FEATURE_SHARDS) {
-        raft_cluster_want_shards(m->raft, true);
-        return true;
-    }
     adoption_check_step(m, v, task, r->absent, &s);
     task->step = s.call;
     task->failed = false;

@@ -31,7 +31,7 @@ struct adoption_progress {
     uint32_t blocked; /* of those: they need an operator */
 };
 /* Starts the adoption of the collection's volumes, unless it is running, and says in sentences how far it is.  Only on the leader,
- * and with `apply` only at FEATURE_SHARDS while controller_is_active().  DFS_ENOMEM. */
+ * and with `apply` only while controller_is_active().  DFS_ENOMEM. */
 int adoption_request(struct master_server *m, const struct adoption_request *q, struct reporter *story,
                      struct adoption_progress *out);
 /* The collection is being deleted, and this server cannot be told.  It loses its shards of that

@@ -55,7 +55,7 @@ void adoption_check_servers(struct master_server *m, char why[ADOPTION_WHY_MAX])
     }
     TOPOLOGY_FOREACH_NODE (n, &m->topology)
         if (why[0] == '\0' && n->up && n->keeps_sets && !n->adopts_shards)
-            say(why, "%s has not listed its shards: it is starting, cannot read a disk, or needs a newer dfs", n->url);
+            say(why, "%s has not listed its shards: it is starting, or cannot read a disk", n->url);
     if (why[0] == '\0' && lookup_may_miss(m))
         say(why, "not all servers have listed their volumes yet");
 }

@@ -15,7 +15,7 @@
 /* Returns false after it has responded with an error. */
 static bool is_ready(struct master_req *q)
 {
-    if (master_req_planner(q, false) == NULL)
+    if (master_req_planner(q) == NULL)
         return false;
     if (coding_stats(q->master->coding) == NULL)
         master_reply_rejected(q, 503, "starting", "the leader is still counting the shards");

@@ -93,25 +93,6 @@ const struct grpc_call_ops lookup_ec_volume_ops = {.on_message = on_lookup, .on_
 
 /* ---- /ec/adopt ---- */
 
-/* Returns whether the log can record an adoption; else responds. */
-static bool log_is_ready(struct master_req *q)
-{
-    const struct raft_view *view = raft_view(q->master->raft);
-
-    if (raft_cluster_fsm(q->master->raft)->feature_version >= FEATURE_SHARDS)
-        return master_req_may_move(q);
-    for (const struct raft_member *m = view->members; m < view->members + view->member_count; m++) {
-        if (!m->self && (!m->up || m->feature_version < FEATURE_SHARDS)) {
-            http_reply_error(q->http, 409, "The first adoption needs all masters, and %s %s.", m->address,
-                             m->up ? "needs a newer version of dfs" : "is down");
-            return false;
-        }
-    }
-    raft_cluster_want_shards(q->master->raft, true);
-    master_reply_rejected(q, 503, "starting", "the masters are raising their feature version: try again");
-    return false;
-}
-
 static void reply_progress(struct master_req *q, const struct adoption_request *request)
 {
     struct adoption_progress p = {0};
@@ -155,6 +136,6 @@ void master_adopt(struct master_req *q)
         replica_placement_format(placement, canonical);
     if (lookup_may_miss(q->master))
         master_reply_rejected(q, 503, "starting", "not all servers have listed their volumes yet: try again");
-    else if (!request.apply || !legacy_shards_anywhere(&q->master->topology, collection) || log_is_ready(q))
+    else if (!request.apply || !legacy_shards_anywhere(&q->master->topology, collection) || master_req_planner(q) != NULL)
         reply_progress(q, &request);
 }

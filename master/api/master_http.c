@@ -58,7 +58,7 @@ static void run_dir_status(struct master_req *q)
 static void run_vol_status(struct master_req *q)
 {
     struct placement_filter f = {http_params_get(&q->params, "dataCenter"), http_params_get(&q->params, "rack"),
-                                 http_params_get(&q->params, "dataNode"), COLLECTION_USER, false};
+                                 http_params_get(&q->params, "dataNode"), COLLECTION_USER};
     uint64_t copies = 0;
     struct jsonw w;
 

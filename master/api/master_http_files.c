@@ -196,10 +196,7 @@ int master_req_assign(struct master_req *q)
     a->filter.data_node = http_params_get(p, "dataNode");
     a->near_data_center = http_params_get(p, SITE_PARAMETER);
     a->uses_reserve = http_params_bool(p, "reserve", false);
-    /* A gateway of release 0.6.0 asks for the primaries, but does not say what its ids are for.  They may be for tables. */
-    bool is_from_gateway = http_params_bool(p, PRIMARIES_PARAMETER, false);
-
-    a->is_for_tables = http_params_bool(p, "tables", is_from_gateway);
+    a->is_for_tables = http_params_bool(p, "tables", false);
     if (http_params_u64(p, "preallocate", 0, &a->preallocate_bytes) != 0 || a->preallocate_bytes > INT64_MAX) {
         http_reply_error(q->http, 406, "preallocate must be a number of bytes");
         return DFS_EINVAL;

@@ -60,11 +60,8 @@ struct bytes master_req_file(struct master_req *q);
 void master_redirect(struct master_req *q);
 
 /* ---- replicas_http.c ---- */
-/* Returns the planner, or responds with an error and returns NULL.  A cluster of one server has none at work until it first moves
- * a replica.  With `for_plan`, the planner is returned then too, but only to plan: call master_req_may_move() before a change. */
-struct repair *master_req_planner(struct master_req *q, bool for_plan);
-/* Whether the planner is ready.  If not, makes the masters keep replica sets, and responds that the client should ask again. */
-bool master_req_may_move(struct master_req *q);
+/* Returns the planner, or responds with an error and returns NULL. */
+struct repair *master_req_planner(struct master_req *q);
 /* Opens a response and its array "Story"; the result adds sentences to that. */
 struct reporter master_req_begin_story(const struct master_req *q, struct jsonw *w);
 /* /vol/repair, /vol/balance, /vol/drain and /vol/accept, on the leader. */

@@ -99,27 +99,6 @@ static void on_disk_drain_set(void *arg, int rc, const char *why)
     http_req_drop(q->http);
 }
 
-/* Returns whether the log can store the mark; else responds.  An older master would drain the whole server. */
-static bool log_supports_disk_drains(struct master_req *q)
-{
-    const struct raft_view *view = raft_view(q->master->raft);
-
-    if (raft_cluster_fsm(q->master->raft)->feature_version >= FEATURE_POLICIES)
-        return true;
-    for (const struct raft_member *m = view->members; m < view->members + view->member_count; m++) {
-        if (!m->self && (!m->up || m->feature_version < FEATURE_POLICIES)) {
-            http_reply_error(q->http, 409, "The first drain of a disk needs all masters, and %s %s.", m->address,
-                             m->up ? "needs a newer version of dfs" : "is down");
-            return false;
-        }
-    }
-    if (!asks(q, "apply"))
-        return true;
-    policies_want_feature(q->master);
-    master_reply_rejected(q, 503, "starting", "the masters are raising their feature version: try again");
-    return false;
-}
-
 static void propose_disk_drain(struct master_req *q, const struct fsm_location *location, bool on)
 {
     if (location == NULL || disk_drain_set(q->master->repair, location, on, on_disk_drain_set, q) != 0)
@@ -136,8 +115,6 @@ static void begin_disk_drain(struct master_req *q, const struct move_end *disk, 
     if (!shard_drain_is_possible(q->master->coding, disk->node, disk->dir, &s) ||
         !disk_drain_is_possible(q->master->repair, disk->node->repair_node, disk->dir, &s))
         http_reply_error(q->http, 409, "Disk %u of %s cannot be drained. %s", disk->dir, disk->node->url, said.first[0]);
-    else if (!log_supports_disk_drains(q))
-        return;
     else if (asks(q, "apply"))
         propose_disk_drain(q, location, true);
     else
@@ -146,7 +123,7 @@ static void begin_disk_drain(struct master_req *q, const struct move_end *disk, 
 
 void master_disk_drain(struct master_req *q)
 {
-    struct repair *r = master_req_planner(q, true);
+    struct repair *r = master_req_planner(q);
     const struct fsm_location *location;
     struct move_end disk;
 
@@ -182,7 +159,7 @@ static bool read_move(struct master_req *q, struct move *out)
 
 void master_move(struct master_req *q)
 {
-    struct repair *r = master_req_planner(q, true);
+    struct repair *r = master_req_planner(q);
     enum move_mode mode = !asks(q, "apply") ? MOVE_MODE_DRY_RUN : asks(q, "follow") ? MOVE_MODE_FOLLOW : MOVE_MODE_START;
     struct stats_examples said = {0};
     struct move move;
@@ -197,7 +174,7 @@ void master_move(struct master_req *q)
         master_reply_rejected(q, 503, "changing", "%s", said.first[0]);
     } else if (rc != 0 && rc != DFS_EAGAIN) {
         http_reply_error(q->http, rc == DFS_ENOTFOUND ? 404 : rc == DFS_EDENIED ? 409 : 500, "%s", said.first[0]);
-    } else if (rc == 0 || mode == MOVE_MODE_DRY_RUN || master_req_may_move(q)) {
+    } else {
         master_req_begin_story(q, &w);
         for (uint32_t i = 0; i < said.count; i++)
             report_to_json(&w, said.first[i]);

@@ -88,22 +88,12 @@ static bool parse_code(struct master_req *q, struct policy_change *change)
     return false;
 }
 
-/* The code "none" is stored only while there is something to decode, and must not raise the feature version. */
+/* The code "none" is stored only while there is something to decode. */
 static void drop_needless_none(const struct master_server *m, struct policy_change *change)
 {
-    if (!policy_sets(&change->to, POLICY_CODE) || change->to.code.k != 0 ||
-        code_effect_has_shards(m, fsm_collection_hash(change->to.collection)))
-        return;
-    change->to.fields &= ~(uint32_t)POLICY_CODE;
-    if (raft_cluster_fsm(m->raft)->feature_version < FEATURE_SHARDS)
-        change->replaces &= ~(uint32_t)POLICY_CODE;
-}
-
-/* Nor must the removal of cold settings that no policy has had. */
-static void drop_needless_cold(const struct master_server *m, struct policy_change *change)
-{
-    if (!policy_sets(&change->to, POLICY_COLD) && raft_cluster_fsm(m->raft)->feature_version < FEATURE_PLACEMENT)
-        change->replaces &= ~(uint32_t)POLICY_COLD;
+    if (policy_sets(&change->to, POLICY_CODE) && change->to.code.k == 0 &&
+        !code_effect_has_shards(m, fsm_collection_hash(change->to.collection)))
+        change->to.fields &= ~(uint32_t)POLICY_CODE;
 }
 
 /* As in an assign, a name must be plain or derived, unless the collection was taken over from SeaweedFS.  check_change() examines a
@@ -301,8 +291,6 @@ static bool check_change(struct policy_request *r)
         http_reply_error(q->http, 400, "-coldAfter needs -coldDisk");
         return false;
     }
-    if (rc == 0 && r->effect.changed != 0)
-        rc = policy_check_masters(q->master, &r->commit.change, why);
     if (rc == 0)
         rc = policy_effect_check(q->master, &r->effect, why);
     if (rc == 0 && moves_shards(r))
@@ -324,8 +312,6 @@ static void apply(struct policy_request *r)
     r->commit.arg = r;
     if (r->needs_force[0] != '\0' && !http_params_bool(&q->params, "force", false))
         http_reply_error(q->http, 409, "%s: add -force to set the policy anyway", r->needs_force);
-    else if (r->effect.changed == 0 && raft_cluster_fsm(q->master->raft)->feature_version < FEATURE_POLICIES)
-        reply(r, true);
     else if (policy_commit(q->master, &r->commit, why) != 0)
         master_reply_rejected(q, 503, "leader", "%s", why);
     else
@@ -368,7 +354,6 @@ static void evaluate(struct policy_request *r)
 
     r->names_code = (change->replaces & POLICY_CODE) != 0;
     drop_needless_none(m, change);
-    drop_needless_cold(m, change);
     inherit_replication(r);
     policy_effect_of(m, change, &r->effect);
     if (r->names_code && change->to.code.k != 0 && http_params_get(&r->req->params, "domain").p == NULL) {

@@ -13,33 +13,12 @@
 #include "master/repair/drain.h"
 #include "needle/err.h"
 
-static bool has_one_server_with_disks(const struct topology *t)
-{
-    return t->node_count == 1 && t->nodes->up && t->nodes->disk_count > 1;
-}
-
-struct repair *master_req_planner(struct master_req *q, bool for_plan)
-{
-    struct master_server *m = q->master;
-    bool is_alone = has_one_server_with_disks(&m->topology);
-    bool lacks_sets = is_alone && raft_cluster_fsm(m->raft)->sets.rows.count < m->topology.volume_count; /* they have just begun */
-
-    if (controller_is_active(m->controller) ? planner_ready(m->repair) && !(for_plan && lacks_sets) : for_plan && is_alone)
-        return m->repair;
-    if (controller_is_active(q->master->controller))
-        master_reply_rejected(q, 503, "starting", "%s", replica_status_why_not_ready(q->master));
-    else
-        http_reply_error(q->http, 409, "%s", replica_status_why_not_ready(q->master));
-    return NULL;
-}
-
-bool master_req_may_move(struct master_req *q)
+struct repair *master_req_planner(struct master_req *q)
 {
     if (planner_ready(q->master->repair))
-        return true;
-    raft_cluster_want_sets(q->master->raft);
-    master_reply_rejected(q, 503, "starting", "the masters are starting to keep replica sets, which all of them must support");
-    return false;
+        return q->master->repair;
+    master_reply_rejected(q, 503, "starting", REPLICA_STATUS_NOT_READY);
+    return NULL;
 }
 
 static bool asks(const struct master_req *q, const char *what)
@@ -69,26 +48,22 @@ static void end_array_and_reply(struct master_req *q, struct jsonw *w)
     master_reply_json(q, 200, w);
 }
 
-/* A single server has nothing to repair from, and can only give its missing directories up. */
 void master_repair(struct master_req *q)
 {
-    struct master_server *m = q->master;
-    uint32_t lost = !controller_is_active(m->controller) || planner_ready(m->repair) ? unseen_volumes_give_up(m) : 0;
-    struct repair *r = lost > 0 && !controller_is_active(m->controller) ? NULL : master_req_planner(q, false);
+    struct repair *r = master_req_planner(q);
     struct jsonw w;
 
-    if (r == NULL && lost == 0)
+    if (r == NULL)
         return;
+    uint32_t lost = unseen_volumes_give_up(q->master);
     struct reporter s = master_req_begin_story(q, &w);
 
     if (lost > 0)
         reportf(&s, "%s now declared lost.", phrase_count(lost, "missing directory is", "missing directories are").text);
-    if (r != NULL) {
-        r->hurry_ms = planner_now_ms(r);
-        planner_wake(r);
-        coding_wake(m->coding);
-        reportf(&s, "Missing replicas are now rebuilt without waiting for -repairDelay; `dfs cluster status` shows the progress.");
-    }
+    r->hurry_ms = planner_now_ms(r);
+    planner_wake(r);
+    coding_wake(q->master->coding);
+    reportf(&s, "Missing replicas are now rebuilt without waiting for -repairDelay; `dfs cluster status` shows the progress.");
     end_array_and_reply(q, &w);
 }
 
@@ -124,14 +99,11 @@ static void end_balance_document(const struct master_req *q, struct jsonw *w, co
     jsonw_object_end(w);
 }
 
-/* A leader of 0.5.0 has left no run in the log, so the next one starts again for a client that follows it. */
 static void follow_balance(struct master_req *q, struct repair *r)
 {
     struct jsonw w;
     struct reporter s = master_req_begin_story(q, &w);
 
-    if (!r->balancer.knows_run && asks(q, "apply"))
-        balancer_request(r, NULL);
     balancer_say_run(r, &s);
     end_balance_document(q, &w, NULL);
     master_reply_json(q, 200, &w);
@@ -273,7 +245,7 @@ void master_balance(struct master_req *q)
         configure_balance(q, mode);
         return;
     }
-    struct repair *r = master_req_planner(q, !cancel && !follow);
+    struct repair *r = master_req_planner(q);
 
     if (r == NULL)
         return;
@@ -285,8 +257,7 @@ void master_balance(struct master_req *q)
         master_reply_rejected(q, 503, "starting", "the leader is counting the shards: try again");
     } else {
         balance_plan(r, false, &plan);
-        if (plan.count == 0 || !asks(q, "apply") || master_req_may_move(q))
-            reply_balance(q, r, &plan);
+        reply_balance(q, r, &plan);
     }
 }
 
@@ -341,7 +312,7 @@ static void on_drain_set(void *arg, int rc, const char *why)
 
 void master_drain(struct master_req *q)
 {
-    struct repair *r = master_req_planner(q, false);
+    struct repair *r = master_req_planner(q);
     struct stats_examples missing = {0};
     bool on = false, cancel = asks(q, "cancel");
     const char *url = server_of(q);
@@ -364,7 +335,7 @@ void master_drain(struct master_req *q)
 
 void master_accept(struct master_req *q)
 {
-    struct repair *r = master_req_planner(q, false);
+    struct repair *r = master_req_planner(q);
     struct stats_examples said = {0};
     struct jsonw w;
     uint64_t id;

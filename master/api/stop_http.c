@@ -249,7 +249,7 @@ void master_ok_to_stop(struct master_req *q)
         http_reply_error(q->http, 400, "seconds must be a number up to %u", PLANNED_STOP_MAX_S);
         return;
     }
-    if (controller_is_active(m->controller) ? !planner_ready(m->repair) : lookup_starting(m)) {
+    if (!planner_ready(m->repair)) {
         master_reply_rejected(q, 503, "starting", "the leader is still counting the replicas: try again");
         return;
     }

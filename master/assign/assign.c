@@ -112,7 +112,6 @@ int assign_layout(struct assign *a, struct volume_layout **out)
     if (collection_holds_journals(role) && a->is_upload && keyring_enforced())
         return refuse(a, DFS_EINVAL, 406, "collection '%.100s' " COLLECTION_OF_GATEWAYS " and takes no uploads", collection);
     a->filter.role = role;
-    a->filter.is_derived = collection_is_derived(collection);
     if (role != COLLECTION_USER && !ttl_is_none(ttl))
         return refuse(a, DFS_EINVAL, 406, "collection '%.100s' " COLLECTION_OF_GATEWAYS " and cannot have a TTL", collection);
     const struct collection_policy *policy = policy_find(m, collection);

@@ -133,8 +133,6 @@ static bool knows_all_replicas(struct master_server *m, const struct topo_volume
     struct set_view s;
 
     *generation = 0;
-    if (raft_cluster_fsm(m->raft)->feature_version < FEATURE_SETS)
-        return v->replica_count == 1 && replica_placement_copies(v->layout->placement) == 1 && !lookup_lacks_directory(m);
     if (!controller_is_active(m->controller) || !set_view_get(m->controller, v->id, &s))
         return false;
     FOREACH_REPLICA (c, &s)

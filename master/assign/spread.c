@@ -314,8 +314,7 @@ bool spread_wants_volume(struct grower *g, struct volume_layout *l, enum spread_
     double best = worth_of(&(struct search){g, l, load, INFINITY}, where);
 
     for (uint32_t i = 0; i < count && (best == 0 || seeks_space); i++) {
-        struct placement_filter there = {
-            .data_node = bytes_str(candidates[i]->url), .role = where->role, .is_derived = where->is_derived};
+        struct placement_filter there = {.data_node = bytes_str(candidates[i]->url), .role = where->role};
         double worth = worth_of(&s, &there);
 
         if (worth > best) {

@@ -206,13 +206,3 @@ bool locations_give_up(struct locations *p, const char *uuid, const char *server
 
     return location != NULL && strcmp(location->server, server) == 0 && give_up(p, location);
 }
-
-uint32_t locations_give_up_lost(struct locations *p)
-{
-    const struct fsm *a = raft_cluster_fsm(p->raft);
-    uint32_t count = 0;
-
-    for (uint32_t i = 0; i < a->location_count && load(p); i++)
-        count += give_up(p, &a->locations[i]);
-    return count;
-}

@@ -41,9 +41,8 @@ struct data_node *locations_server(const struct locations *p, uint32_t number);
 /* Whether the location's server is up without it, and it has not been given up.  While the log has no replica sets, this is the
  * only record of a loss. */
 bool locations_is_lost(const struct locations *p, const struct fsm_location *location);
-/* Proposes to give up all lost locations, until they come back; returns how many. */
-uint32_t locations_give_up_lost(struct locations *p);
-/* The same for one directory of this server, such as one that its heartbeats report as released.  False if it is not lost. */
+/* Proposes to give up a directory of this server until it comes back, such as one that its heartbeats report as released.  False
+ * if it is not lost. */
 bool locations_give_up(struct locations *p, const char *uuid, const char *server);
 
 #endif

@@ -1,6 +1,6 @@
 /* Stores planned stops as locks.  The name has the number of a location or the id of a master, and the token has the start and
  * the duration.  The client is a number that tells the process from its successor: dividing_ms, or the master's incarnation.
- * Release 0.6.0 leaves the client and the message empty, and ignores them and the stops of masters. */
+ * A lock that release 0.6.0 has stored has no client and no message. */
 #include "master/base/planned_stops.h"
 
 #include <inttypes.h>

@@ -3,7 +3,7 @@
  * that does not stop with a volume server has a planned stop of its own, which serves only the second purpose.
  *
  * Each is stored in the Raft log as a lock that no client can take.  It therefore needs no feature version, and is usable
- * during a rolling upgrade.  A leader of release 0.5.0 releases it like any lock that is not renewed.  Runs on the
+ * during a rolling upgrade.  Runs on the
  * master's loop. */
 #ifndef DFS_MASTER_BASE_PLANNED_STOPS_H
 #define DFS_MASTER_BASE_PLANNED_STOPS_H

@@ -124,17 +124,11 @@ void code_effect_of(struct master_server *m, const struct collection_policy *aft
 
 static bool servers_are_registering(const struct master_server *m)
 {
-    uint32_t modern = 0;
-
-    TOPOLOGY_FOREACH_NODE (n, &m->topology) {
-        if (!n->up || !n->keeps_sets)
-            continue;
-        if (controller_is_active(m->controller) &&
+    TOPOLOGY_FOREACH_NODE (n, &m->topology)
+        if (n->up && n->keeps_sets &&
             (n->loading || !controller_sees_live(n) || (n->uuid_count > 0 && controller_location(m->controller, n, 0) == 0)))
             return true;
-        modern++;
-    }
-    return modern > 1 && !controller_is_active(m->controller);
+    return false;
 }
 
 static uint32_t count_capable_servers(const struct topology *t)
@@ -142,7 +136,7 @@ static uint32_t count_capable_servers(const struct topology *t)
     uint32_t count = 0;
 
     TOPOLOGY_FOREACH_NODE (n, t)
-        count += data_node_takes_data(n) && shard_sets_supported(n);
+        count += data_node_takes_data(n) && controller_sees_live(n);
     return count;
 }
 
@@ -150,7 +144,7 @@ static bool can_place(struct master_server *m, const struct code_effect *e, char
 {
     struct shard_placement p = {.rules = e->policy.code, .disk_type = DISK_TYPE_ANY, .shard_bytes = SHARD_BLOCK_BYTES};
 
-    if (!controller_is_active(m->controller)) {
+    if (m->topology.node_count < 2) {
         snprintf(missing, cap, "erasure coding needs at least two volume servers");
         return false;
     }

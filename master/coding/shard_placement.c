@@ -10,7 +10,7 @@
 #include "needle/check.h"
 
 /* Why a server offers no directory.  Where several directories differ, the last in this order is reported. */
-enum refusal { REFUSAL_DOWN, REFUSAL_TOO_OLD, REFUSAL_CLOSED, REFUSAL_DISK_TYPE, REFUSAL_FULL, REFUSAL_TAKEN, REFUSAL_NONE };
+enum refusal { REFUSAL_DOWN, REFUSAL_LEGACY, REFUSAL_CLOSED, REFUSAL_DISK_TYPE, REFUSAL_FULL, REFUSAL_TAKEN, REFUSAL_NONE };
 
 /* Of two directories, the one with the lesser first differing field is better. */
 struct rank {
@@ -73,8 +73,8 @@ static enum refusal server_refusal(const struct data_node *n)
 {
     if (!n->up || (n->keeps_sets && !controller_sees_live(n)))
         return REFUSAL_DOWN;
-    if (!shard_sets_supported(n))
-        return REFUSAL_TOO_OLD;
+    if (!controller_sees_live(n))
+        return REFUSAL_LEGACY;
     return data_node_takes_data(n) && !n->loading ? REFUSAL_NONE : REFUSAL_CLOSED;
 }
 
@@ -187,7 +187,7 @@ static void list_refusals(const struct coding *c, const struct shard_placement *
 {
     static const char *const words[REFUSAL_TAKEN][2] = {
         [REFUSAL_DOWN] = {"server is down", "servers are down"},
-        [REFUSAL_TOO_OLD] = {"server runs SeaweedFS or an older dfs", "servers run SeaweedFS or an older dfs"},
+        [REFUSAL_LEGACY] = {"server runs SeaweedFS", "servers run SeaweedFS or an older dfs"},
         [REFUSAL_CLOSED] = {"server accepts no new data", "servers accept no new data"},
         [REFUSAL_DISK_TYPE] = {"server has no disk of the right type", "servers have no disk of the right type"},
         [REFUSAL_FULL] = {"server has no room", "servers have no room"},

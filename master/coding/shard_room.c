@@ -7,7 +7,6 @@
 #include "master/coding/space.h"
 #include "master/repair/claims.h"
 #include "master/topology/disk_report.h"
-#include "master/topology/file_bytes.h"
 #include "needle/erasure/stub.h"
 
 /* Outside the reserve, a file needs its length plus 1/SPARE_PART of it, for its manifest and for concurrent writes. */
@@ -66,7 +65,7 @@ static uint64_t replica_bytes_at(const struct coded_volume *v, const struct data
 {
     FOREACH_REPLICA (r, &v->replicas.set_view)
         if (replica_serves(r) && r->node == n && r->dir == dir)
-            return replica_file_bytes(v->replicas.set_view.volume, r->replica);
+            return replica_disk_bytes(r->replica);
     return 0;
 }
 

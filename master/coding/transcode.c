@@ -323,8 +323,8 @@ static bool may_encode(struct coding *c, const struct coded_volume *v, const str
         return false;
     }
     FOREACH_REPLICA (r, view) {
-        if (replica_serves(r) && !r->supports_shards) {
-            reportf(waits, "Volume %u has a replica on %s, which runs SeaweedFS or an older dfs. Upgrade that server.", v->id,
+        if (replica_serves(r) && r->legacy) {
+            reportf(waits, "Volume %u has a replica on %s, which runs SeaweedFS. Upgrade that server.", v->id,
                     r->url);
             return false;
         }

@@ -356,7 +356,6 @@ static uint64_t volumes_that_fit(const struct grower *g, const struct volume_lay
     struct room_query q = {.placement = l->placement,
                            .disk_type = l->disk_type,
                            .role = volume_layout_role(l),
-                           .is_derived = collection_is_derived(l->collection),
                            .heard_since_ms = UINT64_MAX};
     struct collection_room room = room_of_placement(g->topology, &q);
 
@@ -422,7 +421,6 @@ static void keep_request(struct volume_growth *g, const struct growth_request *r
     if (r->preallocate_bytes == 0)
         g->request.preallocate_bytes = g->grower->preallocate_bytes;
     g->request.filter.role = volume_layout_role(g->layout);
-    g->request.filter.is_derived = collection_is_derived(g->layout->collection);
     /* Vacuum and hole punching keep those of journals small.  With 0, a server would apply -volumePreallocate itself. */
     if (volume_layout_holds_journals(g->layout))
         g->request.preallocate_bytes = SUPERBLOCK_BYTES;

@@ -85,18 +85,18 @@ static bool has_failed(const struct placing *p, const struct data_node *n)
     return p->dry_run == WITHOUT_FAILED ? n->backoffs != 0 : p->dry_run != WITH_FAILED && n->backoff_until_ms > p->now_ms;
 }
 
-static bool is_too_old(const struct placing *p, const struct data_node *n)
+static bool is_unsupported(const struct placing *p, const struct data_node *n)
 {
-    return !data_node_supports(n, p->filter->role, p->filter->is_derived);
+    return !data_node_supports(n, p->filter->role);
 }
 
 static bool usable(const struct placing *p, const struct data_node *n)
 {
-    if (is_too_old(p, n))
+    if (is_unsupported(p, n))
         return false;
     if (is_absent(p, n))
         return p->absent < p->absent_max && n->keeps_sets && had_slots(p, n);
-    if (p->absent_max > 0 && !n->supports_degraded_writes)
+    if (p->absent_max > 0 && !n->attends)
         return false;
     return has_slot(p, n) && !has_failed(p, n) &&
            (!p->prompt || data_node_silence_ms(n, p->now_ms) < DATA_NODE_SILENT_MS);
@@ -349,7 +349,7 @@ static void count_location(struct distinct_count *c, const struct data_node *n, 
 
 /* How many servers were excluded for each reason, with examples where those help. */
 struct tally {
-    uint32_t up, down, full, no_room, elsewhere, resting, maintenance, avoided, loading, other_type, too_old;
+    uint32_t up, down, full, no_room, elsewhere, resting, maintenance, avoided, loading, other_type, unsupported;
     const struct data_node *no_room_at[NO_ROOM_SHOWN];
     const char *resting_text;
     struct distinct_count centers, racks; /* of those that are left */
@@ -365,8 +365,8 @@ static void tally_node(struct tally *t, const struct placing *p, const struct da
     t->loading += n->loading;
     if (n->maintenance) {
         t->maintenance++;
-    } else if (is_too_old(p, n)) {
-        t->too_old++;
+    } else if (is_unsupported(p, n)) {
+        t->unsupported++;
     } else if (!data_node_takes_data_on(n, p->disk_type)) {
         t->avoided++;
     } else if (data_node_disks(n, p->disk_type).max_volumes == 0 && n->max_volumes > 0) {
@@ -417,7 +417,7 @@ static void add_servers(struct text *out, const struct tally *t, const char *dis
 {
     const char *s = t->up == 1 ? "" : "s";
 
-    if (t->full + t->no_room + t->elsewhere + t->maintenance + t->avoided + t->resting + t->loading + t->other_type + t->too_old ==
+    if (t->full + t->no_room + t->elsewhere + t->maintenance + t->avoided + t->resting + t->loading + t->other_type + t->unsupported ==
         0) {
         add(out, "%u volume server%s up", t->up, s);
         if (t->down > 0)
@@ -425,8 +425,8 @@ static void add_servers(struct text *out, const struct tally *t, const char *dis
         return;
     }
     add(out, "of %u running volume server%s", t->up, s);
-    if (t->too_old > 0)
-        add(out, ", %u had a version that is too old for this collection", t->too_old);
+    if (t->unsupported > 0)
+        add(out, ", %u ran SeaweedFS, which cannot hold this collection", t->unsupported);
     if (t->other_type > 0)
         add(out, ", %u had no usable disk of type '%s'", t->other_type, disk_type);
     if (t->full > 0)

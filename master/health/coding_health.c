@@ -12,16 +12,6 @@ struct unknown_shards {
     struct unknown_shard first;
 };
 
-static bool has_used_coding(const struct master_server *m)
-{
-    return raft_cluster_fsm(m->raft)->feature_version >= FEATURE_SHARDS;
-}
-
-static const struct coding_stats *stats_of(const struct master_server *m)
-{
-    return has_used_coding(m) ? coding_stats(m->coding) : NULL;
-}
-
 static void add_unknown(void *arg, const struct unknown_shard *u)
 {
     struct unknown_shards *all = arg;
@@ -148,7 +138,7 @@ static void check_unknown(const struct cluster_check *e)
 
 void check_coding(const struct cluster_check *e)
 {
-    const struct coding_stats *stats = stats_of(e->master);
+    const struct coding_stats *stats = coding_stats(e->master->coding);
     struct finding f = finding_of(FINDING_UNKNOWN, SEVERITY_AT_RISK, e->master->self);
 
     check_unknown(e);
@@ -167,24 +157,24 @@ void check_coding(const struct cluster_check *e)
 
 bool coding_needs_operator(const struct master_server *m)
 {
-    return stats_of(m) != NULL && stats_of(m)->all.unreadable + stats_of(m)->blocked_shards > 0;
+    return coding_stats(m->coding) != NULL && coding_stats(m->coding)->all.unreadable + coding_stats(m->coding)->blocked_shards > 0;
 }
 
 void coding_say_summary(const struct master_server *m, const struct reporter *s)
 {
-    if (stats_of(m) != NULL)
-        coding_counts_say_summary(&stats_of(m)->all, s);
+    if (coding_stats(m->coding) != NULL)
+        coding_counts_say_summary(&coding_stats(m->coding)->all, s);
 }
 
 void coding_status_json(const struct master_server *m, struct jsonw *w)
 {
-    if (stats_of(m) != NULL)
-        coding_counts_json(&stats_of(m)->all, w);
+    if (coding_stats(m->coding) != NULL)
+        coding_counts_json(&coding_stats(m->coding)->all, w);
 }
 
 void coding_status_page(const struct master_server *m, struct text_buffer *out)
 {
-    const struct coding_stats *stats = stats_of(m);
+    const struct coding_stats *stats = coding_stats(m->coding);
     struct reporter s = {loop_wall_s(m->loop), say_in_html, out};
 
     if (stats == NULL || stats->all.volumes + stats->all.unsettled == 0)
@@ -198,7 +188,7 @@ void coding_status_page(const struct master_server *m, struct text_buffer *out)
 
 void coding_metrics(const struct master_server *m, struct text_buffer *out)
 {
-    const struct coding_stats *stats = stats_of(m);
+    const struct coding_stats *stats = coding_stats(m->coding);
     struct metric_family f;
 
     if (stats == NULL)

@@ -144,7 +144,7 @@ static void report_full_subvolumes(const struct cluster_check *e, const struct p
 
     finding_say(f.what, "%s has %s at %u %% of a quota or more.", subject_of(p).text,
                 phrase_count(p->view.report.fs.full_subvolumes, "subvolume", "subvolumes").text, FS_FULL_PERCENT);
-    if (fs_is_nearly_full(&fullest.usage)) { /* the list lags the count, and release 0.4.0 sends none */
+    if (fs_is_nearly_full(&fullest.usage)) { /* the list lags the count */
         finding_say(f.what, "The fullest is '%s'.", fullest.name);
         advise_higher_quota(e, fullest.name, &fullest.usage, &f);
     }

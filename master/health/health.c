@@ -212,7 +212,7 @@ static bool check_completeness(const struct cluster_check *e)
     if (!master_leads(m))
         finding_say(f.what, "The leader, %s, has not reported the state of the replicas to %s.", master_name(m->leader).text,
                     m->self);
-    else if (e->stats == NULL && (controller_is_active(m->controller) || (lookup_starting(m) && m->topology.nodes_up > 0)))
+    else if (e->stats == NULL)
         finding_say(f.what, "%s has just become the leader, and is still counting the replicas.", m->self);
     else
         return true;
@@ -355,14 +355,12 @@ static void check_all(struct health *h, uint64_t now_s, struct write_dry_run *wr
     findings_summarize(e.out, overview);
 }
 
-/* The leader does not know this master's certificate, and a leader of release 0.1.0 does not compare versions. */
+/* The leader does not know this master's certificate. */
 static void repeat_leader(struct health *h, uint64_t now_s)
 {
     findings_copy(&h->next, &h->leaders);
     certificate_check(h->master->self, now_s, &h->next);
     security_check(h->master->self, &h->next);
-    if (findings_find(&h->next, FINDING_VERSIONS, "") == NULL)
-        check_versions(h->master, &h->next);
     findings_date(&h->next, &h->shown, now_s);
     if (h->next.of_kind[FINDING_CERTIFICATE] > 1)
         findings_group(&h->next);

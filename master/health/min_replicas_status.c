@@ -37,36 +37,21 @@ static void check_dissent(const struct min_replicas_decision *d, enum min_replic
     findings_add(out, &f);
 }
 
-static void check_older_master(const struct raft_view *view, enum min_replicas wanted, struct findings *out)
-{
-    struct finding f = finding_of(FINDING_MASTERS, SEVERITY_FINE, "");
-
-    for (const struct raft_member *m = view->members; m < view->members + view->member_count; m++) {
-        if (m->up && m->feature_version >= FEATURE_MIN_REPLICAS)
-            continue;
-        finding_say(f.what, "-minReplicas %s is not in effect yet, because the master %s %s.", min_replicas_name(wanted),
-                    master_name(m->address).text, m->up ? "runs an older version" : "is down");
-        finding_say(f.advice, "%s that master.", m->up ? "Upgrade" : "Start or remove");
-        findings_add(out, &f);
-        return;
-    }
-}
-
-static void check_older_servers(const struct master_server *m, struct findings *out)
+static void check_legacy_servers(const struct master_server *m, struct findings *out)
 {
     struct finding f = finding_of(FINDING_OTHER, SEVERITY_FINE, "");
     const struct data_node *example = NULL;
     uint32_t count = 0;
 
     TOPOLOGY_FOREACH_NODE(n, &m->topology) {
-        if (!n->up || (n->keeps_sets && (!controller_sees_live(n) || n->supports_degraded_writes)))
+        if (!n->up || n->keeps_sets)
             continue;
         example = n;
         count++;
     }
     if (example == NULL)
         return;
-    finding_say(f.what, "%s SeaweedFS or a dfs without -minReplicas, for example %s.",
+    finding_say(f.what, "%s SeaweedFS, for example %s.",
                 phrase_count(count, "volume server runs", "volume servers run").text, example->url);
     finding_say(f.doing, "A volume with a replica on such a server needs all its replicas to accept writes.");
     findings_add(out, &f);
@@ -77,16 +62,12 @@ void min_replicas_check(const struct master_server *m, struct findings *out)
     const struct fsm *state = raft_cluster_fsm(m->raft);
     struct min_replicas_decision d = min_replicas_decide(raft_view(m->raft), state);
 
-    if (state->feature_version >= FEATURE_SETS)
-        snprintf(out->min_replicas, sizeof out->min_replicas, "%s", min_replicas_name(state->min_replicas));
+    snprintf(out->min_replicas, sizeof out->min_replicas, "%s", min_replicas_name(state->min_replicas));
     if (m->leader[0] == '\0')
         return;
     check_dissent(&d, state->min_replicas, out);
-    if (d.wanted != state->min_replicas && state->feature_version < FEATURE_MIN_REPLICAS &&
-        !min_replicas_awaits_servers(m, d.wanted))
-        check_older_master(raft_view(m->raft), d.wanted, out);
     if (state->min_replicas != MIN_REPLICAS_ALL && controller_is_active(m->controller))
-        check_older_servers(m, out);
+        check_legacy_servers(m, out);
 }
 
 void min_replicas_metrics(const struct master_server *m, struct text_buffer *out)

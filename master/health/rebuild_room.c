@@ -43,7 +43,7 @@ static bool may_take_shard(struct trial *t, const struct shard_set_view *s, cons
 {
     uint32_t dirs = 0, shards = 0;
 
-    if (n == t->lost || !data_node_takes_data(n) || !shard_sets_supported(n))
+    if (n == t->lost || !data_node_takes_data(n) || !controller_sees_live(n))
         return false;
     t->looks++;
     for (const struct node_uuid *dir = n->uuids; dir < n->uuids + n->uuid_count; dir++)

@@ -21,24 +21,12 @@ static const struct {
     {TRAIT_DEGRADED, "Degraded", "degraded"},      {TRAIT_CONVERTING, "Converting", "converting"},
 };
 
-static bool has_lone_server(const struct master_server *m)
-{
-    return !controller_is_active(m->controller) && m->topology.nodes_up + m->topology.nodes_away < 2;
-}
-
-const char *replica_status_why_not_ready(const struct master_server *m)
-{
-    if (controller_is_active(m->controller))
-        return "The leader is still counting the replicas.";
-    return "Replicas are managed once two volume servers are online and all masters run a version with replica sets.";
-}
-
 static bool is_settled(const struct master_server *m)
 {
     const struct repair *r = m->repair;
 
     if (!planner_ready(r))
-        return has_lone_server(m);
+        return false;
     return repair_stats_settled(&r->repair_stats) && !r->stale && !balancer_is_active(r) && controller_is_idle(m->controller);
 }
 
@@ -52,10 +40,9 @@ static void say_summary(const struct master_server *m, const struct reporter *s)
 {
     if (planner_ready(m->repair))
         repair_stats_describe(&m->repair->repair_stats, has_loss(health_findings(m)), s);
-    else if (!has_lone_server(m))
-        s->say(s->arg, replica_status_why_not_ready(m));
-    if (!has_lone_server(m))
-        min_replicas_say(m, s);
+    else
+        s->say(s->arg, REPLICA_STATUS_NOT_READY);
+    min_replicas_say(m, s);
     if (planner_ready(m->repair) && raft_cluster_fsm(m->raft)->balance.mode == BALANCE_MODE_UNSET)
         balancer_say_mode(m->repair, s);
 }
@@ -99,7 +86,7 @@ void replica_status_page(const struct master_server *m, struct text_buffer *out)
 {
     struct reporter s = {loop_wall_s(m->loop), say_in_html, out};
 
-    if (!master_leads(m) || has_lone_server(m))
+    if (!master_leads(m))
         return;
     text_printf(out, "<section id='copies'><h2>Replicas</h2>");
     say_summary(m, &s);

@@ -10,7 +10,8 @@ void replica_status_json(const struct master_server *m, struct jsonw *w);
 /* Each appends its part. */
 void replica_status_page(const struct master_server *m, struct text_buffer *out);
 void replica_status_metrics(const struct master_server *m, struct text_buffer *out);
-/* Why the leader's planner is not ready: a static sentence. */
-const char *replica_status_why_not_ready(const struct master_server *m);
+
+/* Why the leader's planner is not ready. */
+#define REPLICA_STATUS_NOT_READY "The leader is still counting the replicas."
 
 #endif

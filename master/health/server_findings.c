@@ -170,23 +170,10 @@ static void report_directory_lost(const struct cluster_check *e, const char *url
     findings_add(e->out, &f);
 }
 
-/* While the cluster has only one server, the Raft log records its directories, but not their contents. */
-static void check_locations(const struct cluster_check *e)
-{
-    const struct master_server *m = e->master;
-    const struct fsm *a = raft_cluster_fsm(m->raft);
-
-    for (uint32_t i = 0; i < a->location_count && sequencer_max_volume_id(m->sequencer) > 0; i++)
-        if (locations_is_lost(&m->grower.plans.locations, &a->locations[i]))
-            report_directory_lost(e, a->locations[i].server,
-                                  m->topology.volume_count == 0 ? SEVERITY_UNREADABLE : SEVERITY_AT_RISK);
-}
-
-/* A missing directory of a single server is reported by check_locations(). */
 static void check_unseen_volumes(const struct cluster_check *e)
 {
     const struct master_server *m = e->master;
-    const struct fsm_location *l = controller_is_active(m->controller) ? unseen_volumes_next_location(m, NULL) : NULL;
+    const struct fsm_location *l = unseen_volumes_next_location(m, NULL);
     uint32_t unknown = unseen_volumes_count_unknown(m);
     struct finding f = finding_of(FINDING_DIRECTORY_MISSING, SEVERITY_AT_RISK, "");
 
@@ -382,8 +369,6 @@ void check_servers(const struct cluster_check *e)
     check_offline_servers(e);
     if (!master_leads(e->master))
         return;
-    if (!controller_is_active(e->master->controller))
-        check_locations(e);
     check_unseen_volumes(e);
     check_unlisted_dirs(e);
     check_other_clocks(e);

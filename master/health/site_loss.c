@@ -113,7 +113,7 @@ static void add_server(struct site_count *c, const struct data_node *n)
     }
 }
 
-/* A master without -dataCenter, such as one of release 0.4.0, is where the volume servers of its host are.  NULL: unknown. */
+/* A master without -dataCenter is where the volume servers of its host are.  NULL: unknown. */
 static const char *data_center_of(const struct topology *t, const struct raft_member *m)
 {
     const char *found = NULL;

@@ -8,7 +8,7 @@
  *   3. The leader tells the loser whom it has lost to.  The loser repeats that in its heartbeats until it is restarted, so no
  *      master accepts it while the winner is offline.
  *
- * Servers of SeaweedFS and older versions of dfs report no times: beside them the first to register stays.  Runs on the master's
+ * Servers of SeaweedFS report no times: beside them the first to register stays.  Runs on the master's
  * loop. */
 #ifndef DFS_MASTER_HEARTBEAT_DUPLICATES_H
 #define DFS_MASTER_HEARTBEAT_DUPLICATES_H

@@ -36,6 +36,7 @@
 #include "net/grpc/grpc.h"
 #include "net/health/findings_format.h"
 #include "net/pb/master.pb-c.h"
+#include "net/previous_release.h"
 #include "net/sys/log.h"
 
 #define MISSED_BEATS_MAX 3u
@@ -118,31 +119,6 @@ static bool review(struct master_server *m, struct data_node *n, const MasterPb_
     return n->up;
 }
 
-static bool is_of_legacy_node(const struct grpc_call *stream)
-{
-    struct proof_headers shown = grpc_call_proofs(stream);
-
-    return grpc_call_is_legacy(stream) || (shown.current.n == 0 && shown.legacy.n != 0);
-}
-
-/* Older volume servers talk to the others as soon as they are greeted, so those hear of them first.  joining: a stream that no node
- * has yet, or NULL. */
-static void check_legacy_nodes(struct master_server *m, const struct grpc_call *joining)
-{
-    bool any = joining != NULL && is_of_legacy_node(joining);
-
-    if (joining != NULL && !any)
-        return;
-    TOPOLOGY_FOREACH_NODE(n, &m->topology)
-        any = any || (n->stream != NULL && is_of_legacy_node(n->stream));
-    if (any)
-        proof_legacy_needed(PROOF_LEGACY_LINGER_MS);
-    if (any == m->has_legacy_nodes)
-        return;
-    m->has_legacy_nodes = any;
-    heartbeat_tell_news(m);
-}
-
 static void take_uuids(struct master_server *m, struct data_node *n, const MasterPb__Heartbeat *hb)
 {
     topology_set_uuids(&m->topology, n, hb->location_uuids, hb->n_location_uuids);
@@ -182,6 +158,18 @@ static bool follow_directories(struct master_server *m, struct data_node *n, con
     return true;
 }
 
+static bool admit_version(struct master_server *m, struct grpc_call *call, struct data_node *n, const struct node_version *version)
+{
+    char why[DATA_NODE_REJECTION_MAX];
+
+    if (!node_version_is_too_old(version))
+        return true;
+    snprintf(why, sizeof why, "it runs dfs %s, which is too old for this cluster: upgrade it to " PREVIOUS_RELEASE " or later",
+             version->release);
+    membership_reject(m, call, n, why);
+    return false;
+}
+
 /* The first beat of a stream: who is it? */
 static struct data_node *bind_node(struct master_server *m, struct grpc_call *call, const MasterPb__Heartbeat *hb)
 {
@@ -196,12 +184,13 @@ static struct data_node *bind_node(struct master_server *m, struct grpc_call *ca
     }
     if (hb->leadership == NULL && heartbeat_response_redirect(m, call))
         return NULL;
-    check_legacy_nodes(m, call);
     if (topology_node(&m->topology, &addr, &n) != 0) {
         grpc_call_finish(call, GRPC_RESOURCE_EXHAUSTED, "too many volume servers");
         return NULL;
     }
-    if (!duplicates_admit(m, call, n, hb, &loser) || !membership_admit(m, call, n, hb))
+    struct node_version version = hb->keeps_sets ? node_version_reported(hb->release, hb->commit) : (struct node_version){0};
+
+    if (!admit_version(m, call, n, &version) || !duplicates_admit(m, call, n, hb, &loser) || !membership_admit(m, call, n, hb))
         return NULL;
     if (loser != NULL) {
         duplicates_reject_loser(m, loser, n, hb);
@@ -230,12 +219,8 @@ static struct data_node *bind_node(struct master_server *m, struct grpc_call *ca
     copy_name(n->data_center, sizeof n->data_center, hb->data_center, DEFAULT_DATA_CENTER);
     copy_name(n->rack, sizeof n->rack, hb->rack, DEFAULT_RACK);
     take_uuids(m, n, hb);
-    bool is_dfs = hb->keeps_sets || grpc_call_is_legacy(call);
-    n->version = is_dfs ? node_version_reported(hb->release, hb->commit) : (struct node_version){0};
+    n->version = version;
     n->keeps_sets = hb->keeps_sets;
-    n->supports_journals = hb->supports_journals;
-    n->supports_file_systems = hb->supports_file_systems;
-    n->supports_derived = hb->supports_derived;
     m->journals.were_enabled |= hb->knows_journals;
     n->named_all = false;
     controller_server_changed(m->controller, n);
@@ -357,7 +342,7 @@ static void take_bytes(struct master_server *m, struct data_node *n, const Maste
     }
 }
 
-/* Only the disk reports show the room in a journal directory, so that masters of earlier releases place no volume there. */
+/* Only the disk reports show the room in a journal directory. */
 static void take_journal_dirs(struct data_node *n)
 {
     struct node_disks *share = data_node_share(n, DISK_TYPE_JOURNAL);
@@ -387,7 +372,7 @@ static void take_capacity(struct master_server *m, struct data_node *n, const Ma
     }
     if (hb->n_disk_total_bytes + hb->n_disk_free_bytes > 0)
         take_bytes(m, n, hb);
-    if (hb->n_disks > 0 || hb->n_location_uuids > 0) /* a server that was downgraded sends only the uuids */
+    if (hb->n_disks > 0 || hb->n_location_uuids > 0) /* SeaweedFS sends only the uuids */
         data_node_set_disks(n, &m->topology.disk_types, hb->disks, hb->n_disks);
     for (size_t i = 0; i < hb->n_location_room_bytes && i < hb->n_location_uuids && i < DATA_NODE_UUIDS_MAX; i++) {
         for (uint32_t k = 0; k < n->uuid_count; k++) {
@@ -617,7 +602,6 @@ void heartbeat_sweep(struct master_server *m)
     uint64_t now_ms = loop_now_ms(m->loop), limit_ms = (uint64_t)m->options.pulse_s * 1000 * MISSED_BEATS_MAX;
 
     discount_own_pause(m, now_ms);
-    check_legacy_nodes(m, NULL);
     heartbeat_tell_news(m); /* the log may have named the collections of journals */
     count_servers(m);
     membership_settle(m, now_ms);

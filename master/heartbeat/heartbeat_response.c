@@ -10,6 +10,7 @@
 #include "needle/err.h"
 #include "net/grpc/pb_text.h"
 #include "net/pb/master.pb-c.h"
+#include "net/previous_release.h"
 
 int master_fencing_token(const void *arg, struct fencing_token *out)
 {
@@ -39,7 +40,7 @@ void heartbeat_response_send(struct master_server *m, struct data_node *n)
 
     resp.volume_size_limit = m->options.volume_size_limit_bytes;
     resp.takes_updates = true;
-    resp.no_legacy_proofs = !m->has_legacy_nodes;
+    PREVIOUS_RELEASE_FILL_GREETING(&resp);
     resp.keeps_sets = n->keeps_sets;
     resp.follows_directories = true;
     resp.preallocate = m->options.volume_preallocate;
@@ -90,8 +91,7 @@ static uint32_t add_text(uint32_t crc, const char *s)
 uint32_t heartbeat_response_digest(const struct master_server *m)
 {
     const struct raft_view *view = raft_view(m->raft);
-    uint64_t numbers[] = {view->role, master_leads(m) ? sequencer_term(m->sequencer) : 0, m->has_legacy_nodes,
-                          m->policies.limits.digest};
+    uint64_t numbers[] = {view->role, master_leads(m) ? sequencer_term(m->sequencer) : 0, m->policies.limits.digest};
     uint32_t crc = crc32c(0, numbers, sizeof numbers);
 
     crc = add_text(crc, view->leader);

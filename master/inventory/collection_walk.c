@@ -21,7 +21,7 @@ const char *const collection_state_names[] = {
 
 struct found_collection {
     uint64_t hash;
-    bool has_name, had_offline_layout;
+    bool has_name;
     bool has_unreadable, has_under_replicated; /* among the volumes that some server reports */
     char name[COLLECTION_NAME_MAX + 1];
     uint32_t replication_count;
@@ -60,7 +60,6 @@ static void offer_layout(struct collection_walk *w, struct volume_layout *l)
 
     if (c == NULL)
         return;
-    c->had_offline_layout |= l->offline_volume_id != 0;
     if (l->volume_count == 0 || c->replication_count == COLLECTION_REPLICATIONS_MAX)
         return;
     replica_placement_format(l->placement, c->replications[c->replication_count]);
@@ -144,10 +143,7 @@ static bool describe(struct master_server *m, const struct found_collection *c, 
         e->usage = totals->usage;
     e->offline_volumes = count_offline(m, e);
     e->live_bytes = e->usage.bytes - min_u64(e->usage.bytes, e->usage.volumes * SUPERBLOCK_BYTES);
-    bool has_offline =
-        fsm->feature_version >= FEATURE_SETS ? e->offline_volumes > 0 : c->had_offline_layout && m->topology.nodes_away > 0;
-
-    if (has_offline || c->has_unreadable)
+    if (e->offline_volumes > 0 || c->has_unreadable)
         e->states = e->usage.volumes > 0 ? 1u << COLLECTION_PARTLY_UNAVAILABLE : 1u << COLLECTION_UNAVAILABLE;
     else
         e->states = e->usage.volumes > 0 ? 1u << COLLECTION_OK : 1u << COLLECTION_EMPTY;

@@ -156,9 +156,7 @@ static const char *why_incomplete(const struct list_page *p)
 
     if (!master_leads(m))
         return "no leader has responded, so the list shows only what one master knows";
-    if (p->kind->is_of_volumes && !controller_is_active(m->controller) && m->topology.nodes_away > 0)
-        return "a volume server is down, and the volumes that only it has are missing from the list";
-    if (lookup_may_miss(m) || (controller_is_active(m->controller) && !planner_ready(m->repair)))
+    if (lookup_may_miss(m) || !planner_ready(m->repair))
         return "the leader or a volume server has just started, so the list may be incomplete";
     if (p->kind->is_of_volumes && lookup_lacks_directory(m))
         return "a volume server is down or lacks a data directory, and the volumes there are missing from the list";

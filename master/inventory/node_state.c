@@ -14,10 +14,18 @@ const char *const node_state_names[] = {
 };
 
 const char *const disk_state_names[] = {
-    [DISK_REPORT_OK] = "ok",           [DISK_REPORT_LOADING] = "loading", [DISK_REPORT_FULL] = "full",
-    [DISK_REPORT_READ_ONLY] = "read-only", [DISK_REPORT_STALLED] = "stalled", [DISK_REPORT_FAILED] = "failed",
-    [DISK_REPORT_MISSING] = "missing", [DISK_REPORT_UNKNOWN] = "unknown", [DISK_DOWN] = "down",
-    [DISK_DRAINING] = "draining",      [DISK_DRAINED] = "drained",        NULL,
+    [DISK_REPORT_OK] = "ok",
+    [DISK_REPORT_LOADING] = "loading",
+    [DISK_REPORT_FULL] = "full",
+    [DISK_REPORT_READ_ONLY] = "read-only",
+    [DISK_REPORT_STALLED] = "stalled",
+    [DISK_REPORT_FAILED] = "failed",
+    [DISK_REPORT_MISSING] = "missing",
+    [DISK_REPORT_UNKNOWN] = "unknown",
+    [DISK_DOWN] = "down",
+    [DISK_DRAINING] = "draining",
+    [DISK_DRAINED] = "drained",
+    NULL,
 };
 
 /* ---- servers ---- */

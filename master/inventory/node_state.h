@@ -9,11 +9,19 @@ struct data_node;
 struct master_server;
 
 #define STATE_BIT(state) (1u << (state))
-#define STATE_WORDS_MAX 128u
+#define STATE_WORDS_MAX  128u
 
 enum node_state {
-    NODE_UP, NODE_STARTING, NODE_UNRESPONSIVE, NODE_DOWN, NODE_REJECTED,
-    NODE_LEADER, NODE_STANDBY, NODE_MAINTENANCE, NODE_DRAINING, NODE_DRAINED,
+    NODE_UP,
+    NODE_STARTING,
+    NODE_UNRESPONSIVE,
+    NODE_DOWN,
+    NODE_REJECTED,
+    NODE_LEADER,
+    NODE_STANDBY,
+    NODE_MAINTENANCE,
+    NODE_DRAINING,
+    NODE_DRAINED,
 };
 
 /* The states of a report come first. */

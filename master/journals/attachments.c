@@ -149,10 +149,6 @@ int attachments_check_take(struct journal_call *call, const struct journal_regis
     struct attachment a = reg->attachment;
     int rc;
 
-    if (event == ATTACHMENT_KEEP && a.serial != 0 && g.id == 0 && is_gateway(request->reg.address)) { /* an older gateway */
-        event = ATTACHMENT_OPEN;
-        g = name_of_address(request->reg.address);
-    }
     if (event == ATTACHMENT_KEEP || reg->kind != JOURNAL_KIND_DISK)
         return 0;
     if (a.serial == 0 && event != ATTACHMENT_EXCLUDE && reg->holder != 0 && reg->holder != request->reg.holder &&

@@ -15,12 +15,12 @@
 #include "master/master.h"
 #include "master/policy/collection_names.h"
 #include "master/policy/derived.h"
-#include "master/raft/fsm_origin.h"
 #include "master/raft/members.h"
 #include "master/sets/verdict.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/cluster/attachment.h"
+#include "net/previous_release.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
 
@@ -70,7 +70,7 @@ static void finish(struct journal_call *call, int rc)
     memcpy(response->collections.data, j->data_collection, sizeof response->collections.data);
     memcpy(response->collections.s3, j->s3_collection, sizeof response->collections.s3);
     memcpy(response->collections.fs, j->fs_collection, sizeof response->collections.fs);
-    response->is_new_cluster = cluster_postdates_0_6_0(raft_cluster_fsm(call->master->raft));
+    response->is_new_cluster = PREVIOUS_RELEASE_IS_NEW_CLUSTER;
     response->space = journal_free_space(call->master, &response->reg);
     response->rooms = call->request.rooms;
     journal_measure_rooms(call->master, &response->reg, &response->rooms);
@@ -171,12 +171,6 @@ static void on_poll(void *arg)
         next = LIST_NEXT(call, polling);
         evaluate(call);
     }
-    if (LIST_EMPTY(&m->journal_calls.polling) && !m->draining) { /* a failed request must not raise the feature version later */
-        raft_cluster_want_journals(m->raft, false);
-        raft_cluster_want_file_systems(m->raft, false);
-        raft_cluster_want_disk_limits(m->raft, false);
-        raft_cluster_want_disk_clients(m->raft, false);
-    }
 }
 
 /* ---- changes ---- */
@@ -223,13 +217,9 @@ static struct journal_change change_of(const struct journal_call *call, enum jou
                                     .keeps_iops = request->keeps_iops};
 
     change.reg.attachment.serial = 0; /* only the leader computes an attachment */
-    bool stores_collections = raft_cluster_fsm(call->master->raft)->feature_version >= FEATURE_PLACEMENT;
-
-    if (!stores_collections || !collection_is_derived(change.reg.collection))
+    if (!collection_is_derived(change.reg.collection))
         change.reg.collection[0] = '\0';
-    if (!stores_collections)
-        change.reg.earlier_collections[0] = '\0';
-    if (raft_cluster_fsm(call->master->raft)->feature_version < FEATURE_DISK_CLIENTS || change.reg.plans.count == 0)
+    if (change.reg.plans.count == 0)
         change.reg.plans = (struct plan_summary){0};
     return change;
 }
@@ -238,10 +228,10 @@ static int make_change(struct journal_call *call, const struct journal_change *c
 {
     int rc = fsm_journals_check(registers_of(call->master), change);
 
-    if (rc == DFS_EAGAIN && raft_cluster_fsm(call->master->raft)->feature_version >= FEATURE_JOURNALS)
+    if (rc == DFS_EAGAIN)
         return await_commit(call, change);
     if (rc != 0)
-        return reject(call, rc == DFS_EAGAIN ? DFS_ESTALE : rc);
+        return reject(call, rc);
     return is_current(call) ? 0 : await_barrier(call);
 }
 
@@ -254,80 +244,16 @@ static int run_change(struct journal_call *call, enum journal_action action)
 
 /* ---- enabling and rebuilding ---- */
 
-static enum feature_version feature_of(const struct journal_call *call)
-{
-    return call->request.reg.kind == JOURNAL_KIND_FS || call->request.op == REGISTER_RENAME ? FEATURE_FILE_SYSTEMS
-                                                                                            : FEATURE_JOURNALS;
-}
-
-static const char *feature_text(const struct journal_call *call, enum feature_version feature)
-{
-    if (call->request.op == REGISTER_RENAME)
-        return "the renaming of disks";
-    if (call->request.op == REGISTER_PLAN || call->request.reg.plans.count != 0)
-        return "snapshot plans";
-    if (feature == FEATURE_DISK_LIMITS)
-        return "limits of disks";
-    if (feature == FEATURE_DISK_CLIENTS)
-        return call->request.op == REGISTER_ADD_KEY ? "keys for disks" : "`dfs nbd attach`";
-    return feature == FEATURE_FILE_SYSTEMS ? "file systems" : "virtual disks and S3";
-}
-
-/* Returns 0 unless a running master lacks the feature. */
-static int reject_old_master(struct journal_call *call, enum feature_version feature)
-{
-    const struct raft_view *view = raft_view(call->master->raft);
-
-    for (const struct raft_member *m = view->members; m < view->members + view->member_count; m++)
-        if (m->up && m->feature_version < feature)
-            return fail(call, DFS_EUNSUPPORTED, "the master %s runs a version without %s: upgrade all masters first",
-                        master_name(m->address).text, feature_text(call, feature));
-    return 0;
-}
-
-/* Returns 0 unless the cluster has no file systems yet, and a running node lacks them.  A server that is offline now and returns
- * with an older version gets no volume of their collection. */
+/* Returns 0 unless the cluster has no file systems yet, and still runs a volume server of SeaweedFS. */
 static int reject_nodes_without_file_systems(struct journal_call *call)
 {
     if (registers_of(call->master)->fs_collection[0] != '\0')
         return 0;
-    int rc = reject_old_master(call, FEATURE_FILE_SYSTEMS);
-
     TOPOLOGY_FOREACH_NODE (n, &call->master->topology)
-        if (rc == 0 && n->up && !n->supports_file_systems)
-            rc = fail(call, DFS_EUNSUPPORTED,
-                      "the volume server %.100s runs a version without file systems: upgrade all volume servers first", n->url);
-    return rc;
-}
-
-static bool lacks_feature(const struct journal_call *call)
-{
-    return raft_cluster_fsm(call->master->raft)->feature_version < feature_of(call);
-}
-
-static int raise_feature_version(struct journal_call *call)
-{
-    const struct raft_view *view = raft_view(call->master->raft);
-    bool is_for_fs = feature_of(call) == FEATURE_FILE_SYSTEMS;
-    const char *first = is_for_fs ? "file system" : "disk or S3 gateway";
-    char why[REGISTER_ERROR_MAX];
-    int rc = reject_old_master(call, feature_of(call));
-
-    if (rc != 0)
-        return rc;
-    snprintf(why, sizeof why, "the masters have not moved to the feature version of %s yet: try again",
-             feature_text(call, feature_of(call)));
-    for (const struct raft_member *m = view->members; m < view->members + view->member_count; m++)
-        if (!m->up)
-            snprintf(why, sizeof why, "the first %s needs all masters to be up, and %s is down",
-                     call->request.op == REGISTER_RENAME ? "rename, import or undo of a disk" : first,
-                     master_name(m->address).text);
-    rc = await_poll(call, why);
-    if (rc == WAITING && is_for_fs)
-        raft_cluster_want_file_systems(call->master->raft, true);
-    else if (rc == WAITING)
-        raft_cluster_want_journals(call->master->raft, true);
-    return rc;
+        if (n->up && !n->keeps_sets)
+            return fail(call, DFS_EUNSUPPORTED,
+                        "the volume server %.100s runs SeaweedFS, which has no file systems: upgrade all volume servers first", n->url);
+    return 0;
 }
 
 /* A content collection gets its name only when its service is first used, so that until then a user may create a collection "s3"
@@ -377,8 +303,6 @@ static int enable(struct journal_call *call, enum journal_action action)
                     offline);
     if (is_for_fs && reject_nodes_without_file_systems(call) != 0)
         return DFS_EUNSUPPORTED;
-    if (lacks_feature(call))
-        return raise_feature_version(call);
     if (action == JOURNAL_ENABLE)
         collection_names_choose(m, &names);
     else if (names.log[0] == '\0')
@@ -406,46 +330,15 @@ static int run_enable(struct journal_call *call)
     return 0;
 }
 
-/* Returns 0 once the log can store a client, a key or a snapshot plan.  A gateway would repeat the call for as long as a master is
- * down.  Any host may be a client, so only the operator's first key or plan ends an upgraded cluster's way back. */
-static int await_disk_clients(struct journal_call *call)
-{
-    const struct raft_view *view = raft_view(call->master->raft);
-    bool is_for_plan = call->request.op == REGISTER_PLAN || call->request.op == REGISTER_REBUILD_PUT;
-    bool is_for_key = call->request.op == REGISTER_ADD_KEY;
-    const char *first = is_for_plan ? "snapshot plan" : is_for_key ? "`dfs nbd key new`" : "`dfs nbd attach`";
-
-    if (raft_cluster_fsm(call->master->raft)->feature_version >= FEATURE_DISK_CLIENTS)
-        return 0;
-    if (!is_for_key && !is_for_plan && !cluster_postdates_0_7_0(raft_cluster_fsm(call->master->raft)))
-        return fail(call, DFS_EUNSUPPORTED,
-                    "this upgraded cluster has no `dfs nbd attach` until its operator runs `dfs nbd key new`, which ends the way "
-                    "back to release 0.7.0");
-    for (const struct raft_member *m = view->members; m < view->members + view->member_count; m++)
-        if (!m->up)
-            return fail(call, DFS_EUNSUPPORTED, "the first %s of a cluster needs all masters: start %s", first,
-                        master_name(m->address).text);
-    int rc = reject_old_master(call, FEATURE_DISK_CLIENTS);
-
-    if (rc == 0)
-        rc = await_poll(call, "the feature version could not be raised in time");
-    raft_cluster_want_disk_clients(call->master->raft, rc == WAITING);
-    return rc;
-}
-
 static int run_rebuild_put(struct journal_call *call)
 {
     struct journal_change change = change_of(call, JOURNAL_REBUILD_PUT);
-    int rc = call->request.reg.plans.count != 0 && registers_of(call->master)->rebuilding ? await_disk_clients(call) : 0;
 
-    if (rc != 0)
-        return rc;
     if (change.reg.kind == JOURNAL_KIND_MAP)
         memcpy(change.s3_collection, call->request.collections.s3, sizeof change.s3_collection);
-    if (change.reg.kind != JOURNAL_KIND_FS)
-        return make_change(call, &change);
-    memcpy(change.fs_collection, call->request.collections.fs, sizeof change.fs_collection);
-    return lacks_feature(call) && registers_of(call->master)->rebuilding ? raise_feature_version(call) : make_change(call, &change);
+    if (change.reg.kind == JOURNAL_KIND_FS)
+        memcpy(change.fs_collection, call->request.collections.fs, sizeof change.fs_collection);
+    return make_change(call, &change);
 }
 
 static int run_rebuild_begin(struct journal_call *call)
@@ -555,27 +448,6 @@ static int run_renew(struct journal_call *call)
     return 0;
 }
 
-static bool records_attachments(const struct journal_call *call)
-{
-    return raft_cluster_fsm(call->master->raft)->feature_version >= FEATURE_FILE_SYSTEMS;
-}
-
-/* Raises the feature version if all masters can follow.  Returns WAITING while that is worth the wait, and otherwise 0: a guest
- * gets its disk also from masters that cannot record that. */
-static int await_attachments(struct journal_call *call)
-{
-    const struct raft_view *view = raft_view(call->master->raft);
-
-    if (records_attachments(call) || clock_mono_ms() + POLL_MS >= call->give_up_ms)
-        return 0;
-    for (const struct raft_member *m = view->members; m < view->members + view->member_count; m++)
-        if (!m->up || m->feature_version < FEATURE_FILE_SYSTEMS)
-            return 0;
-    int rc = await_poll(call, "the master is stopping");
-    raft_cluster_want_file_systems(call->master->raft, rc == WAITING);
-    return rc;
-}
-
 static int run_take(struct journal_call *call)
 {
     struct journal_change change = change_of(call, JOURNAL_TAKE);
@@ -595,13 +467,8 @@ static int run_take(struct journal_call *call)
     attachments_note_clients(call, reg); /* also after the commit, which gives a new client its role */
     if (rc == 0)
         return grant_lease(call, reg, lease);
-    if (call->request.attachment == ATTACHMENT_OPEN && (rc = await_attachments(call)) != 0)
-        return rc;
-    bool is_client = name_is_client(&call->request.gateway);
-
-    if ((records_attachments(call) || is_client) && (rc = attachments_check_take(call, reg, lease, &change.reg.attachment)) != 0)
-        return rc;
-    if (is_client && (rc = await_disk_clients(call)) != 0) /* only now, so that a rejected client leaves the version as it is */
+    rc = attachments_check_take(call, reg, lease, &change.reg.attachment);
+    if (rc != 0)
         return rc;
     if (lease_begin_take(lease, reg, change.reg.holder, call->request.force, clock_mono_ms()) != 0)
         return fail(call, DFS_EBUSY, "the journal is held by %s", reg->address);
@@ -625,8 +492,6 @@ static int run_rename(struct journal_call *call)
         return rc;
     if (call->request.reg.id == 0 && register_of(call) != NULL)
         return reject(call, DFS_EEXIST);
-    if (lacks_feature(call))
-        return raise_feature_version(call);
     return call->request.reg.id != 0 ? run_change(call, JOURNAL_RENAME) : 0;
 }
 
@@ -643,46 +508,18 @@ static int run_attach(struct journal_call *call)
         return call->proposed && attachments_show_effect(call, reg) ? 0 : reject(call, DFS_ESTALE);
     if (!is_current(call))
         return await_barrier(call);
-    if ((rc = await_attachments(call)) != 0)
-        return rc;
-    if (!records_attachments(call))
-        return fail(call, DFS_EUNSUPPORTED, "the first attachment of a disk needs all masters to be up and upgraded");
     rc = attachments_next_change(call, reg, &change.reg);
     return rc != 0 ? rc : await_commit(call, &change);
 }
 
 static int run_limit(struct journal_call *call)
 {
-    bool has_feature = raft_cluster_fsm(call->master->raft)->feature_version >= FEATURE_DISK_LIMITS;
-
-    if (has_feature || register_of(call) == NULL || !rate_limit_is_set(call->request.reg.limit))
-        return run_change(call, JOURNAL_LIMIT);
-    int rc = reject_old_master(call, FEATURE_DISK_LIMITS);
-
-    if (rc == 0)
-        rc = await_poll(call, "the first limit of a disk needs all masters to be up");
-    if (rc == WAITING)
-        raft_cluster_want_disk_limits(call->master->raft, true);
-    return rc;
+    return run_change(call, JOURNAL_LIMIT);
 }
 
-/* A gateway of an earlier release cannot open a journal with a plan.  Those for disks learned of plans together with clients. */
 static int run_plan(struct journal_call *call)
 {
-    const struct gateway_list *gateways = &call->master->journals.gateways;
-    const struct journal_register *reg = register_of(call);
-    struct journal_view view;
-
-    if (reg == NULL)
-        return reject(call, DFS_ENOTFOUND);
-    for (uint32_t i = 0; reg->kind == JOURNAL_KIND_DISK && i < gateways->count; i++)
-        if (!gateways->v[i].knows_clients && listed_gateway_is_running(&gateways->v[i], clock_mono_ms()))
-            return fail(call, DFS_EUNSUPPORTED, "the gateway %s runs a version without snapshot plans: upgrade all gateways first",
-                        gateways->v[i].name.text);
-    registry_view(call->master, reg, &view);
-    if (reg->kind != JOURNAL_KIND_DISK && !view.report.accepts_plans)
-        return fail(call, DFS_EBUSY, "a gateway may run a version without snapshot plans: upgrade all gateways first");
-    return await_disk_clients(call);
+    return register_of(call) == NULL ? reject(call, DFS_ENOTFOUND) : 0;
 }
 
 static int run_request(struct journal_call *call)
@@ -758,14 +595,11 @@ static const struct disk_keys *keys_of(const struct journal_call *call)
 static int change_key(struct journal_call *call, enum entry_op op)
 {
     bool adds = op == ENTRY_ADD_DISK_KEY;
-    int rc;
 
     if ((disk_keys_find(keys_of(call), call->request.key.id) != NULL) == adds)
         return is_current(call) ? 0 : await_barrier(call);
     if (adds && keys_of(call)->count == DISK_KEYS_MAX)
         return fail(call, DFS_ETOOBIG, "the cluster has %u keys for disks, which is the limit", DISK_KEYS_MAX);
-    if ((rc = await_disk_clients(call)) != 0)
-        return rc;
     return await_entry(call, &(struct entry){.op = op, .disk_key = call->request.key});
 }
 

@@ -19,7 +19,7 @@ bool listed_gateway_is_running(const struct listed_gateway *g, uint64_t now_ms)
 bool gateway_list_add(struct gateway_list *l, const struct journal_message *announcement, uint64_t now_ms)
 {
     const struct gateway_name *gateway = &announcement->gateway;
-    struct listed_gateway row = {.name = *gateway, .seen_ms = now_ms, .knows_clients = announcement->report.knows_clients};
+    struct listed_gateway row = {.name = *gateway, .seen_ms = now_ms};
     bool is_new = true;
 
     for (uint32_t i = l->count; i-- > 0;) {

@@ -10,7 +10,6 @@ struct gateway_list {
     struct listed_gateway {
         struct gateway_name name;
         uint64_t seen_ms;
-        bool knows_clients;
         char address[ADDR_TEXT_MAX]; /* of its TCP port; "" if it has none, or does not know keys */
     } * v;
     uint32_t count, cap;

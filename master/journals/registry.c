@@ -48,9 +48,12 @@ void registry_sweep(struct master_server *m)
 
 void registry_doubt(struct master_server *m, const char *evidence)
 {
-    if (raft_cluster_fsm(m->raft)->feature_version < FEATURE_JOURNALS || m->journals.doubted)
+    const struct fsm_journals *j = registers_of(m);
+    bool has_state = fsm_journals_enabled(j) || j->searched || j->rebuilding;
+
+    if (!has_state || m->journals.doubted)
         return;
-    if (fsm_journals_enabled(registers_of(m)))
+    if (fsm_journals_enabled(j))
         log_warning("%s, so the masters' state is outdated: the gateways wait until `dfs journal rebuild` has run", evidence);
     snprintf(m->journals.evidence, sizeof m->journals.evidence, "%s", evidence);
     m->journals.doubted = true;

@@ -12,7 +12,6 @@
 struct search {
     const char *name;
     uint64_t hash;
-    bool online, offline; /* it has volumes on servers that are up; it had some on one that went down */
 };
 
 uint64_t collection_totals_hash(struct collection_totals *totals)
@@ -37,8 +36,7 @@ bool collection_layout_exists(const struct master_server *m, struct volume_layou
     if (l->offline_volume_id == 0 || m->topology.nodes_away == 0)
         return false;
     /* All sets are searched only when that volume has been deleted or written off. */
-    if (a->feature_version >= FEATURE_SETS &&
-        (!fsm_sets_find(&a->sets, l->offline_volume_id, &set) || (set.flags & SET_IS_DELETED) != 0))
+    if (!fsm_sets_find(&a->sets, l->offline_volume_id, &set) || (set.flags & SET_IS_DELETED) != 0)
         l->offline_volume_id = fsm_sets_in_collection(&a->sets, collection_hash_of(l));
     return l->offline_volume_id != 0;
 }
@@ -64,13 +62,9 @@ const char *collection_name_of(struct master_server *m, uint64_t hash)
 
 static int match_name(struct volume_layout *l, void *arg)
 {
-    struct search *s = arg;
+    const struct search *s = arg;
 
-    if (strcmp(l->collection, s->name) == 0) {
-        s->online |= l->volume_count > 0;
-        s->offline |= l->offline_volume_id != 0;
-    }
-    return s->online;
+    return l->volume_count > 0 && strcmp(l->collection, s->name) == 0;
 }
 
 /* The log also knows the servers that went down before this master started.  Searching it takes time by the number of volumes, so
@@ -79,8 +73,6 @@ static bool is_offline(const struct master_server *m, const struct search *s)
 {
     const struct fsm *a = raft_cluster_fsm(m->raft);
 
-    if (a->feature_version < FEATURE_SETS)
-        return m->topology.nodes_away > 0 ? s->offline : lookup_lacks_directory(m);
     if (lookup_lacks_directory(m))
         return true;
     if (m->topology.nodes_away == 0 && planner_ready(m->repair) && m->repair->repair_stats.with[TRAIT_UNAVAILABLE] == 0)

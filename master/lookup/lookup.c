@@ -54,8 +54,8 @@ bool lookup_lacks_directory(const struct master_server *m)
 
     if (unseen_volumes_next_location(m, NULL) != NULL || unseen_volumes_count_unknown(m) > 0)
         return true;
-    /* The ids come from a backup, or from the state file. */
-    return a->feature_version < FEATURE_SETS && sequencer_max_volume_id(m->sequencer) > 0 && a->location_count == 0 &&
+    /* The ids come from the state file, which names no directories. */
+    return a->may_lack_sets && sequencer_max_volume_id(m->sequencer) > 0 && a->location_count == 0 &&
            m->topology.nodes_up == 0;
 }
 

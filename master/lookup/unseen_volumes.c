@@ -52,7 +52,7 @@ const struct fsm_location *unseen_volumes_next_location(const struct master_serv
 {
     const struct fsm *a = raft_cluster_fsm(m->raft);
 
-    if ((a->feature_version >= FEATURE_SETS && !may_lack_sets(m)) || sequencer_max_volume_id(m->sequencer) == 0)
+    if (!may_lack_sets(m) || sequencer_max_volume_id(m->sequencer) == 0)
         return NULL;
     /* A recovered log still has the directories that failed and were replaced long ago.  The stored number does not count them. */
     struct directory_claims claims = sum_claims(m);
@@ -135,17 +135,14 @@ uint32_t unseen_volumes_give_up(struct master_server *m)
 {
     uint32_t count = 0, unknown = unseen_volumes_count_unknown(m);
 
-    if (!controller_is_active(m->controller))
-        count = locations_give_up_lost(&m->grower.plans.locations);
-    else
-        for (const struct fsm_location *l = NULL; (l = unseen_volumes_next_location(m, l)) != NULL;)
-            count++;
+    for (const struct fsm_location *l = NULL; (l = unseen_volumes_next_location(m, l)) != NULL;)
+        count++;
     count = (uint32_t)max_u64(count, unknown);
     if (count > 0 && may_lack_sets(m)) {
         log_warning("an operator has given up the missing data directories: unknown volumes are reported as not existing");
         propose_clear(m);
     }
-    return controller_is_active(m->controller) ? (uint32_t)max_u64(count, give_up_unused(m)) : count;
+    return (uint32_t)max_u64(count, give_up_unused(m));
 }
 
 /* Without a stored number, only the time for which the master has waited suggests that no server is still to come. */
@@ -160,13 +157,11 @@ static bool have_all_listed(const struct master_server *m)
     return true;
 }
 
-/* The flag is set again when the sets begin.  This is linear in the number of replicas only when it returns true. */
+/* This is linear in the number of replicas only when it returns true. */
 static bool has_needed_sets(const struct master_server *m)
 {
     struct set_record set;
 
-    if (raft_cluster_fsm(m->raft)->feature_version < FEATURE_SETS)
-        return true;
     if (!controller_is_idle(m->controller))
         return false;
     TOPOLOGY_FOREACH_NODE (n, &m->topology)

@@ -1,7 +1,7 @@
 /* Decides whether a data directory that is offline may hold volumes that the Raft log does not know.
  *
- * Normally every volume has a replica set in the log.  That does not hold before FEATURE_SETS, and while fsm.may_lack_sets is set:
- * from the start of the sets, or from a loss of the masters' state, until all directories are online and all their volumes have a
+ * Normally every volume has a replica set in the log.  That does not hold while fsm.may_lack_sets is set: from the upgrade of
+ * a cluster without sets, or from a loss of the masters' state, until all directories are online and all their volumes have a
  * set, or an operator gives the rest up.  In that time an unknown volume may be in any directory that is offline.
  *
  * A new log does not even know all directories.  The leader therefore tells the volume servers how many there are, each directory

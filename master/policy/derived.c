@@ -5,7 +5,6 @@
 
 #include "master/master.h"
 #include "master/policy/collection_names.h"
-#include "master/raft/fsm_origin.h"
 #include "needle/err.h"
 
 /* A list of valid names ends after so many bytes, so that the advice after it is not cut off. */
@@ -76,16 +75,6 @@ int derived_check_new(struct master_server *m, const char *collection, char *why
         snprintf(why, why_cap, "the cluster has %u collections of the form BASE@NAME, which is the limit", count);
         return DFS_ENOSPC;
     }
-    /* A server that is offline now and returns with an older version gets no volume of such a collection. */
-    TOPOLOGY_FOREACH_NODE (n, &m->topology) {
-        if (count == 0 && n->up && !n->supports_derived) {
-            snprintf(why, why_cap,
-                     "the volume server %.100s runs a version without collections of the form BASE@NAME: upgrade all "
-                     "volume servers first",
-                     n->url);
-            return DFS_EUNSUPPORTED;
-        }
-    }
     return 0;
 }
 
@@ -136,9 +125,5 @@ int derived_check_choice(struct master_server *m, enum collection_role role, con
 /* A bucket, subvolume or disk goes on naming a collection whose policy was removed, or lost with the Raft log. */
 bool derived_takes_assigns(const struct master_server *m, const char *collection)
 {
-    if (!collection_is_derived(collection) || topology_collection_role(&m->topology, collection) == COLLECTION_USER)
-        return false;
-    const struct fsm *state = raft_cluster_fsm(m->raft);
-
-    return state->feature_version >= FEATURE_PLACEMENT || sequencer_is_unconfirmed(m->sequencer) || cluster_is_restored(state);
+    return collection_is_derived(collection) && topology_collection_role(&m->topology, collection) != COLLECTION_USER;
 }

@@ -11,7 +11,7 @@ struct master_server;
 enum collection_role derived_expected_role(struct master_server *m, const char *collection);
 
 /* Whether a collection with an '@' in its name, and without a policy, may get one.  Returns 0, or writes the cause and returns
- * DFS_EINVAL (the name), DFS_ENOSPC (DERIVED_COLLECTIONS_MAX) or DFS_EUNSUPPORTED (a volume server is too old). */
+ * DFS_EINVAL (the name) or DFS_ENOSPC (DERIVED_COLLECTIONS_MAX). */
 int derived_check_new(struct master_server *m, const char *collection, char *why, size_t why_cap);
 /* Whether a user may name the collection for data of that role: it is the base, or is derived from it and has a policy.  Returns 0,
  * or writes a message with the valid names and returns DFS_ENOTFOUND. */

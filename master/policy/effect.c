@@ -133,7 +133,6 @@ static int check_placement(struct master_server *m, const struct policy_effect *
     if (!find_disk_type(m, &e->after, &w.disk_type))
         return reject_disk_type(&m->topology.disk_types, e->after.disk, why);
     filter.role = derived_expected_role(m, e->after.collection);
-    filter.is_derived = collection_is_derived(e->after.collection);
     if (volume_growth_can_place(&m->grower, wanted.after.replication, w.disk_type, &filter) ||
         volume_layout_each(&m->topology, proves_placement, &w) != 0)
         return 0;

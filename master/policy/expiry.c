@@ -83,7 +83,7 @@ static bool knows_all_replicas(const struct set_view *s, char why[EXPIRY_WHY_MAX
     FOREACH_REPLICA (c, s) {
         if (is_stale_on_full_disk(c))
             continue;
-        const char *what = c->legacy                         ? "is on a server that runs an older version or SeaweedFS"
+        const char *what = c->legacy                         ? "is on a server that runs SeaweedFS"
                            : !c->heard || c->replica == NULL ? "is offline"
                            : c->role != ROLE_FULL            ? "is not in sync"
                                                              : NULL;
@@ -147,7 +147,7 @@ static void on_response(void *arg, enum grpc_status status, struct bytes message
 
     (void)response;
     if (status == GRPC_UNIMPLEMENTED)
-        message = BYTES_LIT("it runs an older version");
+        message = BYTES_LIT("it runs SeaweedFS");
     if (status != GRPC_OK && x->why[0] == '\0')
         snprintf(x->why, sizeof x->why, "%.100s does not delete it: %.*s", c->node->url, BYTES_SHOWN(message, 150));
     free(c);

@@ -6,14 +6,10 @@
 #include "master/lookup/collections.h"
 #include "master/master.h"
 #include "master/policy/settings.h"
-#include "master/raft/members.h"
 #include "master/topology/collection_totals.h"
 #include "needle/array.h"
 #include "needle/err.h"
 #include "needle/order.h"
-
-/* The time that a commit waits for the feature version to rise. */
-#define FEATURE_WAIT_MS 5000u
 
 /* ---- what a policy says ---- */
 
@@ -128,102 +124,13 @@ static void drop_outdated_states(struct master_server *m)
 
 /* ---- commits ---- */
 
-/* How messages call the feature that a change needs, and one use of it. */
-struct feature_words {
-    const char *feature, *use;
-};
-
-static struct feature_words words_for(const struct policy_change *change)
+int policy_commit(struct master_server *m, const struct policy_commit *c, char why[RAFT_TEXT_MAX])
 {
-    enum feature_version version = fsm_policy_change_feature_version(change);
+    struct entry e = {.op = ENTRY_POLICY, .policy_change = c->change};
+    int rc = m->draining ? DFS_ECANCELLED : raft_cluster_propose(m->raft, &e, c->done, c->arg);
 
-    if ((change->replaces & POLICY_COLD) != 0)
-        return (struct feature_words){"cold disks", "cold disk type"};
-    if (version == FEATURE_PLACEMENT)
-        return (struct feature_words){"collections of the form BASE@NAME", "collection of the form BASE@NAME"};
-    if (version == FEATURE_SHARDS)
-        return (struct feature_words){"erasure coding", "code"};
-    return (struct feature_words){"policies", "policy"};
-}
-
-static bool log_can_store(const struct master_server *m, const struct policy_change *change)
-{
-    return raft_cluster_fsm(m->raft)->feature_version >= fsm_policy_change_feature_version(change);
-}
-
-int policy_check_masters(const struct master_server *m, const struct policy_change *change, char why[RAFT_TEXT_MAX])
-{
-    struct feature_words words = words_for(change);
-    const struct raft_view *view = raft_view(m->raft);
-    int rc = 0;
-
-    for (const struct raft_member *o = view->members; o < view->members + view->member_count && !log_can_store(m, change); o++) {
-        if (o->up && o->feature_version < fsm_policy_change_feature_version(change)) {
-            snprintf(why, RAFT_TEXT_MAX, "the master %s runs a version without %s: upgrade all masters first",
-                     master_name(o->address).text, words.feature);
-            return DFS_EUNSUPPORTED;
-        }
-        if (!o->up) {
-            snprintf(why, RAFT_TEXT_MAX, "the first %s needs all masters to be up, and %s is down", words.use,
-                     master_name(o->address).text);
-            rc = DFS_EUNAVAILABLE;
-        }
-    }
+    snprintf(why, RAFT_TEXT_MAX, "%s", rc == DFS_ECANCELLED ? "the master is stopping" : dfs_err_text(rc));
     return rc;
-}
-
-void policies_want_feature(struct master_server *m)
-{
-    m->policies.feature_wanted_until_ms = loop_now_ms(m->loop) + FEATURE_WAIT_MS;
-    raft_cluster_want_policies(m->raft, true);
-}
-
-static int propose(struct master_server *m, const struct policy_commit *c)
-{
-    return raft_cluster_propose(m->raft, &(struct entry){.op = ENTRY_POLICY, .policy_change = c->change}, c->done, c->arg);
-}
-
-int policy_commit(struct master_server *m, struct policy_commit *c, char why[RAFT_TEXT_MAX])
-{
-    int rc = policy_check_masters(m, &c->change, why);
-
-    if (rc != 0)
-        return rc;
-    if (m->draining || log_can_store(m, &c->change)) {
-        rc = m->draining ? DFS_ECANCELLED : propose(m, c);
-        snprintf(why, RAFT_TEXT_MAX, "%s", rc == DFS_ECANCELLED ? "the master is stopping" : dfs_err_text(rc));
-        return rc;
-    }
-    policies_want_feature(m);
-    c->until_ms = m->policies.feature_wanted_until_ms;
-    if (fsm_policy_change_feature_version(&c->change) == FEATURE_SHARDS) {
-        m->policies.shards_wanted_until_ms = c->until_ms;
-        raft_cluster_want_shards(m->raft, true);
-    }
-    if (fsm_policy_change_feature_version(&c->change) == FEATURE_PLACEMENT) {
-        m->policies.placement_wanted_until_ms = c->until_ms;
-        raft_cluster_want_placement(m->raft, true);
-    }
-    LIST_INSERT_HEAD(&m->policies.waiting, c, entry);
-    return 0;
-}
-
-static void advance_commits(struct master_server *m, bool is_stopping)
-{
-    for (struct policy_commit *c = LIST_FIRST(&m->policies.waiting), *next; c != NULL; c = next) {
-        bool may_propose = master_leads(m) && !is_stopping;
-
-        next = LIST_NEXT(c, entry);
-        if (may_propose && !log_can_store(m, &c->change) && loop_now_ms(m->loop) < c->until_ms)
-            continue;
-        LIST_REMOVE(c, entry);
-        if (!may_propose)
-            c->done(c->arg, DFS_ECANCELLED, "this master is no longer the leader: try again");
-        else if (!log_can_store(m, &c->change))
-            c->done(c->arg, DFS_ETIMEOUT, "the masters have not raised their feature version: see `dfs cluster status`");
-        else if (propose(m, c) != 0)
-            c->done(c->arg, DFS_ECANCELLED, "the Raft log cannot take an entry now: try again");
-    }
 }
 
 /* ---- the master's calls ---- */
@@ -235,14 +142,6 @@ void policies_init(struct master_server *m)
 
 void policies_update(struct master_server *m)
 {
-    advance_commits(m, false);
-    /* A request that has failed must not raise the feature version later. */
-    raft_cluster_want_policies(m->raft, loop_now_ms(m->loop) < m->policies.feature_wanted_until_ms);
-    if (m->policies.shards_wanted_until_ms != 0 && loop_now_ms(m->loop) >= m->policies.shards_wanted_until_ms) {
-        m->policies.shards_wanted_until_ms = 0;
-        raft_cluster_want_shards(m->raft, false);
-    }
-    raft_cluster_want_placement(m->raft, loop_now_ms(m->loop) < m->policies.placement_wanted_until_ms);
     drop_outdated_states(m);
     policy_limits_update(m, &m->policies.limits);
 }
@@ -258,7 +157,6 @@ void policies_sweep(struct master_server *m)
 
 void policies_stop(struct master_server *m)
 {
-    advance_commits(m, true);
     expiry_stop(m);
 }
 

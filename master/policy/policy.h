@@ -24,25 +24,17 @@ struct policy_state {
     struct expiry_state expiry;
 };
 
-/* A change on its way into the Raft log.  The caller owns it, and keeps it valid until done() is called. */
+/* A change on its way into the Raft log. */
 struct policy_commit {
     struct policy_change change;
     raft_done_fn *done;
     void *arg;
-
-    /* private */
-    uint64_t until_ms;
-    LIST_ENTRY(policy_commit) entry;
 };
 
 /* Zeroed memory is its initial state. */
 struct policies {
     struct policy_state *states; /* by ascending hash; empty on a follower */
     uint32_t count, cap;
-    LIST_HEAD(, policy_commit) waiting; /* for their feature version */
-    uint64_t feature_wanted_until_ms;
-    uint64_t shards_wanted_until_ms;    /* the same for FEATURE_SHARDS */
-    uint64_t placement_wanted_until_ms; /* and for FEATURE_PLACEMENT */
     uint32_t usage_entries;             /* proposed by quota.c, and not yet committed */
     struct policy_limits limits;
     struct expiry expiry;
@@ -57,7 +49,7 @@ void policies_init(struct master_server *m);
 void policies_update(struct master_server *m);
 /* Call it every MASTER_SWEEP_MS. */
 void policies_sweep(struct master_server *m);
-/* Call it after the loop has ended.  Fails the commits that wait. */
+/* Call it after the loop has ended. */
 void policies_stop(struct master_server *m);
 /* Frees its memory. */
 void policies_release(struct policies *p);
@@ -80,13 +72,8 @@ struct policy_state *policy_state_of(struct master_server *m, const struct colle
 /* Writes the member "Policy" of the open object, without the settings that are not enforced.  p may be NULL. */
 void policy_json(struct master_server *m, const struct collection_policy *p, struct jsonw *w);
 
-/* Makes the leader move to FEATURE_POLICIES if all masters support it within the next few seconds. */
-void policies_want_feature(struct master_server *m);
-/* Commits c->change on the leader, after raising the feature version if necessary.  Returns 0 and calls c->done later, with the
- * errors of raft_done_fn or DFS_ETIMEOUT.  Otherwise it writes the cause to `why`, and returns DFS_EUNSUPPORTED (a master is too
- * old), DFS_EUNAVAILABLE (the version of a master is unknown, because it is down), DFS_ENOMEM or DFS_ECANCELLED. */
-int policy_commit(struct master_server *m, struct policy_commit *c, char why[RAFT_TEXT_MAX]);
-/* The first two of those errors, without committing anything. */
-int policy_check_masters(const struct master_server *m, const struct policy_change *change, char why[RAFT_TEXT_MAX]);
+/* Commits c->change on the leader.  Returns 0 and calls c->done later.  Otherwise it writes the cause to `why`, and returns
+ * DFS_ENOMEM or DFS_ECANCELLED. */
+int policy_commit(struct master_server *m, const struct policy_commit *c, char why[RAFT_TEXT_MAX]);
 
 #endif

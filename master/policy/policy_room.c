@@ -18,7 +18,6 @@ static struct room_query query_for(const struct master_server *m, const char *co
         .placement = rp,
         .disk_type = DISK_TYPE_ANY,
         .role = topology_collection_role(&m->topology, collection),
-        .is_derived = collection_is_derived(collection),
         .min_replicas = raft_cluster_fsm(m->raft)->min_replicas,
         .heard_since_ms = now_ms - min_u64(now_ms, MASTER_FORGET_SERVERS_MS),
         .obeys_spill_limit = !policy_sets(policy, POLICY_DISK),
@@ -34,8 +33,8 @@ static struct room_query query_for(const struct master_server *m, const char *co
 static bool is_same(const struct room_query *a, const struct room_query *b)
 {
     return replica_placement_to_byte(a->placement) == replica_placement_to_byte(b->placement) && a->disk_type == b->disk_type &&
-           a->role == b->role && a->is_derived == b->is_derived && a->obeys_spill_limit == b->obeys_spill_limit &&
-           a->ignores_slots == b->ignores_slots && a->min_replicas == b->min_replicas;
+           a->role == b->role && a->obeys_spill_limit == b->obeys_spill_limit && a->ignores_slots == b->ignores_slots &&
+           a->min_replicas == b->min_replicas;
 }
 
 void policy_room_note_awaited(struct master_server *m, const struct awaited_room *awaited)

@@ -3,7 +3,7 @@
 
 #include <limits.h>
 
-#include "master/raft/fsm_origin.h"
+#include "master/raft/feature_step.h"
 #include "master/raft/link.h"
 #include "master/raft/policy_file.h"
 #include "master/raft/safety_margin.h"
@@ -36,11 +36,14 @@ static void begin_raftlog(struct node *n, uint64_t raft_cluster_id)
 }
 
 /* Bootstraps a Raft cluster of one with that state.  Its terms continue above those of this master's previous log. */
-static void bootstrap_with(struct node *n, const struct fsm *state)
+static void bootstrap_with(struct node *n, struct fsm *state)
 {
     struct snapshot s = {.index = RAFTLOG_FIRST_INDEX, .term = n->raftlog.term + 1, .members_index = 1};
+    struct entry step[FEATURE_STEP_ENTRIES_MAX];
     struct codec bytes = {0};
 
+    for (uint32_t i = 0, count = feature_step_entries(state, step); bytes.rc == 0 && i < count; i++)
+        bytes.rc = fsm_apply(state, &step[i]);
     fsm_encode(state, &bytes);
     s.state = codec_written(&bytes);
     begin_raftlog(n, new_id());
@@ -61,13 +64,26 @@ static void apply_safety_margin(const struct node *n, struct fsm_ids *ids)
 
 /* ---- the directory ---- */
 
-/* A version without a Raft log may have run here in between, so the file `state` counts as much as the log. */
+/* Adds an entry to the log of an only voter that has not started yet, and applies it to `state`.  Such a voter serves at once, so
+ * the entry takes effect even if the disk is full. */
+static int append_at_start(struct node *n, struct fsm *state, const struct entry *e)
+{
+    struct raftlog *j = &n->raftlog;
+    struct codec bytes = {0};
+
+    entry_encode(e, &bytes);
+    int rc = bytes.rc != 0 ? bytes.rc : fsm_apply(state, e);
+
+    if (rc == 0)
+        rc = raftlog_put(j, raftlog_last(j) + 1, &(struct raftlog_entry){j->term, RAFTLOG_COMMAND, codec_written(&bytes)});
+    codec_release(&bytes);
+    return rc;
+}
+
+/* At FEATURE_STATE_FILE a version without a Raft log may have run here in between, so the file `state` counts as much as the log. */
 static int import_state_file(struct node *n, struct fsm *state, enum state_found in_file, const struct fsm_ids *ids)
 {
     struct entry e = {.op = ENTRY_IMPORT, .ids = state->ids};
-    struct raftlog *j = &n->raftlog;
-    struct codec bytes = {0};
-    int rc;
 
     if (in_file == STATE_IN_LOG) /* it crashed before the entry that was to raise the feature version */
         return 0;
@@ -75,13 +91,36 @@ static int import_state_file(struct node *n, struct fsm *state, enum state_found
         apply_safety_margin(n, &e.ids);
     else if (!ids->open || ids->key_high_water >= state->ids.key_high_water)
         e.ids = *ids;
-    fsm_ids_merge(&state->ids, &e.ids);
-    entry_encode(&e, &bytes);
-    raftlog_set_vote(j, j->term + 1, j->self_id); /* an only voter never appends in a term from before its start */
-    rc = bytes.rc;
-    if (rc == 0)
-        rc = raftlog_put(j, raftlog_last(j) + 1, &(struct raftlog_entry){j->term, RAFTLOG_COMMAND, codec_written(&bytes)});
-    codec_release(&bytes);
+    return append_at_start(n, state, &e);
+}
+
+/* No other voter would notice if what has destroyed `state` has also taken the end of the log. */
+static int skip_ids(struct node *n, struct fsm *state)
+{
+    struct entry e = {.op = ENTRY_IMPORT, .ids = state->ids};
+
+    safety_margin_skip(&e.ids);
+    log_warning("the file 'state' in '%s' is damaged or missing: file ids continue at %" PRIu64 ", and volume ids above %" PRIu32,
+                n->options.dir, e.ids.key_high_water, e.ids.max_volume_id);
+    return append_at_start(n, state, &e);
+}
+
+static int prepare_only_voter(struct node *n, struct fsm *state, enum state_found in_file, const struct fsm_ids *ids)
+{
+    bool is_file_lost = in_file == STATE_DAMAGED || in_file == STATE_GONE;
+    struct entry step[FEATURE_STEP_ENTRIES_MAX];
+    int rc = 0;
+
+    if (state->feature_version == FEATURE_LATEST && !is_file_lost)
+        return 0;
+    /* An only voter never appends in a term from before its start. */
+    raftlog_set_vote(&n->raftlog, n->raftlog.term + 1, n->raftlog.self_id);
+    if (state->feature_version == FEATURE_STATE_FILE)
+        rc = import_state_file(n, state, in_file, ids);
+    else if (is_file_lost)
+        rc = skip_ids(n, state);
+    for (uint32_t i = 0, count = feature_step_entries(state, step); rc == 0 && i < count; i++)
+        rc = append_at_start(n, state, &step[i]);
     return rc;
 }
 
@@ -109,8 +148,8 @@ static int open_log(struct node *n, struct fsm *state, enum state_found in_file,
             n->options.dir, j->self.host, j->self.port, n->options.self.host, n->options.self.port);
         return DFS_EINVAL;
     }
-    if (state->feature_version == FEATURE_STATE_FILE && member_list_votes_alone(&member_list, j->self_id))
-        rc = import_state_file(n, state, in_file, ids);
+    if (member_list_votes_alone(&member_list, j->self_id))
+        rc = prepare_only_voter(n, state, in_file, ids);
     j->recovered &= n->options.recover && !moved;
     if (rc == 0 && moved && (is_seed || !n->options.recover))
         bootstrap_with(n, state);
@@ -154,12 +193,9 @@ static int bootstrap_from_files(struct node *n, struct fsm *state)
 {
     int rc = policy_file_read(n->options.dir, POLICY_FILE_IN_STATE_DIR, state);
 
-    state->feature_version = fsm_policies_feature_version(&state->policies);
     if (rc != 0)
         log_unreadable_policies(n->options.dir, rc);
-    else if (state->policies.count > 0 && !n->next.quarantine) /* the first write replaces `state` before it writes the log */
-        rc = state_dir_write_seed(&n->state_dir, state);
-    if (rc == 0)
+    else
         bootstrap_with(n, state);
     fsm_release(state);
     return rc;
@@ -282,8 +318,7 @@ static void check_own_cluster(struct node *n, const struct peer_status *self, co
         restart_empty(n, p,
                       s->you_were_removed ? "has added this master again"
                                           : "knows of entries that this master has lost, as after a restore from a backup");
-    else if (alone && (s->feature_version > self->feature_version || (s->leads && s->term > self->term) ||
-                       (s->voters > 1 && has_counted_further(s, self))))
+    else if (alone && ((s->leads && s->term >= self->term) || (s->voters > 1 && has_counted_further(s, self))))
         restart_empty(n, p, "has a newer state of this Raft cluster, so this directory is from a backup");
     else if (alone && has_counted_further(s, self)) /* the only voter applies every entry first */
         bootstrap_again(n, false);
@@ -486,7 +521,7 @@ static void bootstrap_cluster(struct node *n)
 {
     struct fsm state = {.is_new = true, .ids = {.key_high_water = 1, .open = true}};
 
-    cluster_id_generate(&state.ids);
+    uuid_new(state.ids.cluster_id);
     cluster_key_generate(state.ids.cluster_key);
     if (n->was_used)
         apply_safety_margin(n, &state.ids);

@@ -34,14 +34,12 @@ struct check_votes check_rounds_votes(const struct node *n, const struct member 
     for (const struct member *voter = r->members; voter < r->members + r->count; voter++) {
         const struct check_results *results = results_of(n, voter);
         const struct check_result *result = find(results, m->id);
-        const struct peer *p = node_peer(n, voter);
 
         if (results == NULL)
             continue;
         if (result != NULL && !ports_work(result->ports))
             v.failures++;
-        else if (voter->id == m->id || (p != NULL && !p->status.makes_checks) ||
-                 (result != NULL && results->term == n->raftlog.term && result->round_ms >= since_ms))
+        else if (voter->id == m->id || (result != NULL && results->term == n->raftlog.term && result->round_ms >= since_ms))
             v.passes++;
         else
             v.pending += is_open;

@@ -6,7 +6,7 @@
 #include "net/clock/cluster_clock.h"
 #include "net/wrong_clocks.h"
 
-/* Releases up to 0.4.0 tell no time. */
+/* A master that is too old tells no time. */
 static bool tells_time(const struct peer *p)
 {
     return p->status.progress.own_time_ns != 0;

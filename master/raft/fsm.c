@@ -206,25 +206,6 @@ void fsm_ids_merge(struct fsm_ids *ids, const struct fsm_ids *newer)
         ids->term_base = old.term_base;
 }
 
-enum feature_version fsm_policy_change_feature_version(const struct policy_change *change)
-{
-    if ((change->replaces & POLICY_COLD) != 0 || (change->to.fields != 0 && collection_is_derived(change->to.collection)))
-        return FEATURE_PLACEMENT;
-    return (change->replaces & POLICY_CODE) != 0 ? FEATURE_SHARDS : FEATURE_POLICIES;
-}
-
-enum feature_version fsm_policies_feature_version(const struct fsm_policies *p)
-{
-    enum feature_version version = FEATURE_STATE_FILE;
-
-    for (uint32_t i = 0; i < p->count; i++) {
-        struct policy_change change = policy_as_change(&p->all[i]);
-
-        version = (enum feature_version)max_u64(version, fsm_policy_change_feature_version(&change));
-    }
-    return version;
-}
-
 static int put_location(struct fsm *a, const struct fsm_location *location)
 {
     if (location->number == 0 || location->number > a->location_count + 1 || location->number > FSM_LOCATIONS_MAX)
@@ -482,7 +463,7 @@ static void encode_balance(const struct fsm_balance *b, struct codec *out)
         entry_encode(&ENTRY_BALANCE(BALANCE_FIELD_PIN, balance_pin_value(p->volume_id, p->location)), out);
 }
 
-/* These are not part of the digest, which must equal that of an older master. */
+/* These are not part of the digest, because a snapshot of an earlier release may have dropped them. */
 static void encode_optional(const struct fsm *a, struct codec *out)
 {
     const struct id_table *emptied = &a->emptied;

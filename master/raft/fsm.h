@@ -28,9 +28,10 @@
 #include "net/cluster/uuid.h"
 #include "net/http/cluster_key.h"
 
-/* What a master must support to take part.  The version only rises, and only when every member supports the next one. */
+/* What a master must support to take part.  A leader is always at the latest one (feature_step.h), and the others
+ * remain so that the logs of earlier releases replay as they were written. */
 enum feature_version {
-    FEATURE_STATE_FILE,   /* one voter, which also maintains the file `state` for versions without a Raft log */
+    FEATURE_STATE_FILE,   /* one voter, which also kept its ids in the file `state` */
     FEATURE_MULTI_VOTER,  /* several voters */
     FEATURE_SETS,         /* replica sets */
     FEATURE_MIN_REPLICAS, /* writes to under-replicated volumes */
@@ -184,13 +185,11 @@ enum entry_op {
     ENTRY_REMOVE_DISK_KEY,  /* disk_key.id */
 };
 
-/* These set and clear fsm.is_new.  A new cluster must stay readable by older versions until it needs FEATURE_MIN_REPLICAS, so they
- * are entries that those versions accept and ignore: volume id 0 never has a plan.  A snapshot that an older version writes drops
- * the flag, and the cluster then keeps MIN_REPLICAS_ALL like an upgraded one. */
+/* These set and clear fsm.is_new.  They have the form that earlier releases have stored, which those without the flag
+ * accepted and ignored: volume id 0 never has a plan. */
 #define ENTRY_CLUSTER_IS_NEW     ((struct entry){.op = ENTRY_MADE, .volume_id = 0})
 #define ENTRY_CLUSTER_IS_NOT_NEW ((struct entry){.op = ENTRY_VOID, .volume_id = 0})
-/* These set and clear fsm.may_lack_sets in the same way, so that a loss of state does not require an upgrade of all masters.  No
- * location has the number 0. */
+/* These set and clear fsm.may_lack_sets in the same way.  No location has the number 0. */
 #define ENTRY_MAY_LACK_SETS ((struct entry){.op = ENTRY_LOCATION, .location.use = LOCATION_IN_USE})
 #define ENTRY_LACKS_NO_SETS ((struct entry){.op = ENTRY_LOCATION, .location.use = LOCATION_REPLACED})
 /* This sets a record of fsm.emptied in the same way, or removes it if the serial is 0.  No lock has the time 1. */
@@ -232,10 +231,6 @@ int entry_decode(struct bytes in, struct entry *out);
 int fsm_apply(struct fsm *a, const struct entry *e);
 /* Decodes and applies consecutive entries, up to the first failure.  Errors as for entry_decode() and fsm_apply(). */
 int fsm_apply_bytes(struct fsm *a, struct bytes in);
-/* The lowest feature version that can store these policies. */
-enum feature_version fsm_policies_feature_version(const struct fsm_policies *p);
-/* The same for one change. */
-enum feature_version fsm_policy_change_feature_version(const struct policy_change *change);
 /* What IMPORT and KEYS do. */
 void fsm_ids_merge(struct fsm_ids *ids, const struct fsm_ids *newer);
 

@@ -1,6 +1,6 @@
 /* The state of balancing in the Raft log (master/repair/balancer.h).  Part of fsm.h; pure.
  *
- * It needs no feature version.  Its entries are those of ENTRY_BALANCE(), which older masters accept and ignore.  A
+ * It needs no feature version.  Its entries are those of ENTRY_BALANCE(), which earlier releases accepted and ignored.  A
  * snapshot that such a master writes drops the state, and the cluster then behaves like an upgraded one. */
 #ifndef DFS_MASTER_RAFT_FSM_BALANCE_H
 #define DFS_MASTER_RAFT_FSM_BALANCE_H

@@ -36,7 +36,7 @@ enum replica_role {
 struct set_member {
     uint32_t location : 24;
     uint32_t part : 5;    /* 0 = all of the volume */
-    uint32_t leaving : 1; /* an operator's move retires it after the backfill; 0.1.0 stores this bit and ignores it */
+    uint32_t leaving : 1; /* an operator's move retires it after the backfill */
     uint32_t role : 2;    /* enum replica_role */
 };
 

@@ -6,7 +6,6 @@
 
 #include "master/raft/seal.h"
 #include "needle/err.h"
-#include "net/auth/proof.h"
 #include "net/keyring.h"
 #include "net/sys/loop.h"
 #include "net/sys/sock.h"
@@ -177,8 +176,6 @@ void link_send(struct link *l, struct bytes frame)
 {
     if (!link_ready(l) || l->rc != 0 || l->out.n - l->sent > LINK_UNSENT_MAX)
         return;
-    if (l->seal.peer_is_legacy)
-        proof_legacy_needed(PROOF_LEGACY_LINGER_MS);
     seal_send(&l->seal, frame, &l->out);
     flush(l);
 }

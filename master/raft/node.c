@@ -70,7 +70,8 @@ bool node_runs(const struct node *n)
 
 bool node_leads(const struct node *n)
 {
-    return node_runs(n) && consensus_serves(&n->consensus) && !n->handing_over && !n->unannounced;
+    return node_runs(n) && consensus_serves(&n->consensus) && n->consensus.state.feature_version == FEATURE_LATEST &&
+           !n->handing_over && !n->unannounced;
 }
 
 bool node_is_with(const struct node *n, const struct peer *p)
@@ -123,8 +124,7 @@ bool node_has_verdict_on(const struct node *n, uint64_t id)
     return false;
 }
 
-/* A time by our clock at which the voter was still in our term.  An older version does not echo the clock, but while one is a
- * member there are no replica sets, so nothing depends on it. */
+/* A time by our clock at which the voter was still in our term. */
 static uint64_t followed_ms(const struct node *n, const struct member *m)
 {
     const struct peer *p = node_peer(n, m);
@@ -133,7 +133,7 @@ static uint64_t followed_ms(const struct node *n, const struct member *m)
         return loop_now_ms(n->loop);
     if (m->role != MEMBER_VOTER || p == NULL || p->status.term != n->raftlog.term || p->status.your_incarnation != n->incarnation)
         return 0;
-    return p->status.understood >= FEATURE_SETS ? p->status.progress.your_clock_ms : p->heard_ms;
+    return p->status.progress.your_clock_ms;
 }
 
 uint64_t node_confirmed_ms(const struct node *n)
@@ -202,7 +202,6 @@ void node_status(const struct node *n, struct peer_status *out)
         .served = n->served,
         .term_base = ids->term_base,
         .knows_lost_commits = n->consensus.rc == DFS_ESTALE,
-        .makes_checks = true,
         .fault_transfers = n->succession.fault_transfers,
         .check_round_ms = n->round.is_asked ? n->round.began_ms : 0,
         .checks = n->observed.results,
@@ -272,54 +271,28 @@ static void on_message(void *arg, struct peer *from, uint64_t to_id, struct byte
     n->peers.rejected += !consensus_receive(&n->consensus, from->status.id, message);
 }
 
-static void renew_state_file(struct node *n)
-{
-    if (n->keeps_file)
-        state_file_format(&n->file_ids, n->next.state);
-    else
-        snprintf(n->next.state, sizeof n->next.state, "%s", STATE_TEXT_IN_LOG);
-}
-
 void node_start_log(struct node *n)
 {
     struct consensus *c = &n->consensus;
     struct consensus_options o = {n->options.election_timeout_ms, SNAPSHOT_ENTRIES, on_send, on_applied, n};
 
-    if (consensus_start(c, &n->raftlog, &o, running_ms(n)) != 0)
-        return;
-    n->keeps_file = c->state.feature_version == FEATURE_STATE_FILE && member_list_votes_alone(&c->member_list, n->raftlog.self_id);
-    n->file_ids = c->state.ids;
-    renew_state_file(n);
+    if (consensus_start(c, &n->raftlog, &o, running_ms(n)) == 0)
+        n->next.state = true;
 }
 
 void node_end_log(struct node *n)
 {
     consensus_release(&n->consensus);
     raftlog_release(&n->raftlog);
-    n->feature_index = 0;
-    n->served = n->is_from_seed = n->unannounced = n->removed = n->handing_over = n->keeps_file = false;
+    n->served = n->is_from_seed = n->unannounced = n->removed = n->handing_over = false;
 }
 
 void node_give_up_log(struct node *n)
 {
     n->next.quarantine |= node_has_log(n);
     node_end_log(n);
-    renew_state_file(n); /* or the next start would bootstrap a cluster from it */
+    n->next.state = true; /* or the next start would bootstrap a cluster from it */
     n->applied(n, BYTES_NONE, true);
-}
-
-int node_propose(struct node *n, const struct entry *e)
-{
-    int rc = consensus_propose(&n->consensus, e);
-
-    if (rc != 0 || !n->keeps_file || (e->op != ENTRY_KEYS && e->op != ENTRY_FEATURE))
-        return rc;
-    if (e->op == ENTRY_KEYS)
-        fsm_ids_merge(&n->file_ids, &e->ids);
-    else
-        n->keeps_file = false;
-    renew_state_file(n);
-    return 0;
 }
 
 /* ---- the disk ---- */
@@ -343,8 +316,7 @@ static void run_write(struct work *w)
 static void note_failed_write(struct node *n)
 {
     n->next.quarantine |= n->write.quarantine;
-    if (n->write.state[0] != '\0')
-        renew_state_file(n);
+    n->next.state |= n->write.state;
     if (n->again_at_once)
         return;
     if (n->disk_rc != n->write_rc)
@@ -377,7 +349,7 @@ static void start_write(struct node *n)
 {
     bool with_log = node_has_log(n) && raftlog_dirty(&n->raftlog);
 
-    if (n->writing || loop_now_ms(n->loop) < n->retry_ms || !(with_log || n->next.quarantine || n->next.state[0] != '\0'))
+    if (n->writing || loop_now_ms(n->loop) < n->retry_ms || !(with_log || n->next.quarantine || n->next.state))
         return;
     n->write = n->next;
     n->next = (struct state_dir_write){0};

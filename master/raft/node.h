@@ -52,9 +52,6 @@ struct node {
     bool removed;
     bool leaving;
     bool handing_over;
-    bool wants_sets, wants_min_replicas, wants_journals, wants_policies, wants_shards, wants_file_systems;
-    bool wants_disk_limits, wants_placement, wants_disk_clients;
-    uint64_t feature_index; /* of the last ENTRY_FEATURE that it has proposed */
     uint64_t volumes;
     uint64_t rejoin_id; /* a removed master that is told to rejoin with an empty log */
 
@@ -74,8 +71,6 @@ struct node {
     struct work_pool *writer;
     struct work work;
     struct state_dir_write next, write;
-    struct fsm_ids file_ids; /* with keeps_file: the contents for `state` */
-    bool keeps_file;
     bool writing;
     uint64_t writing_id; /* self_id of the log being written */
     int write_rc;
@@ -105,8 +100,6 @@ void node_start_log(struct node *n);
 void node_end_log(struct node *n);
 /* Drops the log permanently: the file is quarantined. */
 void node_give_up_log(struct node *n);
-/* As consensus_propose(), and keeps `state` ahead of the log. */
-int node_propose(struct node *n, const struct entry *e);
 /* Begins a write if one is due, and halts when Raft has failed. */
 void node_step(struct node *n);
 

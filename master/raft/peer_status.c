@@ -48,10 +48,8 @@ static void code_receiver(struct codec *c, struct peer_status *s)
 
 static void code_version(struct codec *c, struct node_version *v)
 {
-    if (!c->reads || c->in.n > 0) {
-        codec_text(c, v->release, sizeof v->release);
-        codec_text(c, v->commit, sizeof v->commit);
-    }
+    codec_text(c, v->release, sizeof v->release);
+    codec_text(c, v->commit, sizeof v->commit);
     if (c->reads)
         *v = node_version_reported(v->release, v->commit);
 }
@@ -60,8 +58,6 @@ static void code_site(struct codec *c, struct peer_status *s)
 {
     char name[sizeof s->data_center];
 
-    if (c->reads && c->in.n == 0)
-        return;
     memcpy(name, s->data_center, sizeof name);
     codec_text(c, name, sizeof name);
     if (c->reads)
@@ -82,10 +78,6 @@ static void code_checks(struct codec *c, struct peer_status *s)
 {
     bool has_checks = s->check_round_ms != 0 || s->checks.count != 0 || s->checks.has_doubt || s->you_are_unsteady;
 
-    if (c->reads && c->in.n == 0)
-        return;
-    if (c->reads)
-        s->makes_checks = true;
     codec_u8(c, &s->fault_transfers);
     codec_bool(c, &has_checks);
     if (!has_checks)
@@ -115,26 +107,21 @@ void peer_status_code(struct codec *c, struct peer_status *s)
     codec_u32(c, &s->progress.max_volume_id);
     codec_u64(c, &s->progress.volumes);
     codec_u64(c, &s->progress.you_have);
-    if (s->understood >= FEATURE_SETS) {
-        codec_u64(c, &s->progress.clock_ms);
-        codec_u64(c, &s->progress.your_clock_ms);
-    }
-    if (s->understood >= FEATURE_MIN_REPLICAS)
-        codec_u8(c, &s->min_replicas);
+    codec_require(c, s->raft_cluster_id != 0 || s->progress.last_index == 0);
+    if (peer_status_is_too_old(s)) /* it sends less, and this much is enough to reject it */
+        return;
+    codec_u64(c, &s->progress.clock_ms);
+    codec_u64(c, &s->progress.your_clock_ms);
+    codec_u8(c, &s->min_replicas);
     if (s->min_replicas > MIN_REPLICAS_OPTION_LAST) /* a value of a newer version */
         s->min_replicas = MIN_REPLICAS_AUTO;
     code_version(c, &s->version);
-    if (!c->reads || c->in.n > 0) {
-        codec_u64(c, &s->progress.own_time_ns);
-        codec_u64(c, &s->progress.system_time_ns);
-    }
+    codec_u64(c, &s->progress.own_time_ns);
+    codec_u64(c, &s->progress.system_time_ns);
     code_site(c, s);
-    if (!c->reads || c->in.n > 0) {
-        codec_u64(c, &s->term_base);
-        codec_bool(c, &s->knows_lost_commits);
-    }
+    codec_u64(c, &s->term_base);
+    codec_bool(c, &s->knows_lost_commits);
     code_checks(c, s);
-    codec_require(c, s->raft_cluster_id != 0 || s->progress.last_index == 0);
 }
 
 uint32_t peer_status_digest(const struct peer_status *s)

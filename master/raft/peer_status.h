@@ -3,6 +3,7 @@
 #ifndef DFS_MASTER_RAFT_PEER_STATUS_H
 #define DFS_MASTER_RAFT_PEER_STATUS_H
 
+#include "master/raft/fsm.h"
 #include "master/raft/peer_list.h"
 #include "net/cluster/node_version.h"
 
@@ -15,9 +16,8 @@ struct peer_status {
     char list_text[PEER_LIST_TEXT_MAX];
     uint64_t question; /* incremented when it is about to bootstrap; peers echo it */
     bool cannot_write, leaving, halted;
-    uint8_t min_replicas; /* its option (MIN_REPLICAS_OPTION()); sent after the progress, from FEATURE_MIN_REPLICAS on */
-    struct node_version version; /* sent after that, from release 0.2.0 on */
-    /* These three are sent after the clocks, by releases after 0.4.0. */
+    uint8_t min_replicas; /* its option (MIN_REPLICAS_OPTION()) */
+    struct node_version version;
     char data_center[LABEL_MAX + 1];
     uint8_t leader_preference; /* enum leader_preference */
     uint8_t voters_up;         /* as it sees them, including itself */
@@ -33,12 +33,9 @@ struct peer_status {
     struct addr leader; /* with has_leader */
     char cluster_id[UUID_BYTES + 1];
     bool used; /* a volume was made, or a volume server keeps the cluster's id */
-    /* These two are sent after the site, by releases after 0.6.0. */
     uint64_t term_base;      /* of its state (struct fsm_ids); it rises whenever the log is found to be outdated */
     bool knows_lost_commits; /* it has committed entries that the leader lacks, and waits for a higher term_base there */
 
-    /* These are sent last, by releases after 0.7.0. */
-    bool makes_checks;       /* it has sent them */
     uint8_t fault_transfers; /* succession.h */
     uint64_t check_round_ms; /* leader only: the round that it asks for (check_rounds.h), or 0 */
     struct check_results checks;
@@ -57,12 +54,18 @@ struct peer_status {
         uint32_t max_volume_id;
         uint64_t volumes;
         uint64_t you_have; /* leader only: a shorter log of your_id has lost entries, and must start empty */
-        /* From FEATURE_SETS on: the sender's clock, and an echo of the last clock value received from your_incarnation. */
+        /* The sender's clock, and an echo of the last clock value received from your_incarnation. */
         uint64_t clock_ms, your_clock_ms;
-        /* Sent after the version, by releases after 0.4.0: its own time and its system clock (net/clock/cluster_clock.h). */
+        /* Its own time and its system clock (net/clock/cluster_clock.h). */
         uint64_t own_time_ns, system_time_ns;
     } progress;
 };
+
+/* Whether the sender runs a release before the previous one.  Its status then ends with progress.you_have. */
+static inline bool peer_status_is_too_old(const struct peer_status *s)
+{
+    return s->understood < FEATURE_DISK_CLIENTS;
+}
 
 /* A reader's struct is zeroed first. */
 void peer_status_code(struct codec *c, struct peer_status *s);

@@ -10,6 +10,7 @@
 #include "master/raft/bootstrap.h"
 #include "master/raft/check_rounds.h"
 #include "master/raft/clock_vote.h"
+#include "master/raft/feature_step.h"
 #include "master/raft/hand_over.h"
 #include "master/raft/reconfig.h"
 #include "master/raft/status_report.h"
@@ -64,8 +65,7 @@ struct raft_cluster {
     uint32_t silent_ms; /* of the Raft thread */
 
     /* Set by either, read by the Raft thread at each step. */
-    atomic_bool leaving, out_of_memory, wants_sets, wants_min_replicas, wants_journals, wants_policies, wants_shards,
-        wants_file_systems, wants_disk_limits, wants_placement, wants_disk_clients;
+    atomic_bool leaving, out_of_memory;
     _Atomic uint64_t volumes, check_wanted_ms;
     _Atomic uint8_t min_replicas_option, leader_preference;
     _Atomic uint64_t abandoned_epoch; /* the last leader epoch that the master's loop has ended by itself */
@@ -264,7 +264,7 @@ static void propose_incoming(struct raft_cluster *g)
     for (struct request *r = STAILQ_FIRST(&g->incoming); r != NULL; r = STAILQ_NEXT(r, next)) {
         r->rc = r->leader_epoch == g->leader_epoch && still_serves(g) ? node_disk_trouble(&g->node, r->why) : DFS_ESTALE;
         if (r->rc == 0)
-            r->rc = node_propose(&g->node, &r->entry);
+            r->rc = consensus_propose(&g->node.consensus, &r->entry);
         r->index = raftlog_last(&g->node.raftlog);
     }
     STAILQ_CONCAT(&g->proposed, &g->incoming);
@@ -312,15 +312,6 @@ static void act(struct raft_cluster *g)
     struct node *n = &g->node;
 
     n->leaving = g->leaving;
-    n->wants_sets = g->wants_sets;
-    n->wants_min_replicas = g->wants_min_replicas;
-    n->wants_journals = g->wants_journals;
-    n->wants_policies = g->wants_policies;
-    n->wants_shards = g->wants_shards;
-    n->wants_file_systems = g->wants_file_systems;
-    n->wants_disk_limits = g->wants_disk_limits;
-    n->wants_placement = g->wants_placement;
-    n->wants_disk_clients = g->wants_disk_clients;
     n->options.min_replicas = g->min_replicas_option;
     n->options.leader_preference = g->leader_preference;
     n->volumes = g->volumes;
@@ -328,6 +319,7 @@ static void act(struct raft_cluster *g)
         node_halt_for_memory(n);
     node_set_time(n);
     bootstrap_step(n);
+    feature_step_take(n);
     propose_incoming(g);
     change_members(g);
     check_rounds_step(n, max_u64(g->check_wanted_ms, n->succession.check_ms));
@@ -408,12 +400,7 @@ static int post(struct raft_cluster *g, struct request model, void (*run)(struct
 
 int raft_cluster_propose(struct raft_cluster *g, const struct entry *e, raft_done_fn *done, void *arg)
 {
-    CHECK(e->op != ENTRY_IMPORT && e->op != ENTRY_FEATURE && (e->op < ENTRY_SETS || g->fsm.feature_version >= FEATURE_SETS));
-    CHECK(e->op < ENTRY_MIN_REPLICAS || g->fsm.feature_version >= FEATURE_MIN_REPLICAS);
-    CHECK(e->op < ENTRY_JOURNAL_CHANGE || (e->op == ENTRY_JOURNAL_CHANGE && g->fsm.feature_version >= FEATURE_JOURNALS) ||
-          (e->op == ENTRY_POLICY && g->fsm.feature_version >= FEATURE_POLICIES) ||
-          ((e->op == ENTRY_SHARD_SETS || e->op == ENTRY_SUPERSEDE) && g->fsm.feature_version >= FEATURE_SHARDS) ||
-          (e->op >= ENTRY_ADD_DISK_KEY && g->fsm.feature_version >= FEATURE_DISK_CLIENTS));
+    CHECK(e->op != ENTRY_IMPORT && e->op != ENTRY_FEATURE && e->op != ENTRY_JOURNALS_HEADER && e->op != ENTRY_JOURNAL_REGISTER);
     return post(g, (struct request){.entry = *e, .done = done, .arg = arg}, on_proposal);
 }
 
@@ -463,60 +450,6 @@ static void on_nudge(struct loop_msg *msg)
 static void nudge(struct raft_cluster *g)
 {
     (void)post(g, (struct request){0}, on_nudge);
-}
-
-void raft_cluster_want_sets(struct raft_cluster *g)
-{
-    if (!atomic_exchange(&g->wants_sets, true))
-        nudge(g);
-}
-
-void raft_cluster_want_min_replicas(struct raft_cluster *g, bool wanted)
-{
-    if (atomic_exchange(&g->wants_min_replicas, wanted) != wanted)
-        nudge(g);
-}
-
-void raft_cluster_want_journals(struct raft_cluster *g, bool wanted)
-{
-    if (atomic_exchange(&g->wants_journals, wanted) != wanted)
-        nudge(g);
-}
-
-void raft_cluster_want_policies(struct raft_cluster *g, bool wanted)
-{
-    if (atomic_exchange(&g->wants_policies, wanted) != wanted)
-        nudge(g);
-}
-
-void raft_cluster_want_shards(struct raft_cluster *g, bool wanted)
-{
-    if (atomic_exchange(&g->wants_shards, wanted) != wanted)
-        nudge(g);
-}
-
-void raft_cluster_want_file_systems(struct raft_cluster *g, bool wanted)
-{
-    if (atomic_exchange(&g->wants_file_systems, wanted) != wanted)
-        nudge(g);
-}
-
-void raft_cluster_want_disk_limits(struct raft_cluster *g, bool wanted)
-{
-    if (atomic_exchange(&g->wants_disk_limits, wanted) != wanted)
-        nudge(g);
-}
-
-void raft_cluster_want_placement(struct raft_cluster *g, bool wanted)
-{
-    if (atomic_exchange(&g->wants_placement, wanted) != wanted)
-        nudge(g);
-}
-
-void raft_cluster_want_disk_clients(struct raft_cluster *g, bool wanted)
-{
-    if (atomic_exchange(&g->wants_disk_clients, wanted) != wanted)
-        nudge(g);
 }
 
 void raft_cluster_set_min_replicas_option(struct raft_cluster *g, uint8_t option)

@@ -176,24 +176,6 @@ const struct fsm *raft_cluster_fsm(const struct raft_cluster *g);
 /* fn is called for each set that changes in the FSM, before the view is updated; with two NULLs if all may have changed.
  * shard_fn is called for each shard set that changes. */
 void raft_cluster_watch_sets(struct raft_cluster *g, set_watch_fn *fn, shard_watch_fn *shard_fn, void *arg);
-/* Makes the leader move to FEATURE_SETS as soon as all members support it. */
-void raft_cluster_want_sets(struct raft_cluster *g);
-/* The same for FEATURE_MIN_REPLICAS, until it is called with false. */
-void raft_cluster_want_min_replicas(struct raft_cluster *g, bool wanted);
-/* The same for FEATURE_JOURNALS. */
-void raft_cluster_want_journals(struct raft_cluster *g, bool wanted);
-/* The same for FEATURE_POLICIES. */
-void raft_cluster_want_policies(struct raft_cluster *g, bool wanted);
-/* The same for FEATURE_SHARDS. */
-void raft_cluster_want_shards(struct raft_cluster *g, bool wanted);
-/* The same for FEATURE_FILE_SYSTEMS. */
-void raft_cluster_want_file_systems(struct raft_cluster *g, bool wanted);
-/* The same for FEATURE_DISK_LIMITS. */
-void raft_cluster_want_disk_limits(struct raft_cluster *g, bool wanted);
-/* The same for FEATURE_PLACEMENT. */
-void raft_cluster_want_placement(struct raft_cluster *g, bool wanted);
-/* The same for FEATURE_DISK_CLIENTS. */
-void raft_cluster_want_disk_clients(struct raft_cluster *g, bool wanted);
 /* Replaces raft_options.min_replicas. */
 void raft_cluster_set_min_replicas_option(struct raft_cluster *g, uint8_t option);
 /* Replaces raft_options.leader_preference. */

@@ -15,8 +15,7 @@
 
 bool reconfig_may_change(const struct node *n)
 {
-    return node_leads(n) && n->consensus.members_index <= n->consensus.applied &&
-           min_u64(n->feature_index, raftlog_last(&n->raftlog)) <= n->consensus.applied;
+    return node_leads(n) && n->consensus.members_index <= n->consensus.applied;
 }
 
 static void put(struct node *n, struct member m, const char *message)
@@ -49,7 +48,7 @@ bool reconfig_is_fit(const struct node *n, const struct member *m)
     uint64_t matched = consensus_matched(&n->consensus, m->id);
 
     return p != NULL && peer_reached(p) && !p->status.cannot_write && !p->status.leaving &&
-           p->status.understood >= FEATURE_MULTI_VOTER && matched >= n->consensus.members_index &&
+           matched >= n->consensus.members_index &&
            matched + LAG_ENTRIES_MAX >= n->consensus.applied;
 }
 
@@ -60,7 +59,7 @@ static bool admit(struct node *n, const struct peer *p)
     const struct member_list *r = &n->consensus.member_list;
 
     if (!node_is_with(n, p) || !peer_reached(p) || p->status.progress.last_index != 0 ||
-        member_list_find(r, p->status.id) != NULL || p->status.understood < n->consensus.state.feature_version)
+        member_list_find(r, p->status.id) != NULL || peer_status_is_too_old(&p->status))
         return false;
     MEMBERS_EACH(m, r)
         if (m->role != MEMBER_VOTER && master_addr_equal(&m->addr, &p->addr))
@@ -97,48 +96,7 @@ static bool promote(struct node *n)
             next = m;
     if (next == NULL || fit <= member_list_voters(r) % 2)
         return false;
-    if (n->consensus.state.feature_version >= FEATURE_MULTI_VOTER)
-        put(n, (struct member){next->id, MEMBER_VOTER, next->addr}, "is now a voter");
-    else if (n->keeps_file && node_propose(n, &(struct entry){.op = ENTRY_FEATURE, .feature_version = FEATURE_MULTI_VOTER}) == 0)
-        log_info("the masters move to feature version %d: versions of dfs without Raft reject their directories from now on",
-                 FEATURE_MULTI_VOTER);
-    return true;
-}
-
-/* Whether a member is known to support the version although it may be down.  That is enough in a new cluster, which has no older
- * version to go back to, and must get its default even if a master fails right after the start. */
-static bool understood_when_last_seen(const struct node *n, const struct member *m, uint32_t feature_version)
-{
-    const struct peer *p = peers_find(&n->peers, &m->addr);
-
-    return n->consensus.state.is_new && p != NULL && p->status.id == m->id && p->status.understood >= feature_version;
-}
-
-/* A member that is down may come back as an older program, and one that is about to join may be one. */
-static bool all_understand(const struct node *n, uint32_t feature_version)
-{
-    MEMBERS_EACH (m, &n->consensus.member_list)
-        if (m->id != n->raftlog.self_id && node_peer(n, m) == NULL &&
-            (feature_version < FEATURE_MIN_REPLICAS || !understood_when_last_seen(n, m, feature_version)))
-            return false;
-    PEERS_EACH(p, &n->peers)
-        if (peer_up(p) && p->status.understood < feature_version && (node_is_with(n, p) || !p->status.used))
-            return false;
-    return true;
-}
-
-static bool raise_feature_version(struct node *n, uint32_t version, const char *feature)
-{
-    const struct fsm *state = &n->consensus.state;
-    bool has_volumes_without_sets = state->feature_version < FEATURE_SETS && state->ids.max_volume_id > 0;
-
-    if (state->feature_version >= version || !all_understand(n, version) ||
-        (has_volumes_without_sets && node_propose(n, &ENTRY_MAY_LACK_SETS) != 0) ||
-        node_propose(n, &(struct entry){.op = ENTRY_FEATURE, .feature_version = version}) != 0)
-        return false;
-    n->feature_index = raftlog_last(&n->raftlog);
-    log_info("the masters move to feature version %d: versions of dfs without %s reject their directories from now on", version,
-             feature);
+    put(n, (struct member){next->id, MEMBER_VOTER, next->addr}, "is now a voter");
     return true;
 }
 
@@ -180,15 +138,7 @@ void reconfig_step(struct node *n)
 {
     if (!reconfig_may_change(n) || node_disk_rc(n) != 0)
         return;
-    if (n->leaving || promote(n) || (n->wants_sets && raise_feature_version(n, FEATURE_SETS, "replica sets")) ||
-        (n->wants_min_replicas && raise_feature_version(n, FEATURE_MIN_REPLICAS, "-minReplicas")) ||
-        (n->wants_journals && raise_feature_version(n, FEATURE_JOURNALS, "virtual disks and S3")) ||
-        (n->wants_policies && raise_feature_version(n, FEATURE_POLICIES, "collection policies")) ||
-        (n->wants_shards && raise_feature_version(n, FEATURE_SHARDS, "erasure coding")) ||
-        (n->wants_file_systems && raise_feature_version(n, FEATURE_FILE_SYSTEMS, "file systems")) ||
-        (n->wants_disk_limits && raise_feature_version(n, FEATURE_DISK_LIMITS, "limits of disks")) ||
-        (n->wants_placement && raise_feature_version(n, FEATURE_PLACEMENT, "derived collections and cold disks")) ||
-        (n->wants_disk_clients && raise_feature_version(n, FEATURE_DISK_CLIENTS, "attached disks")))
+    if (n->leaving || promote(n))
         return;
     MEMBERS_EACH (m, &n->consensus.member_list)
         if (bring_up_to_date(n, m) || drop_former_self(n, m))

@@ -23,6 +23,8 @@
                                     "wait for 15 s, so that all servers can register"
 
 /* Advances the ids; the next key is the new high-water mark. */
+void safety_margin_skip(struct fsm_ids *ids);
+/* The same, and marks them as unconfirmed until the volume servers have reported. */
 void safety_margin_apply(struct fsm_ids *ids);
 
 #endif

@@ -6,6 +6,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/keyring.h"
+#include "net/previous_release.h"
 #include "net/sys/rand.h"
 
 #define MAGIC "dfsraft1"
@@ -16,7 +17,6 @@
 #define HASH_STACK_BYTES 8192u
 #define TAG_BYTES crypto_aead_chacha20poly1305_ABYTES
 
-#define FLAG_CURRENT_PROOFS 1u
 #define FLAG_KEY_FILE 2u
 
 enum side { ACCEPTER, DIALLER };
@@ -82,7 +82,7 @@ static void send_hello(const struct seal *s, enum side side, bool with_proof, st
     if (with_proof)
         prove(s, side, hello + PROOF_AT);
     else
-        hello[PROOF_AT] = FLAG_CURRENT_PROOFS | (keyring_count() != 0 ? FLAG_KEY_FILE : 0);
+        hello[PROOF_AT] = PREVIOUS_RELEASE_RAFT_HELLO_FLAG | (keyring_count() != 0 ? FLAG_KEY_FILE : 0);
     codec_append(out, bytes_of(hello, sizeof hello));
 }
 
@@ -102,7 +102,6 @@ static int take_hello(struct seal *s, const uint8_t *hello, struct codec *out)
         memcpy(s->nonces[accepted ? DIALLER : ACCEPTER], hello + NONCE_AT, SEAL_NONCE_BYTES);
     if (s->state == SEAL_DIALLED) {
         s->by_key_file = keyring_enforced() || (keyring_count() != 0 && (hello[PROOF_AT] & FLAG_KEY_FILE) != 0);
-        s->peer_is_legacy = (hello[PROOF_AT] & FLAG_CURRENT_PROOFS) == 0;
         send_hello(s, DIALLER, true, out);
         s->state = SEAL_PROVED;
         return 0;

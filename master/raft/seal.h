@@ -43,7 +43,6 @@ struct seal {
     uint32_t shared; /* number of the key that both have */
     uint64_t frames;
     bool by_key_file;    /* else by the text */
-    bool peer_is_legacy; /* dialler: the accepter knows only legacy proofs (net/auth/proof.h) */
 };
 
 /* key_text must outlive the seal.  What is to be sent is appended to `out`, here and below. */

@@ -287,15 +287,15 @@ int state_dir_write(struct state_dir *f, struct state_dir_write *w)
 
     if (rc == 0 && whole)
         rc = disk_mkdir(path_of(f, "raft", path));
-    if (rc == 0 && w->state[0] != '\0') /* syncs the directory, too */
-        rc = disk_replace_file(path_of(f, "state", path), w->state, strlen(w->state));
-    else if (rc == 0 && whole)
+    if (rc == 0 && whole)
         rc = disk_sync_folder(f->dir);
     if (rc == 0 && w->quarantine)
         rc = quarantine_log(f);
     w->quarantine &= rc != 0;
     if (rc == 0 && w->log.bytes.n != 0)
         rc = whole ? replace_log(f, &w->log) : append_log(f, codec_written(&w->log.bytes));
+    if (rc == 0 && w->state)
+        rc = disk_replace_file(path_of(f, "state", path), STATE_TEXT_IN_LOG, strlen(STATE_TEXT_IN_LOG));
     if (rc == 0 && !f->used)
         f->used = disk_write(f->lock_fd, "used\n", 5, 0) == 0;
     if (rc == 0 && !f->reserved && clock_mono_ms() >= f->reserve_ms)
@@ -307,7 +307,7 @@ int state_dir_write_seed(struct state_dir *f, const struct fsm *state)
 {
     struct snapshot s = {.index = RAFTLOG_FIRST_INDEX, .term = 1, .members_index = 1};
     struct raftlog j = {.raft_cluster_id = 1, .self_id = 1};
-    struct state_dir_write w = {0};
+    struct state_dir_write w = {.state = true};
     struct codec bytes = {0};
 
     fsm_encode(state, &bytes);

@@ -26,9 +26,9 @@ struct state_dir {
 
 /* What is to be written, in this order. */
 struct state_dir_write {
-    char state[STATE_TEXT_MAX]; /* "" = unchanged */
-    bool quarantine;            /* the existing log; cleared when done */
-    struct raftlog_write log;   /* empty = nothing */
+    bool quarantine;          /* the existing log; cleared when done */
+    struct raftlog_write log; /* empty = nothing */
+    bool state;               /* STATE_TEXT_IN_LOG, which may replace ids that the log now has */
 };
 
 /* Creates the directory if it is missing, and locks it; `dir` is borrowed.  DFS_EBUSY: another master has it.  These three

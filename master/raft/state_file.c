@@ -1,4 +1,4 @@
-/* Parses and formats the JSON file `state`. */
+/* Parses the JSON file `state`. */
 #include "master/raft/state_file.h"
 
 #include <inttypes.h>
@@ -13,6 +13,7 @@
 /* The last member.  Its value covers the text before the member. */
 #define CHECKSUM_MARK ", \"crc32c\": "
 #define CHECKSUM_TEXT_MAX 32u
+#define STATE_TEXT_MAX 512u
 
 static void format_checksum(const char *text, size_t n, char out[CHECKSUM_TEXT_MAX])
 {
@@ -102,16 +103,4 @@ enum state_found state_file_parse(const char *text, struct fsm_ids *ids)
 
     json_decref(root);
     return found;
-}
-
-void state_file_format(const struct fsm_ids *ids, char out[STATE_TEXT_MAX])
-{
-    snprintf(out, STATE_TEXT_MAX - CHECKSUM_TEXT_MAX,
-             FORMAT_MARK "1, \"cluster_id\": \"%s\", \"key_ceiling\": \"%" PRIu64 "\", \"max_volume_id\": %" PRIu32
-             ", \"servers\": %" PRIu32 ", \"cluster_key\": \"%s\"%s%s",
-             ids->cluster_id, ids->key_high_water, ids->max_volume_id, ids->servers, ids->cluster_key,
-             ids->unconfirmed ? ", \"unsure\": true" : "", ids->open ? ", \"open\": true" : "");
-    size_t n = strlen(out);
-
-    format_checksum(out, n, out + n);
 }

@@ -1,14 +1,12 @@
 /* The format of the file `state`: one line of JSON, which is all that versions without a Raft log store.
  *
- * A master imports it when it bootstraps a cluster.  At FEATURE_STATE_FILE it keeps the file ahead of the log, so that such a
- * version can be started on the directory again.  Later the file holds a text that those versions reject.  Any thread. */
+ * A master imports it, and replaces it with a text that those versions reject.  Any thread. */
 #ifndef DFS_MASTER_RAFT_STATE_FILE_H
 #define DFS_MASTER_RAFT_STATE_FILE_H
 
 #include "master/raft/fsm.h"
 
 #define STATE_FILE_MAX 65536u
-#define STATE_TEXT_MAX 512u
 #define STATE_TEXT_IN_LOG "{\"format\": 2, \"log\": \"raft/log\", \"needs\": \"a dfs that has groups of masters (level 1)\"}\n"
 
 enum state_found {
@@ -22,7 +20,5 @@ enum state_found {
 
 /* *ids is filled with STATE_IDS only.  A state without a cluster key gets a new one. */
 enum state_found state_file_parse(const char *text, struct fsm_ids *ids);
-/* Format 1. */
-void state_file_format(const struct fsm_ids *ids, char out[STATE_TEXT_MAX]);
 
 #endif

@@ -9,6 +9,7 @@
 #include "master/raft/check_rounds.h"
 #include "master/raft/clock_vote.h"
 #include "needle/err.h"
+#include "net/previous_release.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
 
@@ -67,6 +68,7 @@ enum notice {
     NOTICE_KEY,
     NOTICE_NO_MASTER,
     NOTICE_NAME,
+    NOTICE_TOO_OLD,
     NOTICE_CLUSTER,
     NOTICE_DUPLICATE,
     NOTICE_LIST,
@@ -92,6 +94,10 @@ static enum notice notice_of(const struct node *n, const struct peer_status *sel
     }
     if (!peer_up(p))
         return NOTICE_NONE;
+    if (peer_status_is_too_old(s)) {
+        say(text, "master %s runs a release before " PREVIOUS_RELEASE ", which is too old for this cluster: upgrade it", p->name);
+        return NOTICE_TOO_OLD;
+    }
     if (s->used && self->used && s->raft_cluster_id != self->raft_cluster_id && strcmp(s->cluster_id, self->cluster_id) != 0 &&
         !uuid_succeeds(self->cluster_id, s->cluster_id) && !uuid_succeeds(s->cluster_id, self->cluster_id)) {
         say(text,

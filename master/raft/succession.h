@@ -19,7 +19,7 @@
 /* What the voters say about one of them. */
 struct check_votes {
     uint32_t voters;
-    uint32_t passes;   /* of recent checks; the master itself, and those that are too old to check, count as passes */
+    uint32_t passes;   /* of recent checks; the master itself counts as one */
     uint32_t failures; /* of any age, since a failed check is repeated */
     uint32_t pending;  /* voters whose result is still expected */
 };

@@ -9,7 +9,6 @@
 #include "master/repair/disk_drain.h"
 #include "master/repair/pins.h"
 #include "master/topology/disk_report.h"
-#include "master/topology/file_bytes.h"
 
 /* Volumes of the source among which one move is chosen; volumes and servers that one plan looks at. */
 #define VOLUMES_SEEN 64u
@@ -250,7 +249,7 @@ static bool plan_within(struct planning *p, struct repair_node *d)
         if (fills[to].fullness >= BALANCE_EVEN_SHARE * fullness || copy->file_count == 0 || fullness < best_fullness ||
             (fullness <= best_fullness && m.bytes <= best.bytes) ||
             (double)m.bytes > (fullness - fills[to].fullness) * fills[to].capacity_bytes * BALANCE_STEP_SHARE ||
-            !repair_node_dir_has_room(d, to, claim_of(p, replica_file_bytes(v, copy))) || !may_move(p, &m))
+            !repair_node_dir_has_room(d, to, claim_of(p, replica_disk_bytes(copy))) || !may_move(p, &m))
             continue;
         best = m;
         best_fullness = fullness;
@@ -280,7 +279,7 @@ const struct data_node *balance_find_newcomer(struct repair *r)
 
     TOPOLOGY_FOREACH_NODE(n, &r->master->topology)
         if (repair_nodes_of(&r->repair_nodes, n) != NULL && n->keeps_sets && data_node_takes_data(n) &&
-            (controller_is_active(r->master->controller) ? !takes_part(n->repair_node) : n->loading))
+            !takes_part(n->repair_node))
             found = n;
     return found;
 }

@@ -145,7 +145,6 @@ static void set_run(struct repair *r, enum balance_run run)
 {
     r->balancer.run = run;
     r->balancer.save_again_ms = 0;
-    r->balancer.knows_run = true;
 }
 
 static void begin_run(struct repair *r, enum balance_run run)
@@ -289,7 +288,6 @@ void balancer_init(struct repair *r)
 
     *b = (struct balancer){.run = stored(r)->run, .busy_ms = planner_now_ms(r)};
     b->healthy_ms = planner_now_ms(r);
-    b->knows_run = b->run != BALANCE_RUN_NONE;
 }
 
 void balancer_go_on(struct repair *r)
@@ -340,7 +338,6 @@ void balancer_cancel(struct repair *r)
 {
     if (balancer_is_running(r))
         end_run(r, BALANCE_RUN_CANCELLED);
-    r->balancer.knows_run = true;
     planner_wake(r);
 }
 

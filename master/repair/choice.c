@@ -127,11 +127,11 @@ bool choice_allows_other_type(const struct condition *v)
     return last_resort(&(struct choice){.volume = v}).any_disk_type;
 }
 
-static bool is_too_old(const struct choice *c, const struct data_node *n)
+static bool is_unsupported(const struct choice *c, const struct data_node *n)
 {
     const struct topo_volume *v = c->volume->set_view.volume;
 
-    if ((c->volume->spread.count != 0 || set_record_is_coded(&c->volume->set_view.set)) && !shard_sets_supported(n))
+    if ((c->volume->spread.count != 0 || set_record_is_coded(&c->volume->set_view.set)) && !controller_sees_live(n))
         return true;
     return v != NULL && !volume_layout_is_supported(v->layout, n);
 }
@@ -148,7 +148,7 @@ bool choice_allows(const struct choice *c, const struct repair_node *d)
 {
     const struct replica_view *there;
 
-    if (!repair_node_is_open(d) || d->node == c->without || is_too_old(c, d->node) || has_awaited_dir(c->volume, d->node) ||
+    if (!repair_node_is_open(d) || d->node == c->without || is_unsupported(c, d->node) || has_awaited_dir(c->volume, d->node) ||
         !(d->node->keeps_sets ? controller_sees_live(d->node) : c->by_volume_copy))
         return false;
     there = condition_replica_at(c->volume, d->node);
@@ -306,7 +306,7 @@ void choice_say_missing(const struct repair *r, const struct choice *c, const st
             failed++;
         else if (!repair_node_is_open(d))
             closed++;
-        else if ((!d->node->keeps_sets && !c->by_volume_copy) || is_too_old(c, d->node))
+        else if ((!d->node->keeps_sets && !c->by_volume_copy) || is_unsupported(c, d->node))
             legacy++;
         else if (data_node_disks(d->node, disk_type).max_volumes == 0 && d->node->max_volumes > 0)
             other_type++;
@@ -326,7 +326,7 @@ void choice_say_missing(const struct repair *r, const struct choice *c, const st
             phrase_bytes(v->bytes).text, goal->count, phrase_count(v->set_view.wanted, "replica", "replicas").text, rule,
             others > 0 ? phrase_count(others, "further server is", "further servers are").text : "No further server is",
             without_type, phrase_more(full, spares_clients ? " without room beyond -clientRoom" : " without room").text,
-            phrase_more(closed, " accepting no new data").text, phrase_more(legacy, " running SeaweedFS or an older dfs").text,
+            phrase_more(closed, " accepting no new data").text, phrase_more(legacy, " running SeaweedFS").text,
             phrase_more(old, " with a stale replica").text, phrase_more(failed, " with its replica on a failed disk").text,
             phrase_more(elsewhere, " in an unsuitable rack or data center").text,
             failed > 0 ? "Replace that disk, or add a server" : "Add a server or free some space",

@@ -3,7 +3,6 @@
 
 #include "master/master.h"
 #include "master/repair/repair_stats.h"
-#include "master/topology/file_bytes.h"
 #include "master/topology/volume_layout.h"
 
 /* The largest volume there can be; so sums of what servers report do not overflow. */
@@ -43,7 +42,7 @@ bool replica_is_stray(const struct replica_view *c)
 
 bool replica_waits_for_disk(const struct replica_view *c)
 {
-    return c->report->disk_failed && !(c->disk_draining && c->node->disk_count > 0); /* 0.1.0 reports no disks, and waits */
+    return c->report->disk_failed && !c->disk_draining;
 }
 
 bool replica_is_in_the_way(const struct replica_view *c)
@@ -54,7 +53,7 @@ bool replica_is_in_the_way(const struct replica_view *c)
 
 bool replica_has_just_moved(const struct replica_view *c)
 {
-    return c->supports_moves && replica_serves(c) && c->replica->located && c->replica->disk_id != c->dir;
+    return !c->legacy && replica_serves(c) && c->replica->located && c->replica->disk_id != c->dir;
 }
 
 bool replica_is_absent(const struct replica_view *c)
@@ -186,7 +185,7 @@ void condition_judge(struct condition *v)
         nodes[v->full++] = c->node;
         v->legacy |= c->legacy;
         v->bytes = max_u64(v->bytes, min_u64(replica_weight(c->replica), BYTES_BELIEVED_MAX));
-        v->file_bytes = max_u64(v->file_bytes, min_u64(replica_file_bytes(s->volume, c->replica), BYTES_BELIEVED_MAX));
+        v->file_bytes = max_u64(v->file_bytes, min_u64(replica_disk_bytes(c->replica), BYTES_BELIEVED_MAX));
     }
     v->traits = traits_of_placement(v, nodes) | (s->changing || s->partial ? TRAIT(CHANGING) : 0);
     FOREACH_REPLICA (c, s)
@@ -286,7 +285,7 @@ const char *condition_why_keep(const struct condition *v, const struct replica_v
     bool later = c->role == ROLE_OUTSIDE && !v->unmanaged && !replica_is_lost(c);
 
     if (c->legacy && !condition_is_unlisted(v, c))
-        return "its server runs SeaweedFS or an older dfs";
+        return "its server runs SeaweedFS";
     if (c->role == ROLE_FULL && v->unmanaged && !condition_is_unlisted(v, c))
         return "it was never compared with the others";
     if (c->report->generation > v->set_view.set.generation)

@@ -18,7 +18,7 @@ const struct fsm_location *disk_drain_location(struct repair *r, const struct da
 /* Whether each of its replicas has somewhere to go.  Reports where they would go, or else only what is missing.  In a large
  * cluster, only the first volumes that must leave the server are checked. */
 bool disk_drain_is_possible(struct repair *r, struct repair_node *d, uint32_t dir, const struct reporter *s);
-/* Proposes to set or clear the mark; errors and `done` as with raft_cluster_propose().  The log must be at FEATURE_POLICIES. */
+/* Proposes to set or clear the mark; errors and `done` as with raft_cluster_propose(). */
 int disk_drain_set(struct repair *r, const struct fsm_location *location, bool on, raft_done_fn *done, void *arg);
 /* Reports the progress of an active drain; returns whether the directory may be removed.  The planner must be ready. */
 bool disk_drain_say(const struct repair *r, const struct repair_node *d, uint32_t dir, const struct reporter *s);

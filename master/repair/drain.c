@@ -138,7 +138,7 @@ bool drain_finds_target(struct repair *r, const struct data_node *n, const struc
     if (v->legacy) {
         reportf(
             s,
-            "Volume %u has a replica on a server that runs SeaweedFS or an older dfs: use volumeServer.evacuate of `weed shell`.",
+            "Volume %u has a replica on a server that runs SeaweedFS: use volumeServer.evacuate of `weed shell`.",
             v->set_view.set.volume_id);
         return false;
     }

@@ -29,35 +29,11 @@ struct work_item *planner_touch(struct repair *r, uint32_t volume_id)
     return c;
 }
 
-static bool view_without_set(struct repair *r, uint32_t volume_id, struct set_view *out)
-{
-    static const struct replica_report no_report;
-    struct topo_volume *v = topology_find(&r->master->topology, volume_id);
-
-    if (v == NULL || v->replica_count != 1)
-        return false;
-    const struct replica *only = v->replicas;
-
-    *out = (struct set_view){.volume = v, .collection = fsm_collection_hash(v->layout->collection), .count = 1};
-    out->replication = replica_placement_to_byte(v->layout->placement);
-    out->wanted = out->required = fsm_replica_count(out->replication);
-    out->set = (struct set_record){.volume_id = volume_id, .replication = out->replication, .flags = SET_IS_UNMANAGED};
-    out->replicas[0] = (struct replica_view){.role = ROLE_FULL,
-                                             .url = only->node->url,
-                                             .node = only->node,
-                                             .dir = only->disk_id,
-                                             .replica = only,
-                                             .report = &no_report,
-                                             .heard = true,
-                                             .legacy = !only->node->keeps_sets};
-    return only->disk_id < only->node->uuid_count;
-}
-
 bool planner_look(struct repair *r, uint32_t volume_id, struct condition *out)
 {
     struct controller *k = r->master->controller;
 
-    if (!(controller_is_active(k) ? set_view_get(k, volume_id, &out->set_view) : view_without_set(r, volume_id, &out->set_view)))
+    if (!controller_is_active(k) || !set_view_get(k, volume_id, &out->set_view))
         return false;
     FOREACH_REPLICA (c, &out->set_view) /* so that every server of a condition has a repair_node */
         if (c->node != NULL && repair_nodes_of(&r->repair_nodes, c->node) == NULL)

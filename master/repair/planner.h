@@ -119,7 +119,6 @@ struct shard_balancer {
 struct balancer {
     enum balance_run run; /* the log follows this */
     uint64_t save_again_ms;
-    bool knows_run;       /* this leader has taken one over, or has started or cancelled one */
     const char *pause;    /* why no move begins, as a static text; or NULL */
     uint64_t disturbed_ms; /* the last round with a cause for a pause, or with a new server */
     uint64_t healthy_ms;   /* the last round without a repair */

@@ -441,7 +441,7 @@ static const char *why_no_replica(const struct step *s)
     if ((s->volume->set_view.set.flags & SET_IS_UNCONFIRMED) != 0)
         return "the Raft log was lost, and an offline server may have newer state. Start it, or use `dfs volume accept`";
     if (s->volume->legacy && !unmanaged_repair_is_safe(s->repair, s->volume))
-        return "it has a replica on a server that runs SeaweedFS or an older dfs. Use volume.fix.replication or volume.move of "
+        return "it has a replica on a server that runs SeaweedFS. Use volume.fix.replication or volume.move of "
                "`weed shell`";
     return NULL;
 }

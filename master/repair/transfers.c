@@ -5,7 +5,7 @@
 
 uint32_t transfers_server_limit(const struct data_node *n)
 {
-    return controller_backfills_per_disk(n) ? SERVER_TRANSFERS_MAX : DISK_TRANSFERS_MAX;
+    return n->keeps_sets ? SERVER_TRANSFERS_MAX : DISK_TRANSFERS_MAX;
 }
 
 bool transfers_may_enter(const struct repair_node *d, uint32_t dir)
@@ -93,7 +93,7 @@ bool transfer_admit(const struct condition *v, unsigned urgency, struct transfer
     bool may_enter = transfers_may_enter(t->target->repair_node, t->dir);
 
     t->source = 0;
-    if (t->dir == DIR_NONE || !controller_backfills_per_disk(t->target))
+    if (t->dir == DIR_NONE || !t->target->keeps_sets)
         return may_enter && all_may_send(v, urgency);
     const struct replica_view *source = choose_source(v, t->target, urgency);
 
@@ -110,7 +110,7 @@ bool transfer_admit(const struct condition *v, unsigned urgency, struct transfer
 struct transfer transfer_of(const struct condition *v, const struct replica_view *c, uint32_t advised)
 {
     const struct set_record *set = &v->set_view.set;
-    struct transfer t = {c->node, c->dir, controller_backfills_per_disk(c->node) ? advised : 0};
+    struct transfer t = {c->node, c->dir, c->node->keeps_sets ? advised : 0};
     uint32_t position = 0;
 
     for (uint32_t i = 0; i < set->count && c->report->generation == set->generation; i++) {

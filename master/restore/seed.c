@@ -27,34 +27,13 @@ int seed_add_volume(struct fsm *state, uint32_t volume_id, const char *collectio
     return rc;
 }
 
-static enum feature_version feature_version_of(const struct fsm_journals *j)
-{
-    for (uint32_t i = 0; i < j->count; i++)
-        if (j->all[i].reg.plans.count != 0)
-            return FEATURE_DISK_CLIENTS;
-    for (uint32_t i = 0; i < j->count; i++)
-        if (register_has_collections(&j->all[i].reg))
-            return FEATURE_PLACEMENT;
-    for (uint32_t i = 0; i < j->count; i++)
-        if (rate_limit_is_set(j->all[i].reg.limit))
-            return FEATURE_DISK_LIMITS;
-    if (j->fs_collection[0] != '\0')
-        return FEATURE_FILE_SYSTEMS;
-    return fsm_journals_enabled(j) ? FEATURE_JOURNALS : FEATURE_SETS;
-}
-
-/* The log goes first, because a master starts from a log without `state`, but takes `state` without a log for a loss. */
 static int write_state(struct state_dir *f, struct fsm *state)
 {
-    enum feature_version least = state->disk_keys.count > 0 ? FEATURE_DISK_CLIENTS : feature_version_of(&state->journals);
-
-    state->feature_version = (uint32_t)max_u64(least, fsm_policies_feature_version(&state->policies));
+    state->feature_version = FEATURE_LATEST;
     cluster_key_generate(state->ids.cluster_key);
     safety_margin_apply(&state->ids);
     state->ids.servers = 0; /* new volumes need not wait: no server can have a greater id */
     int rc = state_dir_write_seed(f, state);
-    if (rc == 0)
-        rc = state_dir_write(f, &(struct state_dir_write){.state = STATE_TEXT_IN_LOG});
     if (rc != 0)
         log_error("cannot write the master's state in '%s': %s", f->dir, dfs_err_text(rc));
     return rc;

@@ -298,8 +298,6 @@ static bool bind_server(struct controller *k, struct data_node *n)
 {
     if (n->session == NULL && (n->session = malloc(sizeof *n->session)) != NULL)
         *n->session = (struct session){.controller = k, .node = n};
-    if (k->topology->nodes_up > 1)
-        raft_cluster_want_sets(k->raft);
     return n->session != NULL && (!k->rules || !n->up || session_bind(n->session));
 }
 
@@ -334,7 +332,7 @@ static void activate(struct controller *k)
     loop_timer_set(&k->tick, CONTROLLER_TICK_MS);
 }
 
-/* The sets that existed before FEATURE_MIN_REPLICAS get SET_MAY_DEGRADE now, while their members are still up. */
+/* The sets that an earlier release has left without SET_MAY_DEGRADE get it now, while their members are still up. */
 static void follow_min_replicas(struct controller *k)
 {
     struct set_record set = {0};
@@ -355,7 +353,7 @@ void controller_update(struct controller *k)
     }
     if (k->leader_epoch == 0)
         return;
-    if (!k->rules && k->fsm->feature_version >= FEATURE_SETS)
+    if (!k->rules)
         activate(k);
     if (k->unbound)
         bind_all(k);

@@ -56,7 +56,7 @@ void controller_update(struct controller *k);
 /* The server has come up or gone down. */
 void controller_server_changed(struct controller *k, struct data_node *n);
 
-/* Whether this master is the leader, at FEATURE_SETS or later.  The functions below may be used only then. */
+/* Whether this master is the leader.  The functions below may be used only then. */
 bool controller_is_active(const struct controller *k);
 /* Copies the list, which the servers get with their leases for as long as this master leads. */
 void controller_note_unavailable(struct controller *k, const struct unavailable_volumes *list);
@@ -70,8 +70,6 @@ bool controller_sees_live(const struct data_node *n);
 void controller_prefetch(const struct data_node *n);
 /* The bandwidth that its disks allow for background work; 0 = not reported. */
 uint64_t controller_background_bytes_per_s(const struct data_node *n);
-/* Whether it runs backfills on all its disks at once, and reads from the source that it is told.  0.5.0 does not. */
-bool controller_backfills_per_disk(const struct data_node *n);
 
 /* These return 0 when the change is queued; set_view_get() later shows the result.  DFS_ENOTFOUND: no such set or replica;
  * DFS_EBUSY: another change is in flight; DFS_EDENIED: it would not be safe; DFS_ENOSPC; DFS_ENOMEM. */
@@ -87,7 +85,7 @@ int controller_replace(struct controller *k, uint32_t volume_id, uint32_t from, 
 int controller_retire(struct controller *k, uint32_t volume_id, uint32_t location);
 /* Has a member's server move it to another of its data directories, `to`.  The server then continues without a leader, and
  * replica_view.move shows its state.  Returns 0 also if that move is running, and DFS_EBUSY if another one is.  DFS_EDENIED:
- * rules_why_no_move() has a reason.  DFS_EUNSUPPORTED: the server is too old.  DFS_EINVAL: `to` is not another directory of it. */
+ * rules_why_no_move() has a reason.  DFS_EINVAL: `to` is not another directory of it. */
 int controller_move(struct controller *k, uint32_t volume_id, uint32_t from, uint32_t to);
 /* Cancels the member's move, unless its server has already switched to the target, and clears MOVE_FAILED. */
 int controller_cancel_move(struct controller *k, uint32_t volume_id, uint32_t location);

@@ -52,7 +52,7 @@ static bool is_created_degraded(const struct controller *k, const struct topo_vo
     if (v->replica_count >= wanted || v->replica_count < min_replicas_required(k->fsm->min_replicas, wanted))
         return false;
     for (const struct replica *r = v->replicas; r < v->replicas + v->replica_count; r++)
-        if (r->file_count != 0 || !r->node->supports_degraded_writes)
+        if (r->file_count != 0 || !r->node->attends)
             return false;
     plan = fsm_plan(k->fsm, v->id);
     return plan == NULL || plan->count <= v->replica_count;

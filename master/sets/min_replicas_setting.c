@@ -2,7 +2,6 @@
 #include "master/sets/min_replicas_setting.h"
 
 #include "master/master.h"
-#include "master/raft/fsm_origin.h"
 #include "net/sys/log.h"
 
 struct min_replicas_decision min_replicas_decide(const struct raft_view *view, const struct fsm *state)
@@ -28,11 +27,12 @@ struct min_replicas_decision min_replicas_decide(const struct raft_view *view, c
 
 bool min_replicas_awaits_servers(const struct master_server *m, enum min_replicas wanted)
 {
+    const struct fsm *state = raft_cluster_fsm(m->raft);
     uint32_t missing = wanted == MIN_REPLICAS_MAJORITY ? 3 : 2;
 
-    if (wanted == MIN_REPLICAS_ALL || raft_cluster_fsm(m->raft)->feature_version >= FEATURE_MIN_REPLICAS)
+    if (wanted == MIN_REPLICAS_ALL || !state->is_new)
         return false;
-    if (cluster_is_restored(raft_cluster_fsm(m->raft))) /* it has replicated volumes, however few servers it has */
+    if (fsm_journals_enabled(&state->journals) || state->policies.count > 0) /* both have waited for the servers' volumes */
         return false;
     /* A server that is still opening its volumes may yet show that the cluster is not new. */
     for (const struct data_node *n = m->topology.nodes; n != NULL && missing > 0; n = n->next)
@@ -64,26 +64,17 @@ static void propose(struct master_server *m, struct entry e, raft_done_fn *done)
     m->min_replicas.proposing = raft_cluster_propose(m->raft, &e, done, m) == 0;
 }
 
-/* Returns whether the next step needs a higher feature version. */
-static bool step(struct master_server *m)
+void min_replicas_update(struct master_server *m)
 {
     const struct fsm *state = raft_cluster_fsm(m->raft);
     struct min_replicas_decision d = min_replicas_decide(raft_view(m->raft), state);
 
+    if (!master_leads(m) || m->min_replicas.proposing)
+        return;
     if (state->is_new && m->min_replicas.adopted_volumes && state->balance.mode == BALANCE_MODE_ON)
         propose(m, ENTRY_BALANCE(BALANCE_FIELD_MODE, BALANCE_MODE_UNSET), on_committed); /* also a new cluster's default */
     else if (state->is_new && (m->min_replicas.adopted_volumes || (d.configured && d.wanted == MIN_REPLICAS_ALL)))
         propose(m, ENTRY_CLUSTER_IS_NOT_NEW, on_committed);
-    else if (d.wanted == state->min_replicas || min_replicas_awaits_servers(m, d.wanted))
-        return false;
-    else if (state->feature_version < FEATURE_MIN_REPLICAS)
-        return true;
-    else
+    else if (d.wanted != state->min_replicas && !min_replicas_awaits_servers(m, d.wanted))
         propose(m, (struct entry){.op = ENTRY_MIN_REPLICAS, .min_replicas = d.wanted}, on_value_committed);
-    return false;
-}
-
-void min_replicas_update(struct master_server *m)
-{
-    raft_cluster_want_min_replicas(m->raft, master_leads(m) && !m->min_replicas.proposing && step(m));
 }

@@ -4,8 +4,8 @@
  * of a master changes it.  Otherwise it keeps its value, except that a new cluster takes `majority` if no master has another
  * value.
  *
- * A value other than `all` needs FEATURE_MIN_REPLICAS, which older masters reject, so it is written only once the cluster has
- * enough volume servers for it to matter.
+ * A new cluster writes a value other than `all` only once it has enough volume servers for it to matter.  Until then a server may
+ * yet bring volumes of SeaweedFS or of a lost log, and such a cluster gets no new defaults.
  *
  * Runs on the master's loop. */
 #ifndef DFS_MASTER_SETS_MIN_REPLICAS_SETTING_H

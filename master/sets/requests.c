@@ -45,11 +45,6 @@ uint64_t controller_background_bytes_per_s(const struct data_node *n)
     return n->session != NULL ? n->session->background_bytes_per_s : 0;
 }
 
-bool controller_backfills_per_disk(const struct data_node *n)
-{
-    return n->session != NULL && n->session->backfills_per_disk;
-}
-
 static int get_idle_view(struct controller *k, uint32_t volume_id, struct set_view *s)
 {
     CHECK(k->rules);
@@ -73,8 +68,6 @@ static int ask(struct controller *k, uint32_t volume_id, uint32_t location,
 static bool can_take(const struct session *a, const struct set_view *s, uint32_t location)
 {
     if (a == NULL || !controller_sees_live(a->node) || rejected_replicas_find(&a->node->rejected, s->set.volume_id) != NULL)
-        return false;
-    if (set_record_is_coded(&s->set) && !a->supports_shards)
         return false;
     FOREACH_REPLICA (c, s) {
         if (c->node == a->node && c->location != location && (c->role != ROLE_EXPECTED || !c->missing))
@@ -137,8 +130,6 @@ int controller_move(struct controller *k, uint32_t volume_id, uint32_t from, uin
         return c->move_to == to ? 0 : DFS_EBUSY;
     if (replica_report_says_switched(c->report)) /* its server has yet to learn that the last move has ended */
         return DFS_EBUSY;
-    if (c->heard && !c->supports_moves)
-        return DFS_EUNSUPPORTED;
     if (c->heard && (to == from || soft_state_location(k, to)->owner != c->node->session))
         return DFS_EINVAL;
     int rc = ask(k, volume_id, from, rules_move);

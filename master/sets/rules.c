@@ -87,7 +87,7 @@ static bool is_even(const struct set_view *s, const struct replica_view *c)
     FOREACH_REPLICA (o, s)
         if (holds(c) && stays(s, o))
             return o->replica->file_count == c->replica->file_count && o->replica->delete_count == c->replica->delete_count &&
-                   (!s->log_has_min_replicas || o->replica->compact_revision == c->replica->compact_revision);
+                   o->replica->compact_revision == c->replica->compact_revision;
     return false;
 }
 
@@ -172,9 +172,9 @@ static bool may_degrade(const struct set_view *s, const struct decision *v)
 {
     FOREACH_REPLICA (c, s)
         if (role_now(v, c) != ROLE_OUTSIDE &&
-            !(c->heard || c->is_omitted ? c->supports_degraded_writes : s->set.flags & SET_MAY_DEGRADE))
+            !(c->heard || c->is_omitted ? c->attends : s->set.flags & SET_MAY_DEGRADE))
             return false;
-    return s->log_has_min_replicas && !(v->set.flags & (SET_IS_UNMANAGED | SET_IS_DELETED));
+    return !(v->set.flags & (SET_IS_UNMANAGED | SET_IS_DELETED));
 }
 
 /* Location 0 marks no member. */
@@ -445,7 +445,7 @@ static void judge_unmanaged(const struct set_view *s, struct decision *v)
 static bool was_created_degraded(const struct set_view *s, uint32_t holding)
 {
     FOREACH_REPLICA (c, s)
-        if (!c->is_omitted && (!holds(c) || !c->supports_degraded_writes || c->retiring || c->replica->file_count != 0))
+        if (!c->is_omitted && (!holds(c) || !c->attends || c->retiring || c->replica->file_count != 0))
             return false;
     return holding >= s->required && holding < s->wanted && s->set.generation == 0;
 }
@@ -453,7 +453,7 @@ static bool was_created_degraded(const struct set_view *s, uint32_t holding)
 static void create_degraded_set(const struct set_view *s, struct decision *v)
 {
     FOREACH_REPLICA (c, s)
-        if (c->supports_degraded_writes) /* an omitted one that is not known to would stop the puts */
+        if (c->attends) /* an omitted one that is not known to would stop the puts */
             put(s, v, c, c->is_omitted ? ROLE_EXPECTED : ROLE_FULL, CAUSE_CREATED_DEGRADED);
     v->set.flags = SET_IS_PUBLISHED | SET_WAS_MANAGED;
 }
@@ -570,14 +570,14 @@ static void take_out(const struct set_view *s, struct decision *v, const struct 
 }
 
 /* Whether the replica, whose server is heard, cannot go on while a full member is away.  A check, a repair and a backfill involve
- * all full members; so does the removal of a replica outside.  A server of an older version does not report that a delete waits. */
+ * all full members; so does the removal of a replica outside. */
 static bool needs_all_members(const struct set_view *s, const struct replica_view *c)
 {
     if (c->role != ROLE_FULL)
         return c->role == ROLE_BACKFILLING || c->replica != NULL || (c->reported && !replica_report_says_gone(c->report));
     if (!stays(s, c))
         return is_deleted(c);
-    return !c->reports_needs_out || c->report->state != STATE(HEALTHY) ||
+    return c->report->state != STATE(HEALTHY) ||
            (c->report->needs_out && c->report->generation == s->set.generation);
 }
 
@@ -614,7 +614,7 @@ static bool is_at_a_member(const struct set_view *s, const struct replica_view *
 /* Heartbeats do not list a partly backfilled replica. */
 static bool can_be_backfilled(const struct set_view *s, const struct replica_view *c)
 {
-    if (set_record_is_coded(&s->set) && !c->supports_shards)
+    if (set_record_is_coded(&s->set) && !c->attends)
         return false;
     return is_of_use(c) && !c->legacy && (c->replica != NULL || (c->reported && c->missing)) && !is_at_a_member(s, c);
 }

@@ -11,7 +11,7 @@ struct master_server;
 
 /* Lets the volume servers confirm the time of a master that has no peers.  Call it about every MASTER_SWEEP_MS. */
 void server_clocks_vote(const struct master_server *m);
-/* The server's system clock at present, in Unix time; 0 if it has not reported it, as releases up to 0.4.0 do not. */
+/* The server's system clock at present, in Unix time; 0 if it has not reported it. */
 uint64_t server_clock_system_s(const struct data_node *n);
 /* A server whose clock is wrong is excluded from writes (links.h). */
 void server_clock_set_wrong(struct data_node *n, bool is_wrong);

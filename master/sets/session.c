@@ -211,7 +211,7 @@ static void forget_stream(struct session *a)
     grpc_call_set_user(a->stream, NULL);
     a->stream = NULL;
     a->heartbeat = a->acked_heartbeat = 0;
-    a->greeted = a->listed = a->briefed = a->overflowed = a->node->supports_degraded_writes = false;
+    a->greeted = a->listed = a->briefed = a->overflowed = a->node->attends = false;
     updates_clear(a);
     shard_notes_forget(a);
     while (!LIST_EMPTY(&a->notes)) {
@@ -309,8 +309,8 @@ static int take_members(struct controller *k, const DfsPb__SetHeartbeat *b, cons
     return rc;
 }
 
-/* DFS_EAGAIN: the log cannot store it yet; DFS_EINVAL. */
-static int take_coding(struct controller *k, const DfsPb__ReplicaSet *told, struct set_coding *out)
+/* DFS_EINVAL. */
+static int take_coding(const DfsPb__ReplicaSet *told, struct set_coding *out)
 {
     if (told->n_shard_sets > SET_SHARD_SETS_MAX || told->replicas > FSM_REPLICAS_MAX)
         return DFS_EINVAL;
@@ -319,10 +319,7 @@ static int take_coding(struct controller *k, const DfsPb__ReplicaSet *told, stru
         out->ids[i] = told->shard_sets[i]->id;
         out->states[i] = (uint8_t)min_u64((unsigned)told->shard_sets[i]->state, UINT8_MAX);
     }
-    if (k->fsm->feature_version >= FEATURE_SHARDS || told->n_shard_sets + told->replicas == 0)
-        return 0;
-    raft_cluster_want_shards(k->raft, true);
-    return DFS_EAGAIN;
+    return 0;
 }
 
 /* Servers learn only of committed sets, and store them with a checksum.  So a member with a newer one proves that the log has lost
@@ -354,7 +351,7 @@ static void adopt(struct session *a, const DfsPb__SetHeartbeat *b, const DfsPb__
         return;
     rc = s.changing || (s.volume == NULL && s.set.generation == 0) ? DFS_EAGAIN : take_members(a->controller, b, told, &set);
     if (rc == 0)
-        rc = take_coding(a->controller, told, &set.coding);
+        rc = take_coding(told, &set.coding);
     if (rc == 0) {
         rules_adopt(&s, &set, &v);
         rc = v.changes ? changes_add(a->controller, &s, &v) : DFS_EINVAL;
@@ -379,12 +376,8 @@ static void take_report(struct session *a, const DfsPb__ReplicaReport *r)
     bool is_new = before == NULL, space_changed = (r->low_space != 0) != (!is_new && before->report.low_space);
     struct topo_volume *v = space_changed ? topology_find(a->controller->topology, r->volume_id) : NULL;
 
-    if (r->generation != 0) /* a log that had sets was lost */
-        raft_cluster_want_sets(a->controller->raft);
     if (!soft_state_report(a, r))
         a->overflowed = true;
-    else if (!a->controller->rules && r->state == DFS_PB__REPLICA_STATE__REPLICA_DELETED)
-        soft_state_forget(soft_state_find(a, r->volume_id));
     else
         member_history_note(soft_state_find(a, r->volume_id));
     if (v != NULL)
@@ -405,17 +398,12 @@ static void take_heartbeat(struct session *a, const DfsPb__SetHeartbeat *b)
     a->system_time_ns = b->system_time_ns;
     a->own_time_ns = b->own_time_ns;
     a->background_bytes_per_s = b->background_bytes_per_s;
-    a->reports_needs_out = b->reports_needs_out != 0;
-    a->supports_moves = b->supports_moves != 0;
-    a->backfills_per_disk = b->backfills_per_disk != 0;
-    a->node->supports_degraded_writes = b->supports_degraded_writes != 0;
+    a->node->attends = true;
     a->listed |= !b->more;
     a->leaving |= b->leaving != 0;
     for (size_t i = 0; i < b->n_reports; i++)
         take_report(a, b->reports[i]);
     a->overflowed |= !shard_notes_take(a, b);
-    if (b->n_shards > 0) /* they must be reviewed, even if the log that knew them was lost */
-        raft_cluster_want_sets(a->controller->raft);
     take_put_times(a, b);
     bool has_news = links_take_report(a, b);
     /* A server that returns, also to a new leader, is reviewed before any of its replicas is backfilled. */

@@ -70,10 +70,7 @@ static void add_reports(struct set_view *s, struct replica_view *c, const struct
         c->dir++;
     c->exclusion = session_exclusion_at(a, c->location);
     c->timed_out_ms = a->timed_out_ms;
-    c->reports_needs_out = a->reports_needs_out;
-    c->supports_moves = a->supports_moves;
-    c->supports_shards = a->supports_shards;
-    c->supports_degraded_writes = a->node->supports_degraded_writes;
+    c->attends = a->node->attends;
     c->settled = a->controller->ticked_ms > a->node->up_ms + (a->controller->master->options.pulse_s + 1) * 1000ull;
     if (location != c->location && location != 0 && (r != NULL || note == NULL || !replica_report_says_gone(&note->report))) {
         c->elsewhere = true;
@@ -310,7 +307,6 @@ bool set_view_get(struct controller *k, uint32_t volume_id, struct set_view *out
     out->required = min_replicas_required(k->fsm->min_replicas, out->wanted);
     out->is_restored_alone =
         cluster_is_restored(k->fsm) && out->required == 1 && k->topology->nodes_up + k->topology->nodes_away == 1;
-    out->log_has_min_replicas = k->fsm->feature_version >= FEATURE_MIN_REPLICAS;
     out->log_may_lack_sets = k->fsm->may_lack_sets;
     if (!(out->set.flags & SET_IS_UNMANAGED)) {
         mark_restored(k, out);

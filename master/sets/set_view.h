@@ -79,10 +79,7 @@ struct replica_view {
     bool fenced;                   /* its server is lost or stopping, and holds no lease any more */
     bool stopped;                  /* fenced because its server is down or stopping, not because it hangs */
     bool in_doubt;                 /* fenced, but the fault may be the leader's own */
-    bool reports_needs_out;        /* its server says when a delete needs the OUT of another member */
-    bool supports_degraded_writes; /* its server has announced that it follows -minReplicas */
-    bool supports_moves;           /* its server has announced that it follows ORDER_MOVE */
-    bool supports_shards;          /* its server has announced that it can open coded volumes */
+    bool attends; /* its server has an Attend stream, and so follows -minReplicas */
     bool out_deferred;             /* when it was last seen intact, the OUT of a stopped member was being deferred */
     bool returned;                 /* a full member that was stopped, and has had no new generation since */
     bool lacks_writes;             /* it reports an open loss, and has no loss_order */
@@ -100,7 +97,6 @@ struct set_view {
     bool being_made;           /* its plan is open */
     uint32_t wanted;           /* replicas: set_coding_replicas() */
     uint32_t required;         /* in-sync members that a put needs by -minReplicas, if the set has SET_MAY_DEGRADE */
-    bool log_has_min_replicas; /* the log is at FEATURE_MIN_REPLICAS, so it can store that flag */
     bool log_may_lack_sets;    /* a deleted set must then stay in the log, to tell its volume from one that is not seen yet */
     bool changing;             /* a change of the set is in flight */
     bool awaits_restore;       /* no server has reported the volume since `dfs restore` */
@@ -140,7 +136,7 @@ static inline bool replica_report_is_for(const struct replica_report *r, const s
 /* Whether it is a full member that can be coded, and reports no fault in the present generation. */
 static inline bool replica_view_is_healthy(const struct set_view *s, const struct replica_view *c)
 {
-    return c->role == ROLE_FULL && c->heard && c->supports_shards && c->replica != NULL && c->reported && !c->restored &&
+    return c->role == ROLE_FULL && c->heard && c->replica != NULL && c->reported && !c->restored &&
            replica_report_is_for(c->report, &s->set) && c->report->state == DFS_PB__REPLICA_STATE__REPLICA_HEALTHY;
 }
 

@@ -157,7 +157,6 @@ bool shard_notes_take(struct session *a, const DfsPb__SetHeartbeat *b)
         room &= take_file(a, b->shards[i]);
     for (size_t i = 0; i < b->n_shard_tasks; i++)
         room &= take_task(a, b->shard_tasks[i]);
-    a->supports_shards = b->supports_shards != 0;
     if (a->shards_listed != (b->shards_listed && room)) {
         a->shards_listed = !a->shards_listed;
         for (uint32_t i = 0; i < a->location_count; i++)
@@ -168,7 +167,7 @@ bool shard_notes_take(struct session *a, const DfsPb__SetHeartbeat *b)
 
 void shard_notes_forget(struct session *a)
 {
-    a->shards_listed = a->supports_shards = false;
+    a->shards_listed = false;
     for (struct shard_note *n = LIST_FIRST(&a->shard_notes), *next; n != NULL; n = next) {
         next = LIST_NEXT(n, entry);
         forget(n);

@@ -13,8 +13,6 @@ static int get_volume(struct controller *k, uint32_t volume_id, struct set_view 
     const struct shard_volume *note = id_table_find(&k->shard_volumes, volume_id);
 
     CHECK(k->rules);
-    if (k->fsm->feature_version < FEATURE_SHARDS)
-        return DFS_EUNSUPPORTED;
     if (!set_view_get(k, volume_id, s))
         return DFS_ENOTFOUND;
     return s->changing || (note != NULL && note->begun != 0) ? DFS_EBUSY : 0;
@@ -44,7 +42,7 @@ static bool can_hold(struct controller *k, uint32_t location)
 {
     const struct session *a = location != 0 && location <= k->fsm->location_count ? soft_state_location(k, location)->owner : NULL;
 
-    return a != NULL && shard_sets_supported(a->node);
+    return a != NULL && controller_sees_live(a->node);
 }
 
 int shard_sets_want_replicas(struct controller *k, uint32_t volume_id, uint32_t replicas)
@@ -71,8 +69,6 @@ const char *shard_sets_why_no_encode(const struct set_view *s)
     FOREACH_REPLICA (c, s) {
         if (c->role == ROLE_OUTSIDE)
             continue;
-        if (c->heard && !c->supports_shards)
-            return "a replica is on a server that does not support erasure coding";
         if (c->retiring || (!(s->set.flags & SET_IS_UNMANAGED) && !replica_view_is_healthy(s, c)))
             return "a replica is offline or not in sync";
     }
@@ -222,8 +218,6 @@ int shard_sets_discard(struct controller *k, uint64_t id)
 {
     int rc = DFS_ENOTFOUND;
 
-    if (k->fsm->feature_version < FEATURE_SHARDS)
-        return DFS_EUNSUPPORTED;
     for (const uint32_t *at = id_table_next(&k->unknown_shards, 0); at != NULL; at = id_table_next(&k->unknown_shards, *at))
         if (has_unknown(k, *at, id) && (rc = discard(k, *at, id)) != 0)
             break;

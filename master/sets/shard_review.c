@@ -140,18 +140,6 @@ static void index_unknown(struct controller *k, uint32_t volume_id)
         id_table_remove(&k->unknown_shards, volume_id);
 }
 
-/* Servers have shards or coded replicas, so a log that knew them was lost. */
-static bool awaits_feature(struct controller *k, const struct set_view *s, bool has_shard_sets)
-{
-    if (k->fsm->feature_version >= FEATURE_SHARDS)
-        return false;
-    if (has_shard_sets || shard_notes_first(k, s->set.volume_id) != NULL) {
-        raft_cluster_want_shards(k->raft, true);
-        soft_state_defer(k, s->set.volume_id);
-    }
-    return true;
-}
-
 /* The order is repeated for holders that were offline, at growing intervals, because the shards may be permanently lost. */
 static void plan_restores(struct controller *k, struct shard_volume *note, bool needed, bool ordered)
 {
@@ -173,7 +161,7 @@ bool shard_review(struct controller *k, const struct set_view *s, struct decisio
     index_unknown(k, s->set.volume_id);
     if (id == 0)
         shard_notes_drop_if_blank(k, s->set.volume_id);
-    if (awaits_feature(k, s, id != 0) || id == 0 || (note = shard_notes_volume(k, s->set.volume_id)) == NULL)
+    if (id == 0 || (note = shard_notes_volume(k, s->set.volume_id)) == NULL)
         return false;
     FOREACH_REPLICA (r, s) /* the log is outdated, and learns the server's set first */
         if (rules_is_ahead(s, r->report->generation) && !replica_report_says_gone(r->report))

@@ -118,7 +118,7 @@ static void drop_if_failed(const struct shard_case *c, struct shard_decision *d)
         drop(d, encodes ? "its encoder" : "its verifier", "has left the replica set", NULL);
     else if (task != NULL && task->state == TASK(FAILED))
         drop(d, worker->url, encodes ? "could not encode it" : "could not verify its shards", task->why);
-    else if (!(worker->heard && worker->supports_shards) && has_waited(c, worker->away_ms, d))
+    else if (!worker->heard && has_waited(c, worker->away_ms, d))
         drop(d, worker->url, "is offline", NULL);
     FOREACH_HOLDER (h, c->shards)
         if (!d->recodes && h->role == HOLDER_ADMITTED && !h->heard && has_waited(c, h->away_ms, d))

@@ -80,8 +80,6 @@ static inline bool shard_set_view_is_decodable(const struct shard_set_view *v)
 const struct shard_task_report *shard_sets_conversion(struct controller *k, uint32_t volume_id, const struct replica_view *c);
 /* Why this leader last dropped a next shard set of the volume, as a clause; NULL if it has not, or another has begun since. */
 const char *shard_sets_failure(struct controller *k, uint32_t volume_id);
-/* Whether the server is live, and can hold shards and coded replicas. */
-bool shard_sets_supported(const struct data_node *n);
 
 /* The shard files that live servers report in a directory, whether or not the log lists them. */
 struct shard_usage {
@@ -103,14 +101,14 @@ void shard_sets_each_unknown(struct controller *k, void (*fn)(void *arg, const s
 
 /* ---- changes ----
  * These return 0 when the change is queued.  DFS_ENOTFOUND: no such volume, shard set or holder; DFS_EBUSY: another change of the
- * volume is in flight; DFS_EDENIED: it would not be safe now; DFS_EUNSUPPORTED: the log is below FEATURE_SHARDS; DFS_EINVAL;
+ * volume is in flight; DFS_EDENIED: it would not be safe now; DFS_EINVAL;
  * DFS_ENOSPC; DFS_ENOMEM. */
 
 /* Sets set_view.wanted, for which replica repair then adds or retires replicas.  0 returns to the volume's replication. */
 int shard_sets_want_replicas(struct controller *k, uint32_t volume_id, uint32_t replicas);
 /* Why the volume cannot get a next shard set now, as a clause; NULL if it can. */
 const char *shard_sets_why_no_encode(const struct set_view *s);
-/* Commits a next shard set, with shard i at locations[i]: different directories of servers that are shard_sets_supported(). */
+/* Commits a next shard set, with shard i at locations[i]: different directories of servers that are controller_sees_live(). */
 int shard_sets_encode(struct controller *k, uint32_t volume_id, uint32_t data_shards, uint32_t parity_shards,
                       const uint32_t *locations);
 /* Drops the next shard set.  The controller does so itself if a task fails, or if a server that it needs is lost. */

@@ -129,11 +129,6 @@ const char *shard_sets_failure(struct controller *k, uint32_t volume_id)
     return v != NULL ? v->failure : NULL;
 }
 
-bool shard_sets_supported(const struct data_node *n)
-{
-    return controller_sees_live(n) && n->session->supports_shards;
-}
-
 struct shard_usage shard_sets_usage(struct controller *k, uint32_t location)
 {
     const struct session *a = location != 0 ? soft_state_location(k, location)->owner : NULL;

@@ -71,7 +71,6 @@ struct session {
     bool listed;  /* its first list of replicas is complete */
     bool briefed; /* every set that it lacked then is sent or in `sets` */
     bool leaving;
-    bool reports_needs_out, supports_moves, supports_shards, backfills_per_disk;
     bool shards_listed; /* it has reported all its shard files */
     bool pinged, silent;
     bool is_suspected;  /* a peer's report waits for that Ping */

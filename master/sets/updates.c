@@ -11,6 +11,7 @@
 #include "needle/err.h"
 #include "net/clock/cluster_clock.h"
 #include "net/grpc/pb_text.h"
+#include "net/previous_release.h"
 #include "net/sys/clock.h"
 
 /* ---- one message ---- */
@@ -334,7 +335,7 @@ void updates_add_restore(struct controller *k, uint32_t volume_id, uint64_t id)
     TOPOLOGY_FOREACH_NODE (n, k->topology) {
         struct session *a = n->session;
 
-        if (!shard_sets_supported(n) || !ARRAY_RESERVE(a->restores, a->restore_cap, a->restore_count + 1)) /* it is repeated */
+        if (!controller_sees_live(n) || !ARRAY_RESERVE(a->restores, a->restore_cap, a->restore_count + 1)) /* it is repeated */
             continue;
         a->restores[a->restore_count++] = m;
         updates_wake(a);
@@ -586,7 +587,7 @@ static int send_next(struct session *a)
     }
     if (count_queued(a) == 0 && may_grant_lease(a)) {
         grant_lease(a, &l.message);
-        l.message.closes_losses = true;
+        PREVIOUS_RELEASE_FILL_SET_UPDATE(&l.message);
         add_draining_dirs(a, &l.message, draining);
         l.message.space = fill_space_order(a, &space);
     }

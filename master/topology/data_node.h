@@ -122,11 +122,8 @@ struct data_node {
     bool is_slow;                  /* it gets new data only if no other can: master/sets/slow_servers.h */
     bool was_primary;              /* an assign has named it in the current round of turns */
     uint64_t streams_until_ms;     /* a gateway on its node counts as writing a stream: master/assign/spread.h */
-    bool supports_degraded_writes; /* it has said so on its open Attend stream, which only the leader serves */
-    bool keeps_sets;               /* it supports replica sets and generations */
-    bool supports_journals;        /* it may hold volumes of the gateway collections */
-    bool supports_file_systems;    /* also of the collection of file systems */
-    bool supports_derived;         /* also of collections BASE@NAME */
+    bool attends; /* it has reported on its open Attend stream, which only the leader serves */
+    bool keeps_sets;               /* it runs dfs, and not SeaweedFS */
     struct session *session;       /* master/sets; or NULL */
     bool draining;                 /* it takes no new data, and its replicas are moved away: master/repair/drain.h */
     struct repair_node *repair_node; /* what master/repair notes of it, and owns; or NULL */
@@ -228,12 +225,10 @@ static inline __attribute__((always_inline)) void data_node_prefetch(const struc
     __builtin_prefetch(&n->ping_fails);
 }
 
-/* Whether its version protects the volumes of a collection with that role.  is_derived: collection_is_derived(). */
-static inline bool data_node_supports(const struct data_node *n, enum collection_role role, bool is_derived)
+/* Whether it protects the volumes of a collection with that role. */
+static inline bool data_node_supports(const struct data_node *n, enum collection_role role)
 {
-    if (role != COLLECTION_USER && is_derived)
-        return n->supports_derived;
-    return role == COLLECTION_USER || (role == COLLECTION_FS ? n->supports_file_systems : n->supports_journals);
+    return role == COLLECTION_USER || n->keeps_sets;
 }
 
 /* The channel to it, dialled on first use.  DFS_ECANCELLED once closed, DFS_EUNAVAILABLE while its name is looked up. */

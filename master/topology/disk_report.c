@@ -30,7 +30,7 @@ static enum disk_latency latency_of(MasterPb__DiskLatency reported)
     return (uint32_t)reported <= DISK_LATENCY_SLOW ? (enum disk_latency)reported : DISK_LATENCY_UNKNOWN;
 }
 
-/* A server measures its capacity only every few seconds, and dfs 0.6.0 does not report it.  This leaves out the shards. */
+/* A server measures its capacity only every few seconds.  This leaves out the shards. */
 static uint64_t least_capacity_bytes(const struct data_node *n, const struct disk_report *d)
 {
     unsigned __int128 bytes = d->free_bytes;

@@ -1,5 +1,5 @@
 /* The data directories of a volume server, as its last heartbeat described them.  They are kept while the server is down.
- * SeaweedFS and dfs 0.1.0 send no such reports.  Runs on the master's loop. */
+ * SeaweedFS sends no such reports.  Runs on the master's loop. */
 #ifndef DFS_MASTER_TOPOLOGY_DISK_REPORT_H
 #define DFS_MASTER_TOPOLOGY_DISK_REPORT_H
 
@@ -41,19 +41,19 @@ struct disk_report {
     uint64_t total_bytes, free_bytes; /* of its file system */
     uint64_t capacity_bytes;          /* what dfs stores in its space, plus free_bytes */
     uint64_t trash_bytes;             /* used by the trash, which is emptied when space is needed */
-    uint64_t garbage_bytes;           /* that vacuum frees when space is needed; these three are 0 from dfs 0.5.0 */
+    uint64_t garbage_bytes;           /* that vacuum frees when space is needed */
     uint64_t quarantine_bytes;        /* used by quarantined replicas */
     uint64_t redundant_bytes;         /* the part of those that is freed when space is needed */
-    uint64_t reserve_bytes;           /* that new data must leave free; 0 from dfs 0.2.0 */
+    uint64_t reserve_bytes;           /* that new data must leave free */
     bool draining;                    /* the server has learned of its drain */
     bool holds_master;                /* the master in its server's process has its directory on the same device */
-    struct disk_latencies latencies;  /* dfs 0.4.0 reports only slow flushes */
+    struct disk_latencies latencies;
     uint32_t unserved;                /* while draining: volumes that are unmounted, erasure-coded or on a remote tier */
 };
 
 /* Replaces n->disks with copies of the first DATA_NODE_UUIDS_MAX reports.  If out of memory, the server has none. */
 void data_node_set_disks(struct data_node *n, struct disk_types *types, struct MasterPb__DiskReport *const *reports, size_t count);
-/* SeaweedFS and dfs 0.1.0 report only sums.  This describes all their disks of that type as one. */
+/* SeaweedFS reports only sums.  This describes all their disks of that type as one. */
 struct disk_report disk_report_of_sums(const struct data_node *n, uint8_t disk_type);
 /* Find a directory, or return NULL.  The result is valid until the server's next heartbeat. */
 const struct disk_report *data_node_disk(const struct data_node *n, uint32_t number);

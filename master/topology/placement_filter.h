@@ -11,7 +11,6 @@
 struct placement_filter {
     struct bytes data_center, rack, data_node;
     enum collection_role role; /* every replica of a new volume needs a server that supports it; the functions below ignore this */
-    bool is_derived;           /* likewise */
 };
 
 static inline bool placement_filter_empty(const struct placement_filter *f)

@@ -164,7 +164,7 @@ struct servers {
 /* Gateways delete their trash for lack of room, which neither maintenance nor a restart may cause. */
 static bool is_counted(const struct data_node *n, const struct room_query *q)
 {
-    if (n->draining || !data_node_supports(n, q->role, q->is_derived))
+    if (n->draining || !data_node_supports(n, q->role))
         return false;
     return n->up || (n->away && n->last_heartbeat_ms >= q->heard_since_ms);
 }

@@ -19,7 +19,6 @@ struct room_query {
     struct replica_placement placement;
     uint8_t disk_type;
     enum collection_role role;
-    bool is_derived;
     bool ignores_slots;
     enum min_replicas min_replicas;
     uint64_t heard_since_ms; /* a server that is down counts if its last heartbeat is not older */

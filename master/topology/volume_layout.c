@@ -119,14 +119,6 @@ static bool is_on_draining_disk(const struct replica *r)
     return r->located && r->disk_id < r->node->uuid_count && r->node->uuids[r->disk_id].draining;
 }
 
-static const char *why_too_old(const struct data_node *n)
-{
-    if (n->supports_file_systems)
-        return "on a server that does not support collections of the form BASE@NAME";
-    return n->supports_journals ? "on a server that does not support file systems"
-                                : "on a server that does not support journals";
-}
-
 /* The reasons that do not concern space. */
 static const char *why_unavailable(const struct topo_volume *v)
 {
@@ -152,7 +144,7 @@ static const char *why_unavailable(const struct topo_volume *v)
             return "on a disk that is being drained";
     for (uint32_t i = 0; i < topo_volume_named(v); i++)
         if (!volume_layout_is_supported(v->layout, v->replicas[i].node))
-            return why_too_old(v->replicas[i].node);
+            return "on a server of SeaweedFS, which does not support the gateways' collections";
     for (uint32_t i = 0; v->layout->disk_type == DISK_TYPE_JOURNAL && i < topo_volume_named(v); i++)
         if (v->replicas[i].disk_type != DISK_TYPE_JOURNAL)
             return "partly outside the journal directories";

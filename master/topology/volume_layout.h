@@ -109,7 +109,7 @@ static inline enum collection_role volume_layout_role(const struct volume_layout
 /* Whether the server's version protects the layout's volumes. */
 static inline bool volume_layout_is_supported(const struct volume_layout *l, const struct data_node *n)
 {
-    return data_node_supports(n, volume_layout_role(l), collection_is_derived(l->collection));
+    return data_node_supports(n, volume_layout_role(l));
 }
 
 static inline bool volume_layout_holds_journals(const struct volume_layout *l)

@@ -71,10 +71,6 @@ __attribute__((format(printf, 3, 4))) static bool reject(struct access_check *v,
 
 static bool reject_for_key(struct access_check *v)
 {
-    if (v->proof == PROOF_OBSOLETE)
-        return reject(v, REJECTED_KEY,
-                      "the proof of the cluster key is in the legacy form, which no node needs any more: upgrade "
-                      "the caller, or set cluster.legacy_proofs");
     if (v->proof == PROOF_STALE)
         return reject(v, REJECTED_KEY, "the proof of the cluster key has expired, or the clocks are over %d s apart", PROOF_GOOD_S);
     if (v->proof == PROOF_WRONG)
@@ -99,7 +95,7 @@ static void count_rejection(struct access_check *v, const char *peer)
     static struct log_gate rate;
     uint64_t before;
 
-    if (v->proof == PROOF_WRONG || v->proof == PROOF_STALE || v->proof == PROOF_OBSOLETE)
+    if (v->proof == PROOF_WRONG || v->proof == PROOF_STALE)
         reject_for_key(v);
     atomic_fetch_add_explicit(&v->gate->rejected[v->rejection], 1, memory_order_relaxed);
     if (v->rejection == REJECTED_KEY && log_every(&rate, LOG_EVERY_MS, &before))
@@ -168,7 +164,7 @@ static bool proves_key(struct access_check *v, enum proof_verdict proof, const s
 {
     v->proof = proof;
     v->misdirected = v->proof == PROOF_GOOD && !node_identity_matches(&v->gate->o.identity, fd, to);
-    return v->proof == PROOF_GOOD_LEGACY || (v->proof == PROOF_GOOD && !v->misdirected);
+    return v->proof == PROOF_GOOD && !v->misdirected;
 }
 
 /* ---- HTTP ---- */
@@ -327,16 +323,11 @@ static bool respond_to_probe(const struct access_check *v, struct http_req *r, c
     return true;
 }
 
-static struct proof_headers proofs_in(const struct http_head *h)
-{
-    return (struct proof_headers){http_header_get(h, PROOF_HEADER), http_header_get(h, PROOF_LEGACY_HEADER)};
-}
-
 static enum proof_verdict proof_of_request(const struct http_head *h, struct proof_destination *to)
 {
     struct proof_request q = {h->method_text, h->path, h->query, h->chunked ? UINT64_MAX : h->content_length};
 
-    return proof_check(proofs_in(h), &q, to);
+    return proof_check(http_header_get(h, PROOF_HEADER), &q, to);
 }
 
 static bool request_proves_key(struct access_check *v, struct http_req *r)
@@ -362,7 +353,7 @@ bool gate_lacks_key(const struct http_req *r)
     if (!has_key_file())
         return false;
     enum proof_verdict proof = is_for_client(&r->head) ? PROOF_MISSING : proof_of_request(&r->head, &to);
-    return proof != PROOF_GOOD && proof != PROOF_GOOD_LEGACY;
+    return proof != PROOF_GOOD;
 }
 
 static bool reject_request(struct access_check *v, struct http_req *r)
@@ -405,13 +396,12 @@ bool gate_admits(struct gate *g, struct http_req *r, const struct gate_request *
     if (gate_has_optional_key() && request_meets(&v, r, q))
         return tolerate(&v, http_req_peer(r));
     if (v.proof == PROOF_STALE && g->o.of_master && q->is_for_journal)
-        stale_proofs_note(http_req_peer(r), proofs_in(&r->head));
+        stale_proofs_note(http_req_peer(r), http_header_get(&r->head, PROOF_HEADER));
     v.asks_for_watch_token = v.rejection == REJECTED_ALLOWLIST && is_for_watchers(q) && watchers_have_token();
     return !respond_to_probe(&v, r, q) && reject_request(&v, r);
 }
 
-/* The leader believes CLIENT_WITH_KEY only from a master that proves the key itself.  A leader of release 0.1.0 rejects it, so a
- * listed client keeps its address. */
+/* The leader believes CLIENT_WITH_KEY only from a master that proves the key itself.  A listed client keeps its address. */
 const char *gate_client_name(struct gate *g, struct http_req *r)
 {
     struct access_check v = {.gate = g, .proof = PROOF_MISSING};
@@ -453,7 +443,7 @@ static bool call_meets(struct access_check *v, struct grpc_call *call, bool from
         return true;
     struct proof_request q = {.method = PROOF_GRPC, .path = bytes_str(method->path)};
     struct proof_destination to;
-    if (proves_key(v, proof_check(grpc_call_proofs(call), &q, &to), &to, grpc_call_fd(call)))
+    if (proves_key(v, proof_check(grpc_call_proof(call), &q, &to), &to, grpc_call_fd(call)))
         return true;
     /* A client that needs a certificate to get tokens over HTTP needs one here too. */
     bool for_clients = method->permission == PERM_CLIENT && !settings.master_http_certified;
@@ -466,7 +456,7 @@ static bool reject_call(struct access_check *v, struct grpc_call *call)
     struct addr from;
 
     if (v->proof == PROOF_STALE && is_of_server && addr_parse(bytes_str(grpc_call_peer(call)), &from) == 0)
-        stale_proofs_note(from.host, grpc_call_proofs(call));
+        stale_proofs_note(from.host, grpc_call_proof(call));
     count_rejection(v, grpc_call_peer(call));
     grpc_call_finish(call, v->rejection == REJECTED_KEY ? GRPC_UNAUTHENTICATED : GRPC_PERMISSION_DENIED, "%s", v->why);
     return false;
@@ -554,7 +544,7 @@ void gate_status(const struct gate *g, struct jsonw *w)
     for (size_t i = 0; i < GATE_REJECTIONS; i++)
         jsonw_put_u64(w, rejection_names[i], g->rejected[i]);
     jsonw_object_end(w);
-    jsonw_put_bool(w, "LegacyProofs", has_key_file() && proof_legacy_in_use());
+    jsonw_put_bool(w, "LegacyProofs", false); /* the manual has shown this member */
     jsonw_put_u64(w, "Tolerated", g->tolerated);
     jsonw_object_end(w);
 }

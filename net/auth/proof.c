@@ -1,4 +1,4 @@
-/* Makes and checks proofs of the cluster key, and knows whether the legacy form is still in use. */
+/* Makes and checks proofs of the cluster key. */
 #include "net/auth/proof.h"
 
 #include <pthread.h>
@@ -21,49 +21,6 @@
 #define TAGS_BYTES_MAX (KEYRING_KEYS_MAX * KEYRING_TAG_BYTES)
 #define HEX_MAX (2 * (FIXED_BYTES + TAGS_BYTES_MAX))
 _Static_assert(PROOF_TEXT_MAX >= HEX_MAX + sizeof " 65535 ," + 2 * ADDR_HOST_MAX + PROOF_NODES_TEXT_MAX, "a proof fits");
-_Static_assert(PROOF_LEGACY_TEXT_MAX == 2 * (TIME_BYTES + TAGS_BYTES_MAX) + 1, "a legacy proof fits");
-
-/* ---- when the legacy form is in use ---- */
-
-static _Atomic uint64_t legacy_until_ms;
-static atomic_bool legacy_decided, legacy_forced;
-
-void proof_legacy_needed(uint32_t for_ms)
-{
-    uint64_t until_ms = clock_mono_ns() / 1000000 + for_ms, before_ms = atomic_load(&legacy_until_ms);
-
-    while (before_ms < until_ms && !atomic_compare_exchange_weak(&legacy_until_ms, &before_ms, until_ms))
-        ;
-}
-
-void proof_legacy_decided(void)
-{
-    atomic_store(&legacy_decided, true);
-}
-
-void proof_legacy_force(bool on)
-{
-    atomic_store(&legacy_forced, on);
-}
-
-static bool legacy_is_needed(void)
-{
-    uint64_t until_ms = atomic_load(&legacy_until_ms);
-
-    return atomic_load(&legacy_forced) || (until_ms != 0 && clock_mono_ns() / 1000000 < until_ms);
-}
-
-bool proof_legacy_in_use(void)
-{
-    return !atomic_load(&legacy_decided) || legacy_is_needed();
-}
-
-/* A master learns of an older volume server from its heartbeat stream, so that call is always accepted in the legacy form.  In
- * return it is sent in that form only when known to be needed, so an upgraded cluster leaves no such proof to replay. */
-static bool is_heartbeat(const struct proof_request *q)
-{
-    return bytes_eq(q->method, PROOF_GRPC) && bytes_eq(q->path, BYTES_LIT("/master_pb.Seaweed/SendHeartbeat"));
-}
 
 /* ---- node ids that challenges have named ---- */
 
@@ -136,8 +93,7 @@ static size_t tag_parts(const struct bytes *parts, size_t count, uint8_t out[TAG
     return keyring_tags(bytes_of(digest, sizeof digest), out);
 }
 
-/* The label takes the place of the legacy form's time and is not a valid time, so a tag of one form never passes as the other. */
-static size_t tag_current(const uint8_t fixed[FIXED_BYTES], struct bytes destination, const struct proof_request *q,
+static size_t tag_request(const uint8_t fixed[FIXED_BYTES], struct bytes destination, const struct proof_request *q,
                           uint8_t out[TAGS_BYTES_MAX])
 {
     uint8_t length[8];
@@ -145,13 +101,6 @@ static size_t tag_current(const uint8_t fixed[FIXED_BYTES], struct bytes destina
     be64_put(length, q->body_bytes);
     const struct bytes parts[] = {BYTES_LIT("dfsproof"), bytes_of(fixed, FIXED_BYTES), bytes_of(length, sizeof length),
                                   destination, q->method, q->path, q->query};
-    return tag_parts(parts, ARRAY_LEN(parts), out);
-}
-
-static size_t tag_legacy(const uint8_t time[TIME_BYTES], const struct proof_request *q, uint8_t out[TAGS_BYTES_MAX])
-{
-    const struct bytes parts[] = {bytes_of(time, TIME_BYTES), q->method, q->path, q->query};
-
     return tag_parts(parts, ARRAY_LEN(parts), out);
 }
 
@@ -177,21 +126,9 @@ size_t proof_make(const struct proof_request *q, const struct addr *to, uint16_t
     be64_put(proof, cluster_clock_proof_s());
     if (body != NULL)
         digest_body(*body, proof + TIME_BYTES);
-    size_t n = FIXED_BYTES + tag_current(proof, bytes_of(destination, (size_t)(end - destination)), q, proof + FIXED_BYTES);
+    size_t n = FIXED_BYTES + tag_request(proof, bytes_of(destination, (size_t)(end - destination)), q, proof + FIXED_BYTES);
     sodium_bin2hex(out, PROOF_TEXT_MAX, proof, n);
     return (size_t)(stpcpy(stpcpy(out + 2 * n, " "), destination) - out);
-}
-
-size_t proof_make_legacy(const struct proof_request *q, char out[PROOF_LEGACY_TEXT_MAX])
-{
-    uint8_t proof[TIME_BYTES + TAGS_BYTES_MAX];
-
-    if (keyring_count() == 0 || !(is_heartbeat(q) ? legacy_is_needed() : proof_legacy_in_use()))
-        return 0;
-    be64_put(proof, cluster_clock_proof_s());
-    size_t n = TIME_BYTES + tag_legacy(proof, q, proof + TIME_BYTES);
-    sodium_bin2hex(out, PROOF_LEGACY_TEXT_MAX, proof, n);
-    return 2 * n;
 }
 
 /* ---- checking ---- */
@@ -201,13 +138,13 @@ struct decoded {
     struct bytes tags;
 };
 
-static bool decode(struct bytes hex, size_t tags_at, struct decoded *out)
+static bool decode(struct bytes hex, struct decoded *out)
 {
     size_t n;
 
-    if (hex.n == 0 || sodium_hex2bin(out->bytes, tags_at + TAGS_BYTES_MAX, hex.p, hex.n, NULL, &n, NULL) != 0 || n <= tags_at)
+    if (hex.n == 0 || sodium_hex2bin(out->bytes, FIXED_BYTES + TAGS_BYTES_MAX, hex.p, hex.n, NULL, &n, NULL) != 0 || n <= FIXED_BYTES)
         return false;
-    out->tags = bytes_of(out->bytes + tags_at, n - tags_at);
+    out->tags = bytes_of(out->bytes + FIXED_BYTES, n - FIXED_BYTES);
     return out->tags.n % KEYRING_TAG_BYTES == 0;
 }
 
@@ -232,46 +169,31 @@ static enum proof_verdict verify_tags(const struct decoded *given, const uint8_t
     return clock_distance(made_s, clock_system_s()) <= PROOF_GOOD_S ? PROOF_GOOD : PROOF_STALE;
 }
 
-static enum proof_verdict check_legacy(struct bytes text, const struct proof_request *q)
+enum proof_verdict proof_check(struct bytes shown, const struct proof_request *q, struct proof_destination *to)
 {
-    uint8_t own[TAGS_BYTES_MAX];
-    struct decoded given;
-
-    if (!decode(text, TIME_BYTES, &given))
-        return PROOF_WRONG;
-    enum proof_verdict verdict = verify_tags(&given, own, tag_legacy(given.bytes, q, own));
-    if (verdict != PROOF_GOOD)
-        return verdict;
-    return proof_legacy_in_use() || is_heartbeat(q) ? PROOF_GOOD_LEGACY : PROOF_OBSOLETE;
-}
-
-enum proof_verdict proof_check(struct proof_headers shown, const struct proof_request *q, struct proof_destination *to)
-{
-    struct bytes destination = shown.current, hex, port;
+    struct bytes destination = shown, hex, port;
     uint8_t own[TAGS_BYTES_MAX];
     struct decoded given;
     uint64_t number;
 
-    if (keyring_count() == 0 || (shown.current.n == 0 && shown.legacy.n == 0))
+    if (keyring_count() == 0 || shown.n == 0)
         return PROOF_MISSING;
-    if (shown.current.n == 0)
-        return check_legacy(shown.legacy, q);
-    if (!bytes_split(&destination, ' ', &hex) || !decode(hex, FIXED_BYTES, &given))
+    if (!bytes_split(&destination, ' ', &hex) || !decode(hex, &given))
         return PROOF_WRONG;
     struct bytes hosts = destination;
     if (!bytes_split(&hosts, ' ', &port) || hosts.n == 0 || !bytes_u64(port, &number) || number > UINT16_MAX)
         return PROOF_WRONG;
     *to = (struct proof_destination){hosts, (uint16_t)number};
-    return verify_tags(&given, own, tag_current(given.bytes, destination, q, own));
+    return verify_tags(&given, own, tag_request(given.bytes, destination, q, own));
 }
 
-bool proof_fits_body(struct bytes current, struct bytes body)
+bool proof_fits_body(struct bytes shown, struct bytes body)
 {
     uint8_t own[DIGEST_BYTES];
     struct decoded given;
     struct bytes hex;
 
-    if (current.n == 0 || !bytes_split(&current, ' ', &hex) || !decode(hex, FIXED_BYTES, &given) ||
+    if (shown.n == 0 || !bytes_split(&shown, ' ', &hex) || !decode(hex, &given) ||
         sodium_is_zero(given.bytes + TIME_BYTES, DIGEST_BYTES))
         return true;
     digest_body(body, own);

@@ -6,12 +6,11 @@
 #include "net/sys/clock.h"
 #include "net/wrong_clocks.h"
 
-void stale_proofs_note(const char *host, struct proof_headers shown)
+void stale_proofs_note(const char *host, struct bytes shown)
 {
-    struct bytes text = shown.current.n > 0 ? shown.current : shown.legacy;
-    uint8_t made[sizeof(uint64_t)]; /* both forms begin with their time */
+    uint8_t made[sizeof(uint64_t)]; /* a proof begins with its time */
 
-    if (text.n < 2 * sizeof made || sodium_hex2bin(made, sizeof made, text.p, 2 * sizeof made, NULL, NULL, NULL) != 0)
+    if (shown.n < 2 * sizeof made || sodium_hex2bin(made, sizeof made, shown.p, 2 * sizeof made, NULL, NULL, NULL) != 0)
         return;
     wrong_clocks_note(host, WRONG_CLOCK_IN_PROOF, (int64_t)min_u64(be64_get(made), INT64_MAX) - (int64_t)clock_wall_s());
 }

@@ -5,6 +5,6 @@
 #include "net/auth/proof.h"
 
 /* Enters the clock of a proof for which proof_check() has returned PROOF_STALE in net/wrong_clocks.h. */
-void stale_proofs_note(const char *host, struct proof_headers shown);
+void stale_proofs_note(const char *host, struct bytes shown);
 
 #endif

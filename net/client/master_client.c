@@ -23,6 +23,7 @@
 #include "net/sys/rand.h"
 #include "net/text/ascii.h"
 #include "net/tls/tls.h"
+#include "net/version.h"
 #include "net/wire_phrases.h"
 
 #define PLACE_BUCKETS 1024u
@@ -170,7 +171,7 @@ void master_client_set_given(struct master_client *m, const char *given)
 
 static int question_send(struct master_question *q);
 
-/* Masters up to release 0.4.0 send only their date. */
+/* SeaweedFS's masters send only their date. */
 static void take_time(const struct http_head *head)
 {
     struct clock_reading reading = {.is_agreed = false};
@@ -404,6 +405,7 @@ static int question_send(struct master_question *q)
         .addr = m->masters[q->master],
         .method = HTTP_GET,
         .target = bytes_str(q->target),
+        .headers = BYTES_LIT(DFS_USER_AGENT_LINE),
         .silence_ms = is_urgent(q) ? 0 : try_ms(q),
         .deadline_ms = is_urgent(q) ? try_ms(q) : 0, /* its result is of no use later */
         .is_urgent = is_urgent(q),
@@ -412,7 +414,7 @@ static int question_send(struct master_question *q)
     };
     if (q->post != NULL) {
         req.method = HTTP_POST;
-        req.headers = BYTES_LIT("Content-Type: application/x-www-form-urlencoded\r\n");
+        req.headers = BYTES_LIT(DFS_USER_AGENT_LINE "Content-Type: application/x-www-form-urlencoded\r\n");
         req.body = &q->post->form;
         req.body_count = 1;
         req.body_is_form = true;

@@ -125,7 +125,7 @@ int master_assign_start(struct master_client *m, struct master_assign *a);
 /* Ends an assign that is under way, without calling done. */
 void master_assign_cancel(struct master_assign *a);
 
-/* An idempotent POST of a form.  A master that responds with 404 may be an older version, so the others are asked too. */
+/* An idempotent POST of a form.  A master that responds with 404 may run SeaweedFS, so the others are asked too. */
 struct master_call {
     /* Set by the caller, and borrowed until done(). */
     const char *path;

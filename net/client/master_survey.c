@@ -11,6 +11,7 @@
 #include "net/site.h"
 #include "net/sys/clock.h"
 #include "net/tls/setup.h"
+#include "net/version.h"
 
 /* The leader knows which masters are down, so the others are not waited for much longer. */
 #define AFTER_LEADER_MS 1000u
@@ -104,6 +105,7 @@ static void ask(struct surveyed *m)
 {
     static const struct http_call_ops ops = {.on_body = on_body, .on_done = on_done};
     struct http_call_request call = {.addr = &m->at, .method = HTTP_GET, .target = BYTES_LIT("/cluster/status"),
+                                     .headers = BYTES_LIT(DFS_USER_AGENT_LINE),
                                      .deadline_ms = m->survey->timeout_ms, .ops = &ops, .arg = m};
     int rc = http_call_start(m->survey->client, &call, NULL);
 

@@ -2,7 +2,7 @@
  *
  * The masters still decide how files spread.  The list holds the servers of the latest writes that had an assign, and these take
  * turns.  While the list has a vacancy, and regularly after that, a write makes an assign and so replaces an entry.  A server
- * enters the list only if it has announced the route, so SeaweedFS and older releases never see such a request.
+ * enters the list only if it has announced the route, so SeaweedFS never sees such a request.
  *
  * All writes that share a list must have the same assign parameters.  A zeroed list is empty.  It belongs to the thread of one
  * client, and must not be used after that client is closed. */

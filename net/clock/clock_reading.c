@@ -6,7 +6,7 @@
 #include "net/clock/cluster_clock.h"
 #include "net/text/ascii.h"
 
-/* The last two numbers appear only during a doubt.  Release 0.5.0 ignores them. */
+/* The last two numbers appear only during a doubt. */
 void clock_reading_format(struct clock_reading r, char out[CLOCK_READING_TEXT_MAX])
 {
     int n = snprintf(out, CLOCK_READING_TEXT_MAX, "%" PRIu64 " %" PRIu64 " %d", r.time_ns, r.expiry_ns, r.is_agreed);

@@ -25,7 +25,7 @@ struct clock_reading {
     uint64_t time_ns;   /* 0: the master tells no time */
     uint64_t expiry_ns; /* its cluster_clock_expiry_ns() */
     bool is_agreed;     /* by a majority, and by at least two clocks */
-    /* How far the possible times (possible_times.h) reach before and after time_ns.  Release 0.5.0 tells neither. */
+    /* How far the possible times (possible_times.h) reach before and after time_ns. */
     uint64_t behind_ns, ahead_ns;
 };
 

@@ -29,7 +29,7 @@
 struct http_params;
 
 /* Beside each call: the fields that it reads, and its own errors.  All may also fail with DFS_ETIMEOUT or DFS_EUNAVAILABLE (the
- * outcome is unknown), DFS_EINVAL, DFS_EDENIED, DFS_EUNSUPPORTED (a master is too old), and DFS_ELOADING (the registers must be
+ * outcome is unknown), DFS_EINVAL, DFS_EDENIED, DFS_EUNSUPPORTED (a volume server runs SeaweedFS), and DFS_ELOADING (the registers must be
  * rebuilt). */
 enum register_op {
     REGISTER_ENABLE,   /* raises the feature version and chooses the collections of journals, unless that has been done.  If
@@ -62,7 +62,7 @@ enum register_op {
                        * `collection` if that is derived from theirs */
     REGISTER_CHOOSE,  /* reg.kind, collection: whether a user may name that collection for the data of such journals.  Works before
                        * REGISTER_ENABLE.  DFS_ENOTFOUND: the error lists the valid names */
-    REGISTER_PLAN,    /* reg.id: raises the feature version for its snapshot plan.  DFS_EUNSUPPORTED: a running node is too old.
+    REGISTER_PLAN,    /* reg.id: checks that the journal exists.  Only a master of the previous release needs it before a plan.
                        * DFS_EBUSY: the holder of the file system has not confirmed that none is.  DFS_ENOTFOUND */
     /* These three also work before REGISTER_ENABLE, and during a rebuild. */
     REGISTER_ADD_KEY,    /* key.  Raises the feature version.  DFS_ETOOBIG: too many keys */
@@ -82,7 +82,7 @@ struct journal_collections {
 /* The member of `c` that names the content collection for partitions of that kind. */
 #define JOURNAL_CONTENT_COLLECTION(c, kind) ((kind) == JOURNAL_KIND_FS ? (c).fs : (c).s3)
 
-/* The free space of the cluster, as of the last heartbeats.  Zero if the masters know of no disk, or are too old to report it. */
+/* The free space of the cluster, as of the last heartbeats.  Zero if the masters know of no disk. */
 struct journal_space {
     uint64_t room_bytes;          /* these three repeat `data`; up to release 0.5.0 they cover all disks */
     uint64_t capacity_bytes;      /* release 0.4.0 does not report it */

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "needle/label.h"
+#include "net/previous_release.h"
 #include "net/version.h"
 
 #define RELEASE_WITHOUT_REPORT "0.1.0"
@@ -26,6 +27,11 @@ struct node_version node_version_reported(const char *release, const char *commi
     set_word(v.release, release[0] != '\0' ? release : RELEASE_WITHOUT_REPORT);
     set_word(v.commit, commit);
     return v;
+}
+
+bool node_version_is_too_old(const struct node_version *v)
+{
+    return v->release[0] != '\0' && strverscmp(v->release, PREVIOUS_RELEASE) < 0;
 }
 
 bool node_version_equal(const struct node_version *a, const struct node_version *b)

@@ -1,6 +1,6 @@
 /* Why a journal cannot be opened.  A process that has tried tells the leader, for the status: it sends the call `announce` of
  * journal_message.h without a gateway, with the register that it has read, the error in report.waiting, and the cause in one more
- * parameter.  Masters of 0.4.0 reject that call as incomplete. */
+ * parameter. */
 #ifndef DFS_NET_CLUSTER_OPEN_FAILURE_H
 #define DFS_NET_CLUSTER_OPEN_FAILURE_H
 

@@ -156,11 +156,9 @@ size_t grpc_call_pending_bytes(const struct grpc_call *call);
 /* Server: what the caller shows, for fencing_token_parse(); empty when it shows none.  Valid as long as the call. */
 struct bytes grpc_call_fencing_token(const struct grpc_call *call);
 /* The same for proof_check(). */
-struct proof_headers grpc_call_proofs(const struct grpc_call *call);
+struct bytes grpc_call_proof(const struct grpc_call *call);
 /* The same for the issued key. */
 struct bytes grpc_call_issued_key(const struct grpc_call *call);
-/* Server: the caller says that it is dfs up to release 184e384, which sends no issued key and only legacy proofs. */
-bool grpc_call_is_legacy(const struct grpc_call *call);
 /* Server: finishes the call as UNAUTHENTICATED with the challenge of net/auth/proof.h; node_id is not 0.  A client repeats a call
  * that has one request by itself.  A stream ends as UNAVAILABLE, and the next one has the right proof. */
 void grpc_call_challenge(struct grpc_call *call, uint32_t node_id, const char *why);

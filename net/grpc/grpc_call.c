@@ -323,7 +323,7 @@ static void give_message(struct grpc_call *call, struct bytes message)
     call->any_message = true;
     if (call->unary_done != NULL)
         client_unary_message(call, message);
-    else if (call->server && !proof_fits_body(grpc_call_proofs(call).current, message))
+    else if (call->server && !proof_fits_body(grpc_call_proof(call), message))
         grpc_call_finish(call, GRPC_UNAUTHENTICATED, "the proof of the cluster key was made for another request");
     else
         call->ops->on_message(call, message);

@@ -6,6 +6,7 @@
 #include "needle/err.h"
 #include "net/grpc/grpc_internal.h"
 #include "net/keyring.h"
+#include "net/version.h"
 
 /* A caller that starts anew whenever a call fails must not turn into a storm of connects. */
 #define DIAL_INTERVAL_MS 100u
@@ -189,15 +190,15 @@ static int submit(struct grpc_channel *ch, struct grpc_call *call, const struct 
 {
     static const nghttp2_data_provider provider = {.read_callback = call_fill};
     const char *scheme = tls_is_on(ch->tls) ? "https" : "http";
-    char timeout[GRPC_TIMEOUT_TEXT_MAX], proof[PROOF_TEXT_MAX], legacy[PROOF_LEGACY_TEXT_MAX];
-    nghttp2_nv nv[12] = {
+    char timeout[GRPC_TIMEOUT_TEXT_MAX], proof[PROOF_TEXT_MAX];
+    nghttp2_nv nv[11] = {
         GRPC_NV(":method", "POST"),
         GRPC_NV_COPY(":scheme", scheme, strlen(scheme)),
         GRPC_NV_COPY(":path", call->path, strlen(call->path)),
         GRPC_NV_COPY(":authority", ch->authority, strlen(ch->authority)),
         GRPC_NV("te", "trailers"),
         GRPC_NV("content-type", "application/grpc"),
-        GRPC_NV("user-agent", GRPC_USER_AGENT),
+        GRPC_NV("user-agent", DFS_USER_AGENT),
     };
     size_t n = 7;
     if (deadline_ms != 0)
@@ -207,11 +208,9 @@ static int submit(struct grpc_channel *ch, struct grpc_call *call, const struct 
     if (ch->issued_key[0] != '\0')
         nv[n++] = (nghttp2_nv)GRPC_NV_COPY(GRPC_TOLD_KEY_HEADER, ch->issued_key, strlen(ch->issued_key));
     struct proof_request q = {.method = PROOF_GRPC, .path = bytes_str(call->path)};
-    size_t proof_n = proof_make(&q, &ch->resolved, ch->addr.grpc_port, request, proof), legacy_n = proof_make_legacy(&q, legacy);
+    size_t proof_n = proof_make(&q, &ch->resolved, ch->addr.grpc_port, request, proof);
     if (proof_n != 0)
         nv[n++] = (nghttp2_nv)GRPC_NV_COPY(PROOF_HEADER, proof, proof_n);
-    if (legacy_n != 0)
-        nv[n++] = (nghttp2_nv)GRPC_NV_COPY(PROOF_LEGACY_HEADER, legacy, legacy_n);
     int32_t id = nghttp2_submit_request(h2_session(call->conn->h2), NULL, nv, n, &provider, call);
     if (id < 0)
         return id == NGHTTP2_ERR_NOMEM ? DFS_ENOMEM : DFS_ECLOSED;

@@ -16,8 +16,6 @@
 #include "net/http/http_parse.h"
 
 #define GRPC_TOLD_KEY_HEADER "x-dfs-cluster-key"
-#define GRPC_USER_AGENT "grpc-c-dfs/2"
-#define GRPC_LEGACY_USER_AGENT "grpc-c-dfs/1"
 
 /* on_writable is due when the send buffer was above the first and has come down to the second. */
 #define GRPC_SEND_HIGH_BYTES (1024u * 1024u)
@@ -94,11 +92,9 @@ struct grpc_call {
     char path[GRPC_PATH_MAX + 1];
     uint8_t request_id_n; /* server: what the client calls its request */
     char request_id[HTTP_REQUEST_ID_MAX];
-    uint8_t fencing_token_n, legacy_proof_n, issued_key_n; /* server */
-    bool legacy_agent;
+    uint8_t fencing_token_n, issued_key_n; /* server */
     uint16_t proof_n;
-    char fencing_token[FENCING_TOKEN_TEXT_MAX], proof[PROOF_TEXT_MAX], legacy_proof[PROOF_LEGACY_TEXT_MAX],
-        issued_key[CLUSTER_KEY_BYTES];
+    char fencing_token[FENCING_TOKEN_TEXT_MAX], proof[PROOF_TEXT_MAX], issued_key[CLUSTER_KEY_BYTES];
     uint32_t node_id; /* server: of its challenge; 0 = none */
 
     /* client, with a cluster key */

@@ -58,17 +58,10 @@ void server_header(struct grpc_call *call, struct bytes name, struct bytes value
         if (bytes_eq(name, BYTES_LIT(":method")))
             call->bad_method = !bytes_eq(value, BYTES_LIT("POST"));
         return;
-    case 10:
-        if (bytes_eq(name, BYTES_LIT("user-agent")))
-            call->legacy_agent = bytes_eq(value, BYTES_LIT(GRPC_LEGACY_USER_AGENT));
-        return;
     case 11:
         if (bytes_eq(name, BYTES_LIT("dfs-mandate"))) { /* one that is cut is still too long to be parsed */
             call->fencing_token_n = (uint8_t)(value.n < sizeof call->fencing_token ? value.n : sizeof call->fencing_token);
             memcpy(call->fencing_token, value.p, call->fencing_token_n);
-        } else if (bytes_eq(name, BYTES_LIT(PROOF_LEGACY_HEADER))) {
-            call->legacy_proof_n = (uint8_t)min_u64(value.n, sizeof call->legacy_proof);
-            memcpy(call->legacy_proof, value.p, call->legacy_proof_n);
         }
         return;
     case 12:
@@ -103,19 +96,14 @@ struct bytes grpc_call_fencing_token(const struct grpc_call *call)
     return bytes_of(call->fencing_token, call->fencing_token_n);
 }
 
-struct proof_headers grpc_call_proofs(const struct grpc_call *call)
+struct bytes grpc_call_proof(const struct grpc_call *call)
 {
-    return (struct proof_headers){bytes_of(call->proof, call->proof_n), bytes_of(call->legacy_proof, call->legacy_proof_n)};
+    return bytes_of(call->proof, call->proof_n);
 }
 
 struct bytes grpc_call_issued_key(const struct grpc_call *call)
 {
     return bytes_of(call->issued_key, call->issued_key_n);
-}
-
-bool grpc_call_is_legacy(const struct grpc_call *call)
-{
-    return call->legacy_agent;
 }
 
 static bool is_admitted(struct grpc_call *call)

@@ -135,7 +135,7 @@ struct type_capacity {
     uint64_t capacity_bytes; /* what would be available if they were empty */
 };
 
-/* The space of one or more file systems (docs/monitoring.md, "Space").  A server of 0.2.0 reports only the first three. */
+/* The space of one or more file systems (docs/monitoring.md, "Space"). */
 struct capacity {
     uint64_t total_bytes;
     uint64_t available_bytes; /* for new data: space_available(); in JSON "FreeBytes" */

@@ -325,8 +325,6 @@ static struct capacity take_capacity(const json_t *object)
         .awaits_servers = with_offline != NULL,
     };
 
-    if (c.replicas != 0 && json_object_get(room, "RoomBytes") == NULL) /* a master of release 0.5.0 */
-        c.room_bytes = c.available_bytes / c.replicas;
     take_disk_types(json_object_get(object, "DiskTypes"), &c);
     return c;
 }

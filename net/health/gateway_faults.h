@@ -1,7 +1,7 @@
 /* What a gateway that holds partitions and the leader (master/sets/verdict.h) agree on for reports of failing work.
  *
  * The fields are parameters of /gateway/report.  A gateway sends them every second while it has something to say, and once more to
- * retract it.  Masters of release 0.7.0 ignore them. */
+ * retract it. */
 #ifndef DFS_NET_HEALTH_GATEWAY_FAULTS_H
 #define DFS_NET_HEALTH_GATEWAY_FAULTS_H
 

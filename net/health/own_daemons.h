@@ -11,7 +11,7 @@ struct jsonw;
 enum own_daemon { OWN_MASTER, OWN_S3, OWN_FS, OWN_NBD, OWN_DAEMONS };
 
 struct own_daemons {
-    bool is_known;                              /* release 0.5.0 and SeaweedFS do not report them */
+    bool is_known;                              /* SeaweedFS does not report them */
     char addresses[OWN_DAEMONS][ADDR_TEXT_MAX]; /* as the masters know them; "" for one that the process lacks */
 };
 

@@ -5,7 +5,7 @@
 
 /* The query of a probe of /healthz, also of the leader's.  Such requests are left out of the request metrics and the access log. */
 #define PEER_PROBE_QUERY "probe=peer"
-/* A padded probe has this header, and so has its response, unless it comes from release 0.7.0 or SeaweedFS.  The value fills a
+/* A padded probe has this header, and so has its response, unless it comes from SeaweedFS.  The value fills a
  * jumbo frame.  A body would not do, because those servers respond without waiting for it. */
 #define PEER_PROBE_PADDING_HEADER "X-Dfs-Padding"
 #define PEER_PROBE_PADDING_BYTES  9300u

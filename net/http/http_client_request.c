@@ -98,22 +98,19 @@ static bool begins_with_token(struct bytes headers)
     return headers.n > start.n && memcmp(headers.p, start.p, start.n) == 0;
 }
 
-#define PROOF_LINES_MAX (2 * sizeof PROOF_HEADER ": \r\n" + PROOF_TEXT_MAX + PROOF_LEGACY_TEXT_MAX)
+#define PROOF_LINE_MAX (sizeof PROOF_HEADER ": \r\n" + PROOF_TEXT_MAX)
 
-/* Writes the proofs at w, if the call has any, and the empty line. */
+/* Writes the proof at w, if the call has one, and the empty line. */
 static void end_text(struct http_call *call, char *w, uint64_t body_bytes)
 {
     if (call->proofs_at != 0) {
         struct bytes method = bytes_str(method_texts[call->method]), form = call->has_body ? call->pieces[0] : BYTES_NONE;
         struct proof_request q = {method, .query = bytes_of(call->text + method.n + 1, call->target_n), .body_bytes = body_bytes};
         const struct addr *to = &call->peer->addr;
-        char legacy[PROOF_LEGACY_TEXT_MAX];
 
         bytes_split(&q.query, '?', &q.path);
         w = stpcpy(w, PROOF_HEADER ": ");
         w += proof_make(&q, to, to->port, call->body_is_form ? &form : NULL, w);
-        if (proof_make_legacy(&q, legacy) != 0)
-            w = stpcpy(stpcpy(w, "\r\n" PROOF_LEGACY_HEADER ": "), legacy);
         w = put(w, "\r\n", 2);
     }
     w = put(w, "\r\n", 2);
@@ -159,7 +156,7 @@ static int build_text(struct http_call *call, const struct http_call_request *re
     bool with_length = call->has_body || req->method == HTTP_POST || req->method == HTTP_PUT;
     bool with_tenant = req->tenant != NULL && tenant_is_of_gateway(bytes_str(req->tenant));
 
-    need += TOKEN_LINE_MAX + (with_proofs ? PROOF_LINES_MAX : 0);
+    need += TOKEN_LINE_MAX + (with_proofs ? PROOF_LINE_MAX : 0);
     need += req->multiplex ? sizeof MUX_OFFER_LINE : 0;
     need += req->asks_progress ? sizeof PROGRESS_OFFER_LINE : 0;
     need += with_tenant ? sizeof TENANT_LINE_START "\r\n" + strlen(req->tenant) : 0;

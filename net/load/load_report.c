@@ -47,21 +47,11 @@ void load_report_append(struct text_buffer *out, struct tenant_load *load, uint6
     }
 }
 
-/* 0 if the line lacks it. */
-static uint64_t take_optional_column(struct bytes *line)
-{
-    struct bytes word;
-    uint64_t count;
-
-    if (!bytes_split(line, ' ', &word) || !bytes_u64(word, &count))
-        return 0;
-    return min_u64(count, COUNT_MAX);
-}
-
 bool load_report_next(struct bytes *report, struct tenant_row *out)
 {
     struct tenant_counts *c = &out->counts;
-    uint64_t *const columns[] = {&c->reads, &c->writes, &c->read_bytes, &c->written_bytes, &c->disk_cost, &c->wait_us};
+    uint64_t *const columns[] = {&c->reads,   &c->writes, &c->read_bytes, &c->written_bytes, &c->disk_cost,
+                                 &c->wait_us, &c->calls,  &c->continued,  &c->limited_us};
     struct bytes line, word;
 
     if (!bytes_split(report, '\n', &line) || !bytes_split(&line, ' ', &word) || word.n == 0)
@@ -72,8 +62,5 @@ bool load_report_next(struct bytes *report, struct tenant_row *out)
             return false;
         *columns[i] = min_u64(*columns[i], COUNT_MAX);
     }
-    c->calls = take_optional_column(&line);
-    c->continued = take_optional_column(&line);
-    c->limited_us = take_optional_column(&line);
     return true;
 }

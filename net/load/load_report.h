@@ -2,7 +2,7 @@
  *
  *     NAME READS WRITES READ_BYTES WRITTEN_BYTES DISK_COST WAIT_US CALLS CONTINUED LIMITED_US
  *
- * Release 0.7.0 omits the last column, and 0.6.0 the last three.  The counts are scaled to LOAD_REPORT_SPAN_S, so those of all
+ * The counts are scaled to LOAD_REPORT_SPAN_S, so those of all
  * servers can be added.  A name may occur several times. Any thread. */
 #ifndef DFS_NET_LOAD_LOAD_REPORT_H
 #define DFS_NET_LOAD_LOAD_REPORT_H

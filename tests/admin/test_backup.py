@@ -223,8 +223,7 @@ def rot_that_no_record_shows(c):
             c.ok('which repairs it', path.read_bytes() == intact)
 
 
-def a_lone_server_hides_volumes(c, mode):
-    """Its master does not list them, and has no set by which to miss them."""
+def a_lone_server_loses_volumes(c, mode):
     directory, disk = temp_dir(), pathlib.Path(temp_dir(), 'disk')
     with ReplicaCluster(o.dfs, servers=1) as s:
         server, = s.volume_nodes
@@ -240,7 +239,8 @@ def a_lone_server_hides_volumes(c, mode):
             spoil()
             s.wait('its absence', lambda: 'server_down' in s[0].get('/cluster/health').get('Kinds', ()))
             server.start()
-            s.wait(kind, lambda kind=kind: set(s[0].get('/cluster/health').get('Kinds', ())) - {'slow'} == {kind})
+            s.wait(kind, lambda kind=kind: kind in (kinds := s[0].get('/cluster/health').get('Kinds', ())) and 'server_down' not in kinds,
+                   explain=lambda: s[0].get('/cluster/health'))
             says(c, f'{kind}: a first run', try_backup(s, temp_dir(), *mode.options), 1, 'of the cluster cannot be read')
             options = ['-prune'] if mode is PLAIN else mode.options
             c.ok('nothing is pruned', try_backup(s, directory, *options)[0] == 1 and pathlib.Path(directory, path.name).exists())
@@ -288,6 +288,6 @@ def from_seaweedfs(c):
 
 
 # The other cases test the plain copier; tests/mirror has their counterparts for the copier of recovery points.
-run_cases(checks, [*in_both_modes(all_is_lost, a_lone_server_hides_volumes), with_keys_and_tls,
+run_cases(checks, [*in_both_modes(all_is_lost, a_lone_server_loses_volumes), with_keys_and_tls,
                    a_kill_before_each_rename, rot_and_absence, rot_that_no_record_shows, from_seaweedfs], 9)
 checks.done()

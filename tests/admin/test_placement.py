@@ -35,10 +35,6 @@ def rejects(c, s, text, *words):
     c.ok(f'dfs {" ".join(words)[:80]!r} is rejected', status != 0 and text in said, said)
 
 
-def feature_version(s):
-    return s.leader().group()['Level']
-
-
 def names_and_settings_are_checked(c):
     with MixedDisks(o.dfs, servers=3).up() as s:
         for name in ('dfs-log@x', 's3@', '@x', 's3@a@b', 'photos@x', 's3@a b', 's3@' + 'x' * 65):
@@ -50,14 +46,11 @@ def names_and_settings_are_checked(c):
                                      ('s3@x', 'known types', '-disk=ssd', '-coldDisk=tape')]:
             rejects(c, s, text, 'collection', 'set', name, *options)
         Disks(o.dfs, s.masters).create('plain')
-        c.equal('an assign to such a name', ask(s[0].master, '/dir/assign?collection=' + FAST)[0], 400)
         s.set_policy('photos', '-disk=ssd', '-coldDisk=none')
         s.must('collection', 'set', 's3@x', '-disk=ssd', '-dryRun')
-        c.ok('none of that prevents a downgrade', feature_version(s) < 9, feature_version(s))
 
         s.set_policy(FAST, '-disk=ssd')
         s.set_policy('s3@x', '-disk=ssd')
-        c.equal('the feature version', feature_version(s), 9)
         for name, text in [('dfs-data@slow', 'has no policy'), ('s3@x', 'is not for disks'), ('\x01' * 200, 'is not for disks')]:
             rejects(c, s, f'{text}; valid names: dfs-data, {FAST}.', 'nbd', 'create', 'vm', '-size=1m', '-collection=' + name)
         rejects(c, s, 'valid names', 'nbd', 'set', 'plain', '-collection=dfs-log')

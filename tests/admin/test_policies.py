@@ -68,7 +68,6 @@ def wrong_changes_are_rejected_in_one_line(c):
         c.ok('a dry run states the effect', '1 volume' in said and 'would be converted' in said, said)
         c.ok('a mistyped name is evident', "no collection is named 'phots'" in dfs(s, 'collection', 'set', 'phots', '-ttl=1d', '-dryRun')[1])
         set_policy(s, 'photos', '-quota=none')
-        c.equal('none of this raises the feature version', s.ask_leader('/vol/sets')['Level'], 2)
 
 
 def the_policy_governs_every_path(c):

@@ -174,9 +174,9 @@ def a_tenant_on_ssds_outlasts_full_hdds(c):
         time.sleep(5)  # an idle partition probes a store that has no room
         c.ok('the other takes enough names for new tables', all(upload('fast', i, 4 * KIB) for i in range(300)))
         c.ok('and content', upload('fast', 'large', 1024 * KIB))
-        wishes = 'dfs-data&tables=false', 's3', 'dfs-data&tables=true', 'dfs-data'
+        wishes = 'dfs-data&tables=false', 's3', 'dfs-data&tables=true'
         c.equal('which assigns of gateways get ids', [x for x in wishes if 'fid' in s[0].assign(f'primaries=true&collection={x}')],
-                ['dfs-data&tables=true', 'dfs-data'])
+                ['dfs-data&tables=true'])
         image = pathlib.Path(temp_dir(), 'image')
         image.write_bytes(os.urandom(4096 * KIB))
         status, said = s.tool('nbd', 'import', str(image), 'vm', '-timeout=5s')

@@ -185,7 +185,7 @@ def keys_and_tls(c):
     env |= {f'WEED_JWT_SIGNING{use}_EXPIRES_AFTER_SECONDS': '600' for use in ('', '_READ')}
     master = Master(o.dfs, site.directory, ['-repairDelay=1s', '-growth=1', '-volumeSizeLimitMB=64'], env=env, wait=False)
     servers = [VolumeServer(o.dfs, master.full, site.directory, ['-max=50', '-minFreeSpace=0'], env, f'v{i}', wait=False) for i in range(3)]
-    wait_for('the volume servers', lambda: all(site.ask(v.volume, '/readyz')[0] == 200 for v in servers) and sets().get('Level', 0) >= 2)
+    wait_for('the volume servers', lambda: all(site.ask(v.volume, '/readyz')[0] == 200 for v in servers) and 'Level' in sets())
     status, text = Disks(o.dfs, master.full, ['-timeout=1h']).run('create', '-size=1m', 'plain')
     c.ok('a command without TLS does not wait for its timeout', status == 1 and 'requires TLS' in text, text)
     disks = Disks(o.dfs, master.full, [f'-security={site.path("security.toml")}'], env)

@@ -18,7 +18,7 @@ from kit.system import run, temp_dir
 from kit.vdisk.relay import CAN_MOVE, OPT_CLIENT, RECONNECTS, REP_DETACHED, client_data, connect_as
 from kit.wait import eventually, wait_for
 
-SILENCE_S, FEATURE_DISK_CLIENTS = 60, 10
+SILENCE_S = 60
 
 
 def rejection(gateway, *name, **more):
@@ -36,10 +36,6 @@ def insist(gateway, *name, **more):
         with contextlib.suppress(Rejected, ConnectionError):
             return connect_as(gateway, 'vm', *name, **more)
     return wait_for('the connection', once, 3 * SILENCE_S)
-
-
-def feature_version(server):
-    return json_of(ask(server.master, '/vol/sets')[2])['Level']
 
 
 def is_closed(client):
@@ -185,15 +181,12 @@ def a_guest_keeps_its_disk(c):
         a.kill()
         time.sleep(2 * SILENCE_S)
         c.ok('and long after its gateway has died', 'dfs nbd release vm' in str(rejection(b, 2, 1)))
-        c.ok('a rejected client is no step of the feature version', feature_version(server) < FEATURE_DISK_CLIENTS)
         for path in 'missing/key', 'missing/', '.':
             status, text = disks.run('key', 'new', 'vm', '-gateway=node1:10809', f'-keyFile={temp_dir()}/{path}')
-            c.ok(f'nor is a key whose file cannot be written ({path})',
-                 status == 1 and 'cannot write' in text and feature_version(server) < FEATURE_DISK_CLIENTS, text)
+            c.ok(f'a key whose file cannot be written is rejected ({path})', status == 1 and 'cannot write' in text, text)
         disks.must('release', 'vm')
         with connect_as(b, 'vm', 3, 1) as client:
             c.equal('until the operator releases it', (client.read(0, 3), disks.attachment('vm', a=a)), (b'one', ('host1', '', ['a'])))
-        c.equal('that is one', feature_version(server), FEATURE_DISK_CLIENTS)
     server.abort()
 
 

@@ -46,7 +46,6 @@ def what_cannot_be_met_is_refused(c):
     with CodedCluster(o.dfs, servers=['r1', 'r1', 'r2']).up() as s:
         volume_id, _ = s.fill(random.Random(1), (1000,))
         s.converge()
-        level = s.ask_leader('/vol/sets')['Level']
         for code in ('1+1', '4+0', '20+5', '4', '4+', '+2', '4+2+1', '-4+2', 'x', '4+256', f'{2 ** 64 + 4}+2'):
             c.equal(f'the tool rejects the code {code}', policy(s, f'-code={code}', '-apply')[0], 2)
         for options in (['-domain=rack'], ['-code=none', '-quiet=1h'], ['-code=2+1', '-domain=row'], ['-code=2+1', '-quiet=-1h'], []):
@@ -67,7 +66,6 @@ def what_cannot_be_met_is_refused(c):
         c.equal('a dry run succeeds', policy(s, '-code=2+1')[0], 0)
         c.equal('and so does removing a code that is not set', policy(s, '-code=none', '-apply')[0], 0)
         c.equal('none of this has set a policy', stored_policy(s), {})
-        c.equal('or raised the feature version', s.ask_leader('/vol/sets')['Level'], level)
 
         s.must('collection', 'set', COLLECTION, '-code=2+1', '-quiet=2h', '-quota=1g')
         want = {'Code': '2+1', 'Survive': 1, 'Domain': 'host', 'QuietSeconds': 7200}

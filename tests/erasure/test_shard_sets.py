@@ -14,7 +14,6 @@ from kit.client import ask
 from kit.erasure.cluster import COLLECTION, CodedCluster
 from kit.erasure.files import shard_files
 
-FEATURE_SHARDS = 6
 
 
 def shard_sets(s, volume_id):
@@ -32,11 +31,9 @@ def only_holder(s, volume_id):
 def files_are_read_without_a_master(c):
     with CodedCluster(o.dfs).up() as s:
         volume_id, files = s.fill(random.Random(seed))
-        c.ok('a cluster without a code keeps its feature version', s.ask_leader('/vol/sets')['Level'] < FEATURE_SHARDS)
         s.set_code('2+1')
         s.encode(volume_id)
         s.wait_coded(volume_id)
-        c.equal('a code raises it', s.ask_leader('/vol/sets')['Level'], FEATURE_SHARDS)
         replicas = s.full(volume_id)
         s[0].kill()
         for server in s.volume_nodes:

@@ -90,14 +90,14 @@ def the_journals_follow_its_replication(c):
         s.wait('the finding', lambda: 'needs 001: whole file systems are lost' in command(s, 'status')[1])
 
 
-def a_rebuild_raises_the_feature_version(c):
+def a_rebuild_restores_its_name(c):
     with ReplicaCluster(o.dfs, servers=2).up() as s:
         r = Registers(s)
         s.wait('the rebuild', lambda: r.result('rebuildBegin', force='true') == 'ok')
         register = {'id': 'a0', 'name': 'fs/0', 'kind': KIND_FS, 'root': ROOT_ID}
         s.wait('the register', lambda: r.result('rebuildPut', **register, collections_fs='dfs-fs') == 'ok')
         r.must('rebuildEnd')
-        c.equal('the name and the version', (names(s)['fs'], s.ask_leader('/vol/sets')['Level']), ('dfs-fs', 7))
+        c.equal('the name', names(s)['fs'], 'dfs-fs')
 
 
 def it_is_found_after_the_loss_of_the_log(c):
@@ -119,6 +119,6 @@ def it_is_found_after_the_loss_of_the_log(c):
 
 
 checks = Checks()
-run_cases(checks, [it_is_protected, its_trash_lasts_a_day, the_journals_follow_its_replication, a_rebuild_raises_the_feature_version,
+run_cases(checks, [it_is_protected, its_trash_lasts_a_day, the_journals_follow_its_replication, a_rebuild_restores_its_name,
                    it_is_found_after_the_loss_of_the_log], 2)
 checks.done()

@@ -1,4 +1,4 @@
-/* Any bytes as a proof of the cluster key, in both forms, and as the destination that a proof names. */
+/* Any bytes as a proof of the cluster key, and as the destination that a proof names. */
 #include "needle/check.h"
 #include "net/auth/node_identity.h"
 #include "net/keyring.h"
@@ -13,8 +13,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct proof_destination to;
 
     CHECK(keyring_set(&(struct keyring){.keys = {{1}, {2}}, .count = 2}) == 0);
-    CHECK(proof_check((struct proof_headers){.current = input}, &q, &to) == (size == 0 ? PROOF_MISSING : PROOF_WRONG));
-    CHECK(proof_check((struct proof_headers){.legacy = input}, &q, &to) == (size == 0 ? PROOF_MISSING : PROOF_WRONG));
+    CHECK(proof_check(input, &q, &to) == (size == 0 ? PROOF_MISSING : PROOF_WRONG));
     (void)proof_fits_body(input, input);
     CHECK(!node_identity_matches(&own, -1, &(struct proof_destination){input, 8081}));
     return 0;

@@ -129,11 +129,11 @@ class Cluster:
         return self
 
     def up(self, feature_version=2):
-        """Starts every node, and waits until the volume servers have loaded and the Raft log has that feature version (0: any).  Version 2
-        needs two volume servers."""
+        """Starts every node, and waits until the volume servers have loaded.  With 3, it also waits until -minReplicas is not `all`."""
         self.start().settled()
         self.wait('the servers to load', lambda: not starting_nodes(self.leader().master))
-        self.wait(f'level {feature_version}', lambda: self.ask_leader('/vol/sets').get('Level', 0) >= feature_version)
+        if feature_version == 3:
+            self.wait('-minReplicas', lambda: self.leader().group().get('MinReplicas', 'all') != 'all')
         return self
 
     def end(self):

@@ -276,7 +276,7 @@ def a_stale_name_leads_a_replica_write_to_its_sender(c):
     with (daemon(m, 'master', f'-ip={m.host}'), daemon(a, 'volume', '-ip=sender', f'-master={master}'),
           daemon(b, 'volume', '-ip=peer', f'-master={master}')):
         volume = upload(master, 'replication=001').split(',')[0]
-        wait_for('a replica set', lambda: json_of(ask(master, '/vol/sets')[2]).get('Level') == 2)
+        wait_for('a replica set', lambda: 'Level' in json_of(ask(master, '/vol/sets')[2]))
         dns({'peer': a.host})
         keys, missing = itertools.count(1 << 20), []
 

@@ -66,9 +66,7 @@ def with_the_state_of_a_release(c, count, its_turn):
         c.ok('keys and volume ids go on behind its own',
              all(x.key >= int(past['key_ceiling']) and x.volume > past['max_volume_id'] for x in w.history.grants), w.history.grants)
         w.judge(c)
-        c.equal('the way back is open to one master only', {state_of(n)['format'] for n in g.nodes}, {1 if count == 1 else 2})
-        if count == 1:
-            c.ok('its state is kept up', int(state_of(old)['key_ceiling']) >= max(x.key + x.count for x in w.history.grants))
+        c.equal('a version without a Raft log rejects the directories', {state_of(n)['format'] for n in g.nodes}, {2})
 
 
 def a_single_master_gets_peers(c, order):

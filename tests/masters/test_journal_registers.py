@@ -86,7 +86,7 @@ def a_minority_renews_nothing(c):
 def requests_pages_and_bad_input(c):
     with ReplicaCluster(o.dfs, 1, 1).up(0) as s:
         r = Registers(s)
-        c.equal('a list before the first disk', (r.names(), s.leader().group()['Level']), ([], 0))
+        c.equal('a list before the first disk', r.names(), [])
         c.equal('a journal before the collections', r.result('create', id='a1', name='x', kind=1, root=ROOT_ID), 'changed')
         bad = [('nothing', {}), ('get', {}), ('get', {'id': 'x'}), ('get', {'id': '1' * 17}), ('get', {'name': 'a\n'}),
                ('get', {'name': 'a' * 128}), ('renew', {'id': 'a1'}), ('request', {'id': 'a1'}), ('rebuildPut', {'id': 'a1'}),

@@ -16,8 +16,7 @@ checks = Checks()
 
 
 def setting(s):
-    group = s.wait('the group', lambda: s.leader().group())
-    return group['MinReplicas'], group['Level']
+    return s.wait('the group', lambda: s.leader().group())['MinReplicas']
 
 
 def becomes(s, value):
@@ -53,7 +52,7 @@ def a_new_cluster_takes_a_majority_although_its_leader_dies(c):
 def the_default_waits_for_a_third_server(c):
     with ReplicaCluster(o.dfs).up() as s:
         s.put(b'x')
-        c.equal('two servers stay at feature version 2', setting(s.converge()), ('all', 2))
+        c.equal('two servers keep the value', setting(s.converge()), 'all')
         s[0].restart()
         s.add_server().start()
         becomes(s, 'majority')
@@ -65,7 +64,7 @@ def a_cluster_that_has_lost_its_log_keeps_all(c):
         s.put(b'x', '002')
         s[0].wipe()
         all_joined(s.up()).converge()
-        c.ok('it is not taken for a new one', s.holds(lambda: setting(s) == ('all', 2), 1), setting(s))
+        c.ok('it is not taken for a new one', s.holds(lambda: setting(s) == 'all', 1), setting(s))
 
 
 def a_restored_cluster_keeps_all(c):
@@ -79,7 +78,7 @@ def a_restored_cluster_keeps_all(c):
         for n in [*s.nodes, *s.volume_nodes[:3]]:
             n.start()
         s.put(b'y', '002')
-        c.ok('three empty servers do not make it a new cluster', s.holds(lambda: setting(s) == ('all', 2), 1), setting(s))
+        c.ok('three empty servers do not make it a new cluster', s.holds(lambda: setting(s) == 'all', 1), setting(s))
 
 
 def a_recovered_cluster_keeps_its_value(c, servers, value):
@@ -92,7 +91,7 @@ def a_recovered_cluster_keeps_its_value(c, servers, value):
         s.start().settled()
         s.add_server().start()
         all_joined(s).converge()
-        c.ok('it is not taken for a new one', s.holds(lambda: setting(s)[0] == value, 1), setting(s))
+        c.ok('it is not taken for a new one', s.holds(lambda: setting(s) == value, 1), setting(s))
 
 
 def a_new_cluster_can_opt_out(c):
@@ -101,7 +100,7 @@ def a_new_cluster_can_opt_out(c):
         s[0].options.remove('-minReplicas=all')
         s[0].restart()
         all_joined(s.up()).converge()
-        c.ok('and keeps its value without the option', s.holds(lambda: setting(s) == ('all', 2), 1), setting(s))
+        c.ok('and keeps its value without the option', s.holds(lambda: setting(s) == 'all', 1), setting(s))
 
 
 def the_value_needs_most_masters(c):
@@ -113,14 +112,14 @@ def the_value_needs_most_masters(c):
         first, second, third = s.leader(), *s.followers()
         configure(first, '1')
         s.wait('the note', lambda: notes(s) == [f'The master {first.master} has -minReplicas 1, but the cluster uses majority.'])
-        c.ok('one master changes nothing, even if it leads', s.holds(lambda: setting(s) == ('majority', 3), 1))
+        c.ok('one master changes nothing, even if it leads', s.holds(lambda: setting(s) == 'majority', 1))
         configure(second, '1')
         becomes(s, '1')
         s.wait('the end of the note', lambda: not notes(s))
         configure(third, 'all')
         s.wait('the note', lambda: notes(s) == [f'The master {third.master} has -minReplicas all, but the cluster uses 1.'])
         first.kill()
-        c.ok('a new leader keeps the value', s.holds(lambda: setting(s) == ('1', 3), 1))
+        c.ok('a new leader keeps the value', s.holds(lambda: setting(s) == '1', 1))
         configure(second, 'all')
         becomes(s, 'all')
 

@@ -271,7 +271,7 @@ def a_deletion_keeps_other_jobs_out_and_ends_without_its_server():
     c.equal('nor vacuumed', (status, json.loads(body)['Vacuum']['LookedAt']), (200, 0))
     before = time.monotonic()
     threads[0].join()
-    c.ok('it ends when the server has been away for a while', out[0][0] == 500 and time.monotonic() - before < 40, out)
+    c.ok('it ends when the server has been away for a while, because the log has it', out[0][0] == 204 and time.monotonic() - before < 40, out)
     c.equal('and is gone', jobs(m), [])
     os.kill(v.pid, signal.SIGCONT)
     c.ok('the server comes back', eventually(lambda: v.volume in m.nodes()))

@@ -131,7 +131,7 @@ def a_single_node_drains_a_disk(c):
         c.ok('with a URL', 'would move' in dfs(s, 'volume move', volume, f'http://{node.volume}:{new}', '-dryRun')[1])
         c.ok('with disks as `volume ls` shows them',
              'would move' in dfs(s, 'volume move', volume, f'{node.volume}#0', f'{node.volume}#1', '-dryRun')[1])
-        c.equal('dry runs change nothing', (s.ask_leader('/vol/sets')['Level'], len(volumes_in(old))), (0, 2))
+        c.equal('dry runs change nothing', len(volumes_in(old)), 2)
         check_rejected(c, s, 1, 'has no data directory', 'disk drain', node.volume, '/nowhere')
         check_rejected(c, s, 1, 'has no data directory', 'disk drain', node.volume, 2)
         check_rejected(c, s, 1, 'not a known volume server', 'disk drain', s[0].master, 0)

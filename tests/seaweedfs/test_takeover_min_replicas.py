@@ -21,9 +21,9 @@ with MixedCluster(o.dfs, 'weed', ['weed']).up() as s:
     migrated.dfs, migrated.options, migrated.weed = o.dfs, list(SERVER_OPTIONS), None
     master.start()
     s.bring_up(s.add_server(), s.add_server())
-    s.wait('feature version 2', lambda: master.group().get('Level') == 2)
     s.bring_up(migrated)
     s.wait('the file', lambda: migrated.read(fid) == b'x')
     checks.ok('the third server does not make it a new cluster',
-              s.converge().holds(lambda: (g := s.wait('the group', master.group))['MinReplicas'] == 'all' and g['Level'] == 2, 1))
+              s.converge().holds(lambda: s.wait('the group', master.group)['MinReplicas'] == 'all', 1))
+    checks.ok('nor does it begin to balance', s.wait('the note', lambda: 'Automatic balancing is off' in s.command('status')[1]))
 checks.done()

@@ -48,13 +48,12 @@ def one_host(c):
         run([o.dfs, 'cluster', 'status', f'-master=127.0.0.1:{other.server_port}', k.option])
         other.shutdown()
     method, target, headers = other.seen
-    c.ok('a tool sends both forms', {'x-dfs-proof', 'x-dfs-proof2'} <= set(headers), headers)
+    c.ok('a tool sends no proof that names no host', 'x-dfs-proof' not in headers, headers)
+    c.equal('it says its release', headers.get('User-Agent'), 'dfs/' + run([o.dfs, 'version'])[1].split()[1])
     c.equal('the server ends', s.end(), 0)
     s = Server(o.dfs, options=[k.option, '-whiteList=127.0.0.1'], env=k.env)
-    for what, shown, said in (('as it was', headers, b'another address'),
-                              ('in the legacy form', {'x-dfs-proof': headers['x-dfs-proof']}, b'legacy')):
-        status, _, body = ask(s.master, target, method, headers=shown | {'X-Dfs-Passed-For': '127.0.0.9'})
-        c.ok(f'its request to another host, replayed {what}', status == 401 and said in body, body)
+    status, _, body = ask(s.master, target, method, headers=headers | {'X-Dfs-Passed-For': '127.0.0.9'})
+    c.ok('its request to another host, replayed', status == 401 and b'another address' in body, body)
     c.equal('it ends', s.end(), 0)
 
 

@@ -188,22 +188,9 @@ def a_master_starts_with_a_damaged_state(c):
         c.equal('the blob is found', len(s.listed(volume_of(fid))), 2)
 
 
-def a_single_master_verifies_its_state(c):
-    with ReplicaCluster(o.dfs, 1, 0).up(0) as s:
-        state = pathlib.Path(s[0].mdir, 'state')
-        s[0].end()
-        before = json.loads(state.read_text())['cluster_id']
-        for field, text, skip, mask in (('id', before, 14, 1), ('format', '1,', 0, 2)):
-            flip(state, state.read_text().index(text) + skip, mask)
-            damaged = state.read_bytes()
-            s.up(0)[0].end()
-            c.equal(f'a bit of the {field}: the cluster keeps its id', json.loads(state.read_text())['cluster_id'], before)
-            c.equal(f'a bit of the {field}: the damaged file is kept', state.with_suffix('.damaged').read_bytes(), damaged)
-
-
 checks = Checks()
 run_cases(checks, [the_vif_repairs_the_superblock, the_log_outvotes_an_unverified_superblock, two_replicas_outvote_an_unverified_ttl,
                    a_wrong_version_or_revision_is_healed, a_backup_corrects_its_files, a_directory_keeps_its_identity,
                    small_files_are_corrected_unless_rewritten,
-                   a_master_starts_with_a_damaged_state, a_single_master_verifies_its_state, the_scrub_protects_an_older_volume])
+                   a_master_starts_with_a_damaged_state, the_scrub_protects_an_older_volume])
 checks.done()

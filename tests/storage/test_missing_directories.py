@@ -40,7 +40,7 @@ def a_volume_is_removed_between_starts(c):
     for f in glob.glob(os.path.join(s.data, split_fid(paths[0])[0] + '.*')):
         os.unlink(f)
     s = s.again()
-    c.equal('starts though a volume that was known is gone', s.status_of(paths[0]), 404)
+    c.equal('starts though a volume that was known is gone, and does not take it for deleted', s.status_of(paths[0]), 503)
     c.ok('and takes writes', put_many(s, ExpectedFiles(), 2, SEED) != [])
     s.end()
 

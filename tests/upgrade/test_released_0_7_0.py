@@ -90,12 +90,13 @@ def the_checksums_of_small_files_protect(c):
 def the_state_of_a_single_master_is_verified(c):
     with fixture.copy() as g:
         stored = (g.root / 'single.state').read_bytes()
-    for what, text in ('intact', stored), ('changed', stored.replace(b'-0df5-', b'-0df4-')):
+    for what, text in [('intact', stored), ('changed', stored.replace(b'-0df5-', b'-0df4-')),
+                       ('changed in its format', stored.replace(b'"format": 1', b'"format": 3'))]:
         state = pathlib.Path(temp_dir(), 'm', 'state')
         state.parent.mkdir()
         state.write_bytes(text)
         Master(fixture.dfs, state.parent.parent).end()
-        c.equal(f'whether it is kept aside if it is {what}', state.with_suffix('.damaged').exists(), what == 'changed')
+        c.equal(f'whether it is kept aside if it is {what}', state.with_suffix('.damaged').exists(), what != 'intact')
 
 
 def the_sums_of_records_protect(c):

@@ -384,18 +384,10 @@ static void on_closed(struct grpc_call *call, enum grpc_status status, struct by
     announce(j, &j->gone);
 }
 
-/* Older servers send no issued key, and are trusted only while a dfs master knows of one. SeaweedFS's masters issue no key. */
-static bool is_from_server(struct cluster_key *cluster_key, const struct grpc_call *call)
-{
-    char key[CLUSTER_KEY_BYTES + 1];
-    return cluster_key_accepts(cluster_key, grpc_call_issued_key(call)) ||
-           (grpc_call_is_legacy(call) && proof_legacy_in_use() && cluster_key_text(cluster_key, key)[0] != '\0');
-}
-
 static bool admits(struct grpc_call *call)
 {
     struct rpc_server *g = grpc_call_server_arg(call);
-    return gate_admits_call(g->deps.gate, call, is_from_server(g->deps.cluster_key, call));
+    return gate_admits_call(g->deps.gate, call, cluster_key_accepts(g->deps.cluster_key, grpc_call_issued_key(call)));
 }
 
 /* ---- lifecycle ---- */

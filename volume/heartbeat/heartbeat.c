@@ -39,7 +39,6 @@ struct master {
         bool member;          /* it belongs to a cluster, so its lookup responses are meaningful */
         bool keeps_sets;      /* it can distinguish a partial replica from a complete one */
         bool other_name;      /* it calls itself by another name than the one that was dialled */
-        bool legacy_proofs;   /* it needs legacy proofs, or knows a volume server that does */
         bool names_other;     /* it names another master as the leader */
         bool leads;           /* it claims to be the leader, with this token: */
         struct fencing_token fencing_token;
@@ -64,7 +63,6 @@ struct heartbeat {
     struct heartbeat_leadership leadership; /* as last sent to the masters */
     struct heartbeat_duplicate duplicate;
     bool sets_known;    /* the master that accepted this server last keeps replica sets */
-    bool legacy_proofs; /* what the masters said when any was last connected */
     bool stopped;
     atomic_bool connected;
 
@@ -356,26 +354,9 @@ static void tell_sets(struct heartbeat *h)
     sets_follow(h->deps.sets, m != NULL ? m->link.channel : NULL, m != NULL && m->stream.keeps_sets);
 }
 
-/* While no master is connected, the last decision stands. */
-static void check_legacy_proofs(struct heartbeat *h)
-{
-    bool greeted = false, needed = false;
-    for (uint32_t i = 0; i < h->count; i++) {
-        greeted |= h->masters[i]->stream.taken;
-        needed |= h->masters[i]->stream.legacy_proofs;
-    }
-    if (greeted)
-        h->legacy_proofs = needed;
-    if (h->legacy_proofs)
-        proof_legacy_needed(1000 * h->deps.node->o.pulse_s + PROOF_LEGACY_LINGER_MS);
-    if (greeted)
-        proof_legacy_decided();
-}
-
 /* Runs after any event that may have changed the leader or this server's state. */
 static void take_stock(struct heartbeat *h)
 {
-    check_legacy_proofs(h);
     choose_leader(h);
     send_leadership(h);
     save_fence(h);
@@ -541,9 +522,7 @@ static void take_greeting(struct master *m, const MasterPb__HeartbeatResponse *r
 {
     struct heartbeat *h = m->h;
     bool named_partial = may_name_partial_replicas(h);
-    m->stream.legacy_proofs = !r->no_legacy_proofs;
     take_role(m, r);
-    check_legacy_proofs(h); /* before any other call to it */
     if (may_name_partial_replicas(h) != named_partial && h->last != NULL && h->last->partial > 0)
         send_heartbeats(h, true);
     choose_leader(h);

@@ -56,7 +56,7 @@ struct heartbeat_deps {
 int heartbeat_new(const struct heartbeat_deps *deps, struct heartbeat **out);
 /* Control loop. */
 void heartbeat_start(struct heartbeat *h);
-/* Tells the masters that a directory was added or released.  SeaweedFS and dfs 0.1.0 read the directories only at the start of a
+/* Tells the masters that a directory was added or released.  SeaweedFS reads the directories only at the start of a
  * stream, so their streams are reopened.  Control loop. */
 void heartbeat_directories_changed(struct heartbeat *h);
 /* Leaves the masters: the streams end, nothing is dialled any more.  Control loop; idempotent. */

@@ -63,8 +63,6 @@ static void on_closed(struct grpc_call *call, enum grpc_status status, struct by
     uint64_t more;
     if (l->call != call)
         return;
-    if (status == GRPC_UNAUTHENTICATED) /* an older master found no proof, so the next attempt sends both forms */
-        proof_legacy_needed(PROOF_LEGACY_LINGER_MS);
     if (rejected)
         logged_rejection(l, message);
     else if (log_every(&l->down_gate, COMPLAIN_EVERY_MS, &more))

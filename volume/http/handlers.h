@@ -67,10 +67,6 @@ struct vs_loop {
     struct peer_watch *watch;
     uint32_t early_sends; /* uploads that are being sent to the peers while they arrive */
     struct peer_health peers; /* the servers to which it proxies reads */
-    struct no_fan_out {
-        const struct peer *peer; /* it has ignored a request to pass a write on: volume/replica/fan_out.h */
-        uint64_t until_ms;
-    } no_fan_out[32];
     struct replica_suspects suspects;
     struct rejecter {
         uint32_t volume_id;                      /* whose last put or delete was rejected; 0 if the entry is unused */

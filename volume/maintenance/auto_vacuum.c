@@ -501,8 +501,8 @@ static bool may_free_space(struct auto_vacuum *w)
     return enabled && may_change_files(w->deps.node);
 }
 
-/* Undo can still restore the deleted content of S3 and of file systems, so that stays while space is ample.  Under an
- * older leader, or with a threshold that is set, vacuum frees it as in release 0.4.0. */
+/* Undo can still restore the deleted content of S3 and of file systems, so that stays while space is ample.  With a
+ * threshold that is set, vacuum frees it like any other garbage. */
 static int punch_volume(struct auto_vacuum *w, const struct volume_info *v)
 {
     if (v->role == COLLECTION_JOURNAL_DATA)

@@ -11,33 +11,10 @@
 #include "volume/replica/replica_call.h"
 #include "volume/sets/sets_read.h"
 
-#define UNSUPPORTED_MS 60000u /* then a peer that has ignored the recipients is tried again, because it may have been upgraded */
-#define REPORT_MS      1250u  /* between the interim responses of a head that waits only for its recipients */
+#define REPORT_MS 1250u /* between the interim responses of a head that waits only for its recipients */
 
 _Static_assert(REPORT_MS > PEER_QUIET_MS + PEER_PING_MS, "the primary must get to ping the recipients");
 _Static_assert(2 * REPORT_MS <= REPLICA_DEADLINE_MS, "the primary must not give the head up");
-
-/* ---- peers that cannot be heads: release 0.4.0 stores the put, and ignores the recipients ---- */
-
-static bool may_be_head(const struct vs_loop *l, const struct peer *peer)
-{
-    for (size_t i = 0; i < ARRAY_LEN(l->no_fan_out); i++)
-        if (l->no_fan_out[i].peer == peer && loop_now_ms(l->loop) < l->no_fan_out[i].until_ms)
-            return false;
-    return true;
-}
-
-static void note_unsupported(struct vs_loop *l, const struct peer *peer)
-{
-    struct no_fan_out *oldest = l->no_fan_out;
-
-    if (!may_be_head(l, peer))
-        return;
-    for (size_t i = 1; i < ARRAY_LEN(l->no_fan_out); i++)
-        if (l->no_fan_out[i].until_ms < oldest->until_ms)
-            oldest = &l->no_fan_out[i];
-    *oldest = (struct no_fan_out){peer, loop_now_ms(l->loop) + UNSUPPORTED_MS};
-}
 
 /* ---- at the primary ---- */
 
@@ -71,14 +48,14 @@ static bool have_distinct_names(const struct vs_loop *l, const struct peer *cons
 
 /* The head of a site is its member with the lowest address.  A head keeps the put's memory while it waits for the others, and with
  * this order two servers never wait for each other. */
-static uint32_t choose_head(const struct vs_loop *l, const struct peer *const *peers, uint32_t count, uint32_t member)
+static uint32_t choose_head(const struct peer *const *peers, uint32_t count, uint32_t member)
 {
     uint32_t head = member;
 
     for (uint32_t i = 0; i < count; i++) {
-        if (strcmp(peers[i]->at.data_center, peers[member]->at.data_center) != 0 || !may_be_head(l, peers[i]))
+        if (strcmp(peers[i]->at.data_center, peers[member]->at.data_center) != 0 || peers[i]->is_legacy)
             continue;
-        if (!may_be_head(l, peers[head]) || strcmp(peers[i]->at.url, peers[head]->at.url) < 0)
+        if (peers[head]->is_legacy || strcmp(peers[i]->at.url, peers[head]->at.url) < 0)
             head = i;
     }
     return head;
@@ -91,7 +68,7 @@ void fan_out_plan(struct vs_loop *l, const struct peer *const *peers, uint32_t c
     uint32_t recipients[SET_MEMBERS_MAX] = {0};
 
     for (uint32_t i = 0; i < count; i++) {
-        uint32_t head = is_worthwhile && is_far(peers[i]) ? choose_head(l, peers, count, i) : i;
+        uint32_t head = is_worthwhile && is_far(peers[i]) ? choose_head(peers, count, i) : i;
 
         out->head[i] = i;
         if (head != i && recipients[head]++ < FAN_OUT_MAX)
@@ -117,8 +94,6 @@ bool fan_out_take_result(const struct replica_call *head, uint32_t position, str
     bool has_results = head->rc == 0 && position < strlen(head->fanned_out);
     int result = has_results ? head->fanned_out[position] : FAN_OUT_UNCONFIRMED;
 
-    if (head->rc == 0 && !has_results)
-        note_unsupported(head->l, head->peer);
     call->body = head->body;
     if (result == FAN_OUT_STORED || result == FAN_OUT_REPLACED) {
         call->rc = 0;

@@ -59,7 +59,7 @@ struct replicated_write {
     bool deletes_runs; /* every replica accepts asked.further_keys, and has deleted them */
     uint64_t old_body_bytes;
     uint32_t data_crc;
-    uint32_t stored_on; /* how many replicas have the successful write; 0 if an older server replicated it and did not say */
+    uint32_t stored_on; /* how many replicas have the successful write; 0 if SeaweedFS replicated it */
     uint64_t peers_ns; /* the time spent waiting for peers after the local write */
     char error[512];   /* details beyond the error code; may be "" */
 

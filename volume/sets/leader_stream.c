@@ -9,6 +9,7 @@
 #include "needle/err.h"
 #include "net/clock/cluster_clock.h"
 #include "net/grpc/pb_text.h"
+#include "net/previous_release.h"
 #include "net/sys/clock.h"
 #include "net/sys/own_fault.h"
 #include "volume/base/budget.h"
@@ -78,7 +79,6 @@ static void describe_uses(struct replica_table *t, struct local_replica *c, uint
 /* Returns whether tasks remain. */
 static bool add_shards_locked(struct leader_stream *a, struct set_heartbeat *b)
 {
-    b->m.supports_shards = true;
     b->m.shards_listed = a->shard_reports.complete;
     b->m.shards = a->shard_reports.changes;
     b->m.n_shards = a->shard_reports.change_count;
@@ -161,8 +161,7 @@ static bool fill_heartbeat_locked(struct leader_stream *a, struct set_heartbeat 
     b->m.leaving = a->leaving;
     b->m.system_time_ns = clock_system_ns();
     b->m.own_time_ns = cluster_clock_role() == CLOCK_FOLLOWER ? cluster_clock_own_ns() : 0;
-    b->m.reports_needs_out = b->m.supports_degraded_writes = b->m.supports_moves = true;
-    b->m.backfills_per_disk = true;
+    PREVIOUS_RELEASE_FILL_SET_HEARTBEAT(&b->m);
     b->m.locations = b->sets.member_locations;
     b->m.n_locations = b->sets.location_count;
     b->m.sets = b->sets.sets;
@@ -375,7 +374,6 @@ static void take_room_requests(struct store *store, const DfsPb__SpaceOrder *ord
     store_request_room(store, requests, count);
 }
 
-/* A leader of release 0.5.0 sends none. */
 static void take_space_order_locked(struct replica_table *t, const DfsPb__SpaceOrder *order)
 {
     static const DfsPb__SpaceOrder none = DFS_PB__SPACE_ORDER__INIT;
@@ -401,8 +399,6 @@ static void take_response_locked(struct leader_stream *a, const DfsPb__SetUpdate
     take_space_order_locked(a->table, m->space);
     replica_table_confirm(a->table, m->acked_heartbeat, m->in_force,
                           leased ? a->sent_ms[m->acked_heartbeat % LEADER_STREAM_HEARTBEATS_KEPT] + LEADER_STREAM_LEASE_MS : 0);
-    if (!m->closes_losses)
-        replica_table_close_losses(a->table);
     if (a->leaving_heartbeat != 0 && m->acked_heartbeat >= a->leaving_heartbeat)
         loop_timer_set(&a->leave_timer, 0);
 }

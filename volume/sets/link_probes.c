@@ -31,9 +31,6 @@
 /* A peer that fails again on its return stalls writes for about 8 s, which must stay below a third of the time. */
 #define UNPROVEN_MS        20000u
 
-/* Release 0.7.0 does not say whether a probe proves the key.  It checks the key of this write, and then finds no file id in it. */
-#define KEY_PROBE_TARGET "/probe?type=replicate&gen=1"
-
 enum obstacle { OBSTACLE_NONE, OBSTACLE_KEY, OBSTACLE_FAULT, OBSTACLE_DISK };
 
 /* The slot is in use while the peer is a suspect or in the last survey. */
@@ -53,8 +50,6 @@ struct probe {
     uint32_t took_ms;    /* the last call that got a response */
 
     enum obstacle heard, obstacle; /* in the response to the present call, and to the last one */
-    bool doubts_key;               /* it has rejected the key of a write, and no probe has passed or explained that */
-    bool is_key_probe;             /* the call is for KEY_PROBE_TARGET */
 
     struct {
         struct http_call *call;
@@ -297,23 +292,12 @@ static void end_attempt(struct probe *p, int rc)
     count_surveyed(p->all);
 }
 
-static void take_obstacle(struct probe *p)
-{
-    if (p->is_key_probe)
-        p->doubts_key = p->heard == OBSTACLE_KEY;
-    else if (p->heard == OBSTACLE_KEY)
-        p->doubts_key = false;
-    else if (p->doubts_key && p->obstacle == OBSTACLE_KEY) /* the next probe decides */
-        return;
-    p->obstacle = p->heard;
-}
-
 static void end_probe(struct probe *p, int rc)
 {
     loss_probe_note_call(&p->loss, age_ms(p));
     if (rc == 0) {
         p->took_ms = (uint32_t)age_ms(p);
-        take_obstacle(p);
+        p->obstacle = p->heard;
     }
     if (rc == 0 && (!p->is_suspect || age_ms(p) < PEER_TIMELY_MS || p->is_excused))
         set_verdict(p, 0);
@@ -330,7 +314,7 @@ static void end_probe(struct probe *p, int rc)
 static void on_head(void *arg, struct http_call *call, const struct http_head *head)
 {
     struct probe *p = arg;
-    struct bytes obstacle = http_header_get(head, p->is_key_probe ? "X-Dfs-Reason" : PEER_OBSTACLE_HEADER);
+    struct bytes obstacle = http_header_get(head, PEER_OBSTACLE_HEADER);
 
     (void)call;
     p->heard = bytes_eq(obstacle, BYTES_LIT(PEER_OBSTACLE_KEY))     ? OBSTACLE_KEY
@@ -357,8 +341,8 @@ static void send_probe(struct probe *p)
     static const struct http_call_ops ops = {.on_head = on_head, .on_done = on_response};
     struct http_call_request request = {
         .addr = address_of(p),
-        .method = p->doubts_key ? HTTP_POST : HTTP_HEAD,
-        .target = p->doubts_key ? BYTES_LIT(KEY_PROBE_TARGET) : BYTES_LIT("/healthz?" PEER_PROBE_QUERY),
+        .method = HTTP_HEAD,
+        .target = BYTES_LIT("/healthz?" PEER_PROBE_QUERY),
         .silence_ms = PEER_PROBE_MS,
         .ops = &ops,
         .arg = p,
@@ -368,7 +352,6 @@ static void send_probe(struct probe *p)
     p->sent_ms = loop_now_ms(p->all->loop);
     p->is_wanted = p->is_suspect && !p->is_running;
     p->is_excused = false;
-    p->is_key_probe = p->doubts_key;
     p->is_attempt = p->attempts_left > 0;
     int rc = request.addr->host[0] == '\0' ? DFS_ENOTFOUND : http_call_start(p->all->http, &request, &p->call);
     bool needs_handshake = http_client_stats(p->all->http).reused == reused && tls_use_towards(request.addr->role) != TLS_NEVER;
@@ -457,7 +440,7 @@ static void follow_location(struct link_probes *all, const struct member_locatio
         return;
     set_contact(p, c);
     p->is_known = true;
-    p->doubts_key |= atomic_exchange(&c->writes.rejects_key, false);
+    p->is_wanted |= atomic_exchange(&c->writes.rejects_key, false);
     p->is_wanted |= is_wanted;
     p->is_running |= !location->stopped;
     if (has_failed && p->is_suspect && http_client_socket_of(all->http, address_of(p), &to) == 0)
@@ -475,7 +458,7 @@ static void follow_locations(struct link_probes *all)
 
 static bool is_in_doubt(const struct probe *p)
 {
-    return p->is_wanted || p->is_failing || p->doubts_key || p->padded.call != NULL || p->padded.failures > 0 || p->loss.is_running;
+    return p->is_wanted || p->is_failing || p->padded.call != NULL || p->padded.failures > 0 || p->loss.is_running;
 }
 
 static void end_suspicion(struct probe *p)

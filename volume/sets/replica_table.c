@@ -418,13 +418,6 @@ void local_replica_end_loss(struct replica_table *t, struct local_replica *c, bo
     local_replica_refresh(t, c);
 }
 
-void replica_table_close_losses(struct replica_table *t)
-{
-    for (struct local_replica *c = NULL; (c = replica_table_next(t, c)) != NULL;)
-        if (loss_is_open(c->loss) && c->shown.checked && c->confirmed_by_leader)
-            local_replica_end_loss(t, c, false);
-}
-
 static void disappeared(struct local_replica *c)
 {
     c->present = c->open = c->broken = c->reported_broken = c->checked = c->brought = c->disk_failed = c->stalled = false;

@@ -143,8 +143,6 @@ struct local_replica *replica_table_get(struct replica_table *t, uint32_t volume
 void replica_table_refresh_all(struct replica_table *t);
 /* Checks the invariants of all entries: see needle/verify.h. */
 void replica_table_verify(struct replica_table *t);
-/* Closes the losses of verified members, for a leader of release 0.6.0, which never orders that. */
-void replica_table_close_losses(struct replica_table *t);
 /* Records that the leader has responded to this heartbeat, and that all sets it sent before are installed. */
 void replica_table_confirm(struct replica_table *t, uint64_t heartbeat, bool in_force, uint64_t lease_until_ms);
 

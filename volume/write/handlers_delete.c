@@ -361,7 +361,7 @@ static void on_close(struct http_req *r)
 }
 
 /* A run is never rolled back, has no manifests, and relies on the timestamps that a managed set keeps for each needle.  Where it is
- * not accepted, only its first id is deleted, as by an older server.  A server without the volume may forward it. */
+ * not accepted, only its first id is deleted.  A server without the volume may forward it. */
 static bool accepts_run(const struct delete_op *op)
 {
     const struct replica_params *t = &op->terms;

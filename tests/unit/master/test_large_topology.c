@@ -147,7 +147,7 @@ static void sums_and_lanes_agree_with_a_recount(void **state)
     (void)state;
     for (int i = 0; i < 10000; i++) {
         struct placement_filter f = {bytes_str(centers[rand_below(4)]), bytes_str(racks[rand_below(4)]),
-                                     bytes_str(servers[rand_below(4)]), COLLECTION_USER, false};
+                                     bytes_str(servers[rand_below(4)]), COLLECTION_USER};
 
         change_something();
         recount_nodes();

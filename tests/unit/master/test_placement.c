@@ -217,7 +217,7 @@ static void a_degraded_volume_can_be_completed_by_the_absent_servers(void **stat
         uint32_t wanted = replica_placement_copies(w.rp), required = min_replicas_required(fsm.min_replicas, wanted);
 
         for (unsigned k = 0; k < w.count; k++) {
-            w.nodes[k]->keeps_sets = w.nodes[k]->supports_degraded_writes = true;
+            w.nodes[k]->keeps_sets = w.nodes[k]->attends = true;
             if ((down >> k & 1) != 0)
                 topology_node_down(&w.topology, w.nodes[k]);
         }

@@ -134,7 +134,7 @@ static void gateways_cannot_use_the_last_megabyte_of_a_server(void **state)
     set_cluster("Aa0 Aa0");
     topology.size_limit_bytes = 64 * mib;
     for (uint32_t i = 0; i < 2; i++) {
-        nodes[i].supports_journals = true;
+        nodes[i].keeps_sets = true;
         disks[i][0] = (struct disk_report){.total_bytes = 64 * mib, .reserve_bytes = 8 * mib, .free_bytes = 11 * mib};
         disks[i][0].capacity_bytes = 64 * mib;
     }

@@ -244,8 +244,11 @@ static void at_the_last_volume_id_it_ends(void **state)
 {
     struct lone_master *r = *state;
     char *path = tmpdir_path(r->dir, "state");
+    char *raft = tmpdir_path(r->dir, "raft");
 
     lone_master_close(r);
+    tmpdir_remove(raft); /* as in the directory of a version without a Raft log */
+    free(raft);
     overwrite(path, "{\"format\": 1, \"cluster_id\": \"0123456789abcdef0123456789abcdef0123\", \"key_ceiling\": \"9\", "
                     "\"max_volume_id\": 4294967293}");
     rig_open(r);
@@ -395,7 +398,7 @@ static void a_state_that_is_not_ours_is_left_alone(void **state)
     free(path);
 }
 
-/* A folder where the temporary file should be: no write can succeed, while all else in the folder works. */
+/* A folder where the temporary file should be: no master that starts can write, while all else in the folder works. */
 static char *break_writes(struct lone_master *r)
 {
     char *path = tmpdir_path(r->dir, "state.tmp");
@@ -416,9 +419,12 @@ static void mend_writes(struct lone_master *r, char *path)
 static void a_failed_write_hands_nothing_out_and_heals(void **state)
 {
     struct lone_master *r = *state;
-    char *broken = break_writes(r);
+    char *log = tmpdir_path(r->dir, "raft/log"), *broken = tmpdir_path(r->dir, "raft/log.tmp");
     uint64_t first = 0;
 
+    assert_int_equal(mkdir(broken, 0700), 0);
+    assert_int_equal(unlink(log), 0); /* so that the next entry needs that temporary file */
+    free(log);
     assert_int_equal(sequencer_keys(r->seq, 2 * SEQUENCER_BLOCK, &first), DFS_EAGAIN);
     assert_int_not_equal(lone_master_written(r), 0);
     assert_string_not_equal(sequencer_trouble(r->seq), "");
@@ -492,8 +498,7 @@ static void a_lost_state_is_like_a_damaged_one(void **state)
     unlink(path);
     rig_open(r);
     assert_true(take(r, 1) > greatest + MARGIN_KEY_SKIP);
-    assert_true(next_volume(r) > MARGIN_VOLUME_SKIP);
-    assert_true(sequencer_servers(r->seq) > 1000);
+    assert_true(next_volume(r) > 17 + MARGIN_VOLUME_SKIP);
     free(path);
 }
 

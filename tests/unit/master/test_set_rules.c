@@ -24,12 +24,12 @@
  *   +  it was brought           r  it is to retire            #  other counts       <  >  0  the generation that it reports
  *   q  the same, but the fault may be the leader's
  *   z  its server has stopped, and no lease covers it         g  and is back without the directory
- *   o  its server does not report waiting deletes             D  a delete waits     e  an OUT was deferred beside it
- *   h  its disk hangs or hung       P  a put waits       n  its server lacks degraded writes, as o and w do       %  it has files
+ *   D  a delete waits     e  an OUT was deferred beside it
+ *   h  its disk hangs or hung       P  a put waits       n  its server has no Attend stream, as w has none       %  it has files
  *   v  it has been vacuumed         L  it is low on space             N  it has had no space for a put
  *   R  it is back from a stop        u  unchecked   f  backfilled   s  stepped down   b  broken   a  absent   d  deleted   c
  * REPLICA_BROUGHT */
-static const char roles[] = "FIAO", states[] = ".u..f.sbadc", marks[] = "?!qzgoDeRhLNPn%vw-+r#<>0ufsbadc";
+static const char roles[] = "FIAO", states[] = ".u..f.sbadc", marks[] = "?!qzgDeRhLNPn%vw-+r#<>0ufsbadc";
 static struct set_view s;
 static struct volume_layout layout;
 static struct topo_volume volume;
@@ -69,8 +69,7 @@ static void add_replica(const char *word)
     if (c->legacy)
         return;
     c->reported = true;
-    c->reports_needs_out = strchr(word, 'o') == NULL;
-    c->supports_degraded_writes = strpbrk(word, "on") == NULL;
+    c->attends = strchr(word, 'n') == NULL;
     reports[i].put_needs_out = strchr(word, 'P');
     c->out_deferred = strchr(word, 'e');
     c->returned = strchr(word, 'R');
@@ -134,7 +133,6 @@ static void by_the_table(void **state)
         {2, MANAGED, "FD Fz", "FA strict"},
         {2, MANAGED, "FD< Fz", "=.."},
         {2, MANAGED, "Fu Fz", "FA strict"},
-        {3, MANAGED, "F Fo Fz", "FFA strict"},
         {3, MANAGED, "F F! Fz", "FAF strict"},
         {2, MANAGED, "F Fg", "FA strict"},
         {2, MANAGED, "F F Fz", "FFO strict"},
@@ -282,7 +280,6 @@ static void with_min_replicas(void **state)
 
         build_view(rows[i].wanted, rows[i].flags, rows[i].replicas);
         s.required = rows[i].required;
-        s.log_has_min_replicas = true;
         rules_judge(&s, &v);
         for (uint32_t k = 0; v.changes && k < s.count; k++)
             got[k] = roles[set_record_role(&v.set, k + 1)];
@@ -313,7 +310,6 @@ static void a_full_disk_steps_down_only_for_a_put_that_can_succeed(void **state)
 
         build_view(3, rows[i].flags, rows[i].replicas);
         s.required = rows[i].required;
-        s.log_has_min_replicas = true;
         rules_judge(&s, &v);
         for (uint32_t k = 0; k < s.count; k++)
             got[k] = v.orders[k] == DFS_PB__ORDER_KIND__ORDER_STEP_DOWN ? 's' : '.';
@@ -387,8 +383,7 @@ static bool random_survey(void)
         *at++ = ' ';
     }
     build_view((uint8_t)(1 + below(3)), kinds[below(sizeof kinds)], words);
-    s.log_has_min_replicas = (s.set.flags & SET_MAY_DEGRADE) || below(2) == 0;
-    s.required = s.log_has_min_replicas ? 1 + below(s.wanted) : s.wanted;
+    s.required = 1 + below(s.wanted);
     return set_record_is_valid(&s.set);
 }
 
@@ -455,7 +450,6 @@ static void whatever_servers_say(void **state)
             continue;
         rules_judge(&s, &v);
         changes += v.changes;
-        assert_true(s.log_has_min_replicas || !(v.set.flags & SET_MAY_DEGRADE)); /* an older master would reject the entry */
         if (s.set.generation == 0 || (s.set.flags & SET_IS_DELETED))
             continue;
         assert_null(memchr(v.orders, DFS_PB__ORDER_KIND__ORDER_DROP, s.count));

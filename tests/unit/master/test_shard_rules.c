@@ -49,8 +49,7 @@ static void add_replica(enum replica_role role)
                                           .replica = &replica,
                                           .report = &reports[i],
                                           .heard = true,
-                                          .reported = true,
-                                          .supports_shards = true};
+                                          .reported = true};
     set_record_put(&s.set, i + 1, role);
 }
 
@@ -199,7 +198,7 @@ static bool cast_doubt(int n)
         reports[1].state = REPLICA(UNVERIFIED);
         return true;
     case 4:
-        s.replicas[1].supports_shards = false;
+        s.replicas[1].reported = false;
         return true;
     case 5:
         add_replica(ROLE_EXPECTED);

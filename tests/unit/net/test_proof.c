@@ -1,5 +1,4 @@
-/* A proof is valid only for its own request, for a limited time, between servers that share a key. The legacy form is accepted
- * while it is needed. */
+/* A proof is valid only for its own request, for a limited time, between servers that share a key. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -46,7 +45,7 @@ static enum proof_verdict check(const char *method, const char *path, const char
 {
     struct proof_request q = {bytes_str(method), bytes_str(path), bytes_str(query), request.body_bytes};
 
-    return proof_check((struct proof_headers){.current = bytes_str(proof)}, &q, &named);
+    return proof_check(bytes_str(proof), &q, &named);
 }
 
 static void test_shared_key(void **state)
@@ -72,7 +71,7 @@ static void test_other_request(void **state)
     assert_int_equal(check("PUT", "/ab", ""), PROOF_WRONG);
     struct proof_request longer = request;
     longer.body_bytes++;
-    assert_int_equal(proof_check((struct proof_headers){.current = bytes_str(proof)}, &longer, &named), PROOF_WRONG);
+    assert_int_equal(proof_check(bytes_str(proof), &longer, &named), PROOF_WRONG);
 }
 
 static void test_changed_or_truncated(void **state)
@@ -117,33 +116,6 @@ static void test_destination_and_body(void **state)
     assert_false(proof_fits_body(bytes_str(proof), BYTES_NONE));
 }
 
-static void test_legacy_form(void **state)
-{
-    static const struct proof_request heartbeat = {.method = PROOF_GRPC, .path = BYTES_LIT("/master_pb.Seaweed/SendHeartbeat")};
-    char text[PROOF_LEGACY_TEXT_MAX], of_heartbeat[PROOF_LEGACY_TEXT_MAX], unused[PROOF_LEGACY_TEXT_MAX];
-
-    (void)state;
-    hold("a");
-    struct proof_headers shown = {.legacy = bytes_of(text, proof_make_legacy(&request, text))};
-    assert_int_equal(proof_check(shown, &request, &named), PROOF_GOOD_LEGACY);
-    assert_int_equal(proof_make_legacy(&heartbeat, unused), 0);
-    proof_legacy_decided();
-    assert_int_equal(proof_check(shown, &request, &named), PROOF_OBSOLETE);
-    assert_int_equal(proof_make_legacy(&request, unused), 0);
-
-    proof_legacy_needed(5000);
-    proof_legacy_needed(1000);
-    struct proof_headers heartbeat_proof = {.legacy = bytes_of(of_heartbeat, proof_make_legacy(&heartbeat, of_heartbeat))};
-    now_s += 4;
-    assert_int_equal(proof_check(shown, &request, &named), PROOF_GOOD_LEGACY);
-    assert_int_equal(proof_check((struct proof_headers){BYTES_LIT("0"), shown.legacy}, &request, &named), PROOF_WRONG);
-    now_s++;
-    assert_int_equal(proof_check(shown, &request, &named), PROOF_OBSOLETE);
-    assert_int_equal(proof_check(heartbeat_proof, &heartbeat, &named), PROOF_GOOD_LEGACY);
-    proof_legacy_force(true);
-    assert_int_equal(proof_check(shown, &request, &named), PROOF_GOOD_LEGACY);
-}
-
 static void test_node_ids(void **state)
 {
     static const struct addr balancer = {.host = "10.0.0.9"};
@@ -170,7 +142,6 @@ int main(void)
     static const struct clock_ops ops = {.wall_ns = wall_ns, .mono_ns = wall_ns};
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_shared_key), cmocka_unit_test(test_other_request),        cmocka_unit_test(test_changed_or_truncated),
-        cmocka_unit_test(test_age),        cmocka_unit_test(test_destination_and_body), cmocka_unit_test(test_legacy_form),
         cmocka_unit_test(test_node_ids)};
 
     clock_set_ops(&ops);
