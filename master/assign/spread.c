@@ -34,6 +34,7 @@
 struct holdings {
     struct disk_range disks;
     uint32_t volumes;
+    uint32_t distinct_volumes; /* those that share all their disks count once */
     uint32_t used_disks;
     bool has_unlocated; /* it has not reported the disk of a new replica yet */
     bool has_overlap;   /* the volumes of a disk are not all on the same servers */
@@ -45,6 +46,15 @@ static bool have_same_servers(struct topo_volume *a, const struct topo_volume *b
         if (topo_volume_replica(a, b->replicas[i].node) == NULL)
             return false;
     return true;
+}
+
+/* Whether a newer volume of the disk has the same disks as the one at that index. */
+static bool is_repeated(const struct disk_entry *disk, uint32_t at)
+{
+    for (uint32_t i = at + 1; i < disk->count; i++)
+        if (volume_layout_share_disks(disk->volumes[i], disk->volumes[at]))
+            return true;
+    return false;
 }
 
 static void add_disk(struct holdings *h, const struct disk_entry *disk)
@@ -59,6 +69,7 @@ static void add_disk(struct holdings *h, const struct disk_entry *disk)
         if (first == NULL)
             first = v;
         h->volumes++;
+        h->distinct_volumes += !is_repeated(disk, disk->count - i);
         h->has_unlocated |= !topo_volume_replica(v, disk->node)->located;
         h->has_overlap |= !have_same_servers(first, v);
     }
@@ -158,6 +169,7 @@ void spread_survey(struct volume_layout *l, uint64_t now_ms)
         s.streaming_servers += now_ms < n->streams_until_ms;
         s.disks += h.used_disks;
         s.replicas += h.volumes;
+        s.distinct_replicas += h.distinct_volumes;
         s.has_overlap |= h.has_overlap;
         s.digest += rand_mix64((uint64_t)n->number << 32 | h.used_disks);
     }
@@ -340,6 +352,7 @@ uint64_t spread_assign_max_bytes(const struct topo_volume *v)
 
 /* ---- stripes ---- */
 
+/* Where replica sets overlap, a stripe has each once.  A second volume on the same disks would give those more than their share. */
 static uint32_t width_of(const struct volume_layout *l)
 {
     const struct layout_survey *s = &l->survey;
@@ -348,7 +361,7 @@ static uint32_t width_of(const struct volume_layout *l)
     if (s->is_unequal) /* the larger disks occur several times */
         return STRIPE_WIDTH_MAX;
     if (s->has_overlap || s->disks % copies != 0)
-        return s->replicas / copies;
+        return s->distinct_replicas / copies;
     return s->disks / copies;
 }
 
@@ -376,7 +389,7 @@ struct stripe_plan spread_plan_stripe(struct volume_layout *l, struct data_node 
         own->streams_until_ms = now_ms + STREAM_MS;
         plan.is_local = h.volumes > 0 && !spread_is_small(l, own) && (stays || most_have_streams(&l->survey));
         if (plan.is_local)
-            plan.width = h.has_overlap ? h.volumes : h.used_disks;
+            plan.width = h.has_overlap ? h.distinct_volumes : h.used_disks;
     }
     plan.width = (uint32_t)min_u64(plan.width, STRIPE_WIDTH_MAX);
     plan.version = (uint32_t)rand_mix64(l->survey.digest + 2 * plan.width + plan.is_local) | 1;

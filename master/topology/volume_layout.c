@@ -428,7 +428,7 @@ static bool has_replica_on(const struct topo_volume *v, const struct replica *pl
     return false;
 }
 
-static bool have_same_disks(const struct topo_volume *a, const struct topo_volume *b)
+bool volume_layout_share_disks(const struct topo_volume *a, const struct topo_volume *b)
 {
     for (uint32_t i = 0; i < topo_volume_named(a); i++)
         if (!has_replica_on(b, &a->replicas[i]))
@@ -450,7 +450,7 @@ static struct topo_volume *avoid_seeks(const struct best *best, const struct wis
         struct topo_volume *v = disk_entry->volumes[i];
         struct rank r = rank_of(v, w->more_bytes);
 
-        if (v->id < oldest->id && r.class == ROOMY && !r.passed_over && have_same_disks(v, oldest))
+        if (v->id < oldest->id && r.class == ROOMY && !r.passed_over && volume_layout_share_disks(v, oldest))
             oldest = v;
     }
     return oldest;

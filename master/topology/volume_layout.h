@@ -52,6 +52,7 @@ struct layout_demand {
 /* Where its open volumes are, apart from those that a slow server holds up: master/assign/spread.h. */
 struct layout_survey {
     uint32_t servers, disks, replicas;
+    uint32_t distinct_replicas; /* as if the volumes that share all their disks were one */
     uint32_t streaming_servers;
     uint64_t digest;      /* of those servers and their numbers of disks */
     double greatest_room; /* of a server, in bytes */
@@ -137,6 +138,8 @@ struct topo_volume *volume_layout_pick_for_stripe(struct volume_layout *l, const
                                                   uint64_t expected_bytes, uint64_t now_ms);
 /* Whether a replica is on a slow server.  Such a volume is picked only if no other has room and all its replicas. */
 bool volume_layout_is_slow(const struct topo_volume *v);
+/* Whether the replicas of both are on the same disks. */
+bool volume_layout_share_disks(const struct topo_volume *a, const struct topo_volume *b);
 
 /* A random volume that may accept a write with reserve=true although none is writable, or NULL.  Heartbeats do not say whether a
  * volume accepts only deletes for lack of space or by an operator's mark, so the write may still fail.  Walks all replicas. */

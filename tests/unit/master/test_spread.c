@@ -220,6 +220,24 @@ static void three_servers_get_no_further_volume(void **state)
     assert_int_equal(spread_plan_stripe(layout, nodes[0], false, NOW_MS).width, 0);
 }
 
+static void a_second_volume_on_the_same_disks_does_not_widen_the_stripe(void **state)
+{
+    struct replica_placement two = {.same_rack = 1};
+
+    (void)state;
+    begin(3, 100);
+    assert_int_equal(volume_layout_get(&topology, BYTES_LIT("c"), two, (struct ttl){0}, DISK_TYPE_HDD, &layout), 0);
+    grow(true);
+    while (layout->volume_count < 6) {
+        create_volume(&anywhere);
+        spread_survey(layout, NOW_MS);
+        struct writes w = write_stripe();
+
+        for (uint32_t i = 0; i < node_count; i++)
+            assert_int_equal(w.at[i], 2);
+    }
+}
+
 static void a_light_load_gets_one_volume_for_each_disk(void **state)
 {
     (void)state;
@@ -331,6 +349,7 @@ int main(void)
         cmocka_unit_test(a_rack_with_half_of_the_room_gets_every_volume),
         cmocka_unit_test(small_servers_get_writes_beside_one_that_gets_all),
         cmocka_unit_test(three_servers_get_no_further_volume),
+        cmocka_unit_test(a_second_volume_on_the_same_disks_does_not_widen_the_stripe),
         cmocka_unit_test(a_light_load_gets_one_volume_for_each_disk),
         cmocka_unit_test(the_last_slots_are_kept),
         cmocka_unit_test(a_server_that_fits_no_placement_causes_no_growth),
