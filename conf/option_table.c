@@ -368,7 +368,8 @@ const struct option option_table[] = {
      "Maximum data per directory that may be waiting for writeback.", NULL},
     {"writeCache", NULL, IN(VOLUME) | WAS_IGNORED, OPTION_CHOICE, VOLUME(write_cache), 0, 0, 0, "auto|on|off", "auto", NULL,
      "Whether blobs of 256 KB or more are written through the page cache. With auto, they are while memory is free or while they "
-     "are read back soon. Bulk writes to S3 and replicated file systems are cached only if they are read back soon.",
+     "are read back soon, unless that would take more than a sixteenth of the CPU time. Bulk writes to S3 and file systems are "
+     "cached only if they are read back soon.",
      NULL},
     {"diskReads", NULL, IN(VOLUME), OPTION_CHOICE, VOLUME(disk_reads), 0, 0, 0, "auto|fast|slow", "auto", NULL,
      "Whether random reads in -dir are slow, as on hard disks. With auto, each directory is measured.", NULL},

@@ -114,10 +114,10 @@ struct cgroup_memory cgroup_memory(const char *root)
 /* ---- CPU ---- */
 
 /* No quota is "max" in version 2, and -1 in version 1: both are read as UINT64_MAX. */
-static void limit_cpus(uint32_t *cpus, uint64_t quota_us, uint64_t period_us)
+static void limit_cpus(uint32_t *millicpus, uint64_t quota_us, uint64_t period_us)
 {
     if (quota_us != UINT64_MAX && quota_us != 0 && period_us != 0)
-        *cpus = (uint32_t)min_u64(*cpus, (quota_us - 1) / period_us + 1);
+        *millicpus = (uint32_t)min_u64(*millicpus, (quota_us * 1000 - 1) / period_us + 1);
 }
 
 static void visit_cpu_v1(const char *dir, void *arg)
@@ -133,19 +133,24 @@ static void visit_cpu_v2(const char *dir, void *arg)
 
 uint32_t cgroup_cpu_quota(const char *root)
 {
-    uint32_t cpus = UINT32_MAX;
+    uint32_t millicpus = UINT32_MAX;
 
-    each_group(root, "", visit_cpu_v2, &cpus);
-    each_group(root, "cpu", visit_cpu_v1, &cpus);
-    return cpus;
+    each_group(root, "", visit_cpu_v2, &millicpus);
+    each_group(root, "cpu", visit_cpu_v1, &millicpus);
+    return millicpus;
 }
 
-uint32_t cgroup_usable_cpus(void)
+uint32_t cgroup_usable_millicpus(const char *root)
 {
     cpu_set_t allowed;
     int cpus = sched_getaffinity(getpid(), sizeof allowed, &allowed) == 0 ? CPU_COUNT(&allowed) : get_nprocs();
 
-    return (uint32_t)min_u64(cpus > 0 ? (uint32_t)cpus : 1, cgroup_cpu_quota(""));
+    return (uint32_t)min_u64(cpus > 0 ? (uint64_t)cpus * 1000 : 1000, cgroup_cpu_quota(root));
+}
+
+uint32_t cgroup_usable_cpus(void)
+{
+    return (cgroup_usable_millicpus("") + 999) / 1000;
 }
 
 uint32_t cgroup_default_loops(void)

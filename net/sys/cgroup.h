@@ -14,11 +14,13 @@ struct cgroup_memory {
 /* Both values are huge if there is no limit. */
 struct cgroup_memory cgroup_memory(const char *root);
 
-/* The CPU time that the process may use, in whole CPUs and rounded up.  UINT32_MAX if there is no limit. */
+/* The CPU time that the process may use, in thousandths of a CPU and rounded up.  UINT32_MAX if there is no limit. */
 uint32_t cgroup_cpu_quota(const char *root);
 
-/* The number of CPUs to size thread pools for: those that the process may run on (its cpuset and affinity), and at most its quota.
- * At least 1. */
+/* The same, but at most the CPUs that the process may run on (its cpuset and affinity). */
+uint32_t cgroup_usable_millicpus(const char *root);
+
+/* The number of CPUs to size thread pools for: that time in whole CPUs, rounded up.  At least 1. */
 uint32_t cgroup_usable_cpus(void);
 
 /* Half of those CPUs, rounded down, from 1 to 8: the default number of a gateway's loops.  The other half is left to hashing, to

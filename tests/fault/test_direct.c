@@ -902,6 +902,75 @@ static void nothing_is_lost_or_made_up(void **state)
     assert_int_equal(totals.wrong, 0);
 }
 
+static void put_and_await(size_t n)
+{
+    assert_int_equal(response_to(start(with_records(new_write(1 + draw(KEYS), n)))), 0);
+}
+
+static void cut_power_and_judge(void)
+{
+    cut_power_and_open(seed, SIMDISK_RANDOM);
+    judge_all(true, "after the power cut");
+    end();
+    assert_int_equal(totals.wrong, 0);
+}
+
+/* The power fails within the piece, before the flush, and after it, while a second client waits. */
+static void a_lone_client_loses_nothing(void **state)
+{
+    static const unsigned steps[] = {HELD_PIECE, HELD_FLUSH, HELD_FLUSHED};
+
+    (void)state;
+    for (seed = 0; seed < 2 * ARRAY_LEN(steps); seed++) {
+        unsigned step = steps[seed % ARRAY_LEN(steps)];
+
+        begin(0);
+        while (held_disk_counts().pieces_by_writer == 0)
+            put_and_await(s.count % 8 == 7 ? ONE_PIECE : SMALL);
+        struct held_counts before = held_disk_counts();
+
+        held_disk_hold(step);
+        const struct write *last = start(with_records(new_write(1 + draw(KEYS), ONE_PIECE + draw(ONE_PIECE))));
+
+        await_held(step, 1);
+        assert_int_equal(held_disk_counts().pieces_by_writer, before.pieces_by_writer + 1);
+        assert_int_equal(held_disk_counts().flushes_by_writer, before.flushes_by_writer + (step != HELD_PIECE));
+        put(KEYS + 1, SMALL);
+        assert_false(atomic_load(&last->completed));
+        if (step == HELD_PIECE) {
+            held_disk_hold(HELD_ANY);
+            held_disk_end(HELD_PIECE, 0, (struct held_fate){.bytes = (size_t)BLOCK * (1 + draw(60))});
+        }
+        cut_power_and_judge();
+    }
+}
+
+/* A direct batch follows a cached one that has not been flushed yet. */
+static void the_end_of_the_budget_loses_nothing(void **state)
+{
+    const uint64_t far_ms = (uint64_t)1 << 44; /* so that the budget does not return */
+
+    (void)state;
+    for (seed = 0; seed < 6; seed++) {
+        prepare();
+        s.o.write_cache = WRITE_CACHE_AUTO;
+        open_store(0);
+        put_and_await(ONE_PIECE);
+        held_disk_hold(HELD_FLUSH | HELD_PIECE);
+        start(with_records(new_write(KEYS + 1, ONE_PIECE)));
+        await_held(HELD_FLUSH, 1);
+        assert_int_equal(held_disk_counts().pieces, 0);
+        write_cache_filled(&s.e.store->shared.write_cache, 2 * FILL_BUDGET_FIRST_BYTES, UINT64_MAX, far_ms);
+        start(with_records(new_write(KEYS + 2, MIB + ONE_PIECE)));
+        await_held(HELD_PIECE, 2);
+        for (uint64_t i = 0; i < seed; i++) {
+            AWAIT(held_disk_count(HELD_ANY) > 0 || pending() == 0);
+            end_any(HELD_ANY, WELL);
+        }
+        cut_power_and_judge();
+    }
+}
+
 /* One batch of three blobs that contain records, and every choice of its four pieces. */
 static void a_kill_makes_no_files_of_the_records_in_a_blob(void **state)
 {
@@ -949,6 +1018,8 @@ int main(int argc, char **argv)
         cmocka_unit_test(vacuum_unmount_and_stop_wait_for_what_is_under_way),
         cmocka_unit_test(the_scrub_writes_between_runs),
         cmocka_unit_test(a_kill_makes_no_files_of_the_records_in_a_blob),
+        cmocka_unit_test(a_lone_client_loses_nothing),
+        cmocka_unit_test(the_end_of_the_budget_loses_nothing),
         cmocka_unit_test(nothing_is_lost_or_made_up),
     };
 

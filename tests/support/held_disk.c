@@ -54,6 +54,13 @@ static void set_file(int fd, struct data_file f)
     pthread_mutex_unlock(&held.lock);
 }
 
+static bool is_writer_thread(void)
+{
+    char name[16];
+
+    return pthread_getname_np(pthread_self(), name, sizeof name) == 0 && strstr(name, "writer") != NULL;
+}
+
 static bool is_held_locked(const struct call *c, unsigned kinds)
 {
     return c->ino != 0 && !c->chosen && !c->passed && (c->kind & held.holds & kinds) != 0;
@@ -78,6 +85,8 @@ static void enter(struct call *c, unsigned kind, int fd, off_t pos)
     c->next = *link;
     *link = c;
     held.counts.pieces += kind == HELD_PIECE;
+    held.counts.pieces_by_writer += kind == HELD_PIECE && is_writer_thread();
+    held.counts.flushes_by_writer += kind == HELD_FLUSH && is_writer_thread();
     while (is_held_locked(c, HELD_ANY))
         pthread_cond_wait(&held.changed, &held.lock);
     c->passed = true;

@@ -27,6 +27,7 @@ struct held_fate {
 
 struct held_counts {
     uint64_t pieces, misaligned, open_direct;
+    uint64_t pieces_by_writer, flushes_by_writer; /* that it has not handed to another thread */
 };
 
 /* block_bytes: what fstat() says of every file.  Holds nothing yet.  Whoever puts the next table in place removes this one. */

@@ -12,7 +12,7 @@ int shared_init(struct store_shared *s, const struct store_options *o)
     atomic_init(&s->size_limit_bytes, o->size_limit_bytes);
     pthread_mutex_init(&s->preallocating, NULL);
     pthread_mutex_init(&s->lock, NULL);
-    write_cache_init(&s->write_cache, "");
+    write_cache_init(&s->write_cache, "", o->dir_count);
     return epoch_new(&s->epoch);
 }
 

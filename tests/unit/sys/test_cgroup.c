@@ -37,15 +37,16 @@ static void version_2_takes_the_lowest_limit_of_all_ancestors(void **state)
     assert_int_equal(cgroup_memory(root).limit_bytes, UINT64_MAX);
     set_file(root, "sys/fs/cgroup/pod/container/cpu.max", "400000 100000\n");
     set_file(root, "sys/fs/cgroup/pod/container/memory.max", "4000\n");
-    assert_int_equal(cgroup_cpu_quota(root), 4);
+    assert_int_equal(cgroup_cpu_quota(root), 4000);
     assert_int_equal(cgroup_memory(root).limit_bytes, 4000);
     set_file(root, "sys/fs/cgroup/pod/cpu.max", "125000 50000\n");
     set_file(root, "sys/fs/cgroup/pod/memory.high", "3000\n");
-    assert_int_equal(cgroup_cpu_quota(root), 3);
+    assert_int_equal(cgroup_cpu_quota(root), 2500);
     assert_int_equal(cgroup_memory(root).limit_bytes, 3000);
     set_file(root, "proc/self/cgroup", "0::/\n"); /* in a cgroup namespace */
     set_file(root, "sys/fs/cgroup/cpu.max", "1000 100000\n");
-    assert_int_equal(cgroup_cpu_quota(root), 1);
+    assert_int_equal(cgroup_cpu_quota(root), 10);
+    assert_int_equal(cgroup_usable_millicpus(root), 10);
     tmpdir_free(root);
 }
 
@@ -63,7 +64,7 @@ static void version_1_is_found_beside_other_controllers(void **state)
     /* Without a cgroup namespace, a container has its own group mounted at the top. */
     set_file(root, "sys/fs/cgroup/cpu/cpu.cfs_quota_us", "200000\n");
     set_file(root, "sys/fs/cgroup/memory/memory.limit_in_bytes", "5000\n");
-    assert_int_equal(cgroup_cpu_quota(root), 2);
+    assert_int_equal(cgroup_cpu_quota(root), 2000);
     assert_int_equal(cgroup_memory(root).limit_bytes, 5000);
     set_file(root, "sys/fs/cgroup/memory/memory.stat", "cache 7\nhierarchical_memory_limit 2000\nhierarchical_memsw_limit 9\n");
     assert_int_equal(cgroup_memory(root).limit_bytes, 2000);

@@ -454,6 +454,11 @@ static bool idle_otherwise(const struct append_queue *q)
     return q->listed == NULL && q->todo == NULL && batches_under_way(q) == 1 && writer_inbox_empty(q->inbox);
 }
 
+bool append_queue_has_lone_client(const struct append_queue *q)
+{
+    return q->lone_syncs == LONE_SYNCS && idle_otherwise(q);
+}
+
 static void on_synced(struct writer_cmd *cmd)
 {
     struct append_batch *b = CONTAINER_OF(cmd, struct append_batch, cmd);
@@ -491,8 +496,9 @@ static void start_syncs(struct append_queue *q)
 {
     /* A lone one is done here if it is short, or nobody else writes: handing it over costs two changes of threads. */
     bool is_slow = q->sync_ns >= SYNC_HERE_MAX_NS;
-    bool here = q->unsynced_count == 1 && q->unsynced->end_pos - q->unsynced->start_pos <= SMALL_BATCH_BYTES &&
-                (!is_slow || q->lone_syncs == LONE_SYNCS) && idle_otherwise(q);
+    uint64_t bytes = q->unsynced_count == 1 ? q->unsynced->end_pos - q->unsynced->start_pos : UINT64_MAX;
+    bool here = (bytes <= SMALL_BATCH_BYTES && !is_slow && idle_otherwise(q)) ||
+                (bytes <= APPEND_WHOLE_MAX && append_queue_has_lone_client(q));
 
     if (here && is_slow)
         atomic_fetch_add_explicit(&q->loc->lone_flushes, 1, memory_order_relaxed);

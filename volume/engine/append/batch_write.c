@@ -139,28 +139,15 @@ static bool is_mostly_large(const struct append_batch *b)
     return b->large_bytes > (b->end_pos - b->start_pos) / 2;
 }
 
-static bool is_replicated(struct volume *v)
-{
-    pthread_mutex_lock(&v->lock);
-    bool has_peers = replica_placement_copies(v->sb.placement) > 1;
-
-    pthread_mutex_unlock(&v->lock);
-    return has_peers;
-}
-
-/* volume/write/DESIGN.md gives the reasons. */
 static enum write_cache_kind cache_kind(const struct append_batch *b)
 {
     enum collection_role role = volume_role(b->volume);
-    bool is_from_peer = b->large_peer_bytes == b->large_bytes;
 
-    if (role == COLLECTION_S3)
-        return is_from_peer ? CACHE_S3_FROM_PEER : CACHE_S3;
-    if (role != COLLECTION_FS)
-        return CACHE_DEFAULT;
-    if (is_from_peer)
-        return CACHE_FS_FROM_PEER;
-    return is_replicated(b->volume) ? CACHE_FS : CACHE_DEFAULT;
+    if (!collection_holds_content(role))
+        return CACHE_BLOB;
+    if (b->large_peer_bytes == b->large_bytes)
+        return CACHE_FROM_PEER;
+    return role == COLLECTION_S3 ? CACHE_S3 : CACHE_FS;
 }
 
 static bool goes_direct(const struct append_batch *b, enum write_cache_kind kind)
@@ -172,8 +159,10 @@ static bool goes_direct(const struct append_batch *b, enum write_cache_kind kind
     if (s->options.write_cache == WRITE_CACHE_OFF)
         return true;
     /* A write that is acknowledged before its flush must not wait for the disk. */
-    return b->sync && (volume_avoids_page_cache(b->volume) ||
-                       !write_cache_takes(&s->write_cache, b->large_bytes, kind, clock_mono_ms()));
+    if (!b->sync)
+        return false;
+    return volume_avoids_page_cache(b->volume) ||
+           !write_cache_takes(&s->write_cache, b->large_bytes, kind, volume_has_slow_reads(b->volume), clock_mono_ms());
 }
 
 void append_batch_end_run(struct append_batch *b)
@@ -214,7 +203,7 @@ static int write_direct(struct append_batch *b, bool *waits)
         return *waits ? 0 : settle_run(b);
     }
     if (direct_may_send(b->direct, run))
-        rc = direct_send(b->direct, run, copy_next, b);
+        rc = direct_send(b->direct, run, append_queue_has_lone_client(b->queue), copy_next, b);
     else
         *waits = true;
     b->written_pos = run->sent_pos;
@@ -242,7 +231,7 @@ static int begin_writing(struct append_batch *b)
     volume_preallocate_ahead(b->volume, b->start_pos, b->end_pos);
     if (b->sync)
         zero_ahead_extend(b->volume, b->start_pos, b->end_pos, b->volume->shared->options.zero_ahead_bytes);
-    enum write_cache_kind kind = b->large_bytes > 0 ? cache_kind(b) : CACHE_DEFAULT;
+    enum write_cache_kind kind = cache_kind(b);
 
     for (uint32_t i = 0; i < b->count; i++)
         b->records[i].cache_kind = kind;
@@ -254,13 +243,26 @@ static int begin_writing(struct append_batch *b)
     return 0;
 }
 
+static int fill_cache(struct append_batch *b)
+{
+    uint64_t began_pos = b->written_pos, began_ns = clock_thread_cpu_ns();
+    int rc = write_cached(b, b->end_pos);
+    uint64_t cpu_ns = clock_thread_cpu_ns() - began_ns;
+
+    if (rc == 0)
+        write_cache_filled(&b->volume->shared->write_cache, b->written_pos - began_pos, cpu_ns, clock_mono_ms());
+    return rc;
+}
+
 static int write_turn(struct append_batch *b, bool *waits)
 {
     int rc = b->route == APPEND_UNDECIDED ? begin_writing(b) : 0;
 
     if (rc != 0)
         return rc;
-    return b->route == APPEND_DIRECT ? write_direct(b, waits) : write_cached(b, b->end_pos);
+    if (b->route == APPEND_DIRECT)
+        return write_direct(b, waits);
+    return b->route == APPEND_CACHED && is_mostly_large(b) ? fill_cache(b) : write_cached(b, b->end_pos);
 }
 
 bool append_batch_write(struct append_batch *b)

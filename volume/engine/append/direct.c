@@ -187,7 +187,7 @@ static int grow_file(const struct direct_run *run)
     return rc;
 }
 
-/* Pool thread. */
+/* Pool thread, or the writer. */
 static void write_piece(struct work *work)
 {
     struct direct_piece *p = CONTAINER_OF(work, struct direct_piece, work);
@@ -205,7 +205,7 @@ bool direct_may_send(const struct direct *d, const struct direct_run *run)
     return d->free != NULL && (run->first == NULL || run->first->bytes > 0);
 }
 
-int direct_send(struct direct *d, struct direct_run *run, int (*fill)(void *arg, char *to, size_t n), void *arg)
+int direct_send(struct direct *d, struct direct_run *run, bool may_block, int (*fill)(void *arg, char *to, size_t n), void *arg)
 {
     struct direct_piece *p = d->free;
     size_t bytes = run->grows_first ? 0 : (size_t)min_u64(run->end_pos - run->sent_pos, PIECE_BYTES);
@@ -224,7 +224,10 @@ int direct_send(struct direct *d, struct direct_run *run, int (*fill)(void *arg,
     d->bytes_under_way += bytes;
     p->cmd = (struct writer_cmd){.run = on_piece_back, .at_once = true};
     p->work = (struct work){.run = write_piece, .privileged = true}; /* any thread of the pool may run it */
-    work_submit(d->threads, &p->work);
+    if (may_block && bytes == run->end_pos - run->start_pos)
+        write_piece(&p->work);
+    else
+        work_submit(d->threads, &p->work);
     return 0;
 }
 

@@ -148,6 +148,8 @@ void append_queue_answer(struct append_queue *q, struct needle_write *w, int rc)
 char *append_queue_bounce(struct append_queue *q);
 /* Returns the bytes of all batches under way in the directory. */
 uint64_t append_queue_batch_bytes(const struct append_queue *q);
+/* Whether nothing else has arrived during the last syncs, and only one batch is under way. */
+bool append_queue_has_lone_client(const struct append_queue *q);
 /* True when the key is marked already since the last clear; else marks it. */
 bool append_queue_mark_key(struct append_queue *q, uint64_t key);
 void append_queue_clear_keys(struct append_queue *q);

@@ -2,27 +2,26 @@
 #include "volume/engine/append/write_cache.h"
 
 #include "needle/bytes.h"
+#include "net/sys/cgroup.h"
 
 #define MEMORY_AGE_MS 1000u
+#define TIME_EARNS_PER_S ((uint64_t)16 << 20)
 #define READ_EARNS 4u
 /* Reads can accumulate this many bursts of credit, for which the cache stays in use after the reads stop. */
 #define READ_BURSTS 8u
 #define REREADS_SAVED_MAX 4u /* cold reads keep the credit of so many second reads */
 /* Writes without credit leave this fraction (1/n) of the available memory free. */
 #define RESERVE_PART 4u
+/* Data that was read past the cache so often is loaded even beyond the budget. */
+#define BYPASSES_MAX 3u
 
-static bool earns_from_time(enum write_cache_kind kind)
-{
-    return kind < CACHE_S3_FROM_PEER;
-}
-
-void write_cache_init(struct write_cache *c, const char *root)
+void write_cache_init(struct write_cache *c, const char *root, uint32_t dir_count)
 {
     pthread_mutex_init(&c->lock, NULL);
     c->root = root;
-    for (enum write_cache_kind kind = 0; kind < CACHE_KIND_COUNT; kind++)
-        if (earns_from_time(kind))
-            c->accounts[kind].credit_bytes = WRITE_CACHE_BURST_BYTES;
+    fill_budget_init(&c->budget, cgroup_usable_millicpus(root), dir_count);
+    for (enum write_cache_kind kind = 0; kind < CACHE_FROM_PEER; kind++)
+        c->accounts[kind].credit_bytes = WRITE_CACHE_BURST_BYTES;
 }
 
 void write_cache_release(struct write_cache *c)
@@ -58,24 +57,33 @@ static bool fits_unused_memory_locked(const struct write_cache *c, uint64_t byte
     return c->memory.free_bytes >= c->memory.available_bytes / RESERVE_PART + bytes;
 }
 
-bool write_cache_takes(struct write_cache *c, uint64_t bytes, enum write_cache_kind kind, uint64_t now_ms)
+bool write_cache_takes(struct write_cache *c, uint64_t bytes, enum write_cache_kind kind, bool seeks, uint64_t now_ms)
 {
     struct write_cache_account *a = &c->accounts[kind];
 
     pthread_mutex_lock(&c->lock);
     look_at_memory_locked(c, now_ms);
-    if (earns_from_time(kind) && now_ms > a->credit_at_ms) {
-        earn_locked(a, (now_ms - a->credit_at_ms) * (WRITE_CACHE_BYTES_PER_S / 1000), WRITE_CACHE_BURST_BYTES);
+    if (kind != CACHE_FROM_PEER && now_ms > a->credit_at_ms) {
+        earn_locked(a, (now_ms - a->credit_at_ms) * (TIME_EARNS_PER_S / 1000), WRITE_CACHE_BURST_BYTES);
         a->credit_at_ms = now_ms;
     }
     earn_locked(a, READ_EARNS * atomic_exchange(&a->asked_bytes, 0), READ_BURSTS * WRITE_CACHE_BURST_BYTES);
-    bool takes = spend_locked(a, bytes) || (kind == CACHE_DEFAULT && fits_unused_memory_locked(c, bytes));
+    bool takes = spend_locked(a, bytes) || (kind == CACHE_BLOB && fits_unused_memory_locked(c, bytes));
 
+    /* Nothing tells whether blobs will be read, and on such a disk each read that misses the cache would cost a seek. */
+    takes = takes && ((kind == CACHE_BLOB && seeks) || fill_budget_allows_write(&c->budget, now_ms));
     if (takes) /* until the kernel is asked again */
         c->memory.free_bytes -= min_u64(c->memory.free_bytes, bytes);
     atomic_fetch_add(&c->written_bytes, bytes);
     pthread_mutex_unlock(&c->lock);
     return takes;
+}
+
+void write_cache_filled(struct write_cache *c, uint64_t bytes, uint64_t cpu_ns, uint64_t now_ms)
+{
+    pthread_mutex_lock(&c->lock);
+    fill_budget_charge_write(&c->budget, bytes, cpu_ns, now_ms);
+    pthread_mutex_unlock(&c->lock);
 }
 
 /* ---- tracking reads of recent records ---- */
@@ -150,8 +158,8 @@ void write_cache_asked(struct write_cache *c, uint32_t volume_id, uint64_t key, 
         atomic_fetch_add(&c->accounts[(uint32_t)seen >> STAMP_BITS].asked_bytes, bytes);
 }
 
-/* The stamp of a read is its time, made odd, or 0 if it has bypassed the cache. */
-bool write_cache_takes_read(struct write_cache *c, uint64_t hash, uint64_t bytes, uint64_t now_ms)
+/* The stamp of a read is its time, made odd, or twice the number of times that the data has bypassed the cache. */
+bool write_cache_takes_read(struct write_cache *c, uint64_t hash, uint64_t bytes, bool seeks, uint64_t now_ms)
 {
     struct write_cache_account *a = &c->accounts[CACHE_COLD_READ];
     bool takes = true;
@@ -160,16 +168,20 @@ bool write_cache_takes_read(struct write_cache *c, uint64_t hash, uint64_t bytes
     c->read_ms = max_u64(c->read_ms, now_ms); /* another thread may have overtaken this one */
     uint32_t stamp = (uint32_t)c->read_ms | 1;
     uint64_t seen = take_slot(c->read[set_of(hash)], hash);
+    uint32_t bypasses = seen % 2 == 0 ? (uint32_t)(seen & STAMP_MASK) / 2 : 0;
+    bool is_loading = seen % 2 == 1 && age_of(seen, stamp) < WRITE_CACHE_RECENT_MS;
 
     if (now_ms >= a->credit_at_ms + WRITE_CACHE_RECENT_MS)
         a->credit_bytes = 0;
-    if (seen != 0 && (seen & STAMP_MASK) == 0) {
+    if (bypasses > 0) {
         earn_locked(a, WRITE_CACHE_REREAD_EARNS * bytes, REREADS_SAVED_MAX * (WRITE_CACHE_REREAD_EARNS * bytes));
         a->credit_at_ms = now_ms;
-    } else if (seen == 0 || age_of(seen, stamp) >= WRITE_CACHE_RECENT_MS) {
+    } else if (!is_loading) {
         takes = spend_locked(a, bytes);
     }
-    add_slot(c->read[set_of(hash)], hash, CACHE_COLD_READ, takes ? stamp : 0);
+    if (takes && !is_loading && !seeks)
+        takes = fill_budget_takes_read(&c->budget, bytes, now_ms) || bypasses == BYPASSES_MAX;
+    add_slot(c->read[set_of(hash)], hash, CACHE_COLD_READ, takes ? stamp : 2 * (bypasses + 1));
     pthread_mutex_unlock(&c->lock);
     return takes;
 }

@@ -1,25 +1,20 @@
 /* Decides whether large records are written and read through the page cache: `-writeCache auto`.
  *
- * Writes use it while memory is unused, because they then evict nothing.  Otherwise the cache needs credit, and each large
- * record spends its length, whichever way it goes.  Credit comes from
- *   time      a light load of writes, and the start of a burst, stay in memory
- *   readers   a record that is read again earns a multiple of its length for its kind, once
- * So a heavy load bypasses the cache when memory is in use, unless a part of it is read again.  Some records always need credit,
- * or even credit from readers: volume/write/DESIGN.md says which, and volume/read/DESIGN.md has the figures for reads.
+ * A write uses it if its kind has credit or memory is unused, and if filling the cache is within its budget (fill_budget.h).  Each
+ * record spends credit, whichever way it goes.  Time earns a little, so a light load stays in memory, and a record that is read
+ * again earns a multiple of its length.  volume/write/DESIGN.md has the figures, and volume/read/DESIGN.md those for reads.
  *
- * One per store, since its directories share the memory.  Any thread; nothing here waits for a disk.  Internal to the engine. */
+ * One per store, since its directories share the memory.  Any thread; now_ms is monotonic, and nothing here waits for a disk. */
 #ifndef DFS_VOLUME_ENGINE_APPEND_WRITE_CACHE_H
 #define DFS_VOLUME_ENGINE_APPEND_WRITE_CACHE_H
 
 #include <pthread.h>
 #include <stdatomic.h>
-#include <stdbool.h>
-#include <stdint.h>
 
 #include "net/sys/memory.h"
+#include "volume/engine/append/fill_budget.h"
 
 #define WRITE_CACHE_BURST_BYTES ((uint64_t)128 << 20) /* maximum credit from time */
-#define WRITE_CACHE_BYTES_PER_S ((uint64_t)16 << 20)
 /* The table of written records has this size, and so has that of cold reads.  With one way, two records that are read in turn
  * could keep each other out of the cache for ever. */
 #define WRITE_CACHE_SETS 4096u
@@ -31,11 +26,10 @@
 
 /* Each kind of record has its own credit, because reads of one say nothing about the others. */
 enum write_cache_kind {
-    CACHE_DEFAULT, /* only these may fill unused memory without credit */
+    CACHE_BLOB, /* only these may fill unused memory without credit */
     CACHE_S3,
     CACHE_FS,
-    CACHE_S3_FROM_PEER, /* from here on, they get no credit from time */
-    CACHE_FS_FROM_PEER,
+    CACHE_FROM_PEER, /* of S3 or a file system; gateways read where they wrote, so these are cached only for readers */
     CACHE_COLD_READ,
     CACHE_KIND_COUNT,
 };
@@ -47,6 +41,7 @@ struct write_cache {
     struct memory_room memory;
     uint64_t memory_until_ms;
     uint64_t read_ms; /* of the latest cold read */
+    struct fill_budget budget;
     struct write_cache_account {
         uint64_t credit_bytes, credit_at_ms;
         _Atomic uint64_t asked_bytes;
@@ -57,15 +52,17 @@ struct write_cache {
     _Atomic uint64_t written[WRITE_CACHE_SETS][WRITE_CACHE_WAYS], read[WRITE_CACHE_SETS][WRITE_CACHE_WAYS];
 };
 
-/* c must be zeroed. root is borrowed, and is passed to memory_room(). */
-void write_cache_init(struct write_cache *c, const char *root);
+/* c must be zeroed. root is borrowed, and is passed to memory_room() and cgroup_usable_millicpus(). */
+void write_cache_init(struct write_cache *c, const char *root, uint32_t dir_count);
 void write_cache_release(struct write_cache *c);
 
-/* Returns whether `bytes` of large records should go through the cache. now_ms is monotonic. */
-bool write_cache_takes(struct write_cache *c, uint64_t bytes, enum write_cache_kind kind, uint64_t now_ms);
+/* Returns whether `bytes` of large records should go through the cache. On a disk that `seeks`, blobs need no budget. */
+bool write_cache_takes(struct write_cache *c, uint64_t bytes, enum write_cache_kind kind, bool seeks, uint64_t now_ms);
 /* The same for a long read of data that is not cached.  The second read of the data does, and those that follow while it is being
  * loaded.  Data that is absent again later counts as new.  `hash` is that of the data's place. */
-bool write_cache_takes_read(struct write_cache *c, uint64_t hash, uint64_t bytes, uint64_t now_ms);
+bool write_cache_takes_read(struct write_cache *c, uint64_t hash, uint64_t bytes, bool seeks, uint64_t now_ms);
+/* Reports the CPU time that writing `bytes` of large records through the cache has taken. */
+void write_cache_filled(struct write_cache *c, uint64_t bytes, uint64_t cpu_ns, uint64_t now_ms);
 /* Reports that a large record was stored, by either path. */
 void write_cache_watch(struct write_cache *c, uint32_t volume_id, uint64_t key, enum write_cache_kind kind);
 /* Reports a client's read of a large record. Takes no lock, and writes shared memory only for the record's first read. */

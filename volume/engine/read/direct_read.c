@@ -32,7 +32,7 @@ static bool should_bypass_cache(const struct volume_gen *g, uint64_t pos, uint64
         return false;
     uint64_t hash = rand_mix64(rand_mix64(g->volume->id) ^ pos);
 
-    return !write_cache_takes_read(&g->volume->shared->write_cache, hash, n, clock_mono_ms());
+    return !write_cache_takes_read(&g->volume->shared->write_cache, hash, n, volume_has_slow_reads(g->volume), clock_mono_ms());
 }
 
 static size_t bytes_of_pages(uint64_t pos, size_t n)
