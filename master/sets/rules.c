@@ -852,8 +852,11 @@ static void order_moves(const struct set_view *s, struct decision *v)
 
 /* ---- all sets ---- */
 
+/* may_retire() counts on the other members, so this waits while one of them is told to step down. */
 static void order_retirements(const struct set_view *s, struct decision *v)
 {
+    if (memchr(v->orders, ORDER(STEP_DOWN), s->count) != NULL)
+        return;
     FOREACH_REPLICA (c, s) {
         if (!c->retiring || !may_retire(s, c))
             continue;

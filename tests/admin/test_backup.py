@@ -241,7 +241,7 @@ def a_lone_server_loses_volumes(c, mode):
             server.start()
             s.wait(kind, lambda kind=kind: kind in (kinds := s[0].get('/cluster/health').get('Kinds', ())) and 'server_down' not in kinds,
                    explain=lambda: s[0].get('/cluster/health'))
-            says(c, f'{kind}: a first run', try_backup(s, temp_dir(), *mode.options), 1, 'of the cluster cannot be read')
+            says(c, f'{kind}: a first run', try_backup(s, temp_dir(), *mode.options), 1, 'volumes that cannot be saved now')
             options = ['-prune'] if mode is PLAIN else mode.options
             c.ok('nothing is pruned', try_backup(s, directory, *options)[0] == 1 and pathlib.Path(directory, path.name).exists())
             if spoil != path.unlink:  # which leaves no bytes to purge

@@ -76,8 +76,6 @@ class MixedCluster(ReplicaCluster):
         self[0].start()
         self.wait('the master', lambda: self[0].status().get('IsLeader'))
         self.bring_up(*self.volume_nodes)
-        if self[0].dfs == self.dfs and len(self.volume_nodes) > 1:
-            self.wait(f'level {feature_version}', lambda: self.ask_leader('/vol/sets').get('Level', 0) >= feature_version)
         return self
 
     def bring_up(self, *servers):

@@ -86,12 +86,10 @@ def commands_for_a_collection_work(c):
 
 
 def a_collection_keeps_its_name(c, servers):
-    """A single server has no replica sets in the log."""
     with ReplicaCluster(o.dfs, 1, servers, ['-repairDelay=1h']).up(2 if servers > 1 else 0) as s:
         master, (fid, owner) = s[0].master, s.assign('000', f'collection=invoices&dataNode={s.volume_nodes[0].volume}')
         s.wait('a write', lambda: owner.write(fid, b'x') == 201)
-        if servers > 1:
-            s.wait('its set', s.sets)
+        s.wait('its set', s.sets)
         owner.kill()
         s.wait('503', lambda: b'offline' in ask(master, '/collection/info?collection=invoices')[2])
         c.equal('its status', ask(master, '/collection/info?collection=invoices')[0], 503)
@@ -99,9 +97,6 @@ def a_collection_keeps_its_name(c, servers):
         c.equal('the layouts', [(x['collection'], x['writables']) for x in layouts], [('invoices', [])])
         c.equal('the metrics', metric(master, 'SeaweedFS_master_volume_layout_writable', {'collection': 'invoices'}), 0)
         s.wait('another name does not exist', lambda: ask(master, '/collection/info?collection=other')[0] == 400)
-        if servers == 1:
-            c.equal('it cannot be deleted', ask(master, '/col/delete?collection=invoices')[0], 503)
-            return
         s.wait('the page', lambda: re.search(rb'no replica online(?:(?!</tr>).)*invoices', ask(master, '/')[2]))
         s.wait('the finding', lambda: "of collection 'invoices'" in str(json_of(ask(master, '/cluster/health')[2])['Findings']))
         s[0].restart()

@@ -203,6 +203,8 @@ static void by_the_table(void **state)
         struct decision v;
 
         build_view(rows[i].wanted, rows[i].flags, rows[i].replicas);
+        for (uint32_t k = 0; k < s.count; k++)
+            s.replicas[k].attends = false; /* or SET_MAY_DEGRADE would change, which with_min_replicas() covers */
         rules_judge(&s, &v);
         for (uint32_t k = 0; k < s.count; k++)
             letters[k] = *(v.changes ? &roles[set_record_role(&v.set, k + 1)] : &".RSDT"[v.orders[k]]);
@@ -437,6 +439,17 @@ static void an_unreadable_member_of_a_drained_disk_may_go_if_it_has_its_peers(vo
     }
 }
 
+static void a_member_does_not_retire_while_the_other_one_steps_down(void **state)
+{
+    struct decision v;
+
+    (void)state;
+    build_view(1, DEGRADABLE, "FPr FL");
+    rules_judge(&s, &v);
+    assert_int_equal(v.orders[0], DFS_PB__ORDER_KIND__ORDER_NONE);
+    assert_int_equal(v.orders[1], DFS_PB__ORDER_KIND__ORDER_STEP_DOWN);
+}
+
 static void whatever_servers_say(void **state)
 {
     static int (*const asked[])(const struct set_view *, uint32_t, struct decision *) = {rules_backfill, rules_retire, rules_abandon,
@@ -550,7 +563,8 @@ int main(void)
                                        cmocka_unit_test(a_member_in_another_directory_stays_until_its_server_has_reported),
                                        cmocka_unit_test(a_move_begins_only_in_a_quiet_set),
                                        cmocka_unit_test(what_a_move_has_left_does_not_count_as_moved_by_hand),
-                                       cmocka_unit_test(whatever_servers_say)};
+                                       cmocka_unit_test(whatever_servers_say),
+        cmocka_unit_test(a_member_does_not_retire_while_the_other_one_steps_down)};
 
     return cmocka_run_group_tests(tests, NULL, NULL) != 0;
 }

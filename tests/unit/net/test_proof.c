@@ -142,7 +142,7 @@ int main(void)
     static const struct clock_ops ops = {.wall_ns = wall_ns, .mono_ns = wall_ns};
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_shared_key), cmocka_unit_test(test_other_request),        cmocka_unit_test(test_changed_or_truncated),
-        cmocka_unit_test(test_node_ids)};
+        cmocka_unit_test(test_age),        cmocka_unit_test(test_destination_and_body), cmocka_unit_test(test_node_ids)};
 
     clock_set_ops(&ops);
     return cmocka_run_group_tests(tests, NULL, NULL);

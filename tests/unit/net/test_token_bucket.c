@@ -87,9 +87,7 @@ static void test_report_ends_at_a_malformed_line(void **state)
     assert_int_equal(row.counts.wait_us, 6);
     assert_int_equal(row.counts.calls, 7);
     assert_int_equal(row.counts.continued, 8);
-    assert_true(load_report_next(&report, &row)); /* of release 0.6.0 */
-    assert_int_equal(row.counts.calls, 0);
-    assert_false(load_report_next(&report, &row));
+    assert_false(load_report_next(&report, &row)); /* it lacks columns */
 }
 
 int main(void)
