@@ -301,7 +301,7 @@ static int restore(struct worker *w)
     if (rc != 0)
         return rc;
     if (outcome.is_kept)
-        worker_count_kept(w);
+        worker_count_kept(w, NULL);
     else if (outcome.is_written)
         worker_count_restored(w, outcome.bytes);
     else

@@ -6,6 +6,7 @@
 #include "cli/restore/collection_choice.h"
 #include "gateway/s3/base/bucket_collections.h"
 #include "gateway/s3/store/rows.h"
+#include "cli/restore/file_bucket.h"
 #include "needle/err.h"
 
 #define CREATE_ATTEMPTS 3u
@@ -268,10 +269,9 @@ static void warn_if_settings_differ(const struct creation *c)
         printf("the bucket '%s' keeps its settings, which differ from those in the backup\n", c->copy->to.bucket);
 }
 
-/* A file bucket that was never deleted can only lack objects, which are files.  One with a new id may be an earlier run's. */
 static bool takes_no_objects(const struct bucket_copy *b)
 {
-    return b->target->binding != NULL && (b->source->binding == NULL || b->target->entry->id == b->source->entry->id);
+    return b->target->binding != NULL && file_bucket_binding(b->source) == NULL;
 }
 
 static int reject_files(struct worker *w, const S3__Bucket *bucket)

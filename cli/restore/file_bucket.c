@@ -66,6 +66,24 @@ static int bind_bucket(struct worker *w, const struct bucket_copy *b)
     return 0;
 }
 
+/* A bucket that is bound to files of the saved name is as it was saved, also if those were restored under other ids. */
+static int check_binding(struct worker *w, const struct bucket_copy *b, const S3__Binding *saved)
+{
+    const S3__Binding *present = b->target->binding;
+    bool files_exist = false;
+
+    if (strcmp(present->name, saved->name) != 0)
+        return worker_reject(w, "it serves the files of '%s', and in the backup those of '%s'", present->name, saved->name);
+    int rc = find_files(w, present, &files_exist);
+
+    if (rc == 0 && !files_exist)
+        return worker_reject(w, "the files that it serves are gone: restore fs://%s, and then run: %s", saved->name,
+                             advice_command("dfs s3 bucket %s -fs %s", b->to.bucket, saved->name).text);
+    if (rc == 0)
+        printf("the bucket '%s' still serves the files of '%s'\n", b->to.bucket, saved->name);
+    return rc;
+}
+
 int file_bucket_restore(struct worker *w, struct bucket_copy *b)
 {
     bool is_suspended = b->source->binding == NULL;
@@ -82,12 +100,14 @@ int file_bucket_restore(struct worker *w, struct bucket_copy *b)
         return rc;
     if (b->is_created && files_exist && !is_suspended)
         rc = bind_bucket(w, b);
-    else if (b->target->binding == NULL)
-        printf("the bucket '%s' is not bound, because %s; to let it serve the present files of '%s', run: %s\n", b->to.bucket,
-               !files_exist   ? "the files that it served are gone"
-               : is_suspended ? "a restore had suspended its binding"
-                              : "it existed already",
-               saved->name, advice_command("dfs s3 bucket %s -fs %s", b->to.bucket, saved->name).text);
+    else if (b->target->binding != NULL)
+        rc = check_binding(w, b, saved);
+    else
+        rc = worker_reject(w, "the bucket is not bound, because %s; to let it serve the present files of '%s', run: %s",
+                           !files_exist   ? "the files that it served are gone"
+                           : is_suspended ? "a restore had suspended its binding"
+                                          : "it existed already",
+                           saved->name, advice_command("dfs s3 bucket %s -fs %s", b->to.bucket, saved->name).text);
     if (rc == 0)
         printf("its objects are files: restore them with the address fs://%s\n", saved->name);
     return rc;

@@ -28,6 +28,7 @@ struct directory {
     bool is_selected;   /* false: it only lies above the address */
     bool is_new;        /* so its names need no lookup */
     bool is_unfinished; /* it is to get its saved times */
+    bool is_reported;   /* what is said about its S3 key covers its attributes */
     char address[];
 };
 
@@ -248,7 +249,7 @@ static int restore_name(struct worker *w, const struct tree_restore *t, const Fs
     if (rc == 0)
         worker_count_restored(w, bytes);
     if (rc == EEXIST)
-        worker_count_kept(w);
+        worker_count_kept(w, NULL);
     return rc == EEXIST ? 0 : rc;
 }
 
@@ -402,7 +403,7 @@ static int add_directory(struct worker *w, struct tree_restore *t, const struct 
     return 0;
 }
 
-static int report_difference(struct worker *w, const struct tree_restore *t, const Fs__Inode *saved, const Fs__Inode *present)
+static int compare_attributes(struct worker *w, const struct tree_restore *t, const Fs__Inode *saved, const Fs__Inode *present)
 {
     bool is_same = saved->mode == present->mode && saved->uid == present->uid && saved->gid == present->gid &&
                    saved->xattrs == present->xattrs;
@@ -415,8 +416,7 @@ static int report_difference(struct worker *w, const struct tree_restore *t, con
     if (w->run->options->overwrite)
         printf("would restore the owner, mode, ACLs and extended attributes of %s\n", w->name);
     else
-        printf("%s keeps an owner, mode, ACL or extended attribute that differs from the backup; -overwrite restores them\n",
-               w->name);
+        worker_count_kept(w, "its owner, mode, ACL or an extended attribute");
     return 0;
 }
 
@@ -432,8 +432,8 @@ static int reuse_directory(struct worker *w, const struct tree_restore *t, const
 
     if (!d->is_unfinished && has_xattrs)
         rc = directory_is_unfinished(w, &t->copy, d->id, &d->is_unfinished);
-    if (rc == 0 && d->is_selected && !d->is_unfinished && (o->dry_run || !overwrites))
-        rc = report_difference(w, t, saved, present);
+    if (rc == 0 && d->is_selected && !d->is_unfinished && !d->is_reported && (o->dry_run || !overwrites))
+        rc = compare_attributes(w, t, saved, present);
     if (rc != 0 || o->dry_run)
         return rc;
     d->is_unfinished |= overwrites;
@@ -448,7 +448,7 @@ static int reuse_directory(struct worker *w, const struct tree_restore *t, const
 
 /* The key of a directory that exists is restored like an object: if it is missing, or with -overwrite if it differs. */
 static int restore_key(struct worker *w, const struct tree_restore *t, const Fs__InodeRow *saved, const struct name *n,
-                       Fs__Inode *directory)
+                       Fs__Inode *directory, bool *is_reported)
 {
     const struct tool_options *o = w->run->options;
     struct stamp_state present;
@@ -460,9 +460,11 @@ static int restore_key(struct worker *w, const struct tree_restore *t, const Fs_
     if (rc != 0 || is_same)
         return rc;
     if (!present.is_implicit && !o->overwrite) {
-        printf("%s keeps an S3 key that differs from the backup; -overwrite restores it\n", w->name);
+        worker_count_kept(w, "its S3 key");
+        *is_reported = true;
         return 0;
     }
+    *is_reported = o->dry_run && !o->overwrite; /* the extended attributes that the key would bring are no difference */
     if (!o->dry_run && present.is_implicit)
         rc = directory_copy_key_xattrs(w, &t->copy, saved->inode, directory->id, &directory->xattrs);
     if (rc == 0 && !o->dry_run)
@@ -605,7 +607,7 @@ static int restore_directory(struct worker *w, struct tree_restore *t, const Fs_
         if (found.subvolume == found.id && becomes_subvolume(saved, n, is_selected))
             rc = root_is_unused(w, t, d.id, &d.is_unfinished);
         if (rc == 0 && is_selected && t->copy.keeps_stamps && found.subvolume != found.id)
-            rc = restore_key(w, t, saved, n, &found);
+            rc = restore_key(w, t, saved, n, &found, &d.is_reported);
         if (rc == 0)
             rc = reuse_directory(w, t, saved->inode, &found, &d);
     } else {

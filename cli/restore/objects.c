@@ -244,7 +244,7 @@ static int restore_current(struct key_restore *r, const S3__Object *saved, const
     if (!exists || overwrites)
         rc = bucket_copy_version(w, b, r->key, saved, true);
     if (rc == S3_PRECONDITION_FAILED) {
-        worker_count_kept(w);
+        worker_count_kept(w, NULL);
         return 0;
     }
     if (rc != 0)

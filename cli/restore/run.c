@@ -242,11 +242,12 @@ void worker_count_present(struct worker *w)
     pthread_mutex_unlock(&w->run->lock);
 }
 
-void worker_count_kept(struct worker *w)
+void worker_count_kept(struct worker *w, const char *part)
 {
     pthread_mutex_lock(&w->run->lock);
     w->run->kept++;
-    tool_complain(RESTORE_TOOL, "%.*s exists and differs from the backup: use -overwrite or -to", SHOWN_MAX, w->name);
+    tool_complain(RESTORE_TOOL, "%.*s exists and %s%sdiffers from the backup: use -overwrite or -to", SHOWN_MAX, w->name,
+                  part != NULL ? part : "", part != NULL ? " " : "");
     pthread_mutex_unlock(&w->run->lock);
 }
 

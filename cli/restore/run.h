@@ -68,7 +68,7 @@ void worker_report(struct worker *w, int rc);
 /* Count the present item: it was restored, is already as in the backup, or differs and stays. */
 void worker_count_restored(struct worker *w, uint64_t bytes);
 void worker_count_present(struct worker *w);
-void worker_count_kept(struct worker *w);
+void worker_count_kept(struct worker *w, const char *part); /* `part` is what differs, or NULL for all of it */
 
 /* Writes a needle under an id of w->grants.  The caller has set what `put` says about the needle, and releases *out. */
 int worker_put(struct worker *w, const struct chunk_put *put, struct granted_id *out);

@@ -187,6 +187,18 @@ def single_keys(c):
     backup.must_restore('fs://team/web', '-overwrite')
 
 
+def a_directory_that_differs(c):
+    for what, change_it in {'key': lambda: s3.put('site', 'uploaded/', b'', {'content-type': 'text/x-other'}).must(),
+                            'mode': lambda: (web() / 'uploaded').chmod(0o711)}.items():
+        change_it()
+        status, text = backup.restore('fs://team/web/uploaded', '-json')
+        c.ok(f'another {what} is one difference', status == 1 and '"kept":1,' in text, text)
+        backup.must_restore('fs://team/web/uploaded', '-overwrite')
+        c.equal('which -overwrite ends', backup.restore('fs://team/web/uploaded')[0], 0)
+    s3.delete('site', 'uploaded/').must()
+    c.equal('a missing key is none', [backup.restore('fs://team/web/uploaded', *x)[0] for x in (['-dryRun'], [])], [0, 0])
+
+
 def a_hard_link_gets_its_saved_acl(c):
     for name, acl, status in ('private', 'public-read', 403), ('public', 'private', 200):
         s3.put('site', 'links/' + name, b'', {'x-amz-acl': acl}, acl='').must()
@@ -232,7 +244,12 @@ def another_place(c):
 
 
 def a_deleted_bucket(c):
-    backup.fails(c, 1, 'fs://team/web', 's3://site')
+    c.equal('an intact one is as it was saved', backup.restore('s3://site')[0], 0)
+    server.must('s3', 'bucket', 'site', '-fs=none')
+    server.must('s3', 'bucket', 'site', '-fs=team')
+    backup.fails(c, 1, "in the backup those of 'team/web'", 's3://site')
+    server.must('s3', 'bucket', 'site', '-fs=none')
+    server.must('s3', 'bucket', 'site', '-fs=team/web')
     delete_bucket()
     c.ok('a dry run', 'would bind' in backup.must_restore('s3://site', '-dryRun') and s3.head('site').status == 404)
     backup.must_restore('s3://site')
@@ -246,8 +263,8 @@ def a_bucket_of_somebody_else_is_not_bound(c):
     delete_bucket()
     with server.client(server.new_key('stranger', '-create')) as stranger:
         stranger.create_bucket('site')
-        text = backup.must_restore('s3://site')
-        c.ok('it stays empty', 'is not bound' in text and stranger.keys('site') == [], text)
+        status, text = backup.restore('s3://site')
+        c.ok('it stays empty', status == 1 and 'is not bound' in text and stranger.keys('site') == [], text)
         stranger.delete('site').must()
 
 
@@ -256,14 +273,18 @@ def a_deleted_bucket_whose_files_are_gone(c):
     server.must('fs', 'create', 'team/web')
     c.ok('the new subvolume', eventually(lambda: os.listdir(web()) == []))
     backup.must_restore('fs://team/web')
-    text = backup.must_restore('s3://site')
+    status, text = backup.restore('s3://site')
+    c.equal('it is not as it was saved', status, 1)
     c.ok('its settings', eventually(lambda: settings() == saved_settings))
     c.equal('it does not serve other files of that name', s3.keys('site'), [])
     command = next(line for line in text.splitlines() if 'is not bound' in line).rpartition(': ')[2].split()
     server.must(*command[1:])
     eventually(lambda: s3.keys('site'))
     is_as_saved(c, 'after the printed command')
+    c.equal('which the restore accepts', backup.restore('s3://site')[0], 0)
     c.equal('the checks', [server.command(service, 'check')[0] for service in ('s3', 'fs')], [0, 0])
+    server.must('fs', 'rm', 'team/web', '-force')
+    backup.fails(c, 1, 'the files that it serves are gone', 's3://site')
 
 
 with FileBucketServer(o.dfs).up() as server, PartSource(o.dfs, server.masters, 'plain') as backup:
@@ -278,6 +299,6 @@ with FileBucketServer(o.dfs).up() as server, PartSource(o.dfs, server.masters, '
         saved_objects, saved_files, saved_settings = objects_of(s3, 'site'), files(), settings()
         backup.take()
         run_cases(checks, [a_whole_cluster, everything_after_a_recursive_delete, what_differs_with_overwrite, single_keys,
-                           a_hard_link_gets_its_saved_acl, a_file_without_a_stamp_is_the_same, another_place,
+                           a_directory_that_differs, a_hard_link_gets_its_saved_acl, a_file_without_a_stamp_is_the_same, another_place,
                            a_deleted_bucket, a_bucket_of_somebody_else_is_not_bound, a_deleted_bucket_whose_files_are_gone])
 checks.done()
