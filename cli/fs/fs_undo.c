@@ -34,7 +34,8 @@ struct command {
     uint64_t done, failed, bytes;
     uint64_t versions, journals, withheld; /* that an undo has left in the trash */
     uint64_t retention_ms;                 /* of the trash; 0: unknown */
-    bool has_match;
+    bool has_match, lacks_path;
+    bool names_subvolume;    /* one that exists, or is removed and still kept */
     bool has_restored_whole; /* a file system or a subvolume */
 };
 
@@ -107,6 +108,7 @@ static int for_each_change(struct command *c, const Fs__Entry *entry, Fs__Call *
         if (rc == 0) {
             c->withheld += result->withheld;
             c->retention_ms = result->retention_ms;
+            c->lacks_path = result->lacks_path;
         }
         for (size_t i = 0; rc == 0 && i < result->n_changes; i++)
             take(c, result->changes[i]);
@@ -279,11 +281,28 @@ static int find_recent_entry(struct command *c, const Fs__Entry *entry, Fs__Undo
     return 0;
 }
 
+/* ENOENT: the path neither exists nor is in the trash, from any time. */
+static int check_path(struct command *c, const Fs__Entry *entry)
+{
+    Fs__Undo *undo = FS_MESSAGE(Undo, undo, .path = path_of(&c->target), .since_ms = 1, .is_dry = true);
+
+    if (!c->lacks_path || c->names_subvolume)
+        return 0;
+    c->has_match = false;
+    int rc = for_each_change(c, entry, FS_CALL(UNDO, undo, undo), &undo->position, note_match);
+
+    if (rc != 0 || c->has_match || c->withheld != 0)
+        return rc;
+    return fs_admin_fail(&c->admin, ENOENT,
+                         "this path neither exists nor is in the trash%s: check its spelling and case. %s. To see what the trash "
+                         "has, name a directory above it, and add -dryRun",
+                         c->access != NULL ? " that you may see" : "", undo_words_of_retention("files", c->retention_ms).text);
+}
+
 /* An undo that is repeated finds nothing either, so this is no failure. */
 static void advise_on_nothing(struct command *c)
 {
-    tool_say(c->o, "Nothing under %s is left to restore since then, so check the time%s. %s.\n", shown(c, path_of(&c->target)).text,
-             c->target.path[0] != '\0' ? ", and the spelling and case of the path" : "",
+    tool_say(c->o, "Nothing under %s is left to restore since then, so check the time. %s.\n", shown(c, path_of(&c->target)).text,
              undo_words_of_retention("files", c->retention_ms).text);
     if (c->target.path[0] != '\0')
         tool_say(c->o, "To see what is there, name a directory above it, and add -dryRun.\n");
@@ -333,9 +352,12 @@ static int undo_files(struct command *c, const Fs__Entry *entry)
         return rc;
     if (c->since_s == 0)
         return fail_for_nothing(c);
-    if (c->versions + c->journals + c->withheld == 0 && !c->has_restored_whole)
+    if (c->versions + c->journals + c->withheld != 0 || c->has_restored_whole)
+        return 0;
+    rc = check_path(c, entry);
+    if (rc == 0)
         advise_on_nothing(c);
-    return 0;
+    return rc;
 }
 
 static void restore_chosen(struct subvolume_visit *v)
@@ -375,6 +397,7 @@ static int choose_subvolume(void *arg, const Fs__Subvolume *s)
         v->has_active = false;
     }
     v->has_active |= s->state == FS__STATE__ACTIVE;
+    v->command->names_subvolume |= v->has_active || s->state == FS__STATE__REMOVED;
     if (v->has_active || s->state != FS__STATE__REMOVED || s->removed_ms / 1000 < since_s)
         return 0;
     if (v->id == 0 || (since_s != 0) == (s->removed_ms < v->removed_ms)) {
@@ -560,7 +583,7 @@ static void announce_time(const struct command *c)
 static void begin_target(struct command *c)
 {
     c->done = c->failed = c->bytes = c->versions = c->journals = 0;
-    c->has_restored_whole = false;
+    c->has_restored_whole = c->names_subvolume = false;
 }
 
 static void undo_for_user(struct command *c, const char *text)

@@ -294,14 +294,46 @@ static int explain_nothing(struct command *c, const S3__BucketEntry *bucket)
     return rc;
 }
 
+/* Sets c->existed if the bucket has a key below the target, as it does after an undo that has emptied the trash there. */
+static int look_for_keys(struct command *c, const S3__BucketEntry *bucket)
+{
+    const char *key = c->target.key;
+    char prefix[S3_KEY_MAX + 2];
+    S3__List list = S3__LIST__INIT;
+    S3__Result *page;
+
+    snprintf(prefix, sizeof prefix, "%s%s", key, c->target.is_prefix || key[strlen(key) - 1] == '/' ? "" : "/");
+    if (strlen(prefix) > S3_KEY_MAX)
+        return 0;
+    list.prefix = prefix;
+    list.limit = 1;
+    int rc = holder_call(&c->client, &c->arena, bucket, S3_CALL(LIST, list, &list), &page);
+
+    c->existed = rc == 0 && (page->n_items != 0 || page->is_truncated);
+    return rc;
+}
+
+/* For a prefix under which an undo has found nothing.  S3_NO_SUCH_KEY: neither the bucket nor its trash has a key with it. */
+static int check_prefix(struct command *c, const S3__BucketEntry *bucket)
+{
+    if (c->existed || c->target.key[0] == '\0')
+        return 0;
+    int rc = call_undo(c, bucket, &c->target, 1, true, take_first);
+
+    if (rc != 0 || c->done != 0)
+        return rc;
+    return journal_admin_fail(&c->client.admin, S3_NO_SUCH_KEY,
+                              "no key with this prefix exists or is in the trash: check its spelling and case. %s",
+                              undo_words_of_retention("objects", c->retention_ms).text);
+}
+
 /* An undo that is repeated finds nothing either, so this is no failure. */
 static void advise_on_nothing(const struct command *c)
 {
     char bucket[sizeof S3_SCHEME + S3_BUCKET_NAME_MAX];
 
     snprintf(bucket, sizeof bucket, S3_SCHEME "%s", c->target.bucket);
-    tool_say(c->o, "Nothing under %s is left to restore since then, so check the time%s. %s.\n", shown(c->target.url).text,
-             c->target.key[0] != '\0' ? ", and the spelling and case of the key" : "",
+    tool_say(c->o, "Nothing under %s is left to restore since then, so check the time. %s.\n", shown(c->target.url).text,
              undo_words_of_retention("objects", c->retention_ms).text);
     if (c->target.key[0] != '\0')
         tool_say(c->o, "This lists all that the bucket has lost since then: %s\n",
@@ -345,16 +377,22 @@ static int undo_target(struct command *c)
             FAIL(c, "the bucket '%s' exists; for its deleted and replaced objects, add -since", t->bucket);
         return 0;
     }
-    if ((rc = undo_objects(c, bucket)) != 0)
+    rc = undo_objects(c, bucket);
+    if (rc == 0 && c->done + c->failed == 0 && c->since_s != 0 && !c->existed && t->key[0] != '\0')
+        rc = look_for_keys(c, bucket);
+    if (rc != 0)
         return rc;
     if (c->done + c->failed == 0 && !t->is_prefix && (c->since_s == 0 || !c->existed))
         return explain_nothing(c, bucket);
     if (c->since_s != 0)
         tool_say(c->o, "%s with %s %s.\n", phrase_count(c->done, "object", "objects").text, phrase_bytes(c->bytes).text,
                  c->o->dry_run ? "would be restored" : c->done == 1 ? "was restored" : "were restored");
-    if (c->since_s != 0 && c->done + c->failed == 0 && !is_restored)
+    if (c->since_s == 0 || c->done + c->failed != 0 || is_restored)
+        return 0;
+    rc = check_prefix(c, bucket);
+    if (rc == 0)
         advise_on_nothing(c);
-    return 0;
+    return rc;
 }
 
 /* ---- purge ---- */

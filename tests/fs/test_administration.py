@@ -9,6 +9,7 @@ import random
 import shutil
 import sqlite3
 import sys
+import time
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 from kit.checks import Checks, arguments, run_cases, seed_of
@@ -42,6 +43,14 @@ def undo_after_rm_r_gives_the_same_tree(c):
         c.equal('the undo', dfs('undo', 'fs://tree/top/', '-since=1h')[0], 0)
         c.equal('the tree', trees.differences(top, want, ignored=['ctime']), [])
         c.ok('a second run changes nothing', '\n0 files' in dfs('undo', 'fs://tree', '-since=1h')[1])
+        (m / 'file').touch()
+        (m / 'earlier').touch()
+        (m / 'earlier').unlink()
+        since = int(time.time()) + 2
+        eventually(lambda: time.time() > since)
+        c.equal('a path that exists or is in the trash is no mistake, and any other is',
+                [dfs('undo', 'fs://tree/' + x, f'-since=@{since}')[0] for x in ('top', 'file', 'earlier', 'Top', 'top/typo', 'file/below')],
+                [0, 0, 0, 1, 1, 1])
 
 
 def a_directory_that_was_in_use_returns(c):

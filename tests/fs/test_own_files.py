@@ -111,7 +111,9 @@ def a_user_restores_through_a_mount(c):
             c.equal('another user sees nothing of it', trash(do(BOB, m, 'dfs undo . -since 1h -dryRun -json')), {})
             says(c, 'and restores nothing', shell(BOB, m, f'dfs undo {home}/f'), 1, 'that you may see')
             c.ok('its owner restores a directory', do(ALICE, home, 'dfs undo notes -since 1h; cat notes/link/a').endswith('\none\n'))
-            says(c, 'a repetition changes nothing', shell(ALICE, home, 'dfs undo notes -since 1h'), 0, '0 files', 'spelling', 'for 7 days')
+            says(c, 'a repetition changes nothing', shell(ALICE, home, 'dfs undo notes -since 1h'), 0, '0 files', 'for 7 days')
+            says(c, 'a mistyped path fails', shell(ALICE, home, 'dfs undo Notes -since 1h'), 1, 'spelling')
+            says(c, 'so does one that is closed to the user', shell(BOB, m, f'dfs undo {home}/notes -since 1h'), 1, 'that you may see')
             first, second = (do(ALICE, home, 'dfs undo f; cat f') for _ in range(2))
             c.equal('a second undo says that it reverts the first', [(x.split()[-1], 'reverted that undo' in x) for x in (first, second)],
                     [('good', False), ('bad', True)])

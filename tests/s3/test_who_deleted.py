@@ -73,16 +73,23 @@ def an_undo_explains_itself(c):
         for content in (b'good', b'bad'):
             s3.put(bucket, 'Reports/a', content).must()
         status, text = server.command('undo', f's3://{bucket}/reports/', '-prefix', '-since=14d')
-        c.ok('a wrong prefix is no failure, but gets advice', status == 0 and 'spelling' in text and 'for 7 days' in text, text)
+        c.ok('a wrong prefix fails', status == 1 and 'spelling' in text and 'for 7 days' in text, text)
         status, text = server.command('undo', f's3://{bucket}/reports')
         c.ok('a wrong key fails', status == 1 and 'for 7 days' in text, text)
+        s3.put(bucket, 'Done/a', b'a').must()
+        s3.delete(bucket, 'Done/a').must()
+        c.equal('a repeated undo is no failure', [server.command('undo', f's3://{bucket}/{key}', *options, '-since=14d')[0]
+                                                 for key, *options in (['Done/'], ['Done/'], ['Done'], ['Do', '-prefix'])], [0] * 4)
+        c.equal('a mistyped address of any kind is',
+                [server.command('undo', x, '-since=14d')[0] for x in (f's3://{bucket}/done/', f's3://{bucket}/done', 's3://typo', 'nbd://typo',
+                                                                      'fs://typo', '-collection=typo')], [1] * 6)
         for reverts, content in ((False, b'good'), (True, b'bad')):
             text = server.must('undo', f's3://{bucket}/Reports/a')
             c.equal('only the second undo reverts one', ('reverted that undo' in text, s3.get(bucket, 'Reports/a').body), (reverts, content))
 
 
 checks, log = Checks(), pathlib.Path(temp_dir(), 'access.log')
-with FileBucketServer(o.dfs, ['-s3.partitions=1', f'-accessLog={log}', '-s3.logBatches']).up() as server, server.client() as s3:
+with FileBucketServer(o.dfs, ['-s3.partitions=1', f'-accessLog={log}']).up() as server, server.client() as s3:
     run_cases(checks, [the_trash_names_the_key, the_trash_of_files_names_the_key, the_log_names_the_objects_of_a_batch,
                        an_undo_explains_itself])
 checks.done()

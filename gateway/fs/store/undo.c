@@ -16,6 +16,7 @@
 #include "gateway/fs/store/trash.h"
 #include "gateway/fs/store/viewer.h"
 #include "gateway/service/outcome.h"
+#include "net/text/ascii.h"
 
 /* The limits of one call.  Its changes are stored with its ticket. */
 #define VISITED_MAX           4096u
@@ -837,6 +838,25 @@ static int await_backlogs(struct fs_txn *t, uint64_t start, struct bytes path)
     return wait_ms != 0 ? fs_leases_wait(t, wait_ms) : 0;
 }
 
+/* Lets the command tell a mistyped path from one that has nothing left to restore. */
+static int note_missing_path(const struct walk *w)
+{
+    struct bytes rest = w->path, name;
+    struct fs_node *n = NULL;
+
+    if (w->path.n == 0)
+        return 0;
+    int rc = fs_node_follow(w->txn, w->top, &n);
+
+    while (rc == 0 && n != NULL && bytes_split(&rest, '/', &name)) {
+        rc = S_ISDIR(n->inode->mode) ? fs_viewer_check_access(w->txn, w->viewer, n, X_OK) : ENOTDIR;
+        if (rc == 0)
+            rc = fs_name_find(w->txn, n->id, name, &n);
+    }
+    w->txn->result.lacks_path = rc != 0 || n == NULL;
+    return rc == EACCES || rc == ENOTDIR ? 0 : rc;
+}
+
 static int serve_undo(struct fs_txn *t, const Fs__Undo *undo, const struct fs_viewer *viewer)
 {
     struct walk w = {.txn = t,
@@ -865,6 +885,8 @@ static int serve_undo(struct fs_txn *t, const Fs__Undo *undo, const struct fs_vi
         w.position->number = 0;
         rc = FS_UNFINISHED;
     }
+    if (rc == 0 && !w.is_single && t->result.n_changes == 0)
+        rc = note_missing_path(&w);
     return end(&w, rc);
 }
 
