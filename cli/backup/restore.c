@@ -293,6 +293,15 @@ static int on_prepare(void *restore, struct restore_source *source, struct resto
 
 /* ---- the master ---- */
 
+/* A value that this release does not know leaves the default. */
+static void take_settings(const struct restore_source *saved, struct fsm *state)
+{
+    if (saved->min_replicas <= MIN_REPLICAS_ONE)
+        state->min_replicas = (enum min_replicas)saved->min_replicas;
+    if (saved->balance_mode <= BALANCE_MODE_OFF)
+        state->balance.mode = (enum balance_mode)saved->balance_mode;
+}
+
 static int on_seed(void *restore, const struct restore_source *source, const char *master_dir)
 {
     struct journal_restore *r = restore;
@@ -300,6 +309,7 @@ static int on_seed(void *restore, const struct restore_source *source, const cha
     int rc = saved_policies_load(source, state);
 
     state->ids = (struct fsm_ids){.key_high_water = source->key_ceiling + r->count, .max_volume_id = source->max_volume_id};
+    take_settings(source, state);
     snprintf(state->ids.cluster_id, sizeof state->ids.cluster_id, "%s", source->cluster_id);
     for (const struct restore_volume *v = source->volumes; v < source->volumes + source->count && rc == 0; v++) {
         state->ids.max_volume_id = (uint32_t)max_u64(state->ids.max_volume_id, v->id);

@@ -67,6 +67,7 @@ static void put_group(const struct master_server *m, struct jsonw *w)
     jsonw_put_printf(w, "KeyCeiling", "%" PRIu64, a->ids.key_high_water);
     jsonw_put_u64(w, "Level", a->feature_version);
     jsonw_put_str(w, "MinReplicas", min_replicas_name(a->min_replicas));
+    jsonw_put_u64(w, "BalanceMode", a->balance.mode);
     jsonw_put_u64(w, "OpenPlans", a->plan_count);
     jsonw_put_str(w, "Trouble", v->trouble);
     jsonw_put_array(w, "Notices");

@@ -6,6 +6,7 @@
 #include "master/master.h"
 #include "master/raft/members.h"
 #include "master/sets/controller.h"
+#include "master/topology/rack_census.h"
 
 void min_replicas_say(const struct master_server *m, const struct reporter *s)
 {
@@ -37,6 +38,27 @@ static void check_dissent(const struct min_replicas_decision *d, enum min_replic
     findings_add(out, &f);
 }
 
+/* A stored `all` may be the operator's choice, so the leader does not change it. */
+static void recommend_majority(struct master_server *m, struct findings *out)
+{
+    struct finding f = finding_of(FINDING_OTHER, SEVERITY_FINE, "");
+    struct replications used;
+    bool would_gain = false;
+
+    replications_in_use(&m->topology, m->default_placement, &used);
+    for (uint32_t i = 0; i < used.count; i++) {
+        uint32_t copies = replica_placement_copies(used.all[i]);
+
+        would_gain |= min_replicas_required(MIN_REPLICAS_MAJORITY, copies) < copies && copies <= m->topology.node_count;
+    }
+    if (!would_gain)
+        return;
+    finding_say(f.what, "The cluster uses -minReplicas all, so a volume accepts no writes while one of its servers is down.");
+    finding_say(f.advice, "Set minReplicas = majority in dfs.ini on all masters, and send them SIGHUP. With minReplicas = all "
+                          "there, the cluster stays as it is, without this note.");
+    findings_add(out, &f);
+}
+
 static void check_legacy_servers(const struct master_server *m, struct findings *out)
 {
     struct finding f = finding_of(FINDING_OTHER, SEVERITY_FINE, "");
@@ -57,7 +79,7 @@ static void check_legacy_servers(const struct master_server *m, struct findings 
     findings_add(out, &f);
 }
 
-void min_replicas_check(const struct master_server *m, struct findings *out)
+void min_replicas_check(struct master_server *m, struct findings *out)
 {
     const struct fsm *state = raft_cluster_fsm(m->raft);
     struct min_replicas_decision d = min_replicas_decide(raft_view(m->raft), state);
@@ -66,6 +88,8 @@ void min_replicas_check(const struct master_server *m, struct findings *out)
     if (m->leader[0] == '\0')
         return;
     check_dissent(&d, state->min_replicas, out);
+    if (d.wanted == MIN_REPLICAS_ALL && !d.configured && d.dissenter == NULL && master_leads(m))
+        recommend_majority(m, out);
     if (state->min_replicas != MIN_REPLICAS_ALL && controller_is_active(m->controller))
         check_legacy_servers(m, out);
 }

@@ -11,7 +11,7 @@ struct text_buffer;
 void min_replicas_say(const struct master_server *m, const struct reporter *s);
 /* Stores the value in the list, and adds findings about masters that are configured differently and about servers that do not
  * support it.  They are only notes, because a rolling restart passes through these states and must not wait for their end. */
-void min_replicas_check(const struct master_server *m, struct findings *out);
+void min_replicas_check(struct master_server *m, struct findings *out);
 /* Appends the gauge dfs_master_min_replicas. */
 void min_replicas_metrics(const struct master_server *m, struct text_buffer *out);
 

@@ -15,6 +15,10 @@ o = arguments(__doc__)
 checks = Checks()
 
 
+def tool(s, *words):
+    return run([o.dfs, *words, '-master=' + s.masters])
+
+
 def setting(s):
     return s.wait('the group', lambda: s.leader().group())['MinReplicas']
 
@@ -65,6 +69,38 @@ def a_cluster_that_has_lost_its_log_keeps_all(c):
         s[0].wipe()
         all_joined(s.up()).converge()
         c.ok('it is not taken for a new one', s.holds(lambda: setting(s) == 'all', 1), setting(s))
+
+
+def a_backup_carries_the_settings(c, keep):
+    backup = temp_dir()
+    with ReplicaCluster(o.dfs, servers=3).up() as s:
+        becomes(s, 'majority')
+        s.put(b'x', '002')
+        for mode in 'off', 'on':
+            c.equal(f'-auto {mode}', tool(s, 'balance', '-auto=' + mode)[0], 0)
+            s.wait('a backup', lambda: run([o.dfs, 'backup', '-master=' + s[0].full, *keep, backup])[0] == 0)
+    with ReplicaCluster(o.dfs, servers=3) as s:
+        c.equal('the restore', run([o.dfs, 'restore', backup, '-dir=' + s.volume_nodes[0].data, '-mdir=' + s[0].mdir])[0], 0)
+        all_joined(s.up())
+        c.equal('-minReplicas', setting(s)[0], 'majority')
+        s.wait('the balancing of the last run', lambda: 'Automatic balancing is on' in tool(s, 'balance')[1])
+
+
+def the_status_recommends_the_defaults(c):
+    def recommended():
+        text = tool(s, 'status')[1]
+        return 'minReplicas = majority' in ' '.join(text.split()), 'dfs balance -auto on' in text
+
+    with ReplicaCluster(o.dfs, servers=3).up() as s:
+        becomes(s, 'majority')
+        s.put(b'x', '002')
+        s.converge()
+        c.equal('not to a new cluster', recommended(), (False, False))
+        s[0].wipe()
+        s.up().wait('both notes', lambda: recommended() == (True, True))
+        tool(s, 'balance', '-auto=off')
+        s[0].restart('-minReplicas=all')
+        s.up().converge().wait('the end of both, after a choice', lambda: recommended() == (False, False))
 
 
 def a_restored_cluster_keeps_all(c):
@@ -126,6 +162,7 @@ def the_value_needs_most_masters(c):
 
 run_cases(checks, [a_new_cluster_takes_a_majority_although_its_leader_dies, the_default_waits_for_a_third_server,
                    a_cluster_that_has_lost_its_log_keeps_all, a_restored_cluster_keeps_all,
+                   (a_backup_carries_the_settings, []), (a_backup_carries_the_settings, ['-keep=7d']), the_status_recommends_the_defaults,
                    (a_recovered_cluster_keeps_its_value, 2, 'all'), (a_recovered_cluster_keeps_its_value, 3, 'majority'),
                    a_new_cluster_can_opt_out, the_value_needs_most_masters], 5)
 checks.done()

@@ -55,6 +55,8 @@ static const struct field info_fields[] = {
     {"MaxVolumeId", offsetof(struct backup_info, max_volume_id), 0, false, false},
     {"CompleteSecond", offsetof(struct backup_info, complete_s), 0, false, false},
     {"Volumes", offsetof(struct backup_info, volumes), 0, false, false},
+    NEW_FIELD("MinReplicas", backup_info, min_replicas),
+    NEW_FIELD("BalanceMode", backup_info, balance_mode),
     NEW_FIELD("Points", backup_info, has_points),
     NEW_FIELD("KeepSeconds", backup_info, keep_s),
     NEW_FIELD("Thinned", backup_info, is_thinned),
@@ -210,6 +212,8 @@ int backup_info_claim(struct backup_info *info, const struct backup_info *cluste
     memcpy(info->cluster_id, cluster->cluster_id, sizeof info->cluster_id);
     info->key_ceiling = max_u64(info->key_ceiling, cluster->key_ceiling);
     info->max_volume_id = max_u64(info->max_volume_id, cluster->max_volume_id);
+    info->min_replicas = cluster->min_replicas;
+    info->balance_mode = cluster->balance_mode;
     info->volumes_fingerprint = 0;
     memset(info->saved_fingerprints, 0, sizeof info->saved_fingerprints);
     return 0;

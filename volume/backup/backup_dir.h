@@ -1,6 +1,6 @@
 /* A backup directory.  It is laid out like a data directory, so that check, export and show can read it.
  *
- *   dfs.backup           the cluster that was backed up, and its highest ids
+ *   dfs.backup           the cluster that was backed up, its highest ids, its -minReplicas, and whether it balances
  *   dfs.journals         the saved journals, if the cluster has any; it belongs to struct backup_hooks
  *   dfs.policies         the collections' policies, if there are any; it belongs to those hooks too
  *   dfs.checked          a cache of the needles that the journals were found to have here; likewise
@@ -38,6 +38,7 @@ struct backup_info {
     char cluster_id[UUID_BYTES + 1];
     char restored_id[UUID_BYTES + 1]; /* id of the restored cluster, the same on all machines; "" = dfs.backup is missing */
     uint64_t key_ceiling, max_volume_id;
+    uint64_t min_replicas, balance_mode; /* the cluster's at the last run, as its Raft log stores them */
     uint64_t complete_s; /* start time of the last complete run; 0 = none */
     uint64_t volumes;    /* the backup holds at least this many */
     /* With points or a promotion, dfs.backup has format 2, which earlier releases reject. */

@@ -9,6 +9,7 @@
 #include "needle/err.h"
 #include "needle/order.h"
 #include "net/client/master_start.h"
+#include "net/cluster/min_replicas.h"
 #include "net/health/findings.h"
 #include "net/sys/clock.h"
 #include "net/tls/tls.h"
@@ -228,6 +229,15 @@ void catalog_recheck_loss(struct catalog *k)
     query_health(k);
 }
 
+/* The masters of SeaweedFS report neither setting. */
+static void take_settings(const json_t *group, struct backup_info *out)
+{
+    for (enum min_replicas value = MIN_REPLICAS_ALL; value <= MIN_REPLICAS_ONE; value++)
+        if (strcmp(survey_text(group, "MinReplicas"), min_replicas_name(value)) == 0)
+            out->min_replicas = value;
+    out->balance_mode = (uint64_t)json_integer_value(json_object_get(group, "BalanceMode"));
+}
+
 int catalog_open(struct catalog *k, const char *masters)
 {
     *k = (struct catalog){.masters = masters};
@@ -241,6 +251,7 @@ int catalog_open(struct catalog *k, const char *masters)
     snprintf(k->ids.cluster_id, sizeof k->ids.cluster_id, "%s", survey_text(status, "TopologyId"));
     k->ids.key_ceiling = strtoull(survey_text(json_object_get(status, "Group"), "KeyCeiling"), NULL, 10);
     k->ids.max_volume_id = (uint32_t)json_integer_value(json_object_get(status, "MaxVolumeId"));
+    take_settings(json_object_get(status, "Group"), &k->ids);
     k->unavailable = (uint64_t)json_integer_value(json_object_get(json_object_get(status, "Copies"), "Unavailable"));
     json_int_t feature_version = json_integer_value(json_object_get(json_object_get(status, "Group"), "Level"));
     k->has_sets = feature_version >= VERSION_OF_SETS;

@@ -16,7 +16,7 @@ struct catalog {
     struct found_master leader;
     char why[SYNC_ERROR_MAX]; /* of the last failure */
 
-    struct backup_info ids;        /* cluster id, id high-water mark (not from SeaweedFS) and highest volume id */
+    struct backup_info ids;        /* cluster id, id high-water mark (not from SeaweedFS), highest volume id and settings */
     struct backup_volume *volumes; /* id, collection and length of the .dat; by id */
     size_t count;
     uint64_t servers;

@@ -439,6 +439,7 @@ int point_dir_claim(struct point_dir *d, const struct backup_info *cluster, bool
     next.key_ceiling = before.has_points != 0 ? before.key_ceiling : next.key_ceiling; /* each point has its own */
     s->info = next;
     d->is_info_unsaved |= before.has_points == 0 || before.keep_s != next.keep_s || before.max_volume_id != next.max_volume_id ||
+                          before.min_replicas != next.min_replicas || before.balance_mode != next.balance_mode ||
                           strcmp(before.cluster_id, next.cluster_id) != 0;
     int rc = save_claim(d);
     if (rc != 0 && (rc != DFS_ENOSPC || before.has_points == 0)) {

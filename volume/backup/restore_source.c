@@ -175,6 +175,8 @@ int restore_source_init(struct restore_source *s, const struct backup_dir *backu
     *s = (struct restore_source){.dir = backup_dir->dir,
                                  .key_ceiling = backup_dir->info.key_ceiling,
                                  .max_volume_id = (uint32_t)backup_dir->info.max_volume_id,
+                                 .min_replicas = backup_dir->info.min_replicas,
+                                 .balance_mode = backup_dir->info.balance_mode,
                                  .volumes = calloc(backup_dir->count + 1, sizeof *s->volumes),
                                  .backup_dir = backup_dir,
                                  .indexes = calloc(backup_dir->count + 1, sizeof *s->indexes)};

@@ -163,6 +163,7 @@ struct restore_source {
     const char *cluster_id; /* of the new cluster; it is known after prepare() */
     uint64_t key_ceiling;
     uint32_t max_volume_id;
+    uint64_t min_replicas, balance_mode; /* as in struct backup_info */
     struct restore_volume *volumes; /* by id */
     size_t count;
     uint32_t *missing; /* the ids of the volumes that the backup should have too, and whose loss is not accepted */
