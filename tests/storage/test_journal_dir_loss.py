@@ -99,7 +99,7 @@ def forgotten(c):
 def in_memory(c):
     with small_disk('100m', source='memory') as ssd, SsdSite(o.dfs, 1, new_ssd=lambda: ssd).up(0) as site:
         check_status(c, site, f"'{site[0].journal_dir}' of {site[0].volume} is in memory")
-        c.ok('as a note', eventually(site.is_healthy), site.status_text())
+        c.equal('which is a risk', site.run('status')[0], 1)
         site.stop()
 
 

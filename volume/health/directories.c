@@ -279,10 +279,10 @@ static void report_journal_dir_unusable(const struct visit *v)
     add(v, &f);
 }
 
-/* This note and the next have another kind, because the masters give up no write while a server has a finding of that kind. */
+/* This finding and the next have another kind, because the masters give up no write while a server has a finding of that kind. */
 static void report_journal_dir_in_memory(const struct visit *v)
 {
-    struct finding f = finding_of(FINDING_OTHER, SEVERITY_FINE, v->server);
+    struct finding f = finding_of(FINDING_OTHER, SEVERITY_AT_RISK, v->server);
 
     finding_say(f.what,
                 "The -journalDir '%s' of %s is in memory (tmpfs or ramfs), so a power failure loses about the last minute "
