@@ -206,26 +206,25 @@ static int finish_min_free(struct config *c, const char *prefix, int dirs)
     return 0;
 }
 
-/* An empty entry is hdd.  A list of the wrong length is no error, because earlier releases started with any value. */
-static void finish_disk_types(struct config *c, const char *prefix, int dirs)
+/* An empty entry is hdd. */
+static int finish_disk_types(struct config *c, const char *prefix, int dirs)
 {
     const char *list = c->common.disk, *entry = list;
     int count = 1;
 
     for (const char *p = list; *p != '\0'; p++)
         count += *p == ',';
-    if (count != 1 && count != dirs) {
-        if (!c->again)
-            config_error(NULL, config_origin(c, "disk", IN(VOLUME))->where,
-                         "option '-%sdisk' is ignored: it names %d disk types for %d directories", prefix, count, dirs);
-        return;
-    }
+    if (count != 1 && count != dirs)
+        return config_error(NULL, config_origin(c, "disk", IN(VOLUME))->where,
+                            "option '-%sdisk' names %d disk types for %d directories: give one, or one for each", prefix, count,
+                            dirs);
     for (int i = 0; i < dirs; i++) {
         size_t n = strcspn(entry, ",");
 
         disk_type_name(bytes_trim(bytes_of(entry, n)), c->volume.disk_types[i]);
         entry += entry[n] == ',' ? n + 1 : 0;
     }
+    return 0;
 }
 
 /* Appends -journalDir to the data directories. */
@@ -268,8 +267,8 @@ static int finish_folders(struct config *c, const char *prefix)
                             STORE_LOCATIONS_MAX);
     c->volume.dir_count = (uint32_t)dirs;
     c->volume.is_quarantine_set = config_origin(c, "asideHours", IN(VOLUME))->value != NULL;
-    finish_disk_types(c, prefix, dirs);
-    rc = finish_max(c, prefix, dirs);
+    rc = finish_disk_types(c, prefix, dirs);
+    rc |= finish_max(c, prefix, dirs);
     rc |= finish_min_free(c, prefix, dirs);
     return rc | finish_journal_dir(c, prefix);
 }
@@ -654,12 +653,14 @@ static int finish_fs(struct config *c, int cmd)
     return c->again ? 0 : fs_declarations_read(o);
 }
 
-static int report_s3_mistake(const struct config *c)
+/* With -s3, an option that only SeaweedFS has is an error, because it might have restricted access. */
+static int check_s3_options(const struct config *c)
 {
-    if (c->s3_mistake != NULL && c->common.run_s3)
-        return config_error("server", NULL, "%s", c->s3_mistake);
-    if (c->s3_mistake != NULL && !c->again)
-        config_error("server", NULL, "%s; it has no effect without -s3", c->s3_mistake);
+    if (c->foreign_s3_option != NULL && c->common.run_s3)
+        return config_error("server", NULL, "option '-%s': the S3 gateway of dfs has no such option", c->foreign_s3_option);
+    if (c->foreign_s3_option != NULL && !c->again)
+        config_error("server", NULL, "option '-%s': the S3 gateway of dfs has no such option; it has no effect without -s3",
+                     c->foreign_s3_option);
     else if (c->cmd == CMD_SERVER && !c->common.run_s3 && !c->again && config_given(c, "port", IN(S3)) &&
              config_origin(c, "port", IN(S3))->where == NULL) /* a file may give the port for `dfs s3` */
         config_error("server", NULL, "-s3.port has no effect without -s3");
@@ -742,7 +743,7 @@ int config_finish(struct config *c, int cmd)
     }
     if (cmd == CMD_S3 && c->s3.ip_bind[0] != '\0') /* it replaces the ip.bind of [common], also for the peer port */
         c->common.ip_bind = c->s3.ip_bind;
-    if (report_s3_mistake(c) != 0 || own_address_choose(c, cmd) != 0)
+    if (check_s3_options(c) != 0 || own_address_choose(c, cmd) != 0)
         return -1;
     if (cmd == CMD_S3)
         return finish_s3(c, cmd);

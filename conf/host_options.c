@@ -1,5 +1,4 @@
-/* Splits HOST:PORT and URLs in the options that name a host.  A mistake gets only a note, because earlier releases
- * started with any value in most of them. */
+/* Splits HOST:PORT and URLs in the options that name a host. */
 #include "conf/host_options.h"
 
 #include <stdio.h>
@@ -64,10 +63,8 @@ static int take_port(struct config *c, enum command_id cmd, const struct option 
         return option_set_in_section(c, cmd, cmd, port_name, value, host_name);
     if (o != NULL && strcmp(option_value(c, o), value) == 0)
         return 0;
-    if (!c->again)
-        config_error(NULL, c->given[host - option_table].where, "note: the port %u in -%s is ignored: -%s sets that port", port,
-                     host_name, port_name);
-    return 0;
+    return config_error(NULL, c->given[host - option_table].where, "-%s cannot have the port %u: -%s sets that port", host_name,
+                        port, port_name);
 }
 
 /* A template for both IP versions puts brackets around any host. */
@@ -87,8 +84,8 @@ static int split(struct config *c, enum command_id cmd, const struct option *o)
 
     if (address_split(text, host, &port))
         text = bytes_str(host);
-    else if (!c->again && option_applies(o, cmd) && strpbrk(*value, " /") != NULL)
-        config_error(NULL, c->given[o - option_table].where, "note: '%s' is not a host, host:port or URL", *value);
+    else if (option_applies(o, cmd) && strpbrk(*value, " /") != NULL)
+        return config_error(NULL, c->given[o - option_table].where, "'%s' is not a host, host:port or URL", *value);
     *value = config_keep(c, text.p, text.n);
     if (*value == NULL)
         return config_error(NULL, NULL, "out of memory");

@@ -364,12 +364,9 @@ static const char *check_quotes(const char *value)
     return NULL;
 }
 
-/* A daemon must go on starting with every value that an earlier release accepted. */
-static bool rejects_dash(const struct option *o, enum command_id cmd)
+static bool names_file(const struct option *o)
 {
-    bool names_file = o->unit != NULL && strcmp(o->unit, "file") == 0;
-
-    return names_file && (o->scope & TAKES_DASH) == 0 && !command_is_daemon(cmd);
+    return o->unit != NULL && strcmp(o->unit, "file") == 0;
 }
 
 static int take_value(struct config *c, enum command_id cmd, const struct option *o, const char *name, const char *value,
@@ -378,7 +375,7 @@ static int take_value(struct config *c, enum command_id cmd, const struct option
     const char *why = where != NULL && !option_is_secret(o) ? check_quotes(value) : NULL;
     char why_buf[256];
 
-    if (strcmp(value, "-") == 0 && rejects_dash(o, cmd))
+    if (strcmp(value, "-") == 0 && names_file(o) && (o->scope & TAKES_DASH) == 0)
         why = "must be a file, not standard input or output; for a file of that name, write ./-";
     if (why == NULL)
         why = store_value(c, o, value, why_buf, sizeof why_buf);
@@ -401,45 +398,18 @@ static int note_origin(struct config *c, const struct option *o, const char *val
     return g->value != NULL && (where == NULL || g->where != NULL) ? 0 : config_error(NULL, NULL, "out of memory");
 }
 
-/* Sets a value that SeaweedFS or an earlier release accepted, and dfs would reject.  False: it remains a mistake. */
+/* Sets a value that SeaweedFS accepts, and dfs would reject.  False: it remains a mistake. */
 static bool set_tolerated(struct config *c, enum command_id cmd, const struct option *o, const char *name, const char *value,
                           const char *why, const char *where)
 {
     char buf[4096], unused[256];
     const char *nearest = option_nearest_value(o, value, buf, sizeof buf);
 
-    if (nearest == NULL && (o->scope & WAS_IGNORED) == 0)
-        return false;
-    if (nearest != NULL && (store_value(c, o, nearest, unused, sizeof unused) != NULL || note_origin(c, o, nearest, where) != 0))
+    if (nearest == NULL || store_value(c, o, nearest, unused, sizeof unused) != NULL || note_origin(c, o, nearest, where) != 0)
         return false;
     if (!c->again)
-        config_error(command_table[cmd].name, where, "value '%s' of option '-%s' %s: %s is %s", value, name, why,
-                     nearest != NULL ? nearest : "it", nearest != NULL ? "used" : "ignored");
+        config_error(command_table[cmd].name, where, "value '%s' of option '-%s' %s: %s is used", value, name, why, nearest);
     return true;
-}
-
-/* Earlier releases ignored every -s3.* option, whatever its value.  So a mistake in one counts only if -s3 is given too, which
- * config_finish() knows. */
-static bool is_s3_option(enum command_id cmd, const char *name)
-{
-    return cmd == CMD_SERVER && strncmp(name, "s3.", strlen("s3.")) == 0;
-}
-
-static int set_s3_option(struct config *c, const struct option *o, const char *name, const char *value, const char *where)
-{
-    char bare[4096], why_buf[256], text[1024];
-    const char *why;
-
-    value = option_unquote(value, bare, sizeof bare);
-    why = o->type == OPTION_REFUSED ? o->help : store_value(c, o, value, why_buf, sizeof why_buf);
-    if (why == NULL)
-        return note_origin(c, o, value, where);
-    if (o->type == OPTION_REFUSED)
-        snprintf(text, sizeof text, "option '-%s': %s", name, why);
-    else
-        snprintf(text, sizeof text, "value '%.200s' of option '-%s' %s", value, name, why);
-    c->s3_mistake = config_keep(c, text, strlen(text));
-    return c->s3_mistake != NULL ? 0 : config_error(NULL, NULL, "out of memory");
 }
 
 /* in_ini: SeaweedFS does not read dfs.ini, so what only it accepts is a mistake there. */
@@ -448,8 +418,10 @@ static int set_row(struct config *c, enum command_id cmd, const struct option *o
 {
     char bare[4096], joined[4096], why_buf[256];
 
-    if (!in_ini && is_s3_option(cmd, name) && o->type != OPTION_IGNORED)
-        return set_s3_option(c, o, name, value, where);
+    if (o->type == OPTION_REFUSED && strcmp(o->name, "s3") == 0) { /* config_finish() knows whether -s3 is given too */
+        c->foreign_s3_option = config_keep(c, name, strlen(name));
+        return c->foreign_s3_option != NULL ? 0 : config_error(NULL, NULL, "out of memory");
+    }
     if (o->type == OPTION_REFUSED && strcmp(name, o->name) == 0) {
         bool wanted = true;
 
@@ -469,14 +441,12 @@ static int set_row(struct config *c, enum command_id cmd, const struct option *o
             return config_error(command_table[cmd].name, where, "the values of option '-%s' are too long", name);
         value = joined;
     }
-    if ((o->scope & WAS_IGNORED) != 0 || (!in_ini && option_is_lenient(o))) {
+    if (!in_ini && option_is_lenient(o)) {
         const char *why;
 
         if (value[0] == '\0' && o->dflt[0] != '\0')
             return 0;
         why = store_value(c, o, value, why_buf, sizeof why_buf);
-        if (why == NULL && (o->scope & WAS_IGNORED) != 0)
-            return note_origin(c, o, value, where);
         if (why != NULL && set_tolerated(c, cmd, o, name, value, why, where))
             return 0;
     }
@@ -535,7 +505,7 @@ int option_set_in_section(struct config *c, enum command_id cmd, enum command_id
     if (option_applies(o, cmd))
         return set_row(c, cmd, o, name, value, where, true);
     /* The options of a daemon that is not started are checked all the same: a mistake is told now, not when it is started. */
-    if (o->type == OPTION_REFUSED || o->type == OPTION_IGNORED || (o->scope & WAS_IGNORED) != 0)
+    if (o->type == OPTION_REFUSED || o->type == OPTION_IGNORED)
         return 0;
     return take_value(c, section, o, name, option_unquote(value, bare, sizeof bare), where);
 }
@@ -628,8 +598,7 @@ static int walk(struct config *c, enum command_id cmd, int argc, char **argv, co
             value = "true";
         if (value == NULL && o->type == OPTION_IGNORED && o->dflt != NULL)
             value = "true";
-        if (value == NULL && (o->type == OPTION_IGNORED || o->type == OPTION_REFUSED || (o->scope & WAS_IGNORED) != 0 ||
-                              is_s3_option(cmd, name)))
+        if (value == NULL && (o->type == OPTION_IGNORED || o->type == OPTION_REFUSED))
             value = i + 1 < end && argv[i + 1][0] != '-' ? argv[++i] : "";
         if (value == NULL) {
             if (++i >= end)

@@ -151,8 +151,7 @@ typedef __uint128_t option_scope;
 #define SCOPE_FLAG(n) ((option_scope)1 << (CMD_COUNT + (n)))
 #define SHARED SCOPE_FLAG(0)      /* an option of a daemon that has no prefix in `dfs server` */
 #define LIVE SCOPE_FLAG(1)        /* a change takes effect at SIGHUP, by master_server_tune() or volume_server_tune() */
-#define WAS_IGNORED SCOPE_FLAG(2) /* earlier releases accepted it with any value, or none; an invalid one still does nothing */
-#define TAKES_DASH SCOPE_FLAG(3)  /* it names a file, and - means standard input or output */
+#define TAKES_DASH SCOPE_FLAG(2)  /* it names a file, and - means standard input or output */
 
 #define IN_DAEMONS (IN(MASTER) | IN(VOLUME) | SHARED)
 #define IN_GATEWAYS (IN(NBD) | IN(S3) | IN(FS))

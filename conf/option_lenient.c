@@ -13,9 +13,10 @@
 bool option_is_lenient(const struct option *o)
 {
     static const char *const names[] = {
-        "compactionMBps", "concurrentDownloadLimitMB", "concurrentUploadLimitMB", "fileSizeLimitMB", "garbageThreshold",
-        "growth.copy1", "growth.copy2", "growth.copy3", "growth.copy4", "idleTimeout", "index", "master", "minFreeSpace",
-        "readMode", "stopTimeout", "vacuumIntervalSeconds",
+        "compactionMBps", "concurrentDownloadLimitMB", "concurrentUploadLimitMB", "electionTimeout", "fileSizeLimitMB",
+        "garbageThreshold", "growth.copy1", "growth.copy2", "growth.copy3", "growth.copy4", "idleTimeout", "index",
+        "inflightDownloadDataTimeout", "inflightUploadDataTimeout", "master", "minFreeSpace", "readMode", "stopTimeout",
+        "vacuumIntervalSeconds",
     };
 
     for (size_t i = 0; i < ARRAY_LEN(names); i++)

@@ -227,9 +227,9 @@ const struct option option_table[] = {
      "File to which the process id is written.", NULL},
     {"probeSocket", NULL, IN_PROCESS | IN(PROBE), OPTION_TEXT, COMMON(probe_socket), 0, 0, 0, NULL, "", "path",
      "Unix socket at which the daemon tells `dfs probe` whether it is serving.", NULL},
-    {"logFile", NULL, IN_PROCESS, OPTION_TEXT, COMMON(log_file), 0, 0, 0, NULL, "", "file",
+    {"logFile", NULL, IN_PROCESS | TAKES_DASH, OPTION_TEXT, COMMON(log_file), 0, 0, 0, NULL, "", "file",
      "Log file, reopened on SIGHUP. If empty, the log goes to standard error.", NULL},
-    {"accessLog", NULL, IN_DAEMONS | IN(S3) | LIVE, OPTION_TEXT, COMMON(access_log), 0, 0, 0, NULL, "", "file",
+    {"accessLog", NULL, IN_DAEMONS | IN(S3) | LIVE | TAKES_DASH, OPTION_TEXT, COMMON(access_log), 0, 0, 0, NULL, "", "file",
      "File that gets one line per HTTP request, reopened on SIGHUP. If empty, requests are not logged.", NULL},
     {"logLevel", NULL, IN_PROCESS | LIVE, OPTION_CHOICE, COMMON(log_level), 0, 0, 0, "debug|info|warning|error", "info", NULL,
      "Lowest severity that is logged.", NULL},
@@ -277,7 +277,7 @@ const struct option option_table[] = {
      "Shared secret that authenticates the masters if there is no cluster key file. Use a long random value, and put it in "
      "dfs.ini.",
      check_key},
-    {"electionTimeout", NULL, IN(MASTER) | WAS_IGNORED, OPTION_DURATION, MASTER(election_timeout_ms), 0, 0, 0, NULL, "500ms", NULL,
+    {"electionTimeout", NULL, IN(MASTER), OPTION_DURATION, MASTER(election_timeout_ms), 0, 0, 0, NULL, "500ms", NULL,
      "A leader that is silent for one to two times this duration is replaced. The value is clamped to between 100ms and 60s.",
      NULL},
     {"leaderDataCenter", NULL, IN(MASTER) | LIVE, OPTION_TEXT, MASTER(leader_data_center), 0, 0, 0, NULL, "", "name",
@@ -318,7 +318,7 @@ const struct option option_table[] = {
      "The repair of a last replica may use it.", NULL},
     {"minReplicas", NULL, IN(MASTER) | LIVE, OPTION_CHOICE, MASTER(min_replicas), 0, 0, 0, "auto|all|majority|1", "auto", NULL,
      "Number of a volume's replicas that must be in sync for it to accept writes. The cluster takes the value that more than half "
-     "of its masters have. With auto it keeps its value, which is majority in a new cluster and all in an upgraded one.",
+     "of its masters have. With auto it keeps its value, which is majority in a new cluster and all in one from SeaweedFS.",
      NULL},
     {"growth", NULL, IN(MASTER), OPTION_U32, MASTER(growth), 0, 0, 1000, NULL, "0", NULL,
      "Number of volumes to create when more are needed. With 0, it depends on the number of replicas.", NULL},
@@ -348,7 +348,7 @@ const struct option option_table[] = {
      "Addresses of the masters.", check_addresses},
     {"max", NULL, IN(VOLUME), OPTION_TEXT, COMMON(max), 0, 0, 0, NULL, "0", "int[,int]",
      "Maximum number of volumes, as one value or one per directory. With 0, it follows from the free space, less a reserve.", NULL},
-    {"disk", NULL, IN(VOLUME) | WAS_IGNORED, OPTION_TEXT, COMMON(disk), 0, 0, 0, NULL, "", "type[,type]",
+    {"disk", NULL, IN(VOLUME), OPTION_TEXT, COMMON(disk), 0, 0, 0, NULL, "", "type[,type]",
      "Disk type that assign requests can ask for (hdd, ssd or any tag), as one value or one per directory. Empty means hdd.", NULL},
     {"journalDir", NULL, IN(VOLUME) | LIVE, OPTION_TEXT, VOLUME(journal_dir), 0, 0, 0, NULL, "", "dir",
      "Directory on an SSD for the last minute of small writes to virtual disks, S3 and file systems. It leaves 20 % of its disk "
@@ -366,7 +366,7 @@ const struct option option_table[] = {
      NULL},
     {"dirtyMB", NULL, IN(VOLUME), OPTION_U64, VOLUME(dirty_bytes), MB, 4, 65536, NULL, "64", "MB",
      "Maximum data per directory that may be waiting for writeback.", NULL},
-    {"writeCache", NULL, IN(VOLUME) | WAS_IGNORED, OPTION_CHOICE, VOLUME(write_cache), 0, 0, 0, "auto|on|off", "auto", NULL,
+    {"writeCache", NULL, IN(VOLUME), OPTION_CHOICE, VOLUME(write_cache), 0, 0, 0, "auto|on|off", "auto", NULL,
      "Whether blobs of 256 KB or more are written through the page cache. With auto, they are while memory is free or while they "
      "are read back soon, unless that would take more than a sixteenth of the CPU time. Bulk writes to S3 and file systems are "
      "cached only if they are read back soon.",
@@ -414,13 +414,13 @@ const struct option option_table[] = {
      NULL},
     {"concurrentUploadLimitMB", NULL, IN(VOLUME), OPTION_U64, VOLUME(upload_limit_bytes), MB, 0, 1048576, NULL, "0", "MB",
      "Maximum total size of uploads in progress; further uploads are queued. With 0, only -poolMB applies.", NULL},
-    {"inflightUploadDataTimeout", NULL, IN(VOLUME) | WAS_IGNORED, OPTION_DURATION, VOLUME(upload_wait_ms), 0, 0, 0, NULL, "60s",
+    {"inflightUploadDataTimeout", NULL, IN(VOLUME), OPTION_DURATION, VOLUME(upload_wait_ms), 0, 0, 0, NULL, "60s",
      NULL, "Maximum time that an upload is queued before it gets HTTP 429.", NULL},
     {"concurrentDownloadLimitMB", NULL, IN(VOLUME), OPTION_U64, VOLUME(download_limit_bytes), MB, 0, 1048576, NULL, "0", "MB",
      "Maximum total size of downloads in progress; further downloads go to another replica or are queued. With 0, there is no "
      "limit.",
      NULL},
-    {"inflightDownloadDataTimeout", NULL, IN(VOLUME) | WAS_IGNORED, OPTION_DURATION, VOLUME(download_wait_ms), 0, 0, 0, NULL, "60s",
+    {"inflightDownloadDataTimeout", NULL, IN(VOLUME), OPTION_DURATION, VOLUME(download_wait_ms), 0, 0, 0, NULL, "60s",
      NULL, "Maximum time that a download is queued before it gets HTTP 429.", NULL},
     {"loops", NULL, IN(VOLUME), OPTION_U32, VOLUME(loops), 0, 0, VOLUME_LOOPS_MAX, NULL, "0", NULL,
      "Number of HTTP threads; 0 means one for each CPU that the process may use, up to 8.", NULL},
@@ -512,7 +512,7 @@ const struct option option_table[] = {
      "How long deleted or overwritten objects stay in the trash for `dfs undo`, if space allows. In `dfs server` the default is "
      "the volume server's value.",
      NULL},
-    {"logBatches", NULL, IN(S3), OPTION_BOOL, S3(service.logs_batches), 0, 0, 0, NULL, "false", NULL,
+    {"logBatches", NULL, IN(S3), OPTION_BOOL, S3(service.logs_batches), 0, 0, 0, NULL, "true", NULL,
      "Also write a line to the -accessLog for each object that a DeleteObjects request names.", NULL},
     {"poolMB", NULL, IN(S3), OPTION_U64, S3(service.pool_bytes), MB, 16, 1048576, NULL, "256", "MB",
      "Total memory for the content of S3 requests in progress; further requests wait. At most a quarter of the memory that is "
@@ -917,8 +917,10 @@ const struct option option_table[] = {
      "File system or subvolume, such as team/web, whose files the bucket serves; none ends that. If omitted, it is kept.", NULL},
     {"trashRequests", NULL, IN(S3_BUCKET), OPTION_BOOL, TOOL(trash_requests), 0, 0, 0, NULL, "true", NULL,
      "Let access keys list the bucket's trash and restore from it, as the web UI does. If omitted, the setting is kept.", NULL},
-    {"implicitDirs", NULL, IN(S3_BUCKET), OPTION_BOOL, TOOL(has_implicit_dirs), 0, 0, 0, NULL, "false", NULL,
-     "In a bucket that serves files, make a directory a key only if it is empty or was uploaded. If omitted, it is kept.", NULL},
+    {"implicitDirs", NULL, IN(S3_BUCKET), OPTION_BOOL, TOOL(has_implicit_dirs), 0, 0, 0, NULL, "true", NULL,
+     "In a bucket that serves files, make a directory a key only if it is empty or was uploaded. If omitted, a bucket that is "
+     "bound already keeps the setting.",
+     NULL},
     {"quota", NULL, IN(S3_BUCKET), OPTION_BYTES, TOOL(quota_bytes), 0, 0, 0, NULL, "0", "size",
      "Limit for the bucket's objects, old versions and open uploads, such as 100g; 0 removes it. If omitted, it is kept.", NULL},
     {"rate", NULL, IN_LIMITS, OPTION_BYTES, TOOL(rate_bytes), 0, 0, 1e15, NULL, "0", "size",

@@ -66,6 +66,16 @@ def values_that_are_easy_to_misread(c):
         c.ok(line, status == 0 and re.search(f'{line} means .*{meaning}', text), text)
 
 
+def only_what_seaweedfs_accepts_is_tolerated(c):
+    for words in ('volume -writeCache=of', 'volume -writeCache', 'master -electionTimeout=banana', 'volume -inflightUploadDataTimeout=x',
+                  'volume -dir=disk,.,.. -disk=ssd,hdd', 'volume -pidFile=-', 'master -ip=10.0.0.1/24'):
+        c.equal(words, check('', *words.split())[0], 2)
+    c.equal('in the section of another daemon', check('[volume]\nwriteCache = of\n', 'master')[0], 2)
+    for words in ('master -electionTimeout=-1s', 'volume -inflightUploadDataTimeout=9999h', 'volume -inflightDownloadDataTimeout=9999h',
+                  'volume -disk=', 'volume -accessLog=- -logFile=-', 'volume -dir=disk,. -disk=ssd,'):
+        c.equal(words, check('', *words.split())[0], 0)
+
+
 def all_mistakes_at_once(c):
     lines = [('logLevle = info', 'logLevel'), ('rack r1', 'name = value'), ('rack =\xa0r1', 'no-break'), ('dir = dfs.ini', 'not a directory'),
              ('[mastr]', '[master]'), ('port = 99999', '65535'), ('peers = 127.0.0.1:x', 'peers'), ('[volume', "']'"),
@@ -209,6 +219,6 @@ def completion(c):
         c.equal(shell, pathlib.Path(directory, 'typed').read_text().splitlines(), list(lines.values()))
 
 
-run_cases(c, [values_and_sources, values_that_are_easy_to_misread, all_mistakes_at_once, as_people_save_it, reloading,
-              sighup_reopens_the_log, one_loop_stands_still, which_store_a_tool_asks, completion])
+run_cases(c, [values_and_sources, values_that_are_easy_to_misread, only_what_seaweedfs_accepts_is_tolerated, all_mistakes_at_once,
+              as_people_save_it, reloading, sighup_reopens_the_log, one_loop_stands_still, which_store_a_tool_asks, completion])
 c.done()

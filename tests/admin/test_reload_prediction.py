@@ -68,8 +68,7 @@ def rejections_are_predicted(c):
         shutil.copy(min(pathlib.Path(first).glob('*.dat')), twice)
         for words, dirs, more in (('does not exist', d.dirs, f'[volume]\njournalDir = {absent}'), ('does not exist', [*d.dirs, absent], ''),
                                   ('is a copy', [*d.dirs, clone], ''), ('holds volume', [*d.dirs, twice], ''),
-                                  ('drain it first', [first], ''), ('keep it first', [second, first], ''),
-                                  ('3 disk types', d.dirs, '[volume]\ndisk = a,b,c')):
+                                  ('drain it first', [first], ''), ('keep it first', [second, first], '')):
             d.write(dirs, more)
             status, said = d.check('server')
             predicted = re.search('a reload .* would reject all changed options: (.*)', said)

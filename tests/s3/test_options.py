@@ -54,10 +54,12 @@ def mistakes(c):
         c.ok(f'{line.replace(used, "MINIO")} {text}', status == 2 and text in said and 'hidden' not in said, said)
 
 
-def what_earlier_releases_ignored(c):
-    for words in ('-s3.port=tcp://x', '-s3.port', '-s3.config=identities.json', '-s3.tlsVerifyClientCert -s3.port 8400', '-s3.lease=1'):
+def options_without_s3(c):
+    for words in ('-s3.port=banana', '-s3.port', '-s3.lease=1'):
+        c.equal(f'{words} is a mistake', [check(f'server {x} {words}')[0] for x in ('', '-s3')], [2, 2])
+    for words in ('-s3.config=identities.json', '-s3.tlsVerifyClientCert -s3.port 8400'):
         status, said = check(f'server {words}')
-        c.ok(f'{words} is still ignored', status == 0 and 'no effect without -s3' in said, said)
+        c.ok(f'{words} is ignored, as in SeaweedFS', status == 0 and 'no effect without -s3' in said, said)
         c.equal('but not with -s3', check(f'server {words} -s3')[0], 2)
     c.ok('a valid port is reported too', 'no effect without -s3' in check('server -s3.port=9000')[1])
     c.equal('so are the variables', check('server -s3=false -s3.cert.file=none', {'MINIO_ROOT_USER': 'alone'})[0], 0)
@@ -77,5 +79,5 @@ def the_unit_of_seaweedfs_is_kept(c):
 
 
 checks = Checks()
-run_cases(checks, [defaults_and_sources, mistakes, what_earlier_releases_ignored, the_unit_of_seaweedfs_is_kept])
+run_cases(checks, [defaults_and_sources, mistakes, options_without_s3, the_unit_of_seaweedfs_is_kept])
 checks.done()

@@ -86,11 +86,10 @@ static void lines_may_be_indented(void **state)
     assert_int_equal(config.volume.port, 4321);
 }
 
-static void an_option_that_was_ignored_still_takes_any_value(void **state)
+static void a_choice_takes_only_its_values(void **state)
 {
     (void)state;
-    assert_int_equal(read_text("[volume]\nwriteCache = 64\n"), 0);
-    assert_int_equal(config.volume.write_cache, WRITE_CACHE_AUTO);
+    assert_int_not_equal(read_text("[volume]\nwriteCache = 64\n"), 0);
     assert_int_equal(read_text("[volume]\nwriteCache = off\n"), 0);
     assert_int_equal(config.volume.write_cache, WRITE_CACHE_OFF);
 }
@@ -232,7 +231,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(a_list_of_any_length_is_read_whole),
         TEST(lines_may_be_indented),
-        TEST(an_option_that_was_ignored_still_takes_any_value),
+        TEST(a_choice_takes_only_its_values),
         TEST(what_is_wrong_is_refused),
         TEST(a_comment_may_stand_behind_a_value),
         TEST(options_are_split_as_the_peer_does),
