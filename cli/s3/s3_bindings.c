@@ -155,6 +155,7 @@ static int store_binding(struct command_run *run, const S3__BucketEntry *entry, 
     S3__Result *result = NULL;
 
     bind.binding = binding;
+    bind.enables_implicit_dirs = binding != NULL && !run->options->sets_implicit_dirs;
     int rc = command_call(run, entry, S3_CALL(BIND_BUCKET, bind_bucket, &bind), &result);
 
     if (rc != 0 && result != NULL && result->error == S3_INVALID_BUCKET_STATE)

@@ -711,7 +711,7 @@ static int apply_to_bucket(struct command_run *run)
         rc = s3_collections_check(run);
     if (rc == 0)
         rc = s3_binding_find(run, &binding);
-    if (rc == 0 && binding == NULL && run->options->has_implicit_dirs)
+    if (rc == 0 && binding == NULL && run->options->sets_implicit_dirs && run->options->has_implicit_dirs)
         rc = s3_binding_require(run, is_new ? NULL : entry);
     if (rc == 0 && is_new)
         rc = create_bucket(run, &entry);

@@ -44,7 +44,7 @@ cluster:
 # is; an empty `policy`, `lifecycle` or `cors` removes it.
 buckets: []
 #  - {name: photos, quota: 100Gi, versioning: true, public: false}
-#  - {name: shared, fs: home, implicitDirs: true} # serves the files of that file system
+#  - {name: shared, fs: home} # serves the files of that file system
 #  - name: audit
 #    objectLock: true
 #    retention: governance 30d

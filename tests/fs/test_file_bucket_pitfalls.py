@@ -40,7 +40,7 @@ print(duckdb.sql(sys.argv[1]).fetchall())'''
 
 
 def bound(name, *options):
-    return Mount(server, 'team/' + server.bind_new(name), options)
+    return Mount(server, 'team/' + server.bind_new(name, '-implicitDirs=false'), options)
 
 
 def client(directory, *argv):

@@ -232,7 +232,7 @@ def a_new_tree_takes_few_recalls(c, reader, release=None):
                 own.write_file(f'{busy}/{next(_numbers)}', b'')
 
     source, bucket, stops = new_source(), f'bucket{next(_numbers)}', threading.Event()
-    s3.must('s3', 'bucket', bucket, '-fs=' + source)
+    s3.must('s3', 'bucket', bucket, '-fs=' + source, '-implicitDirs=false')
     with buffering(source, release) as a, mounted(source) as b, s3.client() as client:
         busy, tree, worker = new_directory(a), [new_directory(a) + '/'], threading.Thread(target=work)
         worker.start()

@@ -53,12 +53,13 @@ def declaring(masters, text):
 
 def a_first_start_binds(c):
     env = {'DFS_FS_PROVISION_TEXT': '[fs home]\n',
-           'DFS_S3_PROVISION_TEXT': '[bucket home]\nfs = home\nimplicitDirs = true\n[key app]\nsecret = a-long-secret\nwrite = home\n'}
+           'DFS_S3_PROVISION_TEXT': '[bucket home]\nfs = home\n[bucket keyed]\nfs = home\nimplicitDirs = false\n[key app]\nsecret = a-long-secret\nwrite = home\n'}
     with FileBucketServer(o.dfs, env=env).up() as s, s.client() as client:
-        c.ok('the bucket serves the declared file system', eventually(lambda: bindings(s) == {'home': 'home'}), bindings(s))
+        c.ok('the bucket serves the declared file system', eventually(lambda: bindings(s) == {'home': 'home', 'keyed': 'home'}),
+             bindings(s))
         client.put('home', 'f', CONTENT).must()
         c.ok('an object is a file', 'f' in s.must('ls', 'fs://home').split())
-        c.ok('it has its setting', json_of(s, 's3', 'bucket', 'home')['ImplicitDirs'])
+        c.equal('implicitDirs is the default', [json_of(s, 's3', 'bucket', x)['ImplicitDirs'] for x in ('home', 'keyed')], [True, False])
         with declaring(s.masters, '[bucket home]\nimplicitDirs = false\n').up():
             c.ok('which a later start changes', not json_of(s, 's3', 'bucket', 'home')['ImplicitDirs'])
         c.equal('the key has its right', {x['Name']: len(x['Rights']) for x in json_of(s, 's3', 'key', 'list')['Keys']}['app'], 1)

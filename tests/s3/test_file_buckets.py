@@ -52,8 +52,8 @@ def mounted(source, holder=None, **env):
 
 
 def bound(name, **env):
-    """The mount of a new subvolume that the bucket of that name serves."""
-    return mounted('team/' + server.bind_new(name), **env)
+    """The mount of a new subvolume that the bucket of that name serves.  Each of its directories is a key."""
+    return mounted('team/' + server.bind_new(name, '-implicitDirs=false'), **env)
 
 
 def write_at(calls, name, offset, data):
@@ -151,7 +151,7 @@ def no_key_leaves_the_subvolume(c):
     server.must('fs', 'create', 'nested')
     server.must('fs', 'create', 'nested/inner')
     server.must('s3', 'bucket', 'inner', '-fs=nested/inner')
-    server.must('s3', 'bucket', 'outer', '-fs=nested')
+    server.must('s3', 'bucket', 'outer', '-fs=nested', '-implicitDirs=false')
     with mounted('nested') as m:
         m.mkdir('d')
         for name in ('top', 'd/f', 'inner/secret'):
@@ -248,15 +248,17 @@ def directories_follow_the_setting(c):
         return json.loads(server.must('s3', 'bucket', bucket, '-json'))['ImplicitDirs']
 
     with bound('plain-view') as m:
-        server.must('s3', 'bucket', 'table-view', '-fs=team/plain-view', '-implicitDirs')
+        server.must('s3', 'bucket', 'table-view', '-fs=team/plain-view')
+        server.must('s3', 'bucket', 'plain-view', '-fs=team/plain-view')  # which is no new binding
+        server.must('s3', 'bucket', 'declined', '-fs=team/plain-view', '-implicitDirs=false')
         for path in ('empty', 'kept', 'table', 'table/p=0'):
             m.mkdir(path)
         s3.put('table-view', 'kept/').must()
         for path in ('kept/f', 'table/p=0/f'):
             m.write_file(path, b'f')
-        c.equal('it belongs to one bucket', (setting('plain-view'), setting('table-view')), (False, True))
-        c.equal('the default', s3.keys('plain-view'), ['empty/', 'kept/', 'kept/f', 'table/', 'table/p=0/', 'table/p=0/f'])
-        c.equal('with the setting', s3.keys('table-view'), ['empty/', 'kept/', 'kept/f', 'table/p=0/f'])
+        c.equal('it belongs to one bucket', [setting(x) for x in ('plain-view', 'declined', 'table-view')], [False, False, True])
+        c.equal('without the setting', s3.keys('plain-view'), ['empty/', 'kept/', 'kept/f', 'table/', 'table/p=0/', 'table/p=0/f'])
+        c.equal('the default', s3.keys('table-view'), ['empty/', 'kept/', 'kept/f', 'table/p=0/f'])
         s3.delete('table-view', 'table/').must()
         c.equal('the deletion of what is no key changes nothing', s3.head('plain-view', 'table/').status, 200)
         s3.delete_many('table-view', ['kept/f', 'table/p=0/f']).must()
@@ -275,8 +277,7 @@ def a_directory_that_s3_has_changed_stays_a_key(c):
                'public/': lambda key: s3.put('marked', key, headers={'x-amz-acl': 'public-read'}, acl=''),
                'tagged/': lambda key: s3.put('marked', key, tagging({'a': 'b'}), tagging=''),
                'unchanged/': lambda key: s3.head('marked', key)}
-    with bound('marked') as m:
-        server.must('s3', 'bucket', 'marked', '-implicitDirs')
+    with mounted('team/' + server.bind_new('marked')) as m:
         for key, change in changes.items():
             m.mkdir(key.rstrip('/'))
             change(key).must()

@@ -32,7 +32,7 @@ S3_STEPS = 300
 
 # What the release said and this program does not, as regular expressions.  An entry that matches nothing fails.
 CORRECTIONS = {
-    'usage': [],
+    'usage': [r'-(s3\.)?logBatches default false', '-implicitDirs default false'],
     'cluster': [],
     's3': [],
 }
@@ -340,7 +340,7 @@ def record_trash(s3, record):
 
 
 def record_links(server, s3, record):
-    bucket, mount = server.bind_new('links'), DrivenMount(server, 'team', {})
+    bucket, mount = server.bind_new('links', '-implicitDirs=false'), DrivenMount(server, 'team', {})
     s3.put(bucket, 'a', b'content').must()
     with contextlib.ExitStack() as stack:
         stack.callback(mount.abort)
@@ -358,7 +358,7 @@ def record_s3(dfs):
     record = Record()
     with FileBucketServer(dfs).up() as server, server.client() as s3:
         server.must('fs', 'create', 'team')
-        RandomRequests(s3, s3.create_bucket('plain'), server.bind_new('files'), record, seed).run(S3_STEPS)
+        RandomRequests(s3, s3.create_bucket('plain'), server.bind_new('files', '-implicitDirs=false'), record, seed).run(S3_STEPS)
         record_trash(s3, record)
         record_links(server, s3, record)
         record_settings(s3, record)

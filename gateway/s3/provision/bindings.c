@@ -93,6 +93,7 @@ static void store_binding(struct provisioner *p, S3__Binding *binding, provision
     S3__BindBucket bind = S3__BIND_BUCKET__INIT;
 
     bind.binding = binding;
+    bind.enables_implicit_dirs = binding != NULL && p->item->settings[S3__SETTING__IMPLICIT_DIRS] == NULL;
     provision_call(p, p->entry, S3_CALL(BIND_BUCKET, bind_bucket, &bind), S3_OK, next);
 }
 

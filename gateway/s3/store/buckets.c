@@ -249,6 +249,8 @@ int s3_serve_bind_bucket(struct s3_txn *t, const S3__Call *call)
         return s3_txn_reject(t, S3_INVALID_BUCKET_STATE, "The bucket no longer serves files.");
     if (binding != NULL)
         binding_complete(t, binding);
+    if (call->bind_bucket->enables_implicit_dirs && t->bucket->binding == NULL && t->bucket->suspended_binding == NULL)
+        t->bucket->has_implicit_dirs = true;
     t->bucket->binding = binding;
     t->bucket->suspended_binding = NULL;
     if (binding == NULL)

@@ -78,7 +78,7 @@ class MixRig(contextlib.ExitStack):
         if self.source != 'team':  # only a key takes the driver into a subvolume
             self.must('fs', 'create', self.source)
             self.key_file = write_private(os.path.join(temp_dir(), 'key'), self.must('fs', 'key', 'new', self.source, '-keyFile', '-'))
-        self.must('s3', 'bucket', BUCKET, '-fs=' + self.source)
+        self.must('s3', 'bucket', BUCKET, '-fs=' + self.source, '-implicitDirs=false')
         self.mounts = [self.new_mount('default', self.source), self.new_mount('buffering', self.source, MOUNT_WRITEBACK='1')]
 
     def new_mount(self, name, source, **env):
@@ -507,7 +507,7 @@ class Mix:
         mount.kill()
         if self.rig.source != 'team':
             self.rig.must('fs', 'clone', source, 'team/' + name)
-            self.rig.must('s3', 'bucket', 'clone-' + name, '-fs=team/' + name)
+            self.rig.must('s3', 'bucket', 'clone-' + name, '-fs=team/' + name, '-implicitDirs=false')
             self.verify_bucket(tree, 'clone-' + name)
 
     def snapshot(self):

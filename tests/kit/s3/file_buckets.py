@@ -14,8 +14,8 @@ class FileBucketServer(S3Server):
         self.wait(f'the file systems of {self}', lambda: self.command('fs', 'ls')[0] == 0)
         return self
 
-    def bind_new(self, name):
+    def bind_new(self, name, *options):
         """Creates the subvolume team/NAME, and a bucket of that name which serves it."""
         self.must('fs', 'create', 'team/' + name)
-        self.must('s3', 'bucket', name, '-fs=team/' + name)
+        self.must('s3', 'bucket', name, '-fs=team/' + name, *options)
         return name

@@ -254,7 +254,7 @@ class RightsMix(contextlib.ExitStack):
 
     def bind(self, name, source):
         self.note(f'bind {name} to {source}')
-        self.must('s3', 'bucket', name, '-fs=' + source)
+        self.must('s3', 'bucket', name, '-fs=' + source, '-implicitDirs=false')
 
     def create_bucket(self, name, has_policy=False):
         self.bind(name, SOURCE)

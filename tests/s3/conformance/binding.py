@@ -33,7 +33,7 @@ def bind(bucket, has_lock):
     """A bucket that is created again finds its subvolume."""
     subvolume = 'team/' + hashlib.sha256(bucket.encode()).hexdigest()[:16]
     dfs('fs', 'create', subvolume)
-    result = dfs('s3', 'bucket', bucket, '-fs=' + subvolume)
+    result = dfs('s3', 'bucket', bucket, '-fs=' + subvolume, '-implicitDirs=false')
     if result.returncode != 0:
         if has_lock:
             note_refusal()
