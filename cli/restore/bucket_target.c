@@ -4,9 +4,9 @@
 
 #include "cli/restore/bucket_copy.h"
 #include "cli/restore/collection_choice.h"
+#include "cli/restore/file_bucket.h"
 #include "gateway/s3/base/bucket_collections.h"
 #include "gateway/s3/store/rows.h"
-#include "cli/restore/file_bucket.h"
 #include "needle/err.h"
 
 #define CREATE_ATTEMPTS 3u

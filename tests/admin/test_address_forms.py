@@ -82,7 +82,7 @@ def options_of_a_host(c):
     minio = {'MINIO_ROOT_USER': 'admin', 'MINIO_ROOT_PASSWORD': 'a long secret'}
     text = run([o.dfs, 'config', 'check', 's3', '-conf=/dev/null', f'-ip.bind={HOST}:8333'], env=minio)[1]
     c.ok("the usual port overrides MinIO's", ['port', '8333'] in [x.split()[:2] for x in text.splitlines()], text)
-    says(c, f'backup -metricsIp={HOST}:9100 {temp_dir()}', 'The backup is complete')
+    says(c, f'backup -metricsIp=http://{HOST} {temp_dir()}', 'The backup is complete')
     c.ok('a network', "'10.0.0.1/24' is not a host" in check('master -ip=10.0.0.1/24')[2])
     c.ok('the metrics are served at a URL', b'dfs_' in urllib.request.urlopen(METRICS + 'metrics', timeout=30).read())
     result = run([o.dfs, 'node', 'ls'], env={'DFS_MASTER': '', 'DFS_IP': f'http://{MASTER}/'})

@@ -330,7 +330,7 @@ def a_change_that_waits_ends_with_its_binding(c):
             return request(own)
 
     with bound('leased', MOUNT_WRITEBACK='1') as m, concurrent.futures.ThreadPoolExecutor() as pool:
-        server.must('s3', 'bucket', 'leased-witness', '-fs=team/leased')
+        server.must('s3', 'bucket', 'leased-witness', '-fs=team/leased', '-implicitDirs=false')
         for key in ('d/kept', 'd/tagged', 'free/f', 'free/g'):
             s3.put('leased', key).must()
         upload = s3.create_upload('leased', 'd/new')

@@ -164,7 +164,7 @@ struct restore_source {
     uint64_t key_ceiling;
     uint32_t max_volume_id;
     uint64_t min_replicas, balance_mode; /* as in struct backup_info */
-    struct restore_volume *volumes; /* by id */
+    struct restore_volume *volumes;      /* by id */
     size_t count;
     uint32_t *missing; /* the ids of the volumes that the backup should have too, and whose loss is not accepted */
     size_t missing_count;
