@@ -1,11 +1,15 @@
 /* Names a backup's pins, and turns a pinned root into what the backup saves. */
 #include "cli/backup/backup_pins.h"
 
+#include <stdlib.h>
+
 #include "cli/admin/tool_run.h"
 #include "cli/journal/needles.h"
+#include "needle/array.h"
 #include "needle/err.h"
 
 #define READ_TRIES         5u
+#define EARLIER_PINS_MAX   8u         /* each keeps space in the cluster; the oldest ones stay */
 #define PARTITION_RUNS_MAX (4u << 20) /* dead runs of all partitions together; they fill less than half of the file */
 
 const char *backup_pin_owner(const struct journal_pin *pin)
@@ -27,6 +31,50 @@ struct journal_pin *backup_pin_of_state(const struct journal_root *root)
         if (backup_pin_owner(&root->pins.v[i]) != NULL)
             return &root->pins.v[i];
     return NULL;
+}
+
+bool backup_pins_have_earlier(const struct journal_root *root)
+{
+    uint32_t count = 0;
+
+    for (uint32_t i = 0; i < root->pins.count; i++)
+        count += backup_pin_owner(&root->pins.v[i]) != NULL;
+    return count > 1;
+}
+
+/* It goes before the run's own pin, which must stay the backup's last. */
+static int insert_pin(struct journal_root *root, const struct journal_pin *pin)
+{
+    struct journal_pins *pins = &root->pins;
+    struct journal_pin *grown = reallocarray(pins->v, pins->count + 1u, sizeof *grown);
+    uint32_t at = 0;
+
+    if (grown == NULL)
+        return DFS_ENOMEM;
+    pins->v = grown;
+    while (at < pins->count && pins->v[at].checkpoint < pin->checkpoint)
+        at++;
+    ARRAY_INSERT(pins->v, pins->count, at, *pin);
+    return 0;
+}
+
+int backup_pins_inherit(struct journal_root *root, const struct journal_root *previous, bool takes_state,
+                        const struct journal_pins *in_cluster)
+{
+    const struct journal_pin *state = backup_pin_of_state(previous);
+    uint32_t count = 0;
+    int rc = 0;
+
+    for (uint32_t i = 0; i < previous->pins.count && count < EARLIER_PINS_MAX && rc == 0; i++) {
+        const struct journal_pin *pin = &previous->pins.v[i];
+
+        if (backup_pin_owner(pin) == NULL || (pin == state && !takes_state) || pin->checkpoint >= root->checkpoint ||
+            journal_pins_find(in_cluster, pin->name) == NULL)
+            continue;
+        rc = insert_pin(root, pin);
+        count++;
+    }
+    return rc;
 }
 
 uint64_t backup_pin_state_s(const struct journal_pin *pin)

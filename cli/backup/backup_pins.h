@@ -1,4 +1,4 @@
-/* What backups with and without recovery points share about their pins, which are named backup:ID:RUN[:SUFFIX].  One thread. */
+/* The pins of a backup, which are named backup:ID:RUN[:SUFFIX].  One thread. */
 #ifndef DFS_CLI_BACKUP_BACKUP_PINS_H
 #define DFS_CLI_BACKUP_BACKUP_PINS_H
 
@@ -13,6 +13,12 @@ const char *backup_pin_owner(const struct journal_pin *pin);
 bool backup_pin_belongs_to(const struct journal_pin *pin, const char *id);
 /* The pin of the run that has saved this root, or NULL. */
 struct journal_pin *backup_pin_of_state(const struct journal_root *root);
+/* Whether the saved root also has pins of earlier runs, for the sake of tenants that were offline. */
+bool backup_pins_have_earlier(const struct journal_root *root);
+/* Gives a root that a run is about to save the earlier pins of the previous one, and if `takes_state` the pin of that state too.
+ * It leaves out those that the cluster no longer has, because the backup follows its deletes.  DFS_ENOMEM. */
+int backup_pins_inherit(struct journal_root *root, const struct journal_root *previous, bool takes_state,
+                        const struct journal_pins *in_cluster);
 /* Marks the states of a set as earlier ones, before a later run or a restore takes some of them over.  The tag of such a pin, which
  * is 0 in the cluster, becomes the Unix time at which its state was last the newest.  That is the time of the set's newest pin, so
  * it is by the cluster's clock, and is the same for the states of one run although an idle journal keeps its pin. */

@@ -21,7 +21,6 @@
 
 struct losses {
     struct backup_lookup *lookup;
-    struct damaged_contents *damaged; /* or NULL */
     uint64_t missing, only_in_backup;
     uint32_t missing_volume, gone_volume; /* an example of each */
     char snapshot[JOURNAL_NAME_MAX];      /* one that lacks needles, if only snapshots do */
@@ -101,6 +100,17 @@ int visit_s3_row(void *visitor, struct bytes key, struct bytes value)
     return rc;
 }
 
+int content_needle_decode(struct bytes key, struct bytes value, struct content_needle *out)
+{
+    struct arena arena = {0};
+    struct fs_needle needle = {0};
+    int rc = fs_needle_decode(&arena, key, value, &needle);
+
+    *out = (struct content_needle){.is_valid = rc == 0, .content = needle.content, .fid = needle.fid};
+    arena_release(&arena);
+    return rc == DFS_ENOMEM ? rc : 0;
+}
+
 int visit_fs_row(void *visitor, struct bytes key, struct bytes value)
 {
     const struct needle_visitor *v = visitor;
@@ -112,20 +122,6 @@ int visit_fs_row(void *visitor, struct bytes key, struct bytes value)
     return v->visit(v->arg, &needle.fid);
 }
 
-static int check_fs_row(void *losses, struct bytes key, struct bytes value)
-{
-    struct losses *l = losses;
-    uint64_t missing_before = l->missing;
-    struct content_needle needle;
-    int rc = content_needle_decode(key, value, &needle);
-
-    if (needle.is_valid)
-        rc = look_up(l, &needle.fid);
-    if (l->missing > missing_before && l->damaged != NULL)
-        rc = damaged_contents_add(l->damaged, needle.content);
-    return rc;
-}
-
 static int check_content(struct journal_admin *a, const struct root_read *read, struct losses *l)
 {
     struct pinned_map map = {.admin = a};
@@ -135,7 +131,7 @@ static int check_content(struct journal_admin *a, const struct root_read *read, 
     if (rc != 0)
         return journal_admin_fail(a, rc, "cannot read its rows: %s", dfs_err_text(rc));
     if (read->root.kind == JOURNAL_KIND_FS)
-        rc = pinned_map_scan_type(&map, FS_ROW_NEEDLE, check_fs_row, l);
+        rc = pinned_map_scan_type(&map, FS_ROW_NEEDLE, visit_fs_row, &visitor);
     else
         rc = pinned_map_scan(&map, visit_s3_row, &visitor);
     needle_bytes_free(&map.manifest);
@@ -315,9 +311,9 @@ static uint32_t count_lost(struct journal_admin *a, const struct journal_root *r
 }
 
 uint32_t pin_check(struct journal_admin *a, const struct journal_root *root, const char *pin, struct backup_lookup *lookup,
-                   struct checked_journal *checked, struct damaged_contents *damaged)
+                   struct checked_journal *checked)
 {
-    struct losses l = {.lookup = lookup, .damaged = damaged, .checked = checked, .last_blob = checked->last_blob};
+    struct losses l = {.lookup = lookup, .checked = checked, .last_blob = checked->last_blob};
     uint32_t lost = count_lost(a, root, pin, &l);
 
     if (checked->needles.count == 0)

@@ -5,9 +5,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "cli/backup/earlier_states.h"
+#include "cli/backup/partition_choice.h"
 #include "cli/backup/pin_check.h"
-#include "cli/backup/pin_compare.h"
 #include "cli/backup/point_holds.h"
 #include "needle/array.h"
 #include "needle/check.h"
@@ -27,7 +26,8 @@ struct pinned_journal {
     bool is_pinned, is_gone;
     bool has_previous_pin; /* as far as is known */
     bool is_new_chosen, is_checked;
-    bool keeps_previous; /* by its check in this run, the new state lacks data that the previous one has */
+    bool keeps_previous;     /* by its check in this run, the new state lacks data that the previous one has */
+    bool needs_previous_pin; /* it advances although an outage has damaged it further */
     struct journal_holds holds;
     uint64_t version;
 };
@@ -37,11 +37,6 @@ struct cached_list {
     struct dead_runs runs;
     bool is_used; /* in this run */
 };
-
-static bool has_points(const struct pin_set *s)
-{
-    return s->suffix[0] != '\0';
-}
 
 static void complain(struct pin_set *s, const struct pin_job *j, const char *why)
 {
@@ -148,12 +143,14 @@ static void prepare_job(struct pin_set *s, uint32_t index, const struct journal_
     j->reg = *reg;
     if (previous != NULL)
         j->saved = previous->pins;
-    snprintf(j->wanted, sizeof j->wanted, BACKUP_PIN_PREFIX "%s:%08" PRIx32 "%s", s->id, run, s->suffix);
+    snprintf(j->wanted, sizeof j->wanted, BACKUP_PIN_PREFIX "%s:%08" PRIx32 "%s", s->id, run,
+             s->is_mirror ? PIN_SUFFIX_MIRROR : "");
     for (uint32_t i = 0; previous != NULL && i < previous->pins.count; i++) {
         if (!backup_pin_belongs_to(&previous->pins.v[i], s->id))
             continue;
         memcpy(j->kept, previous->pins.v[i].name, sizeof j->kept);
-        j->may_reuse = has_points(s) && journal_pin_has_suffix(&previous->pins.v[i], s->suffix);
+        j->may_reuse = journal_pin_has_suffix(&previous->pins.v[i], PIN_SUFFIX_MIRROR) == s->is_mirror &&
+                       !journal_pin_has_suffix(&previous->pins.v[i], PIN_SUFFIX_POINTS);
     }
     s->journals[index].has_previous_pin = reg->usage.pins > 0;
 }
@@ -312,30 +309,6 @@ static bool can_check(const struct pinned_journal *p)
     return p->is_pinned && !p->is_gone && !p->root.is_removed && !p->is_checked;
 }
 
-/* A backup without points has one state of a file system, which must not lose files that it has whole. */
-static bool would_lose_files(struct pin_set *s, uint32_t index, const struct pin_terms *terms, struct damaged_contents *damaged)
-{
-    const struct pinned_journal *p = &s->journals[index];
-    const struct pin_job *j = &s->jobs[index];
-    const struct pin_comparison comparison = {j->reg.id, j->kept, damaged, terms->lookup};
-    uint64_t count;
-
-    if (damaged->count == 0 || !p->has_previous_pin || saved_journals_find(&s->previous, j->reg.id) == NULL)
-        return false;
-    if (pin_compare(&s->admin, &comparison, &count) != 0) {
-        complain(s, j, s->admin.error);
-        return true;
-    }
-    if (count == 0)
-        return false;
-    console_error(s->console,
-                  "%s is not up to date: the backup keeps its earlier state, which has an intact copy of %s; `dfs fs check` names "
-                  "the damaged files; copy each back with `dfs restore DIR fs://NAME/PATH -overwrite` or remove it, and then run "
-                  "`dfs purge fs://NAME/PATH`",
-                  journal_label(j->reg.name, j->reg.id).text, phrase_count(count, "damaged file", "damaged files").text);
-    return true;
-}
-
 /* The first partition of S3 lists the buckets of the others. */
 static bool lists_other_partitions(const struct pin_set *s, const struct journal_register *reg)
 {
@@ -343,21 +316,6 @@ static bool lists_other_partitions(const struct pin_set *s, const struct journal
         if (is_pinned_last(reg) && j->reg.kind == reg->kind && j->reg.id != reg->id)
             return true;
     return false;
-}
-
-/* A backup without points has no later run to wait for, so a partition advances for the sake of its other tenants. */
-static bool advances_with_earlier_states(struct pin_set *s, uint32_t index, const struct pin_terms *terms)
-{
-    const struct pin_job *j = &s->jobs[index];
-
-    return earlier_states_advance(&(struct state_choice){.admin = &s->admin,
-                                                         .console = s->console,
-                                                         .lookup = terms->lookup,
-                                                         .backup_id = s->id,
-                                                         .previous = saved_journals_find(&s->previous, j->reg.id),
-                                                         .next = &s->journals[index].root,
-                                                         .pin = j->wanted,
-                                                         .must_advance = lists_other_partitions(s, &j->reg)});
 }
 
 static bool has_damage(const struct pin_set *s)
@@ -368,52 +326,44 @@ static bool has_damage(const struct pin_set *s)
     return false;
 }
 
-/* The needles that it lacks are probably in a volume that is only offline, so they do not count as lost. */
-static void await_volumes(struct pin_set *s, uint32_t index, const struct pin_terms *terms, uint32_t lost)
+/* The needles that it lacks are probably in a volume that is only offline.  A single run has no later one to wait for, so a
+ * partition may advance for the sake of its other tenants. */
+static bool advances_despite_outage(struct pin_set *s, uint32_t index, const struct pin_terms *terms, uint32_t lost)
 {
-    struct pinned_journal *p = &s->journals[index];
-    bool may_advance = !has_points(s) && journal_kind_is_map(p->root.kind) && lost != LOST_STATE;
+    const struct pinned_journal *p = &s->journals[index];
+    const struct pin_job *j = &s->jobs[index];
 
-    p->keeps_previous = true;
-    if (may_advance)
-        p->keeps_previous = !advances_with_earlier_states(s, index, terms);
-    else
-        complain(s, &s->jobs[index], s->admin.error);
-}
-
-/* Without points, earlier states stay for as long as their tenants are damaged, also after the volume has been written off. */
-static void note_loss(struct pin_set *s, uint32_t index, const struct pin_terms *terms, struct damaged_contents *damaged)
-{
-    struct pinned_journal *p = &s->journals[index];
-    const struct journal_root *previous = saved_journals_find(&s->previous, p->root.id);
-
-    report_loss(s, index, s->admin.error);
-    if (journal_holds_lost(&p->holds) == LOST_STATE)
-        return;
-    if (!has_points(s) && previous != NULL && earlier_states_exist(previous))
-        p->keeps_previous = !advances_with_earlier_states(s, index, terms);
-    else
-        p->keeps_previous = would_lose_files(s, index, terms, damaged);
+    if (s->is_mirror || !journal_kind_is_map(p->root.kind) || lost == LOST_STATE) {
+        complain(s, j, s->admin.error);
+        return false;
+    }
+    return partition_advances(&(struct partition_choice){.admin = &s->admin,
+                                                         .console = s->console,
+                                                         .lookup = terms->lookup,
+                                                         .previous = saved_journals_find(&s->previous, j->reg.id),
+                                                         .next = &p->root,
+                                                         .pin = j->wanted,
+                                                         .must_advance = lists_other_partitions(s, &j->reg)});
 }
 
 static void check_journal(struct pin_set *s, uint32_t index, const struct pin_terms *terms)
 {
     struct pinned_journal *p = &s->journals[index];
-    struct damaged_contents damaged = {0};
 
     if (!can_check(p))
         return;
-    uint32_t lost = pin_check(&s->admin, &p->root, s->jobs[index].wanted, terms->lookup, &s->cache.journals[index],
-                              has_points(s) ? NULL : &damaged);
+    uint32_t lost = pin_check(&s->admin, &p->root, s->jobs[index].wanted, terms->lookup, &s->cache.journals[index]);
+    uint32_t lost_before = journal_holds_lost(&p->holds);
+    bool is_outage = terms->awaits_volumes && lost > (s->is_mirror ? lost_before : 0);
+
     p->is_checked = true;
-    if (terms->awaits_volumes && lost > journal_holds_lost(&p->holds)) {
-        await_volumes(s, index, terms, lost);
-    } else {
-        journal_holds_add(&p->holds, (struct point_hold){.journal_id = p->root.id, .point = terms->next_point, .lost = lost});
-        if (lost != 0)
-            note_loss(s, index, terms, &damaged);
-    }
-    free(damaged.v);
+    p->keeps_previous = is_outage && !advances_despite_outage(s, index, terms, lost);
+    if (p->keeps_previous)
+        return;
+    p->needs_previous_pin = is_outage && lost != lost_before;
+    journal_holds_add(&p->holds, (struct point_hold){.journal_id = p->root.id, .point = terms->next_point, .lost = lost});
+    if (lost != 0 && !is_outage)
+        report_loss(s, index, s->admin.error);
 }
 
 static uint64_t end_of_pause(uint64_t began_ms, unsigned factor)
@@ -462,8 +412,6 @@ static int advance_cache(struct pin_set *s, const struct pin_terms *terms)
     if (!s->has_cache && !s->verifies)
         check_file_read(&s->check_file, &s->cache);
     s->has_cache = true;
-    if (has_damage(s)) /* an earlier release has found it, and has left the file */
-        check_cache_clear(&s->cache);
     if (check_cache_align(&s->cache, s->count, id_of_job, s->jobs) != 0)
         return console_error(s->console, "out of memory");
     for (uint32_t i = 0; i < s->count; i++) {
@@ -529,7 +477,27 @@ static void inherit_holds(struct pin_set *s, const struct pin_terms *terms)
     }
 }
 
-/* Without points, an unusable state never replaces the only other one.  Returns 0 if a point may follow. */
+/* A restore takes a damaged tenant from a held point, but its content from the newest one.  So the cluster must not delete that
+ * content while the partition is damaged. */
+static int keep_held_pins(struct pin_set *s, struct pinned_journal *p, const struct journal_root *previous)
+{
+    struct root_read present = {.id = p->root.id};
+
+    if (previous == NULL || p->root.is_removed || journal_holds_lost(&p->holds) == 0 ||
+        (!p->needs_previous_pin && !backup_pins_have_earlier(previous)))
+        return 0;
+    int rc = journal_admin_read(&s->admin, &present);
+
+    if (rc == 0 && backup_pins_inherit(&p->root, previous, p->needs_previous_pin, &present.root.pins) != 0)
+        rc = journal_admin_fail(&s->admin, DFS_ENOMEM, "out of memory");
+    root_read_release(&present);
+    if (rc != 0)
+        return console_error(s->console, "cannot read %s, so there is no new point: %s",
+                             journal_label(p->root.name, p->root.id).text, s->admin.error);
+    return 0;
+}
+
+/* Returns 0 if a point may follow. */
 static int choose_state(struct pin_set *s, uint32_t index, const struct pin_terms *terms, struct point_holds *holds)
 {
     struct pinned_journal *p = &s->journals[index];
@@ -540,15 +508,17 @@ static int choose_state(struct pin_set *s, uint32_t index, const struct pin_term
 
     if (p->is_gone)
         return 0;
-    p->is_new_chosen = p->is_pinned && (!prefers_previous || (!is_previous_whole && has_points(s)));
+    p->is_new_chosen = p->is_pinned && (!prefers_previous || !is_previous_whole);
     if (!is_previous_whole && (!p->is_pinned || waits) && !terms->is_overdue)
         return console_error(s->console, "%s has lost the pin of the newest recovery point, so there is no new point",
                              journal_label(s->jobs[index].reg.name, s->jobs[index].reg.id).text);
     struct journal_root *chosen = p->is_new_chosen ? &p->root : previous;
     if (chosen == NULL)
         return 0;
+    if (p->is_new_chosen && keep_held_pins(s, p, previous) != 0)
+        return 1;
     if (!p->is_new_chosen && p->is_pinned && p->has_previous_pin && !terms->holds_back)
-        earlier_states_compare_access(&s->admin, previous, s->jobs[index].wanted);
+        partition_compare_access(&s->admin, previous, s->jobs[index].wanted);
     if (!chosen->is_removed)
         journal_counts_add(&s->counts, chosen->kind);
     int rc = saved_journals_add(&s->next, chosen);
@@ -608,17 +578,18 @@ static void plan_unpin(struct pin_set *s, uint32_t index, bool has_new_point)
     const struct pinned_journal *p = &s->journals[index];
     struct pin_job *j = &s->jobs[index];
     bool is_reused = strcmp(j->wanted, j->kept) == 0;
-    bool has_other_pin = j->reg.name[0] != '\0'; /* a removed journal has got no new pin */
+    bool has_other_pin = j->reg.name[0] != '\0' && !is_reused; /* a removed journal has got no new pin */
 
     if (has_new_point && p->is_new_chosen) {
         const struct journal_root *saved = saved_journals_find(&s->next, j->reg.id);
+        const struct journal_root *previous = saved_journals_find(&s->previous, j->reg.id);
 
         CHECK(saved != NULL);
         j->saved = saved->pins;
-        has_other_pin = p->has_previous_pin;
+        has_other_pin = (p->has_previous_pin && !is_reused) || (previous != NULL && backup_pins_have_earlier(previous));
         memcpy(j->kept, j->wanted, sizeof j->kept);
     }
-    if (has_other_pin && !is_reused && !p->is_gone && !s->keeps_all_pins)
+    if (has_other_pin && !p->is_gone)
         j->task = PIN_TASK_UNPIN;
     j->rc = 0;
 }

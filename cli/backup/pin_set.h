@@ -1,6 +1,5 @@
 /* The journals' part of every backup: pins them before the volumes are copied, verifies them afterwards, and chooses for each
- * between its new state and that of the previous point.  A backup without recovery points counts as having one.  Main thread; all
- * calls block, and print their errors on the console. */
+ * between its new state and that of the previous point.  Main thread; all calls block, and print their errors on the console. */
 #ifndef DFS_CLI_BACKUP_PIN_SET_H
 #define DFS_CLI_BACKUP_PIN_SET_H
 
@@ -12,14 +11,14 @@
 struct pin_set {
     /* The caller zeroes the set, and sets these. */
     struct console *console;
-    const char *masters, *suffix; /* PIN_SUFFIX_MIRROR, PIN_SUFFIX_POINTS, or "" without points */
+    const char *masters;
+    bool is_mirror; /* its pins may be dropped, and its partitions wait for a volume that is offline */
     uint32_t timeout_ms;
     char id[BACKUP_ID_CHARS + 1];
     struct check_file check_file;
     bool verifies; /* the first run does not rely on that file */
 
     struct journal_collections collections; /* after pin_set_begin() */
-    bool keeps_all_pins;                    /* the caller sets it if it does not know which state it has stored */
 
     /* private */
     struct journal_admin admin;

@@ -6,7 +6,6 @@
 
 #include "cli/admin/tool_run.h"
 #include "cli/backup/backup_pins.h"
-#include "cli/backup/earlier_states.h"
 #include "cli/backup/saved_policies.h"
 #include "cli/journal/journal_tool.h"
 #include "cli/journal/new_roots.h"
@@ -117,7 +116,7 @@ static int name_outdated_tenants(const struct journal_restore *r)
 {
     int rc = 0;
 
-    if (r->source->may_lack_needles && !backup_has_points(r->source->dir))
+    if (r->source->may_lack_needles && !r->source->has_point)
         mark_by_names(&r->saved);
     for (const struct journal_root *root = r->saved.roots; root < r->saved.roots + r->saved.count && rc == 0; root++) {
         const struct journal_pin *pin = backup_pin_of_state(root);
@@ -167,7 +166,7 @@ static void settle_damage(struct journal_restore *r, struct journal_root *root, 
 
     if (rc == 0 && loss == root->name)
         rc = limited;
-    if (rc == DFS_ENOTFOUND && earlier_states_exist(root))
+    if (rc == DFS_ENOTFOUND && backup_pins_have_earlier(root))
         restore_note_loss(r->source, loss,
                           "%s is damaged, because the backup lacks the newest data of some tenants. Once the new cluster runs, "
                           "`dfs restore BACKUP ADDRESS -overwrite` restores each of them as it was when it was last whole",
@@ -243,7 +242,7 @@ static void lose_journals(struct restore_source *source, const char *why)
     restore_note_loss(source, LOSS_JOURNALS,
                       "cannot use %s: %s. Virtual disks, S3 buckets and file systems are lost, unless `dfs journal rebuild` finds "
                       "them later, and may be damaged if they were in use during the backup",
-                      backup_has_points(source->dir) ? "the journals of this recovery point" : SAVED_JOURNALS_NAME, why);
+                      source->has_point ? "the journals of this recovery point" : SAVED_JOURNALS_NAME, why);
 }
 
 /* A user's collection may have one of the two names, so only a pair counts. */
@@ -269,7 +268,7 @@ static int on_prepare(void *restore, struct restore_source *source, struct resto
     int rc = saved_journals_load(source, &r->saved);
 
     r->source = source;
-    if (rc == DFS_ENOTFOUND && !backup_has_points(source->dir) && has_journal_volumes(source))
+    if (rc == DFS_ENOTFOUND && !source->has_point && has_journal_volumes(source))
         lose_journals(source, "it is missing, although the backup has volumes of journals");
     if (rc == DFS_ENOTFOUND)
         return 0;

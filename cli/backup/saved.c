@@ -137,7 +137,7 @@ static void put_limit(struct output *o, struct rate_limit limit)
     put(o, bytes_of(bytes, sizeof bytes));
 }
 
-static void put_journal(struct output *o, const struct journal_root *root, enum saved_format format)
+static void put_journal(struct output *o, const struct journal_root *root)
 {
     struct journal_root bare = *root;
     struct bytes part;
@@ -151,32 +151,21 @@ static void put_journal(struct output *o, const struct journal_root *root, enum 
         put_part(o, dead_list_encode(root, root->dead.v + at, count, &part), &part);
     }
     put_u32(o, 0);
-    if (format == FORMAT_WITH_LIMITS)
-        put_limit(o, root->limit);
-}
-
-/* Release 0.5.0 reads only the first format. */
-static enum saved_format format_of(const struct saved_journals *s)
-{
-    for (uint32_t i = 0; i < s->count; i++)
-        if (rate_limit_is_set(s->roots[i].limit))
-            return FORMAT_WITH_LIMITS;
-    return FORMAT_PLAIN;
+    put_limit(o, root->limit);
 }
 
 int saved_journals_encode(const struct saved_journals *s, struct bytes *out)
 {
     char collection[JOURNAL_NAME_MAX] = {0};
-    enum saved_format format = format_of(s);
     struct output o = {0};
 
     memcpy(collection, s->collection, strnlen(s->collection, sizeof collection - 1));
     put(&o, BYTES_LIT(MAGIC));
-    put_u32(&o, format);
+    put_u32(&o, FORMAT_WITH_LIMITS);
     put_u32(&o, s->count);
     put(&o, bytes_of(collection, sizeof collection));
     for (uint32_t i = 0; i < s->count; i++)
-        put_journal(&o, &s->roots[i], format);
+        put_journal(&o, &s->roots[i]);
     if (o.rc == 0)
         put_u32(&o, crc32c(0, o.p, o.n));
     if (o.rc == 0)
@@ -265,18 +254,6 @@ int saved_journals_decode(struct bytes in, struct saved_journals *out)
         rc = DFS_ECORRUPT;
     if (rc != 0)
         saved_journals_release(out);
-    return rc;
-}
-
-int saved_journals_read(const char *path, struct saved_journals *out)
-{
-    char *content = NULL;
-    size_t n = 0;
-    int rc = disk_read_file(path, SAVED_JOURNALS_BYTES_MAX, &content, &n);
-
-    if (rc == 0)
-        rc = saved_journals_decode(bytes_of(content, n), out);
-    free(content);
     return rc;
 }
 

@@ -1,9 +1,9 @@
-/* The journals that a backup has saved: the file dfs.journals of a backup directory.  A restore of release 0961982d turned it into
- * a needle, which `dfs journal rebuild` still accepts.
+/* The journals that a backup has saved: a part of a recovery point, or the file dfs.journals of a backup without points.
+ * A restore of release 0961982d turned that file into a needle, which `dfs journal rebuild` still accepts.
  *
  * OFFSET SIZE MEANING (big endian)
  *      0    8 "DFSSAVED"
- *      8    4 format: 2 if a disk has a limit, and otherwise 1
+ *      8    4 format: 2; format 1 is only read
  *     12    4 the number of journals
  *     16  128 the log collection, padded with NUL
  *    144      for each journal: its root, its pin table and its dead lists, as in root.h.  Each is preceded by its length in 4
@@ -36,8 +36,6 @@ bool saved_journals_recognize(struct bytes start);
 int saved_journals_encode(const struct saved_journals *s, struct bytes *out);
 /* Takes any bytes.  DFS_ECORRUPT, DFS_EVERSION, DFS_ENOMEM; *out is empty then. */
 int saved_journals_decode(struct bytes in, struct saved_journals *out);
-/* The same for a file, with the errors of disk_read_file(). */
-int saved_journals_read(const char *path, struct saved_journals *out);
 /* The same for a backup that is being restored, or for its selected recovery point. */
 int saved_journals_load(const struct restore_source *source, struct saved_journals *out);
 /* The same for an open reader.  A backup without journals yields an empty set. */

@@ -111,23 +111,6 @@ static int fetch_policies(const char *masters, struct fsm *out)
     return has_keys ? fetch_keys(masters, &out->disk_keys) : 0;
 }
 
-int saved_policies_update(const char *masters, const char *backup_dir, bool masters_have_policies)
-{
-    struct fsm saved = {0};
-    int status = 0, rc;
-
-    if (!masters_have_policies) {
-        if (policy_file_read(backup_dir, POLICY_FILE_IN_BACKUP, &saved) == 0 && policy_file_is_needed(&saved))
-            puts("The masters have no policies, so they may have lost their state. The backup keeps the policies that it has.");
-    } else if ((status = fetch_policies(masters, &saved)) == 0) {
-        rc = policy_file_write(backup_dir, POLICY_FILE_IN_BACKUP, &saved);
-        if (rc != 0)
-            status = tool_complain("backup", "cannot write '%s/" POLICY_FILE_IN_BACKUP "': %s", backup_dir, dfs_err_text(rc));
-    }
-    fsm_release(&saved);
-    return status;
-}
-
 int saved_policies_fetch(const char *masters, struct bytes *out)
 {
     struct fsm saved = {0};

@@ -6,8 +6,6 @@
 #include "master/raft/fsm.h"
 #include "volume/tools/tools.h"
 
-/* The hook save_policies of struct backup_hooks. */
-int saved_policies_update(const char *masters, const char *backup_dir, bool masters_have_policies);
 /* Fetches and encodes the policies for a recovery point; *out is empty if there are none.  The caller frees out->p.  Returns the
  * exit status. */
 int saved_policies_fetch(const char *masters, struct bytes *out);

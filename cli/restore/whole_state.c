@@ -4,7 +4,6 @@
 #include <stdlib.h>
 
 #include "cli/backup/backup_pins.h"
-#include "cli/backup/earlier_states.h"
 #include "cli/journal/needles.h"
 #include "cli/restore/saved_map.h"
 #include "needle/err.h"
@@ -116,7 +115,7 @@ static const struct journal_pin *find_in_partition(struct backup_reader *reader,
 struct whole_state whole_state_find(struct backup_reader *reader, const struct saved_journals *journals, const char *address)
 {
     for (struct journal_root *root = journals->roots; root < journals->roots + journals->count; root++) {
-        if (!journal_kind_is_map(root->kind) || !earlier_states_exist(root))
+        if (!journal_kind_is_map(root->kind) || !backup_pins_have_earlier(root))
             continue;
         const char *service = journal_service(root->kind);
 

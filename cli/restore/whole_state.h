@@ -1,5 +1,5 @@
 /* Chooses the state from which an address is restored, if a run has kept earlier states for the tenants that it could not save
- * (cli/backup/earlier_states.h).  Blocks; main thread. */
+ * (cli/backup/backup_pins.h).  Blocks; main thread. */
 #ifndef DFS_CLI_RESTORE_WHOLE_STATE_H
 #define DFS_CLI_RESTORE_WHOLE_STATE_H
 

@@ -3,6 +3,7 @@
 scale: every
 tier: quick"""
 import contextlib
+import itertools
 import json
 import os
 import pathlib
@@ -13,6 +14,7 @@ import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit import dat
+from kit.backup.mirror import Mirror, is_killed_before
 from kit.backup.modes import PLAIN, in_both_modes
 from kit.checks import Checks, arguments, run_cases, seed_of
 from kit.client import BINARY, Client, ask, json_of, metric
@@ -29,9 +31,12 @@ checks = Checks()
 seed = seed_of('backup')
 
 
-def try_backup(s, directory, *options, wrap=()):
-    return run([*wrap, o.dfs, 'backup', '-master=' + ','.join(n.full for n in s.nodes), directory, *options],
-               env={'LSAN_OPTIONS': 'detect_leaks=0'} if wrap else None)
+def backup_line(s, directory, *options):
+    return [o.dfs, 'backup', '-master=' + ','.join(n.full for n in s.nodes), directory, *options]
+
+
+def try_backup(s, directory, *options):
+    return run(backup_line(s, directory, *options))
 
 
 def backup(s, directory, *options):
@@ -127,29 +132,30 @@ def all_is_lost(c, mode):
 
 
 def a_kill_before_each_rename(c):
+    """The run also removes the earlier point, and compacts the volume that was vacuumed."""
     rng, directory = random.Random(seed), temp_dir()
     with ReplicaCluster(o.dfs, servers=1).up(0) as s:
         first, *_ = s.put_many(5, rng, '000')
         server, volume_id = s.servers()[0], volume_of(first)
         name = f'{volume_id}.dat'
-        for vacuumed, kills in ((False, (2, 5)), (True, range(2, 7))):
-            backup(s, directory)
-            old = server.content(volume_id)
-            if vacuumed:
-                delete(s, first)
-                vacuum(s, volume_id)
-            s.put_many(2, rng, '000')
-            new = server.content(volume_id)
-            for n in kills:
-                copy, data = shutil.copytree(directory, temp_dir() + '/copy'), temp_dir()
-                killed = try_backup(s, copy, wrap=['strace', '-o/dev/null', f'-einject=/^rename:signal=KILL:when={n}'])
-                c.equal(f'killed at {n}', killed[0], -9)
-                says(c, 'it can be restored', run([o.dfs, 'restore', copy, '-dir=' + data]), 0, 'restored')
-                c.equal('as it was or as it is', dat.content(pathlib.Path(data, name)), old if n == 2 else new)
-                backup(s, copy)
-                c.equal('the next run goes on', (dat.content(pathlib.Path(copy, name)), list(pathlib.Path(copy).glob('*next*'))), (new, []))
-                if n == 2:
-                    says(c, 'an older restore does not pass for it', run([o.dfs, 'restore', copy, '-dir=' + data]), 1, 'earlier restore')
+        backup(s, directory, *PLAIN.options)
+        old = server.content(volume_id)
+        delete(s, first)
+        vacuum(s, volume_id)
+        s.put_many(2, rng, '000')
+        new = server.content(volume_id)
+        for n in itertools.count(1):
+            copy, data = shutil.copytree(directory, temp_dir() + '/copy'), temp_dir()
+            if not is_killed_before(n, backup_line(s, copy)):
+                break
+            has_new_point = any(pathlib.Path(copy).glob('dfs.points/*2-*[0-9]'))
+            says(c, f'killed at {n}, it can be restored', run([o.dfs, 'restore', copy, '-dir=' + data]), 0, 'restored')
+            c.equal('as it was or as it is', dat.content(pathlib.Path(data, name)), new if has_new_point else old)
+            backup(s, copy)
+            c.equal('the next run goes on', (dat.content(pathlib.Path(copy, name)), list(pathlib.Path(copy).glob('*next*'))), (new, []))
+            if n == 1:
+                says(c, 'an older restore does not pass for it', run([o.dfs, 'restore', copy, '-dir=' + data]), 1, 'earlier restore')
+        c.ok('it was killed at several steps', n > 5, n)
 
 
 def rot_and_absence(c):
@@ -158,7 +164,7 @@ def rot_and_absence(c):
         fid, *_ = s.put_many(3, rng, '000')
         dropped = s.put(b'x', '000', 'collection=old')
         server, path = s.listed(volume_of(fid))[0], pathlib.Path(directory, f'{volume_of(fid)}.dat')
-        backup(s, directory)
+        backup(s, directory, *PLAIN.options)
         used, empty = temp_dir(), temp_dir()
         pathlib.Path(used, 'letter').touch()
         c.equal('other files are told of, once', ['is not a backup' in try_backup(s, x)[1] for x in (used, used, empty)], [True, False, False])
@@ -172,12 +178,12 @@ def rot_and_absence(c):
         dat.flip_bit(server.dats()[volume_of(fid)], dat.last_records(path)[key_of(fid)])
         backup(s, directory, '-verify')
         c.ok('bit rot in the cluster does not spread', path.read_bytes() == intact)
-        says(c, 'a first run tells of it', try_backup(s, temp_dir()), 1, '1 file is corrupt')
+        says(c, 'a first run tells of it', try_backup(s, temp_dir()), 1, 'no intact replica of 1 file')
         with open(server.dats()[volume_of(fid)], 'r+b') as f:  # the cookie too, by which a record is known again
             cookie = bytes.fromhex(fid[-8:])
             f.seek(intact.index(cookie))
             f.write(bytes([cookie[0] ^ 1]))
-        says(c, 'rot in its mark is refused', try_backup(s, directory, '-verify'), 1, 'intact in the backup')
+        says(c, 'rot in its mark is refused', try_backup(s, directory, '-verify'), 1, 'no intact replica of 1 file')
         c.ok('and does not spread', path.read_bytes() == intact)
         with open(server.dats()[volume_of(fid)], 'r+b') as f:
             f.write(intact)
@@ -215,12 +221,13 @@ def rot_that_no_record_shows(c):
         grows('a backup from before the CRCs')
         grows('it is built anew', '-verify')
         grows('and added to')
-        intact = path.read_bytes()
         for old, new in (b'x-mine', b'x-mind'), (bytes.fromhex(fid[-8:]), b'\1\2\3\4'):
-            path.write_bytes(intact.replace(old, new))
+            path.write_bytes(path.read_bytes().replace(old, new))
             says(c, 'a restore tells of it', restore(), 1, 'has changed in the backup')
-            says(c, 'and so does -verify', try_backup(s, directory, '-verify'), 0, 'has changed in the backup')
-            c.ok('which repairs it', path.read_bytes() == intact)
+            says(c, 'and so does -verify', try_backup(s, directory, '-verify'), 1, 'has changed in the backup')
+            backup(s, directory)
+            says(c, 'which repairs it', restore(), 0, 'restored')
+            c.equal('with the records of the cluster', dat.content(path), server.content(volume_of(fid)))
 
 
 def a_lone_server_loses_volumes(c, mode):
@@ -280,14 +287,20 @@ def from_seaweedfs(c):
     with ReplicaCluster(o.dfs, servers=1, master_options=['-pulseSeconds=5']) as s:
         server = s.volume_nodes[0].become_weed(weed_binary())
         s.up(0)
-        for size in (50000, 100):
-            volume_id = volume_of(s.put(random.Random(seed).randbytes(size), '000'))
-            backup(s, directory)
-            c.equal('the same records', dat.content(pathlib.Path(directory, f'{volume_id}.dat')), server.content(volume_id))
+        small, large = (s.put(random.Random(seed).randbytes(size), '000') for size in (100, 50000))
+        volume_id = volume_of(large)
+        path = pathlib.Path(directory, f'{volume_id}.dat')
+        for change in (lambda: None, lambda: s.put(b'more', '000'), lambda: server.write(small, b'other'), lambda: delete(s, small),
+                       lambda: vacuum(s, volume_id)):
+            change()
+            backup(s, directory, *PLAIN.options)
+            c.equal('the same records', dat.content(path), server.content(volume_id))
+            c.ok('none is stored twice', path.stat().st_size < 60000)
         c.ok('what has not changed is not fetched', backup(s, directory) < 5000)
+        c.equal('the earlier points have expired', len(Mirror(o.dfs, s.masters, directory).points()), 1)
+        says(c, 'it can be restored', run([o.dfs, 'restore', directory, '-dir=' + temp_dir()]), 0, 'restored, with 2 files')
 
 
-# The other cases test the plain copier; tests/mirror has their counterparts for the copier of recovery points.
 run_cases(checks, [*in_both_modes(all_is_lost, a_lone_server_loses_volumes), with_keys_and_tls,
                    a_kill_before_each_rename, rot_and_absence, rot_that_no_record_shows, from_seaweedfs], 9)
 checks.done()

@@ -7,6 +7,7 @@ import shutil
 import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
+from kit.backup.modes import journals_file
 from kit.checks import Checks, arguments, run_cases
 from kit.client import ask, form, json_of, metric
 from kit.cluster import ReplicaCluster
@@ -157,11 +158,11 @@ def a_backup_carries_the_policies(c):
         backup = temp_dir()
         s.wait('a backup', lambda: dfs(s, 'backup', backup)[0] == 0, explain=lambda: dfs(s, 'backup', backup)[1])
     server = Server(o.dfs, wait=False).abort()
-    damaged = pathlib.Path(backup, 'dfs.policies')
+    damaged = journals_file(backup)
     intact = damaged.read_bytes()
     damaged.write_bytes(intact[:-5] + b'?' + intact[-4:])
     status, said = run([o.dfs, 'restore', '-dir=' + temp_dir(), backup])
-    c.ok('a damaged file stops the restore', status == 1 and 'dfs.policies' in said, said)
+    c.ok('a damaged file stops the restore', status == 1 and damaged.name in said, said)
     damaged.write_bytes(intact)
     status, said = run([o.dfs, 'restore', '-dir=' + temp_dir(), '-volumes=1', backup])
     c.ok('-volumes restores the files without the policies', status == 0 and '1 file' in said and 'policies' not in said, said)

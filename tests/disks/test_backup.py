@@ -259,7 +259,7 @@ def a_removed_disk_is_freed_by_the_next_run(c, mode):
     with cluster() as (s, disks, gateway):
         s.put(b'x', '000')
         backed_up(c, mode, s, directory)
-        c.ok('a backup without disks has no file for them', 'dfs.journals' not in os.listdir(directory))
+        c.equal('a backup without disks saves no journals', read_journals(directory), b'')
         disks.create('vm', SIZE)
         with gateway.attach('vm') as disk:
             History(BLOCKS).write(disk, 20)

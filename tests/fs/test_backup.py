@@ -14,7 +14,7 @@ import threading
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.backup.mirror import Mirror, lose_volumes
-from kit.backup.modes import PLAIN, in_both_modes
+from kit.backup.modes import in_both_modes
 from kit.checks import Checks, arguments, run_cases, seed_of
 from kit.client import BINARY, ask, vacuum
 from kit.cluster import ReplicaCluster
@@ -220,7 +220,7 @@ def a_lost_volume_is_restored(c, mode):
 
 
 def files_that_were_moved_to_a_lost_volume_are_restored(c, mode):
-    """The gateway drains small writes to needles after the first run.  A file system that loses only new files does not stop."""
+    """The gateway drains small writes to needles after the first run.  The last point before the loss is held."""
     with ReplicaCluster(o.dfs, servers=1).up(0) as s, deferred.Gateway(o.dfs, s.masters) as gateway:
         expected = fill(gateway, 'home')
         gateway.create('other')
@@ -236,12 +236,11 @@ def files_that_were_moved_to_a_lost_volume_are_restored(c, mode):
         for night in ('the next run', 'the one after it'):
             status, text = m.command(*mode.options)
             c.ok(f'{night} names both partitions', status == 1 and text.count('has lost data') == 2, text)
-            c.equal(f'{night} keeps earlier states', text.count('keeps its earlier state'), int(mode is PLAIN))
-    choice = {'options': ['-acceptLoss=fs/2']} if mode is PLAIN else {'at': m.points()[0]}
-    with m.restored(**choice) as r, FsGateway(o.dfs, r.masters).up() as gateway:
+            c.ok(f'{night} keeps the earlier point', 'is kept and does not expire' in text, text)
+    with m.restored(m.points()[0]) as r, FsGateway(o.dfs, r.masters).up() as gateway:
         has_tree(c, 'the backup still has the tree', gateway, 'home', expected)
         with Mount(gateway, 'other') as mount:
-            c.equal('the state of the other file system', os.listdir(mount), ['new'] if mode is PLAIN else [])
+            c.equal('the state of the other file system', os.listdir(mount), [])
 
 
 def the_advice_after_a_loss_lets_the_backup_advance(c):
@@ -254,17 +253,17 @@ def the_advice_after_a_loss_lets_the_backup_advance(c):
                 file.seek(100000)
                 file.write(contents['sparse'][100000:])
         m = Mirror(o.dfs, s.masters)
-        m.must()
+        whole = m.add_point('0')
         gateway.allow_drain()
         gateway.wait('the drain', lambda: deferred_bytes(gateway) == 0)
         gateway.end()
         lose_volumes(s, 'fs')
         gateway.up()
         status, text = m.command('-prune')
-        c.ok('the earlier state stays', status == 1 and 'keeps its earlier state' in text and 'It is removed' not in text, text)
+        c.ok('the earlier state stays', status == 1 and m.points()[0] == whole and 'It is removed' not in text, text)
         text = gateway.fs('check')[1]
         c.ok('the check names the files', all(f'/{name}' in text for name in contents), text)
-        for words in ['restore', m.path, '-overwrite'], ['purge']:
+        for words in ['restore', m.path, '-overwrite', f'-at={whole}'], ['purge']:
             for name in contents:
                 status, text = run([o.dfs, *words, f'-master={s.masters}', f'fs://home/{name}'], PATIENCE_S)
                 c.ok(f'{words[0]} {name}', status == 0, text)

@@ -10,7 +10,7 @@ import sys
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 from kit.backup.mirror import Mirror, RestoreFailed, files_of
-from kit.backup.modes import PLAIN, in_both_modes
+from kit.backup.modes import in_both_modes
 from kit.backup.stores import BackedUpStore, Disk, content_of
 from kit.checks import Checks, arguments, run_cases, seed_of
 from kit.damage.faults import FAULTS, kind_of
@@ -19,7 +19,7 @@ from kit.nbd import Gateway
 o = arguments(__doc__)
 seed = seed_of('mirror/test_damaged_files')
 ITEMS = range(3)
-ADMITS_OLDER_DATA = r'dfs\.points/|not what the last run has left'
+ADMITS_OLDER_DATA = r'dfs\.points/'
 
 
 def images_in(directory):
@@ -86,18 +86,6 @@ def a_restore_is_right_or_says_what_it_lacks(c, mode):
                 c.ok(f'{type(fault).__name__} in {fault.path.name} ({fault.detail})', not wrong, wrong)
 
 
-def an_older_file_of_a_plain_backup_is_reported(c):
-    """It has a valid checksum, and fits the other files."""
-    with BackedUpStore(o.dfs, PLAIN, Disk) as b:
-        _, history = use(b, random.Random(seed))
-        for pattern in 'dfs.journals', 'plain_*.backup', '':
-            copy = copy_of(b.mirror)
-            for path in copy.path.glob(pattern) if pattern else []:
-                path.write_bytes(history[-2][path.name])
-            with copy.restored() as cluster:
-                c.equal(pattern or 'but no intact one', bool(re.search(ADMITS_OLDER_DATA, cluster.said)), bool(pattern))
-
-
 checks = Checks()
-run_cases(checks, [*in_both_modes(a_restore_is_right_or_says_what_it_lacks), an_older_file_of_a_plain_backup_is_reported])
+run_cases(checks, in_both_modes(a_restore_is_right_or_says_what_it_lacks))
 checks.done()

@@ -20,7 +20,7 @@ from kit.system import temp_dir
 from kit.vdisk.history import journal_needles
 from kit.wait import eventually
 
-MODES = {'plain': [], 'points': ['-keep=1d']}
+MODES = {'plain': ['-keep=0'], 'points': ['-keep=1d']}
 
 
 def copy_of(backup):
@@ -175,11 +175,10 @@ def a_backup_with_a_corrupt_newest_point_is_not_promoted(c):
 def a_backup_without_its_journals_is_a_loss(c):
     backup = copy_of(backups['plain'])
     journals_file(backup).unlink()
-    for command in GatewayCluster.restore, GatewayCluster.promote:
-        with GatewayCluster(o.dfs) as s:
-            status, text = command(s, backup)
-            c.ok('it fails', status == 1 and '-acceptLoss journals' in text, text)
-            c.equal('the loss can be accepted', command(s, backup, loss_option(text))[0], 0)
+    with GatewayCluster(o.dfs) as s:
+        status, text = s.restore(backup)
+        c.ok('it fails', status == 1 and '-acceptLoss journals' in text, text)
+        c.equal('the loss can be accepted', s.restore(backup, loss_option(text))[0], 0)
 
 
 def a_backup_in_the_wrong_command_gets_advice(c):
@@ -192,7 +191,6 @@ def a_backup_in_the_wrong_command_gets_advice(c):
             status, text = s.run('restore', backup, *words)
             c.ok('a target in the backup is rejected', status == 1 and 'inside the backup' in text and text.count('\n') == 1, text)
         c.equal('nothing is created there', sorted(backup.rglob('*')), before)
-        c.ok('a list of points', f'dfs restore {backup} -list' in s.run('backup', backup, '-list')[1])
         c.ok('a restore without a target', '-list shows' in s.run('restore', backup)[1])
         s[0].data = str(backup)
         refuses(c, s, '-dir NEW')

@@ -19,6 +19,7 @@ from kit.system import run, temp_dir
 o = arguments(__doc__)
 DATA = random.Random(1).randbytes(1 << 17)
 KEEP = '-keep=10s'
+PRUNE = '-keep=0 -prune'
 EXPIRY_S = 12
 
 
@@ -38,7 +39,7 @@ def import_disk(s):
 def later_runs_report(c, m, option, name):
     for _ in range(2):
         time.sleep(EXPIRY_S)
-        status, text = m.command(option)
+        status, text = m.command(*option.split())
         c.ok('the run names what is damaged', status == 1 and name in text and 'NOT complete' in text, text)
 
 
@@ -50,7 +51,7 @@ def restored_object(m, bucket, at=None, options=()):
 def a_disk_loses_a_volume(c, option, collection):
     with cluster() as (s, m):
         import_disk(s)
-        m.must(option)
+        m.must(*option.split())
         lose_volumes(s, collection)
         later_runs_report(c, m, option, "disk 'vm'")
         with m.restored() as r, Gateway(o.dfs, r.masters).start() as gateway, gateway.attach('vm') as disk:
@@ -61,7 +62,7 @@ def a_bucket_loses_a_volume(c, option):
     with cluster() as (s, m), S3Gateway(o.dfs, s.masters, ['-partitions=1']).up() as gateway:
         s3 = gateway.client()
         s3.put(s3.create_bucket('old'), 'k', DATA).must()
-        m.must(option)
+        m.must(*option.split())
         gateway.end()
         lost = lose_volumes(s, 's3')
         gateway.up()
@@ -72,7 +73,7 @@ def a_bucket_loses_a_volume(c, option):
         s3.delete('old', 'k').must()
         gateway.must('purge', 's3://old')
         time.sleep(EXPIRY_S)
-        m.must(option)
+        m.must(*option.split())
         c.equal('the volume goes when nothing needs it', [x for x in lost if (m.path / x).exists()], [])
 
 
@@ -125,7 +126,7 @@ def a_running_mirror_notices_the_loss(c):
 
 
 checks = Checks()
-run_cases(checks, [*((a_disk_loses_a_volume, option, name) for option in ('-prune', KEEP) for name in ('dfs-data', 'dfs-log')),
-                   (a_bucket_loses_a_volume, '-prune'), (a_bucket_loses_a_volume, KEEP),
+run_cases(checks, [*((a_disk_loses_a_volume, option, name) for option in (PRUNE, KEEP) for name in ('dfs-data', 'dfs-log')),
+                   (a_bucket_loses_a_volume, PRUNE), (a_bucket_loses_a_volume, KEEP),
                    each_loss_keeps_the_point_before_it, a_running_mirror_notices_the_loss])
 checks.done()

@@ -122,6 +122,16 @@ class Site(TwoTypes):
         status, text = self.backup.command(*options)
         assert status == 1, text
 
+    def mirror_during_outage(self):
+        """Makes one point with a mirror, whose partitions wait for the volume."""
+        if self.scratch.running:
+            self.scratch.kill()
+        self.wait('the outage', lambda: self.replica_status()['Unavailable'] > 0)
+        count = len(self.backup.points())
+        self.backup.start('-every=1h').wait('a point', lambda: len(self.backup.points()) > count)
+        time.sleep(5)  # in which it drops its earlier pins
+        self.backup.end()
+
     def write_off(self):
         for number in self.scratch.dats():
             self.wait('the write-off', lambda number=number: self.s3_gateway.command('volume', 'accept', str(number), 'none')[0] == 0)
@@ -487,7 +497,7 @@ def a_point_joins_no_files_with_later_settings(c):
         s.s3.delete('site', 'secret').must()
         s.s3.put('site', 'page', bytes(BYTES)).must()
         s.must('s3', 'bucket', 'site', '-public')
-        s.back_up_during_outage(KEEP)
+        s.mirror_during_outage()
         s.expect('offline', whole)
         for option in '-at=' + time_text(s.backup.points()[-1]), '-accept':
             with restored(s, option) as r:
@@ -514,7 +524,7 @@ def a_partition_that_waits_keeps_its_unchanged_bindings(c):
             s.add_key('added', 'site')  # a new key or right takes no access away
             s.calls.write_file('page', bytes(BYTES))
             time.sleep(5)
-            s.back_up_during_outage(KEEP)
+            s.mirror_during_outage()
             with restored(s) as r:
                 c.equal('the newer file', r.s3.with_key(None).get('site', 'page').status, 409 if has_changed else 200)
                 c.ok('a right of that state stays', 'withheld' not in r.said and r.s3.with_key(reader).keys('offline'), r.said)
@@ -583,7 +593,7 @@ def newer_files_are_not_served_to_a_revoked_key(c):
             s.must('s3', *change)
             s.calls.write_file('secret', bytes(BYTES))
             time.sleep(5)
-            s.back_up_during_outage(KEEP)
+            s.mirror_during_outage()
             with restored(s) as r:
                 c.ok('the newer file is there', r.calls.read_file('secret') == bytes(BYTES))
                 c.equal('and is not served', [r.s3.with_key(reader).get(f'site{i}', 'secret').status for i in range(2)], [409] * 2)
@@ -612,12 +622,12 @@ def a_long_outage_takes_its_states_from_an_earlier_point(c):
         s.change('good', 'offline')
         first, whole = s.backup.add_point('7d'), s.state_of('offline')
         s.change('good', 'offline')
-        s.back_up_during_outage(KEEP)
+        s.mirror_during_outage()
         s.expect('offline', whole)
         for _ in range(2):  # the second of these runs finds the first point's tables deleted
             time.sleep(700)
             s.change('good')
-            c.equal('the next run fails too', s.backup.command(KEEP)[0], 1)
+            s.mirror_during_outage()
         with restored(s) as r:
             check_contents(c, s, r)
             c.ok('the warnings', warnings_about(r.said, 's3://offline') and warnings_about(r.said, 'fs://team/offline'), r.said)
@@ -625,6 +635,29 @@ def a_long_outage_takes_its_states_from_an_earlier_point(c):
         s.backup.command(KEEP)
         said = check_refusal(c, s, 'is damaged')
         c.ok('a loss names the tenant and the point', f"s3://offline; an earlier one is restored with -at '{time_text(first)}'" in said, said)
+
+
+def the_online_data_of_an_offline_tenant_outlasts_its_deletion(c):
+    with Site() as s:
+        s.begin().add_tenant('good', False)
+        s.add_bucket('mixed', False)
+        s.change('good', 'mixed')
+        s.backup.must('-keep=0')
+        whole = s.state_of('mixed')
+        s.must('s3', 'bucket', 'mixed', '-collection=s3@scratch')
+        time.sleep(2)
+        for key in whole[0]:
+            s.s3.delete('mixed', key).must()
+        s.must('purge', 's3://mixed')
+        s.s3.put('mixed', 'unsaved', bytes(BYTES)).must()
+        s.back_up_during_outage()
+        for _ in range(2):
+            time.sleep(700)
+            s.change('good')
+            c.equal('the next run fails too', s.backup.command()[0], 1)
+        s.expect('mixed', whole)
+        with restored(s) as r:
+            check_contents(c, s, r)
 
 
 def keys_are_the_newest_and_get_only_what_they_could_read(c):
@@ -687,5 +720,5 @@ run_cases(checks, [offline_tenants_get_their_last_whole_state, the_rest_of_a_fil
                    a_removed_subvolume_keeps_its_last_whole_state,
                    a_partition_that_waits_keeps_its_unchanged_bindings, a_subvolume_keeps_the_name_of_an_earlier_directory,
                    new_keys_do_not_make_a_loss_need_consent, an_upgrade_dates_the_bindings, restored_names_get_no_acls_of_release_0_7_0,
-                   newer_files_are_not_served_to_a_revoked_key])
+                   newer_files_are_not_served_to_a_revoked_key, the_online_data_of_an_offline_tenant_outlasts_its_deletion])
 checks.done()

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The only server of a scratch collection is down.  Both kinds of backup advance for all other tenants, also for those that share a
+"""The only server of a scratch collection is down.  A backup advances for all other tenants, also for those that share a
 journal with it, and the scratch tenants stay restorable as they were when they were last whole.
 sim: yes"""
 import contextlib
@@ -187,18 +187,17 @@ def a_tenant_with_a_permanent_loss_keeps_its_best_state(c):
         c.ok('and has the other one', s3.get('copy', 'data').body == marked('monday', BYTES))
 
 
-def a_point_waits_ten_minutes_for_new_data_that_is_offline(c):
+def a_mirror_waits_ten_minutes_for_new_data_that_is_offline(c):
     with saved_on_monday('points') as (s, backup):
         whole = backup.points()[-1]
         for name in 'good', 'one':
             s.write(name, 'tuesday')
         s.stop('one')
         time.sleep(2)
-        failing_run(c, backup, "'s3@one'")
+        backup.start('-keep=1d', f'-every={WAIT_S // 2}s').wait('a point', lambda: backup.points()[-1] > whole)
         s.check(c, 'during the wait, the newest point has the offline tenants whole', backup, 'one', 'monday')
         c.equal('a journal of its own does not wait', s.saved(backup, 'nbd', 'good'), 'tuesday')
-        time.sleep(WAIT_S)
-        failing_run(c, backup, "'s3@one'")
+        time.sleep(WAIT_S + WAIT_S // 2)
         s.check(c, 'then the others advance', backup, 'good', 'tuesday')
         at = time.strftime('-at=%Y-%m-%d %H:%M:%S UTC', time.gmtime(whole))
         s.check(c, 'and the last whole point stays', backup, 'one', 'monday', at)
@@ -208,5 +207,5 @@ checks = Checks()
 run_cases(checks, [*((the_others_advance_at_once_if_the_offline_tenant_is_unchanged, mode) for mode in ('plain', 'points')),
                    a_disk_with_one_replica_stops_no_other_tenant,
                    each_tenant_keeps_its_last_whole_state, a_tenant_with_a_permanent_loss_keeps_its_best_state,
-                   a_point_waits_ten_minutes_for_new_data_that_is_offline])
+                   a_mirror_waits_ten_minutes_for_new_data_that_is_offline])
 checks.done()

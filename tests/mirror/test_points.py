@@ -55,13 +55,13 @@ def has_files(c, what, m, at, fids, want):
 def each_point_keeps_its_state_through_vacuums(c):
     with cluster() as s:
         m, first = Mirror(o.dfs, s.masters), put_files(s, 20)
-        m.must()
+        m.must('-keep=0')
         time.sleep(1)
         second = delete(s, first, list(first)[:3])
         second[fid := list(first)[5]] = b'new'
         s.volume_nodes[0].write(fid, b'new')
         m.add_point()
-        c.equal('the plain backup has become the first point', len(m.points()), 2)
+        c.equal('the only point stays once there is a time', len(m.points()), 2)
         third = delete(s, second, list(first)[6:9])
         third[fid := list(first)[10]] = bytes(FILE_BYTES)
         s.volume_nodes[0].write(fid, third[fid])
@@ -164,13 +164,13 @@ def bad_input_changes_nothing(c):
             return run([o.dfs, 'restore', *options, str(m.path)])
 
         rejects(2, 'at least 5s', m.command('-keep=7d', '-every=4s'))
-        rejects(2, '-every needs -keep', m.command('-every=15s'))
+        rejects(2, '-every does not go', m.command('-keep=0', '-every=15s'))
         for keep in ('7', '0s', '-1h', 'soon', '9' * 30 + 'd'):
             rejects(2, '-keep takes', m.command(f'-keep={keep}'))
         rejects(2, '-prune', m.command('-keep=7d', '-prune'))
         rejects(2, '-metricsPort needs', m.command('-keep=7d', '-metricsPort=1'))
         rejects(2, '-list', m.command('-keep=7d', '-list'))
-        rejects(1, 'needs -keep', m.command())
+        rejects(1, 'add -accept', m.command('-keep=0'))
         rejects(1, 'add -accept', m.command('-keep=1d'))
         rejects(1, 'cluster', Mirror(o.dfs, other.masters, m.path).command('-keep=7d'))
         rejects(1, 'cluster', Mirror(o.dfs, other.masters, m.path).command('-keep=7d', '-every=5s'))
@@ -185,6 +185,9 @@ def bad_input_changes_nothing(c):
             c.ok('a second run and a promotion are rejected', m.command('-keep=7d')[0] == 1 == restore('-inPlace')[0])
             c.equal('a restore is not', restore(f'-dir={new}')[0], 0)
         c.equal('-accept allows a shorter time', m.command('-keep=1d', '-accept')[0], 0)
+        m.must('-keep=0', '-accept')
+        before = m.listing()
+        rejects(1, '-every needs -keep', m.command('-every=15s'))
 
 
 def a_corrupt_point_is_skipped(c):
@@ -201,6 +204,20 @@ def a_corrupt_point_is_skipped(c):
             c.ok('a restore names it, and takes the one before', path.name in r.said and files_of(r, files) == files, r.said)
         m.add_point()
         has_files(c, 'the next point is whole', m, None, files, later)
+
+
+def the_blobs_outlast_the_only_point(c):
+    with cluster() as s:
+        m, files = Mirror(o.dfs, s.masters), put_files(s, 2)
+        m.add_point('0')
+        path, = m.point_files()
+        path.write_bytes(path.read_bytes()[:-1])
+        status, text = run([o.dfs, 'restore', f'-dir={temp_dir()}', m.path])
+        c.ok('a restore needs consent', status == 1 and '-acceptLoss incomplete' in text, text)
+        with m.restored(options=['-acceptLoss=incomplete']) as r:
+            c.equal('and then has the blobs', files_of(r, files), files)
+        m.must()
+        has_files(c, 'the next point is whole', m, None, files, files)
 
 
 def a_missing_point_is_named(c):
@@ -367,7 +384,7 @@ def the_stored_format_is_read(c):
 
 
 checks = Checks()
-run_cases(checks, [a_missing_point_is_named,
+run_cases(checks, [a_missing_point_is_named, the_blobs_outlast_the_only_point,
                    each_point_keeps_its_state_through_vacuums, expiry_frees_space, everything_is_deleted_and_purged, bad_input_changes_nothing,
                    a_promotion_after_a_mass_delete_needs_accept,
                    a_corrupt_point_is_skipped, a_lost_volume_keeps_its_last_state, moves_restarts_and_encoding_store_nothing_again,

@@ -45,7 +45,7 @@ static const struct trial trials[] = {
     [KEEP_STALE_REPLICA] = {.name = "keep_stale_replica"}, /* the replica of the last run is used without a new lookup */
     [NO_TOMBSTONES] = {.name = "no_tombstones"},           /* after a vacuum, the files that the source no longer has stay live */
     [COMPARE_KEYS_ONLY] = {.name = "compare_keys_only"},   /* after a vacuum, a record counts as present if its key is */
-    [FOLLOW_VACUUM] = {.name = "follow_vacuum"},           /* after a vacuum the files are rebuilt, as without points */
+    [FOLLOW_VACUUM] = {.name = "follow_vacuum"},           /* after a vacuum the files are rebuilt */
     [COMPACT_TO_NEWEST] = {.name = "compact_to_newest"},   /* compaction keeps only what the newest point needs */
     [TIME_OF_END] = {.name = "time_of_end"},               /* a point is labelled with the end of its run */
     [PROMOTE_WHOLE] = {.name = "promote_whole"},           /* promotion does not cut the volumes back to the point */

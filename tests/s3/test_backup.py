@@ -26,6 +26,7 @@ from kit.wait import PATIENCE_S, wait_for
 
 o = arguments(__doc__)
 SAVED_HEAD_BYTES = 144
+LIMIT_BYTES = 16
 
 
 def backed_up(c, mode, s, directory):
@@ -161,12 +162,13 @@ def a_busy_cluster_is_restored_after_the_loss_of_all_nodes(c, mode):
 
 
 def saved_journals(directory):
-    """{name: its bytes in dfs.journals}; see cli/backup/saved.h."""
+    """{name: its bytes in the saved journals}; see cli/backup/saved.h."""
     data, journals, start, at = read_journals(directory), {}, SAVED_HEAD_BYTES, SAVED_HEAD_BYTES
     while at < len(data) - 4:
         length, = struct.unpack_from('>I', data, at)
         at += 4 + length
         if length == 0:
+            at += LIMIT_BYTES
             journals[re.search(rb's3/\d', data[start:at])[0].decode()], start = data[start:at], at
     return journals
 

@@ -21,13 +21,12 @@
 #include "volume/engine/location/location_names.h"
 #include "volume/engine/read/salvage.h"
 
-#define FORMAT             1
-#define FORMAT_WITH_POINTS 2
-#define FORMAT_THINNED     3
-#define META_SUFFIX        BACKUP_META_SUFFIX
-#define JSON_BYTES_MAX     4096u
-#define SAVED_BYTES_MAX    (480u << 20)
-#define LOCK_POLL_MS       200u
+#define META_FORMAT     1
+#define INFO_FORMAT     3 /* format 1 has no points, and format 2 has never dropped a record between two of them */
+#define META_SUFFIX     BACKUP_META_SUFFIX
+#define JSON_BYTES_MAX  4096u
+#define SAVED_BYTES_MAX (480u << 20)
+#define LOCK_POLL_MS    200u
 
 const char *const backup_suffixes[ARRIVAL_FILES] = {".dat", ".idx", ".vif"};
 const char *const backup_next_suffixes[ARRIVAL_FILES] = {".next-dat", ".next-idx", ".next-vif"};
@@ -59,7 +58,6 @@ static const struct field info_fields[] = {
     NEW_FIELD("BalanceMode", backup_info, balance_mode),
     NEW_FIELD("Points", backup_info, has_points),
     NEW_FIELD("KeepSeconds", backup_info, keep_s),
-    NEW_FIELD("Thinned", backup_info, is_thinned),
     NEW_FIELD("Promotion", backup_info, promotion),
     NEW_FIELD("RefusedSecond", backup_info, refused_s),
     NEW_FIELD("FailedRun", backup_info, failed_run),
@@ -92,6 +90,7 @@ static const struct field volume_fields[] = {
     NEW_FIELD("CompactedRows", backup_volume, history.compacted_rows),
     NEW_FIELD("Holes", backup_volume, history.has_holes),
     NEW_FIELD("LiveBytes", backup_volume, history.live_bytes),
+    NEW_FIELD("CleanRevision", backup_volume, history.clean_revision),
     NEW_FIELD("SourceDatBytes", backup_volume, history.source_bytes[ARRIVAL_DAT]),
     NEW_FIELD("SourceIdxBytes", backup_volume, history.source_bytes[ARRIVAL_IDX]),
     NEW_FIELD("SourceRevision", backup_volume, history.source_revision),
@@ -125,7 +124,7 @@ static int read_fields(const char *path, const struct field *fields, void *out)
     if (json_trailer_verify(text, n, NULL, 0) == JSON_CORRECTED)
         log_warning("'%s' has a flipped bit, which its checksum has corrected", path);
     json_t *root = json_loadb(text, n, 0, NULL);
-    if (json_integer_value(json_object_get(root, "Format")) > FORMAT_THINNED)
+    if (json_integer_value(json_object_get(root, "Format")) > INFO_FORMAT)
         rc = DFS_EVERSION;
     for (const struct field *f = fields; f->key != NULL && rc == 0; f++)
         rc = read_field(json_object_get(root, f->key), f, (char *)out + f->offset);
@@ -194,12 +193,8 @@ int backup_dir_read_info(const char *dir, struct backup_info *out)
 int backup_dir_write_info(const struct backup_dir *s)
 {
     char path[PATH_MAX];
-    bool is_plain = s->info.has_points == 0 && s->info.promotion == PROMOTION_NONE;
-    unsigned format = is_plain ? FORMAT : FORMAT_WITH_POINTS;
 
-    if (s->info.is_thinned != 0)
-        format = FORMAT_THINNED;
-    return write_fields(path_of(s, BACKUP_INFO_NAME, path), format, info_fields, &s->info);
+    return write_fields(path_of(s, BACKUP_INFO_NAME, path), INFO_FORMAT, info_fields, &s->info);
 }
 
 int backup_info_claim(struct backup_info *info, const struct backup_info *cluster, const char *dir, struct console *c)
@@ -214,8 +209,6 @@ int backup_info_claim(struct backup_info *info, const struct backup_info *cluste
     info->max_volume_id = max_u64(info->max_volume_id, cluster->max_volume_id);
     info->min_replicas = cluster->min_replicas;
     info->balance_mode = cluster->balance_mode;
-    info->volumes_fingerprint = 0;
-    memset(info->saved_fingerprints, 0, sizeof info->saved_fingerprints);
     return 0;
 }
 
@@ -361,21 +354,13 @@ static void explain_denied_volume(const struct backup_dir *s, struct console *c)
     }
 }
 
-int backup_dir_reread_volumes(struct backup_dir *s)
+static int list_volumes(struct backup_dir *s, struct console *c)
 {
-    s->count = 0;
+    char path[PATH_MAX];
     int rc = disk_list(s->dir, take_name, s);
 
     if (s->count > 0)
         qsort(s->volumes, s->count, sizeof *s->volumes, backup_volume_compare);
-    return rc;
-}
-
-static int list_volumes(struct backup_dir *s, struct console *c)
-{
-    char path[PATH_MAX];
-    int rc = backup_dir_reread_volumes(s);
-
     if (rc != 0)
         return console_error(c, "cannot use '%s': %s", s->dir, rc == DFS_EEXIST ? "it is a data directory" : dfs_err_text(rc));
     if (s->info.restored_id[0] == '\0' && disk_list(s->dir, find_unrelated_file, NULL) == DFS_EEXIST)
@@ -470,7 +455,14 @@ int backup_dir_open_at(struct backup_dir *s, const char *dir, uint64_t at_s, str
         return 1;
     if (s->info.has_points == 0)
         return at_s == 0 ? list_volumes(s, c) : console_error(c, "'%s' has no recovery points, because no run has had -keep", dir);
-    if (choose_point(s, at_s, c) != 0 || list_volumes(s, c) != 0)
+    int status = c->status, rc = choose_point(s, at_s, c);
+
+    if (rc == DFS_ENOTFOUND && at_s == 0) { /* the blobs must not be lost with one small file; a restore asks for consent */
+        c->status = status;
+        s->info.complete_s = s->info.volumes = 0;
+        return list_volumes(s, c);
+    }
+    if (rc != 0 || list_volumes(s, c) != 0)
         return 1;
     apply_point(s);
     return 0;
@@ -638,14 +630,14 @@ static int write_volume_meta(const struct backup_dir *s, struct backup_volume *n
     int rc = disk_sync_folder(s->dir);
 
     n->swapping = swapping;
-    return rc != 0 ? rc : write_fields(backup_dir_path(s, n, META_SUFFIX, path), FORMAT, volume_fields, n);
+    return rc != 0 ? rc : write_fields(backup_dir_path(s, n, META_SUFFIX, path), META_FORMAT, volume_fields, n);
 }
 
 int backup_dir_commit_appended(const struct backup_dir *s, struct backup_volume *n)
 {
     char path[PATH_MAX];
 
-    return write_fields(backup_dir_path(s, n, META_SUFFIX, path), FORMAT, volume_fields, n);
+    return write_fields(backup_dir_path(s, n, META_SUFFIX, path), META_FORMAT, volume_fields, n);
 }
 
 int backup_dir_commit(const struct backup_dir *s, struct backup_volume *n)

@@ -1,13 +1,12 @@
 /* A backup directory.  It is laid out like a data directory, so that check, export and show can read it.
  *
  *   dfs.backup           the cluster that was backed up, its highest ids, its -minReplicas, and whether it balances
- *   dfs.journals         the saved journals, if the cluster has any; it belongs to struct backup_hooks
- *   dfs.policies         the collections' policies, if there are any; it belongs to those hooks too
- *   dfs.checked          a cache of the needles that the journals were found to have here; likewise
- *   dfs.points/          the recovery points (point_file.h), if it has any; each has its own journals and policies
+ *   dfs.points/          the recovery points (point_file.h); each has its own journals and policies
+ *   dfs.journals         the saved journals of a backup without points, which the next run converts
+ *   dfs.policies         the collections' policies of such a backup
+ *   dfs.checked          a cache of the needles that the journals were found to have here; it belongs to struct backup_hooks
  *   B.dat, B.idx, B.vif  a volume, copied from one of its replicas
  *   B.backup             its metadata: the verified lengths and the source.  Without this file the volume does not exist
- *   B.pruned             the metadata of a volume whose files are being removed (pruning.h)
  *   B.damaged            an empty file: a verification has found B.dat or B.idx changed, and no run has repaired them yet
  *   B.next-dat, ...      replacement files, which are valid as soon as B.backup says "Swapping"
  *
@@ -39,22 +38,20 @@ struct backup_info {
     char restored_id[UUID_BYTES + 1]; /* id of the restored cluster, the same on all machines; "" = dfs.backup is missing */
     uint64_t key_ceiling, max_volume_id;
     uint64_t min_replicas, balance_mode; /* the cluster's at the last run, as its Raft log stores them */
-    uint64_t complete_s;                 /* start time of the last complete run; 0 = none */
-    uint64_t volumes;                    /* the backup holds at least this many */
-    /* With points or a promotion, dfs.backup has format 2, which earlier releases reject. */
-    uint64_t has_points, keep_s;
-    uint64_t is_thinned; /* records between two points may have been dropped; dfs.backup has format 3 then */
+    uint64_t complete_s; /* start time of the last complete run; 0 = none */
+    uint64_t volumes;    /* without points: the backup holds at least this many */
+    uint64_t has_points; /* 0: release 0.8.0 or an earlier one has written it without -keep, and no run has converted it */
+    uint64_t keep_s;
     uint64_t promotion;
     uint64_t refused_s; /* when the journals first prevented a point, since the last complete one; 0: they have not */
     /* Set when a run without -every ends incomplete: one more than the number of the newest point then, or 1 without points. */
     uint64_t failed_run;
     /* The volumes that such a run, or with points that of last_point, could not bring up to date, as volume_choice_format() lists
-     * them.  Earlier releases drop it, which leaves "". */
+     * them.  Release 0.7.0 has left it "". */
     char outdated_volumes[OUTDATED_VOLUMES_BYTES];
-    /* The number and the time of the last point that was added.  They are stored after it, and earlier releases drop them. */
+    /* The number and the time of the last point that was added.  They are stored after it. */
     uint64_t last_point, last_point_s;
-    /* Without points: what the last run has left (fingerprints.h).  Zeros while a run is under way, or after an earlier release's.
-     */
+    /* Without points: what the last run has left (fingerprints.h), or zeros. */
     uint64_t volumes_fingerprint, saved_fingerprints[SAVED_PARTS];
 };
 
@@ -66,6 +63,7 @@ struct volume_history {
     uint64_t compacted_rows; /* the lengths of a point with fewer rows are in the table of point_lengths.h */
     uint64_t has_holes;      /* records that no point needs may read as zeros */
     uint64_t live_bytes;
+    uint64_t clean_revision; /* the source_revision at which the files were last written whole */
     /* How far the replica on `server` has been followed; zeros if it must be compared. */
     uint64_t source_bytes[ARRIVAL_VIF], source_revision, source_width, source_tail_crc;
     uint64_t stamp; /* of that replica (net/pb/files.proto), or 0 */
@@ -113,7 +111,7 @@ extern const char *const backup_saved_names[SAVED_PARTS];
 /* Locks and reads the directory, which to_write creates if needed. Returns 1 after printing an error. Always close it. */
 int backup_dir_open(struct backup_dir *s, const char *dir, bool to_write, struct console *c);
 /* The same to read. A directory with points appears as it was at the last one up to at_s, or at the newest if that is 0. A mirror
- * may go on appending meanwhile. */
+ * may go on appending meanwhile.  Without at_s and without an intact point, it has the volumes as they are, and no complete run. */
 int backup_dir_open_at(struct backup_dir *s, const char *dir, uint64_t at_s, struct console *c);
 /* The same for the volumes as they are, beside a mirror that has the lock.  It keeps that from compacting them. */
 int backup_dir_open_beside(struct backup_dir *s, const char *dir, struct console *c);
@@ -132,14 +130,11 @@ void backup_dir_close(struct backup_dir *s);
 /* Reads or writes dfs.backup. Reading takes no lock. DFS_ENOTFOUND, DFS_ECORRUPT, DFS_EVERSION. */
 int backup_dir_read_info(const char *dir, struct backup_info *out);
 int backup_dir_write_info(const struct backup_dir *s);
-/* Takes over the id and the highest ids of the cluster, and clears the fingerprints, because a run begins. Returns 1 after printing
- * an error if the backup is of another cluster. */
+/* Takes over the id and the highest ids of the cluster. Returns 1 after printing an error if the backup is of another cluster. */
 int backup_info_claim(struct backup_info *info, const struct backup_info *cluster, const char *dir, struct console *c);
 /* As restore_source_saved(). */
 int backup_dir_read_saved(const struct backup_dir *s, enum saved_part part, struct bytes *out);
 
-/* Reads `volumes` again.  DFS_ENOMEM, and the errors of disk_list(). */
-int backup_dir_reread_volumes(struct backup_dir *s);
 /* Adds the volumes of a sorted list that the directory lacks, without files. DFS_ENOMEM. */
 int backup_dir_add_missing(struct backup_dir *s, const struct backup_volume *listed, size_t count);
 /* The volume of a point's entry, or NULL. */

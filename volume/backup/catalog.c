@@ -158,11 +158,9 @@ static void query_health(struct catalog *k)
     json_decref(health);
 }
 
-static int compare_ids(const void *id, const void *volume)
+const struct backup_volume *catalog_find(const struct catalog *k, uint32_t volume_id)
 {
-    uint32_t a = *(const uint32_t *)id, b = ((const struct backup_volume *)volume)->id;
-
-    return (a > b) - (a < b);
+    return k->count > 0 ? bsearch(&volume_id, k->volumes, k->count, sizeof *k->volumes, order_by_u32) : NULL;
 }
 
 static void note_offline_collection(struct catalog *k, const char *name)
@@ -203,7 +201,7 @@ static void find_unlisted(struct catalog *k)
             uint32_t id = (uint32_t)json_integer_value(json_object_get(json_array_get(volumes, i), "Id"));
 
             note_offline_collection(k, survey_text(json_array_get(volumes, i), "Collection"));
-            if (k->count > 0 && bsearch(&id, k->volumes, k->count, sizeof *k->volumes, compare_ids) != NULL)
+            if (catalog_find(k, id) != NULL)
                 continue;
             k->has_loss = k->lacks_volumes = true;
             if (ARRAY_RESERVE(k->unlisted, k->unlisted_cap, k->unlisted_count + 1))
@@ -298,7 +296,7 @@ int catalog_look_up(struct catalog *k, uint32_t volume_id)
     return catalog_locate(k, volume_id, replicas, &count);
 }
 
-/* Older masters and those of SeaweedFS do not know the route.  A master that rejects the request may have records all the same. */
+/* The masters of SeaweedFS do not know the route.  A master that rejects the request may have records all the same. */
 static int fetch_emptied(struct catalog *k)
 {
     struct addr leader = k->leader.addr;

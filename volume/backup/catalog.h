@@ -45,6 +45,8 @@ int catalog_open(struct catalog *k, const char *masters);
 void catalog_close(struct catalog *k);
 /* Names the collections that have unavailable volumes, as an error. */
 void catalog_report_collections(const struct catalog *k, struct console *c);
+/* The listed volume with that id, or NULL. */
+const struct backup_volume *catalog_find(const struct catalog *k, uint32_t volume_id);
 /* Whether the volume is among the unlisted ones. */
 bool catalog_is_unavailable(const struct catalog *k, uint32_t volume_id);
 /* Looks up the servers that have an up-to-date replica now.  DFS_EUNAVAILABLE: all are offline; DFS_ENOTFOUND: no such volume. */

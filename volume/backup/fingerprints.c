@@ -42,13 +42,6 @@ static uint64_t fingerprint_saved(const struct backup_dir *s, enum saved_part pa
     return fingerprint_of(crc);
 }
 
-void fingerprints_take(struct backup_dir *s)
-{
-    s->info.volumes_fingerprint = backup_dir_reread_volumes(s) == 0 ? fingerprint_volumes(s) : NO_FINGERPRINT;
-    for (enum saved_part part = 0; part < SAVED_PARTS; part++)
-        s->info.saved_fingerprints[part] = fingerprint_saved(s, part);
-}
-
 static void compare(const struct backup_dir *s, const char *subject, uint64_t stored, uint64_t found, struct console *c)
 {
     int status = c->status;

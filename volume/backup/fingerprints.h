@@ -6,8 +6,6 @@
 
 #include "volume/backup/backup_dir.h"
 
-/* Sets the fingerprints in s->info, at the end of a run.  It reads s->volumes again.  What cannot be read gets none. */
-void fingerprints_take(struct backup_dir *s);
 /* Prints which files differ from their fingerprints, and leaves the exit status as it is.  Volumes that are missing or unreadable
  * are left to the caller. */
 void fingerprints_compare(const struct backup_dir *s, struct console *c);

@@ -53,6 +53,7 @@ struct source {
     uint32_t revision;
     unsigned width;
     uint8_t version;
+    bool is_legacy; /* on a server of SeaweedFS; its files tell the version, and perhaps the width */
 };
 
 struct update {
@@ -133,16 +134,19 @@ static int ask_status(struct update *u)
     if (rc != 0)
         return failed(u, rc, ask.why);
     const VolumeServerPb__ReadVolumeFileStatusResponse *m = (const void *)response;
+    uint32_t width = m->volume_info != NULL ? m->volume_info->bytes_offset : 0;
+    bool has_width = width == 4 || width == 5;
+
     u->source = (struct source){.bytes = {m->dat_file_size, m->idx_file_size},
                                 .modified_s = min_u64(m->dat_file_timestamp_seconds, UINT32_MAX),
                                 .revision = m->compaction_revision,
-                                .width = m->volume_info != NULL ? m->volume_info->bytes_offset : 0,
-                                .version = (uint8_t)m->version};
-    if (!m->copies_parts)
-        rc = failed(u, DFS_EUNSUPPORTED, "recovery points need a replica on a dfs server");
-    else if (m->version < NEEDLE_V1 || m->version > NEEDLE_V3 || (u->source.width != 4 && u->source.width != 5) ||
-             m->idx_file_size % idx_row_bytes(u->source.width) != 0 || m->dat_file_size > idx_addressable_end(POINT_OFFSET_WIDTH) ||
-             strcmp(m->collection, u->next.collection) != 0)
+                                .width = has_width ? width : u->source.width,
+                                .version = m->copies_parts ? (uint8_t)m->version : u->source.version,
+                                .is_legacy = !m->copies_parts};
+    bool is_valid = !m->copies_parts || (m->version >= NEEDLE_V1 && m->version <= NEEDLE_V3 && has_width &&
+                                         m->idx_file_size % idx_row_bytes(width) == 0);
+
+    if (!is_valid || m->dat_file_size > idx_addressable_end(POINT_OFFSET_WIDTH) || strcmp(m->collection, u->next.collection) != 0)
         rc = failed(u, DFS_EPROTO, "");
     protobuf_c_message_free_unpacked(response, NULL);
     return rc;
@@ -159,6 +163,7 @@ struct range {
     VolumeServerPb__CopyFileRequest request;
     struct grpc_sync_call ask;
     struct grpc_stream *stream; /* NULL after its end */
+    uint64_t unwanted_bytes;    /* that are still to arrive before `pos` */
 };
 
 /* It has any length, or is missing. */
@@ -178,7 +183,8 @@ static int request_range(struct range *r)
     q->collection = u->next.collection;
     q->compaction_revision = u->source.revision;
     q->ext = (char *)(uintptr_t)r->suffix;
-    q->start_offset = r->pos;
+    r->unwanted_bytes = u->source.is_legacy ? r->pos : 0;
+    q->start_offset = r->pos - r->unwanted_bytes;
     q->stop_offset = r->end;
     q->ignore_source_file_not_found = is_vif(r);
     q->tolerates_holes = true;
@@ -194,14 +200,16 @@ static int request_range(struct range *r)
 static int take_piece(struct range *r, const ProtobufCMessage *message)
 {
     const VolumeServerPb__CopyFileResponse *m = (const void *)message;
+    struct follow *f = r->update->follow;
+    size_t skipped = (size_t)min_u64(m->file_content.len, r->unwanted_bytes), n = m->file_content.len - skipped;
 
-    if (m->file_content.len == 0)
-        return 0;
-    if (m->file_content.len > r->end - r->pos)
+    if (n > r->end - r->pos)
         return failed(r->update, DFS_EPROTO, "");
-    r->pos += m->file_content.len;
-    r->update->follow->fetched_bytes += m->file_content.len;
-    return r->take(r->arg, bytes_of(m->file_content.data, m->file_content.len));
+    r->unwanted_bytes -= skipped;
+    r->pos += n;
+    f->fetched_bytes += m->file_content.len;
+    f->on_fetched(f->arg, m->file_content.len);
+    return n > 0 ? r->take(r->arg, bytes_of(m->file_content.data + skipped, n)) : 0;
 }
 
 /* Waits for the next piece, or for the end of the stream. */
@@ -257,15 +265,18 @@ static int fetch_tail_crc(struct update *u, const uint64_t bytes[ARRIVAL_VIF], u
     return rc;
 }
 
+/* The tails of a legacy replica would cost its whole files, so it counts only if it has not changed at all. */
 static bool has_only_grown(struct update *u)
 {
     const struct backup_volume *old = u->follow->volume;
     const struct volume_history *h = &old->history;
     uint64_t crc;
 
-    return h->source_bytes[ARRIVAL_DAT] != 0 && strcmp(old->server, u->next.server) == 0 &&
-           h->source_revision == u->source.revision && h->source_width == u->source.width &&
-           h->source_bytes[ARRIVAL_DAT] <= u->source.bytes[ARRIVAL_DAT] &&
+    if (h->source_bytes[ARRIVAL_DAT] == 0 || strcmp(old->server, u->next.server) != 0 || h->source_revision != u->source.revision)
+        return false;
+    if (u->source.is_legacy)
+        return memcmp(h->source_bytes, u->source.bytes, sizeof h->source_bytes) == 0;
+    return h->source_width == u->source.width && h->source_bytes[ARRIVAL_DAT] <= u->source.bytes[ARRIVAL_DAT] &&
            h->source_bytes[ARRIVAL_IDX] <= u->source.bytes[ARRIVAL_IDX] && fetch_tail_crc(u, h->source_bytes, &crc) == 0 &&
            crc == h->source_tail_crc;
 }
@@ -317,18 +328,56 @@ static int index_record(struct round *r, uint64_t key, uint32_t size, uint64_t b
     return u->pending[ARRIVAL_DAT].n >= RAW_PIECE_BYTES ? write_pending(u) : 0;
 }
 
-/* Keeps the record at the end of the pending .dat if it is intact, and otherwise takes it back.  DFS_ECORRUPT. */
-static int accept_record(struct round *r, const struct idx_row *row)
+static bool is_intact(const struct update *u, const struct idx_row *row, const uint8_t *record)
 {
-    struct buffer *dat = &r->update->pending[ARRIVAL_DAT];
-    size_t bytes = (size_t)record_bytes(r->update, row);
+    size_t bytes = (size_t)record_bytes(u, row);
     struct needle_scan_item item;
 
-    needle_scan_step(r->update->source.version, bytes_of(dat->p + dat->n - bytes, bytes), 0, bytes, &item);
-    if (item.kind == NEEDLE_SCAN_RECORD && idx_row_agrees(row, &item.header))
+    needle_scan_step(u->source.version, bytes_of(record, bytes), 0, bytes, &item);
+    return item.kind == NEEDLE_SCAN_RECORD && idx_row_agrees(row, &item.header);
+}
+
+/* Reads a record, of the backup or of a seed, to the end of the pending .dat.  If it is unreadable, it has zeros.  NULL: no memory.
+ */
+static uint8_t *read_record(struct update *u, int fd, const struct idx_row *row)
+{
+    size_t bytes = (size_t)record_bytes(u, row);
+    uint8_t *room = extend(&u->pending[ARRIVAL_DAT], bytes);
+
+    if (room != NULL && disk_read(fd, room, bytes, needle_offset_bytes(row->offset), NULL) != 0)
+        memset(room, 0, bytes);
+    return room;
+}
+
+/* Whether the pending .dat ends with a record that the backup has already, byte for byte. */
+static bool is_duplicate(struct round *r, const struct idx_row *row)
+{
+    struct update *u = r->update;
+    size_t bytes = (size_t)record_bytes(u, row);
+    struct idx_row found;
+
+    if (!find_live(r->ours, row->key, &found) || found.size != row->size)
+        return false;
+    const uint8_t *ours = read_record(u, u->fd[ARRIVAL_DAT], &found);
+
+    if (ours == NULL)
+        return false;
+    u->pending[ARRIVAL_DAT].n -= bytes;
+    return memcmp(ours, ours - bytes, bytes) == 0;
+}
+
+/* Keeps the record at the end of the pending .dat if it is intact and new, and otherwise takes it back.  DFS_ECORRUPT. */
+static int accept_record(struct round *r, const struct idx_row *row)
+{
+    struct update *u = r->update;
+    struct buffer *dat = &u->pending[ARRIVAL_DAT];
+    size_t bytes = (size_t)record_bytes(u, row);
+    int rc = is_intact(u, row, dat->p + dat->n - bytes) ? 0 : DFS_ECORRUPT;
+
+    if (rc == 0 && !(u->source.is_legacy && is_duplicate(r, row)))
         return index_record(r, row->key, row->size, bytes);
     dat->n -= bytes;
-    return DFS_ECORRUPT;
+    return rc;
 }
 
 /* Reads the cookie, checksum and time of a stored record. */
@@ -417,6 +466,8 @@ static int request_batch(struct round *r, const struct idx_row *row, struct batc
     uint64_t gap_bytes = r->fingerprints.n > 0 ? COMPARED_GAP_BYTES : GAP_BYTES;
     uint64_t end = needle_offset_bytes(row->offset);
 
+    if (u->source.is_legacy) /* each range costs all bytes before it */
+        gap_bytes = u->source.bytes[ARRIVAL_DAT];
     *b = (struct batch){.round = r, .next = row, .pos = end};
     for (; row < last && needle_offset_bytes(row->offset) - end <= gap_bytes; row++) /* an overlap wraps around */
         end = needle_offset_bytes(row->offset) + record_bytes(u, row);
@@ -557,16 +608,23 @@ static bool has_same(const struct round *r, struct needle_map *map, int fd, cons
 static int copy_from_seed(struct round *r, const struct idx_row *row)
 {
     struct update *u = r->update;
-    size_t bytes = (size_t)record_bytes(u, row);
-    uint8_t *room = extend(&u->pending[ARRIVAL_DAT], bytes);
+    int rc = read_record(u, r->seed_fd, row) != NULL ? accept_record(r, row) : DFS_ENOMEM;
 
-    if (room == NULL)
-        return DFS_ENOMEM;
-    if (disk_read(r->seed_fd, room, bytes, needle_offset_bytes(row->offset), NULL) != 0)
-        memset(room, 0, bytes);
-    int rc = accept_record(r, row);
-    u->follow->seeded_bytes += rc == 0 ? bytes : 0;
+    u->follow->seeded_bytes += rc == 0 ? record_bytes(u, row) : 0;
     return rc;
+}
+
+/* A backup without points has stored the files that had no intact replica, with their fingerprints. */
+static bool is_stored_corrupt(struct update *u, const struct idx_row *row)
+{
+    if (u->follow->volume->corrupt == 0)
+        return false;
+    const uint8_t *record = read_record(u, u->fd[ARRIVAL_DAT], row);
+
+    if (record == NULL)
+        return true;
+    u->pending[ARRIVAL_DAT].n -= (size_t)record_bytes(u, row);
+    return !is_intact(u, row, record);
 }
 
 static int obtain(struct round *r, const struct idx_row *row, const uint8_t *fingerprint)
@@ -574,7 +632,8 @@ static int obtain(struct round *r, const struct idx_row *row, const uint8_t *fin
     struct update *u = r->update;
     struct idx_row found;
 
-    if (!u->follow->was_changed && has_same(r, r->ours, u->fd[ARRIVAL_DAT], row, fingerprint, &found))
+    if (!u->follow->was_changed && has_same(r, r->ours, u->fd[ARRIVAL_DAT], row, fingerprint, &found) &&
+        !is_stored_corrupt(u, &found))
         return 0;
     int rc = has_same(r, r->seeded, r->seed_fd, row, fingerprint, &found) ? copy_from_seed(r, &found) : DFS_ECORRUPT;
     if (rc != DFS_ECORRUPT)
@@ -676,25 +735,37 @@ static int judge_unreadable(struct round *r)
     return corrupt == 0 || u->follow->skips_corrupt ? 0 : failed(u, DFS_ECORRUPT, "a file is corrupt there");
 }
 
+static int guess_width(struct round *r)
+{
+    struct update *u = r->update;
+    unsigned width = idx_guess_width(bytes_of(r->rows.p, r->rows.n), u->source.version, u->source.bytes[ARRIVAL_DAT]);
+
+    if (width != 0)
+        u->next.history.source_width = u->source.width = width;
+    return r->rows.n % idx_row_bytes(u->source.width) == 0 ? 0 : failed(u, DFS_ECORRUPT, "its index is damaged");
+}
+
 static int run_round(struct update *u, uint64_t from, bool is_whole)
 {
     struct volume_history *h = &u->next.history;
     struct round r = {.update = u, .is_whole = is_whole, .seed_fd = -1};
     bool has_grown = is_whole || memcmp(h->source_bytes, u->source.bytes, sizeof h->source_bytes) != 0;
-    int rc = has_grown ? fetch_tail_crc(u, u->source.bytes, &h->source_tail_crc) : 0;
+    int rc = has_grown && !u->source.is_legacy ? fetch_tail_crc(u, u->source.bytes, &h->source_tail_crc) : 0;
 
     memcpy(h->source_bytes, u->source.bytes, sizeof h->source_bytes);
     if (rc == 0)
         rc = fetch_to_buffer(u, backup_suffixes[ARRIVAL_IDX], from, u->source.bytes[ARRIVAL_IDX], &r.rows);
+    if (rc == 0 && is_whole && u->source.is_legacy)
+        rc = guess_width(&r);
     if (rc == 0)
         rc = load_entries(&r);
     if (rc == 0)
         rc = judge_unreadable(&r);
-    if (rc == 0 && is_whole && u->follow->was_changed)
+    if (rc == 0 && is_whole && u->follow->was_changed && !u->source.is_legacy)
         rc = repair_in_place(&r);
     if (rc == 0 && is_whole) /* what cannot be read there is fetched */
         (void)seed_dirs_find(u->follow->seeds, &u->next, &r.seed_fd, &r.seeded);
-    if (rc == 0 && is_whole && (h->live_bytes > 0 || r.seeded != NULL))
+    if (rc == 0 && is_whole && !u->source.is_legacy && (h->live_bytes > 0 || r.seeded != NULL))
         rc = fetch_to_buffer(u, RAW_FINGERPRINTS_SUFFIX, 0, r.rows.n / idx_row_bytes(u->source.width) * RAW_FINGERPRINT_BYTES,
                              &r.fingerprints);
     if (rc == 0)
@@ -720,6 +791,8 @@ static int run_rounds(struct update *u)
     u->follow->why[0] = '\0';
     u->next.corrupt = is_whole ? 0 : u->next.corrupt;
     h->source_revision = u->source.revision;
+    if (u->source.width == 0) /* until a whole round has seen the index */
+        u->source.width = h->source_width == 5 ? 5 : 4;
     h->source_width = u->source.width;
     int rc = run_round(u, is_whole ? 0 : h->source_bytes[ARRIVAL_IDX], is_whole);
     for (unsigned i = 1; rc == 0 && u->unreadable.count > 0; i++) {
@@ -751,7 +824,7 @@ static int fetch_superblock(struct update *u, struct superblock *sb)
         rc = failed(u, DFS_ECORRUPT, "its superblock is damaged");
     if (rc != 0)
         return rc;
-    u->next.history = (struct volume_history){.file_id = point_volume_new_file_id()};
+    u->next.history = (struct volume_history){.file_id = point_volume_new_file_id(), .clean_revision = u->source.revision};
     u->next.crc[ARRIVAL_DAT] = u->next.crc[ARRIVAL_IDX] = 0;
     u->next.has_crc = 1;
     u->next.verified_s = clock_wall_s(); /* commit() reads all of it back */
@@ -792,6 +865,8 @@ static int open_files(struct update *u)
         rc = disk_open(path_of(u, i, path), u->is_new ? O_RDWR | O_CREAT | O_TRUNC : O_RDWR, &u->fd[i]);
     if (rc == 0)
         rc = u->is_new ? fetch_superblock(u, &sb) : superblock_read(u->fd[ARRIVAL_DAT], &sb);
+    if (rc == 0 && u->source.is_legacy)
+        u->source.version = sb.version;
     if (rc == 0 && sb.version != u->source.version)
         rc = failed(u, DFS_EVERSION, "the replica has another format version than the backup");
     return rc == 0 && u->follow->verifies && !u->is_new ? verify_files(u) : rc;

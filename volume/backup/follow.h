@@ -1,8 +1,10 @@
-/* Updates one volume of a backup with recovery points from one of its replicas, by appending only.
+/* Updates one volume of a backup from one of its replicas, by appending only.
  *
  * It appends the live records that it lacks, and a tombstone for each file that is gone.  Records that are already dead at the
  * source are not fetched, so the files never get a punched record.  If the replica has only grown, its new index entries say what
- * has changed.  Otherwise all its entries are compared by their fingerprints. */
+ * has changed.  Otherwise all its entries are compared by their fingerprints.  A server of SeaweedFS has none, and sends each file
+ * from its start.  So after any change its .dat is fetched whole, and the records that the backup has are dropped as they arrive.
+ */
 #ifndef DFS_VOLUME_BACKUP_FOLLOW_H
 #define DFS_VOLUME_BACKUP_FOLLOW_H
 
@@ -14,9 +16,11 @@ struct follow {
     const struct backup_dir *backup_dir;
     const struct seed_dirs *seeds;
     struct grpc_caller *caller;
-    bool compares;      /* compare all entries even if the replica has only grown */
-    bool verifies;      /* the same, and read the backup's files too */
-    bool skips_corrupt; /* no replica is intact; a corrupt file keeps its earlier version, if it has one */
+    bool compares;                               /* compare all entries even if the replica has only grown */
+    bool verifies;                               /* the same, and read the backup's files too */
+    bool skips_corrupt;                          /* no replica is intact; a corrupt file keeps its earlier version, if it has one */
+    void (*on_fetched)(void *arg, size_t bytes); /* on the caller's thread */
+    void *arg;
 
     struct backup_volume *volume; /* in and out; must have passed backup_dir_recover() */
 

@@ -24,7 +24,7 @@ struct server {
     struct addr addr;
     bool is_near;
     char name[ADDR_TEXT_MAX];
-    DfsPb__StampsResponse *stamps; /* NULL: it has not responded, or is too old for the call */
+    DfsPb__StampsResponse *stamps; /* NULL: it has not responded, or is one of SeaweedFS */
     uint64_t responded_ms;
 };
 
@@ -45,6 +45,8 @@ struct copy {
     struct job *jobs;
     size_t job_count, job_cap;
     atomic_bool is_full;
+    pthread_t main_thread;
+    _Atomic uint64_t fetched_bytes;
 
     /* of run_in_parallel() */
     void (*work)(struct copy *c, size_t index);
@@ -209,14 +211,25 @@ static bool seems_whole(const struct point_copy *k, const struct backup_volume *
 {
     const struct backup_dir *s = &k->dir->backup_dir;
 
-    return n->bytes[ARRIVAL_DAT] != 0 && n->state != VOLUME_OUTDATED &&
+    return n->bytes[ARRIVAL_DAT] != 0 && n->state != VOLUME_OUTDATED && n->swapping == 0 &&
            (!k->retries_corrupt || (check_lengths(s, n) == 0 && check_file(s, n, ARRIVAL_VIF) == 0));
 }
 
-static int plan_volume(struct copy *c, struct backup_volume *n, bool is_listed)
+static void show_progress(void *copy, size_t bytes)
+{
+    struct copy *c = copy;
+    uint64_t fetched_bytes = atomic_fetch_add(&c->fetched_bytes, bytes) + bytes;
+    struct console *console = c->result->dir->console;
+
+    if (pthread_equal(pthread_self(), c->main_thread))
+        console_progress(console, min_u64(fetched_bytes, console->total_bytes));
+}
+
+/* `listed` is the catalog's entry, or NULL. */
+static int plan_volume(struct copy *c, struct backup_volume *n, const struct backup_volume *listed)
 {
     const struct point_copy *k = c->result;
-    const struct server *s = is_listed ? choose_server(c, n) : NULL;
+    const struct server *s = listed != NULL ? choose_server(c, n) : NULL;
     bool compares = n->corrupt != 0 && k->retries_corrupt, is_whole = seems_whole(k, n);
     bool lacks_crc = n->bytes[ARRIVAL_DAT] != 0 && n->has_crc == 0; /* without one it would never be verified */
     bool verifies = k->verifies || lacks_crc || backup_dir_is_marked(&k->dir->backup_dir, n);
@@ -227,12 +240,17 @@ static int plan_volume(struct copy *c, struct backup_volume *n, bool is_listed)
         return 0;
     if (!ARRAY_RESERVE(c->jobs, c->job_cap, c->job_count + 1))
         return DFS_ENOMEM;
+    if (listed != NULL)
+        k->dir->console->total_bytes +=
+            listed->bytes[ARRIVAL_DAT] - min_u64(listed->bytes[ARRIVAL_DAT], n->history.source_bytes[ARRIVAL_DAT]);
     struct job *j = &c->jobs[c->job_count++];
     *j = (struct job){.follow = {.backup_dir = &k->dir->backup_dir,
                                  .seeds = k->seeds,
                                  .caller = k->catalog->caller,
                                  .compares = compares,
                                  .verifies = verifies,
+                                 .on_fetched = show_progress,
+                                 .arg = c,
                                  .volume = n},
                       .rc = DFS_EAGAIN};
     return s != NULL ? set_replicas(j, &s->addr, 1) : 0;
@@ -251,13 +269,13 @@ static int plan_all(struct copy *c)
     int rc = 0;
 
     for (struct backup_volume *n = d->backup_dir.volumes; n < d->backup_dir.volumes + d->backup_dir.count && rc == 0; n++) {
-        const struct backup_volume *listed = find_by_id(k->volumes, k->count, n->id);
+        const struct backup_volume *listed = catalog_find(k, n->id);
         bool was_gone = n->last_point != d->newest.number && !catalog_is_unavailable(k, n->id);
 
         if (listed != NULL ? strcmp(listed->collection, n->collection) != 0 : was_gone)
             n->state = VOLUME_GONE;
         else
-            rc = plan_volume(c, n, listed != NULL);
+            rc = plan_volume(c, n, listed);
     }
     return rc;
 }
@@ -370,7 +388,7 @@ static void report_all(struct copy *c)
 
 int point_copy_run(struct point_copy *k)
 {
-    struct copy c = {.result = k, .server_count = k->catalog->server_count};
+    struct copy c = {.result = k, .server_count = k->catalog->server_count, .main_thread = pthread_self()};
     int rc = backup_dir_add_missing(&k->dir->backup_dir, k->catalog->volumes, k->catalog->count);
 
     if (rc != 0 || (c.servers = calloc(c.server_count + 1, sizeof *c.servers)) == NULL)

@@ -18,6 +18,8 @@
 #include "volume/backup/point_space.h"
 #include "volume/backup/point_volume.h"
 
+#define DEFAULT_KEEP_S (UINT64_C(7) * 86400) /* of a new directory */
+
 static int cannot_write(const struct point_dir *d, int rc)
 {
     return console_error(d->console, "cannot write in '%s': %s", d->backup_dir.dir, dfs_err_text(rc));
@@ -242,9 +244,8 @@ int point_dir_open(struct point_dir *d, const char *dir)
 
     if (backup_dir_open(s, dir, true, d->console) != 0)
         return 1;
-    if (d->keep_s == 0 && s->info.keep_s != 0)
-        return console_error(d->console, "'%s' has recovery points, so each run needs -keep; the last one had %s", dir,
-                             phrase_span(s->info.keep_s).text);
+    if (!d->has_keep)
+        d->keep_s = s->info.restored_id[0] != '\0' ? s->info.keep_s : DEFAULT_KEEP_S;
     if (d->keep_s < s->info.keep_s && !d->accepts)
         return console_error(d->console, "the last run kept the recovery points for %s: to remove them earlier, add -accept",
                              phrase_span(s->info.keep_s).text);
@@ -348,6 +349,8 @@ static void record_last_point(struct point_dir *d, const struct point *p, const 
 
     s->info.last_point = p->number;
     s->info.last_point_s = p->time_s;
+    s->info.complete_s = p->complete_s;
+    s->info.key_ceiling = p->key_ceiling;
     snprintf(s->info.outdated_volumes, sizeof s->info.outdated_volumes, "%s", outdated_volumes);
     if (s->info.has_points != 0)
         d->is_info_unsaved = backup_dir_write_info(s) != 0;
@@ -382,11 +385,27 @@ int point_dir_add(struct point_dir *d, struct point *p, bool is_complete, const 
 
 /* ---- conversion ---- */
 
-static int add_first_point(struct point_dir *d)
+/* The state after a failed run is later than the last complete run.  Only dfs.backup's own time tells how much. */
+static uint64_t time_of_failed_run(const struct backup_dir *s, uint64_t run_s)
+{
+    char path[PATH_MAX];
+    struct stat st = {0};
+
+    snprintf(path, sizeof path, "%s/" BACKUP_INFO_NAME, s->dir);
+    (void)disk_stat(path, &st);
+    return max_u64(min_u64((uint64_t)st.st_mtime, run_s - 1), s->info.complete_s + 1);
+}
+
+/* A run without points has never waited for a volume, so the outage of a failed one counts as overdue, and a restore checks it. */
+static int add_first_point(struct point_dir *d, uint64_t time_s)
 {
     const struct backup_dir *s = &d->backup_dir;
-    struct point p = {.time_s = s->info.complete_s, .key_ceiling = s->info.key_ceiling};
+    const struct backup_info info = s->info;
+    struct point p = {.time_s = time_s, .key_ceiling = info.key_ceiling};
 
+    if (info.failed_run != 0)
+        p.outage_s = max_u64(time_s, POINT_OUTAGE_S + 1) - POINT_OUTAGE_S;
+    d->newest.complete_s = info.complete_s;
     for (enum saved_part part = 0; part < SAVED_PARTS; part++) {
         int rc = backup_dir_read_saved(s, part, &p.saved[part]);
 
@@ -395,52 +414,76 @@ static int add_first_point(struct point_dir *d)
             return console_error(d->console, "cannot read '%s/%s': %s", s->dir, backup_saved_names[part], dfs_err_text(rc));
         }
     }
-    return point_dir_add(d, &p, true, "");
+    return point_dir_add(d, &p, time_s == info.complete_s, info.outdated_volumes);
+}
+
+/* The conversion changes the files, so a restore after an interrupted one would take them for those of another run. */
+static int drop_fingerprints(struct backup_dir *s)
+{
+    s->info.volumes_fingerprint = 0;
+    memset(s->info.saved_fingerprints, 0, sizeof s->info.saved_fingerprints);
+    return s->count > 0 ? backup_dir_write_info(s) : 0;
+}
+
+static int convert_volume(const struct point_dir *d, struct backup_volume *n)
+{
+    const struct backup_dir *s = &d->backup_dir;
+    char path[PATH_MAX];
+    int rc = backup_dir_recover(s, n);
+
+    if (rc == 0)
+        rc = n->bytes[ARRIVAL_DAT] != 0 ? point_volume_adopt(s, n) : DFS_ECORRUPT;
+    if (rc == DFS_ECORRUPT || rc == DFS_ESHORT || rc == DFS_ENOTFOUND)
+        return console_error(d->console,
+                             "cannot convert volume %u, which is damaged in the backup (%s): move the files '%s' to another "
+                             "directory, and the next run fetches it again",
+                             n->id, dfs_err_text(rc), backup_dir_path(s, n, ".*", path));
+    return rc == 0 ? 0 : console_error(d->console, "cannot convert volume %u of the backup: %s", n->id, dfs_err_text(rc));
 }
 
 /* What the backup has becomes its first point.  Nothing counts until dfs.backup says so, so the points of an interrupted conversion
  * are removed. */
-static int convert(struct point_dir *d)
+static int convert(struct point_dir *d, uint64_t run_s)
 {
     struct backup_dir *s = &d->backup_dir;
+    bool is_complete = s->info.complete_s != 0 && s->info.failed_run == 0;
+    uint64_t time_s = is_complete ? s->info.complete_s : time_of_failed_run(s, run_s);
     char path[PATH_MAX];
     int rc = points_remove_all(s->dir);
 
     d->points.count = 0;
     if (rc == 0)
         rc = disk_mkdir(points_path(s->dir, "", path));
+    if (rc == 0)
+        rc = drop_fingerprints(s);
     if (rc != 0)
         return cannot_write(d, rc);
-    for (struct backup_volume *n = s->volumes; n < s->volumes + s->count; n++) {
-        if ((rc = backup_dir_recover(s, n)) == 0)
-            rc = n->bytes[ARRIVAL_DAT] != 0 ? point_volume_adopt(s, n) : DFS_ECORRUPT;
-        if (rc != 0)
-            return console_error(d->console,
-                                 "cannot convert volume %u of the backup: %s; a run with -verify and without -keep repairs it",
-                                 n->id, dfs_err_text(rc));
-    }
-    if (s->info.complete_s != 0 && add_first_point(d) != 0)
+    for (size_t i = 0; i < s->count; i++)
+        if (convert_volume(d, &s->volumes[i]) != 0)
+            return 1;
+    if ((s->count > 0 || is_complete) && add_first_point(d, time_s) != 0)
         return 1;
+    if (s->info.failed_run != 0)
+        s->info.failed_run = d->newest.number + 1;
     return (rc = disk_sync_folder(s->dir)) == 0 ? 0 : cannot_write(d, rc);
 }
 
-int point_dir_claim(struct point_dir *d, const struct backup_info *cluster, bool *is_foreign)
+int point_dir_claim(struct point_dir *d, const struct backup_info *cluster, uint64_t run_s, bool *is_foreign)
 {
     struct backup_dir *s = &d->backup_dir;
     const struct backup_info before = s->info;
-    struct backup_info next = before;
     char path[PATH_MAX];
 
-    *is_foreign = backup_info_claim(&next, cluster, s->dir, d->console) != 0;
-    if (*is_foreign || (before.has_points == 0 && convert(d) != 0))
+    *is_foreign = backup_info_claim(&s->info, cluster, s->dir, d->console) != 0;
+    if (*is_foreign || (before.has_points == 0 && convert(d, run_s) != 0)) {
+        s->info = before;
         return 1;
-    next.has_points = 1;
-    next.keep_s = d->keep_s;
-    next.key_ceiling = before.has_points != 0 ? before.key_ceiling : next.key_ceiling; /* each point has its own */
-    s->info = next;
-    d->is_info_unsaved |= before.has_points == 0 || before.keep_s != next.keep_s || before.max_volume_id != next.max_volume_id ||
-                          before.min_replicas != next.min_replicas || before.balance_mode != next.balance_mode ||
-                          strcmp(before.cluster_id, next.cluster_id) != 0;
+    }
+    s->info.has_points = 1;
+    s->info.keep_s = d->keep_s;
+    d->is_info_unsaved |= before.has_points == 0 || before.keep_s != d->keep_s || before.max_volume_id != s->info.max_volume_id ||
+                          before.min_replicas != s->info.min_replicas || before.balance_mode != s->info.balance_mode ||
+                          strcmp(before.cluster_id, s->info.cluster_id) != 0;
     int rc = save_claim(d);
     if (rc != 0 && (rc != DFS_ENOSPC || before.has_points == 0)) {
         s->info = before;

@@ -10,9 +10,10 @@
 struct point_dir {
     /* The caller sets these before the opening. */
     struct console *console;
-    uint64_t keep_s; /* 0: only the newest point is kept */
+    bool has_keep;   /* -keep; without it, the opening sets keep_s */
+    uint64_t keep_s; /* 0: only the newest point is kept, and those that it holds */
     bool accepts;    /* -accept */
-    const struct point_hooks *hooks;
+    const struct backup_hooks *hooks;
 
     /* The caller sets these for each run. */
     bool is_full;          /* it has failed for lack of space; point_dir_add() sets it too */
@@ -30,8 +31,9 @@ struct point_dir {
 /* Locks and reads the directory, which it creates if needed.  Always close it. */
 int point_dir_open(struct point_dir *d, const char *dir);
 void point_dir_close(struct point_dir *d);
-/* Records the cluster and its ids, and first converts a backup that has no points.  *is_foreign: it is of another cluster. */
-int point_dir_claim(struct point_dir *d, const struct backup_info *cluster, bool *is_foreign);
+/* Records the cluster and its ids, and first converts a backup that has no points.  run_s is the time of the run.  *is_foreign: the
+ * backup is of another cluster. */
+int point_dir_claim(struct point_dir *d, const struct backup_info *cluster, uint64_t run_s, bool *is_foreign);
 /* The time for a run that begins now.  It waits for the next second if the newest point has this one. */
 uint64_t point_dir_time(struct point_dir *d);
 /* The number that the next point gets. */

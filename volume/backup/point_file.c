@@ -254,12 +254,16 @@ int point_choose(const char *dir, uint64_t at_s, struct point *out, struct conso
     }
     uint64_t oldest_s = rc == 0 && found != 0 ? oldest_time(dir, &list, c) : 0;
     free(list.v);
-    if (rc != 0)
+    if (rc != 0 && rc != DFS_ENOTFOUND)
         return console_error(c, "cannot read the recovery points of '%s': %s", dir, dfs_err_text(rc));
     if (oldest_s != 0)
         return console_error(c, "no recovery point is as old as %s: the oldest is of %s", phrase_time(at_s).text,
                              phrase_time(oldest_s).text);
-    return found == 0 ? 0 : console_error(c, "'%s' has no intact recovery point", dir);
+    if (found == 0)
+        return 0;
+    *out = (struct point){0};
+    console_error(c, "'%s' has no intact recovery point", dir);
+    return DFS_ENOTFOUND;
 }
 
 int point_write(const char *dir, const struct point *p)

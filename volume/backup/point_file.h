@@ -79,7 +79,8 @@ int point_list_read(const char *dir, struct point_list *out);
  * disk_read_file().  Each sets listed->is_corrupt and is printed, except that DFS_EACCES is only printed, and that
  * DFS_ENOTFOUND (the point has just expired) and DFS_ENOMEM do neither.  The exit status stays as it is. */
 int point_read(const char *dir, struct point *listed, struct point *out, struct console *c);
-/* Reads the newest intact point whose time is at most at_s; 0 means any.  Returns 1 after printing an error. */
+/* Reads the newest intact point whose time is at most at_s; 0 means any.  After printing an error, it returns
+ * DFS_ENOTFOUND if no point is intact, and otherwise 1. */
 int point_choose(const char *dir, uint64_t at_s, struct point *out, struct console *c);
 /* Stores it atomically. */
 int point_write(const char *dir, const struct point *p);

@@ -129,7 +129,7 @@ int point_volume_punch(const struct backup_dir *s, struct backup_volume *n, cons
     struct holes holes = {0};
     struct idx_row *needed;
 
-    CHECK(r->volume == n && !r->is_index_changed && n->swapping == 0 && s->info.is_thinned != 0);
+    CHECK(r->volume == n && !r->is_index_changed && n->swapping == 0);
     int rc = live_records_list(r, &needed);
     if (rc == 0)
         rc = find_holes(r, needed, &holes);

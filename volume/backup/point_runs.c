@@ -25,7 +25,7 @@
 
 struct point_runs {
     const struct file_tool_options *options;
-    const struct point_hooks *hooks;
+    const struct backup_hooks *hooks;
     uint64_t every_s;
     struct console console;
     struct point_dir dir;
@@ -44,9 +44,11 @@ struct run {
     bool has_point;
 };
 
+/* The findings of the leader are about the points that an operator relies on. */
 static void publish_figures(struct point_runs *m)
 {
-    m->hooks->publish(m->hooks->arg, &m->figures);
+    if (m->dir.keep_s != 0)
+        m->hooks->publish(m->hooks->arg, &m->figures);
 }
 
 /* ---- one run ---- */
@@ -61,7 +63,7 @@ static int open_catalog(struct point_runs *m, struct run *r)
         return console_error(&m->console, "cannot query the masters: %s", k->why[0] != '\0' ? k->why : dfs_err_text(rc));
     if (k->servers == 0)
         return console_error(&m->console, "no volume server is up");
-    if (point_dir_claim(&m->dir, &k->ids, &m->is_foreign) != 0)
+    if (point_dir_claim(&m->dir, &k->ids, r->point.time_s, &m->is_foreign) != 0)
         return 1;
     snprintf(m->figures.id, sizeof m->figures.id, "%.*s", (int)BACKUP_ID_CHARS, m->dir.backup_dir.info.restored_id);
     publish_figures(m);
@@ -77,6 +79,9 @@ static int save_policies(struct point_runs *m, struct run *r)
         if (m->hooks->fetch_policies(m->options->masters, saved) == 0)
             return 0;
         console_error(&m->console, "the recovery point keeps the policies of the last one");
+    } else if (previous.n > 0 && m->every_s == 0) {
+        console_say(&m->console,
+                    "The masters have no policies, so they may have lost their state. The backup keeps the policies that it has.");
     }
     char *copy = previous.n > 0 ? malloc(previous.n) : NULL;
     if (copy != NULL)
@@ -178,7 +183,7 @@ static int save_journals(struct point_runs *m, struct point *p, enum journal_nee
     struct backup_dir *s = &m->dir.backup_dir;
     struct backup_lookup lookup = {.dir = s};
     struct pin_result result;
-    bool waits = p->outage_s != 0 && p->time_s - p->outage_s < POINT_OUTAGE_S;
+    bool waits = p->outage_s != 0 && (m->every_s == 0 || p->time_s - p->outage_s < POINT_OUTAGE_S);
     struct pin_terms terms = {.holds_back = waits && lacking == NEED_METADATA,
                               .awaits_volumes = waits,
                               .is_overdue = p->time_s - refused_s >= POINT_OUTAGE_S,
@@ -224,6 +229,36 @@ static void list_outdated(const struct point_runs *m, const struct run *r, char 
     free(ids);
 }
 
+static bool may_prune(struct point_runs *m, struct run *r, uint32_t volume_id)
+{
+    bool was_emptied;
+    int rc = catalog_was_emptied(&r->catalog, volume_id, &was_emptied);
+
+    if (rc != 0)
+        console_error(&m->console, "cannot ask the masters why volume %u is gone: %s", volume_id, dfs_err_text(rc));
+    return was_emptied || (m->options->prune && m->console.status == 0);
+}
+
+/* A lost volume can look like a deleted one, and with -keep 0 no earlier point would have it. */
+static void keep_gone_volumes(struct point_runs *m, struct run *r)
+{
+    struct backup_dir *s = &m->dir.backup_dir;
+
+    for (struct backup_volume *n = s->volumes; n < s->volumes + s->count; n++) {
+        const struct backup_volume *listed = catalog_find(&r->catalog, n->id);
+        bool is_replaced = listed != NULL && strcmp(listed->collection, n->collection) != 0; /* a point has each id once */
+
+        if (n->state != VOLUME_GONE || n->bytes[ARRIVAL_DAT] == 0 || n->last_point != m->dir.newest.number || is_replaced)
+            continue;
+        if (may_prune(m, r, n->id)) {
+            console_say(&m->console, "The cluster no longer has volume %u. It is removed.", n->id);
+        } else {
+            console_say(&m->console, "The cluster no longer has volume %u. It is kept until a run with -prune succeeds.", n->id);
+            n->state = VOLUME_OUTDATED;
+        }
+    }
+}
+
 static int add_point(struct point_runs *m, struct run *r)
 {
     const struct point *newest = &m->dir.newest;
@@ -241,6 +276,8 @@ static int add_point(struct point_runs *m, struct run *r)
         set_refused(m, refused_s);
         return 1;
     }
+    if (m->dir.keep_s == 0)
+        keep_gone_volumes(m, r);
     bool is_complete = m->console.status == 0;
     p->key_ceiling = max_u64(max_u64(r->catalog.ids.key_ceiling, newest->key_ceiling), m->dir.backup_dir.info.key_ceiling);
     if (point_dir_add(&m->dir, p, is_complete, outdated) != 0)
@@ -272,6 +309,7 @@ static void say_outcome(struct point_runs *m, const struct run *r)
 {
     struct console *c = &m->console;
     bool is_complete = r->has_point && m->dir.newest.complete_s == m->dir.newest.time_s;
+    char subject[128] = "backup";
 
     if (m->options->json && r->has_point)
         outcome_print_backup(&(struct backup_outcome){.time_s = m->dir.newest.time_s,
@@ -287,10 +325,11 @@ static void say_outcome(struct point_runs *m, const struct run *r)
     m->hooks->describe(m->hooks->arg);
     if (r->copy.seeded_bytes > 0)
         console_say(c, "This run took %" PRIu64 " bytes from the old data directories.", r->copy.seeded_bytes);
-    console_say(c, "The recovery point of %s is %s: %s up to date, with %s. This run fetched %" PRIu64 " bytes.",
-                phrase_time(m->dir.newest.time_s).text, is_complete ? "complete" : "NOT complete",
-                phrase_count(r->copy.volumes, "volume is", "volumes are").text, phrase_bytes(r->copy.bytes).text,
-                r->copy.fetched_bytes);
+    if (m->options->keep_s != 0 || m->every_s != 0)
+        snprintf(subject, sizeof subject, "recovery point of %s", phrase_time(m->dir.newest.time_s).text);
+    console_say(c, "The %s is %s: %s up to date, with %s. This run fetched %" PRIu64 " bytes.", subject,
+                is_complete ? "complete" : "NOT complete", phrase_count(r->copy.volumes, "volume is", "volumes are").text,
+                phrase_bytes(r->copy.bytes).text, r->copy.fetched_bytes);
 }
 
 static void watch_space(struct point_runs *m)
@@ -300,9 +339,9 @@ static void watch_space(struct point_runs *m)
     m->figures.is_space_low = point_space_is_low(&m->dir);
     m->figures.free_bytes = point_space_free_bytes(&m->dir);
     if (m->figures.is_space_low && !was_low)
-        console_say(&m->console,
-                    "The backup's disk is nearly full, with %s free. Add space, or run with a shorter -keep and -accept.",
-                    phrase_bytes(m->figures.free_bytes).text);
+        console_say(&m->console, "The backup's disk is nearly full, with %s free. Add space%s.",
+                    phrase_bytes(m->figures.free_bytes).text,
+                    m->dir.keep_s != 0 ? ", or run with a shorter -keep and -accept" : "");
 }
 
 /* Returns whether the run has failed for lack of space, and has then freed some. */
@@ -323,7 +362,8 @@ static bool run_once(struct point_runs *m)
     console_clear(c);
     m->hooks->end(m->hooks->arg, r.has_point);
     uint64_t free_bytes = point_space_free_bytes(&m->dir);
-    if (r.copy.source_s != 0) /* also after a failure, because the disk may be full */
+    /* Also after a failure, because the disk may be full.  The servers of SeaweedFS do not tell their time. */
+    if (r.copy.source_s != 0 || (r.has_point && c->status == 0))
         point_dir_tidy(&m->dir, r.copy.source_s, m->every_s != 0 ? r.began_ms + m->every_s * 1000 : UINT64_MAX);
     bool has_made_room = m->dir.is_full && point_space_free_bytes(&m->dir) > free_bytes;
     if (!has_made_room)
@@ -387,6 +427,8 @@ static int run_in(struct point_runs *m, const char *dir)
     cluster_clock_start(CLOCK_ALONE, 0);
     if (point_dir_open(&m->dir, dir) != 0)
         return 1;
+    if (m->every_s != 0 && m->dir.keep_s == 0)
+        return console_error(&m->console, "'%s' keeps only its newest state, so -every needs -keep", dir);
     m->figures.has_point = newest->number != 0;
     m->figures.point_ms = mono_ms_at(newest->time_s);
     m->figures.complete_ms = mono_ms_at(newest->complete_s != 0 ? newest->complete_s : newest->time_s);
@@ -400,27 +442,29 @@ static int run_in(struct point_runs *m, const char *dir)
     return m->console.status;
 }
 
-bool backup_has_points(const char *dir)
+static bool has_points(const char *dir)
 {
     struct backup_info info;
 
     return backup_dir_read_info(dir, &info) == 0 && info.has_points != 0;
 }
 
-int points_main(const struct file_tool_options *o, const struct point_hooks *hooks, const char *dir)
+int backup_main(const struct file_tool_options *o, const struct backup_hooks *hooks, const char *dir)
 {
     struct point_runs m = {.options = o, .hooks = hooks, .every_s = o->every_s};
+    bool has_keep = o->keep[0] != '\0';
     int status = 1;
 
     if (console_start(&m.console, "backup") != 0)
         return 1;
     if (o->list)
         return point_dir_print(dir, o->json, &m.console);
-    if (o->accept && o->keep_s == 0)
+    if (o->accept && !has_keep && o->every_s == 0)
         return point_dir_accept(dir, &m.console);
-    if (o->verify && o->every_s == 0 && !o->accept && backup_has_points(dir) && point_verify_is_beside(dir))
+    if (o->verify && o->every_s == 0 && !o->accept && has_points(dir) && point_verify_is_beside(dir))
         return point_verify_beside(dir, &m.console);
-    m.dir = (struct point_dir){.console = &m.console, .keep_s = o->keep_s, .accepts = o->accept, .hooks = hooks};
+    m.dir =
+        (struct point_dir){.console = &m.console, .has_keep = has_keep, .keep_s = o->keep_s, .accepts = o->accept, .hooks = hooks};
     if (o->seeds[0] == '\0' || seed_dirs_open(&m.seeds, o->seeds, &m.console) == 0) {
         status = run_in(&m, dir);
         point_dir_close(&m.dir);

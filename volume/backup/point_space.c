@@ -194,16 +194,6 @@ static void remove_unlisted(struct reclaim *r)
     s->count = kept;
 }
 
-static int mark_thinned(struct backup_dir *s)
-{
-    if (s->info.is_thinned != 0)
-        return 0;
-    s->info.is_thinned = 1;
-    int rc = backup_dir_write_info(s);
-    s->info.is_thinned = rc == 0;
-    return rc;
-}
-
 static bool has_room(const struct reclaim *r, const struct live_records *records)
 {
     return point_space_free_bytes(r->dir) >= records->needed_bytes + records->needed_rows * POINT_ROW_BYTES + METADATA_BYTES;
@@ -214,8 +204,6 @@ static int rewrite(struct reclaim *r, struct backup_volume *n, const struct live
     struct backup_dir *s = &r->dir->backup_dir;
     int rc = sync_points(s);
 
-    if (rc == 0)
-        rc = mark_thinned(s);
     if (rc != 0)
         return rc;
     if (has_room(r, records)) {
@@ -240,6 +228,8 @@ static bool is_worth_rewriting(const struct reclaim *r, const struct backup_volu
 
     if (n->cannot_compact || needed_bytes >= bytes)
         return false;
+    if (r->dir->keep_s == 0 && n->history.source_revision != n->history.clean_revision) /* what a vacuum or a purge has erased */
+        return true;
     return n->history.has_holes != 0 || (bytes - needed_bytes) * 100 >= bytes * r->dead_percent;
 }
 

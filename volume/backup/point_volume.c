@@ -76,8 +76,9 @@ int point_volume_adopt(const struct backup_dir *s, struct backup_volume *n)
     if (rc == 0)
         rc = live_records_mark(&r, &(struct volume_state){.rows = r.count}, 1);
     if (rc == 0)
-        next.history =
-            (struct volume_history){.file_id = point_volume_new_file_id(), .live_bytes = r.needed_bytes - superblock_end(&r.sb)};
+        next.history = (struct volume_history){.file_id = point_volume_new_file_id(),
+                                               .clean_revision = n->revision,
+                                               .live_bytes = r.needed_bytes - superblock_end(&r.sb)};
     live_records_close(&r);
     return finish(s, n, &next, rc);
 }
@@ -164,13 +165,14 @@ int point_volume_compact(const struct backup_dir *s, struct backup_volume *n, co
     struct new_files f = {.next = *n, .fd = {-1, -1}};
     struct volume_history *h = &f.next.history;
 
-    CHECK(r->volume == n && n->swapping == 0 && s->info.is_thinned != 0);
+    CHECK(r->volume == n && n->swapping == 0);
     CHECK(memcmp(n->bytes, n->stored_bytes, sizeof n->bytes) == 0);
     h->compactions++;
     h->compacted_rows = h->dropped_rows + r->count;
     h->dropped_rows += r->count - r->needed_rows;
     h->dropped_bytes += n->bytes[ARRIVAL_DAT] - r->needed_bytes;
     h->has_holes = 0;
+    h->clean_revision = h->source_revision;
     int rc = shorten_points(r, lengths, count);
     if (rc == 0)
         rc = write_files(s, &f, r);

@@ -169,7 +169,7 @@ static bool may_lose_better_point(const struct backup_dir *s)
 {
     const struct point *p = &s->point;
 
-    if (p->complete_s == p->time_s)
+    if (p->complete_s == p->time_s || p->number == 1)
         return false;
     if (point_has_loss(p))
         return true;

@@ -165,6 +165,8 @@ static const char *find_doubt(const struct restore_plan *p)
     const struct point *point = &s->point;
     uint64_t complete_s = point->number != 0 ? point->complete_s : s->info.complete_s;
 
+    if (s->info.has_points != 0 && point->number == 0)
+        return "without a recovery point, the volumes can only be restored as they are, and without the policies";
     if (complete_s == 0)
         return "no run of this backup was complete: files, disks, buckets or file systems may be missing";
     if (p->options->in_place && point->number != 0 && !is_at_newest_point(s))
@@ -176,12 +178,10 @@ static const char *find_doubt(const struct restore_plan *p)
     return NULL;
 }
 
-/* A backup without points does not record why its last run has failed. */
+/* A single run does not record why it has failed. */
 static bool may_have_found_damage(const struct backup_dir *s)
 {
-    if (s->point.number == 0)
-        return s->info.failed_run != 0;
-    return point_has_loss(&s->point) || point_ends_wait(&s->point, s->info.refused_s);
+    return s->info.failed_run == s->point.number + 1 || point_has_loss(&s->point) || point_ends_wait(&s->point, s->info.refused_s);
 }
 
 /* ---- the plan ---- */

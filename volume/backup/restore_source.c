@@ -173,6 +173,7 @@ static void describe_volume(struct restore_source *s, size_t index)
 int restore_source_init(struct restore_source *s, const struct backup_dir *backup_dir)
 {
     *s = (struct restore_source){.dir = backup_dir->dir,
+                                 .has_point = backup_dir->point.number != 0,
                                  .key_ceiling = backup_dir->info.key_ceiling,
                                  .max_volume_id = (uint32_t)backup_dir->info.max_volume_id,
                                  .min_replicas = backup_dir->info.min_replicas,

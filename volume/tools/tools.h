@@ -18,7 +18,7 @@ struct file_tool_options {
     const char *volumes;                   /* "3,7-12"; "" = all */
     const char *keep, *every, *seeds, *at; /* as on the command line; "" = not given */
     uint64_t at_s;                         /* `at` in Unix seconds; 0 = the newest recovery point */
-    uint64_t keep_s, every_s;              /* parsed; 0 = not given */
+    uint64_t keep_s, every_s;              /* parsed; 0 also if not given */
     const char *accept_loss;               /* for restore: names, separated by commas */
     uint32_t metrics_port;
     const char *metrics_ip;
@@ -60,21 +60,6 @@ enum journal_need {
     NEED_NOTHING,
     NEED_CONTENT,  /* the data of some tenants */
     NEED_METADATA, /* roots, block maps and tables, without which no journal can be checked */
-};
-
-/* How a backup includes journals, whose needles change while the volumes are copied.  Each hook runs while the backup directory is
- * locked, and prints its own errors. */
-struct backup_hooks {
-    void *arg;
-    /* Runs before the volumes are listed.  `id` identifies the backup directory.  Returns whether there are journals to save. */
-    bool (*begin)(void *arg, struct console *c, const char *dir, const char *id, bool masters_have_journals);
-    enum journal_need (*needs)(void *arg, const char *collection);
-    /* Saves them.  `lacking` is the most that they may need of the volumes that are not up to date in the backup. */
-    void (*end)(void *arg, enum journal_need lacking, struct backup_lookup *lookup);
-    /* Runs last, after any outcome. */
-    void (*close)(void *arg);
-    /* Runs before the volumes are copied, and saves the collections' policies.  Returns the exit status. */
-    int (*save_policies)(const char *masters, const char *dir, bool masters_have_policies);
 };
 
 #define BACKUP_ID_CHARS 8u
@@ -125,9 +110,9 @@ struct mirror_figures {
     char trouble[FIRST_ERROR_MAX];
 };
 
-/* The same for a backup with recovery points.  cli/backup/pin_set.h describes the first four.  An error on the console makes the
- * point incomplete. */
-struct point_hooks {
+/* How a backup includes journals, whose needles change while the volumes are copied.  cli/backup/pin_set.h describes the first four
+ * hooks.  Each prints its own errors, and an error on the console makes the point incomplete. */
+struct backup_hooks {
     void *arg;
     int (*begin)(void *arg, struct console *c, const char *id, struct bytes previous, bool masters_have_journals);
     enum journal_need (*needs)(void *arg, const char *collection);
@@ -168,6 +153,7 @@ struct restore_source {
     size_t count;
     uint32_t *missing; /* the ids of the volumes that the backup should have too, and whose loss is not accepted */
     size_t missing_count;
+    bool has_point;        /* false: the directory has no recovery points, or none that can be read */
     bool may_lack_needles; /* the run may have found a journal damaged in the cluster, or has left one as it was */
 
     /* private */
@@ -245,16 +231,12 @@ void restore_note_start(const char *dir);
 /* For a restore with an invalid command line: keeps servers off those of its directories that are empty. */
 void restore_mark_failed(const struct file_tool_options *o, const struct restore_hooks *hooks);
 
-/* argv: the backup directory. */
-int backup_main(const struct file_tool_options *o, const struct backup_hooks *hooks, int argc, char **argv);
+/* dfs backup, whose options have been checked.  With -every, only a signal or a failed start ends it. */
+int backup_main(const struct file_tool_options *o, const struct backup_hooks *hooks, const char *dir);
 /* dfs restore -dir, whose options have been checked. */
 int restore_main(const struct file_tool_options *o, const struct restore_hooks *hooks, const char *backup);
 /* dfs restore -inPlace.  If it is interrupted, no server and no backup can use the directory until it has run again. */
 int promote_main(const struct file_tool_options *o, const struct restore_hooks *hooks, const char *dir);
-/* dfs backup with recovery points, whose options have been checked.  With -every, only a signal or a failed start ends it. */
-int points_main(const struct file_tool_options *o, const struct point_hooks *hooks, const char *dir);
-/* Whether the directory is a backup with recovery points. */
-bool backup_has_points(const char *dir);
 
 #define COLLECTION_SCAN_WHY_MAX 800u
 

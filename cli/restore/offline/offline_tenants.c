@@ -3,7 +3,6 @@
 
 #include "cli/admin/tool_run.h"
 #include "cli/backup/backup_pins.h"
-#include "cli/backup/earlier_states.h"
 #include "cli/backup/point_holds.h"
 #include "cli/restore/offline/rollback.h"
 #include "cli/restore/saved_check.h"
@@ -139,11 +138,11 @@ static int list_damaged(struct plan *p)
     return p->states == NULL ? DFS_ENOMEM : rc;
 }
 
-/* Such a file system has advanced only for the sake of its keys.  Otherwise the backup would have kept its last whole state through
- * any loss (cli/backup/pin_set.c), and that state needs no consent. */
+/* Such a file system has advanced only for the sake of its keys.  Otherwise the run would have kept its last whole state
+ * (cli/backup/partition_choice.h), and that state needs no consent. */
 static bool has_only_newer_keys(const struct plan *p)
 {
-    return p->root->kind == JOURNAL_KIND_FS && !p->has_whole_tenant && earlier_states_exist(p->root);
+    return p->root->kind == JOURNAL_KIND_FS && !p->has_whole_tenant && backup_pins_have_earlier(p->root);
 }
 
 /* Adds the number of tenants that get this state to *found. */
@@ -386,7 +385,7 @@ int offline_tenants_name(struct earlier_tenants *earlier, struct restore_source 
 {
     struct backup_reader *reader = NULL;
     struct tenants list = {0};
-    bool may_be_damaged = source->may_lack_needles || earlier_states_exist(root);
+    bool may_be_damaged = source->may_lack_needles || backup_pins_have_earlier(root);
     int rc = backup_reader_of_source(source, &reader);
 
     if (rc == 0)

@@ -1,4 +1,4 @@
-"""The two kinds of backup.  A case that takes a Mode runs once for each."""
+"""A plain backup, which keeps only its newest state, and one that keeps earlier points.  A case that takes a Mode runs once for each."""
 import pathlib
 import struct
 
@@ -24,7 +24,7 @@ class Mode:
         return run(self.command_line(dfs, masters, directory), 2 * PATIENCE_S)
 
 
-PLAIN, POINTS = Mode('plain', []), Mode('points', ['-keep=1h'])
+PLAIN, POINTS = Mode('plain', ['-keep=0']), Mode('points', ['-keep=1h'])
 
 
 def in_both_modes(*cases):
@@ -34,8 +34,8 @@ def in_both_modes(*cases):
 
 
 def journals_file(directory):
-    """The file with the journals of the last run: its recovery point, or dfs.journals."""
-    return max(pathlib.Path(directory).glob('dfs.points/*[0-9]-*[0-9]'), default=pathlib.Path(directory, 'dfs.journals'))
+    """The file with the journals of the last run: its recovery point."""
+    return max(pathlib.Path(directory).glob('dfs.points/*[0-9]-*[0-9]'))
 
 
 def _journals_in(point):
@@ -46,14 +46,11 @@ def _journals_in(point):
 def read_journals(directory):
     """The saved journals of the last run; see cli/backup/saved.h."""
     data = journals_file(directory).read_bytes()
-    return data[_journals_in(data)] if data.startswith(b'DFSPOINT') else data
+    return data[_journals_in(data)]
 
 
 def write_journals(directory, journals):
     path = journals_file(directory)
-    if path.name == 'dfs.journals':
-        path.write_bytes(journals)
-        return
     point = bytearray(path.read_bytes()[:-4])
     point[_journals_in(point)] = journals
     struct.pack_into('>I', point, POINT_JOURNALS_LENGTH_AT, len(journals))

@@ -16,8 +16,7 @@ class PartSource(Mirror):
         self.mode, self.options = mode, list(options)
 
     def take(self):
-        keep = ['-keep=1h'] if self.mode == 'points' else []
-        self.must(*keep, *self.options)
+        self.must('-keep=1h' if self.mode == 'points' else '-keep=0', *self.options)
         return self
 
     def restore_line(self, *words):
