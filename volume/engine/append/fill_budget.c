@@ -5,15 +5,15 @@
 #include "net/sys/clock.h"
 
 /* Filling may take these fractions (1/n) of the CPUs, and of each directory's writer. */
-#define CPU_PART 16u
-#define WRITER_PART 2u
+#define CPU_PART        16u
+#define WRITER_PART     2u
 /* No byte is charged more, so that one stall of a virtual CPU cannot spend the budget. */
 #define NS_PER_BYTE_MAX 4u
 #define DEBT_ALLOWED_NS (FILL_BUDGET_FIRST_BYTES * NS_PER_BYTE_MAX)
 /* Writes that have to use the cache are charged too, and must not keep the others out long after their end. */
-#define DEBT_MAX_NS (2 * DEBT_ALLOWED_NS)
+#define DEBT_MAX_NS     (2 * DEBT_ALLOWED_NS)
 /* The latest write has this weight (1/n) in the average cost. */
-#define LATEST_PART 8u
+#define LATEST_PART     8u
 
 void fill_budget_init(struct fill_budget *b, uint64_t millicpus, uint32_t dir_count)
 {

@@ -11,13 +11,13 @@
 /* So many bytes fit into an unused budget, whatever they cost. */
 #define FILL_BUDGET_FIRST_BYTES ((uint64_t)16 << 20)
 /* Writes that find the budget spent leave it alone for so long, because caching a small part of them would help no reader. */
-#define FILL_BUDGET_PAUSE_MS 4000u
+#define FILL_BUDGET_PAUSE_MS    4000u
 
 /* All fields are private. */
 struct fill_budget {
-    uint64_t ns_per_ms;            /* the rate at which the debt is paid */
+    uint64_t ns_per_ms; /* the rate at which the debt is paid */
     uint64_t debt_ns, debt_at_ms;
-    uint64_t ns_per_kb;            /* what recent writes have cost */
+    uint64_t ns_per_kb; /* what recent writes have cost */
     uint64_t paused_until_ms;
 };
 
