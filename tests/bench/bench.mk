@@ -1,6 +1,7 @@
 # The benchmarks.  The Makefile at the top of the tree includes this file.
 # Baselines and tools for the benchmarks.  They are not part of dfs.
-BENCH_BIN := $(B)/tests/bench/floor $(B)/tests/bench/grow_map $(B)/tests/bench/make_volume $(B)/tests/bench/small_files
+BENCH_BIN := $(B)/tests/bench/floor $(B)/tests/bench/grow_map $(B)/tests/bench/make_volume $(B)/tests/bench/small_files \
+	$(B)/tests/bench/write_floor
 FILL_BIN := $(B)/tests/bench/fill_disk $(B)/tests/bench/fill_names
 $(FILL_BIN): tests/bench/fill.h
 $(BENCH_BIN) $(FILL_BIN): $(B)/tests/bench/%: tests/bench/%.c $(LIBDFS)
@@ -24,7 +25,7 @@ build/openssl/lib/libssl.so.3:
 
 # For OPTIONS, see figures.py -h.  Only this target changes the published pages.  The others write theirs into build/bench.
 # SeaweedFS is fetched and the last release is built beforehand, because each section has a time limit.
-figures: deps-reference ## measure all published figures, and write the pages of bench/ and the README's table (75 minutes, as root); it resumes
+figures: deps-reference ## measure all published figures, and write the pages of bench/ and the README's table (80 minutes, as root); it resumes
 	@$(SUBMAKE) -s build/openssl/lib/libssl.so.3 || echo "continuing with the OpenSSL of this system" >&2
 	@$(SUBMAKE) dfs simulator $(BENCH_BIN) $(FILL_BIN) $(B)/tests/bench/raid10 $(B)/tests/bench/wan
 	@cd tests && python3 -c 'from kit import release, system; system.weed_binary(); release.released_program(release.LAST_RELEASE, True)'
@@ -41,6 +42,12 @@ bench-production: deps-bench ## compare three nodes on modelled RAID10 arrays (a
 bench-arrays: deps-bench ## measure the share of the platters' rate that large writes get (40 minutes, as root)
 	@$(SUBMAKE) dfs $(B)/tests/bench/raid10
 	@python3 tests/bench/arrays.py --build $(B) $(BASELINE_DFS:%=--baseline %) $(OPTIONS)
+
+# For OPTIONS, see large_writes.py -h.
+bench-large-writes: deps-reference ## compare large writes with the last release, the best peers and a floor (8 minutes, as root)
+	@$(SUBMAKE) -s build/openssl/lib/libssl.so.3 || echo "continuing with the OpenSSL of this system" >&2
+	@$(SUBMAKE) dfs $(B)/tests/bench/raid10 $(B)/tests/bench/write_floor
+	@python3 tests/bench/large_writes.py --build $(B) $(BASELINE_DFS:%=--baseline %) $(OPTIONS)
 
 # For OPTIONS, see fairness.py -h.
 bench-fairness: ## measure a busy tenant's effect on others, overload and repair (9 minutes, as root)

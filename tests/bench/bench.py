@@ -66,8 +66,8 @@ def by_wrk_get(setup, sizes, kind, size, connections):
     try:
         if kind not in ('nginx', 'floor'):
             clients.dfs_benchmark(setup, server, 'write', size, count, 16)
-            # what was written past the page cache is hot only once it has been read
-            clients.dfs_benchmark(setup, server, 'read', size, count, 16, ['-readSequentially'])
+            for _ in range(4):  # what was written past the page cache may be hot only after several reads
+                clients.dfs_benchmark(setup, server, 'read', size, count, 16, ['-readSequentially'])
         settle_needles(setup)
         lines = os.path.join(setup.data, 'list.txt')
         # one pass unmeasured: caches of descriptors and pages are warm for all

@@ -17,6 +17,7 @@ TITLES = {'SIZES.md': 'Costs that grow with the size of a store', 'FILE-BUCKETS.
 GUIDE, GUIDE_HEADER = 'docs/benchmarks.md', '| page | what it measures |\n| --- | --- |\n'
 SUBJECTS = {'RESULTS.md': 'one node, compared with other systems',
             'PRODUCTION.md': 'the recommended deployment, compared with other systems',
+            'LARGE-WRITES.md': 'large writes, compared with the best other system for each load',
             'SCALE.md': 'clusters of up to twelve nodes',
             'REGIONS.md': 'a cluster in several data centers',
             'ARRAYS.md': 'large writes to RAID arrays',

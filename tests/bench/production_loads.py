@@ -87,12 +87,12 @@ def curl(system, method, names, *options):
     return lambda: system.command(*argv)
 
 
-def wrk(system, seconds, method, names, size, connections):
+def wrk(system, seconds, method, names, size, connections, bucket=BUCKET):
     s3 = system.s3_client()
     headers = {'content-length': size or None, 'x-amz-content-sha256': UNSIGNED}
     heads = system.home / f'{names[0]}.heads'
     # One thread of s3.lua sends every second request.
-    heads.write_bytes(b''.join(2 * s3.prepare(method, BUCKET, name, headers=headers).head() for name in names))
+    heads.write_bytes(b''.join(2 * s3.prepare(method, bucket, name, headers=headers).head() for name in names))
     argv = clients.wrk_argv('s3.lua', system.s3_url, connections, seconds, [heads, size], threads=1)
     env = clients.wrk_env(system.home, f'{names[0]}.json')
 
@@ -123,15 +123,15 @@ def s3_get_cold(system, seconds, size):
 
 def s3_get_repeated(system, seconds, size, connections):
     names = stored_objects(system, seconds, size)[:32]
-    for _ in range(2):  # a server may cache only what is read twice
+    for _ in range(4):  # a server may cache only what is read several times
         curl(system, 'GET', names)()
     return wrk(system, seconds, 'GET', names, 0, connections)
 
 
-def s3_put(system, seconds, size, connections):
+def s3_put(system, seconds, size, connections, bucket=BUCKET):
     if connections > 16:  # the handshakes are part of the load
         seconds *= 2
-    return wrk(system, seconds, 'PUT', object_names(os.urandom(4).hex(), seconds * OBJECTS_WRITTEN), size, connections)
+    return wrk(system, seconds, 'PUT', object_names(os.urandom(4).hex(), seconds * OBJECTS_WRITTEN), size, connections, bucket)
 
 
 # ---- mounts ----

@@ -23,6 +23,8 @@ S3_PORT = 8333
 BUCKET = 'bench'
 START_S = 60
 MINIO_RECONNECT_S = 2
+MINIO_ENVIRONMENT = {'MINIO_ROOT_USER': KEY.id, 'MINIO_ROOT_PASSWORD': KEY.secret, 'MINIO_UPDATE': 'off', 'MINIO_CALLHOME_ENABLE': 'off',
+                     'MINIO_BROWSER': 'off'}
 DISK_TESTS_S = 6  # after its start, dfs measures each disk three times
 
 
@@ -33,6 +35,7 @@ class System(contextlib.ExitStack):
     benchmark_options = ()  # of `dfs benchmark`
     uses_arrays = True
     mount_names = 'ab'
+    disk_used_mib = 0  # by loads that need new parts of a disk
 
     def __init__(self, site, options):
         super().__init__()
@@ -210,8 +213,7 @@ class Minio(System):
         (self.home / 'certs/CAs').mkdir(parents=True)
         for ours, theirs in ('ca.crt', 'CAs/ca.crt'), ('node.crt', 'public.crt'), ('node.key', 'private.key'):
             shutil.copy(self.home / 'tls' / ours, self.home / 'certs' / theirs)
-        self.env.update(MINIO_ROOT_USER=KEY.id, MINIO_ROOT_PASSWORD=KEY.secret, MINIO_UPDATE='off', MINIO_CALLHOME_ENABLE='off',
-                        MINIO_BROWSER='off', MINIO_CI_CD='1')
+        self.env.update(MINIO_ENVIRONMENT, MINIO_CI_CD='1')
         drives = [f'https://{machine.host}:{S3_PORT}{machine.data}' for machine in self.site.machines]
         for machine in self.site.machines:
             self.serve(machine, program('minio'), 'server', '--quiet', '--certs-dir=certs', f'--address={machine.host}:{S3_PORT}', *drives)

@@ -54,7 +54,7 @@ def s3_lines(what, test, clients, rate, cpu, headline=None):
 TABLES = [
     Table('S3', 's3',
           """wrk sends signed requests with unsigned payloads. Each server is one process, and starts empty in every round. MinIO flushes
-          too; SeaweedFS and Garage do not. Reads come from memory, and large objects are first read twice.
+          too; SeaweedFS and Garage do not. Reads come from memory, and large objects are first read four times.
           CPU is the server's time for one request, with what it still does afterwards, and less is better.
           The floor is the same client against nginx, which checks no signature, computes no hash and does not flush.""",
           'requests/s', ('SeaweedFS', 'MinIO', 'Garage'),

@@ -114,8 +114,8 @@ class Loads:
 
     def get_large(self, server):
         self.fill(LARGE)
-        with Client(self.address, KEY) as s3:  # a server may have written them past the page cache, and may cache only a second read
-            for name in 2 * self.keys(READ_OBJECTS[LARGE]):
+        with Client(self.address, KEY) as s3:  # a server may have written them past the page cache, and may cache only a fourth read
+            for name in 4 * self.keys(READ_OBJECTS[LARGE]):
                 s3.get(f'read{LARGE}', name).must()
         return self.load(server, 'get-4m', 8, 2 * self.o.scale, 0, LARGE)
 
