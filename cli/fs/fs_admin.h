@@ -5,8 +5,7 @@
 
 #include "cli/journal/partition_client.h"
 #include "conf/tool_options.h"
-#include "gateway/fs/base/call.h"
-#include "gateway/service/arena.h"
+#include "gateway/fs/admin/file_systems.h"
 
 struct fs_admin {
     struct partition_client client;
@@ -21,19 +20,17 @@ void fs_admin_close(struct fs_admin *a);
 /* Sets the error line, and returns rc. */
 #define fs_admin_fail(a, rc, ...) (journal_admin_fail(&(a)->client.admin, rc, __VA_ARGS__), (rc))
 
-/* entry: the file system that is called, or NULL for the list of them.  `out` may be NULL, and is set also after a positive error.
- * Every entry and file system in it is complete, and the result has the one that the call is documented to return. */
-int fs_admin_call(struct fs_admin *a, const Fs__Entry *entry, Fs__Call *call, Fs__Result **out);
-/* ENOENT. */
-int fs_admin_get_entry(struct fs_admin *a, const char *name, Fs__Entry **out);
-/* The entries are in (*out)->file_systems, the removed ones too. */
-int fs_admin_list_entries(struct fs_admin *a, Fs__Result **out);
-/* The result has file_system, in any state, and counters. */
-int fs_admin_get_file_system(struct fs_admin *a, const Fs__Entry *entry, Fs__Result **out);
+struct fs_caller fs_admin_caller(struct fs_admin *a);
+/* Short forms of the functions of gateway/fs/admin. */
+#define fs_admin_call(a, ...)            fs_caller_call(fs_admin_caller(a), __VA_ARGS__)
+#define fs_admin_get_entry(a, ...)       fs_find_entry(fs_admin_caller(a), __VA_ARGS__)
+#define fs_admin_list_entries(a, ...)    fs_list_entries(fs_admin_caller(a), __VA_ARGS__)
+#define fs_admin_get_file_system(a, ...) fs_read_file_system(fs_admin_caller(a), __VA_ARGS__)
+#define fs_admin_get_subvolume(a, ...)   fs_find_subvolume(fs_admin_caller(a), __VA_ARGS__)
+#define fs_admin_remove_entry(a, ...)    fs_free_name(fs_admin_caller(a), __VA_ARGS__)
+
 /* FS_REMOVED: the file system is not ACTIVE. */
 int fs_admin_require_active(struct fs_admin *a, const Fs__Entry *entry);
-/* The ACTIVE subvolume of that name, with its counters.  ENOENT. */
-int fs_admin_get_subvolume(struct fs_admin *a, const Fs__Entry *entry, const char *name, Fs__Subvolume **out);
 /* Calls visit() for the subvolumes of that name, or for all if it is empty, in the order of ListSubvolumes, and stops with its
  * first error.  Only one page is in memory at a time; the results of calls that visit() makes end with it. */
 int fs_admin_each_subvolume(struct fs_admin *a, const Fs__Entry *entry, const char *name,
@@ -43,7 +40,5 @@ int fs_admin_list_clients(struct fs_admin *a, const Fs__Entry *entry, uint64_t s
 int fs_admin_list_keys(struct fs_admin *a, const Fs__Entry *entry, uint64_t subvolume, Fs__Result *out);
 /* Changes the owner of one inode. */
 int fs_admin_set_owner(struct fs_admin *a, const Fs__Entry *entry, uint64_t inode, uint32_t uid, uint32_t gid);
-/* Frees the entry's name, after its partition has reported the file system as removed. */
-int fs_admin_remove_entry(struct fs_admin *a, Fs__Entry *entry);
 
 #endif

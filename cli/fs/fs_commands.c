@@ -29,8 +29,7 @@
 #include "net/text/jsonw.h"
 #include "net/text/reporter.h"
 
-#define CREATE_ATTEMPTS 3u
-#define SUBVOLUME_MODE  0755u
+#define SUBVOLUME_MODE 0755u
 
 static int out_of_memory(struct command_run *run)
 {
@@ -141,41 +140,11 @@ static int free_partitions(struct fs_admin *a)
     return rc;
 }
 
-/* FS_REMOVED or FS_OCCUPIED: the list was outdated and is corrected, so another attempt may succeed. */
-static int try_to_create(struct fs_admin *a, const char *name, Fs__CreateFileSystem *create)
-{
-    Fs__AddEntry *add = FS_MESSAGE(AddEntry, add_entry, .name = (char *)name);
-    Fs__Result *result;
-    int rc = fs_admin_call(a, NULL, FS_CALL(ADD_ENTRY, add_entry, add), &result);
-
-    if (rc == EMFILE)
-        return fs_admin_fail(a, rc,
-                             "the cluster has %u file systems, which is the limit. Removed ones count until they "
-                             "are deleted, which `dfs purge fs://NAME` begins at once",
-                             PARTITIONS_MAX - 1);
-    if (rc != 0 && rc != EEXIST)
-        return rc;
-    create->entry = result->entry;
-    rc = fs_admin_call(a, create->entry, FS_CALL(CREATE_FILE_SYSTEM, create_file_system, create), &result);
-    if (rc == FS_REMOVED && (rc = fs_admin_remove_entry(a, create->entry)) == 0)
-        return FS_REMOVED;
-    if (rc == 0 && (result->existed || create->entry->generation != 0)) /* the latter has completed an interrupted undo */
-        return fs_admin_fail(a, EEXIST, "the file system '%s' already exists", name);
-    return rc;
-}
-
 int fs_create(struct fs_admin *a, const char *name, Fs__CreateFileSystem *create)
 {
-    uint32_t attempts = 0;
     int rc = free_partitions(a);
 
-    if (rc != 0)
-        return rc;
-    create->format = FS_FORMAT_3;
-    do
-        rc = try_to_create(a, name, create);
-    while ((rc == FS_REMOVED || rc == FS_OCCUPIED) && ++attempts < CREATE_ATTEMPTS + PARTITIONS_MAX * (rc == FS_OCCUPIED));
-    return rc;
+    return rc != 0 ? rc : fs_create_file_system(fs_admin_caller(a), name, create);
 }
 
 static int create_file_system(struct command_run *run)

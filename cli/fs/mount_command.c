@@ -206,10 +206,14 @@ static struct mount_request *begin(struct awaited *a)
 /* Returns an errno. */
 static int await_start(struct mount_command *c)
 {
-    struct partition_client *client = &c->source.fs.client;
-    uint64_t left_ms = partition_client_announce_wait(client, &c->starting.outcome, "a gateway to open", c->text);
+    struct journal_admin *a = &c->source.fs.client.admin;
+    struct wait_notice notice = {.what = "a gateway to open", .name = c->text};
 
-    return sync_wait_for(client->admin.sync, &c->starting.outcome, left_ms) ? c->starting.outcome.rc : ETIMEDOUT;
+    wait_notice_begin(&notice, a->client.objects->loop, a->timeout_ms);
+    bool has_started = sync_wait_for(a->sync, &c->starting.outcome, a->timeout_ms);
+
+    wait_notice_end(&notice);
+    return has_started ? c->starting.outcome.rc : ETIMEDOUT;
 }
 
 /* Leaves the directory in `starting`.  Symbolic links are not followed.  Returns an errno. */

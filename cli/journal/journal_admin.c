@@ -2,7 +2,6 @@
 #include "cli/journal/journal_admin.h"
 
 #include <inttypes.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -51,22 +50,10 @@ struct hold {
     char error[JOURNAL_ERROR_MAX];
 };
 
-int journal_admin_fail(struct journal_admin *a, int rc, const char *fmt, ...)
-{
-    char line[sizeof a->error]; /* an argument may be the previous error */
-    va_list ap;
-
-    va_start(ap, fmt);
-    vsnprintf(line, sizeof line, fmt, ap);
-    va_end(ap);
-    memcpy(a->error, line, sizeof line);
-    return rc;
-}
-
 /* Takes over the result of an operation, whose error is empty if it did not start. */
 static int result(struct journal_admin *a, int rc, const char *error)
 {
-    return rc == 0 ? 0 : journal_admin_fail(a, rc, "%s", error[0] != '\0' ? error : dfs_err_text(rc));
+    return error_line_take(a->error, rc, error);
 }
 
 int journal_admin_open(struct journal_admin *a, const char *tool, const char *masters, uint32_t timeout_ms)

@@ -13,8 +13,9 @@
 #include "gateway/journal/root_ops.h"
 #include "gateway/map/map.h"
 #include "net/client/sync_client.h"
+#include "net/text/error_line.h"
 
-#define JOURNAL_ADMIN_ERROR_MAX 1024u
+#define JOURNAL_ADMIN_ERROR_MAX ERROR_LINE_MAX
 
 struct journal_admin {
     struct sync_client *sync;
@@ -38,7 +39,7 @@ struct journal_admin {
 int journal_admin_open(struct journal_admin *a, const char *tool, const char *masters, uint32_t timeout_ms);
 void journal_admin_close(struct journal_admin *a);
 /* Sets `error` and returns rc. */
-int journal_admin_fail(struct journal_admin *a, int rc, const char *fmt, ...) __attribute__((format(printf, 3, 4)));
+#define journal_admin_fail(a, rc, ...) error_line_set((a)->error, rc, __VA_ARGS__)
 /* Pauses between two attempts, because a script may have started the first gateway just now.  Returns false once all pauses add
  * up to the timeout or to 10 s.  Says once `why`, to a terminal after 2 s and to a log after 5 s. */
 bool journal_admin_wait_for_gateway(struct journal_admin *a, const char *why);

@@ -8,17 +8,11 @@
 
 #include "cli/journal/empty_partition.h"
 #include "cli/journal/needles.h"
+#include "gateway/map/partitions/partition_await.h"
 #include "needle/check.h"
 #include "needle/err.h"
 
 #define SLOW_CALL_MS 3000u
-
-struct blocking_call {
-    struct partition_call call;
-    struct partition_client *client;
-    struct bytes *response;
-    struct sync_wait outcome;
-};
 
 int partition_client_open(struct partition_client *c, const char *service, const char *tool, const char *masters,
                           uint32_t timeout_ms)
@@ -37,9 +31,10 @@ int partition_client_open(struct partition_client *c, const char *service, const
 
 void partition_client_close(struct partition_client *c)
 {
+    partitions_free(c->file_systems);
     partitions_free(c->partitions);
     free(c->response);
-    c->partitions = NULL;
+    c->partitions = c->file_systems = NULL;
     c->response = NULL;
     journal_admin_close(&c->admin);
 }
@@ -59,15 +54,6 @@ static int keep_response(struct partition_client *c, struct bytes response, stru
     return 0;
 }
 
-static void on_done(struct partition_call *call, int rc, struct bytes response)
-{
-    struct blocking_call *b = CONTAINER_OF(call, struct blocking_call, call);
-    struct partition_client *c = b->client;
-
-    rc = rc == 0 ? keep_response(c, response, b->response) : journal_admin_fail(&c->admin, rc, "%s", call->error);
-    sync_finish(&b->outcome, rc);
-}
-
 /* Reports a wrong address of the masters soon, and finds their admin port if they have one. */
 static int reach_masters(struct partition_client *c)
 {
@@ -77,29 +63,44 @@ static int reach_masters(struct partition_client *c)
     return rc == DFS_ENOTFOUND ? 0 : rc;
 }
 
-uint64_t partition_client_announce_wait(struct partition_client *c, struct sync_wait *w, const char *what, const char *name)
+static void announce(void *arg)
 {
-    uint64_t silent_ms = min_u64(c->admin.timeout_ms, SLOW_CALL_MS);
-    uint64_t left_ms = c->admin.timeout_ms - silent_ms;
+    const struct wait_notice *n = arg;
 
-    if (!sync_wait_for(c->admin.sync, w, silent_ms) && left_ms > 0 && isatty(STDERR_FILENO))
-        fprintf(stderr, "dfs: waiting for %s '%s'; `dfs status` shows why\n", what, name);
-    return left_ms;
+    if (isatty(STDERR_FILENO))
+        fprintf(stderr, "dfs: waiting for %s '%s'; `dfs status` shows why\n", n->what, n->name);
+}
+
+void wait_notice_begin(struct wait_notice *n, struct loop *loop, uint32_t timeout_ms)
+{
+    loop_timer_init(&n->timer, loop, announce, n);
+    if (timeout_ms > SLOW_CALL_MS)
+        loop_timer_set(&n->timer, SLOW_CALL_MS);
+}
+
+void wait_notice_end(struct wait_notice *n)
+{
+    loop_timer_release(&n->timer);
 }
 
 int partition_client_send(struct partition_client *c, struct partitions *partitions, const struct partition_call *call,
                           struct bytes *response)
 {
-    struct blocking_call b = {.call = *call, .client = c, .response = response};
+    struct partition_name name = partition_name(c->service, call->index);
+    struct wait_notice notice = {.what = "the gateway of the partition", .name = name.text};
+    struct loop *loop = c->admin.client.objects->loop;
+    struct partition_call limited = *call;
 
-    b.call.timeout_ms = c->admin.timeout_ms;
-    b.call.done = on_done;
-    int rc = partition_start(partitions, &b.call);
-    if (rc != 0)
-        return journal_admin_fail(&c->admin, rc, "cannot send the request: %s", dfs_err_text(rc));
-    (void)partition_client_announce_wait(c, &b.outcome, "the gateway of the partition",
-                                         partition_name(c->service, call->index).text);
-    return sync_await(c->admin.sync, &b.outcome, 0);
+    limited.timeout_ms = c->admin.timeout_ms;
+    wait_notice_begin(&notice, loop, limited.timeout_ms);
+    int rc = partition_await(loop, partitions, &limited, response, c->admin.error);
+
+    wait_notice_end(&notice);
+    if (rc == 0) {
+        free(c->response);
+        c->response = (char *)response->p;
+    }
+    return rc;
 }
 
 static int call_holder(struct partition_client *c, uint32_t index, struct bytes request, bool changes, struct bytes *response)

@@ -9,6 +9,7 @@
 struct partition_client {
     struct journal_admin admin;    /* also for other work on the cluster; admin.sync reads and deletes needles */
     struct partitions *partitions; /* partitions_view() is complete after the first call that succeeds */
+    struct partitions *file_systems; /* those that a client of S3 has opened for a file bucket, or NULL */
     /* The caller may set it.  This process then takes or creates a partition that has no holder, for one call at a time.  Such a
      * call has no ticket, so it must be safe to repeat. */
     bool takes_vacant;
@@ -34,8 +35,15 @@ int partition_client_call(struct partition_client *c, uint32_t index, struct byt
  * copy of the call, and does not look for the masters first. */
 int partition_client_send(struct partition_client *c, struct partitions *partitions, const struct partition_call *call,
                           struct bytes *response);
-/* Waits a few seconds for the operation.  Unless it or the timeout has ended, tells a terminal that the command is waiting for
- * `what`, followed by the quoted name.  Returns the rest of the timeout, in milliseconds. */
-uint64_t partition_client_announce_wait(struct partition_client *c, struct sync_wait *w, const char *what, const char *name);
+
+/* Tells a terminal after a few seconds that the command is waiting for `what`, followed by the quoted name. */
+struct wait_notice {
+    const char *what, *name;
+    struct loop_timer timer; /* private */
+};
+
+/* These two bracket a wait.  It says nothing if the timeout ends first. */
+void wait_notice_begin(struct wait_notice *n, struct loop *loop, uint32_t timeout_ms);
+void wait_notice_end(struct wait_notice *n);
 
 #endif

@@ -1,5 +1,5 @@
-/* Finds or creates the bucket that objects are restored to.  The steps are those of gateway/s3/api/buckets.c, with the rights of
- * the keys between them, so that a bucket which exists has all of its settings and rights. */
+/* Finds or creates the bucket that objects are restored to.  The rights of the keys are stored between its entry and its rows, so
+ * that a bucket which exists has all of its settings and rights. */
 #include <stdio.h>
 
 #include "cli/restore/bucket_copy.h"
@@ -7,9 +7,8 @@
 #include "cli/restore/file_bucket.h"
 #include "gateway/s3/base/bucket_collections.h"
 #include "gateway/s3/store/rows.h"
+#include "needle/check.h"
 #include "needle/err.h"
-
-#define CREATE_ATTEMPTS 3u
 
 struct creation {
     struct worker *worker;
@@ -17,9 +16,9 @@ struct creation {
     S3__Bucket *settings;
 };
 
-static int call(const struct creation *c, const S3__BucketEntry *bucket, S3__Call *request, S3__Result **out)
+static struct s3_caller caller_of(const struct creation *c)
 {
-    return holder_call(&c->worker->cluster.client, &c->worker->arena, bucket, request, out);
+    return holder_caller(&c->worker->cluster.client, &c->worker->arena);
 }
 
 /* A policy names its bucket, and a copy under another name must neither be public nor send events.  Lifecycle rules
@@ -86,16 +85,13 @@ static int choose_collections(const struct creation *c)
 static int note_other_collection(const struct creation *c)
 {
     S3__Bucket values = S3__BUCKET__INIT;
-    S3__SetBucket set = S3__SET_BUCKET__INIT;
     char *name = (char *)c->copy->collection;
 
     if (name == NULL || s3_names_collection(c->copy->target, name) || c->worker->run->options->dry_run)
         return 0;
     values.other_collections = &name;
     values.n_other_collections = 1;
-    set.setting = S3__SETTING__COLLECTIONS;
-    set.values = &values;
-    if (call(c, c->copy->target->entry, S3_CALL(SET_BUCKET, set_bucket, &set), NULL) != 0)
+    if (s3_admin_set_bucket(caller_of(c), c->copy->target->entry, S3__SETTING__COLLECTIONS, &values, NULL) != 0)
         return worker_call_failed(c->worker);
     printf("the bucket '%s' keeps its collection for other objects\n", c->copy->to.bucket);
     return 0;
@@ -113,9 +109,7 @@ static int take_collection_option(const struct creation *c)
 /* The key of the cluster that had this number in the backup, or NULL.  A later key with its name is another one. */
 static int find_key(const struct creation *c, struct arena *a, uint64_t number, S3__AccessKey **out)
 {
-    S3__Name name = S3__NAME__INIT;
-    S3__AccessKey *saved;
-    S3__Result *result;
+    S3__AccessKey *saved, *present;
     struct row_key k;
     struct bytes id;
     int rc = saved_map_get(c->copy->catalog, row_of_number(&k, ROW_KEY_NUMBER, number), a, &id);
@@ -128,27 +122,19 @@ static int find_key(const struct creation *c, struct arena *a, uint64_t number, 
     rc = saved_map_get_message(c->copy->catalog, row_of_text(&k, ROW_ACCESS_KEY, id), a, &s3__access_key__descriptor, &saved);
     if (rc != 0)
         return rc;
-    name.name = saved->name;
-    rc = holder_call(&c->worker->cluster.client, a, NULL, S3_CALL(GET_NAMED_KEY, get_named_key, &name), &result);
+    rc = s3_admin_get_named_key(holder_caller(&c->worker->cluster.client, a), saved->name, &present);
     if (rc == S3_INVALID_ACCESS_KEY_ID)
         return 0;
     if (rc != 0)
         return worker_call_failed(c->worker);
-    if (result->access_key != NULL && (result->access_key->number == number || strcmp(result->access_key->id, saved->id) == 0))
-        *out = result->access_key;
+    if (present->number == number || strcmp(present->id, saved->id) == 0)
+        *out = present;
     return 0;
 }
 
 static int set_right(const struct creation *c, const S3__AccessKey *key, S3__Right right)
 {
-    S3__SetPermit set = S3__SET_PERMIT__INIT;
-    S3__Permit permit = S3__PERMIT__INIT;
-
-    permit.bucket = c->settings->entry->id;
-    permit.right = right;
-    set.key_name = key->name;
-    set.permit = &permit;
-    if (call(c, NULL, S3_CALL(SET_PERMIT, set_permit, &set), NULL) != 0)
+    if (s3_admin_set_right(caller_of(c), key->name, c->settings->entry->id, right) != 0)
         return worker_call_failed(c->worker);
     return 0;
 }
@@ -165,57 +151,47 @@ static int restore_right(void *arg, struct arena *a, struct saved_row row)
     return set_right(arg, key, (S3__Right)be64_get(row.value.p));
 }
 
-/* Under its old name the bucket gets its creator and its rights again.  Otherwise only admin keys can use it. */
-static int add_entry(const struct creation *c, bool *existed)
-{
-    S3__AddEntry add = S3__ADD_ENTRY__INIT;
-    S3__AccessKey *creator = NULL;
-    S3__Result *result;
-    struct row_key k;
-    int rc = 0;
+struct rights_restore {
+    struct bucket_creation steps;
+    const struct creation *creation;
+    S3__AccessKey *creator;
+    int rc;
+};
 
-    if (!bucket_copy_renames(c->copy))
-        rc = find_key(c, &c->worker->arena, c->copy->source->entry->creator, &creator);
-    if (rc != 0)
-        return rc;
-    if (creator != NULL && (creator->admin || creator->may_create))
-        add.key_id = creator->id;
-    add.name = c->copy->to.bucket;
-    add.partitions = partitions_view(c->worker->cluster.client.partitions).count;
-    if (call(c, NULL, S3_CALL(ADD_ENTRY, add_entry, &add), &result) != 0 || result->n_entries != 1)
-        return worker_call_failed(c->worker);
-    c->settings->entry = result->entries[0];
-    *existed = result->existed;
-    if (bucket_copy_renames(c->copy))
-        return 0;
-    if (creator != NULL) /* it may have lost its right before the backup */
-        rc = set_right(c, creator, S3__RIGHT__NO_RIGHT);
-    if (rc != 0)
-        return rc;
-    return saved_map_each(c->copy->catalog, row_of_number(&k, ROW_PERMIT_INDEX, c->copy->source->entry->id), restore_right,
-                          (void *)c);
+static int restore_rights(struct bucket_creation *steps, S3__BucketEntry *entry)
+{
+    struct rights_restore *r = CONTAINER_OF(steps, struct rights_restore, steps);
+    const struct creation *c = r->creation;
+    struct row_key k;
+
+    c->settings->entry = entry;
+    if (r->creator != NULL) /* it may have lost its right before the backup */
+        r->rc = set_right(c, r->creator, S3__RIGHT__NO_RIGHT);
+    if (r->rc == 0)
+        r->rc = saved_map_each(c->copy->catalog, row_of_number(&k, ROW_PERMIT_INDEX, c->copy->source->entry->id), restore_right,
+                               (void *)c);
+    return r->rc;
 }
 
 /* For a bucket that a client's request has created with the defaults, when it met the new entry. */
 static int apply_settings(const struct creation *c, S3__Result **out)
 {
-    S3__SetBucket set = S3__SET_BUCKET__INIT;
     int rc = 0;
 
-    set.values = c->settings;
     for (unsigned i = 0; i < s3__setting__descriptor.n_values && rc == 0; i++) {
-        set.setting = (S3__Setting)s3__setting__descriptor.values[i].value;
-        if (set.setting == S3__SETTING__VERSIONING && c->settings->versioning == S3__VERSIONING__OFF)
+        S3__Setting setting = (S3__Setting)s3__setting__descriptor.values[i].value;
+
+        if (setting == S3__SETTING__VERSIONING && c->settings->versioning == S3__VERSIONING__OFF)
             continue;
-        if (set.setting == S3__SETTING__TRASH_REQUESTS && !c->settings->denies_trash_requests)
+        if (setting == S3__SETTING__TRASH_REQUESTS && !c->settings->denies_trash_requests)
             continue;
-        if (set.setting == S3__SETTING__LOCK && !c->settings->lock_enabled)
+        if (setting == S3__SETTING__LOCK && !c->settings->lock_enabled)
             continue;
-        if (set.setting == S3__SETTING__COLLECTIONS && c->settings->n_collections == 0)
+        if (setting == S3__SETTING__COLLECTIONS && c->settings->n_collections == 0)
             continue;
-        if (set.setting == S3__SETTING__IMPLICIT_DIRS && !c->settings->has_implicit_dirs)
+        if (setting == S3__SETTING__IMPLICIT_DIRS && !c->settings->has_implicit_dirs)
             continue;
-        rc = call(c, c->settings->entry, S3_CALL(SET_BUCKET, set_bucket, &set), out);
+        rc = s3_admin_set_bucket(caller_of(c), c->settings->entry, setting, c->settings, out);
     }
     return rc;
 }
@@ -228,27 +204,27 @@ static int take_target(const struct creation *c, const S3__Result *result)
     return 0;
 }
 
+/* Under its old name the bucket gets its creator and its rights again.  Otherwise only admin keys can use it. */
 static int create(const struct creation *c)
 {
-    for (uint32_t attempt = 0; attempt < CREATE_ATTEMPTS; attempt++) {
-        S3__Result *result;
-        bool had_entry;
-        int rc = add_entry(c, &had_entry);
+    struct rights_restore r = {.steps = {.name = c->copy->to.bucket, .settings = c->settings}, .creation = c};
+    int rc = 0;
 
-        if (rc != 0)
-            return rc;
-        rc = call(c, c->settings->entry, S3_CALL(CREATE_BUCKET, create_bucket, c->settings), &result);
-        if (rc == 0 && result->existed && !had_entry)
-            rc = apply_settings(c, &result);
-        c->copy->is_created = rc == 0 && !had_entry;
-        if (rc == 0)
-            return take_target(c, result);
-        if (rc == S3_NO_SUCH_BUCKET) /* the entry is that of a deleted bucket */
-            rc = call(c, NULL, S3_CALL(REMOVE_ENTRY, remove_entry, c->settings->entry), NULL);
-        if (rc != 0)
-            return worker_call_failed(c->worker);
+    if (!bucket_copy_renames(c->copy)) {
+        r.steps.on_entry = restore_rights;
+        rc = find_key(c, &c->worker->arena, c->copy->source->entry->creator, &r.creator);
     }
-    return worker_fail(c->worker, "somebody keeps deleting the bucket '%s'", c->copy->to.bucket);
+    if (rc != 0)
+        return rc;
+    if (r.creator != NULL && (r.creator->admin || r.creator->may_create))
+        r.steps.owner_id = r.creator->id;
+    rc = s3_admin_create_bucket(caller_of(c), &r.steps);
+    if (rc == 0 && r.steps.result->existed && !r.steps.had_entry)
+        rc = apply_settings(c, &r.steps.result);
+    if (rc != 0)
+        return r.rc != 0 ? r.rc : worker_call_failed(c->worker);
+    c->copy->is_created = !r.steps.had_entry;
+    return take_target(c, r.steps.result);
 }
 
 static void warn_if_settings_differ(const struct creation *c)
@@ -283,8 +259,6 @@ static int reject_files(struct worker *w, const S3__Bucket *bucket)
 int bucket_copy_open_target(struct worker *w, struct bucket_copy *b)
 {
     const struct creation c = {.worker = w, .copy = b, .settings = arena_alloc(&w->arena, sizeof(S3__Bucket))};
-    S3__Empty empty = S3__EMPTY__INIT;
-    S3__BucketEntry *entry;
     S3__Result *result;
 
     if (c.settings == NULL)
@@ -293,9 +267,7 @@ int bucket_copy_open_target(struct worker *w, struct bucket_copy *b)
     int rc = take_collection_option(&c);
     if (rc != 0)
         return rc;
-    rc = holder_get_entry(&w->cluster.client, &w->arena, b->to.bucket, &entry);
-    if (rc == 0)
-        rc = call(&c, entry, S3_CALL(GET_BUCKET, get_bucket, &empty), &result);
+    rc = s3_admin_find_bucket(caller_of(&c), b->to.bucket, &result);
     if (rc == 0) {
         rc = take_target(&c, result);
         if (rc == 0 && takes_no_objects(b))

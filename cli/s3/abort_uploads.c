@@ -90,7 +90,6 @@ int abort_uploads(struct command_run *run, const S3__BucketEntry *bucket, uint64
     bucket_client_init(&a.bucket, &run->client, &run->arena, bucket);
     int rc = bucket_client_each_upload(&a.bucket, visit_upload, &a);
 
-    bucket_client_close(&a.bucket);
     if (rc != 0)
         return rc;
     jsonw_put_u64(&run->json, run->options->dry_run ? "WouldAbort" : "Aborted", a.aborted.uploads);

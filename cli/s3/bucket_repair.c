@@ -3,7 +3,7 @@
 int bucket_relist(struct partition_client *c, struct arena *arena, S3__BucketEntry *own, S3__BucketEntry **listed)
 {
     S3__Repair repair = S3__REPAIR__INIT;
-    int rc = holder_call_for_entry(c, arena, S3_CALL(RELIST_ENTRY, relist_entry, own), listed);
+    int rc = s3_caller_call_for_entry(holder_caller(c, arena), S3_CALL(RELIST_ENTRY, relist_entry, own), listed);
 
     if (rc != 0)
         return rc;
@@ -16,17 +16,16 @@ int bucket_complete(struct partition_client *c, struct arena *arena, const char 
 {
     S3__Bucket bucket = S3__BUCKET__INIT;
     S3__Result *result = NULL;
-    int rc = holder_get_entry(c, arena, name, &bucket.entry);
+    int rc = s3_admin_get_entry(holder_caller(c, arena), name, &bucket.entry);
 
     *out = BUCKET_UNCHANGED;
     bucket.may_lack_names = may_lack_names;
     if (rc != 0 || bucket.entry->id != id)
         return rc == S3_NO_SUCH_BUCKET ? 0 : rc;
-    rc = holder_call(c, arena, bucket.entry, S3_CALL(CREATE_BUCKET, create_bucket, &bucket), &result);
+    rc = s3_admin_complete_bucket(holder_caller(c, arena), &bucket, &result);
     if (rc == 0 && !result->existed)
         *out = BUCKET_CREATED;
-    if (rc != S3_NO_SUCH_BUCKET)
-        return rc;
-    *out = BUCKET_REMOVED;
-    return holder_call(c, arena, NULL, S3_CALL(REMOVE_ENTRY, remove_entry, bucket.entry), NULL);
+    if (rc == S3_NO_SUCH_BUCKET)
+        *out = BUCKET_REMOVED;
+    return rc == S3_NO_SUCH_BUCKET ? 0 : rc;
 }

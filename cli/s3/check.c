@@ -291,7 +291,7 @@ static int check_is_listed(struct check *c, const struct audit_bucket *bucket)
     if (listed != NULL && listed->partition == c->partition && listed->generation == bucket->generation &&
         strcmp(listed->name, bucket->name) == 0)
         return 0;
-    int rc = holder_get_entry(&c->client, &arena, bucket->name, &entry);
+    int rc = s3_admin_get_entry(holder_caller(&c->client, &arena), bucket->name, &entry);
     if (rc == S3_NO_SUCH_BUCKET || (rc == 0 && !is_entry_of(entry, bucket, c->partition)))
         rc = holder_call(&c->client, &arena, &here, S3_CALL(GET_BUCKET, get_bucket, &(S3__Empty)S3__EMPTY__INIT), &result);
     if (rc == 0 && result != NULL && result->bucket != NULL && is_entry_of(result->bucket->entry, bucket, c->partition))

@@ -12,17 +12,32 @@
 #include "net/sys/clock.h"
 #include "net/text/json_print.h"
 
-#define CREATE_ATTEMPTS 3u
-#define NO_HOLDER_YET   "the S3 gateway has just taken over"
+#define NO_HOLDER_YET "the S3 gateway has just taken over"
 
-int command_call(struct command_run *run, const S3__BucketEntry *bucket, S3__Call *request, S3__Result **out)
+static int send_patiently(struct s3_caller c, const S3__Bucket *bucket, S3__Call *call, S3__Result **out)
 {
+    struct partition_client *client = c.arg;
     int rc;
 
+    if (bucket != NULL && bucket->binding != NULL && s3_call_follows_binding(call)) /* only the S3 gateway may be starting */
+        return holder_caller(client, c.arena).send(c, bucket, call, out);
     do
-        rc = holder_call(&run->client, &run->arena, bucket, request, out);
-    while ((rc == DFS_ENOTFOUND || s3_call_is_premature(request->op_case, rc)) &&
-           journal_admin_wait_for_gateway(&run->client.admin, rc == DFS_ENOTFOUND ? NO_GATEWAY_YET : NO_HOLDER_YET));
+        rc = holder_caller(client, c.arena).send(c, bucket, call, out);
+    while ((rc == DFS_ENOTFOUND || (rc == 0 && s3_call_is_premature(call->op_case, (int)(*out)->error))) &&
+           journal_admin_wait_for_gateway(&client->admin, rc == DFS_ENOTFOUND ? NO_GATEWAY_YET : NO_HOLDER_YET));
+    return rc;
+}
+
+struct s3_caller command_caller(struct command_run *run)
+{
+    struct s3_caller c = holder_caller(&run->client, &run->arena);
+
+    c.send = send_patiently;
+    return c;
+}
+
+int command_outcome(struct command_run *run, int rc)
+{
     if (rc <= 0)
         return rc == DFS_ENOTFOUND ? DFS_EUNAVAILABLE : rc;
     if (rc == S3_INVALID_ACCESS_KEY_ID)
@@ -38,45 +53,24 @@ int command_call(struct command_run *run, const S3__BucketEntry *bucket, S3__Cal
     return DFS_EINVAL;
 }
 
+int command_call(struct command_run *run, const S3__BucketEntry *bucket, S3__Call *request, S3__Result **out)
+{
+    return command_outcome(run, s3_caller_call(command_caller(run), bucket, request, out));
+}
+
 int command_incomplete(struct command_run *run)
 {
-    return command_fail(run, DFS_EPROTO, "the gateway's response is incomplete");
+    return s3_caller_incomplete(command_caller(run));
 }
 
 int command_remove_key(struct command_run *run)
 {
-    S3__Name name = S3__NAME__INIT;
-    S3__Result *result;
+    int rc = COMMAND_ADMIN(run, s3_admin_remove_key, run->key_name);
 
-    name.name = (char *)run->key_name;
-    int rc = command_call(run, NULL, S3_CALL(REMOVE_KEY, remove_key, &name), &result);
     run->has_changed = rc == 0;
     if (rc == 0)
         jsonw_put_str(&run->json, "Removed", run->key_name);
     return rc;
-}
-
-/* The steps are those of gateway/s3/api/buckets.c. */
-int command_create_bucket(struct command_run *run, const char *owner_id, S3__Bucket *bucket, S3__Result **out)
-{
-    S3__AddEntry add = S3__ADD_ENTRY__INIT;
-    int rc = 0;
-
-    add.name = (char *)run->bucket_name;
-    add.key_id = (char *)owner_id;
-    add.partitions = partitions_view(run->client.partitions).count;
-    for (uint32_t attempt = 0; rc == 0 && attempt < CREATE_ATTEMPTS; attempt++) {
-        if ((rc = command_call(run, NULL, S3_CALL(ADD_ENTRY, add_entry, &add), out)) != 0)
-            return rc;
-        if ((*out)->n_entries != 1)
-            return command_incomplete(run);
-        bucket->entry = (*out)->entries[0];
-        rc = command_call(run, bucket->entry, S3_CALL(CREATE_BUCKET, create_bucket, bucket), out);
-        if (rc != DFS_ENOTFOUND)
-            return rc;
-        rc = command_call(run, NULL, S3_CALL(REMOVE_ENTRY, remove_entry, bucket->entry), out); /* that of a deleted bucket */
-    }
-    return rc != 0 ? rc : command_fail(run, DFS_EBUSY, "somebody keeps deleting the bucket '%s'", run->bucket_name);
 }
 
 int command_read_file(struct command_run *run, const char *path, size_t max, struct bytes *out)

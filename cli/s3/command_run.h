@@ -30,13 +30,16 @@ struct command_run {
 
 /* Opens the client, runs the step, and returns the exit status.  With -json, the step adds the members of one object. */
 int command_run_step(const char *tool, struct command_run *run, int (*step)(struct command_run *run));
-/* bucket: the one that is called, or NULL for the first partition.  DFS_ENOTFOUND: no such key or bucket. */
+/* It waits for a gateway that is starting. */
+struct s3_caller command_caller(struct command_run *run);
+/* Puts what a function of gateway/s3/admin has returned into the words of the run.  DFS_ENOTFOUND: no such key or bucket. */
+int command_outcome(struct command_run *run, int rc);
+/* Calls such a function with the run's caller and these further arguments, and returns its outcome. */
+#define COMMAND_ADMIN(run, function, ...) command_outcome(run, function(command_caller(run), __VA_ARGS__))
+/* The same for one call.  bucket: the one that is called, or NULL for the first partition. */
 int command_call(struct command_run *run, const S3__BucketEntry *bucket, S3__Call *request, S3__Result **out);
 /* Removes the key or role run->key_name.  The caller prints the line for people. */
 int command_remove_key(struct command_run *run);
-/* Creates the bucket run->bucket_name with these settings, unless the result says that it `existed`, and sets bucket->entry.  With
- * the id "", it belongs to no key. */
-int command_create_bucket(struct command_run *run, const char *owner_id, S3__Bucket *bucket, S3__Result **out);
 /* Reads a text file of up to `max` bytes into the run's arena, as s3_file_content() with a final NUL.  An empty one is an error. It
  * needs no open client. */
 int command_read_file(struct command_run *run, const char *path, size_t max, struct bytes *out);

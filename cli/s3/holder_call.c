@@ -1,84 +1,51 @@
 #include "cli/s3/holder_call.h"
 
 #include "gateway/s3/base/bucket_call.h"
-#include "needle/check.h"
 #include "needle/err.h"
 
-static int decode_result(struct partition_client *c, struct arena *arena, struct bytes response, S3__Result **out)
+static int follow_binding(struct s3_caller c, const S3__Bucket *bucket, S3__Call *call, S3__Result **out)
 {
-    S3__Result *result = arena_unpack(arena, &s3__result__descriptor, response);
+    struct partition_client *client = c.arg;
+    const struct bucket_holders holders = {.client = &client->admin.client, .buckets = c.partitions, .file_systems = &client->file_systems};
+    struct wait_notice notice = {.what = "the gateway of the bucket", .name = bucket->entry->name};
 
-    if (result == NULL || result->error > INT16_MAX)
-        return journal_admin_fail(&c->admin, DFS_EPROTO, "cannot decode the gateway's response");
-    if (out != NULL)
-        *out = result;
-    if (result->error == S3_OK)
-        return 0;
-    return journal_admin_fail(&c->admin, (int)result->error, "%s",
-                              result->message[0] != '\0' ? result->message : s3_error_info(result->error)->text);
+    wait_notice_begin(&notice, c.loop, c.timeout_ms);
+    int rc = bucket_call_await(holders, bucket, call, c.timeout_ms, c.arena, out, c.error);
+
+    wait_notice_end(&notice);
+    return rc;
 }
 
-int holder_call(struct partition_client *c, struct arena *arena, const S3__BucketEntry *bucket, S3__Call *call, S3__Result **out)
+static int send_call(struct s3_caller c, const S3__Bucket *bucket, S3__Call *call, S3__Result **out)
 {
+    struct partition_client *client = c.arg;
     struct bytes response;
 
-    call->bucket = bucket != NULL ? bucket->id : 0;
-    struct bytes request = arena_pack(arena, &call->base);
+    if (bucket != NULL && bucket->binding != NULL && s3_call_follows_binding(call))
+        return follow_binding(c, bucket, call, out);
+    call->bucket = bucket != NULL ? bucket->entry->id : 0;
+    struct bytes request = arena_pack(c.arena, &call->base);
     if (request.p == NULL)
-        return journal_admin_fail(&c->admin, DFS_ENOMEM, "%s", dfs_err_text(DFS_ENOMEM));
-    int rc = partition_client_call(c, bucket != NULL ? bucket->partition : 0, request, s3_call_changes(call), &response);
+        return error_line_take(c.error, DFS_ENOMEM, NULL);
+    int rc = partition_client_call(client, bucket != NULL ? bucket->entry->partition : 0, request, s3_call_changes(call), &response);
     if (rc != 0)
         return rc;
-    return decode_result(c, arena, response, out);
+    *out = arena_unpack(c.arena, &s3__result__descriptor, response);
+    return *out != NULL ? 0 : error_line_set(c.error, DFS_EPROTO, S3_CANNOT_DECODE);
 }
 
-int holder_call_for_entry(struct partition_client *c, struct arena *arena, S3__Call *call, S3__BucketEntry **out)
+struct s3_caller holder_caller(struct partition_client *c, struct arena *arena)
 {
-    S3__Result *result = NULL;
-    int rc = holder_call(c, arena, NULL, call, &result);
-
-    if (rc != 0)
-        return rc;
-    if (result == NULL || result->n_entries != 1)
-        return journal_admin_fail(&c->admin, DFS_EPROTO, "the gateway's response is incomplete");
-    *out = result->entries[0];
-    return 0;
-}
-
-int holder_get_entry(struct partition_client *c, struct arena *arena, const char *name, S3__BucketEntry **out)
-{
-    S3__Name wanted = S3__NAME__INIT;
-
-    wanted.name = (char *)name;
-    return holder_call_for_entry(c, arena, S3_CALL(GET_ENTRY, get_entry, &wanted), out);
-}
-
-int holder_probe_bucket(struct partition_client *c, struct arena *arena, const S3__BucketEntry *bucket)
-{
-    return holder_call(c, arena, bucket, S3_CALL(GET_BUCKET, get_bucket, &(S3__Empty)S3__EMPTY__INIT), NULL);
+    return (struct s3_caller){.send = send_call,
+                              .arg = c,
+                              .loop = c->admin.client.objects->loop,
+                              .partitions = c->partitions,
+                              .arena = arena,
+                              .error = c->admin.error,
+                              .timeout_ms = c->admin.timeout_ms};
 }
 
 /* ---- buckets that may have a binding ---- */
-
-struct blocking_call {
-    struct bucket_call call;
-    struct partition_client *client;
-    struct arena *arena;
-    struct bytes response; /* in the arena */
-    struct sync_wait outcome;
-};
-
-static void on_call_done(struct bucket_call *call, int rc, struct bytes response)
-{
-    struct blocking_call *b = CONTAINER_OF(call, struct blocking_call, call);
-
-    b->response = bytes_of(arena_text(b->arena, response), response.n);
-    if (rc != 0)
-        rc = journal_admin_fail(&b->client->admin, rc, "%s", call->error);
-    else if (b->response.p == NULL)
-        rc = journal_admin_fail(&b->client->admin, DFS_ENOMEM, "%s", dfs_err_text(DFS_ENOMEM));
-    sync_finish(&b->outcome, rc);
-}
 
 void bucket_client_init(struct bucket_client *b, struct partition_client *c, struct arena *arena, const S3__BucketEntry *entry)
 {
@@ -87,16 +54,12 @@ void bucket_client_init(struct bucket_client *b, struct partition_client *c, str
 
 static int read_settings(struct bucket_client *b)
 {
-    struct partition_client *c = b->client;
     S3__Result *result = NULL;
-    int rc = holder_call(c, b->arena, b->entry, S3_CALL(GET_BUCKET, get_bucket, &(S3__Empty)S3__EMPTY__INIT), &result);
+    int rc = s3_admin_read_bucket(holder_caller(b->client, b->arena), b->entry, &result);
 
-    if (rc != 0)
-        return rc;
-    if (result == NULL || result->bucket == NULL || result->bucket->entry == NULL)
-        return journal_admin_fail(&c->admin, DFS_EPROTO, "the gateway's response is incomplete");
-    b->bucket = result->bucket;
-    return 0;
+    if (rc == 0)
+        b->bucket = result->bucket;
+    return rc;
 }
 
 int bucket_client_open(struct bucket_client *b, struct partition_client *c, struct arena *arena, const S3__BucketEntry *entry)
@@ -105,35 +68,19 @@ int bucket_client_open(struct bucket_client *b, struct partition_client *c, stru
     return read_settings(b);
 }
 
-static int follow_binding(struct bucket_client *b, struct arena *arena, S3__Call *call, S3__Result **out)
-{
-    struct journal_admin *admin = &b->client->admin;
-    const struct bucket_holders holders = {
-        .client = &admin->client, .buckets = b->client->partitions, .file_systems = &b->file_systems};
-    struct blocking_call blocking = {
-        .call = {.bucket = b->bucket, .timeout_ms = admin->timeout_ms, .done = on_call_done}, .client = b->client, .arena = arena};
-    int rc = bucket_call_start(&blocking.call, holders, call, arena);
-
-    if (rc != 0)
-        return journal_admin_fail(admin, rc, "cannot send the request: %s", dfs_err_text(rc));
-    (void)partition_client_announce_wait(b->client, &blocking.outcome, "the gateway of the bucket", b->bucket->entry->name);
-    rc = sync_await(admin->sync, &blocking.outcome, 0);
-    if (rc != 0)
-        return rc;
-    return decode_result(b->client, arena, blocking.response, out);
-}
-
 /* The holder of a bucket that has a binding rejects the call, so only such a bucket costs a call for its settings. */
 int bucket_client_call(struct bucket_client *b, struct arena *arena, S3__Call *call, S3__Result **out)
 {
+    struct s3_caller c = holder_caller(b->client, arena);
+
     if (b->bucket != NULL)
-        return follow_binding(b, arena, call, out);
-    int rc = holder_call(b->client, arena, b->entry, call, out);
+        return s3_caller_call_in(c, b->bucket, call, out);
+    int rc = s3_caller_call(c, b->entry, call, out);
 
     if (rc != S3_SERVICE_UNAVAILABLE)
         return rc;
     rc = read_settings(b);
-    return rc == 0 ? follow_binding(b, arena, call, out) : rc;
+    return rc == 0 ? s3_caller_call_in(c, b->bucket, call, out) : rc;
 }
 
 int bucket_client_each_upload(struct bucket_client *b, int (*visit)(void *arg, const S3__Item *item), void *arg)
@@ -186,17 +133,10 @@ int holder_get_file_usage(struct partition_client *c, struct arena *arena, const
         rc = bucket_client_call(&bucket, arena, S3_CALL(GET_USAGE, get_usage, &(S3__Empty)S3__EMPTY__INIT), &result);
     if (rc == 0 && result != NULL && result->usage != NULL && bucket.bucket->binding != NULL)
         rc = bucket_client_each_upload(&bucket, count_upload, result->usage);
-    bucket_client_close(&bucket);
     if (rc != 0)
         return rc;
     if (result == NULL || result->usage == NULL)
         return journal_admin_fail(&c->admin, DFS_EPROTO, "the gateway's response is incomplete");
     *out = result->usage;
     return 0;
-}
-
-void bucket_client_close(struct bucket_client *b)
-{
-    partitions_free(b->file_systems);
-    b->file_systems = NULL;
 }

@@ -78,7 +78,6 @@ enum older_acls older_acls_look(struct command_run *run, const S3__Bucket *bucke
     admin->timeout_ms = (uint32_t)min_u64(timeout_ms, LOOK_TIMEOUT_MS);
     bucket_client_init(&s.bucket, &run->client, &run->arena, bucket->entry);
     (void)search(&s, LOOK_PAGES);
-    bucket_client_close(&s.bucket);
     admin->timeout_ms = timeout_ms;
     if (s.found != 0)
         answer = OLDER_ACLS_SOME;
@@ -179,7 +178,6 @@ int older_acls_tie(struct command_run *run, const S3__BucketEntry *entry)
 
     if (rc == 0)
         rc = tie_all(&s);
-    bucket_client_close(&s.bucket);
     if (rc != 0)
         return rc;
     jsonw_put_u64(&run->json, run->options->dry_run ? "WouldTie" : "Tied", s.found);

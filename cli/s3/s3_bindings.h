@@ -15,8 +15,6 @@ int s3_binding_require(struct command_run *run, const S3__BucketEntry *entry);
 int s3_binding_set(struct command_run *run, const S3__BucketEntry *entry, S3__Binding *binding);
 /* The same for removing its binding, if it has one.  It aborts the open uploads, or warns if it cannot. */
 int s3_binding_end(struct command_run *run, const S3__BucketEntry *entry);
-/* Aborts the open uploads of a bucket that has a binding, except with -dryRun.  DFS_EBUSY: it lists a key, and keeps them. */
-int s3_binding_prepare_removal(struct command_run *run, const S3__BucketEntry *entry);
 /* Puts the usage of the files into the result of GetBucket, if that has a binding.  Returns NULL, or why the usage is unknown,
  * which is static.  It never fails the step. */
 const char *s3_binding_read_usage(struct command_run *run, S3__Result *result);

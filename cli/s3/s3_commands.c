@@ -35,53 +35,19 @@
 
 /* ---- calls ---- */
 
-static int call_for_entry(struct command_run *run, S3__Call *request, S3__BucketEntry **out)
-{
-    S3__Result *result = NULL;
-    int rc = command_call(run, NULL, request, &result);
-
-    if (rc != 0)
-        return rc;
-    if (result->n_entries != 1)
-        return command_incomplete(run);
-    *out = result->entries[0];
-    return 0;
-}
-
-/* The result has the bucket, with its entry, and the usage. */
 static int read_bucket(struct command_run *run, const S3__BucketEntry *entry, S3__Result **out)
 {
-    static S3__Usage no_usage = S3__USAGE__INIT;
-    int rc = command_call(run, entry, S3_CALL(GET_BUCKET, get_bucket, &(S3__Empty)S3__EMPTY__INIT), out);
-
-    if (rc != 0)
-        return rc;
-    if ((*out)->usage == NULL)
-        (*out)->usage = &no_usage;
-    return (*out)->bucket != NULL && (*out)->bucket->entry != NULL ? 0 : command_incomplete(run);
+    return COMMAND_ADMIN(run, s3_admin_read_bucket, entry, out);
 }
 
 static int find_bucket(struct command_run *run, S3__BucketEntry **entry)
 {
-    S3__Name name = S3__NAME__INIT;
-    S3__Result *unused;
+    S3__Result *found = NULL;
+    int rc = COMMAND_ADMIN(run, s3_admin_find_bucket, run->bucket_name, &found);
 
-    name.name = (char *)run->bucket_name;
-    int rc = call_for_entry(run, S3_CALL(GET_ENTRY, get_entry, &name), entry);
-    return rc != 0 ? rc : read_bucket(run, *entry, &unused);
-}
-
-static int list_keys(struct command_run *run, S3__Result **out)
-{
-    return command_call(run, NULL, S3_CALL(LIST_KEYS, list_keys, &(S3__Empty)S3__EMPTY__INIT), out);
-}
-
-static int list_entries(struct command_run *run, S3__Result **out)
-{
-    S3__ListBuckets list = S3__LIST_BUCKETS__INIT;
-
-    list.limit = S3_BUCKETS_MAX;
-    return command_call(run, NULL, S3_CALL(LIST_BUCKETS, list_buckets, &list), out);
+    if (rc == 0)
+        *entry = found->bucket->entry;
+    return rc;
 }
 
 /* ---- dfs s3 key ---- */
@@ -107,34 +73,28 @@ static void put_key(struct jsonw *w, const S3__AccessKey *key)
 /* The key is stored, unless it exists exactly like this, so that a script can repeat an import. */
 static int store_key(struct command_run *run)
 {
-    S3__AccessKey key = S3__ACCESS_KEY__INIT;
-    S3__GetKey get = S3__GET_KEY__INIT;
-    S3__PutKey put = S3__PUT_KEY__INIT;
-    S3__Result *result = NULL;
+    S3__AccessKey key = S3__ACCESS_KEY__INIT, *stored;
 
     run->client.admin.first_contact_ms = run->options->timeout_ms; /* the cluster may have been started just now */
     key.name = (char *)run->key_name;
-    key.id = get.id = (char *)run->key_id;
+    key.id = (char *)run->key_id;
     key.secret = (char *)run->secret;
     key.admin = run->options->is_admin;
     key.may_create = run->options->is_admin || run->options->may_create;
     key.created_s = clock_wall_s();
-    put.key = &key;
-    int rc = command_call(run, NULL, S3_CALL(PUT_KEY, put_key, &put), &result);
+    int rc = COMMAND_ADMIN(run, s3_admin_put_key, &key, 0);
     if (rc == 0)
         put_key(&run->json, &key);
     if (rc != DFS_EEXIST)
         return rc;
-    rc = command_call(run, NULL, S3_CALL(GET_KEY, get_key, &get), &result);
+    rc = COMMAND_ADMIN(run, s3_admin_get_key, key.id, &stored);
     if (rc != 0)
         return rc == DFS_ENOTFOUND ? command_fail(run, DFS_EEXIST, "the key '%s' already exists", key.name) : rc;
-    if (result->access_key == NULL)
-        return command_incomplete(run);
-    if (strcmp(result->access_key->name, key.name) != 0)
-        return command_fail(run, DFS_EEXIST, "the key '%s' already has this id", result->access_key->name);
-    if (!s3_is_same_key(result->access_key, &key))
+    if (strcmp(stored->name, key.name) != 0)
+        return command_fail(run, DFS_EEXIST, "the key '%s' already has this id", stored->name);
+    if (!s3_is_same_key(stored, &key))
         return command_fail(run, DFS_EEXIST, "the key '%s' already exists, with another secret or other options", key.name);
-    put_key(&run->json, result->access_key);
+    put_key(&run->json, stored);
     return 0;
 }
 
@@ -336,9 +296,9 @@ static void show_key(struct command_run *run, const S3__AccessKey *key, const S3
 static int show_keys(struct command_run *run)
 {
     S3__Result *keys = NULL, *buckets = NULL;
-    int rc = list_keys(run, &keys);
+    int rc = COMMAND_ADMIN(run, s3_admin_list_keys, &keys);
 
-    if (rc != 0 || (rc = list_entries(run, &buckets)) != 0)
+    if (rc != 0 || (rc = COMMAND_ADMIN(run, s3_admin_list_entries, &buckets)) != 0)
         return rc;
     struct key_columns columns = measure_key_columns(keys);
 
@@ -404,22 +364,16 @@ static const char *bucket_of_argument(const char *argument)
 
 static int set_right(struct command_run *run)
 {
-    S3__Permit permit = S3__PERMIT__INIT;
-    S3__SetPermit set = S3__SET_PERMIT__INIT;
     S3__BucketEntry *entry = NULL;
     S3__Result *result = NULL;
-    int rc = list_keys(run, &result);
+    int rc = COMMAND_ADMIN(run, s3_admin_list_keys, &result);
 
     if (rc != 0 || (rc = find_bucket(run, &entry)) != 0)
         return rc;
     for (size_t i = 0; i < result->n_access_keys; i++)
         if (result->access_keys[i]->admin && strcmp(result->access_keys[i]->name, run->key_name) == 0)
             return command_fail(run, DFS_EINVAL, "'%s' is an admin key, which always has every right", run->key_name);
-    permit.bucket = entry->id;
-    permit.right = run->right;
-    set.key_name = (char *)run->key_name;
-    set.permit = &permit;
-    rc = command_call(run, NULL, S3_CALL(SET_PERMIT, set_permit, &set), &result);
+    rc = COMMAND_ADMIN(run, s3_admin_set_right, run->key_name, entry->id, run->right);
     if (rc != 0)
         return rc;
     run->has_changed = true;
@@ -465,11 +419,11 @@ static char *id_of_an_admin(const S3__Result *keys)
 }
 
 /* Every bucket has an owner, which here is an admin key. */
-static int choose_owner(struct command_run *run, char **key_id)
+static int choose_owner(struct command_run *run, const char **key_id)
 {
     do {
         S3__Result *keys = NULL;
-        int rc = list_keys(run, &keys);
+        int rc = COMMAND_ADMIN(run, s3_admin_list_keys, &keys);
 
         if (rc != 0 || (*key_id = id_of_an_admin(keys)) != NULL)
             return rc;
@@ -481,15 +435,14 @@ static int choose_owner(struct command_run *run, char **key_id)
 static int create_bucket(struct command_run *run, S3__BucketEntry **entry)
 {
     S3__Bucket bucket = S3__BUCKET__INIT;
-    S3__Result *result;
-    char *owner = NULL;
-    int rc = choose_owner(run, &owner);
+    struct bucket_creation creation = {.name = run->bucket_name, .settings = &bucket};
+    int rc = choose_owner(run, &creation.owner_id);
 
     if (rc == 0 && !collection_is_none(run->options->collection))
         rc = s3_collections_of_options(run, &bucket);
     bucket.quota_bytes = run->options->quota_bytes;
     if (rc == 0)
-        rc = command_create_bucket(run, owner, &bucket, &result);
+        rc = COMMAND_ADMIN(run, s3_admin_create_bucket, &creation);
     *entry = bucket.entry;
     return rc;
 }
@@ -497,8 +450,6 @@ static int create_bucket(struct command_run *run, S3__BucketEntry **entry)
 static int change_setting(struct command_run *run, const S3__BucketEntry *entry, S3__Setting setting)
 {
     S3__Bucket values = S3__BUCKET__INIT;
-    S3__SetBucket set = S3__SET_BUCKET__INIT;
-    S3__Result *result;
     int rc = s3_collections_of_options(run, &values);
 
     if (rc != 0)
@@ -507,10 +458,8 @@ static int change_setting(struct command_run *run, const S3__BucketEntry *entry,
     values.quota_bytes = run->options->quota_bytes;
     values.denies_trash_requests = !run->options->trash_requests;
     values.has_implicit_dirs = run->options->has_implicit_dirs;
-    set.setting = setting;
-    set.values = &values;
     run->has_changed |= setting != S3__SETTING__QUOTA; /* the holder enforces a quota itself */
-    return command_call(run, entry, S3_CALL(SET_BUCKET, set_bucket, &set), &result);
+    return COMMAND_ADMIN(run, s3_admin_set_bucket, entry, setting, &values, NULL);
 }
 
 static const char *versioning_of(const S3__Bucket *b)
@@ -630,7 +579,7 @@ static const char *similar_bucket(struct command_run *run)
     unsigned least = strlen(run->bucket_name) < 5 ? 2 : 3;
     const char *nearest = NULL;
     S3__Result *all = NULL;
-    int rc = list_entries(run, &all);
+    int rc = COMMAND_ADMIN(run, s3_admin_list_entries, &all);
 
     for (size_t i = 0; rc == 0 && i < all->n_entries; i++) {
         unsigned distance = name_distance(run->bucket_name, all->entries[i]->name);
@@ -747,30 +696,28 @@ static int apply_to_bucket(struct command_run *run)
     return policy_warnings_report(&run->client, &run->arena, result->bucket, &run->json, !run->options->json);
 }
 
-/* The steps are those of gateway/s3/api/buckets.c, where an interrupted creation is completed before the deletion. */
+/* For a bucket with files, the procedure's own line names the remedy. */
+static int outcome_of_removal(struct command_run *run, const S3__Bucket *bucket, int rc)
+{
+    return rc == S3_BUCKET_NOT_EMPTY && bucket->binding != NULL ? DFS_EBUSY : command_outcome(run, rc);
+}
+
 static int remove_bucket(struct command_run *run)
 {
-    S3__Bucket bucket = S3__BUCKET__INIT;
-    S3__Result *result = NULL;
-    int rc = find_bucket(run, &bucket.entry);
+    S3__BucketEntry *entry = NULL;
+    S3__Result *found = NULL;
+    int rc = COMMAND_ADMIN(run, s3_admin_get_entry, run->bucket_name, &entry);
 
-    if (bucket.entry == NULL)
+    if (rc != 0)
         return rc;
-    if (rc == DFS_ENOTFOUND)
-        rc = command_call(run, bucket.entry, S3_CALL(CREATE_BUCKET, create_bucket, &bucket), &result);
+    rc = read_bucket(run, entry, &found);
     if (rc == 0)
-        rc = s3_binding_prepare_removal(run, bucket.entry);
-    if (rc == 0)
-        rc = command_call(run, bucket.entry, S3_CALL(DELETE_BUCKET, delete_bucket, &(S3__Empty)S3__EMPTY__INIT), &result);
-    if (rc != 0 && rc != DFS_ENOTFOUND) /* if the bucket was deleted before, only its entry is left */
+        rc = outcome_of_removal(run, found->bucket, s3_admin_remove_bucket(command_caller(run), found->bucket));
+    else if (rc == DFS_ENOTFOUND)
+        rc = COMMAND_ADMIN(run, s3_admin_remove_lone_entry, entry);
+    if (rc != 0)
         return rc;
-    if (rc == 0) {
-        bucket.entry->sequencer = result->id;
-        bucket.entry->had_collections = result->had_collections;
-    }
     run->has_changed = true;
-    if ((rc = command_call(run, NULL, S3_CALL(REMOVE_ENTRY, remove_entry, bucket.entry), &result)) != 0)
-        return rc;
     jsonw_put_str(&run->json, "Removed", run->bucket_name);
     if (!run->options->json)
         printf("removed the bucket '%s'; `dfs undo s3://%s` restores it\n", run->bucket_name, run->bucket_name);
@@ -779,15 +726,11 @@ static int remove_bucket(struct command_run *run)
 
 static int rehearse_removal(struct command_run *run)
 {
-    S3__BucketEntry *entry = NULL;
     S3__Result *result = NULL;
-    int rc = find_bucket(run, &entry);
+    int rc = COMMAND_ADMIN(run, s3_admin_find_bucket, run->bucket_name, &result);
 
-    if (rc != 0)
-        return rc;
-    rc = read_bucket(run, entry, &result);
     if (rc == 0 && result->bucket->binding != NULL)
-        rc = s3_binding_prepare_removal(run, entry);
+        rc = outcome_of_removal(run, result->bucket, s3_admin_require_no_files(command_caller(run), result->bucket));
     if (rc != 0)
         return rc;
     if (result->usage->objects != 0 || result->usage->old_bytes != 0)
@@ -839,7 +782,7 @@ static int list_buckets(struct command_run *run)
 {
     S3__Result *all = NULL;
     size_t width = strlen("NAME");
-    int rc = list_entries(run, &all);
+    int rc = COMMAND_ADMIN(run, s3_admin_list_entries, &all);
 
     if (rc != 0)
         return rc;

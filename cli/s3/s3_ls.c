@@ -109,7 +109,7 @@ static int list_objects(struct listing *l, const struct s3_address *address)
     S3__List list = S3__LIST__INIT;
     S3__BucketEntry *entry = NULL;
     struct bucket_client bucket;
-    int rc = holder_get_entry(&l->client, &l->arena, address->bucket, &entry);
+    int rc = s3_admin_get_entry(holder_caller(&l->client, &l->arena), address->bucket, &entry);
 
     bucket_client_init(&bucket, &l->client, &l->arena, entry);
     list.prefix = (char *)address->key;
@@ -131,7 +131,6 @@ static int list_objects(struct listing *l, const struct s3_address *address)
         if (page->n_items == 0)
             rc = journal_admin_fail(&l->client.admin, DFS_EPROTO, "the gateway's response is incomplete");
     }
-    bucket_client_close(&bucket);
     arena_release(&arenas[0]);
     arena_release(&arenas[1]);
     return rc;

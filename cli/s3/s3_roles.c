@@ -18,15 +18,7 @@
 
 static int get_key(struct command_run *run, const S3__AccessKey **out)
 {
-    S3__Name name = S3__NAME__INIT;
-    S3__Result *result = NULL;
-
-    name.name = (char *)run->key_name;
-    int rc = command_call(run, NULL, S3_CALL(GET_NAMED_KEY, get_named_key, &name), &result);
-    if (rc != 0)
-        return rc;
-    *out = result->access_key;
-    return *out != NULL ? 0 : command_incomplete(run);
+    return COMMAND_ADMIN(run, s3_admin_get_named_key, run->key_name, (S3__AccessKey **)out);
 }
 
 /* ---- dfs s3 policy ---- */
@@ -73,7 +65,6 @@ static int read_policy(struct command_run *run, struct bytes *text)
 
 static int set_policy(struct command_run *run)
 {
-    S3__SetKeyPolicy set = S3__SET_KEY_POLICY__INIT;
     struct bytes text = BYTES_LIT("");
     S3__Result *result;
     int rc;
@@ -81,9 +72,7 @@ static int set_policy(struct command_run *run)
     if (strcmp(run->file, "none") != 0 && (rc = read_policy(run, &text)) != 0)
         return rc;
     run->client.admin.first_contact_ms = run->options->timeout_ms; /* the cluster may have been started just now */
-    set.key_name = (char *)run->key_name;
-    set.policy = (char *)text.p;
-    if ((rc = command_call(run, NULL, S3_CALL(SET_KEY_POLICY, set_key_policy, &set), &result)) != 0)
+    if ((rc = COMMAND_ADMIN(run, s3_admin_set_key_policy, run->key_name, text.p, &result)) != 0)
         return rc;
     run->has_changed = true;
     jsonw_put_str(&run->json, "Key", run->key_name);
@@ -158,22 +147,14 @@ static int put_role(struct command_run *run, bool replaces)
 {
     S3__AccessKey role = S3__ACCESS_KEY__INIT;
     S3__Trust trust = S3__TRUST__INIT;
-    S3__PutKey put = S3__PUT_KEY__INIT;
-    struct s3_credentials generated;
-    S3__Result *result;
     int rc = read_trust(run, &trust);
 
     if (rc != 0)
         return rc;
     run->client.admin.first_contact_ms = run->options->timeout_ms; /* the cluster may have been started just now */
-    s3_credentials_generate(&generated);
     role.name = (char *)run->key_name;
-    role.id = generated.id;
-    role.secret = generated.secret;
     role.trust = &trust;
-    put.key = &role;
-    put.replaces = replaces;
-    rc = command_call(run, NULL, S3_CALL(PUT_ROLE, put_role, &put), &result);
+    rc = COMMAND_ADMIN(run, s3_admin_put_role, &role, replaces ? S3_KEY_REPLACES : 0);
     if (rc == DFS_EEXIST)
         return command_fail(run, rc, "a key or role '%s' already exists; `dfs s3 role set` changes whom a role trusts", role.name);
     run->has_changed = rc == 0 && replaces; /* later deletions must carry its new stamp */
@@ -215,7 +196,7 @@ static bool has_number(const S3__Result *keys, uint64_t number)
 static int list_roles(struct command_run *run)
 {
     S3__Result *keys = NULL;
-    int rc = command_call(run, NULL, S3_CALL(LIST_KEYS, list_keys, &(S3__Empty)S3__EMPTY__INIT), &keys);
+    int rc = COMMAND_ADMIN(run, s3_admin_list_keys, &keys);
 
     if (rc != 0)
         return rc;

@@ -156,17 +156,15 @@ static int create_from_entry(struct command *c, S3__BucketEntry *entry)
 /* Finds the bucket that has the name now, or sets *out to NULL.  Completes a deletion or an undo that was interrupted. */
 static int find_present_bucket(struct command *c, S3__BucketEntry **out)
 {
-    S3__BucketEntry *entry = NULL;
-    int rc = holder_get_entry(&c->client, &c->arena, c->target.bucket, &entry);
+    struct s3_caller caller = holder_caller(&c->client, &c->arena);
+    S3__Bucket bucket = S3__BUCKET__INIT;
+    S3__Result *unused;
+    int rc = s3_admin_get_entry(caller, c->target.bucket, &bucket.entry);
 
-    *out = rc == 0 ? entry : NULL;
-    if (rc != 0 || c->o->dry_run)
-        return rc == S3_NO_SUCH_BUCKET ? 0 : rc;
-    if ((rc = holder_probe_bucket(&c->client, &c->arena, entry)) != S3_NO_SUCH_BUCKET ||
-        (rc = create_from_entry(c, entry)) != S3_NO_SUCH_BUCKET)
-        return rc;
-    *out = NULL;
-    return holder_call(&c->client, &c->arena, NULL, S3_CALL(REMOVE_ENTRY, remove_entry, entry), NULL);
+    if (rc == 0 && !c->o->dry_run && (rc = s3_admin_read_bucket(caller, bucket.entry, &unused)) == S3_NO_SUCH_BUCKET)
+        rc = s3_admin_complete_bucket(caller, &bucket, NULL);
+    *out = rc == 0 ? bucket.entry : NULL;
+    return rc == S3_NO_SUCH_BUCKET ? 0 : rc;
 }
 
 /* The first that was deleted since the time, or without a time the last. */
@@ -186,7 +184,7 @@ static int restore_bucket(struct command *c, S3__DeletedBucket *deleted, S3__Buc
 
     *out = deleted->entry;
     if (!c->o->dry_run &&
-        (rc = holder_call_for_entry(&c->client, &c->arena, S3_CALL(RESTORE_ENTRY, restore_entry, deleted), out)) == 0)
+        (rc = s3_caller_call_for_entry(holder_caller(&c->client, &c->arena), S3_CALL(RESTORE_ENTRY, restore_entry, deleted), out)) == 0)
         rc = create_from_entry(c, *out);
     struct undone item = {.kind = "bucket", .name = bytes_str(c->target.bucket), .lost_s = deleted->time_ms / 1000};
 
@@ -426,7 +424,7 @@ static int purge_target(struct command *c)
     const struct s3_address *t = &c->target;
     S3__BucketEntry *bucket = NULL;
     S3__Result *list = NULL;
-    int rc = holder_get_entry(&c->client, &c->arena, t->bucket, &bucket);
+    int rc = s3_admin_get_entry(holder_caller(&c->client, &c->arena), t->bucket, &bucket);
 
     if ((rc != 0 && rc != S3_NO_SUCH_BUCKET) || (rc = list_deleted(c, &list)) != 0)
         return rc;

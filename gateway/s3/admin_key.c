@@ -9,13 +9,12 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#include "gateway/s3/base/background_call.h"
+#include "gateway/s3/admin/keys.h"
 #include "gateway/s3/base/catalog.h"
 #include "gateway/s3/base/credentials.h"
-#include "gateway/s3/base/error.h"
 #include "gateway/s3/ui/ui.h"
 #include "needle/check.h"
-#include "needle/err.h"
+#include "net/sys/await.h"
 #include "net/sys/disk.h"
 #include "net/sys/log.h"
 #include "net/sys/work.h"
@@ -33,8 +32,7 @@ struct admin_key {
     void *arg;
     char url[sizeof "https://" + ADDR_TEXT_MAX], path[PATH_MAX];
 
-    struct background_call call;
-    struct loop_timer retry;
+    struct fiber fiber;
 
     struct s3_credentials generated;
     char older_id[S3_ID_CHARS + 1]; /* of the key that the file had at the start, or "" */
@@ -43,29 +41,10 @@ struct admin_key {
     int save_errno;                 /* of a failed attempt */
     struct work_pool *pool;
     struct work work;
+    struct sync_wait worked;
 };
 
-static void retry(struct admin_key *a, const char *why)
-{
-    static struct log_gate gate;
-    uint64_t more;
-
-    if (log_every(&gate, LOG_INTERVAL_MS, &more))
-        log_warning("the S3 gateway is not ready yet: %s", why);
-    s3_catalog_explain_wait(a->gateway->catalog, why);
-    loop_timer_set(&a->retry, RETRY_MS);
-}
-
-static void start_call(struct admin_key *a, const S3__Call *call,
-                       void (*done)(struct background_call *c, struct background_outcome *outcome))
-{
-    a->call.done = done;
-    int rc = background_call_start(&a->call, a->gateway, 0, call, S3_OUTAGE_MS);
-    if (rc != 0)
-        retry(a, dfs_err_text(rc));
-}
-
-static void finish(struct admin_key *a)
+static void log_usage(const struct admin_key *a)
 {
     const struct s3_server_options *o = a->options;
 
@@ -82,8 +61,6 @@ static void finish(struct admin_key *a)
             log_warning("the cluster does not have the key in '%s'; remove that file", a->path);
     }
     log_info("the web UI for S3 is at %s" S3_UI_PATH, a->url);
-    sodium_memzero(&a->generated, sizeof a->generated);
-    a->done(a->arg);
 }
 
 /* ---- the file, on a thread of its own ---- */
@@ -110,112 +87,131 @@ static void remove_file(struct work *w)
     a->is_saved = false;
 }
 
-/* The next step follows from the state of the cluster, which is read again. */
 static void on_file_changed(struct work *w)
 {
-    struct admin_key *a = CONTAINER_OF(w, struct admin_key, work);
-    char why[PATH_MAX + 128];
-
-    if (w->run == remove_file || a->is_saved) {
-        loop_timer_set(&a->retry, 0);
-        return;
-    }
-    snprintf(why, sizeof why, "cannot save the admin key in '%s': %s", a->path, strerror(a->save_errno));
-    retry(a, why);
+    sync_finish(&CONTAINER_OF(w, struct admin_key, work)->worked, 0);
 }
 
-static void change_file(struct admin_key *a, void (*run)(struct work *w))
+/* admin_key_free() ends the pool before the fiber, so a cancelled fiber leaves no work behind. */
+static int change_file(struct admin_key *a, void (*change)(struct work *w))
 {
-    a->work = (struct work){.loop = a->gateway->loop, .run = run, .done = on_file_changed};
+    if (fiber_is_cancelled())
+        return DFS_ECANCELLED;
+    a->work = (struct work){.loop = a->gateway->loop, .run = change, .done = on_file_changed};
+    a->worked = (struct sync_wait){0};
     work_submit(a->pool, &a->work);
+    return await_result(a->gateway->loop, &a->worked, 0);
 }
 
 /* ---- the cluster ---- */
 
-static void on_stored(struct background_call *call, struct background_outcome *outcome)
-{
-    struct admin_key *a = CONTAINER_OF(call, struct admin_key, call);
-
-    if (outcome->rc != 0) {
-        retry(a, outcome->error);
-    } else if (outcome->result->error == S3_OK) {
-        if (a->options->admin_id != NULL)
-            log_info("the key of the environment is stored as '" S3_ADMIN_NAME "', and replaces any earlier key of that name");
-        finish(a);
-    } else if (outcome->result->error != S3_ENTITY_ALREADY_EXISTS) {
-        retry(a, s3_error_info(outcome->result->error)->code);
-    } else if (a->options->admin_id == NULL) {
-        loop_timer_set(&a->retry, 0); /* another gateway was faster */
-    } else {
-        log_error("the S3 admin key of the environment is ignored: another key has its id; `dfs s3 key list` shows which");
-        a->done(a->arg);
-    }
-}
-
-static void store(struct admin_key *a, const char *id, const char *secret)
+static int store(struct s3_caller c, const char *id, const char *secret, unsigned flags)
 {
     S3__AccessKey key = S3__ACCESS_KEY__INIT;
-    S3__PutKey put = S3__PUT_KEY__INIT;
 
     key.name = (char *)S3_ADMIN_NAME;
     key.id = (char *)id;
     key.secret = (char *)secret;
     key.admin = key.may_create = true;
-    key.created_s = loop_wall_s(a->gateway->loop);
-    put.key = &key;
-    put.replaces = a->options->admin_id != NULL;
-    start_call(a, S3_CALL(PUT_KEY, put_key, &put), on_stored);
+    key.created_s = loop_wall_s(c.loop);
+    return s3_admin_put_key(c, &key, flags);
 }
 
 /* An unchanged key is not written again, so that a gateway also starts when the cluster is full. */
-static void on_key(struct background_call *call, struct background_outcome *outcome)
+static int use_key_of_environment(struct admin_key *a, struct s3_caller c)
 {
-    struct admin_key *a = CONTAINER_OF(call, struct admin_key, call);
-    const S3__AccessKey *key = outcome->rc == 0 ? outcome->result->access_key : NULL;
+    const struct s3_server_options *o = a->options;
+    S3__AccessKey *key;
+    int rc = s3_admin_get_key(c, o->admin_id, &key);
 
-    if (outcome->rc != 0)
-        retry(a, outcome->error);
-    else if (key != NULL && key->admin && bytes_eq(s3_key_secret(key), bytes_str(a->options->admin_secret)))
-        finish(a);
-    else
-        store(a, a->options->admin_id, a->options->admin_secret);
+    if (rc < 0)
+        return rc;
+    if (key == NULL || !key->admin || !bytes_eq(s3_key_secret(key), bytes_str(o->admin_secret))) {
+        rc = store(c, o->admin_id, o->admin_secret, S3_KEY_REPLACES);
+        if (rc == 0)
+            log_info("the key of the environment is stored as '" S3_ADMIN_NAME "', and replaces any earlier key of that name");
+    }
+    if (rc == 0)
+        log_usage(a);
+    if (rc != S3_ENTITY_ALREADY_EXISTS)
+        return rc;
+    log_error("the S3 admin key of the environment is ignored: another key has its id; `dfs s3 key list` shows which");
+    return 0;
 }
 
-static void on_keys(struct background_call *call, struct background_outcome *outcome)
+/* Whether the cluster has an admin key, and whether it has the generated one. */
+static int read_keys(struct admin_key *a, struct s3_caller c, bool *has_admin, bool *has_generated)
 {
-    struct admin_key *a = CONTAINER_OF(call, struct admin_key, call);
-    const S3__Result *result = outcome->result;
+    S3__Result *keys = NULL;
+    int rc = s3_admin_list_keys(c, &keys);
+
+    for (size_t i = 0; rc == 0 && i < keys->n_access_keys; i++) {
+        const S3__AccessKey *key = keys->access_keys[i];
+
+        *has_admin |= key->admin || strcmp(key->name, S3_ADMIN_NAME) == 0;
+        *has_generated |= strcmp(key->id, a->generated.id) == 0;
+        a->has_older |= strcmp(key->id, a->older_id) == 0;
+    }
+    return rc;
+}
+
+/* DFS_EAGAIN: the next step follows from the state of the cluster, which must be read again. */
+static int use_generated_key(struct admin_key *a, struct s3_caller c)
+{
     bool has_admin = false, has_generated = false;
+    int rc = read_keys(a, c, &has_admin, &has_generated);
 
-    if (outcome->rc != 0 || result->error != S3_OK) {
-        retry(a, outcome->rc != 0 ? outcome->error : s3_error_info(result->error)->code);
-        return;
+    if (rc != 0)
+        return rc;
+    if (!has_admin && !a->is_saved) {
+        rc = change_file(a, save_file);
+        if (rc == 0 && !a->is_saved)
+            return error_line_set(c.error, DFS_EIO, "cannot save the admin key in '%s': %s", a->path, strerror(a->save_errno));
+        return rc != 0 ? rc : DFS_EAGAIN;
     }
-    for (size_t i = 0; i < result->n_access_keys; i++) {
-        has_admin |= result->access_keys[i]->admin || strcmp(result->access_keys[i]->name, S3_ADMIN_NAME) == 0;
-        a->has_older |= strcmp(result->access_keys[i]->id, a->older_id) == 0;
-        has_generated |= strcmp(result->access_keys[i]->id, a->generated.id) == 0;
-    }
-    if (!has_admin && !a->is_saved)
-        change_file(a, save_file);
-    else if (!has_admin)
-        store(a, a->generated.id, a->generated.secret);
+    if (!has_admin)
+        rc = store(c, a->generated.id, a->generated.secret, 0);
     else if (a->is_saved && !has_generated)
-        change_file(a, remove_file);
-    else
-        finish(a);
+        rc = change_file(a, remove_file);
+    if (rc == 0)
+        log_usage(a);
+    return rc == S3_ENTITY_ALREADY_EXISTS ? DFS_EAGAIN : rc; /* another gateway was faster */
 }
 
-static void read_cluster(void *arg)
+static void explain_wait(struct admin_key *a, const char *why)
 {
-    struct admin_key *a = arg;
-    S3__GetKey get = S3__GET_KEY__INIT;
+    static struct log_gate gate;
+    uint64_t more;
 
-    get.id = (char *)a->options->admin_id;
-    if (get.id != NULL)
-        start_call(a, S3_CALL(GET_KEY, get_key, &get), on_key);
-    else
-        start_call(a, S3_CALL(LIST_KEYS, list_keys, &(S3__Empty)S3__EMPTY__INIT), on_keys);
+    if (log_every(&gate, LOG_INTERVAL_MS, &more))
+        log_warning("the S3 gateway is not ready yet: %s", why);
+    s3_catalog_explain_wait(a->gateway->catalog, why);
+}
+
+static void run(struct fiber *fiber)
+{
+    struct admin_key *a = CONTAINER_OF(fiber, struct admin_key, fiber);
+    struct arena arena = {0};
+    char error[ERROR_LINE_MAX];
+    struct s3_caller c = s3_caller_of_gateway(a->gateway, &arena, error);
+    int rc;
+
+    do {
+        rc = a->options->admin_id != NULL ? use_key_of_environment(a, c) : use_generated_key(a, c);
+        arena_release(&arena);
+        if (rc == 0 || fiber_is_cancelled())
+            return;
+        if (rc != DFS_EAGAIN)
+            explain_wait(a, rc > 0 ? s3_error_info((enum s3_error)rc)->code : error);
+    } while (await_sleep(c.loop, rc == DFS_EAGAIN ? 0 : RETRY_MS) == 0);
+}
+
+static void on_done(struct fiber *fiber)
+{
+    struct admin_key *a = CONTAINER_OF(fiber, struct admin_key, fiber);
+
+    sodium_memzero(&a->generated, sizeof a->generated);
+    a->done(a->arg);
 }
 
 static void read_older_id(struct admin_key *a)
@@ -260,13 +256,14 @@ int admin_key_new(struct s3_gateway *g, const struct s3_server_options *o, void 
     a->arg = arg;
     addr_join(bytes_str(addr_text_is_any(o->ip_bind) ? o->ip : o->ip_bind), o->port, address);
     snprintf(a->url, sizeof a->url, "%s://%s", o->cert_file[0] != '\0' ? "https" : "http", address);
+    a->fiber = (struct fiber){.run = run, .done = on_done};
     int rc = o->admin_id == NULL ? prepare_file(a) : 0;
+    if (rc == 0)
+        rc = fiber_start(g->loop, &a->fiber);
     if (rc != 0) {
         admin_key_free(a);
         return rc;
     }
-    loop_timer_init(&a->retry, g->loop, read_cluster, a);
-    loop_timer_set(&a->retry, 0);
     *out = a;
     return 0;
 }
@@ -279,8 +276,7 @@ void admin_key_free(struct admin_key *a)
         work_pool_free(a->pool);
         loop_run_posted(a->gateway->loop);
     }
-    background_call_cancel(&a->call);
-    loop_timer_release(&a->retry);
+    fiber_cancel(&a->fiber);
     sodium_memzero(&a->generated, sizeof a->generated);
     free(a);
 }

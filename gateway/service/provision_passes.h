@@ -1,52 +1,48 @@
 /* The passes over a list of declarations at a gateway's start.  Each pass takes those that are not applied yet, one at a time and
- * in order, and another follows after a pause until none is left.  The service knows what a declaration is.  The gateway's loop,
- * unless stated otherwise. */
+ * in order, and another follows after a pause until none is left.  They run on one fiber.  The service knows what a declaration is.
+ * The gateway's loop, unless stated otherwise. */
 #ifndef DFS_GATEWAY_SERVICE_PROVISION_PASSES_H
 #define DFS_GATEWAY_SERVICE_PROVISION_PASSES_H
 
+#include "net/sys/await.h"
 #include "net/sys/log.h"
-#include "net/sys/loop.h"
 
 #define PROVISION_SUBJECT_MAX 200u
 
 /* The caller owns it, zeroes it, and sets the callbacks before provision_passes_init(). */
 struct provision_passes {
-    /* Begins the declaration at `position`, and sets `where` and `subject`.  The service ends it with provision_passes_finish() or
-     * provision_passes_repeat(), at once or later. */
-    void (*apply)(struct provision_passes *p);
+    /* Sets `where` and `subject`, and applies that declaration.  It is applied unless a failure is reported meanwhile. */
+    void (*apply)(struct provision_passes *p, uint32_t index);
     void (*on_pass_ended)(struct provision_passes *p); /* may be NULL */
 
-    uint32_t position;
     uint32_t pending; /* the declarations that are not applied yet */
 
-    /* Of the declaration at `position`, for the log. */
+    /* Of the present declaration, for the log. */
     const char *where;
     char subject[PROVISION_SUBJECT_MAX]; /* such as "the bucket 'photos'" */
     bool has_changed;                    /* the service sets it when it writes something */
+    bool has_failed;
 
     /* private */
-    struct loop_timer timer;
+    struct loop *loop;
+    struct fiber fiber;
+    struct sync_wait start;
     struct log_gate gate;
     bool *is_applied;
     uint32_t count;
     bool is_retry;        /* this is not the first pass */
     bool has_pass_failed; /* any declaration of this pass */
-    bool has_failed;      /* the present one */
 };
 
 /* Main thread.  DFS_ENOMEM, after which there is nothing to release. */
 int provision_passes_init(struct provision_passes *p, struct loop *loop, uint32_t count);
-/* After the loop has ended. */
+/* After the loop has ended.  It cancels the present declaration. */
 void provision_passes_release(struct provision_passes *p);
 
 /* The first pass begins in the loop's next turn.  Also on the main thread, before the loop runs. */
 void provision_passes_start(struct provision_passes *p);
-/* Begins the present declaration again after that time. */
-void provision_passes_repeat(struct provision_passes *p, uint32_t delay_ms);
 /* Logs a failure at the line `where`, so that the next pass repeats the declaration.  Returns whether it is the one to show in the
  * status: the first of a later pass.  The first pass may meet a cluster that starts, and further failures may be consequences. */
 bool provision_passes_report(struct provision_passes *p, const char *where, const char *why);
-/* Goes on to the next declaration.  The present one is applied, unless a failure has been reported since it began. */
-void provision_passes_finish(struct provision_passes *p);
 
 #endif

@@ -57,13 +57,9 @@ static bool is_taken(const struct plan *p, const S3__AccessKey *wanted, const S3
 
 static int compare(struct plan *p, const S3__AccessKey *wanted, const S3__AccessKey *listed, bool *is_same)
 {
-    S3__GetKey get = S3__GET_KEY__INIT;
     struct arena arena = {0};
-    S3__Result *result = NULL;
-
-    get.id = listed->id;
-    int rc = holder_call(&p->im->run.client, &arena, NULL, S3_CALL(GET_KEY, get_key, &get), &result);
-    const S3__AccessKey *key = rc == 0 ? result->access_key : NULL;
+    S3__AccessKey *key;
+    int rc = s3_admin_get_key(holder_caller(&p->im->run.client, &arena), listed->id, &key);
 
     *is_same = key != NULL && s3_is_same_key(key, wanted) && strcmp(key->policy, wanted->policy) == 0 &&
                key->is_disabled == wanted->is_disabled && key->expires_s == wanted->expires_s &&
@@ -142,7 +138,7 @@ int accounts_plan(struct import *im, struct imported_accounts *all)
 
     if (all->count == 0)
         return 0;
-    int rc = command_call(&im->run, NULL, S3_CALL(LIST_KEYS, list_keys, &(S3__Empty)S3__EMPTY__INIT), &stored);
+    int rc = COMMAND_ADMIN(&im->run, s3_admin_list_keys, &stored);
     if (rc != 0)
         return rc;
     struct plan p = {.im = im, .stored = stored, .by_name = json_object(), .by_id = json_object()};
@@ -157,16 +153,13 @@ int accounts_apply(struct import *im, struct imported_accounts *all)
     int rc = 0;
 
     for (struct imported_account *a = all->v; a < all->v + all->count && rc == 0; a++) {
-        S3__PutKey put = S3__PUT_KEY__INIT;
+        unsigned flags = S3_KEY_SETS_TERMS | (a->outcome == REPORT_CHANGED ? S3_KEY_REPLACES : 0);
 
         if (a->outcome != REPORT_CREATED && a->outcome != REPORT_CHANGED)
             continue;
-        put.key = &a->key;
-        put.replaces = a->outcome == REPORT_CHANGED;
-        put.sets_terms = true;
         im->run.key_name = a->key.name;
         im->run.has_changed = true;
-        rc = command_call(&im->run, NULL, S3_CALL(PUT_KEY, put_key, &put), NULL);
+        rc = COMMAND_ADMIN(&im->run, s3_admin_put_key, &a->key, flags);
         arena_release(&im->run.arena);
     }
     return rc;

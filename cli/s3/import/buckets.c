@@ -73,17 +73,9 @@ int buckets_read(struct import *im, struct imported_buckets *b)
 /* Frees the results of earlier calls.  DFS_ENOTFOUND, also for a bucket whose creation or deletion was interrupted. */
 static int find_bucket(struct command_run *run, const char *name, S3__Result **out)
 {
-    S3__Name wanted = S3__NAME__INIT;
-
     arena_release(&run->arena);
-    run->bucket_name = wanted.name = (char *)name;
-    int rc = command_call(run, NULL, S3_CALL(GET_ENTRY, get_entry, &wanted), out);
-    if (rc != 0)
-        return rc;
-    if ((*out)->n_entries != 1)
-        return command_incomplete(run);
-    rc = command_call(run, (*out)->entries[0], S3_CALL(GET_BUCKET, get_bucket, &(S3__Empty)S3__EMPTY__INIT), out);
-    return rc == 0 && ((*out)->bucket == NULL || (*out)->bucket->entry == NULL) ? command_incomplete(run) : rc;
+    run->bucket_name = name;
+    return COMMAND_ADMIN(run, s3_admin_find_bucket, name, out);
 }
 
 /* Why not even -overwrite changes the setting, or NULL. */
@@ -228,30 +220,26 @@ int buckets_plan(struct import *im, struct imported_buckets *b)
 static int create_bucket(struct command_run *run, const struct imported_bucket *item)
 {
     S3__Bucket bucket = *item->values;
-    S3__Result *result = NULL;
+    struct bucket_creation creation = {.name = item->name, .settings = &bucket};
 
     arena_release(&run->arena);
     run->bucket_name = item->name;
-    int rc = command_create_bucket(run, "", &bucket, &result);
+    int rc = COMMAND_ADMIN(run, s3_admin_create_bucket, &creation);
 
-    for (size_t i = 0; i < ARRAY_LEN(settings) && rc == 0 && result->existed && result->bucket != NULL; i++)
-        if (s3_setting_differs(&run->arena, result->bucket, item->values, settings[i].setting))
+    for (size_t i = 0; i < ARRAY_LEN(settings) && rc == 0 && creation.result->existed; i++)
+        if (s3_setting_differs(&run->arena, creation.result->bucket, item->values, settings[i].setting))
             rc = command_fail(run, DFS_EEXIST, "somebody else has just created it");
     return rc;
 }
 
 static int change_bucket(struct command_run *run, const struct imported_bucket *item)
 {
-    S3__SetBucket set = S3__SET_BUCKET__INIT;
-    S3__Result *stored = NULL, *result = NULL;
+    S3__Result *stored = NULL;
     int rc = find_bucket(run, item->name, &stored);
 
-    set.values = item->values;
-    for (size_t i = 0; i < ARRAY_LEN(settings) && rc == 0; i++) {
-        set.setting = settings[i].setting;
-        if ((item->changes & BIT(set.setting)) != 0)
-            rc = command_call(run, stored->bucket->entry, S3_CALL(SET_BUCKET, set_bucket, &set), &result);
-    }
+    for (size_t i = 0; i < ARRAY_LEN(settings) && rc == 0; i++)
+        if ((item->changes & BIT(settings[i].setting)) != 0)
+            rc = COMMAND_ADMIN(run, s3_admin_set_bucket, stored->bucket->entry, settings[i].setting, item->values, NULL);
     return rc;
 }
 

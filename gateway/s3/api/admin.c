@@ -1,8 +1,10 @@
 /* The arguments are x-amz-* headers or parameters, because every kind of signature covers those. */
 #include "gateway/s3/api/admin.h"
 
+#include "gateway/s3/admin/keys.h"
 #include "gateway/s3/api/arguments.h"
 #include "gateway/s3/api/bucket_handlers.h"
+#include "gateway/s3/api/procedure.h"
 #include "gateway/s3/api/trash.h"
 #include "gateway/s3/base/call.h"
 #include "gateway/s3/base/catalog.h"
@@ -100,37 +102,62 @@ static void list_keys(struct s3_request *r)
 
 /* ---- keys and rights ---- */
 
-static void on_created(struct s3_request *r, S3__Result *result)
+/* The state of a request about one key. */
+struct key_change {
+    char *name;
+    size_t choice; /* an enum key_kind, or an S3__Right */
+    struct s3_credentials generated;
+    bool is_missing;
+};
+
+enum key_kind { PLAIN, CREATES, ADMIN };
+
+/* `choices` may be NULL.  NULL after an error response. */
+static struct key_change *read_change(struct s3_request *r, const char *const *choices)
 {
-    const struct s3_credentials *generated = r->state;
+    struct key_change *c = s3_new_state(r, sizeof *c);
+
+    return c != NULL && (c->name = read_key_name(r)) != NULL && (choices == NULL || read_choice(r, choices, &c->choice)) ? c : NULL;
+}
+
+static int store_key(struct s3_caller caller, const struct s3_request *r)
+{
+    struct key_change *c = r->state;
+    S3__AccessKey key = S3__ACCESS_KEY__INIT;
+
+    s3_credentials_generate(&c->generated);
+    key.name = c->name;
+    key.id = c->generated.id;
+    key.secret = c->generated.secret;
+    key.admin = c->choice == ADMIN;
+    key.may_create = c->choice != PLAIN;
+    return s3_admin_put_key(caller, &key, 0);
+}
+
+static void on_created(struct s3_request *r)
+{
+    const struct key_change *c = r->state;
     struct xml_writer w;
 
-    (void)result;
     s3_begin(r, 200);
     http_reply_header(r->http, "Cache-Control", BYTES_LIT("no-store"));
     xml_begin(&w, "NewKey");
-    xml_text(&w, "Id", generated->id);
-    xml_text(&w, "Secret", generated->secret);
+    xml_text(&w, "Id", c->generated.id);
+    xml_text(&w, "Secret", c->generated.secret);
     xml_send(r, &w);
 }
 
 static void create_key(struct s3_request *r)
 {
-    enum { PLAIN, CREATES, ADMIN };
-    struct s3_credentials *generated = s3_new_state(r, sizeof *generated);
-    S3__AccessKey key = S3__ACCESS_KEY__INIT;
-    S3__PutKey put = S3__PUT_KEY__INIT;
-    size_t kind;
+    if (read_change(r, NAMES("plain", "create", "admin")) != NULL)
+        s3_run_procedure(r, store_key, on_created);
+}
 
-    if (generated == NULL || (key.name = read_key_name(r)) == NULL || !read_choice(r, NAMES("plain", "create", "admin"), &kind))
-        return;
-    s3_credentials_generate(generated);
-    key.id = generated->id;
-    key.secret = generated->secret;
-    key.admin = kind == ADMIN;
-    key.may_create = kind != PLAIN;
-    put.key = &key;
-    s3_call(r, NULL, S3_CALL(PUT_KEY, put_key, &put), on_created);
+/* As a response, that error would blame the signer. */
+static int note_missing_key(struct key_change *c, int rc)
+{
+    c->is_missing = rc == S3_INVALID_ACCESS_KEY_ID;
+    return c->is_missing ? 0 : rc;
 }
 
 static void respond_changed(struct s3_request *r)
@@ -139,40 +166,46 @@ static void respond_changed(struct s3_request *r)
 }
 
 /* The response waits until no gateway uses what it has cached of the key. */
-static void on_key_changed(struct s3_request *r, S3__Result *result)
+static void on_key_changed(struct s3_request *r)
 {
-    if (result->error == S3_OK)
-        s3_wait(r, S3_CATALOG_SETTLE_MS, respond_changed);
-    else if (result->error == S3_INVALID_ACCESS_KEY_ID) /* that would blame the signer */
+    const struct key_change *c = r->state;
+
+    if (c->is_missing)
         s3_failf(r, S3_INVALID_ARGUMENT, "No key has this name.");
     else
-        s3_fail_with(r, result);
+        s3_wait(r, S3_CATALOG_SETTLE_MS, respond_changed);
+}
+
+static int store_removal(struct s3_caller caller, const struct s3_request *r)
+{
+    struct key_change *c = r->state;
+
+    return note_missing_key(c, s3_admin_remove_key(caller, c->name));
 }
 
 static void remove_key(struct s3_request *r)
 {
-    S3__Name name = S3__NAME__INIT;
+    const struct key_change *c = read_change(r, NULL);
 
-    if ((name.name = read_key_name(r)) == NULL)
+    if (c == NULL)
         return;
-    if (strcmp(name.name, r->signer->name) == 0)
+    if (strcmp(c->name, r->signer->name) == 0)
         s3_failf(r, S3_INVALID_REQUEST, "A key cannot remove itself.");
     else
-        s3_try_call(r, NULL, S3_CALL(REMOVE_KEY, remove_key, &name), on_key_changed);
+        s3_run_procedure(r, store_removal, on_key_changed);
+}
+
+static int store_right(struct s3_caller caller, const struct s3_request *r)
+{
+    struct key_change *c = r->state;
+
+    return note_missing_key(c, s3_admin_set_right(caller, c->name, r->bucket->entry->id, (S3__Right)c->choice));
 }
 
 static void set_right(struct s3_request *r)
 {
-    S3__Permit permit = S3__PERMIT__INIT;
-    S3__SetPermit set = S3__SET_PERMIT__INIT;
-    size_t right;
-
-    if ((set.key_name = read_key_name(r)) == NULL || !read_choice(r, s3_right_names, &right))
-        return;
-    permit.bucket = r->bucket->entry->id;
-    permit.right = (S3__Right)right;
-    set.permit = &permit;
-    s3_try_call(r, NULL, S3_CALL(SET_PERMIT, set_permit, &set), on_key_changed);
+    if (read_change(r, s3_right_names) != NULL)
+        s3_run_procedure(r, store_right, on_key_changed);
 }
 
 /* ---- buckets ---- */

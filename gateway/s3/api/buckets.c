@@ -1,26 +1,24 @@
-/* Lists, creates and deletes buckets.
- *
- * A bucket has an entry in the first partition and its rows in another, so creating and deleting take two steps each: the entry
- * is added first and removed last.  A request that finds an entry without a bucket takes the missing step. */
+/* Lists, creates and deletes buckets.  gateway/s3/admin/buckets.c has the steps of the last two. */
+#include "gateway/s3/admin/buckets.h"
 #include "gateway/s3/api/acl.h"
 #include "gateway/s3/api/arguments.h"
 #include "gateway/s3/api/bucket_handlers.h"
 #include "gateway/s3/api/fields.h"
+#include "gateway/s3/api/procedure.h"
 #include "gateway/s3/api/tags.h"
 #include "gateway/s3/auth/auth.h"
 #include "gateway/s3/auth/usable_buckets.h"
-#include "gateway/s3/base/binding_rules.h"
 #include "gateway/s3/base/bucket_name.h"
 #include "gateway/s3/base/call.h"
 #include "gateway/s3/base/catalog.h"
 #include "gateway/s3/base/public_access.h"
 #include "gateway/s3/base/xml.h"
+#include "needle/check.h"
 #include "net/sys/clock.h"
 #include "net/text/ascii.h"
 
 #define DEFAULT_REGION "us-east-1"
 #define LOCATION_MAX 64u
-#define CREATE_ATTEMPTS 3u
 #define FILTER_STEP_NS  200000u
 
 static const char *region_of(const struct s3_request *r)
@@ -178,51 +176,14 @@ void s3_list_buckets(struct s3_request *r)
     }
 }
 
-/* ---- the steps that creating and deleting share ---- */
-
-struct bucket_change {
-    S3__Bucket wanted; /* the settings that the request asks for */
-    S3__Bucket plain;  /* the entry, with default settings */
-    uint32_t attempts;
-};
-
-static struct bucket_change *begin_change(struct s3_request *r)
-{
-    struct bucket_change *c = s3_alloc(r, sizeof *c);
-
-    if (c != NULL) {
-        s3__bucket__init(&c->wanted);
-        s3__bucket__init(&c->plain);
-    }
-    return r->state = c;
-}
-
-static bool take_entry(struct s3_request *r, const S3__Result *result)
-{
-    struct bucket_change *c = r->state;
-
-    if (result->n_entries != 1)
-        return s3_fail(r, S3_INTERNAL_ERROR);
-    c->wanted.entry = c->plain.entry = result->entries[0];
-    return true;
-}
-
-/* NoSuchBucket means that the bucket has been deleted. */
-static void create_rows(struct s3_request *r, S3__Bucket *settings, s3_result_step *next)
-{
-    s3_try_call(r, settings, S3_CALL(CREATE_BUCKET, create_bucket, settings), next);
-}
-
-static void remove_entry(struct s3_request *r, s3_result_step *next)
-{
-    const struct bucket_change *c = r->state;
-
-    s3_call(r, NULL, S3_CALL(REMOVE_ENTRY, remove_entry, c->plain.entry), next);
-}
-
 /* ---- creating ---- */
 
-static void add_entry(struct s3_request *r, S3__Result *previous);
+struct new_bucket {
+    const struct s3_request *request;
+    struct bucket_creation creation;
+    S3__Bucket wanted; /* the settings that the request asks for */
+    S3__Bucket plain;  /* the default ones */
+};
 
 static void respond_created(struct s3_request *r)
 {
@@ -245,10 +206,8 @@ static bool has_tags(const S3__Bucket *bucket, const S3__Bucket *wanted)
 /* The bucket may be older than the request, and then keeps its settings.  The client must not rely on one that is missing. */
 static bool check_created(struct s3_request *r, const S3__Bucket *bucket)
 {
-    const struct bucket_change *c = r->state;
+    const struct new_bucket *c = r->state;
 
-    if (bucket == NULL)
-        return s3_fail(r, S3_INTERNAL_ERROR);
     if (c->wanted.lock_enabled && !bucket->lock_enabled)
         return s3_failf(r, S3_INVALID_BUCKET_STATE, "The bucket exists, and has no object lock.");
     if (s3_acls_are_disabled(&c->wanted) && !s3_acls_are_disabled(bucket))
@@ -261,43 +220,34 @@ static bool is_own_entry(const struct s3_request *r, const S3__BucketEntry *entr
     return r->signer->admin || entry->creator == r->signer->number;
 }
 
-static void on_rows_created(struct s3_request *r, S3__Result *result)
+/* The request completes another key's creation, but without its own settings. */
+static int choose_settings(struct bucket_creation *creation, S3__BucketEntry *entry)
 {
-    const struct bucket_change *c = r->state;
+    struct new_bucket *c = CONTAINER_OF(creation, struct new_bucket, creation);
 
-    if (result->error == S3_NO_SUCH_BUCKET)
-        remove_entry(r, add_entry);
-    else if (result->error != S3_OK)
-        s3_fail_with(r, result);
-    else if (!is_own_entry(r, c->plain.entry))
+    creation->settings = is_own_entry(c->request, entry) ? &c->wanted : &c->plain;
+    return 0;
+}
+
+static int create_bucket(struct s3_caller caller, const struct s3_request *r)
+{
+    struct new_bucket *c = r->state;
+
+    c->request = r;
+    s3__bucket__init(&c->plain);
+    c->creation = (struct bucket_creation){
+        .name = r->bucket_name, .owner_id = r->signer->id, .gives_no_right = s3_follows_minio(r), .on_entry = choose_settings};
+    return s3_admin_create_bucket(caller, &c->creation);
+}
+
+static void on_created(struct s3_request *r)
+{
+    const struct new_bucket *c = r->state;
+
+    if (c->creation.settings != &c->wanted)
         s3_fail(r, S3_BUCKET_ALREADY_EXISTS);
-    else if (check_created(r, result->bucket))
+    else if (check_created(r, c->creation.result->bucket))
         s3_catalog_changed(r, respond_created);
-}
-
-static void on_entry_added(struct s3_request *r, S3__Result *result)
-{
-    struct bucket_change *c = r->state;
-
-    if (take_entry(r, result))
-        create_rows(r, is_own_entry(r, c->plain.entry) ? &c->wanted : &c->plain, on_rows_created);
-}
-
-static void add_entry(struct s3_request *r, S3__Result *previous)
-{
-    struct bucket_change *c = r->state;
-    S3__AddEntry add = S3__ADD_ENTRY__INIT;
-
-    (void)previous;
-    if (c->attempts++ == CREATE_ATTEMPTS) {
-        s3_fail(r, S3_OPERATION_ABORTED);
-        return;
-    }
-    add.name = r->bucket_name;
-    add.key_id = r->signer->id;
-    add.gives_no_right = s3_follows_minio(r);
-    add.partitions = partitions_view(r->gateway->partitions).count;
-    s3_call(r, NULL, S3_CALL(ADD_ENTRY, add_entry, &add), on_entry_added);
 }
 
 static bool read_configuration(struct s3_request *r, S3__Bucket *wanted)
@@ -349,12 +299,15 @@ static bool read_creation(struct s3_request *r, S3__Bucket *wanted)
 
 void s3_create_bucket(struct s3_request *r)
 {
-    struct bucket_change *c = begin_change(r);
+    struct new_bucket *c = s3_new_state(r, sizeof *c);
 
-    if (c == NULL || !read_creation(r, &c->wanted) || !s3_authorize_new_bucket(r, &c->wanted))
+    if (c == NULL)
+        return;
+    s3__bucket__init(&c->wanted);
+    if (!read_creation(r, &c->wanted) || !s3_authorize_new_bucket(r, &c->wanted))
         return;
     if (r->bucket == NULL)
-        add_entry(r, NULL);
+        s3_run_procedure(r, create_bucket, on_created);
     else if (check_created(r, r->bucket))
         respond_created(r);
 }
@@ -366,97 +319,44 @@ static void respond_deleted(struct s3_request *r)
     s3_respond(r, 204);
 }
 
-static void on_entry_removed(struct s3_request *r, S3__Result *result)
+static void on_deleted(struct s3_request *r)
 {
-    (void)result;
     s3_catalog_changed(r, respond_deleted);
 }
 
-static bool is_done_or_deleted(struct s3_request *r, const S3__Result *result)
+static int remove_bucket(struct s3_caller c, const struct s3_request *r)
 {
-    return result->error == S3_OK || result->error == S3_NO_SUCH_BUCKET || s3_fail_with(r, result);
+    return s3_admin_remove_bucket(c, r->bucket);
 }
 
-static void on_rows_deleted(struct s3_request *r, S3__Result *result)
+static int remove_lone_entry(struct s3_caller c, const struct s3_request *r)
 {
-    const struct bucket_change *c = r->state;
-    S3__BucketEntry entry = *c->plain.entry;
-
-    entry.sequencer = result->id;
-    entry.had_collections = result->had_collections;
-    if (is_done_or_deleted(r, result))
-        s3_call(r, NULL, S3_CALL(REMOVE_ENTRY, remove_entry, &entry), on_entry_removed);
+    return s3_admin_remove_lone_entry(c, r->bucket->entry);
 }
 
-static void delete_rows(struct s3_request *r)
-{
-    S3__Empty nothing = S3__EMPTY__INIT;
-
-    s3_try_call(r, r->bucket, S3_CALL(DELETE_BUCKET, delete_bucket, &nothing), on_rows_deleted);
-}
-
-static void on_uploads_aborted(struct s3_request *r, S3__Result *result)
-{
-    (void)result;
-    delete_rows(r);
-}
-
-/* Files that are removed with their subvolume do not keep the bucket. */
-static void on_first_file(struct s3_request *r, S3__Result *result)
-{
-    if (result->error == S3_INVALID_BUCKET_STATE)
-        delete_rows(r);
-    else if (result->error != S3_OK)
-        s3_fail_with(r, result);
-    else if (result->n_items != 0)
-        s3_fail(r, S3_BUCKET_NOT_EMPTY);
-    else
-        s3_call(r, r->bucket, S3_ABORT_ALL_UPLOADS, on_uploads_aborted);
-}
-
-/* The bucket's own holder cannot tell whether it has files.  One that a mount adds meanwhile is not lost, since none is removed. */
-static void delete_if_empty(struct s3_request *r)
-{
-    S3__List list = S3__LIST__INIT;
-
-    list.limit = 1;
-    if (r->bucket->binding != NULL)
-        s3_try_call(r, r->bucket, S3_CALL(LIST, list, &list), on_first_file);
-    else
-        delete_rows(r);
-}
-
-static void on_creation_completed(struct s3_request *r, S3__Result *result)
-{
-    if (is_done_or_deleted(r, result))
-        delete_rows(r);
-}
-
-/* The creation is completed before the deletion, so that a delayed one cannot leave rows without an entry. */
 static void on_lone_entry(struct s3_request *r, S3__Result *result)
 {
-    struct bucket_change *c = r->state;
+    S3__Bucket *plain = result->n_entries == 1 ? arena_message(&r->arena, &s3__bucket__descriptor) : NULL;
 
-    if (!take_entry(r, result))
+    if (plain == NULL) {
+        s3_fail(r, S3_INTERNAL_ERROR);
         return;
-    r->bucket = &c->plain;
+    }
+    plain->entry = result->entries[0];
+    r->bucket = plain;
     if (s3_authorize(r, NULL, NULL))
-        create_rows(r, &c->plain, on_creation_completed);
+        s3_run_procedure(r, remove_lone_entry, on_deleted);
 }
 
 void s3_delete_bucket(struct s3_request *r)
 {
-    struct bucket_change *c = begin_change(r);
     S3__Name name = S3__NAME__INIT;
 
-    if (c == NULL)
-        return;
+    name.name = r->bucket_name;
     if (r->bucket != NULL) {
-        c->plain.entry = r->bucket->entry;
         if (s3_authorize(r, NULL, NULL))
-            delete_if_empty(r);
+            s3_run_procedure(r, remove_bucket, on_deleted);
     } else if (s3_is_bucket_name(r->bucket_name)) {
-        name.name = r->bucket_name;
         s3_call(r, NULL, S3_CALL(GET_ENTRY, get_entry, &name), on_lone_entry);
     } else {
         s3_fail(r, S3_NO_SUCH_BUCKET);

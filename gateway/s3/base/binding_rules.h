@@ -7,10 +7,14 @@
 /* The call that precedes the end of a binding, and the deletion of a bucket that has one.  Afterwards nobody could reach the open
  * uploads, which count toward the quota of the files.  It lives until the end of the block. */
 #define S3_ABORT_ALL_UPLOADS S3_CALL(ABORT_UPLOAD, abort_upload, &(S3__Upload)S3__UPLOAD__INIT)
-/* A binding also ends if that call fails.  The format takes the names of the bucket and of its files, and the cause. */
-#define S3_UPLOADS_ARE_LEFT                                                                                                        \
-    "cannot abort the open uploads of the bucket '%s', so any that it has count toward the quota of '%s' for up to seven days, "   \
-    "or until it is bound and unbound again: %s"
+
+#define S3_SERVES_OTHER_FILES "The bucket serves other files. End that first, with -fs none."
+
+/* `b` may be NULL. */
+static inline bool s3_has_same_files(const S3__Binding *a, const S3__Binding *b)
+{
+    return b != NULL && a->file_system == b->file_system && a->subvolume == b->subvolume;
+}
 
 /* Returns NULL, or a static message that names a setting of the bucket which does not apply to files. */
 const char *s3_objection_to_binding(const S3__Bucket *b);

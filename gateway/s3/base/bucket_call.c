@@ -6,6 +6,7 @@
 #include "gateway/s3/base/file_call.h"
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/sys/await.h"
 
 static void on_call_done(struct partition_call *call, int rc, struct bytes response)
 {
@@ -88,4 +89,37 @@ void bucket_call_cancel(struct bucket_call *c)
         file_call_cancel(c->file_call);
     c->file_call = NULL;
     partition_cancel(&c->call);
+}
+
+/* ---- the waiting form ---- */
+
+struct awaited_call {
+    struct bucket_call call;
+    struct sync_wait outcome;
+    struct arena *arena;
+    S3__Result *result;
+    char *error;
+};
+
+static void on_awaited(struct bucket_call *call, int rc, struct bytes response)
+{
+    struct awaited_call *a = CONTAINER_OF(call, struct awaited_call, call);
+
+    if (rc != 0)
+        error_line_take(a->error, rc, call->error);
+    else if ((a->result = arena_unpack(a->arena, &s3__result__descriptor, response)) == NULL)
+        rc = error_line_set(a->error, DFS_EPROTO, S3_CANNOT_DECODE);
+    sync_finish(&a->outcome, rc);
+}
+
+int bucket_call_await(struct bucket_holders holders, const S3__Bucket *bucket, S3__Call *call, uint32_t timeout_ms,
+                      struct arena *arena, S3__Result **out, char error[ERROR_LINE_MAX])
+{
+    struct awaited_call a = {
+        .call = {.bucket = bucket, .timeout_ms = timeout_ms, .done = on_awaited}, .arena = arena, .error = error};
+    int rc = AWAIT(holders.client->objects->loop, &a.outcome, bucket_call_start(&a.call, holders, call, arena));
+
+    bucket_call_cancel(&a.call);
+    *out = a.result;
+    return a.outcome.is_done ? rc : error_line_set(error, rc, "cannot send the request: %s", dfs_err_text(rc));
 }

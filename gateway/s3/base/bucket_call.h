@@ -6,6 +6,7 @@
 #include "gateway/s3/base/gateway.h"
 #include "gateway/service/arena.h"
 #include "net/pb/s3.pb-c.h"
+#include "net/text/error_line.h"
 
 /* How a process reaches the holders of both services.  Everything is borrowed. */
 struct bucket_holders {
@@ -53,5 +54,10 @@ static inline bool bucket_call_is_about_files(const struct bucket_call *c)
 }
 /* Ends the call without done(), if it is running.  The arena may be released afterwards. */
 void bucket_call_cancel(struct bucket_call *c);
+
+#define S3_CANNOT_DECODE "cannot decode the gateway's response"
+/* The waiting form (net/sys/await.h).  Returns 0 with a result in the arena, which may have an error; or a code with its line. */
+int bucket_call_await(struct bucket_holders holders, const S3__Bucket *bucket, S3__Call *call, uint32_t timeout_ms,
+                      struct arena *arena, S3__Result **out, char error[ERROR_LINE_MAX]);
 
 #endif

@@ -50,6 +50,7 @@ struct s3_gateway {
     struct s3_health *health;   /* gateway/s3/health.h; one for all loops */
     struct throttles *throttles; /* gateway/throttles.h; one for all loops.  The catalogs set its limits */
     uint32_t late_requests;      /* of this loop, which have waited for S3_HALF_CLOSE_MS; see load/waits.c */
+    uint32_t procedures;         /* the fibers of this loop's requests; see api/procedure.h */
     LIST_HEAD(, s3_request) awaiting; /* the requests that s3_request_await_response() keeps */
 };
 

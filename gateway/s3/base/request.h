@@ -119,6 +119,7 @@ struct s3_request {
     struct s3_authentication *authentication;
     struct s3_payload *payload;
     struct s3_slow_response *slow;
+    struct s3_procedure_run *procedure;
     bool waits_for_response; /* it holds the HTTP request, whose body is complete */
     LIST_ENTRY(s3_request) awaiting;
     enum s3_error error;

@@ -15,20 +15,15 @@ int binding_check_settings(struct s3_txn *t, const S3__Bucket *bucket)
     return message != NULL ? s3_txn_reject(t, S3_NOT_IMPLEMENTED, message) : 0;
 }
 
-static bool has_same_files(const S3__Binding *a, const S3__Binding *b)
-{
-    return b != NULL && a->file_system == b->file_system && a->subvolume == b->subvolume;
-}
-
 int binding_check_change(struct s3_txn *t, const S3__BindBucket *bind)
 {
     const S3__Binding *present = t->bucket->binding, *wanted = bind->binding;
 
     if (wanted->file_system == 0 || wanted->partition == 0 || wanted->partition >= PARTITIONS_MAX)
         return S3_INVALID_ARGUMENT;
-    if (present == NULL || has_same_files(present, wanted) || has_same_files(present, bind->replaced))
+    if (present == NULL || s3_has_same_files(present, wanted) || s3_has_same_files(present, bind->replaced))
         return 0;
-    return s3_txn_reject(t, S3_INVALID_BUCKET_STATE, "The bucket serves other files. End that first, with -fs none.");
+    return s3_txn_reject(t, S3_INVALID_BUCKET_STATE, S3_SERVES_OTHER_FILES);
 }
 
 void binding_complete(const struct s3_txn *t, S3__Binding *wanted)
@@ -36,7 +31,7 @@ void binding_complete(const struct s3_txn *t, S3__Binding *wanted)
     const S3__Binding *present = t->bucket->binding != NULL ? t->bucket->binding : t->bucket->suspended_binding;
 
     wanted->access_changed_ms = 0;
-    if (has_same_files(wanted, present)) {
+    if (s3_has_same_files(wanted, present)) {
         wanted->access_changed_ms = present->access_changed_ms;
         wanted->access_crc = present->access_crc;
         wanted->bound_ms = present->bound_ms;
