@@ -18,6 +18,7 @@
 #include "conf/provision/fs_declarations.h"
 #include "conf/provision/s3_declarations.h"
 #include "conf/s3_environment.h"
+#include "gateway/s3/base/bucket_switches.h"
 #include "needle/check.h"
 #include "net/addr.h"
 #include "net/address_forms.h"
@@ -732,10 +733,10 @@ int config_finish(struct config *c, int cmd)
     if (cmd == CMD_S3_KEY)
         c->tool.sets_disabled = config_given(c, "disabled", IN(S3_KEY));
     if (cmd == CMD_S3_BUCKET) {
-        c->tool.sets_trash_requests = config_given(c, "trashRequests", IN(S3_BUCKET));
+        for (size_t i = 0; i < BUCKET_SWITCHES; i++)
+            c->tool.sets_switch[i] = config_given(c, bucket_switches[i].name, IN(S3_BUCKET));
         c->tool.sets_public = config_given(c, "public", IN(S3_BUCKET));
         c->tool.sets_quota = config_given(c, "quota", IN(S3_BUCKET));
-        c->tool.sets_implicit_dirs = config_given(c, "implicitDirs", IN(S3_BUCKET));
     }
     if (cmd == CMD_FS_CREATE || cmd == CMD_FS_SET || cmd == CMD_FS_CLONE) {
         c->tool.sets_quota = config_given(c, "quota", IN(FS_SET));

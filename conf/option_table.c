@@ -915,9 +915,9 @@ const struct option option_table[] = {
      "Apply -collection only to the objects of this storage class, such as STANDARD_IA.", NULL},
     {"fs", NULL, IN(S3_BUCKET), OPTION_TEXT, TOOL(file_system), 0, 0, 0, NULL, "", "name",
      "File system or subvolume, such as team/web, whose files the bucket serves; none ends that. If omitted, it is kept.", NULL},
-    {"trashRequests", NULL, IN(S3_BUCKET), OPTION_BOOL, TOOL(trash_requests), 0, 0, 0, NULL, "true", NULL,
+    {"trashRequests", NULL, IN(S3_BUCKET), OPTION_BOOL, TOOL(switches[SWITCH_TRASH_REQUESTS]), 0, 0, 0, NULL, "true", NULL,
      "Let access keys list the bucket's trash and restore from it, as the web UI does. If omitted, the setting is kept.", NULL},
-    {"implicitDirs", NULL, IN(S3_BUCKET), OPTION_BOOL, TOOL(has_implicit_dirs), 0, 0, 0, NULL, "true", NULL,
+    {"implicitDirs", NULL, IN(S3_BUCKET), OPTION_BOOL, TOOL(switches[SWITCH_IMPLICIT_DIRS]), 0, 0, 0, NULL, "true", NULL,
      "In a bucket that serves files, make a directory a key only if it is empty or was uploaded. If omitted, a bucket that is "
      "bound already keeps the setting.",
      NULL},

@@ -5,6 +5,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "gateway/s3/base/bucket_switch_table.h"
+
 /* The choices of `collection ls -sort`. */
 enum collection_order { ORDER_SIZE, ORDER_STORED, ORDER_FILES, ORDER_VOLUMES, ORDER_QUOTA, ORDER_NAME };
 
@@ -44,11 +46,10 @@ struct tool_options {
     const char *expires;             /* s3 key set; "" if not given */
     const char *root_user;           /* s3 import; "" if not given */
     const char *trust, *issuer, *audience, *subject, *jwks, *issuer_ca; /* s3 role; "" if not given */
-    bool trash_requests, sets_trash_requests; /* s3 bucket */
+    bool switches[BUCKET_SWITCHES], sets_switch[BUCKET_SWITCHES]; /* s3 bucket */
     bool is_public, sets_public, sets_quota; /* s3 bucket */
     const char *storage_class;               /* s3 bucket */
     const char *file_system;                 /* s3 bucket: -fs, or "" */
-    bool has_implicit_dirs, sets_implicit_dirs; /* s3 bucket */
     uint64_t quota_bytes;                    /* s3 bucket; fs create, fs set */
     const char *webhook, *token_file, *ca_file, *buckets; /* s3 target new, or "" */
     bool expires_existing;                                /* s3 import */

@@ -6,6 +6,7 @@
 #include "cli/restore/collection_choice.h"
 #include "cli/restore/file_bucket.h"
 #include "gateway/s3/base/bucket_collections.h"
+#include "gateway/s3/base/bucket_switches.h"
 #include "gateway/s3/store/rows.h"
 #include "needle/check.h"
 #include "needle/err.h"
@@ -180,16 +181,15 @@ static int apply_settings(const struct creation *c, S3__Result **out)
 
     for (unsigned i = 0; i < s3__setting__descriptor.n_values && rc == 0; i++) {
         S3__Setting setting = (S3__Setting)s3__setting__descriptor.values[i].value;
+        const struct bucket_switch *plain = bucket_switch_of(setting);
 
         if (setting == S3__SETTING__VERSIONING && c->settings->versioning == S3__VERSIONING__OFF)
             continue;
-        if (setting == S3__SETTING__TRASH_REQUESTS && !c->settings->denies_trash_requests)
+        if (plain != NULL && bucket_switch_is_on(plain, c->settings) == plain->is_inverted) /* its default */
             continue;
         if (setting == S3__SETTING__LOCK && !c->settings->lock_enabled)
             continue;
         if (setting == S3__SETTING__COLLECTIONS && c->settings->n_collections == 0)
-            continue;
-        if (setting == S3__SETTING__IMPLICIT_DIRS && !c->settings->has_implicit_dirs)
             continue;
         rc = s3_admin_set_bucket(caller_of(c), c->settings->entry, setting, c->settings, out);
     }

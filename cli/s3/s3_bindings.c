@@ -86,7 +86,7 @@ int s3_binding_set(struct command_run *run, const S3__BucketEntry *entry, S3__Bi
     if (rc != 0)
         return rc;
     bind.binding = binding;
-    bind.enables_implicit_dirs = !run->options->sets_implicit_dirs;
+    bind.enables_implicit_dirs = !run->options->sets_switch[SWITCH_IMPLICIT_DIRS];
     rc = s3_admin_bind(command_caller(run), fs_admin_caller(&a), entry, &bind);
     fs_admin_close(&a);
     if (rc == S3_BUCKET_NOT_EMPTY)

@@ -17,6 +17,7 @@
 #include "cli/undo/since.h"
 #include "conf/option.h"
 #include "gateway/s3/base/bucket_name.h"
+#include "gateway/s3/base/bucket_switches.h"
 #include "gateway/s3/base/call.h"
 #include "gateway/s3/base/catalog.h"
 #include "gateway/s3/base/credentials.h"
@@ -456,8 +457,8 @@ static int change_setting(struct command_run *run, const S3__BucketEntry *entry,
         return rc;
     values.public_get = run->options->is_public;
     values.quota_bytes = run->options->quota_bytes;
-    values.denies_trash_requests = !run->options->trash_requests;
-    values.has_implicit_dirs = run->options->has_implicit_dirs;
+    for (size_t i = 0; i < BUCKET_SWITCHES; i++)
+        bucket_switch_set(&bucket_switches[i], &values, run->options->switches[i]);
     run->has_changed |= setting != S3__SETTING__QUOTA; /* the holder enforces a quota itself */
     return COMMAND_ADMIN(run, s3_admin_set_bucket, entry, setting, &values, NULL);
 }
@@ -500,7 +501,8 @@ static void put_bucket(struct jsonw *w, const S3__Bucket *b, const S3__Usage *u,
     jsonw_put_str(w, "Acl",
                   b->acl == S3__ACL__PRIVATE ? "private" : b->acl == S3__ACL__PUBLIC_READ ? "public-read" : "public-read-write");
     jsonw_put_bool(w, "HasPolicy", b->policy[0] != '\0');
-    jsonw_put_bool(w, "TrashRequests", !b->denies_trash_requests);
+    for (const struct bucket_switch *s = bucket_switches; s < bucket_switches + BUCKET_SWITCHES; s++)
+        jsonw_put_bool(w, s->json_name, bucket_switch_is_on(s, b));
     jsonw_put_str(w, "Versioning", versioning_of(b));
     jsonw_put_u64(w, "QuotaBytes", b->quota_bytes);
     limit_put(w, (struct rate_limit){b->rate_bytes, b->iops});
@@ -508,7 +510,6 @@ static void put_bucket(struct jsonw *w, const S3__Bucket *b, const S3__Usage *u,
     jsonw_put_str(w, "FileSystem", b->binding != NULL ? b->binding->name : "");
     if (b->suspended_binding != NULL)
         jsonw_put_str(w, "SuspendedFileSystem", b->suspended_binding->name);
-    jsonw_put_bool(w, "ImplicitDirs", b->has_implicit_dirs);
     if (unknown != NULL)
         jsonw_put_str(w, "FileSystemError", unknown);
     jsonw_put_u64(w, "Objects", u->objects);
@@ -660,7 +661,7 @@ static int apply_to_bucket(struct command_run *run)
         rc = s3_collections_check(run);
     if (rc == 0)
         rc = s3_binding_find(run, &binding);
-    if (rc == 0 && binding == NULL && run->options->sets_implicit_dirs && run->options->has_implicit_dirs)
+    if (rc == 0 && binding == NULL && run->options->sets_switch[SWITCH_IMPLICIT_DIRS] && run->options->switches[SWITCH_IMPLICIT_DIRS])
         rc = s3_binding_require(run, is_new ? NULL : entry);
     if (rc == 0 && is_new)
         rc = create_bucket(run, &entry);
@@ -670,10 +671,9 @@ static int apply_to_bucket(struct command_run *run)
         rc = is_new ? change_setting(run, entry, S3__SETTING__COLLECTIONS) : change_collection(run, entry);
     if (rc == 0 && run->options->sets_quota)
         rc = change_setting(run, entry, S3__SETTING__QUOTA);
-    if (rc == 0 && run->options->sets_trash_requests)
-        rc = change_setting(run, entry, S3__SETTING__TRASH_REQUESTS);
-    if (rc == 0 && run->options->sets_implicit_dirs)
-        rc = change_setting(run, entry, S3__SETTING__IMPLICIT_DIRS);
+    for (size_t i = 0; rc == 0 && i < BUCKET_SWITCHES; i++)
+        if (run->options->sets_switch[i])
+            rc = change_setting(run, entry, bucket_switches[i].setting);
     if (rc == 0 && limit_is_given(run->options))
         rc = s3_limits_store(run, entry, &result);
     if (rc == 0)
@@ -843,14 +843,15 @@ int tool_s3_bucket(const struct tool_options *o, int argc, char **argv)
         return tool_usage(tool, "`tie` changes no setting of the bucket");
     if ((lists || removes || aborts) && limit_is_given(o))
         return tool_usage(tool, "-rate and -iops apply only to `BUCKET` and `new BUCKET`");
-    if ((lists || removes || aborts || ties) && o->sets_trash_requests)
-        return tool_usage(tool, "-trashRequests applies only to `BUCKET` and `new BUCKET`");
     if (s3_collections_usage_error(o) != NULL)
         return tool_usage(tool, s3_collections_usage_error(o));
     if ((lists || removes || aborts) && o->collection[0] != '\0')
         return tool_usage(tool, "-collection applies only to `BUCKET` and `new BUCKET`");
-    if ((lists || removes || aborts) && (o->file_system[0] != '\0' || o->sets_implicit_dirs))
+    if ((lists || removes || aborts) && (o->file_system[0] != '\0' || o->sets_switch[SWITCH_IMPLICIT_DIRS]))
         return tool_usage(tool, "-fs and -implicitDirs apply only to `BUCKET` and `new BUCKET`");
+    for (size_t i = 0; (lists || removes || aborts || ties) && i < BUCKET_SWITCHES; i++)
+        if (o->sets_switch[i])
+            return tool_usagef(tool, "-%s applies only to `BUCKET` and `new BUCKET`", bucket_switches[i].name);
     if (s3_binding_usage_error(o) != NULL)
         return tool_usage(tool, s3_binding_usage_error(o));
     if (removes && has_settings)

@@ -5,6 +5,7 @@
 #include "conf/provision/s3_reader.h"
 #include "gateway/fs/base/call.h"
 #include "gateway/s3/base/bucket_collections.h"
+#include "gateway/s3/base/bucket_switches.h"
 #include "gateway/s3/base/lifecycle.h"
 #include "net/cluster/derived_collection.h"
 #include "net/text/ascii.h"
@@ -29,13 +30,14 @@ static int read_quota(const struct line *l)
     return s3_declare_setting(l->reader, S3__SETTING__QUOTA, l->where) | line_read_quota(l, &values_of(l)->quota_bytes);
 }
 
-static int read_trash_requests(const struct line *l)
+static int read_bucket_switch(const struct line *l)
 {
-    bool is_on = true;
+    const struct bucket_switch *s = &bucket_switches[l->setting->detail];
+    bool is_on = false;
     int rc = line_read_switch(l, &is_on);
 
-    values_of(l)->denies_trash_requests = !is_on;
-    return rc | s3_declare_setting(l->reader, S3__SETTING__TRASH_REQUESTS, l->where);
+    bucket_switch_set(s, values_of(l), is_on);
+    return rc | s3_declare_setting(l->reader, s->setting, l->where);
 }
 
 static int read_versioning(const struct line *l)
@@ -100,12 +102,6 @@ static int read_files(const struct line *l)
 
     d->files_where = where;
     return rc | s3_keep_text(l->reader, bytes_str(strcmp(l->value, "none") != 0 ? l->value : ""), &d->files);
-}
-
-static int read_implicit_dirs(const struct line *l)
-{
-    return s3_declare_setting(l->reader, S3__SETTING__IMPLICIT_DIRS, l->where) |
-           s3_read_switch(l, &values_of(l)->has_implicit_dirs);
 }
 
 /* Rules have sections of their own, so the provisioner rejects those. */
@@ -189,13 +185,14 @@ static int end_bucket(void *reader)
     return 0;
 }
 
+#define SWITCH_SETTING(setting, name, json_name, field, is_inverted) {name, read_bucket_switch, SWITCH_##setting, SETTING_ONCE},
+
 static const struct setting bucket_settings[] = {
     {"public", read_public, 0, SETTING_ONCE},
     {"quota", read_quota, 0, SETTING_ONCE},
     {"fs", read_files, 0, SETTING_ONCE},
-    {"implicitDirs", read_implicit_dirs, 0, SETTING_ONCE},
     {"versioning", read_versioning, 0, SETTING_ONCE},
-    {"trashRequests", read_trash_requests, 0, SETTING_ONCE},
+    BUCKET_SWITCH_TABLE(SWITCH_SETTING) /* each ends with a comma */
     {"objectLock", read_object_lock, 0, SETTING_ONCE},
     {"retention", read_retention, 0, SETTING_ONCE},
     POLICY_SETTINGS,

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "gateway/s3/auth/policy.h"
+#include "gateway/s3/base/bucket_switches.h"
 #include "gateway/s3/base/lifecycle.h"
 #include "gateway/s3/base/public_access.h"
 #include "needle/err.h"
@@ -136,18 +137,17 @@ static S3__Bucket list_of(const S3__Bucket *b, S3__Setting setting)
 bool s3_setting_differs(struct arena *arena, const S3__Bucket *stored, const S3__Bucket *wanted, S3__Setting setting)
 {
     const S3__Bucket stored_list = list_of(stored, setting), wanted_list = list_of(wanted, setting);
+    const struct bucket_switch *plain = bucket_switch_of(setting);
 
+    if (plain != NULL)
+        return bucket_switch_is_on(plain, stored) != bucket_switch_is_on(plain, wanted);
     switch (setting) {
     case S3__SETTING__PUBLIC:
         return stored->public_get != wanted->public_get;
-    case S3__SETTING__IMPLICIT_DIRS:
-        return stored->has_implicit_dirs != wanted->has_implicit_dirs;
     case S3__SETTING__QUOTA:
         return stored->quota_bytes != wanted->quota_bytes;
     case S3__SETTING__VERSIONING:
         return (stored->versioning == S3__VERSIONING__ENABLED) != (wanted->versioning == S3__VERSIONING__ENABLED);
-    case S3__SETTING__TRASH_REQUESTS:
-        return stored->denies_trash_requests != wanted->denies_trash_requests;
     case S3__SETTING__LOCK:
         return lock_differs(stored, wanted);
     case S3__SETTING__POLICY:

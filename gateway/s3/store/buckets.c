@@ -1,6 +1,7 @@
 #include "gateway/s3/store/buckets.h"
 
 #include "gateway/s3/base/binding_rules.h"
+#include "gateway/s3/base/bucket_switches.h"
 #include "gateway/s3/base/call.h"
 #include "gateway/s3/base/gateway.h"
 #include "gateway/s3/base/lifecycle.h"
@@ -131,11 +132,16 @@ static int set_policy(struct s3_txn *t, char *policy)
 
 int s3_serve_set_bucket(struct s3_txn *t, const S3__Call *call)
 {
+    const struct bucket_switch *plain = bucket_switch_of(call->set_bucket->setting);
     const S3__Bucket *values = call->set_bucket->values;
     S3__Bucket *b = t->bucket;
 
     if (values == NULL)
         return S3_INVALID_ARGUMENT;
+    if (plain != NULL) {
+        bucket_switch_set(plain, b, bucket_switch_is_on(plain, values));
+        return write_bucket(t, b);
+    }
     switch (call->set_bucket->setting) {
     case S3__SETTING__ACL:
         b->acl = values->acl;
@@ -147,9 +153,6 @@ int s3_serve_set_bucket(struct s3_txn *t, const S3__Call *call)
         break;
     case S3__SETTING__QUOTA:
         b->quota_bytes = values->quota_bytes;
-        break;
-    case S3__SETTING__IMPLICIT_DIRS:
-        b->has_implicit_dirs = values->has_implicit_dirs;
         break;
     case S3__SETTING__TAGS:
         b->tags = values->tags;
@@ -184,9 +187,6 @@ int s3_serve_set_bucket(struct s3_txn *t, const S3__Call *call)
         b->encrypts = values->encrypts;
         b->has_bucket_key = values->has_bucket_key;
         b->customer_keys = values->customer_keys;
-        break;
-    case S3__SETTING__TRASH_REQUESTS:
-        b->denies_trash_requests = values->denies_trash_requests;
         break;
     case S3__SETTING__OWNERSHIP:
         b->ownership = values->ownership;
