@@ -42,7 +42,7 @@
 #define START_PATIENCE_MS   60000u
 
 /* Starts an operation of the core, and evaluates to its error. */
-#define AWAIT(t, operation, ...) (operation(mount, begin(t), __VA_ARGS__), suspend(t), (t)->error)
+#define CALL_MOUNT(t, operation, ...) (operation(mount, begin(t), __VA_ARGS__), suspend(t), (t)->error)
 
 enum call_kind {
     CALL_OPEN,
@@ -334,7 +334,7 @@ static int resolve(struct thread *t, struct name *name, bool trusts_cache)
 {
     if (trusts_cache && clock_mono_ms() < name->valid_until_ms)
         return 0;
-    if (AWAIT(t, mount_lookup, name->directory, name->text) == 0)
+    if (CALL_MOUNT(t, mount_lookup, name->directory, name->text) == 0)
         take_name(t, name);
     else
         name->valid_until_ms = 0;
@@ -389,7 +389,7 @@ static int resolve_or_create(struct thread *t, struct name *name, bool trusts_ca
     int error = resolve(t, name, trusts_cache);
 
     if (error == ENOENT) {
-        error = AWAIT(t, mount_create, name->directory, name->text, 0644, t->flags);
+        error = CALL_MOUNT(t, mount_create, name->directory, name->text, 0644, t->flags);
         *is_created = error == 0;
     }
     if (*is_created)
@@ -416,7 +416,7 @@ static int open_once(struct thread *t, const char *path, bool trusts_cache)
     t->inode = name->inode;
     if (is_created)
         return 0;
-    return AWAIT(t, mount_open, t->inode->id, t->flags);
+    return CALL_MOUNT(t, mount_open, t->inode->id, t->flags);
 }
 
 static int open_file(struct thread *t, const char *path, int flags)
@@ -446,7 +446,7 @@ static int fetch_pages(struct thread *t, uint32_t first, uint32_t *end)
     uint32_t bytes = count * PAGE_BYTES;
 
     n->running_reads++;
-    int error = AWAIT(t, mount_read, t->handle, offset, bytes);
+    int error = CALL_MOUNT(t, mount_read, t->handle, offset, bytes);
 
     n->running_reads--;
     end_invalidation(n);
@@ -472,7 +472,7 @@ static int read_once(struct thread *t, uint32_t *end)
     struct inode *n = t->inode;
 
     if (clock_mono_ms() >= n->valid_until_ms) {
-        if (AWAIT(t, mount_get_attributes, n->id) != 0)
+        if (CALL_MOUNT(t, mount_get_attributes, n->id) != 0)
             return t->error;
         take_attributes(t);
     }
@@ -502,7 +502,7 @@ static int read_file(struct thread *t, uint32_t *end)
 
 static int read_direct(struct thread *t, uint64_t offset, uint32_t *response_bytes)
 {
-    if (AWAIT(t, mount_read, t->handle, offset, sizeof t->fetched) != 0)
+    if (CALL_MOUNT(t, mount_read, t->handle, offset, sizeof t->fetched) != 0)
         return t->error;
     memcpy(t->data, t->fetched, t->fetched_bytes);
     *response_bytes = t->fetched_bytes;
@@ -516,7 +516,7 @@ static int list_directory(struct thread *t, uint32_t *response_bytes)
     t->next_offset = 0;
     do {
         t->listed_entries = 0;
-        if (AWAIT(t, mount_list, t->handle, t->next_offset, true) != 0)
+        if (CALL_MOUNT(t, mount_list, t->handle, t->next_offset, true) != 0)
             return t->error;
     } while (t->listed_entries != 0);
     *response_bytes = t->listed_bytes;
@@ -537,7 +537,7 @@ static int write_file(struct thread *t, uint64_t offset, struct bytes data)
         memcpy(n->pages + offset, data.p, data.n);
         n->pages_event = ++last_event;
     }
-    if (AWAIT(t, mount_write, t->handle, offset, data, t->flags) == 0)
+    if (CALL_MOUNT(t, mount_write, t->handle, offset, data, t->flags) == 0)
         n->size = max_u64(n->size, offset + data.n);
     else
         drop_pages(n);
@@ -549,14 +549,14 @@ static int lock_file(struct thread *t, short type)
 {
     const struct mount_lock lock = {type, .is_flock = true, .owner = (uintptr_t)t->handle, .last = INT64_MAX};
 
-    return AWAIT(t, mount_set_lock, t->handle, &lock, true);
+    return CALL_MOUNT(t, mount_set_lock, t->handle, &lock, true);
 }
 
 static int lock_range(struct thread *t, short type)
 {
     const struct mount_lock lock = {type, .owner = (uint64_t)t->fd};
 
-    return AWAIT(t, mount_set_lock, t->handle, &lock, true);
+    return CALL_MOUNT(t, mount_set_lock, t->handle, &lock, true);
 }
 
 /* Linux always adopts the size in this response. */
@@ -564,7 +564,7 @@ static int truncate_file(struct thread *t, uint64_t size)
 {
     const struct mount_attributes attributes = {.sets_size = true, .size = size, .handle = t->handle};
 
-    if (AWAIT(t, mount_set_attributes, t->inode->id, &attributes) != 0)
+    if (CALL_MOUNT(t, mount_set_attributes, t->inode->id, &attributes) != 0)
         return t->error;
     t->inode->size = (uint64_t)t->request.entry.attributes.st_size;
     drop_attributes(t->inode);
@@ -580,7 +580,7 @@ static int set_attributes(struct thread *t, uint32_t mode)
     for (size_t i = 0; i < ARRAY_LEN(masks); i++) {
         const struct mount_attributes attributes = {.mask = masks[i], .mode = mode};
 
-        if (AWAIT(t, mount_set_attributes, t->inode->id, &attributes) != 0)
+        if (CALL_MOUNT(t, mount_set_attributes, t->inode->id, &attributes) != 0)
             return t->error;
     }
     return 0;
@@ -588,12 +588,12 @@ static int set_attributes(struct thread *t, uint32_t mode)
 
 static int set_access(struct thread *t, const struct mount_attributes *attributes)
 {
-    return AWAIT(t, mount_set_attributes, t->inode->id, attributes);
+    return CALL_MOUNT(t, mount_set_attributes, t->inode->id, attributes);
 }
 
 static int get_status(struct thread *t, uint32_t *response_bytes)
 {
-    if (AWAIT(t, mount_get_attributes, t->inode->id) != 0)
+    if (CALL_MOUNT(t, mount_get_attributes, t->inode->id) != 0)
         return t->error;
     const struct stat *st = &t->request.entry.attributes;
     const uint32_t status[] = {st->st_mode, st->st_uid, st->st_gid};
@@ -610,7 +610,7 @@ static const char *acl_name(uint32_t is_default)
 
 static int get_acl(struct thread *t, const char *name, uint32_t *response_bytes)
 {
-    if (AWAIT(t, mount_get_acl, t->inode->id, name) != 0)
+    if (CALL_MOUNT(t, mount_get_acl, t->inode->id, name) != 0)
         return t->error;
     memcpy(t->data, t->fetched, t->fetched_bytes);
     *response_bytes = t->fetched_bytes;
@@ -619,12 +619,12 @@ static int get_acl(struct thread *t, const char *name, uint32_t *response_bytes)
 
 static int set_acl(struct thread *t, const char *name, struct bytes value)
 {
-    return AWAIT(t, mount_set_acl, t->inode->id, name, &value);
+    return CALL_MOUNT(t, mount_set_acl, t->inode->id, name, &value);
 }
 
 static int close_file(struct thread *t)
 {
-    int error = AWAIT(t, mount_close, t->handle, (uint64_t)t->fd);
+    int error = CALL_MOUNT(t, mount_close, t->handle, (uint64_t)t->fd);
 
     mount_release(mount, t->handle);
     t->handle = NULL;
@@ -641,7 +641,7 @@ static int rename_file(struct thread *t, const char *path, const char *new_path)
     int error = resolve(t, from, true);
 
     if (error == 0)
-        error = AWAIT(t, mount_rename, from->directory, from->text, to->directory, to->text, 0);
+        error = CALL_MOUNT(t, mount_rename, from->directory, from->text, to->directory, to->text, 0);
     if (error == 0) {
         to->inode = from->inode;
         to->valid_until_ms = from->valid_until_ms;
@@ -658,7 +658,7 @@ static int link_file(struct thread *t, const char *path, const char *new_path)
     if (walk(t, path, true, &from) != 0 || resolve(t, from, true) != 0 || walk(t, new_path, true, &to) != 0)
         return t->error;
     lock_directories(t, to->directory, to->directory);
-    int error = AWAIT(t, mount_link, from->inode->id, to->directory, to->text);
+    int error = CALL_MOUNT(t, mount_link, from->inode->id, to->directory, to->text);
 
     if (error == 0)
         take_name(t, to);
@@ -676,7 +676,7 @@ static int remove_name(struct thread *t, const char *path, bool is_directory)
     lock_directories(t, name->directory, name->directory);
     error = resolve(t, name, true);
     if (error == 0)
-        error = AWAIT(t, mount_unlink, name->directory, name->text, is_directory);
+        error = CALL_MOUNT(t, mount_unlink, name->directory, name->text, is_directory);
     if (error == 0)
         drop_name(name);
     unlock_directories(name->directory, name->directory);
@@ -695,7 +695,7 @@ static int make_directory(struct thread *t, const char *path)
     if (error == 0)
         error = EEXIST;
     if (error == ENOENT)
-        error = AWAIT(t, mount_make, name->directory, name->text, S_IFDIR | 0755, 0, NULL);
+        error = CALL_MOUNT(t, mount_make, name->directory, name->text, S_IFDIR | 0755, 0, NULL);
     if (error == 0)
         take_name(t, name);
     unlock_directories(name->directory, name->directory);
@@ -736,7 +736,7 @@ static int run_call(struct thread *t, const struct message *call, uint32_t *resp
     case CALL_MKDIR:
         return make_directory(t, t->data);
     case CALL_FSYNC:
-        return AWAIT(t, mount_sync, t->handle);
+        return CALL_MOUNT(t, mount_sync, t->handle);
     case CALL_SET_ATTRIBUTES:
         return set_attributes(t, call->argument);
     case CALL_STAT:
