@@ -7,8 +7,8 @@
 #include "gateway/map/partitions/partitions.h"
 
 struct partition_client {
-    struct journal_admin admin;    /* also for other work on the cluster; admin.sync reads and deletes needles */
-    struct partitions *partitions; /* partitions_view() is complete after the first call that succeeds */
+    struct journal_admin admin;      /* also for other work on the cluster; admin.sync reads and deletes needles */
+    struct partitions *partitions;   /* partitions_view() is complete after the first call that succeeds */
     struct partitions *file_systems; /* those that a client of S3 has opened for a file bucket, or NULL */
     /* The caller may set it.  This process then takes or creates a partition that has no holder, for one call at a time.  Such a
      * call has no ticket, so it must be safe to repeat. */

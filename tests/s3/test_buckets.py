@@ -8,7 +8,7 @@ from xml.etree import ElementTree
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.checks import Checks, arguments, run_cases
-from kit.s3.client import document, tagging
+from kit.s3.client import document, read_response, tagging
 from kit.s3.servers import S3Server
 
 o = arguments(__doc__)
@@ -45,6 +45,34 @@ def creation(c):
     s3.delete('made').must()
     stranger.put('made').must()
     c.equal('a right does not pass to a new bucket of that name', writer.get('made').code, 'AccessDenied')
+
+
+def creations_are_limited(c):
+    """One loop runs 256 at a time.  The frozen server finds all requests at once, and none can end before a flush."""
+    with S3Server(o.dfs, ['-s3.loops=1'], name='crowded').up() as crowded, crowded.client() as client:
+        def send_many(prefix):
+            connections = [client.connect() for _ in range(600)]
+            client.get('').must()
+            crowded.freeze()
+            for number, connection in enumerate(connections):
+                connection.sendall(client.prepare('PUT', f'{prefix}{number}').head())
+            crowded.thaw()
+            return connections
+
+        first, *abandoned = send_many('abandoned')
+        read_response(first)
+        for connection in (first, *abandoned):
+            connection.close()
+        crowded.wait('a free place', lambda: client.put('after').status == 200)
+        responses = []
+        for connection in send_many('kept'):
+            with connection:
+                responses.append(read_response(connection))
+        c.equal('the surplus is told to slow down', {x.code for x in responses if x.status != 200}, {'SlowDown'})
+        created = {f'kept{number}' for number, x in enumerate(responses) if x.status == 200}
+        c.ok('clients that have disconnected keep no places', len(created) >= 256, len(created))
+        c.equal('exactly the others are created', {x for x in client.get('').texts('Buckets/Bucket/Name') if x.startswith('kept')}, created)
+        c.equal('the server ends', crowded.end(), 0)
 
 
 def host_style(c):
@@ -200,7 +228,7 @@ def xml_past_its_limits(c):
     c.equal('the tags are unchanged', s3.get('tagged', tagging='').texts('TagSet/Tag/*'), ['a', 'b'])
 
 
-run_cases(c, [names, creation, host_style, unknown_subresources, unset_settings, cors, lifecycle, settings_are_read_back_as_written,
-              the_largest_settings, xml_past_its_limits])
+run_cases(c, [names, creation, creations_are_limited, host_style, unknown_subresources, unset_settings, cors, lifecycle,
+              settings_are_read_back_as_written, the_largest_settings, xml_past_its_limits])
 c.equal('the server ends', server.end(), 0)
 c.done()

@@ -101,7 +101,7 @@ static int relist(struct fs_caller c, const Fs__Entry *replaced, Fs__Entry *foun
     if (rc < 0)
         return rc;
     return error_line_set(c.error, FS_OCCUPIED, "the list of file systems was outdated, and lacked '%s'; run the command again",
-                         found->name);
+                          found->name);
 }
 
 int fs_caller_call(struct fs_caller c, const Fs__Entry *entry, Fs__Call *call, Fs__Result **out)
@@ -117,8 +117,9 @@ int fs_caller_call(struct fs_caller c, const Fs__Entry *entry, Fs__Call *call, F
         return relist(c, entry, result->file_system->entry);
     if (rc == FS_REMOVED && entry != NULL)
         return error_line_set(c.error, rc, "the file system '%s' is removed, or its creation was interrupted; see `dfs fs ls`",
-                             entry->name);
+                              entry->name);
     if (rc == FS_OLD_FORMAT && entry != NULL)
-        return error_line_set(c.error, rc, "the gateway that holds '%s' has not raised its format: upgrade all gateways", entry->name);
+        return error_line_set(c.error, rc, "the gateway that holds '%s' has not raised its format: upgrade all gateways",
+                              entry->name);
     return error_line_set(c.error, rc, "%s", rc == ENOSPC ? "the cluster is full; see `dfs status`" : strerror(rc));
 }

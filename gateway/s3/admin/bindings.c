@@ -1,6 +1,6 @@
-/* A binding takes a step in each service.  That of the bucket is the last, so a stored binding is known to be complete, and a gateway
- * that finds its declared one need not call the file systems.  The file system's step is permanent, so the bucket is first checked
- * as its holder will. */
+/* A binding takes a step in each service.  That of the bucket is the last, so a stored binding is known to be complete, and a
+ * gateway that finds its declared one need not call the file systems.  The file system's step is permanent, so the bucket is first
+ * checked as its holder will. */
 #include "gateway/s3/admin/bindings.h"
 
 #include <stdio.h>
@@ -146,7 +146,8 @@ static void abort_uploads(struct s3_caller c, const S3__Bucket *bucket, char war
         warn_of_uploads(bucket, bucket->binding, c.error, warning);
 }
 
-/* The first abort lets an interrupted procedure be repeated.  The second is for what clients have begun until every gateway knew. */
+/* The first abort lets an interrupted procedure be repeated.  The second is for what clients have begun until every gateway knew.
+ */
 int s3_admin_unbind(struct s3_caller c, const S3__Bucket *bucket, char warning[ERROR_LINE_MAX])
 {
     warning[0] = '\0';

@@ -12,8 +12,8 @@ int s3_admin_find_files(struct fs_caller files, const char *name, S3__Binding *o
 
 /* Whether a bucket with that usage is too full to get a binding. */
 bool s3_admin_has_content(const S3__Usage *usage);
-/* `bind` has the binding.  It may replace one whose files are removed.  S3_BUCKET_NOT_EMPTY.  DFS_EUNAVAILABLE: the call to the file
- * system has failed. */
+/* `bind` has the binding.  It may replace one whose files are removed.  S3_BUCKET_NOT_EMPTY.  DFS_EUNAVAILABLE: the call to the
+ * file system has failed. */
 int s3_admin_bind(struct s3_caller c, struct fs_caller files, const S3__BucketEntry *entry, S3__BindBucket *bind);
 /* For a bucket that has a binding or a suspended one.  It ends also if the open uploads cannot be aborted, because the file systems
  * may be down permanently.  `warning` then says so, whatever the result, and is otherwise empty. */

@@ -10,8 +10,8 @@
 
 /* How a process reaches the holders.  It borrows everything, and is passed by value. */
 struct s3_caller {
-    /* Sends the call as struct bucket_call does, and waits.  Returns 0 with a result, which may have an error; or a DFS_E* code with
-     * its line. */
+    /* Sends the call as struct bucket_call does, and waits.  Returns 0 with a result, which may have an error; or a DFS_E* code
+     * with its line. */
     int (*send)(struct s3_caller c, const S3__Bucket *bucket, S3__Call *call, S3__Result **out);
     void *arg;
     struct loop *loop;

@@ -75,7 +75,8 @@ static int find_namesake(struct fs_caller files, const Fs__Entry *entry, const S
     if (fault == S3_BINDING_FILE_SYSTEM_REMOVED) {
         rc = fs_list_entries(files, &list);
         for (size_t i = 0; rc == 0 && i < list->n_file_systems; i++)
-            *has_namesake |= bytes_eq(bytes_str(list->file_systems[i]->name), system_name) && list->file_systems[i]->id != entry->id;
+            *has_namesake |=
+                bytes_eq(bytes_str(list->file_systems[i]->name), system_name) && list->file_systems[i]->id != entry->id;
     } else {
         Fs__ListSubvolumes *first_two = FS_MESSAGE(ListSubvolumes, list_subvolumes, .after_name = slash + 1, .limit = 2);
 

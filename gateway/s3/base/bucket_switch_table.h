@@ -1,6 +1,6 @@
-/* The settings of a bucket that are on or off, and that the holder stores without a check.  A new one needs its field and its Setting
- * in net/pb/s3.proto, a row here, and its option in conf/option_table.c.  Then the holder stores it, `dfs s3 bucket` sets it and shows
- * it with -json, a section [bucket] declares it, and a restore keeps it. */
+/* The settings of a bucket that are on or off, and that the holder stores without a check.  A new one needs its field and its
+ * Setting in net/pb/s3.proto, a row here, and its option in conf/option_table.c.  Then the holder stores it, `dfs s3 bucket` sets
+ * it and shows it with -json, a section [bucket] declares it, and a restore keeps it. */
 #ifndef DFS_GATEWAY_S3_BASE_BUCKET_SWITCH_TABLE_H
 #define DFS_GATEWAY_S3_BASE_BUCKET_SWITCH_TABLE_H
 

@@ -1,5 +1,5 @@
-/* Binds a declared bucket to its files, as `dfs s3 bucket -fs` does.  Unlike that command, it replaces no other binding, and resumes
- * no suspended one. */
+/* Binds a declared bucket to its files, as `dfs s3 bucket -fs` does.  Unlike that command, it replaces no other binding, and
+ * resumes no suspended one. */
 #include "gateway/s3/admin/bindings.h"
 #include "gateway/s3/admin/buckets.h"
 #include "gateway/s3/provision/steps.h"

@@ -7,7 +7,7 @@
 #include "net/pb/s3.pb-c.h"
 
 #define S3_DECLARED_RULES_MAX 100u /* of one kind, for one bucket */
-#define S3_SETTINGS           32u /* more than the highest S3__Setting */
+#define S3_SETTINGS           32u  /* more than the highest S3__Setting */
 
 enum s3_declared_kind { S3_DECLARED_KEY, S3_DECLARED_ROLE, S3_DECLARED_BUCKET, S3_DECLARED_RIGHT };
 
