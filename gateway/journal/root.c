@@ -130,7 +130,7 @@ static char *begin_needle(size_t payload_max, struct bytes *out)
 {
     char *needle = malloc(JOURNAL_HEADER_BYTES + payload_max);
 
-    *out = bytes_of(needle, 0);
+    *out = (struct bytes){needle, 0};
     return needle != NULL ? needle + JOURNAL_HEADER_BYTES : NULL;
 }
 

@@ -177,7 +177,7 @@ static int store_needle(struct map_edit *e, enum journal_needle_kind kind, struc
 
     if (memory == NULL)
         return DFS_ENOMEM;
-    struct bytes needle = bytes_of(memory, JOURNAL_HEADER_BYTES + payload.n);
+    struct bytes needle = {memory, JOURNAL_HEADER_BYTES + payload.n};
 
     journal_header_encode(&(struct journal_header){.kind = kind, .journal_id = e->root->id, .epoch = e->root->epoch}, &payload, 1,
                           memory);
