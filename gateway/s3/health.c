@@ -8,6 +8,7 @@
 #include <stdatomic.h>
 #include <stdlib.h>
 
+#include "gateway/journal/injected_bugs.h"
 #include "gateway/journal/root_ops.h"
 #include "gateway/s3/base/background_call.h"
 #include "gateway/s3/s3_metrics.h"
@@ -199,7 +200,7 @@ bool s3_serve_health(struct http_req *req)
             continue;
         if (route->is_minios && (!g->options->acts_as_minio || may_be_signed(req)))
             return false;
-        const char *why = route->needs_ready ? why_not_ready(g->health) : NULL;
+        const char *why = route->needs_ready && !INJECTED(JOURNAL_BUG_ALWAYS_READY) ? why_not_ready(g->health) : NULL;
 
         if (why != NULL)
             http_reply_text(req, 503, "this gateway is not ready, because %s; see `dfs status` and its log\n", why);

@@ -5,6 +5,7 @@
 
 #include "master/master.h"
 #include "master/sets/node_roles.h"
+#include "master/topology/injected_bugs.h"
 #include "master/topology/volume_layout.h"
 #include "needle/check.h"
 #include "needle/label.h"
@@ -507,11 +508,11 @@ static bool conclude(struct session *a)
 
     if (!l->is_blamed || l->blamed_ms == 0)
         l->blamed_ms = l->is_blamed ? loop_now_ms(a->controller->loop) : 0;
-    enum exclusion next = next_exclusion(a);
+    enum exclusion next = INJECTED(MASTER_BUG_NO_VERDICTS) ? EXCLUSION_NONE : next_exclusion(a);
     bool is_exempt = next == EXCLUSION_SLOW && l->journal_dir_keeps_up;
     bool has_changed = next != a->exclusion || is_exempt != a->is_journal_dir_exempt;
 
-    l->cause = next_cause(a);
+    l->cause = INJECTED(MASTER_BUG_NO_VERDICTS) ? VERDICT_NONE : next_cause(a);
     if (l->cause == VERDICT_NONE)
         l->logged_cause = VERDICT_NONE;
     if (links_takes_all_roles(a) && node_roles_is_running(a))

@@ -7,6 +7,7 @@
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/http/http_client_internal.h"
+#include "net/http/injected_bugs.h"
 #include "net/slow_links.h"
 
 #define PERIOD_MS          200u
@@ -37,7 +38,7 @@ static uint64_t period_ms(const struct http_call *call)
 
 static void note_heard(struct call_silence *s, uint64_t at_ms)
 {
-    if (at_ms > s->since_ms)
+    if (at_ms > s->since_ms && !INJECTED(HTTP_BUG_IGNORES_PROGRESS))
         s->since_ms = s->heard_ms = at_ms;
 }
 

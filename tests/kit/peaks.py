@@ -88,7 +88,7 @@ def limited_disks(servers: Sequence[Node]) -> Iterator[None]:
             disk.set_capacity(SEEK_MS, 0)
 
 
-def check_peaks(c: Checks, nemesis: Nemesis, clients: dict[str, short_faults.Client]) -> None:
+def check_peaks(c: Checks, nemesis: Nemesis, clients: dict[str, short_faults.Client], factors: Sequence[int] = tuple(PEAK_S)) -> None:
     """Another tenant causes each peak by reading a blob, while the `clients` work.  These must neither fail nor hang, but may be slow:
     the peak's retries saturate the disk for another 18 s, during which each flush takes about a second."""
     if client.cluster_tls:  # its requests have neither TLS nor tokens
@@ -97,7 +97,7 @@ def check_peaks(c: Checks, nemesis: Nemesis, clients: dict[str, short_faults.Cli
     target = blob_target(s)
     processes = [x for x in s.everybody() + s.extras if x.running]
     with limited_disks(s.servers()), concurrent.futures.ThreadPoolExecutor(1) as pool:
-        for factor in PEAK_S:
+        for factor in factors:
             named = c.named(f'a peak of {factor} times the capacity')
             with short_faults.recovery(named, nemesis.status_rule, nemesis.network, clients, may_be_slow=True):
                 peak = Peak(target, factor, processes)

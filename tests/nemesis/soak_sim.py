@@ -186,7 +186,7 @@ a.add_argument('--keep', type=pathlib.Path, default=os.path.join(ROOT, 'build', 
 a.add_argument('--one', choices=NEMESES, help='run only this nemesis, with SEED and SIM_STALLS from the environment')
 o = a.parse_args()
 o.dfs = o.dfs or (MISTAKEN if o.mistake else os.path.join(ROOT, 'dfs'))
-headers = [path for module in ('gateway', 'master', 'volume') for path in pathlib.Path(ROOT, module).rglob('*_bugs.h')]
+headers = [path for module in ('gateway', 'master', 'net', 'volume') for path in pathlib.Path(ROOT, module).rglob('*_bugs.h')]
 built_mistakes = {name.lower() for path in headers for name in re.findall(r'^ +\w*BUG_(\w+),', path.read_text(), re.M)}
 if unknown := set(MISTAKES) - built_mistakes:
     a.error(f'no header *_bugs.h has {unknown}')

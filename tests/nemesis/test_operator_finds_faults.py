@@ -1,4 +1,4 @@
-"""The simulated operator finds the known faults of release 0.3.0.
+"""The simulated operator finds an injected bug: a restore succeeds although the backup lacks data.
 tier: full
 sim: yes"""
 import os
@@ -7,22 +7,20 @@ import sys
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.advice import Violation
 from kit.backup.operator import Operator
+from kit.fs.faults import test_program
 from kit.checks import Checks, arguments, seed_of
-from kit.release import released_program
 
-WANTED, EPISODES_MAX = 3, 60
+EPISODES_MAX = 30
 
-arguments(__doc__)
-c, seed, release, situations = Checks(), seed_of('operator'), released_program('db243ccb'), set()
+program, os.environ['MISTAKE'] = test_program(arguments(__doc__).dfs, 'mistaken'), 'accepts_every_loss'
+c, seed, is_found = Checks(), seed_of('operator'), False
 for number in range(EPISODES_MAX):
     try:
-        Operator(release, f'{seed} {number}', is_old_release=True).run(1)
+        Operator(program, f'{seed} {number}').run(1)
     except Violation as e:
         situation, evidence = e.args
         print(f'# found after {situation}: {evidence.splitlines()[0]}', flush=True)
-        if 'the status is healthy' in evidence:
-            situations.add(situation)
-    if len(situations) == WANTED:
-        break
-c.equal('situations in which a healthy cluster lacks data', len(situations), WANTED)
+        if is_found := 'the status is healthy' in evidence:
+            break
+c.ok('a healthy cluster lacks data', is_found)
 c.done()

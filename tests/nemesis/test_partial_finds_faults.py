@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The nemesis for partial failures finds the known faults of release 0.7.0.  Its mount is that of this tree.
+"""The nemesis for partial failures finds injected bugs of the leader's verdicts, of the status, and of the readiness probe.
 tier: slow
 sim: yes"""
 import os
@@ -7,34 +7,33 @@ import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit import pace, simulation
+from kit.fs.faults import test_program
 from kit.checks import Checks, Failures, arguments, run_cases, seed_of
 from kit.network import make_network
 from kit.partial.trial import Plan, run_trial
-from kit.release import released_program
 
-# {name: (its choices, the rules that the release breaks)}
+STUCK_WRITER = Plan('thread', 'dfs-writer-0', '3', leads='0', off='never')
+# {name: (the bug, the choices of the trial, the rules that the bug breaks)}
 PLANS = {
-    'mtu_of_the_leader': (Plan('mtu', 'both', '3', leads='1', off='never'), ['work within', 'a third of the time', 'names the evidence']),
-    'blocked_port_of_the_leader': (Plan('port', 'in master-grpc', '3', leads='1', off='never'), ['against a healthy node']),
-    'firewall_of_a_holder': (Plan('port', 'in all', '3', leads='0', holds='s3', off='never'), ['healthy gateways are ready']),
-    'blocked_peer_port': (Plan('port', 'in fs-peer', '3', leads='0', holds='fs', off='never'), ['not green']),
-    'stuck_writer': (Plan('thread', 'dfs-writer-0', '3', leads='0', off='never'), ['work within', 'cannot serve']),
-    'blocked_grpc_port': (Plan('port', 'in volume-grpc', '3', leads='0', off='never'), ['begins with the victim']),
-    'faulty_leader_is_turned_off': (Plan('port', 'in master-grpc', '3', leads='1', off='25'), ['with the victim off'])}
+    'stuck_writer': ('no_verdicts', STUCK_WRITER, ['work within', 'a third of the time', 'healthy gateways are ready', 'names the evidence']),
+    'blocked_peer_port': ('no_verdicts', Plan('port', 'in fs-peer', '3', leads='0', holds='fs', off='never'), ['not green']),
+    'gateway_of_a_stuck_writer': ('always_ready', STUCK_WRITER, ['cannot serve']),
+    'blocked_port_of_the_leader': ('no_folding', Plan('port', 'in master-grpc', '3', leads='1', off='never'),
+                                   ['against a healthy node', 'begins with the victim'])}
 
 
-def the_release_fails(c, name):
-    (plan, rules), failures = PLANS[name], Failures()
+def the_bug_is_found(c, name):
+    (os.environ['MISTAKE'], plan, rules), failures = PLANS[name], Failures()
     with make_network() as network:
-        run_trial(failures, released_program('85552a6d8'), network, seed, plan)
+        run_trial(failures, MISTAKEN, network, seed, plan)
     c.equal('rules that it does not break', failures.unbroken(rules), [])
 
 
 os.environ['OPENSSL_CONF'] = os.devnull  # as in test_partial_failures.py
-arguments(__doc__)
+MISTAKEN = test_program(arguments(__doc__).dfs, 'mistaken')
 checks, seed = Checks(), seed_of('partial failures')
 if not simulation.ACTIVE:
     checks.skip_all('its faults exist only in the simulation')
 pace.economize()
-run_cases(checks, [(the_release_fails, name) for name in PLANS])
+run_cases(checks, [(the_bug_is_found, name) for name in PLANS])
 checks.done()

@@ -7,8 +7,8 @@ import re
 import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
+from kit.fs.faults import test_program
 from kit.checks import Checks, arguments, run_cases, seed_of
-from kit.release import released_program
 from kit.s3.file_buckets import FileBucketServer
 from kit.s3.rights_mix import RightsMix, Violation
 
@@ -16,7 +16,7 @@ ROUNDS = int(os.environ.get('ROUNDS', '2'))
 
 
 class AccessOnly(RightsMix):
-    """It passes over the other differences of release 0.7.0, such as the response to a change of shared tags."""
+    """Only a wrong right is a violation."""
 
     def expect(self, what, got, wanted):
         if re.match(r'\w+ (reads|changes) \w+/', what):
@@ -31,8 +31,9 @@ def the_model_holds(c):
         c.equal('the checks', [server.command(x, 'check')[0] for x in ('s3', 'fs')], [0, 0])
 
 
-def release_0_7_0_breaks_it(c):
-    with FileBucketServer(released_program('85552a6d8')).up() as server, AccessOnly(server, seed) as mix:
+def an_injected_bug_breaks_it(c):
+    server = FileBucketServer(test_program(o.dfs, 'mistaken'), env={'MISTAKE': 'acl_for_all_names'})
+    with server.up(), AccessOnly(server, seed) as mix:
         try:
             mix.run(ROUNDS)
             c.ok('a violation is found', False)
@@ -43,5 +44,5 @@ def release_0_7_0_breaks_it(c):
 o = arguments(__doc__)
 checks = Checks()
 seed = seed_of('seeded rights')
-run_cases(checks, [the_model_holds, release_0_7_0_breaks_it])
+run_cases(checks, [the_model_holds, an_injected_bug_breaks_it])
 checks.done()

@@ -12,6 +12,7 @@
 #include "net/sys/disk.h"
 #include "net/text/reporter.h"
 #include "volume/backup/fingerprints.h"
+#include "volume/backup/point_bugs.h"
 #include "volume/backup/restore_source.h"
 #include "volume/tools/choice.h"
 
@@ -27,7 +28,7 @@ static int is_name(struct bytes entry, void *name)
 
 bool restore_plan_accepts(const struct restore_plan *p, const char *name)
 {
-    if (p->options->accept && strcmp(name, LOSS_INCOMPLETE) == 0)
+    if ((p->options->accept && strcmp(name, LOSS_INCOMPLETE) == 0) || INJECTED(POINT_BUG_ACCEPTS_EVERY_LOSS))
         return true;
     return addr_list_each(bytes_str(p->options->accept_loss), is_name, (void *)(uintptr_t)name) != 0;
 }

@@ -17,6 +17,8 @@ enum injected_bug_kind {
     BUG_STUBS_OLD_VERSION,       /* a conversion takes the catalog's stub for any version of a key, and ignores the digest */
     BUG_NO_VERIFICATION,         /* the verifier accepts a shard set without reading it */
     BUG_PUBLISHES_EARLY,         /* readers see a write before it is flushed */
+    BUG_STUCK_AFTER_CHANGE, /* a primary rejects all writes once its set has changed, and does not report that */
+    BUG_SERVES_LEFT_CLIENTS, /* a request keeps its place at a busy disk after its client has left */
 };
 
 #endif

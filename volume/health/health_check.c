@@ -13,6 +13,7 @@
 #include "net/load/load_report.h"
 #include "net/sys/clock.h"
 #include "volume/disks/disks.h"
+#include "volume/engine/injected_bugs.h"
 #include "volume/engine/store_tenants.h"
 #include "volume/health/peers.h"
 #include "volume/health/shard_findings.h"
@@ -79,7 +80,7 @@ static void check_results(const struct health_sources *s, uint64_t now_s, struct
 {
     struct request_verdict verdict;
 
-    if (request_results_judge(s->data->results, loop_now_ms(s->control), &verdict))
+    if (request_results_judge(s->data->results, loop_now_ms(s->control), &verdict) && !INJECTED(BUG_STUCK_AFTER_CHANGE))
         request_verdict_report(&verdict, "volume server", s->node->self_url, now_s, out);
 }
 

@@ -3,6 +3,7 @@
 
 #include "needle/check.h"
 #include "net/http/http_wait.h"
+#include "volume/engine/injected_bugs.h"
 #include "volume/http/handlers.h"
 
 /* A client that has closed only its sending side looks like one that has left, so it is served for this long. */
@@ -21,7 +22,7 @@ static void on_look(void *arg)
 
     w->looked_ms = loop_now_ms(r->loop);
     loop_timer_set(&w->timer, DISK_WAIT_LOOK_MS);
-    if (w->ops->drop != NULL && has_left(r))
+    if (w->ops->drop != NULL && has_left(r) && !INJECTED(BUG_SERVES_LEFT_CLIENTS))
         w->ops->drop(w);
     else if (r->head.wants_progress && w->ops->is_moving(w, since_ms))
         http_req_report_progress(r);

@@ -842,6 +842,10 @@ static void choose_members(struct replicated_write *w, const struct set_view *se
     uint32_t count = INJECTED(BUG_NO_SPOOL) ? set->full : set->count;
     uint32_t duplicates = put_rule_duplicates(set, data_of(w)->node->self_url), unreachable = set->stopped | duplicates;
     enum put_decision decision = w->is_delete ? PUT_SEND : put_rule_decide(set, replicas_of_set(w, set), unreachable);
+    if (INJECTED(BUG_STUCK_AFTER_CHANGE) && set->generation > 1) {
+        fail(w, DFS_EIO);
+        return;
+    }
     if (decision != PUT_SEND) {
         describe_too_few(w, set->count + 1 - (uint32_t)__builtin_popcount(unreachable));
         await_members(w, decision);

@@ -29,6 +29,7 @@ enum fs_bug_kind {
     FS_BUG_KEEPS_EMPTY_PARENTS,  /* a DELETE leaves the implicit directories that it has emptied */
     FS_BUG_IGNORES_CONDITIONS,   /* a conditional PUT always succeeds */
     FS_BUG_NO_STALL_WATCH,       /* the holder keeps the data of all writes to a stalled collection */
+    FS_BUG_ACL_FOR_ALL_NAMES,    /* the S3 ACL of a key also applies after a rename, and to its hard links */
 };
 
 #endif

@@ -5,6 +5,7 @@
 #include <sys/stat.h>
 
 #include "gateway/fs/base/format.h"
+#include "gateway/fs/base/injected_bugs.h"
 #include "needle/err.h"
 
 #define DIGEST_BYTES 16u
@@ -144,7 +145,7 @@ uint32_t stamp_acls_find(const struct stamp_acls *a, struct stamp_bucket bucket,
     const struct digest d = digest_of_key(key);
 
     for (size_t i = 0; i < a->count; i++) {
-        if (!is_digest(a->named[i]->key, &d) || !applies_to(a->named[i], bucket))
+        if ((!is_digest(a->named[i]->key, &d) && !INJECTED(FS_BUG_ACL_FOR_ALL_NAMES)) || !applies_to(a->named[i], bucket))
             continue;
         if (a->named[i]->bucket != 0)
             return a->named[i]->acl;
@@ -198,7 +199,7 @@ int stamp_acls_set(struct arena *arena, struct stamp_acls *a, struct stamp_bucke
     const struct digest d = digest_of_key(key);
 
     for (size_t i = 0; i < a->count; i++)
-        if (!is_digest(a->named[i]->key, &d) || !applies_to(a->named[i], bucket))
+        if ((!is_digest(a->named[i]->key, &d) && !INJECTED(FS_BUG_ACL_FOR_ALL_NAMES)) || !applies_to(a->named[i], bucket))
             a->named[kept++] = a->named[i];
     a->count = kept;
     return 0;

@@ -14,7 +14,7 @@ import time
 from kit import dat
 from kit.advice import AdvisedOperator
 from kit.backup.placed_cluster import PlacedCluster
-from kit.backup.site import KINDS, GatewayCluster, loss_option, new_backup_path, remove_volumes
+from kit.backup.site import KINDS, loss_option, new_backup_path, remove_volumes
 from kit.client import ask
 from kit.node import empty_directory
 from kit.placement import CollectionDraws
@@ -36,18 +36,16 @@ def depends_on(name, volume_id, collection):
 class Operator(AdvisedOperator):
     """`names` must be readable in `site`, and the blobs in `deleted` must not.  `states` are copies of the backup after each complete run."""
 
-    def __init__(self, dfs, seed, is_old_release=False):
-        """An old release has no collections for buckets, disks and files, and does not remove empty volumes."""
+    def __init__(self, dfs, seed):
         self.dfs, self.rng, self.numbers = dfs, random.Random(seed), itertools.count()
-        self.is_old_release = is_old_release
-        self.draws = None if is_old_release else CollectionDraws(dfs, seed)
+        self.draws = CollectionDraws(dfs, seed)
         self.site, self.names, self.deleted = None, [], []
         self.collections, self.sites = {}, []
         self.backup, self.backup_options, self.states = None, [], []
 
     def new_site(self, count=None):
         count = count or self.rng.choice([1, 1, 3])
-        self.sites.append(PlacedCluster(self.dfs, count, self.draws) if self.draws else GatewayCluster(self.dfs, count))
+        self.sites.append(PlacedCluster(self.dfs, count, self.draws))
         for node in self.sites[-1].nodes:
             node.options.append(f'-volume.max={SLOTS}')
         return self.sites[-1]
@@ -73,7 +71,7 @@ class Operator(AdvisedOperator):
         site = self.site
         site.must('rm', fid)
         self.deleted.append(fid)
-        if self.is_old_release or len(self.deleted) > 1:  # later volumes keep their tombstones
+        if len(self.deleted) > 1:  # later volumes keep their tombstones
             return
         while 'count' in site.leader().get('/vol/grow?count=1&collection=filler'):
             pass
