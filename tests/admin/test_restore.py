@@ -10,6 +10,7 @@ import shutil
 import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
+from kit.backup.fixed_site import open_fixture
 from kit.backup.modes import PLAIN, POINTS, in_both_modes
 from kit.checks import Checks, arguments, run_cases, seed_of
 from kit.cluster import ReplicaCluster
@@ -17,7 +18,6 @@ from kit.erasure.steps import DAMAGES, LINE_BYTES, damage_unflushed
 from kit.files import directory_digest
 from kit.nbd import Disks, Gateway, Registers
 from kit.process import Process
-from kit.release import released_program
 from kit.s3.needles import check
 from kit.s3.servers import S3Gateway
 from kit.system import preload, run, small_disk, temp_dir
@@ -53,12 +53,12 @@ class Backup:
         paths = [x for name in collections for x in pathlib.Path(self.directory).glob(name + '_*.dat')]
         return '-volumes=' + ','.join(x.stem.split('_')[-1] for x in paths)
 
-    def restore(self, data, *options, program=None):
+    def restore(self, data, *options):
         """The command.  It gets its own copy of the backup, because it locks that."""
-        return [program or o.dfs, 'restore', shutil.copytree(self.directory, temp_dir() + '/backup'), f'-dir={data}', *options]
+        return [o.dfs, 'restore', shutil.copytree(self.directory, temp_dir() + '/backup'), f'-dir={data}', *options]
 
-    def must_restore(self, c, *arguments, **options):
-        status, text = run(self.restore(*arguments, **options), PATIENCE_S)
+    def must_restore(self, c, *arguments):
+        status, text = run(self.restore(*arguments), PATIENCE_S)
         c.ok('the restore succeeds', status == 0, text)
 
     def compare(self, c, s, s3, nbd):
@@ -172,17 +172,27 @@ def an_interrupted_restore_is_repeated(c, nth, damage):
             single.compare(c, s, s3, nbd)
 
 
-def an_interrupted_first_start_is_repeated(c, nth, damage, release):
-    """The restore of release 0961982d leaves the policies in a file, and the journals to the rebuild."""
+def an_interrupted_first_start_is_repeated(c, nth, damage):
     with single.cluster(1, 1) as s:
-        single.must_restore(c, s.volume_nodes[0].data, '-mdir=' + s[0].mdir, program=release and released_program(release))
+        single.must_restore(c, s.volume_nodes[0].data, '-mdir=' + s[0].mdir)
         interrupt_master(s, nth, damage)
         wait_readable(s.up(0))
-        if release:
-            status, text = journal_command(o.dfs, s.masters, 'rebuild', '-now')
-            c.ok('the rebuild verifies the objects', status == 0 and 'nothing is missing' in text, text)
         with gateways(s) as (s3, nbd):
             single.compare(c, s, s3, nbd)
+
+
+def also_after_an_early_restore(c, nth, damage):
+    """The restore of release 0.2.0 leaves the policies in a file, and the journals to the rebuild."""
+    root, facts = open_fixture('early_restore')
+    with single.cluster(1, 1) as s:
+        s[0].mdir, s.volume_nodes[0].data = str(root / 'm'), str(root / 'data')
+        interrupt_master(s, nth, damage)
+        wait_readable(s.up(0))
+        status, text = journal_command(o.dfs, s.masters, 'rebuild', '-now')
+        c.ok('the rebuild verifies the objects', status == 0 and 'nothing is missing' in text, text)
+        c.equal('the policy', [x['Collection'] for x in s.ask_leader('/col/policy')['Policies']], ['photos'])
+        with S3Gateway(o.dfs, s.masters).up() as gateway, gateway.client() as s3:
+            c.equal('wrong objects', [key for key in facts['Keys'] if s3.get('stored', key).body != key.encode()], [])
 
 
 def a_full_disk_fails_the_restore(c):
@@ -222,6 +232,6 @@ with single.cluster(1, 1) as counted:
 run_cases(checks, [the_restored_servers_start_last, a_rebuild_changes_nothing, a_full_disk_fails_the_restore,
                    *in_both_modes((replicated_data_needs_no_command, 1), (replicated_data_needs_no_command, 2)),
                    *((an_interrupted_restore_is_repeated, *x) for x in chosen(restore_steps, 'restore')),
-                   *((an_interrupted_first_start_is_repeated, *x, release) for release in (None, '0961982d')
-                     for x in chosen(start_steps, f'start {release}'))], 3)
+                   *((an_interrupted_first_start_is_repeated, *x) for x in chosen(start_steps, 'start')),
+                   *((also_after_an_early_restore, *x) for x in chosen(start_steps, 'early start'))], 3)
 checks.done()

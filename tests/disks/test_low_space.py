@@ -11,12 +11,13 @@ import sys
 import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
+from kit.backup.fixed_site import open_fixture
+from kit.released import numbered_blocks
 from kit.checks import Checks, arguments, run_cases, seed_of
 from kit.client import ask
 from kit.cluster import ReplicaCluster
 from kit.nbd import TRIM, WRITE, Disks, Gateway, Registers
-from kit.release import released_program
-from kit.system import small_disk
+from kit.system import small_disk, temp_dir
 
 o = arguments(__doc__)
 checks = Checks()
@@ -30,9 +31,11 @@ BYTES_IN_FLIGHT, REQUESTS_IN_FLIGHT = 4 * MB, 32
 class Guest:
     """A disk and what it must contain.  It keeps several writes in flight, but never two that overlap."""
 
-    def __init__(self, store, name, size_mb):
-        store.disks.create(name, f'{size_mb}m')
-        self.name, self.image, self.rng, self.longest_s = name, bytearray(size_mb * MB), random.Random(SEED), 0
+    def __init__(self, store, name, size_mb, stored=None):
+        """The disk is created, unless it exists with the contents `stored`."""
+        if stored is None:
+            store.disks.create(name, f'{size_mb}m')
+        self.name, self.image, self.rng, self.longest_s = name, bytearray(stored or size_mb * MB), random.Random(SEED), 0
         self.client = store.gateway.attach(name)
 
     def write(self, offsets, length):
@@ -65,13 +68,15 @@ class Guest:
 
 
 class Store(contextlib.ExitStack):
-    def up(self, store_mb=STORE_MB, dfs=o.dfs):
-        self.cluster = s = ReplicaCluster(dfs, servers=1, master_options=['-volumeSizeLimitMB=30000'])
+    def up(self, store_mb=STORE_MB, fixture=None):
+        self.cluster = s = ReplicaCluster(o.dfs, servers=1, master_options=['-volumeSizeLimitMB=30000'])
         self.directory = s.volume_nodes[0].data = self.enter_context(small_disk(f'{store_mb}m'))
+        if fixture:
+            root, self.facts = open_fixture(fixture, self.directory)
+            s[0].mdir, s.volume_nodes[0].data = shutil.move(root / 'm', temp_dir()), str(root / 'data')
         self.enter_context(s).up(0)
-        self.disks = Disks(dfs, s.masters)
-        loops = ['-loops=2'] if dfs == o.dfs else []
-        self.gateway = self.enter_context(Gateway(dfs, s.masters, ['-lease=3s', *loops]).start())
+        self.disks = Disks(o.dfs, s.masters)
+        self.gateway = self.enter_context(Gateway(o.dfs, s.masters, ['-lease=3s', '-loops=2']).start())
         return self
 
     def release(self, guest):
@@ -155,27 +160,15 @@ def disks_checkpoint_at_once(c):
             guest.check(c)
 
 
-def a_tail_of_release_0961982d_that_exceeds_the_free_space_is_taken_over(c):
+def a_tail_of_release_0_2_0_that_exceeds_the_free_space_is_taken_over(c):
     with Store() as s:
-        s.up(dfs=released_program('0961982d'))
-        other = Guest(s, 'other', 96).fill()
-        s.release(other)
-        guest = Guest(s, 'vm', 56)
-        guest.write(range(0, 28 * MB, MB), MB)
-        for at in range(28 * MB, 56 * MB, 64 * KB):
-            guest.write([at], 64 * KB)
-        s.gateway.kill()
-        c.ok('a copy of the tail does not fit', shutil.disk_usage(s.directory).free < 56 * MB, shutil.disk_usage(s.directory))
-        for node in [*s.cluster.everybody(), s.gateway]:
-            node.abort()
-            node.dfs = o.dfs
-            node.start()
-        guest.client = s.gateway.attach('vm')
-        guest.overwrite(16 * MB, 64 * KB).check(c)
+        size_mb = s.up(fixture='long_tail').facts['SizesMb']['vm']
+        c.ok('a copy of the tail does not fit', shutil.disk_usage(s.directory).free < size_mb * MB, shutil.disk_usage(s.directory))
+        Guest(s, 'vm', size_mb, numbered_blocks('vm', 0, size_mb * MB)).overwrite(16 * MB, 64 * KB).check(c)
 
 
 run_cases(checks, [a_disk_of_80_percent_is_overwritten, (the_garbage_of_another_disk_is_freed, True),
                    (the_garbage_of_another_disk_is_freed, False), a_guest_takes_its_disk_from_a_cleaner_that_is_stalled,
                    the_removal_of_a_snapshot_lets_the_guest_go_on, disks_checkpoint_at_once,
-                   a_tail_of_release_0961982d_that_exceeds_the_free_space_is_taken_over], 2)
+                   a_tail_of_release_0_2_0_that_exceeds_the_free_space_is_taken_over], 2)
 checks.done()

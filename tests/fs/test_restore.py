@@ -10,15 +10,13 @@ import sys
 import time
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
-from kit.backup.mirror import time_text
 from kit.backup.parts import MODES, PartSource
 from kit.checks import Checks, arguments, run_cases, seed_of
 from kit.fs import trees
 from kit.fs.acls import DEFAULT, set_acl
 from kit.fs.mounts import Mount, isolate
 from kit.fs.servers import FsServer
-from kit.release import released_program
-from kit.s3.servers import S3Cluster, S3Server
+from kit.s3.servers import S3Cluster
 from kit.system import free_port, run, small_disk, temp_dir
 from kit.tls import TlsDirectory
 from kit.wait import eventually
@@ -272,33 +270,8 @@ def three_nodes_with_keys_and_tls(c):
         backup.fails(c, 1, 'fs://team', 'fs://team', '-timeout=2s')
 
 
-def backups_of_the_last_release_are_read(c):
-    old = released_program('db243ccb')
-    with serve_files(S3Server(old)).up() as server:
-        server.must('fs', 'create', 'team')
-        before = fill(server)
-        s3 = server.client()
-        s3.create_bucket('photos')
-        s3.put('photos', 'a', b'object').must()
-        plain, points = (PartSource(old, server.masters, mode).take() for mode in MODES)
-        s3.delete('photos', 'a').must()
-        points.take()
-        plain.dfs = points.dfs = o.dfs
-        plain.fails(c, 1, 'upgrade all gateways', 's3://photos/a')
-        plain.must_restore('fs://team', '-to=fs://early')
-        c.equal('files need no new gateway', trees.differences(tree_of(server, 'early'), before), [])
-        server.end()
-        server.dfs = o.dfs
-        s3 = server.up().client()
-        for backup, at in ((plain, []), (points, [f'-at={time_text(points.points()[0])}'])):
-            backup.must_restore('s3://photos', f'-to=s3://{backup.mode}', *at)
-            c.equal('an object', s3.get(backup.mode, 'a').body, b'object')
-            backup.must_restore('fs://team', f'-to=fs://{backup.mode}', *at)
-            c.equal('a file system', trees.differences(tree_of(server, backup.mode), before), [])
-
-
 CASES = (a_tree_returns_as_it_was, nothing_is_overwritten_unless_asked, a_killed_restore_is_finished)
 run_cases(checks, [*((case, mode) for case in CASES for mode in MODES), a_full_cluster_stops_it, three_nodes_with_keys_and_tls,
-                   backups_of_the_last_release_are_read, directories_above_the_address_keep_their_protection,
+                   directories_above_the_address_keep_their_protection,
                    later_attributes_are_named_or_removed, only_the_result_needs_quota, a_slash_names_a_directory_and_omissions_are_named])
 checks.done()

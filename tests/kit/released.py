@@ -5,6 +5,11 @@ from kit.s3.facts import facts_of
 from kit.s3.needles import check
 
 
+def numbered_blocks(name: str, offset: int, length: int) -> bytes:
+    """The contents of a disk in which each block of 4 KiB says where it belongs."""
+    return b''.join(f'{name} {at}'.encode().ljust(4096) for at in range(offset, offset + length, 4096))
+
+
 def wrong_files(g, files, url=None):
     """Reads each file from all replicas, or from one, until it gets a definite response."""
     def read(fid):

@@ -2,6 +2,7 @@
 """Nodes that listen on all addresses, have no -ip, get their names late, or return at other addresses; a closed Raft port.
 Everything runs in network namespaces, with a hosts file in place of DNS.
 scale: asan"""
+import ast
 import contextlib
 import itertools
 import os
@@ -13,13 +14,14 @@ import threading
 import types
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
+from kit.backup.fixed_site import unpack
+from kit.wildcard_layouts import LAYOUTS, command_lines, replicas_in
 from kit.checks import Checks, arguments, run_cases
 from kit.client import ask, form, json_of, nodes_of
 from kit.cluster import Cluster
 from kit.network import Namespaces, sh
 from kit.process import Process
-from kit.release import released_program
-from kit.system import free_port, preload, run, temp_dir
+from kit.system import FIXTURES, free_port, preload, run, temp_dir
 from kit.wait import eventually, wait_for
 
 o = arguments(__doc__)
@@ -28,7 +30,7 @@ if not Namespaces.possible():
     checks.skip_all('network namespaces cannot be created')
 network, lock, records = Namespaces(), threading.Lock(), {}
 etc = pathlib.Path(temp_dir())
-OLD = released_program('184e384')
+FIXTURE = pathlib.Path(FIXTURES, 'released', 'wildcards')
 HUB, HUB_V6 = network.NET + '1', '2001:db8::1'
 
 
@@ -64,8 +66,8 @@ def machine(ipv4=True):
 
 
 @contextlib.contextmanager
-def daemon(m, *words, env=None, dfs=o.dfs, directory=None):
-    p = Process([*m.wrap, dfs, *words], directory or temp_dir(), words[0], env)
+def daemon(m, *words, env=None, directory=None):
+    p = Process([*m.wrap, o.dfs, *words], directory or temp_dir(), words[0], env)
     try:
         yield p
     finally:
@@ -127,33 +129,21 @@ def without_options_it_stays_on_loopback(c):
 
 
 def an_upgrade_without_ip(c, layout):
-    """Release 184e384 announced 127.0.0.1 in all these cases.  The same command lines keep the cluster and its replicas."""
-    m, ports = machine(), (9333, 9334, 9335)
-    bind = ['-ip.bind=0.0.0.0'] if layout != 'gRPC on loopback' else [f'-ip.bind={m.host}', '-ip.bind.cluster=127.0.0.1']
-    lines = [['server', *bind]]
-    if layout == 'two volume servers':
-        lines.append(['volume', *bind, '-port=8081'])
-    elif layout.startswith('peers'):
-        lines = [['server', *bind, f'-master.port={port}', f'-volume.port={port - 1253}', '-master.peers=' + ','.join(
-            f'127.0.0.1:{x}' for x in ports if x != port or layout == 'peers list all')] for port in ports]
-    elif layout == 'gRPC on loopback':
-        lines = [['master', *bind], ['volume', '-master=127.0.0.1:9333']]
-    master, directories, seen = f'{m.host}:9333', [temp_dir() for _ in lines], []
-    servers = [f'{m.host}:{8080 + i}' for i in range(len(lines))] * (layout != 'gRPC on loopback')
-    replication = f'00{max(len(servers) - 1, 0)}'
-    for dfs in (OLD, o.dfs):
-        with contextlib.ExitStack() as stack:
-            for line, directory in zip(lines, directories, strict=True):
-                stack.enter_context(daemon(m, *line, dfs=dfs, directory=directory))
-            fid = upload(master, 'replication=' + replication)
-            seen.append((fid, json_of(ask(master, '/cluster/status')[2])['TopologyId']))
-            lookup = '/dir/lookup?volumeId=' + seen[0][0].split(',')[0]
-            wait_for('all replicas', lambda lookup=lookup: len(json_of(ask(master, lookup)[2]).get('locations', [])) == int(replication) + 1)
-            wait_for('the first file', lambda: all(ask(x, '/' + seen[0][0])[2] == b'data' for x in servers))
-            wait_for('a healthy status', lambda: run([o.dfs, 'status', '-master=' + master])[0] == 0)
-            if layout == 'gRPC on loopback':
-                c.ok('the master is announced where its gRPC port is', ask(master, '/cluster/status')[2].count(b'"Leader":"127.0.0.1:'))
-    c.equal('it is the same cluster', seen[1][1], seen[0][1])
+    """The command lines with which release 0.1.0 has written the fixture keep the cluster and its replicas."""
+    m, root, facts = machine(), unpack(FIXTURE), ast.literal_eval((FIXTURE / 'facts.txt').read_text())[layout]
+    master, count = f'{m.host}:9333', replicas_in(layout)
+    servers = [f'{m.host}:{8080 + i}' for i in range(count)] * (layout != 'gRPC on loopback')
+    with contextlib.ExitStack() as stack:
+        for i, line in enumerate(command_lines(layout, m.host)):
+            stack.enter_context(daemon(m, *line, directory=str(root / layout / str(i))))
+        upload(master, f'replication=00{count - 1}')
+        c.equal('it is the same cluster', json_of(ask(master, '/cluster/status')[2])['TopologyId'], facts['Cluster'])
+        lookup = '/dir/lookup?volumeId=' + facts['File'].split(',')[0]
+        wait_for('all replicas', lambda: len(json_of(ask(master, lookup)[2]).get('locations', [])) == count)
+        wait_for('the stored file', lambda: all(ask(x, '/' + facts['File'])[2] == b'data' for x in servers))
+        wait_for('a healthy status', lambda: run([o.dfs, 'status', '-master=' + master])[0] == 0)
+        if layout == 'gRPC on loopback':
+            c.ok('the master is announced where its gRPC port is', ask(master, '/cluster/status')[2].count(b'"Leader":"127.0.0.1:'))
 
 
 def only_loopback_clients_may_write(c):
@@ -352,7 +342,7 @@ with network:
         *((case, x) for case in (a_wildcard_covers_both_families, a_kernel_without_ipv6) for x in ('0.0.0.0', '::')),
         *((a_server_announces_its_address, x) for x in ('-ip.bind=0.0.0.0', '-ip=0.0.0.0', '-ip=[::]', '-ip.bind=OWN')),
         (a_server_announces_its_address, '-ip.bind=0.0.0.0', 'IPv6'),
-        *((an_upgrade_without_ip, x) for x in ('two volume servers', 'peers list all', 'peers list the others', 'gRPC on loopback')),
+        *((an_upgrade_without_ip, x) for x in LAYOUTS),
         only_loopback_clients_may_write, without_options_it_stays_on_loopback, a_volume_server_announces_the_address_that_faces_its_master,
         masters_find_themselves_in_the_peer_list, a_master_follows_the_name_of_a_volume_server,
         a_stale_name_leads_a_replica_write_to_its_sender, a_stale_name_leads_a_heartbeat_stream_to_another_master,

@@ -9,8 +9,10 @@ import sys
 import time
 
 sys.path.insert(0, os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
+from kit.backup.fixed_site import open_fixture
+from kit.s3.client import Key
+from kit.system import run
 from kit.checks import Checks, arguments, run_cases
-from kit.release import released_program
 from kit.s3.client import document, tagging
 from kit.s3.servers import S3Server
 from kit.system import temp_dir
@@ -241,17 +243,12 @@ def a_stored_policy_that_is_now_rejected_is_a_finding(c):
     def findings():
         return [x for x in json.loads(old.command('status', '-json')[1]).get('Findings', []) if x['Kind'] == 's3_policy']
 
-    with S3Server(released_program('0961982d'), ['-s3.partitions=1']).up() as old:
-        s3, app = old.client(), old.client(old.new_key('app'))
-        b = s3.create_bucket('stored')
-        for key in ('private/a', 'open/a', 'open/secret'):
-            s3.put(b, key, b'x').must()
-        put_policy(s3, b, ('Allow', 'GetObject ListBucket', '*', {'StringNotLike': {'s3:prefix': 'private/*'}}),
-                   ('Allow', 'GetObject', '/open/*'), ('Deny', 'GetObject ListBucket', '/open/secret')).must()
-        c.equal('release 0.2.0 serves the private object', denied(app.get(b, 'private/a')), '.')
-        old.end()
-        old.dfs = o.dfs
-        old.up()
+    root, facts = open_fixture('early_restore')
+    old, b = S3Server(o.dfs), 'stored'
+    status, output = run([o.dfs, 'restore', root / 'backup', f'-dir={old.data}', f'-mdir={old.mdir}'])
+    assert status == 0, output
+    with old.up():
+        s3, app = old.client(), old.client(Key(*facts['App']))
         c.equal('the policy holds as far as it applies', denied(*(app.get(b, x) for x in ('private/a', 'open/a', 'open/secret', ''))), 'd.d.')
         finding, = old.wait('the finding', findings)
         c.ok('it is a note that names the bucket', finding['Severity'] == 'fine' and "'stored'" in finding['What'], finding)

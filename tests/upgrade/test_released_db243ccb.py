@@ -9,6 +9,7 @@ import sys
 
 sys.path.insert(1, os.path.dirname(sys.path[0]))
 from kit.backup.fixed_site import HOST, WEBHOOK_PORT, FixedSite, isolate_network, unpack
+from kit.backup.mirror import time_text
 from kit.checks import Checks, arguments, run_cases
 from kit.fs import trees
 from kit.fs.mounts import isolate
@@ -81,10 +82,25 @@ def a_point_of_the_unchanged_mirror_is_restored(c):
     compare_restored(c, unpack(FIXTURE), 1)
 
 
+def parts_of_both_kinds_of_backup_are_restored(c):
+    """The one without recovery points is that of fixtures/released/make_plain_backup.py."""
+    with FixedSite(o.dfs, unpack(FIXTURE)).start() as g, g.fs_gateway().up(), g.s3_gateway().up() as gateway, gateway.client() as s3:
+        for name, state, *backup in (('plain', 3, unpack(FIXTURE.with_name('plain_backup'))),
+                                     ('points', 0, g.mirror.path, f'-at={time_text(FACTS["Points"][0])}')):
+            gateway.must('restore', *backup, 's3://photos', f'-to=s3://{name}')
+            c.ok(f'{name}: the objects', {key: s3.get(name, key).body for key in s3.keys(name)} ==
+                 {f'k{i}': text_of(i) for i in range(state + 1)})
+            gateway.must('restore', *backup, 'fs://home', f'-to=fs://{name}')
+            gateway.must('fs', 'key', 'new', name, f'-keyFile={g.root}/{name}.key')
+            with g.mount(name, name) as mount:
+                c.equal(f'{name}: the files', trees.differences(mount, FACTS['Trees'][state]), [])
+
+
 o = arguments(__doc__)
 checks = Checks()
 isolate(checks)
 isolate_network()
 webhook = Webhook(host=HOST, port=WEBHOOK_PORT)
-run_cases(checks, [the_cluster_opens_and_the_mirror_continues, a_point_of_the_unchanged_mirror_is_restored])
+run_cases(checks, [the_cluster_opens_and_the_mirror_continues, a_point_of_the_unchanged_mirror_is_restored,
+                   parts_of_both_kinds_of_backup_are_restored])
 checks.done()

@@ -13,11 +13,16 @@ from kit.backup.fixed_site import FixedSite, unpack
 from kit.checks import Checks, arguments
 from kit.s3.client import Key
 from kit.s3.trash import discard, reach, trash
-from kit.system import FIXTURES
+from kit.system import FIXTURES, run
 
 FIXTURE = pathlib.Path(FIXTURES, 'released', 'sharing')
 FACTS = ast.literal_eval((FIXTURE / 'facts.txt').read_text())
 B, OFF_S = 'photos', 3600
+
+
+def reaches_file(key):
+    return 'gone/x' in run([o.dfs, 'undo', 'fs://team/web', '-since=1d', '-dryRun', '-json', f'-keyFile={g.root}/{key}.key'])[1]
+
 
 o = arguments(__doc__)
 c = Checks()
@@ -37,4 +42,7 @@ with g, g.start().healthy().s3_gateway().up() as gateway, gateway.client() as s3
         gateway.must('s3', 'allow', 'early', B, right)
     c.equal('a right that is given again', reach(early, s3, B), ([], []))
     c.equal('an old right reaches later deletions', reach(late, s3, B), (['upgraded'],) * 2)
+    with g.fs_gateway().up() as fs:
+        fs.must('key', 'new', 'team/web', f'-keyFile={g.root}/later.key')
+        c.equal('which keys of the file system reach a file in its trash', [reaches_file(x) for x in ('web', 'later')], [True, False])
 c.done()

@@ -1,10 +1,12 @@
 """A FixedCluster with gateways of all three kinds, for the fixtures that have file systems, events and attachments."""
+import ast
 import contextlib
 import ctypes
 import os
 import pathlib
 import pprint
 import shutil
+import time
 from collections.abc import Iterator
 
 from kit import simulation
@@ -16,7 +18,7 @@ from kit.fs.mounts import Mount
 from kit.fs.servers import FsGateway
 from kit.nbd import Disks
 from kit.network import CLONE_NEWNET, sh
-from kit.system import ROOT, run, temp_dir
+from kit.system import FIXTURES, ROOT, Unsupported, run, temp_dir
 
 HOST, WEBHOOK_PORT, FS_PORT, NBD_PORTS = '127.184.0.9', 7500, 7503, {'a': 7501, 'b': 7502}  # the stored state names them
 KEEP = '-keep=36500d'
@@ -38,11 +40,22 @@ def pack(root: pathlib.Path, facts: dict, fixture: pathlib.Path, local_paths: li
     (fixture / 'facts.txt').write_text(pprint.pformat(facts, width=144) + '\n')
 
 
-def unpack(fixture):
-    """Returns the root of a new copy of the fixture's site."""
-    root = pathlib.Path(temp_dir())
+def unpack(fixture, directory=None):
+    """Returns the root of a new copy of the fixture's site, which is by default a new temporary directory."""
+    root = pathlib.Path(directory or temp_dir())
     sh('tar', '--no-same-owner', '--warning=no-timestamp', '-xJf', str(fixture / 'site.tar.xz'), '-C', str(root))
     return root
+
+
+def open_fixture(name: str, directory: str | None = None) -> tuple[pathlib.Path, dict]:
+    """unpack() and the facts, for a fixture that was written in the simulation.  It waits until the time of the fixture has passed."""
+    if not simulation.ACTIVE:
+        raise Unsupported('the fixture has the times of the simulation')
+    fixture = pathlib.Path(FIXTURES, 'released', name)
+    facts = ast.literal_eval((fixture / 'facts.txt').read_text())
+    time.sleep(max(0, facts['Written'] + 1 - time.time()))
+    with simulation.paused():
+        return unpack(fixture, directory), facts
 
 
 class KeyedFsGateway(FsGateway):
