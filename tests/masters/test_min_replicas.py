@@ -82,7 +82,7 @@ def a_backup_carries_the_settings(c, keep):
     with ReplicaCluster(o.dfs, servers=3) as s:
         c.equal('the restore', run([o.dfs, 'restore', backup, '-dir=' + s.volume_nodes[0].data, '-mdir=' + s[0].mdir])[0], 0)
         all_joined(s.up())
-        c.equal('-minReplicas', setting(s)[0], 'majority')
+        c.equal('-minReplicas', setting(s), 'majority')
         s.wait('the balancing of the last run', lambda: 'Automatic balancing is on' in tool(s, 'balance')[1])
 
 
