@@ -1,4 +1,4 @@
-/* Parses the argument of -since as an age, a time of day or a date. */
+/* The forms are those of "time" in dfs(1).  The C library parses them, apart from ages and the names of zones. */
 #include "cli/undo/since.h"
 
 #include <stdbool.h>
@@ -11,27 +11,27 @@
 #include "net/text/ascii.h"
 
 #define DIGITS           "0123456789"
+#define LETTERS          "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"
 #define UNIX_TIME_DIGITS 10u
 
 /* The formats of strptime() for the text before and after the optional zone. */
-static const struct time_format {
+static const struct time_form {
     const char *before, *after;
-    bool has_date;
-} formats[] = {
-    {"%R", "", false},
-    {"%T", "", false},
-    {"%F", "", true},
-    {"%F %R", "", true},
-    {"%F %T", "", true},
-    {"%FT%R", "", true},
-    {"%FT%T", "", true},
-    {"%a, %d %b %Y %T", "", true}, /* HTTP, `date -R` and `kubectl describe` */
-    {"%a %b %d %T", " %Y", true},  /* `date` in the English locales */
-    {"%a %b %d %r", " %Y", true},
-    {"%a %d %b %T", " %Y", true},
-    {"%a %d %b %Y %T", "", true},
-    {"%a %d %b %Y %r", "", true},
-    {"%a %F %T", "", true}, /* systemd */
+    enum { TIME_OF_DAY, DAY, DAY_AND_TIME } kind; /* only the last may have an offset */
+} forms[] = {
+    {"%R", "", TIME_OF_DAY},
+    {"%T", "", TIME_OF_DAY},
+    {"%F", "", DAY}, /* RFC 3339, and dfs itself */
+    {"%F %R", "", DAY_AND_TIME},
+    {"%F %T", "", DAY_AND_TIME},
+    {"%FT%R", "", DAY_AND_TIME},
+    {"%FT%T", "", DAY_AND_TIME},
+    {"%a, %d %b %Y %T", "", DAY_AND_TIME}, /* `date -R` */
+    {"%a %b %d %T", " %Y", DAY_AND_TIME},  /* `date` in the English locales */
+    {"%a %b %d %r", " %Y", DAY_AND_TIME},
+    {"%a %d %b %T", " %Y", DAY_AND_TIME},
+    {"%a %d %b %Y %T", "", DAY_AND_TIME},
+    {"%a %d %b %Y %r", "", DAY_AND_TIME},
 };
 
 struct zone {
@@ -47,23 +47,21 @@ static const char *skip_fraction(const char *text)
     return text;
 }
 
-/* Consumes an offset, a name, both as in Go's "+0100 CET", or nothing.  Returns the rest. */
-static const char *take_zone(const char *text, struct zone *out)
+/* Consumes an offset, a name or nothing.  Returns the rest. */
+static const char *take_zone(const char *text, const struct time_form *form, struct zone *out)
 {
     struct tm tm = {0};
-    const char *after_offset = strptime(text, "%z", &tm);
+    const char *after_offset = form->kind == DAY_AND_TIME ? strptime(text, "%z", &tm) : NULL;
 
     *out = (struct zone){.has_offset = after_offset != NULL, .offset_s = tm.tm_gmtoff};
     if (out->has_offset)
-        text = after_offset;
-    if (text[0] != ' ')
-        return text;
-    out->name = bytes_of(text + 1, strcspn(text + 1, " " DIGITS));
-    if (out->name.n == 0)
-        return text;
-    if (bytes_eq(out->name, BYTES_LIT("UTC")) || bytes_eq(out->name, BYTES_LIT("GMT")))
-        out->has_offset = true;
-    return out->name.p + out->name.n;
+        return after_offset;
+    const char *name = text + (text[0] == ' ');
+
+    out->name = bytes_of(name, strspn(name, LETTERS));
+    out->has_offset = bytes_eq(out->name, BYTES_LIT("Z")) || bytes_eq(out->name, BYTES_LIT("UTC")) ||
+                      bytes_eq(out->name, BYTES_LIT("GMT"));
+    return out->name.n != 0 ? name + out->name.n : text;
 }
 
 /* The functions below return -1 if the text is not of their form, or names no time. */
@@ -89,11 +87,10 @@ static time_t of_fields(struct tm fields, const struct zone *zone)
 /* The last time at which the clock showed this. */
 static time_t of_time_of_day(const struct tm *fields, const struct zone *zone, time_t now)
 {
-    time_t shifted = now + zone->offset_s;
     struct tm day = {0};
 
     if (zone->has_offset)
-        gmtime_r(&shifted, &day);
+        gmtime_r(&now, &day);
     else
         localtime_r(&now, &day);
     day.tm_hour = fields->tm_hour;
@@ -106,25 +103,20 @@ static time_t of_time_of_day(const struct tm *fields, const struct zone *zone, t
     return of_fields(day, zone);
 }
 
-static time_t of_format(const char *text, const struct time_format *format, time_t now)
+static time_t of_form(const char *text, const struct time_form *form, time_t now)
 {
     struct tm fields = {0};
     struct zone zone;
-    const char *rest = strptime(text, format->before, &fields);
+    const char *rest = strptime(text, form->before, &fields);
 
     if (rest == NULL)
         return -1;
-    if (strstr(format->before, "%T") != NULL)
+    if (strstr(form->before, "%T") != NULL)
         rest = skip_fraction(rest);
-    if (strcmp(format->before, "%F") == 0 && rest[0] == '-') /* "2026-12-24-14:00" has a time of day, and no offset */
-        return -1;
-    rest = take_zone(rest, &zone);
-    rest = strptime(rest, format->after, &fields);
+    rest = strptime(take_zone(rest, form, &zone), form->after, &fields);
     if (rest == NULL || rest[0] != '\0')
         return -1;
-    if (!format->has_date && zone.offset_s < 0) /* "10:00-11:00" is more likely a range */
-        return -1;
-    if (!format->has_date)
+    if (form->kind == TIME_OF_DAY)
         return of_time_of_day(&fields, &zone, now);
     struct tm normalized = fields;
     if (timegm(&normalized) == -1 || normalized.tm_mday != fields.tm_mday) /* February 30 */
@@ -154,14 +146,33 @@ static time_t of_unix_time(const char *text)
     return (time_t)seconds;
 }
 
+/* Without `now`, only the forms that have a date count. */
+static time_t of_text(const char *text, time_t now)
+{
+    time_t then = of_unix_time(text);
+
+    for (size_t i = 0; i < ARRAY_LEN(forms) && then == -1; i++)
+        if (now != 0 || forms[i].kind != TIME_OF_DAY)
+            then = of_form(text, &forms[i], now);
+    return then;
+}
+
+int date_parse(const char *text, time_t *out)
+{
+    time_t then = of_text(text, 0);
+
+    if (then <= 0)
+        return DFS_EINVAL;
+    *out = then;
+    return 0;
+}
+
 int since_parse(const char *text, time_t now, time_t *out)
 {
     time_t then = of_age(text, now);
 
     if (then == -1)
-        then = of_unix_time(text);
-    for (size_t i = 0; i < ARRAY_LEN(formats) && then == -1; i++)
-        then = of_format(text, &formats[i], now);
+        then = of_text(text, now);
     if (then <= 0 || then > now)
         return DFS_EINVAL;
     *out = then;

@@ -1,4 +1,4 @@
-/* Parses the time that an operator gives with -since or -until.  Any thread. */
+/* Parses the times that users type, as for -since, -at and -expires.  Any thread. */
 #ifndef DFS_CLI_UNDO_SINCE_H
 #define DFS_CLI_UNDO_SINCE_H
 
@@ -11,6 +11,8 @@
 /* Takes "14:00[:05]", the last time that the clock showed that; a date as in RFC 3339 or from date(1); Unix seconds; or an age such
  * as "1h30m".  A time without a zone is local, and fractions of a second are dropped.  DFS_EINVAL, also for a time after now. */
 int since_parse(const char *text, time_t now, time_t *out);
+/* Takes only the forms that have a date, which may be in the future.  DFS_EINVAL. */
+int date_parse(const char *text, time_t *out);
 
 /* The options -since and -until, in Unix seconds; 0 is no limit. */
 struct time_range {

@@ -1,4 +1,4 @@
-/* Times as people, date(1), Kubernetes and dfs write them, read in the zone of Berlin. */
+/* Times as people, date(1) and dfs write them, read in the zone of Berlin. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -34,7 +34,7 @@ static void all_spellings_name_one_time(void **state)
                                        "2026-12-24T13:00:00.000Z",
                                        "2026-12-24T15:00:00+02:00",
                                        "2026-12-24T09:30:00,5-03:30",
-                                       "2026-12-24 14:00:00 +0100 CET",
+                                       "2026-12-24 14:00:00+01:00",
                                        "Thu, 24 Dec 2026 13:00:00 GMT",
                                        "Thu, 24 Dec 2026 08:00:00 -0500",
                                        "Thu Dec 24 14:00:00 CET 2026",
@@ -43,7 +43,6 @@ static void all_spellings_name_one_time(void **state)
                                        "Thu Dec 24 01:00:00 PM UTC 2026",
                                        "Thu 24 Dec 13:00:00 GMT 2026",
                                        "Thu 24 Dec 2026 02:00:00 PM CET",
-                                       "Thu 2026-12-24 14:00:00 CET",
                                        "1798117200",
                                        "@1798117200.5"};
 
@@ -82,9 +81,21 @@ static void others_are_rejected(void **state)
             fail_msg("'%s'", rows[i]);
 }
 
+static void a_date_may_be_in_the_future(void **state)
+{
+    time_t then = 0;
+
+    (void)state;
+    assert_int_equal(date_parse("2036-12-24T14:00:00+01:00", &then), 0);
+    assert_int_equal(then, THEN + 3653 * 86400L);
+    assert_int_not_equal(date_parse("14:00", &then), 0);
+    assert_int_not_equal(date_parse("30d", &then), 0);
+}
+
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(all_spellings_name_one_time), cmocka_unit_test(others_are_rejected)};
+    const struct CMUnitTest tests[] = {cmocka_unit_test(all_spellings_name_one_time), cmocka_unit_test(others_are_rejected),
+                                       cmocka_unit_test(a_date_may_be_in_the_future)};
 
     setenv("TZ", "CET-1CEST,M3.5.0,M10.5.0/3", 1);
     tzset();
