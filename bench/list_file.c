@@ -15,6 +15,7 @@
 
 #include "needle/array.h"
 #include "needle/err.h"
+#include "net/sys/text_file.h"
 
 #define LINE_MAX_BYTES 4096u
 #define HEAD_LINE "# dfs benchmark: size="
@@ -158,15 +159,6 @@ int list_push(struct list *l, struct fid fid)
     return 0;
 }
 
-static struct bytes trimmed(struct bytes line)
-{
-    while (line.n > 0 && strchr(" \t\r\n", line.p[line.n - 1]) != NULL)
-        line.n--;
-    while (line.n > 0 && strchr(" \t", line.p[0]) != NULL)
-        line = bytes_of(line.p + 1, line.n - 1);
-    return line;
-}
-
 static void take_comment(struct list *l, struct bytes line, uint64_t number)
 {
     char text[64];
@@ -188,7 +180,7 @@ static int take_line(struct list *l, struct bytes line, uint64_t number, bool wh
 {
     struct fid fid;
 
-    line = trimmed(line);
+    line = text_trim(line);
     if (line.n == 0)
         return 0;
     if (line.p[0] == '#') {
@@ -246,7 +238,7 @@ int list_read(struct list *l, const char *path, char error[LIST_FILE_ERROR_MAX])
         if (!whole && !feof(in))
             rc = DFS_EINVAL;
         else
-            rc = take_line(l, number == 1 ? bytes_skip_bom(bytes_of(line, n)) : bytes_of(line, n), number, whole);
+            rc = take_line(l, bytes_of(line, n), number, whole);
         if (whole)
             whole_lines = l->count;
     }

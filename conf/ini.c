@@ -1,7 +1,6 @@
 /* dfs.ini by inih, SeaweedFS's -options files, and the few environment variables that its deployments set. */
 #include "conf/ini.h"
 
-#include <errno.h>
 #include <ini.h>
 #include <sodium.h>
 #include <stdbool.h>
@@ -17,21 +16,22 @@
 #include "conf/security/security_settings.h"
 #include "needle/bytes.h"
 #include "needle/check.h"
+#include "net/sys/text_file.h"
 
 #define LINE_MAX_BYTES 8192
 #define WALK_STACK_BYTES 65536u
-#define LINES_MAX 100000u
+#define FILE_BYTES_MAX (16u << 20)
 #define NO_PAIR          "expected `name = value`, a [section] or a comment"
-#define TOO_LONG         "the line is longer than 8190 bytes" /* and its end, and the zero behind it */
+#define TOO_LONG         "the line is longer than 8190 bytes"
 
-struct text_file {
-    FILE *file;
+struct line_reader {
+    struct text_file file;
+    char *rest; /* NULL at the end */
     const char *path;
     unsigned line;
     char where[1024];     /* "path:line" */
     bool comments_behind; /* a comment may stand behind a value */
     int rc;               /* not 0: there was a mistake */
-    char text[LINE_MAX_BYTES];
 };
 
 struct ini_walk {
@@ -42,7 +42,7 @@ struct ini_walk {
     ini_section_cb *on_section; /* NULL: it is dfs.ini */
     options_line_cb *on_line;
     void *arg;
-    struct text_file in;
+    struct line_reader in;
     char *rest; /* of the line, still to be handed on */
     char value[LINE_MAX_BYTES]; /* the pieces of it so far */
     bool joining;
@@ -59,31 +59,13 @@ static const struct {
                 {"s3", CMD_S3},         {"fs", CMD_FS},         {"security", CMD_COUNT}};
 
 /* A file that was named, or found, must be readable or the start ends: whoever wrote it does not expect defaults in its place. */
-static FILE *open_file(const char *path)
+static int open_file(struct line_reader *t, const char *text)
 {
-    FILE *f = fopen(path, "re");
-    struct stat st;
+    int rc = text != NULL ? text_file_copy(t->path, bytes_str(text), &t->file)
+                          : text_file_read(t->path, TEXT_ANY_FILE, FILE_BYTES_MAX, &t->file);
 
-    if (f == NULL) {
-        config_error(NULL, NULL, "cannot read '%s': %m", path);
-    } else if (fstat(fileno(f), &st) == 0 && S_ISDIR(st.st_mode)) {
-        config_error(NULL, NULL,
-                     "cannot read '%s': it is a directory (container engines create one if the file to mount is missing)", path);
-        fclose(f);
-        f = NULL;
-    }
-    return f;
-}
-
-/* Also tells the end of the file from a read that failed. */
-static int close_file(FILE *f, const char *path, int rc)
-{
-    if (rc == 0 && ferror(f)) {
-        config_error(NULL, NULL, "cannot read all of '%s': %s", path, strerror(errno));
-        rc = -1;
-    }
-    fclose(f);
-    return rc;
+    t->rest = rc == 0 ? t->file.text : NULL;
+    return rc == 0 ? 0 : config_error(NULL, NULL, "%s", t->file.error);
 }
 
 /* In UTF-8 (0xc2 in front), or in Latin-1, where it is no byte of another character. */
@@ -113,18 +95,13 @@ static void cut_comment(char *line)
 }
 
 /* Why the line cannot be what its writer meant; NULL: nothing is wrong.  Editors save text in forms that would be misread here
- * without an error: a file whose lines are all one comment, a folder whose name begins with an invisible blank.  line: as fgets()
- * left it. */
-static const char *what_is_no_text(const char *line, bool at_end)
+ * without an error: a file whose lines are all one comment, a folder whose name begins with an invisible blank. */
+static const char *what_is_no_text(const char *line)
 {
     const char *cr = strchr(line, '\r');
-    size_t n = strlen(line);
-    bool ended = n > 0 && line[n - 1] == '\n';
 
-    if (n == LINE_MAX_BYTES - 1 && !ended)
+    if (strlen(line) > LINE_MAX_BYTES - 2)
         return TOO_LONG;
-    if (!ended && !at_end) /* a zero byte has cut it */
-        return "the file is not UTF-8, and may be UTF-16: save it as UTF-8";
     if (cr != NULL && cr[strspn(cr, "\r\n")] != '\0')
         return "the line contains a carriage return: save the file with Unix or Windows line endings";
     return NULL;
@@ -143,20 +120,19 @@ static char *trim(char *p)
 }
 
 /* The next line, from its first character that is no blank; NULL at the end, or where the file is no text. */
-static char *next_line(struct text_file *t)
+static char *next_line(struct line_reader *t)
 {
-    const char *wrong;
-    char *p = t->text;
+    char *p = strsep(&t->rest, "\n");
 
     snprintf(t->where, sizeof t->where, "%s:%u", t->path, ++t->line);
-    if (fgets(t->text, sizeof t->text, t->file) == NULL)
+    if (p == NULL)
         return NULL;
-    wrong = t->line > LINES_MAX ? "too many lines" : what_is_no_text(t->text, feof(t->file));
+    const char *wrong = what_is_no_text(p);
+
     if (wrong != NULL) {
         t->rc = config_error(NULL, t->where, "%s", wrong);
         return NULL;
     }
-    p += bytes_skip_bom(bytes_str(p)).p - p; /* in any line: files are put together with cat */
     p += strspn(p, " \t");
     if (*p == '#' || *p == ';')
         *p = '\0';
@@ -324,19 +300,14 @@ const char *ini_find(const char *path)
 /* The file may hold keys, so what it has passed through is wiped: our buffers, and inih's on the stack. */
 static int walk_file(struct ini_walk *w)
 {
-    char buffer[BUFSIZ];
-    int bad, rc;
-
     w->in.comments_behind = true;
-    w->in.file = w->text != NULL ? fmemopen((char *)w->text, strlen(w->text), "r") : open_file(w->in.path);
-    if (w->in.file == NULL)
-        return w->text != NULL ? config_error(NULL, NULL, "out of memory") : -1;
-    setvbuf(w->in.file, buffer, _IOFBF, sizeof buffer);
-    bad = ini_parse_stream(read_line, w, on_pair, w);
-    rc = close_file(w->in.file, w->in.path, w->in.rc);
+    w->in.rc = open_file(&w->in, w->text);
+    int bad = ini_parse_stream(read_line, w, on_pair, w);
+    int rc = w->in.rc;
+
+    text_file_release(&w->in.file);
     if (rc == 0 && bad != 0)
         rc = config_error(NULL, w->in.path, "in one line " NO_PAIR);
-    explicit_bzero(buffer, sizeof buffer);
     explicit_bzero(w, sizeof *w);
     sodium_stackzero(WALK_STACK_BYTES);
     return rc;
@@ -390,19 +361,18 @@ static char *split_pair(char *name)
 
 int options_file_each(const char *path, options_line_cb *on_line, void *arg)
 {
-    struct text_file t = {.file = open_file(path), .path = path};
-    char buffer[BUFSIZ], *line;
+    struct line_reader t = {.path = path};
+    char *line;
 
-    if (t.file == NULL)
-        return -1;
-    setvbuf(t.file, buffer, _IOFBF, sizeof buffer); /* no copy of a key on the heap; the stack is wiped before a command runs */
+    t.rc = open_file(&t, NULL);
     while ((line = next_line(&t)) != NULL) {
         char *name = line + strspn(line, "-");
 
         if (line[0] != '\0')
             t.rc |= on_line(arg, name, split_pair(name), t.where);
     }
-    return close_file(t.file, path, t.rc);
+    text_file_release(&t.file);
+    return t.rc;
 }
 
 struct options_target {

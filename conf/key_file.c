@@ -78,34 +78,20 @@ int key_list_parse(const char *text, struct keyring *out, char why[KEY_FILE_WHY_
                      "give the new key, a comma and the old key");
 }
 
-int key_file_load(const char *path, char *text, size_t cap, size_t *bytes, char why[KEY_FILE_WHY_MAX])
+int key_file_load(const char *path, size_t max, struct text_file *out, char why[KEY_FILE_WHY_MAX])
 {
-    int fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK), rc = 0;
-    struct stat st;
-
-    *bytes = 0;
-    if (fd == -1)
-        return fail(why, "cannot open the key file '%s': %m", path);
-    if (fstat(fd, &st) != 0 || !S_ISREG(st.st_mode) || st.st_size > (off_t)cap)
-        rc = fail(why, "'%s' is not a key file", path);
-    else if (read(fd, text, cap) != st.st_size)
-        rc = fail(why, "cannot read all of the key file '%s'", path);
-    else
-        *bytes = (size_t)st.st_size;
-    close(fd);
-    return rc;
+    return text_file_read(path, TEXT_REGULAR_FILE, max, out) == 0 ? 0 : fail(why, "the key file: %s", out->error);
 }
 
 int key_file_read(const char *path, struct keyring *out, char why[KEY_FILE_WHY_MAX])
 {
-    char text[FILE_BYTES_MAX];
-    size_t bytes;
-    int rc = key_file_load(path, text, sizeof text, &bytes, why);
+    struct text_file file;
+    int rc = key_file_load(path, FILE_BYTES_MAX, &file, why);
 
     out->count = 0;
     if (rc == 0)
-        rc = parse(path, bytes_skip_bom(bytes_of(text, bytes)), out, why);
-    sodium_memzero(text, sizeof text);
+        rc = parse(path, text_file_bytes(&file), out, why);
+    text_file_release(&file);
     return rc;
 }
 

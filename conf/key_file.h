@@ -6,6 +6,7 @@
 #include <stdbool.h>
 
 #include "net/keyring.h"
+#include "net/sys/text_file.h"
 
 #define KEY_FILE_WHY_MAX 1024u
 
@@ -16,8 +17,8 @@ int key_list_parse(const char *text, struct keyring *out, char why[KEY_FILE_WHY_
 /* Returns false, with a message, if users other than the owner have access to the file. */
 bool key_file_is_private(const char *path, char why[KEY_FILE_WHY_MAX]);
 
-/* Reads a file of at most `cap` bytes that holds a key, and returns its length in *bytes.  The caller wipes `text`. */
-int key_file_load(const char *path, char *text, size_t cap, size_t *bytes, char why[KEY_FILE_WHY_MAX]);
+/* text_file_read() for a file that holds a key.  0 or DFS_EINVAL. */
+int key_file_load(const char *path, size_t max, struct text_file *out, char why[KEY_FILE_WHY_MAX]);
 /* Writes the file atomically, with mode 0600.  A replaced file keeps its owner, which is the daemon's user. */
 int key_file_write(const char *path, const char *text, bool replace, char why[KEY_FILE_WHY_MAX]);
 /* Tries the steps of key_file_write() for a new file, but under other names, so that a kill leaves nothing at `path`. */

@@ -3,7 +3,6 @@
 
 #include <ctype.h>
 #include <errno.h>
-#include <sodium.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -12,6 +11,8 @@
 
 #include "conf/parsers/settings_formats.h"
 #include "needle/check.h"
+#include "needle/err.h"
+#include "net/sys/text_file.h"
 
 static const struct format {
     const char *suffix;
@@ -127,34 +128,22 @@ static settings_parser *parser_of(const char *path)
     return toml_parse;
 }
 
-/* 0 or an errno. */
-static int load(const char *path, char text[SETTINGS_FILE_BYTES_MAX], size_t *n)
-{
-    FILE *f = fopen(path, "re");
-
-    if (f == NULL)
-        return errno;
-    setvbuf(f, NULL, _IONBF, 0); /* no copy of the keys on the heap */
-    *n = fread(text, 1, SETTINGS_FILE_BYTES_MAX, f);
-    int err = ferror(f) ? errno : *n == SETTINGS_FILE_BYTES_MAX ? EFBIG : 0;
-    fclose(f);
-    return err;
-}
-
 int settings_file_read(const char *path, toml_entry_cb *on_entry, void *arg, char error[SETTINGS_ERROR_MAX])
 {
-    char *text = sodium_init() != -1 ? sodium_malloc(SETTINGS_FILE_BYTES_MAX) : NULL, place[PATH_MAX];
-    size_t n = 0;
+    settings_parser *parse = parser_of(path);
+    struct text_file file;
+    char place[PATH_MAX];
     unsigned line = 0;
-    int err = text != NULL ? load(path, text, &n) : ENOMEM;
-    const char *wrong = err == 0 ? parser_of(path)(bytes_of(text, n), &line, on_entry, arg) : NULL;
+    int rc = text_file_read(path, TEXT_ANY_FILE, SETTINGS_FILE_BYTES_MAX, &file);
+    bool is_read = rc == 0 || (rc == DFS_EPROTO && parse == settings_parse_yaml); /* YAML may be UTF-16, also for SeaweedFS */
+    const char *wrong = is_read ? parse(text_file_bytes(&file), &line, on_entry, arg) : NULL;
 
-    sodium_free(text);
-    if (err != 0)
-        snprintf(error, SETTINGS_ERROR_MAX, "cannot read '%s': %s", path, strerror(err));
+    text_file_release(&file);
+    if (!is_read)
+        snprintf(error, SETTINGS_ERROR_MAX, "%s", file.error);
     else if (wrong != NULL && wrong != error) /* on_entry() may have written the whole message there */
         snprintf(error, SETTINGS_ERROR_MAX, "%.512s: %s", settings_file_place(path, line, place), wrong);
-    return err == 0 && wrong == NULL ? 0 : -1;
+    return is_read && wrong == NULL ? 0 : -1;
 }
 
 struct variable_name settings_variable_name(const char *prefix, const char *name)

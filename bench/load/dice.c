@@ -1,7 +1,6 @@
 /* A counter-based generator, and the distributions that a mix needs. */
 #include "bench/load/dice.h"
 
-#include <errno.h>
 #include <inttypes.h>
 #include <math.h>
 #include <stdarg.h>
@@ -13,6 +12,7 @@
 #include "needle/err.h"
 #include "needle/order.h"
 #include "net/sys/rand.h"
+#include "net/sys/text_file.h"
 
 uint64_t dice_u64(struct dice *d)
 {
@@ -120,30 +120,22 @@ static int take_row(struct sizes *s, const char *line, const char *path, unsigne
 
 int sizes_read(struct sizes *s, const char *path, uint64_t max_bytes, char error[SIZES_ERROR_MAX])
 {
-    char line[256];
+    struct text_file file;
     unsigned number = 0;
-    int rc = 0, saved;
-    FILE *in = fopen(path, "re");
+    int rc = text_file_read(path, TEXT_ANY_FILE, SIZES_FILE_BYTES_MAX, &file);
 
-    saved = errno;
     memset(s, 0, sizeof *s);
-    if (in == NULL)
-        return fail(error, dfs_err_from_errno(saved), "cannot read sizes '%s': %s", path, strerror(saved));
     s->rows = malloc(SIZES_ROWS_MAX * sizeof *s->rows);
     s->sums = malloc(SIZES_ROWS_MAX * sizeof *s->sums);
-    if (s->rows == NULL || s->sums == NULL) {
-        rc = DFS_ENOMEM;
-        fail(error, rc, "%s", dfs_err_text(rc));
-    }
-    while (rc == 0 && fgets(line, sizeof line, in) != NULL) {
-        const char *row = ++number == 1 ? bytes_skip_bom(bytes_str(line)).p : line;
-        rc = take_row(s, row, path, number, max_bytes, error);
-        if (rc == 0 && number == SIZES_LINES_MAX)
-            rc = fail(error, DFS_ETOOBIG, "'%s' has more than %u lines", path, SIZES_LINES_MAX - 1);
-    }
+    if (rc != 0)
+        fail(error, rc, "%s", file.error);
+    else if (s->rows == NULL || s->sums == NULL)
+        rc = fail(error, DFS_ENOMEM, "%s", dfs_err_text(DFS_ENOMEM));
+    for (char *rest = file.text; rc == 0 && rest != NULL;)
+        rc = take_row(s, strsep(&rest, "\n"), path, ++number, max_bytes, error);
     if (rc == 0 && (s->row_count == 0 || s->sums[s->row_count - 1] <= 0))
         rc = fail(error, DFS_EINVAL, "'%s' has no size with a weight", path);
-    fclose(in);
+    text_file_release(&file);
     if (rc != 0)
         sizes_release(s);
     return rc;

@@ -1,6 +1,5 @@
 /* Reading a report back.  Every value is looked at once, by one of the get_* functions: a wrong one makes the whole report an
  * error that names its place. */
-#include <errno.h>
 #include <inttypes.h>
 #include <jansson.h>
 #include <math.h>
@@ -12,6 +11,7 @@
 #include "bench/report/run_json.h"
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/sys/text_file.h"
 #include "net/text/ascii.h"
 
 /* Where we are, and the first thing that was wrong; after it the get_* functions do nothing. */
@@ -400,7 +400,6 @@ int run_json_parse(struct bytes text, struct run_result *r, char error[RUN_JSON_
     json_t *root;
 
     run_result_init(r);
-    text = bytes_skip_bom(text);
     if (text.n > RUN_JSON_BYTES_MAX || is_too_rich(text)) {
         fail(&rd, DFS_ETOOBIG, "more than a report may be");
         return rd.rc;
@@ -420,53 +419,19 @@ int run_json_parse(struct bytes text, struct run_result *r, char error[RUN_JSON_
 
 /* ---- files ---- */
 
-/* Devices and pipes have no size, so it is read until its end. */
-static int read_all(FILE *f, char **out, size_t *n)
-{
-    size_t cap = 65536, got;
-    char *p = malloc(cap), *more;
-
-    for (*n = 0; p != NULL && *n <= RUN_JSON_BYTES_MAX; *n += got) {
-        if (*n == cap) {
-            more = realloc(p, cap *= 2);
-            if (more == NULL)
-                break;
-            p = more;
-        }
-        got = fread(p + *n, 1, cap - *n, f);
-        if (got == 0) {
-            *out = p;
-            return ferror(f) ? DFS_EIO : 0;
-        }
-    }
-    *out = p;
-    return p == NULL || *n <= RUN_JSON_BYTES_MAX ? DFS_ENOMEM : DFS_ETOOBIG;
-}
-
 int run_json_read_file(const char *path, struct run_result *r, char error[RUN_JSON_ERROR_MAX])
 {
     char why[RUN_JSON_ERROR_MAX], line[RUN_JSON_ERROR_MAX + 256];
-    FILE *f = fopen(path, "re");
-    char *text = NULL;
-    size_t n = 0;
-    int rc;
+    struct text_file file;
+    int rc = text_file_read(path, TEXT_ANY_FILE, RUN_JSON_BYTES_MAX, &file);
 
     run_result_init(r);
-    if (f == NULL) {
-        rc = DFS_EIO;
-        snprintf(why, sizeof why, "%s", strerror(errno));
-    } else {
-        errno = 0;
-        rc = read_all(f, &text, &n);
-        snprintf(why, sizeof why, "%s", rc == DFS_EIO && errno != 0 ? strerror(errno) : dfs_err_text(rc));
-        fclose(f);
-    }
-    if (rc == 0)
-        rc = run_json_parse(bytes_of(text, n), r, why);
-    free(text);
     if (rc != 0) {
+        run_text_set(error, RUN_JSON_ERROR_MAX, file.error);
+    } else if ((rc = run_json_parse(text_file_bytes(&file), r, why)) != 0) {
         snprintf(line, sizeof line, "cannot read '%.200s': %s", path, why);
         run_text_set(error, RUN_JSON_ERROR_MAX, line);
     }
+    text_file_release(&file);
     return rc;
 }

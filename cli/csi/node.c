@@ -32,6 +32,7 @@
 #include "needle/check.h"
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
+#include "net/sys/text_file.h"
 
 #define VOLUME_ID_MAX     512u
 #define OWNER_BYTES       16u
@@ -110,7 +111,7 @@ static int remove_mount_point(const struct target *t)
 static bool is_key_file(const char *text)
 {
     struct partition_key key;
-    bool is_valid = fs_key_file_parse(bytes_skip_bom(bytes_str(text)), &key);
+    bool is_valid = fs_key_file_parse(text_trim(bytes_str(text)), &key);
 
     sodium_memzero(&key, sizeof key);
     return is_valid;

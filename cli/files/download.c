@@ -17,12 +17,12 @@
 #include "cli/files/file_source.h"
 #include "cli/files/kept_file.h"
 #include "cli/files/manifest_fetch.h"
-#include "cli/files/stream.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "net/http/http_util.h"
 #include "net/sys/clock.h"
 #include "net/sys/rand.h"
+#include "net/sys/stream.h"
 #include "net/text/ascii.h"
 
 #define NAME_BYTES_MAX 255u

@@ -4,8 +4,9 @@
 #include <errno.h>
 #include <stdio.h>
 
-#include "cli/files/stream.h"
 #include "needle/err.h"
+#include "net/sys/stream.h"
+#include "net/sys/text_file.h"
 #include "net/text/ascii.h"
 
 #define LINE_BYTES_MAX 256u
@@ -41,9 +42,10 @@ static bool ends_line(int c)
     return c == '\n' || c == '\r' || c == EOF;
 }
 
+/* A list may be endless, so it is not read as a text file.  The last three are the bytes of a byte order mark. */
 static bool is_space(int c)
 {
-    return c == ' ' || c == '\t' || c == '\n' || c == '\r';
+    return c == ' ' || c == '\t' || c == '\n' || c == '\r' || c == 0xef || c == 0xbb || c == 0xbf;
 }
 
 static int reject(struct id_list *l, const char *why)
@@ -57,7 +59,7 @@ static int reject_line(struct id_list *l, struct bytes line)
     char quoted[QUOTED_BYTES_MAX + 1] = "", why[sizeof l->why];
 
     if (memchr(line.p, '\0', line.n) != NULL)
-        return reject(l, "is UTF-16 or binary data: convert the list to UTF-8");
+        return reject(l, TEXT_IS_NOT_UTF8);
     for (size_t i = 0; i < line.n && i < QUOTED_BYTES_MAX; i++)
         quoted[i] = line.p[i] >= ' ' && line.p[i] <= '~' ? line.p[i] : '?';
     (void)snprintf(why, sizeof why, "is neither one file id, as `dfs ls -ids` prints it, nor JSON: '%s'", quoted);
@@ -104,16 +106,6 @@ static int read_json(struct id_list *l, struct id_list_item *out)
     return out->has_id || out->object != NULL ? 1 : reject(l, NOT_JSON);
 }
 
-static bool skip_byte_order_mark(struct id_list *l)
-{
-    for (const char *mark = "\xef\xbb\xbf"; *mark != '\0'; mark++) {
-        if (peek(l) != (unsigned char)*mark)
-            return false;
-        take(l);
-    }
-    return true;
-}
-
 /* Consumes c, the next byte, if it stands between items. */
 static bool skip_separator(struct id_list *l, int c)
 {
@@ -142,9 +134,9 @@ int id_list_next(struct id_list *l, struct id_list_item *out)
     int c;
 
     *out = (struct id_list_item){0};
-    while ((c = peek(l)) == 0xef || skip_separator(l, c))
-        if (c == 0xef && !skip_byte_order_mark(l))
-            return reject_line(l, BYTES_LIT("?"));
+    do
+        c = peek(l);
+    while (skip_separator(l, c));
     if (l->in_array == ID_LIST_OUTSIDE) {
         if (c == EOF)
             return l->read_errno != 0 ? DFS_EIO : 0;

@@ -15,7 +15,6 @@
 
 #include "cli/admin/tool_run.h"
 #include "cli/files/interrupt.h"
-#include "cli/files/stream.h"
 #include "needle/check.h"
 #include "needle/err.h"
 #include "needle/needle.h"
@@ -23,6 +22,7 @@
 #include "net/client/object_form.h"
 #include "net/http/http_util.h"
 #include "net/sys/clock.h"
+#include "net/sys/stream.h"
 #include "net/text/ascii.h"
 #include "net/text/jsonw.h"
 

@@ -108,16 +108,15 @@ static void explain(const char *path, enum key_kind kind, const struct partition
 
 static int read_key(const char *path, enum key_kind kind, struct partition_key *out, char why[KEY_FILE_WHY_MAX])
 {
-    char text[FILE_BYTES_MAX];
-    size_t bytes;
+    struct text_file file;
     struct key_lines lines;
-    int rc = key_file_load(path, text, sizeof text, &bytes, why);
+    int rc = key_file_load(path, FILE_BYTES_MAX, &file, why);
 
-    if (rc == 0 && !parse(bytes_skip_bom(bytes_of(text, bytes)), kind, out, &lines)) {
+    if (rc == 0 && !parse(text_file_bytes(&file), kind, out, &lines)) {
         explain(path, kind, out, &lines, why);
         rc = DFS_EINVAL;
     }
-    sodium_memzero(text, sizeof text);
+    text_file_release(&file);
     return rc == 0 && !key_file_is_private(path, why) ? DFS_EINVAL : rc;
 }
 

@@ -5,11 +5,11 @@
 #include <stdlib.h>
 
 #include "cli/admin/tool_run.h"
-#include "cli/files/stream.h"
 #include "gateway/s3/base/catalog.h"
 #include "gateway/s3/base/credentials.h"
 #include "needle/err.h"
 #include "net/sys/clock.h"
+#include "net/sys/text_file.h"
 #include "net/text/json_print.h"
 
 #define NO_HOLDER_YET "the S3 gateway has just taken over"
@@ -75,21 +75,16 @@ int command_remove_key(struct command_run *run)
 
 int command_read_file(struct command_run *run, const char *path, size_t max, struct bytes *out)
 {
-    char *content = arena_alloc(&run->arena, max + 1);
+    struct text_file file;
+    int rc = text_file_read(path, TEXT_FILE_OR_INPUT, max, &file);
 
-    if (content == NULL)
-        return command_fail(run, DFS_ENOMEM, "out of memory");
-    ssize_t n = stream_read_path(path, content, max + 1);
-    if (n == -1)
-        return command_fail(run, DFS_EIO, "cannot read '%s': %s", path, strerror(errno));
-    if ((size_t)n > max)
-        return command_fail(run, DFS_ETOOBIG, "'%s' is larger than %zu KiB", path, max >> 10);
-    *out = s3_file_content(bytes_of(content, (size_t)n));
+    *out = text_trim(text_file_bytes(&file));
     out->p = arena_text(&run->arena, *out);
+    text_file_release(&file);
+    if (rc != 0)
+        return command_fail(run, rc == DFS_ENOTFOUND ? DFS_EIO : rc, "%s", file.error);
     if (out->p == NULL)
         return command_fail(run, DFS_ENOMEM, "out of memory");
-    if (strlen(out->p) != out->n)
-        return command_fail(run, DFS_EINVAL, "'%s' is UTF-16 or binary data: save it as text in UTF-8", path);
     return out->n != 0 ? 0 : command_fail(run, DFS_EINVAL, "'%s' is empty", path);
 }
 

@@ -40,7 +40,7 @@ int command_outcome(struct command_run *run, int rc);
 int command_call(struct command_run *run, const S3__BucketEntry *bucket, S3__Call *request, S3__Result **out);
 /* Removes the key or role run->key_name.  The caller prints the line for people. */
 int command_remove_key(struct command_run *run);
-/* Reads a text file of up to `max` bytes into the run's arena, as s3_file_content() with a final NUL.  An empty one is an error. It
+/* Reads a text file of up to `max` bytes into the run's arena, as text_trim() with a final NUL.  An empty one is an error. It
  * needs no open client. */
 int command_read_file(struct command_run *run, const char *path, size_t max, struct bytes *out);
 /* Fails the step because a response lacks something. */

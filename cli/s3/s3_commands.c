@@ -29,6 +29,7 @@
 #include "net/cluster/derived_collection.h"
 #include "net/health/advice.h"
 #include "net/sys/clock.h"
+#include "net/sys/text_file.h"
 #include "net/text/jsonw.h"
 #include "net/text/reporter.h"
 
@@ -121,18 +122,20 @@ static int import_key(struct command_run *run)
     return rc;
 }
 
-/* Reads standard input, without echo if that is a terminal.  Returns NULL, or what is wrong with the secret. */
-static const char *read_secret(char out[S3_SECRET_FILE_MAX])
+/* Reads standard input, without echo if that is a terminal.  Returns the exit status. */
+static int read_secret(const char *tool, char out[S3_SECRET_FILE_MAX])
 {
-    struct bytes text = isatty(STDIN_FILENO) ? bytes_str(getpass("Secret: "))
-                                             : bytes_of(out, fread(out, 1, S3_SECRET_FILE_MAX, stdin));
-    const char *fault = s3_secret_file_fault(&text);
+    struct text_file file;
+    int rc = isatty(STDIN_FILENO) ? text_file_copy("-", bytes_str(getpass("Secret: ")), &file)
+                                  : text_file_read("-", TEXT_FILE_OR_INPUT, S3_SECRET_FILE_MAX, &file);
+    struct bytes text = text_file_bytes(&file);
+    const char *fault = rc == 0 ? s3_secret_file_fault(&text) : NULL;
 
-    if (fault == NULL) {
-        memmove(out, text.p, text.n);
-        out[text.n] = '\0';
-    }
-    return fault;
+    snprintf(out, S3_SECRET_FILE_MAX, "%.*s", BYTES_SHOWN(text, S3_CREDENTIAL_MAX));
+    text_file_release(&file);
+    if (rc != 0)
+        return tool_usage(tool, file.error);
+    return fault != NULL ? tool_usagef(tool, "the secret on standard input %s", fault) : 0;
 }
 
 static bool sets_validity(const struct tool_options *o)
@@ -143,11 +146,11 @@ static bool sets_validity(const struct tool_options *o)
 /* "never" is 0. */
 static bool parse_expiry(const char *text, uint64_t *unix_s)
 {
-    uint64_t unix_ms = 0;
+    time_t then = 0;
 
-    if (text[0] != '\0' && strcmp(text, "never") != 0 && (iso_time_parse(bytes_str(text), &unix_ms) != 0 || unix_ms < 1000))
+    if (text[0] != '\0' && strcmp(text, "never") != 0 && date_parse(text, &then) != 0)
         return false;
-    *unix_s = unix_ms / 1000;
+    *unix_s = (uint64_t)then;
     return true;
 }
 
@@ -330,7 +333,7 @@ int tool_s3_key(const struct tool_options *o, int argc, char **argv)
     if (is_set != (limit_is_given(o) || sets_validity(o)))
         return tool_usage(tool, "a key is changed with `set NAME`, and any of -rate, -iops, -disabled and -expires");
     if (!parse_expiry(o->expires, &run.until_s))
-        return tool_usage(tool, "-expires takes never, or a time with its zone, such as 2030-03-04T00:00:00Z");
+        return tool_usage(tool, "-expires takes never, or a date, such as 2030-03-04T00:00:00Z");
     if (argc == 1 && command_is_verb(argv[0], "list"))
         return command_run_step(tool, &run, show_keys);
     if (!is_new && !is_import && !is_set && (argc != 2 || !command_is_verb(argv[0], "remove")))
@@ -351,8 +354,9 @@ int tool_s3_key(const struct tool_options *o, int argc, char **argv)
     run.secret = secret;
     if (!s3_is_key_id(run.key_id))
         return tool_usage(tool, "the id of a key has " S3_KEY_ID_RULE);
-    const char *fault = read_secret(secret);
-    return fault != NULL ? tool_usagef(tool, "the secret on standard input %s", fault) : command_run_step(tool, &run, import_key);
+    int status = read_secret(tool, secret);
+
+    return status != 0 ? status : command_run_step(tool, &run, import_key);
 }
 
 /* ---- dfs s3 allow ---- */

@@ -6,13 +6,13 @@
 
 #include "cli/admin/table.h"
 #include "cli/admin/tool_run.h"
-#include "cli/files/stream.h"
 #include "cli/s3/address.h"
 #include "cli/s3/holder_call.h"
 #include "cli/undo/since.h"
 #include "gateway/s3/base/etag.h"
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/sys/stream.h"
 #include "net/text/json_print.h"
 #include "net/text/jsonw.h"
 

@@ -112,7 +112,6 @@ const char *settings_parse_json(struct bytes text, unsigned *line, toml_entry_cb
     struct walk w = {.on_entry = on_entry, .arg = arg};
     json_error_t error;
 
-    text = bytes_skip_bom(text);
     json_t *root = json_loadb(text.p, text.n, JSON_DECODE_INT_AS_REAL, &error);
     if (root == NULL) { /* jansson's own message quotes the input */
         w.line = error.line > 0 ? (unsigned)error.line : 1;
@@ -334,7 +333,7 @@ const char *settings_parse_dotenv(struct bytes text, unsigned *line, toml_entry_
 {
     struct walk w = {.on_entry = on_entry, .arg = arg};
 
-    for (text = bytes_skip_bom(text); text.n != 0 && w.wrong == NULL;) {
+    while (text.n != 0 && w.wrong == NULL) {
         bool after_cr = w.line != 0 && text.p[-1] == '\r' && text.p[0] == '\n';
         struct bytes entry = bytes_trim(take_until(&text, "\r\n"));
 

@@ -333,10 +333,8 @@ static void read_table_head(struct parser *t)
 const char *toml_parse(struct bytes text, unsigned *line, toml_entry_cb *on_entry, void *arg)
 {
     char name[TOML_NAME_MAX], value[TOML_VALUE_MAX];
-    struct parser t = {bytes_skip_bom(text), 1, NULL, {name, 0, sizeof name}, {value, 0, sizeof value}, on_entry, arg};
+    struct parser t = {text, 1, NULL, {name, 0, sizeof name}, {value, 0, sizeof value}, on_entry, arg};
 
-    if (text.n != 0 && memchr(text.p, '\0', text.n) != NULL)
-        fail(&t, "the file is not UTF-8, and may be UTF-16: save it as UTF-8");
     for (skip_empty_lines(&t); t.rest.n != 0; skip_empty_lines(&t)) {
         if (take(&t, "["))
             read_table_head(&t);

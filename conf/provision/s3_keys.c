@@ -8,7 +8,7 @@
 #include "gateway/s3/base/credentials.h"
 #include "gateway/s3/provision/all_buckets.h"
 #include "net/http/http_foreign.h"
-#include "net/sys/disk.h"
+#include "net/sys/text_file.h"
 
 static S3__AccessKey *key_of(const struct line *l)
 {
@@ -127,16 +127,13 @@ static int read_secret_variable(const struct line *l)
 
 static int read_secret_file(const struct line *l)
 {
-    char *content;
-    size_t n;
-
-    if (disk_read_file(l->value, S3_SECRET_FILE_MAX, &content, &n) != 0)
-        return mistake(l->where, "cannot read '%s': %m", l->value);
-    struct bytes secret = bytes_of(content, n);
+    struct text_file file;
+    int rc = text_file_read(l->value, TEXT_REGULAR_FILE, S3_SECRET_FILE_MAX, &file);
+    struct bytes secret = text_file_bytes(&file);
     const char *fault = s3_secret_file_fault(&secret);
-    int rc = keep_secret(l, secret, fault);
-    explicit_bzero(content, n);
-    free(content);
+
+    rc = rc == 0 ? keep_secret(l, secret, fault) : mistake(l->where, "%s", file.error);
+    text_file_release(&file);
     return rc;
 }
 

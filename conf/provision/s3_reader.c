@@ -8,7 +8,7 @@
 #include "gateway/s3/base/bucket_name.h"
 #include "gateway/s3/base/credentials.h"
 #include "needle/array.h"
-#include "net/sys/disk.h"
+#include "net/sys/text_file.h"
 
 #define DECLARATIONS_MAX 10000u
 
@@ -84,16 +84,12 @@ int s3_keep_text(void *reader, struct bytes text, char **out)
 
 int s3_keep_file(const struct line *l, size_t max, char **out)
 {
-    char *content;
-    size_t n;
+    struct text_file file;
+    int rc = text_file_read(l->value, TEXT_REGULAR_FILE, max, &file) != 0
+                 ? mistake(l->where, "%s", file.error)
+                 : s3_keep_text(l->reader, text_trim(text_file_bytes(&file)), out);
 
-    if (disk_read_file(l->value, max, &content, &n) != 0)
-        return mistake(l->where, "cannot read '%s': %m", l->value);
-    int rc = memchr(content, '\0', n) != NULL
-                 ? mistake(l->where, "'%s' is not UTF-8, and may be UTF-16: save it as UTF-8", l->value)
-                 : s3_keep_text(l->reader, s3_file_content(bytes_of(content, n)), out);
-
-    free(content);
+    text_file_release(&file);
     return rc;
 }
 
@@ -147,7 +143,7 @@ static int keep_policy_variable(const struct line *l, char **out)
 
     if (text == NULL)
         return mistake(l->where, "`policyVariable` must be the name of an environment variable that is set");
-    return s3_keep_text(l->reader, s3_file_content(bytes_str(text)), out);
+    return s3_keep_text(l->reader, text_trim(bytes_str(text)), out);
 }
 
 int s3_read_policy(const struct line *l)

@@ -6,6 +6,7 @@
 
 #include "needle/err.h"
 #include "net/auth/whitelist.h"
+#include "net/sys/text_file.h"
 #include "net/text/ascii.h"
 
 #define CREDENTIALS_BYTES_MAX (2 * WATCH_TOKEN_BYTES_MAX)
@@ -30,19 +31,10 @@ static struct token_hash hash_of(struct bytes token)
 }
 
 /* A secret that was made from a file often ends with a line break.  No header can carry that, or blanks around a bearer token.  A
- * byte order mark at its beginning is sent by some clients, and not by others. */
-static struct bytes trimmed(struct bytes token)
-{
-    if (token.n >= 3 && memcmp(token.p, "\xef\xbb\xbf", 3) == 0)
-        token = bytes_of(token.p + 3, token.n - 3);
-    while (token.n > 0 && (token.p[token.n - 1] == '\n' || token.p[token.n - 1] == '\r'))
-        token.n--;
-    return bytes_trim(token);
-}
-
+ * byte order mark at its beginning is sent by some clients, and not by others.  So both sides are trimmed. */
 int watchers_configure(const char *token, const char *addresses)
 {
-    struct bytes bare = trimmed(bytes_str(token));
+    struct bytes bare = text_trim(bytes_str(token));
     struct whitelist list;
 
     whitelist_init(&list);
@@ -91,7 +83,7 @@ static struct bytes token_in(struct bytes authorization, char decoded[CREDENTIAL
 bool watchers_admit(const struct sockaddr *peer, struct bytes authorization)
 {
     char decoded[CREDENTIALS_BYTES_MAX];
-    struct token_hash given = hash_of(trimmed(token_in(authorization, decoded)));
+    struct token_hash given = hash_of(text_trim(token_in(authorization, decoded)));
 
     pthread_mutex_lock(&watchers.lock);
     bool has_token = watchers.has_token && sodium_memcmp(given.bytes, watchers.token.bytes, sizeof given.bytes) == 0;

@@ -102,7 +102,7 @@ def as_people_save_it(c):
             ('disk', '"disk', 'quote'),
             ('dirtyMB', 'DIRTY_MB', 'did you mean -dirtyMB'), ('disk', 'disk\u200b', 'invisible'), ('[volume]\n', '[volume] ', 'own line')))):
         said = check(text)[1]
-        c.ok(cause, re.search(rf'dfs.ini:\d+: .*{cause}', said), said)
+        c.ok(cause, re.search(rf"dfs.ini(:\d+|'): .*{cause}", said), said)
 
 
 class Service(Server):
@@ -128,6 +128,21 @@ class Service(Server):
 
     def scrub_days(self):
         return get_json(f'http://{self.volume}/status')['Scrub']['Days']
+
+
+def every_text_file_is_read_alike(c):
+    key, path = 'ab' * 32, pathlib.Path(directory, 'file')
+    path.touch(0o600)
+    for words, text in (('volume -options=file', 'port=81\n'), ('s3 -provision=file', '[bucket abc]\n'),
+                        ('volume -security=file', f'[cluster]\nkey = "{key}"\n')):
+        results = []
+        for content in text.encode(), ('\ufeff#\r\n\ufeff' + text.replace('\n', '\r\n')).encode(), text.encode('utf-16'):
+            path.write_bytes(content)
+            status, said = check('', *words.split())
+            results.append((status, 'UTF-16' in said))
+        c.equal(f'{words}: clean, from Windows, and as UTF-16', results, [(0, False), (0, False), (2, True)])
+    pathlib.Path(directory, 'file.yaml').write_bytes('access:\n  ui: true\n'.encode('utf-16'))
+    c.equal('YAML may be UTF-16', check('', 'volume', '-security=file.yaml')[0], 0)
 
 
 def reloading(c):
@@ -220,5 +235,5 @@ def completion(c):
 
 
 run_cases(c, [values_and_sources, values_that_are_easy_to_misread, only_what_seaweedfs_accepts_is_tolerated, all_mistakes_at_once,
-              as_people_save_it, reloading, sighup_reopens_the_log, one_loop_stands_still, which_store_a_tool_asks, completion])
+              as_people_save_it, every_text_file_is_read_alike, reloading, sighup_reopens_the_log, one_loop_stands_still, which_store_a_tool_asks, completion])
 c.done()

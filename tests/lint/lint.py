@@ -200,9 +200,9 @@ DIRECTORY_MAY_INCLUDE = {
                     'cli/backup/backup_pins.h', 'cli/backup/tenants.h', 'cli/undo/since.h'},
     'cli/restore/offline': {'cli/admin', 'cli/backup/backup_pins.h', 'cli/backup/pin_check.h', 'cli/journal', 'cli/restore',
                             'cli/backup/point_holds.h', 'cli/backup/tenants.h', 'cli/s3/audit.h'},
-    'cli/s3': {'cli/admin', 'cli/files/stream.h', 'cli/journal', 'cli/undo', 'cli/fs/fs_address.h', 'cli/fs/fs_admin.h',
+    'cli/s3': {'cli/admin', 'cli/journal', 'cli/undo', 'cli/fs/fs_address.h', 'cli/fs/fs_admin.h',
                'cli/fs/unfinished_clone.h'},
-    'cli/s3/import': {'cli/admin', 'cli/files/stream.h', 'cli/journal', 'cli/s3'},
+    'cli/s3/import': {'cli/admin', 'cli/journal', 'cli/s3'},
     'cli/undo': {'cli/admin'},
 }
 # needle is bytes in memory: nothing that could reach a file, a socket, a clock or another thread.

@@ -85,7 +85,7 @@ def keys_are_imported(c):
                                 (('moved0', first, secret, '-admin'), 1, 'other options'), (('moved0', 'other', secret), 1, 'already exists'),
                                 (('twin', first, secret), 1, "'moved0' already has this id"), (('x', 'a b', secret), 2, 'the id of a key'),
                                 (('x', 'x', b'\n'), 2, 'is empty'), (('x', 'x', b'a\nb'), 2, 'line break'), (('x', 'x', b'a \n'), 2, 'space'),
-                                (('x', 'x', b's' * 5000), 2, 'at most 128'), (('x', 'x', 'abc'.encode('utf-16')), 2, 'UTF-16'),
+                                (('x', 'x', b's' * 500), 2, 'at most 128'), (('x', 'x', 'abc'.encode('utf-16')), 2, 'UTF-16'),
                                 (('x', 'moved0', secret), 1, 'name of another'), ((first, 'x', secret), 1, 'id of another'),
                                 (('x', 'x', b'', 'secret'), 2, 'standard input')):
         got = imported(*words)

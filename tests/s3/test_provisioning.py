@@ -54,10 +54,10 @@ def mistakes_end_the_start(c):
             (KEY + 'read = photos\nwrite = photos\n[bucket photos]\n', 4, 'already declared'),
             ('[key app]\nsecret = "hidden ;x"\n', 2, 'closing quote'), ('[key app]\nsecret = #hidden\n', 2, 'is empty'),
             ('[key app]\nsecretVariable = hidden\n', 2, 'that is set'), ('[key app]\nsecretFile = missing\n', 2, 'No such file'),
-            ('[bucket abc]\nquota = 1,5g\n', 2, 'a size'), (KEY.encode('utf-16'), 1, 'UTF-16'), (KEY.replace('\n', '\r'), 1, 'carriage')):
+            ('[bucket abc]\nquota = 1,5g\n', 2, 'a size'), (KEY.encode('utf-16'), None, 'UTF-16'), (KEY.replace('\n', '\r'), 1, 'carriage')):
         path = file_with(content)
         status, said = run([o.dfs, 'config', 'check', 's3', f'-provision={path}'], cwd=path.parent, env=ADMIN_ENVIRONMENT)
-        c.ok(text, status == 2 and f'{path}:{line}: ' in said and text in said and 'hidden' not in said, said)
+        c.ok(text, status == 2 and (f'{path}:{line}: ' if line else f"'{path}': ") in said and text in said and 'hidden' not in said, said)
 
 
 def declarations_are_applied(c):

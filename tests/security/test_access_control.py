@@ -274,8 +274,8 @@ def bad_input(c):
             (named, f'\ufeff {OTHER_KEY}\t\r\nabc\r\n', 0o600, 'k:2: the key is too short'),
             (named, 'zz' + good[2:], 0o600, 'k:1: this is not a key'), (named, '00' + good, 0o600, 'k:1: this is not a key'),
             (named, '', 0o600, 'contains no key'), (named, 3 * good, 0o600, 'k:3: too many keys'),
-            (named, 100 * good, 0o600, 'is not a key file'),
-            (named.replace('/k"', '/none"'), good, 0o600, 'cannot open'), (named.replace('/k"', '"'), good, 0o600, 'is not a key file'),
+            (named, 100 * good, 0o600, 'is larger than'),
+            (named.replace('/k"', '/none"'), good, 0o600, 'No such file'), (named.replace('/k"', '"'), good, 0o600, 'is a directory'),
             (f'[jwt.signing]\nkey = "{OTHER_KEY}"\n', good, 0o600, 'add key_file = '),
             (f'[jwt.signing.read]\nkey = "{OTHER_KEY}"\n', good, 0o600, 'add key_file = ')):
         write_private(directory + '/security.toml', toml)

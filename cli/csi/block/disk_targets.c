@@ -20,6 +20,7 @@
 #include "net/sys/clock.h"
 #include "net/sys/log.h"
 #include "net/sys/mounts.h"
+#include "net/sys/text_file.h"
 
 struct publication {
     const struct target *target;
@@ -107,7 +108,7 @@ static enum grpc_status parse_publication(struct publication *p)
     if (status != GRPC_OK)
         return status;
     p->key = csi_map_get(request->secrets, request->n_secrets, TARGET_SECRET_ENTRY);
-    bool is_valid = disk_key_file_parse(bytes_skip_bom(bytes_str(p->key)), &key);
+    bool is_valid = disk_key_file_parse(text_trim(bytes_str(p->key)), &key);
 
     sodium_memzero(&key, sizeof key);
     if (!is_valid)

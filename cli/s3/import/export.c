@@ -8,11 +8,12 @@
 #include <sys/stat.h>
 #include <zip.h>
 
-#include "cli/files/stream.h"
 #include "gateway/s3/base/names.h"
 #include "needle/array.h"
 #include "needle/err.h"
 #include "needle/label.h"
+#include "net/sys/stream.h"
+#include "net/sys/text_file.h"
 
 #define DEPTH_MAX 4 /* of a file below the directory that the operator names */
 
@@ -95,7 +96,7 @@ static int end_file(struct reader *r)
 
     file->content = bytes_skip_bom(file->content);
     if (strlen(file->content.p) != file->content.n)
-        return fail(r, DFS_ECORRUPT, "is damaged: %.80s/%.80s is UTF-16 or binary data, not text in UTF-8", file->dir, file->name);
+        return fail(r, DFS_ECORRUPT, "is damaged: %.80s/%.80s " TEXT_IS_NOT_UTF8, file->dir, file->name);
     return 0;
 }
 

@@ -12,6 +12,7 @@
 #include "needle/check.h"
 #include "needle/utf8.h"
 #include "net/http/http_foreign.h"
+#include "net/sys/text_file.h"
 #include "net/text/ascii.h"
 
 #define MODULUS_MIN        256u /* bytes */
@@ -183,7 +184,7 @@ const char *key_set_parse(struct arena *a, struct bytes text, struct key_set *ou
 {
     if (text.n > KEY_SET_TEXT_MAX)
         return "is larger than 256 KiB";
-    json_t *root = load(bytes_skip_bom(text));
+    json_t *root = load(text_trim(text));
     const char *fault = read_keys(a, json_object_get(root, "keys"), out);
     json_decref(root);
     return fault;
@@ -240,7 +241,7 @@ struct verdict web_token_parse(struct arena *a, struct bytes text, struct web_to
 {
     struct bytes header_text, claims_text;
 
-    text = s3_file_content(text); /* SDKs send a file as it is */
+    text = text_trim(text); /* SDKs send a file as it is */
     if (text.n > WEB_TOKEN_MAX)
         return BAD_TOKEN("The token is longer than 20,000 bytes.");
     if (!bytes_split(&text, '.', &header_text) || !bytes_split(&text, '.', &claims_text))

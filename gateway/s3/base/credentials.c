@@ -96,8 +96,6 @@ const char *s3_secret_fault(struct bytes secret)
 {
     if (secret.n == 0)
         return "is empty";
-    if (memchr(secret.p, '\0', secret.n) != NULL)
-        return "is not UTF-8, and may be UTF-16: save it as UTF-8";
     /* Clients would drop it, and no signature would match. */
     if (memchr(secret.p, '\r', secret.n) != NULL || memchr(secret.p, '\n', secret.n) != NULL)
         return "contains a line break, perhaps the end of a line in the file that it came from";
@@ -106,23 +104,7 @@ const char *s3_secret_fault(struct bytes secret)
 
 const char *s3_secret_file_fault(struct bytes *content)
 {
-    *content = bytes_skip_bom(*content);
     while (content->n > 0 && (content->p[content->n - 1] == '\n' || content->p[content->n - 1] == '\r'))
         content->n--;
     return bytes_trim(*content).n != content->n ? "begins or ends with a space" : s3_secret_fault(*content);
-}
-
-static bool is_space(char c)
-{
-    return ascii_is_blank(c) || c == '\r' || c == '\n';
-}
-
-struct bytes s3_file_content(struct bytes text)
-{
-    text = bytes_skip_bom(text);
-    while (text.n > 0 && is_space(text.p[0]))
-        text = bytes_of(text.p + 1, text.n - 1);
-    while (text.n > 0 && is_space(text.p[text.n - 1]))
-        text.n--;
-    return text;
 }

@@ -52,9 +52,7 @@ bool s3_is_plain_name(const char *name);
 bool s3_is_key_id(const char *id);
 /* NULL if the secret is valid.  Otherwise static text that continues a sentence about the secret, such as "is empty". */
 const char *s3_secret_fault(struct bytes secret);
-/* The same for the content of a file, from which it first removes a byte order mark and the final line breaks. */
+/* The same for the content of a file, from which it first removes the final line breaks. */
 const char *s3_secret_file_fault(struct bytes *content);
-/* The text without what editors and shells add to a file: a byte order mark, and blanks and line breaks at both ends. */
-struct bytes s3_file_content(struct bytes text);
 
 #endif

@@ -1,13 +1,12 @@
-/* Reads the key file without stdio, whose buffer would keep a copy of the keys. */
+/* Parses the key file into guarded memory. */
 #include "gateway/s3/data/master_keys.h"
 
-#include <fcntl.h>
 #include <sodium.h>
 #include <sys/stat.h>
-#include <unistd.h>
 
 #include "needle/err.h"
 #include "net/sys/log.h"
+#include "net/sys/text_file.h"
 #include "net/text/ascii.h"
 
 #define FILE_BYTES_MAX 16384u
@@ -18,11 +17,7 @@ static const char *add_line(struct master_keys *k, struct bytes line)
     static const char id_text[] = "dfs s3 key id";
     uint8_t mac[crypto_auth_hmacsha256_BYTES];
 
-    if (memchr(line.p, '\0', line.n) != NULL)
-        return "the file is not UTF-8, and may be UTF-16: save it as UTF-8";
-    if (line.n > 0 && line.p[line.n - 1] == '\r')
-        line.n--;
-    line = bytes_trim(line);
+    line = text_trim(line);
     if (line.n == 0 || line.p[0] == '#')
         return NULL;
     if (k->count == MASTER_KEYS_MAX)
@@ -55,28 +50,21 @@ static int parse(struct master_keys *k, const char *path, struct bytes text)
 
 int master_keys_read(struct master_keys *k, const char *path)
 {
-    int fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK), rc = DFS_EINVAL;
-    char text[FILE_BYTES_MAX];
+    struct text_file file;
     struct stat st;
+    int rc = DFS_EINVAL;
 
-    if (fd == -1) {
-        log_error("cannot open the S3 key file '%s': %m", path);
-        return rc;
-    }
-    if (fstat(fd, &st) != 0 || !S_ISREG(st.st_mode) || st.st_size > (off_t)sizeof text) {
-        log_error("the S3 key file '%s' is not a regular file of at most %u bytes", path, FILE_BYTES_MAX);
-    } else if (read(fd, text, sizeof text) != st.st_size) {
-        log_error("cannot read all of the S3 key file '%s'", path);
+    if (text_file_read(path, TEXT_REGULAR_FILE, FILE_BYTES_MAX, &file) != 0) {
+        log_error("the S3 key file: %s", file.error);
     } else if ((k->keys = sodium_allocarray(MASTER_KEYS_MAX, sizeof *k->keys)) == NULL) {
         log_error("cannot read the S3 key file '%s': out of memory", path);
         rc = DFS_ENOMEM;
     } else {
-        rc = parse(k, path, bytes_skip_bom(bytes_of(text, (size_t)st.st_size)));
+        rc = parse(k, path, text_file_bytes(&file));
     }
-    if (rc == 0 && (st.st_mode & S_IRWXO) != 0)
+    if (rc == 0 && stat(path, &st) == 0 && (st.st_mode & S_IRWXO) != 0)
         log_warning("other users have access to the S3 key file: chmod 600 %s", path);
-    sodium_memzero(text, sizeof text);
-    close(fd);
+    text_file_release(&file);
     return rc;
 }
 

@@ -176,7 +176,7 @@ static void refuses_what_is_no_report(void **state)
 /* The report of `dfs benchmark` alone has fewer fields. */
 static void reads_reports_without_the_fields_of_modes(void **state)
 {
-    static const char text[] = "\xef\xbb\xbf" PHASE("2.5", ", \"started_unix_s\": 100, \"series\": [{\"seconds\": 1, \"completed\": 1, "
+    static const char text[] = PHASE("2.5", ", \"started_unix_s\": 100, \"series\": [{\"seconds\": 1, \"completed\": 1, "
                                             "\"failed\": 0, \"bytes\": 5}]");
     char error[RUN_JSON_ERROR_MAX];
     struct run_result r;

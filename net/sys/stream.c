@@ -1,5 +1,5 @@
 /* Retries reads and writes after a signal, and waits where a descriptor is not ready. */
-#include "cli/files/stream.h"
+#include "net/sys/stream.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -34,7 +34,7 @@ ssize_t stream_read(int fd, void *out, size_t n)
     return got;
 }
 
-static ssize_t read_to_end(int fd, char *out, size_t n)
+ssize_t stream_read_to_end(int fd, char *out, size_t n)
 {
     size_t filled = 0;
 
@@ -54,11 +54,11 @@ ssize_t stream_read_path(const char *path, char *out, size_t n)
 {
     /* /dev/stdin cannot be opened if it is a socket, or a pipe of another user. */
     if (strcmp(path, "-") == 0 || strcmp(path, "/dev/stdin") == 0)
-        return read_to_end(STDIN_FILENO, out, n);
+        return stream_read_to_end(STDIN_FILENO, out, n);
     int fd = open(path, O_RDONLY | O_CLOEXEC);
     if (fd == -1)
         return -1;
-    ssize_t got = read_to_end(fd, out, n);
+    ssize_t got = stream_read_to_end(fd, out, n);
     int error = errno;
     close(fd);
     errno = error;
