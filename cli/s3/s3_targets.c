@@ -10,6 +10,7 @@
 #include "gateway/s3/base/event.h"
 #include "needle/check.h"
 #include "needle/err.h"
+#include "net/health/findings_format.h"
 #include "net/health/s3_summary.h"
 #include "net/http/http_foreign.h"
 #include "net/text/ascii.h"
@@ -219,7 +220,7 @@ static void show_queue(struct command_run *run, const S3__QueueStatus *status)
     snprintf(q.target, sizeof q.target, "%s", status->target);
     snprintf(q.error, sizeof q.error, "%s", status->error);
     jsonw_object(&run->json);
-    s3_queue_put_members(&q, &run->json);
+    fields_put(&run->json, s3_queue_fields, &q);
     jsonw_object_end(&run->json);
     if (!run->options->json)
         printf("bucket %s to target %s: %s\n", q.bucket, q.target, s3_queue_describe(&q, words));

@@ -5,6 +5,7 @@
 
 #include "net/health/findings.h"
 #include "net/metrics.h"
+#include "net/text/fields.h"
 #include "net/text/jsonw.h"
 
 #define FINDINGS_JSON_MAX (256u * 1024u)
@@ -22,5 +23,8 @@ int findings_take(const struct json_t *document, uint64_t now_s, struct findings
 void findings_metrics(const struct findings *all, const char *scope, uint64_t now_s, struct text_buffer *out);
 /* For /readyz, which is open to everyone: the verdict, then a line for each kind; no address, path or number.  Returns out. */
 const char *findings_brief(const struct findings *all, char out[FINDINGS_BRIEF_MAX]);
+
+/* The members of a struct s3_queue in JSON. */
+extern const struct field s3_queue_fields[];
 
 #endif

@@ -3,7 +3,6 @@
 
 #include <stdio.h>
 
-#include "net/text/jsonw.h"
 #include "net/text/reporter.h"
 
 uint32_t s3_summary_held_by(const struct s3_summary *s, uint32_t index)
@@ -97,15 +96,4 @@ const char *s3_queue_describe(const struct s3_queue *q, char out[S3_SUMMARY_TEXT
     if (q->error[0] != '\0')
         snprintf(out + n, S3_SUMMARY_TEXT_MAX - (size_t)n, "; last error: %s", q->error);
     return out;
-}
-
-void s3_queue_put_members(const struct s3_queue *q, struct jsonw *w)
-{
-    jsonw_put_str(w, "Bucket", q->bucket);
-    jsonw_put_str(w, "Target", q->target);
-    jsonw_put_u64(w, "Length", q->length);
-    jsonw_put_u64(w, "LagMs", q->lag_ms);
-    jsonw_put_u64(w, "Rejected", q->rejected);
-    jsonw_put_u64(w, "Lost", q->lost);
-    jsonw_put_str(w, "LastError", q->error);
 }

@@ -13,8 +13,6 @@
 #define S3_QUEUE_LATE_MS         60000u /* a longer lag is a finding */
 #define S3_QUEUE_HELD            "held since the restore" /* the masters recognize this error, so it must not change */
 
-struct jsonw;
-
 struct s3_holder_status {
     char address[ADDR_TEXT_MAX];    /* of its peer port */
     char endpoint[S3_ENDPOINT_MAX]; /* "" if it is not known yet */
@@ -51,7 +49,5 @@ void s3_queue_offer(struct s3_queue *list, uint32_t *listed, uint32_t max, const
 bool s3_queue_is_in_trouble(const struct s3_queue *q);
 /* Its length, lag, losses and last error, without a full stop.  Returns out. */
 const char *s3_queue_describe(const struct s3_queue *q, char out[S3_SUMMARY_TEXT_MAX]);
-/* The same as members of an open JSON object. */
-void s3_queue_put_members(const struct s3_queue *q, struct jsonw *w);
 
 #endif

@@ -4,6 +4,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "needle/check.h"
 #include "needle/label.h"
 #include "needle/replica_placement.h"
 #include "needle/ttl.h"
@@ -165,8 +166,23 @@ void field_put(struct jsonw *w, const struct field *f, const void *record)
 
 void fields_put(struct jsonw *w, const struct field *fields, const void *record)
 {
+    char buffer[FID_TEXT_MAX];
+
     for (const struct field *f = fields; f->name != NULL; f++)
-        field_put(w, f, record);
+        if (!f->omits_empty || field_format(f, record, buffer)[0] != '\0')
+            field_put(w, f, record);
+}
+
+void fields_put_list(struct jsonw *w, const char *name, const struct field *fields, const void *records, size_t record_bytes,
+                     uint32_t count)
+{
+    jsonw_put_array(w, name);
+    for (uint32_t i = 0; i < count; i++) {
+        jsonw_object(w);
+        fields_put(w, fields, (const char *)records + i * record_bytes);
+        jsonw_object_end(w);
+    }
+    jsonw_array_end(w);
 }
 
 static bool get_integer(const json_t *value, const struct field *f, void *at)
@@ -220,4 +236,48 @@ const struct field *fields_get(const json_t *object, const struct field *fields,
             return f;
     }
     return NULL;
+}
+
+/* ---- reports ---- */
+
+uint64_t fields_take_number(const json_t *object, const char *name)
+{
+    json_int_t n = json_integer_value(json_object_get(object, name));
+
+    return n > 0 ? (uint64_t)n : 0;
+}
+
+void fields_take_text(const json_t *object, const char *name, char *out, size_t cap)
+{
+    const char *text = json_string_value(json_object_get(object, name));
+
+    snprintf(out, cap, "%s", text != NULL ? text : "");
+    for (; *out != '\0'; out++)
+        if (ascii_is_control(*out) && *out != '\n')
+            *out = '?';
+}
+
+void fields_take(const json_t *object, const struct field *fields, void *record)
+{
+    for (const struct field *f = fields; f->name != NULL; f++) {
+        void *at = (char *)record + f->offset;
+
+        if (f->type == FIELD_TEXT) {
+            fields_take_text(object, f->name, at, f->size);
+        } else if (f->type == FIELD_FLAG) {
+            *(bool *)at = json_is_true(json_object_get(object, f->name));
+        } else {
+            CHECK((f->type == FIELD_U32 && f->size == sizeof(uint32_t)) || (f->type == FIELD_U64 && f->size == sizeof(uint64_t)));
+            set_number(f, min_u64(fields_take_number(object, f->name), number_max(f)), at);
+        }
+    }
+}
+
+uint32_t fields_take_list(const json_t *list, const struct field *fields, void *records, size_t record_bytes, uint32_t max)
+{
+    uint32_t count = (uint32_t)min_u64(json_array_size(list), max);
+
+    for (uint32_t i = 0; i < count; i++)
+        fields_take(json_array_get(list, i), fields, (char *)records + i * record_bytes);
+    return count;
 }

@@ -33,6 +33,7 @@ struct field {
     uint64_t max;     /* of a number; 0 stands for the largest value of the integer type */
     int min;          /* of a FIELD_REAL */
     bool is_optional; /* in fields_get() */
+    bool omits_empty; /* fields_put() leaves it out if field_format() gives "" */
 };
 
 /* A row.  Further arguments set the last members of struct field, as in `.max = 100`. */
@@ -59,5 +60,21 @@ void fields_put(struct jsonw *w, const struct field *fields, const void *record)
 bool field_get(const json_t *value, const struct field *f, void *record);
 /* Does that with the members of an object, which may be NULL.  Returns NULL, or the first field that is missing or invalid. */
 const struct field *fields_get(const json_t *object, const struct field *fields, void *record);
+
+/* Writes `count` records of an array as the member `name`, with an object for each. */
+#define FIELDS_PUT_LIST(w, name, fields, array, count) fields_put_list(w, name, fields, array, sizeof *(array), count)
+void fields_put_list(struct jsonw *w, const char *name, const struct field *fields, const void *records, size_t record_bytes,
+                     uint32_t count);
+
+/* These read a report, which another release may have written, and so never fail.  What is missing, negative or of another type
+ * becomes 0, false or "".  A text is truncated, and gets '?' for its control characters other than newlines.  The object may be
+ * NULL.  A table may have only FIELD_U32, FIELD_U64, FIELD_FLAG and FIELD_TEXT. */
+uint64_t fields_take_number(const json_t *object, const char *name);
+void fields_take_text(const json_t *object, const char *name, char *out, size_t cap);
+void fields_take(const json_t *object, const struct field *fields, void *record);
+/* Fills the array from the list `name`, as far as it has room, and returns the number of records. */
+#define FIELDS_TAKE_LIST(object, name, fields, array)                                                                              \
+    fields_take_list(json_object_get(object, name), fields, array, sizeof *(array), ARRAY_LEN(array))
+uint32_t fields_take_list(const json_t *list, const struct field *fields, void *records, size_t record_bytes, uint32_t max);
 
 #endif
